@@ -348,7 +348,7 @@ impl Syncer {
         if !self.link_up {
             return look;
         }
-        let deferred = self.local.state().next_deferred();
+        let deferred = self.local.state().next_deferred().map(|due| self.schedule.push_time(due));
         look.min(self.schedule.next()).min(deferred.unwrap_or(look)).max(now)
     }
 }

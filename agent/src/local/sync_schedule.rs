@@ -167,7 +167,13 @@ impl SyncSchedule {
 
     /// Returns the time at which the next full comparison, retry or delayed push is due.
     pub(crate) fn next(&self) -> Instant {
-        [self.retry, self.push_from].into_iter().flatten().fold(self.full, Instant::min)
+        // A retry is a push, too. If it is due earlier, it still has to wait for `push_from`.
+        self.push_from.or(self.retry).map_or(self.full, |push| push.min(self.full))
+    }
+
+    /// Returns the time at which a change may be pushed that is due at this time.
+    pub(crate) fn push_time(&self, due: Instant) -> Instant {
+        self.push_from.map_or(due, |from| from.max(due))
     }
 }
 
@@ -248,6 +254,22 @@ mod tests {
             schedule.on_client();
             assert!(schedule.may_push(now));
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn nothing_is_due_while_pushes_wait_after_an_outage() {
+        let start = Instant::now();
+        let mut schedule = SyncSchedule::new(start);
+        schedule.on_full_done(start, 300, 0.5);
+        schedule.on_push_failed(start, 300, 0.0, false);
+        // The retry, and a deferred output of a check, have become due during the outage. A time
+        // in the past would make the task of anti-entropy run without a pause.
+        let now = start + 30 * SECOND;
+        schedule.on_outage_end(now, 300, 0.5);
+        assert_eq!([schedule.next(), schedule.push_time(start)], [now + SECOND; 2]);
+        assert_eq!(schedule.push_time(now + 2 * SECOND), now + 2 * SECOND);
+        assert!(schedule.may_push(now + SECOND) && schedule.retry_due(now + SECOND));
+        assert_eq!(schedule.push_time(start), start);
     }
 
     #[tokio::test(start_paused = true)]
