@@ -11,6 +11,7 @@ pub(super) mod leadership_transfer;
 pub(super) mod lease;
 pub(super) mod peer_stats;
 pub(super) mod readmission;
+mod remaining_voters;
 pub(super) mod timer;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -234,31 +235,8 @@ impl Node {
         if configuration.voter_ids().all(|voter| voter != id) {
             return Ok(());
         }
-        self.must_leave_a_majority(&id)?;
+        self.must_leave_a_majority(id).await?;
         self.change(ChangeMembers::RemoveVoters(BTreeSet::from([id])), true).await
-    }
-
-    /// Fails if the other voters could not form a majority once `without` is no longer a voter. A
-    /// voter that has lost its log does not count, because it acknowledges nothing, not even this
-    /// configuration change.
-    fn must_leave_a_majority(&self, without: &RaftId) -> Result<(), RpcError> {
-        let configuration =
-            metrics::look(&self.core, |metrics| Arc::clone(&metrics.membership_config));
-        let peer_stats = self.peer_stats.get();
-        let lost = |id: &RaftId| {
-            let report = peer_stats.reports.get(&id.0).filter(|report| report.fresh);
-            report.is_some_and(|report| !report.stats.may_vote)
-        };
-        let left: Vec<RaftId> = configuration.voter_ids().filter(|id| id != without).collect();
-        match left.iter().find(|id| lost(id)) {
-            Some(id) if left.iter().filter(|id| !lost(id)).count() <= left.len() / 2 => {
-                Err(rejected(format!(
-                    "server {id} has lost its log and cannot vote: without {without} there would \
-                     be no majority; wait until it is a non-voter"
-                )))
-            }
-            _ => Ok(()),
-        }
     }
 
     /// See [`crate::consensus::Consensus::remove_server`].
@@ -274,7 +252,7 @@ impl Node {
         match (known, voter) {
             (false, _) => Ok(()),
             (true, true) => {
-                self.must_leave_a_majority(&id)?;
+                self.must_leave_a_majority(id).await?;
                 self.change(ChangeMembers::RemoveVoters(gone), false).await
             }
             (true, false) => self.change(ChangeMembers::RemoveNodes(gone), false).await,

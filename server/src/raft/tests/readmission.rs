@@ -271,6 +271,27 @@ async fn a_voter_is_not_removed_if_the_majority_would_depend_on_a_lost_log() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_voter_is_not_removed_if_the_majority_would_depend_on_a_dead_server() {
+    let hub = Hub::default();
+    let mut servers = cluster(&hub, 3).await;
+    let dead = servers.remove((leader(&servers).await + 1) % 3);
+    let dead_id = dead.id;
+    dead.crash().await;
+    let at = leader(&servers).await;
+    let (raft, other) = (&servers[at].raft, servers[1 - at].id);
+    for id in [other, servers[at].id] {
+        for refused in [raft.remove_server(id).await, raft.demote(id).await] {
+            let refused = refused.expect_err("it would be stuck").to_string();
+            assert!(refused.contains(&format!("server {dead_id} does not respond")), "{refused}");
+        }
+    }
+    servers[at].set("k", "v").await.expect("two of three are a majority");
+    raft.remove_server(dead_id).await.expect("the two others respond");
+    raft.remove_server(other).await.expect("one is a majority of one");
+    set_anyhow(&servers[at..=at], "after", "v").await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_voter_without_its_log_is_readmitted_after_an_interrupted_demotion() {
     let hub = Hub::default();
     let mut servers = cluster(&hub, 3).await;
