@@ -35,6 +35,7 @@
 //! | `proposer` | limits the bytes in flight and adds the leader's time stamps |
 //! | `transport`, `network`, `inbound` | outgoing and incoming messages |
 //! | `appends` | streams entries to one follower and filters the responses for openraft |
+//! | `commit_delay` | announces commits together with the next entries |
 //! | `lag` | decides how long the leader's log waits for followers that lag |
 //! | `connections` | keeps connections to the other servers open |
 //! | `snapshot_receiver` | receives a snapshot from another server |
@@ -47,6 +48,7 @@
 //! | `lease` | answers default reads without asking Raft's core |
 //! | `timer` | sends heartbeats; lets openraft's timer run only when it is needed |
 //! | `peer_stats` | collects the servers' reports; finds the commands that all of them support |
+//! | `remaining_voters` | checks that a majority remains before a voter is removed |
 //! | `readmission` | decides when a server that started with an empty log may vote |
 //!
 //! `repair`:

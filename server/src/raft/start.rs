@@ -75,7 +75,7 @@ impl Raft {
         let runtime = context.start_thread()?;
         let (addresses, announced) = (Addresses::default(), AnnouncedCommit::default());
         let lag = FollowerLag::default();
-        let network = context.network(&addresses, &announced, &lag);
+        let network = context.network(&addresses, &announced, &lag, &log);
         let may_campaign = log.campaigns();
         let core =
             context.start_core(network, store, machine, may_campaign, runtime.as_ref()).await?;
@@ -173,6 +173,7 @@ impl StartContext {
         addresses: &Addresses,
         announced: &AnnouncedCommit,
         lag: &FollowerLag,
+        log: &LogHandle,
     ) -> Network {
         Network {
             transport: Arc::clone(&self.transport),
@@ -180,6 +181,7 @@ impl StartContext {
             addresses: addresses.clone(),
             announced: announced.clone(),
             lag: lag.clone(),
+            appended: log.watch_appended(),
         }
     }
 

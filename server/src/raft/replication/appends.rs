@@ -25,8 +25,10 @@ use futures_util::{FutureExt as _, Stream, StreamExt as _, stream};
 use model::backend::BoxFuture;
 use openraft::errors::{NetworkError, RPCError};
 use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use rt::Clock;
 use tokio::sync::mpsc;
 
+use super::commit_delay::CommitDelay;
 use super::lag::FollowerLag;
 use crate::raft::types::TypeConfig;
 
@@ -60,6 +62,7 @@ pub(in crate::raft) struct Appends<S, A> {
     requests: Option<(S, mpsc::Sender<Request>)>,
     answers: A,
     unanswered: Unanswered,
+    delay: CommitDelay,
     /// Last log index that the follower has.
     acknowledged: Arc<AtomicU64>,
     /// Completes when the leader no longer keeps the entries that the follower needs next.
@@ -97,6 +100,7 @@ impl Opening {
         requests: S,
         answers: A,
         lag: &FollowerLag,
+        delay: CommitDelay,
     ) -> impl Stream<Item = Answer> + Send + use<S, A>
     where
         S: Stream<Item = Request> + Send + Unpin,
@@ -108,7 +112,7 @@ impl Opening {
             Box::pin(lag.clone().until_left_behind(Arc::clone(&acknowledged)));
         let left_behind = left_behind.fuse();
         let requests = Some((requests, way));
-        let appends = Appends { requests, answers, unanswered, acknowledged, left_behind };
+        let appends = Appends { requests, answers, unanswered, delay, acknowledged, left_behind };
         stream::unfold(appends, |mut appends| async {
             let answer = appends.next().await?;
             Some((answer, appends))
@@ -140,9 +144,10 @@ where
                     let text = "the follower lags too much to get the entries of the log";
                     return Some(Err(RPCError::Network(NetworkError::from_string(text))));
                 }
-                request = next_request(&mut self.requests) => match request {
+                request = next_request(&mut self.requests, &mut self.delay) => match request {
                     Some((request, place)) => {
                         self.unanswered.sent(&request);
+                        self.delay.on_request(&request, Clock::system().now());
                         place.send(request);
                         false
                     }
@@ -158,22 +163,27 @@ where
 
 /// Waits for a free slot in the connection's queue, then takes the next request from openraft for
 /// this slot.
-async fn next_request<S: Stream<Item = Request> + Unpin>(
-    requests: &mut Option<(S, mpsc::Sender<Request>)>,
-) -> Option<(Request, mpsc::Permit<'_, Request>)> {
+async fn next_request<'a, S: Stream<Item = Request> + Unpin>(
+    requests: &'a mut Option<(S, mpsc::Sender<Request>)>,
+    delay: &mut CommitDelay,
+) -> Option<(Request, mpsc::Permit<'a, Request>)> {
     let Some((requests, way)) = requests else { return std::future::pending().await };
+    delay.passed().await;
     let place = way.reserve().await.ok()?;
     Some((requests.next().await?, place))
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use futures_util::stream::BoxStream;
     use openraft::EntryPayload;
     use openraft::raft::StreamAppendError;
 
     use super::*;
     use crate::raft::types::{Entry, Vote, log_id};
+    use crate::watched::Changing;
 
     fn vote() -> Vote {
         Vote::new_committed(1, 1.into())
@@ -199,11 +209,43 @@ mod tests {
             .boxed()
     }
 
+    /// Returns the delay for a log that always has further entries.
+    fn no_delay() -> CommitDelay {
+        CommitDelay::new(Changing::new(u64::MAX).watch())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_commit_is_announced_later_only_if_writes_follow_each_other_closely() {
+        let ((ask, asked), (_answer, answered)) = (mpsc::channel(8), mpsc::channel::<Answer>(8));
+        let (appended, lag) = (Changing::new(1), FollowerLag::default());
+        let (opening, sent) = begin(request(1, 1));
+        let delay = CommitDelay::new(appended.watch());
+        let mut told = opening.answers(of(asked), of(answered), &lag, delay).boxed();
+        let mut sent = sent.skip(1).boxed();
+        // Lets openraft offer a request, and returns the milliseconds until the request is sent.
+        let mut offer = async |entries, last| {
+            appended.set(last);
+            ask.try_send(request(entries, last)).expect("room");
+            let offered = Clock::system().now();
+            tokio::select! {
+                _ = told.next() => panic!("the follower has not responded"),
+                sent = sent.next() => assert_eq!(sent.expect("open").entries.len() as u64, entries),
+            }
+            offered.elapsed().as_millis()
+        };
+
+        assert_eq!([offer(1, 2).await, offer(0, 2).await], [0, 0], "a single write");
+        assert_eq!([offer(1, 3).await, offer(2, 5).await], [0, 0], "entries never wait");
+        assert_eq!([offer(0, 5).await, offer(0, 5).await], [3, 0], "the last of several writes");
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        assert_eq!([offer(1, 6).await, offer(0, 6).await], [0, 0], "a write after a pause");
+    }
+
     #[tokio::test]
     async fn a_response_waits_while_the_next_request_has_no_entries() {
         let ((ask, asked), (answer, answered)) = (mpsc::channel(8), mpsc::channel(8));
         let (opening, sent) = begin(request(2, 2));
-        let told = opening.answers(of(asked), of(answered), &FollowerLag::default());
+        let told = opening.answers(of(asked), of(answered), &FollowerLag::default(), no_delay());
         let (mut sent, mut told) = (sent.boxed(), told.boxed());
         // Sends all requests that are available, and returns the next response that is passed to
         // openraft.
@@ -252,7 +294,8 @@ mod tests {
         let lag = FollowerLag::default();
         let ((_ask, asked), (answer, answered)) = (mpsc::channel(8), mpsc::channel(8));
         let (opening, _sent) = begin(request(2, 5));
-        let mut told = opening.answers(of::<Request>(asked), of(answered), &lag).boxed();
+        let mut told =
+            opening.answers(of::<Request>(asked), of(answered), &lag, no_delay()).boxed();
         assert!(told.next().now_or_never().is_none());
         // The follower has the entries up to index 3, then also acknowledges entries 4 and 5.
         lag.leave_behind(3);

@@ -1,6 +1,7 @@
 //! Proposals, and the messages between the cluster's servers.
 
 pub(super) mod appends;
+pub(super) mod commit_delay;
 pub(super) mod connections;
 pub(super) mod inbound;
 pub(super) mod lag;

@@ -51,6 +51,7 @@ use crate::planted::{Bug, planted};
 use crate::raft::encoding::VotePermissionV1;
 use crate::raft::fault::{OnFault, StartError};
 use crate::raft::types::{Entry, LogId, TypeConfig, Vote, entry_bytes};
+use crate::watched::{Changing, Watched};
 
 /// See [`crate::raft::fuzz_log_record`].
 #[cfg(any(test, fuzzing))]
@@ -107,6 +108,8 @@ struct Shared {
     stepping: Stepping,
     /// Commits that took long.
     delays: Delays,
+    /// Index of the entry that was last appended. It may not be on disk yet.
+    appended: Changing<u64>,
 }
 
 impl Shared {
@@ -144,7 +147,8 @@ impl LogStore {
         let Opened { db, place, witness, journal, sequence, found } = file::open(disk, owner)?;
         let purged_below = found.purged.map_or(0, |purged| purged.index + 1);
         let (tail, delays) = (Mutex::new(Tail::new(found)), Delays::default());
-        let shared = Arc::new(Shared { tail, db, place, stepping, delays });
+        let appended = Changing::default();
+        let shared = Arc::new(Shared { tail, db, place, stepping, delays, appended });
         let no_thread = |cause| StartError::io("start the writer of", shared.place.as_ref(), cause);
         let transfers = match stepping {
             Stepping::Threads => Transfers::on_thread(Arc::clone(&shared), on_fault.clone()),
@@ -197,6 +201,11 @@ impl LogHandle {
     /// Returns the record of what has delayed this server, for example slow commits.
     pub(crate) fn delays(&self) -> Delays {
         self.shared.delays.clone()
+    }
+
+    /// Watches the index of the entry that was last appended. It is 0 until the first append.
+    pub(crate) fn watch_appended(&self) -> Watched<u64> {
+        self.shared.appended.watch()
     }
 
     /// Returns the id of the last purged entry and the id of the last entry.
@@ -312,6 +321,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             let riders = tail.take_riders();
             (tail.append(&entries).map_err(io::Error::other)?, riders)
         };
+        if let Some(last) = entries.last() {
+            self.shared.appended.set(last.log_id.index);
+        }
         let work = Work::Append { ticket, entries, done };
         self.jobs.send(Job { riders, work }).await.map_err(|refused| {
             if let Work::Append { done, .. } = refused.0.work {
