@@ -181,6 +181,13 @@ impl State {
         self.space(namespace).sessions.on_node(&fold_str(node)).next().is_some()
     }
 
+    /// Returns whether more than `count` locks and prepared queries end together with a session.
+    pub fn session_owns_more_than(&self, namespace: &str, id: SessionId, count: usize) -> bool {
+        let space = self.space(namespace);
+        let (locks, queries) = (space.kv.held_by(id), space.prepared_queries.of_session(id));
+        locks.map(drop).chain(queries.map(drop)).nth(count).is_some()
+    }
+
     /// Returns all nodes, ordered by name.
     pub fn nodes(&self, namespace: &str) -> Vec<Arc<NodeV1>> {
         self.space(namespace).nodes.iter().map(|(_, row)| Arc::clone(row)).collect()

@@ -12,6 +12,10 @@ use state::State;
 /// Maximum number of commands that can be applied in about a millisecond. Also limits the services
 /// and checks of one registration, and the operations of one transaction.
 const COMMANDS_MAX: usize = 64;
+/// Like [`COMMANDS_MAX`], if each command writes a single key, which takes much less time.
+const KEYS_MAX: usize = 512;
+/// Maximum number of locks and prepared queries of a session that can be ended quickly.
+const OWNED_MAX: usize = 8;
 /// Maximum size in bytes of all these commands together.
 const BYTES_MAX: usize = 1 << 20;
 
@@ -19,7 +23,10 @@ const BYTES_MAX: usize = 1 << 20;
 /// `bytes` is the size of their encodings.
 pub(super) fn takes_long(commands: &[(LogIndex, EnvelopeV1)], bytes: usize, state: &State) -> bool {
     let changes_few = |(_, envelope): &(LogIndex, EnvelopeV1)| changes_few_rows(envelope, state);
-    bytes > BYTES_MAX || commands.len() > COMMANDS_MAX || !commands.iter().all(changes_few)
+    let is_kv =
+        |(_, envelope): &(LogIndex, EnvelopeV1)| matches!(envelope.command, Command::KvV1(_));
+    let commands_max = if commands.iter().all(is_kv) { KEYS_MAX } else { COMMANDS_MAX };
+    bytes > BYTES_MAX || commands.len() > commands_max || !commands.iter().all(changes_few)
 }
 
 /// Returns whether a command can only change a few rows. Returns false for rarely used commands,
@@ -36,6 +43,9 @@ fn changes_few_rows(envelope: &EnvelopeV1, state: &State) -> bool {
             removes_few(gone, &envelope.namespace, state)
         }
         Command::TxnV1(ops) => ops.len() <= COMMANDS_MAX && ops.iter().all(uses_one_key),
+        Command::SessionDestroyV1(id) => {
+            !state.session_owns_more_than(&envelope.namespace, *id, OWNED_MAX)
+        }
         Command::SessionCreateV1(_) | Command::TickV1 => true,
         _ => false,
     }
@@ -70,7 +80,7 @@ fn registers_few(register: &RegisterV1, namespace: &str, state: &State) -> bool 
 
 #[cfg(test)]
 mod tests {
-    use model::command::DeregisterV1;
+    use model::command::{DeregisterV1, KvPutV1};
     use model::row::{CheckV1, NodeV1, SessionV1};
     use model::txn::KvTxnV1;
     use model::{NodeId, SessionId};
@@ -88,6 +98,39 @@ mod tests {
             command,
         };
         [(LogIndex(index), envelope)]
+    }
+
+    #[test]
+    fn ending_a_session_takes_long_only_if_it_has_many_locks() {
+        let (mut state, id) = (State::default(), SessionId([2; 16]));
+        let node = NodeV1 { name: "a".into(), ..NodeV1::default() };
+        let (services, checks) = (Vec::new(), Vec::new());
+        let register = RegisterV1 { node, skip_node_update: false, services, checks };
+        state::apply(&mut state, &entry(1, Command::RegisterV1(register)));
+        state::apply(
+            &mut state,
+            &entry(2, Command::SessionCreateV1(SessionV1::new(id, "a".into()))),
+        );
+        let end = entry(100, Command::SessionDestroyV1(id));
+        for locks in 0..=OWNED_MAX as u64 {
+            assert!(!takes_long(&end, 100, &state), "{locks}");
+            let put = KvPutV1 { key: locks.to_string().into(), value: "v".into(), flags: 0 };
+            state::apply(
+                &mut state,
+                &entry(3 + locks, Command::KvV1(KvCommandV1::Acquire(put, id))),
+            );
+        }
+        assert!(takes_long(&end, 100, &state));
+    }
+
+    #[test]
+    fn more_writes_of_keys_than_other_commands_can_be_applied_quickly() {
+        let delete = Command::KvV1(KvCommandV1::Delete("k".into()));
+        for (command, most) in [(delete, KEYS_MAX), (Command::TickV1, COMMANDS_MAX)] {
+            let [one] = entry(1, command);
+            let is_long = |count| takes_long(&vec![one.clone(); count], 100, &State::default());
+            assert_eq!([most, most + 1].map(is_long), [false, true], "{one:?}");
+        }
     }
 
     #[test]
