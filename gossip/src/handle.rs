@@ -62,7 +62,7 @@ pub(crate) struct Link {
     /// Our coordinate, updated together with the statistics.
     pub(crate) coordinate: Mutex<CoordinateV1>,
     /// In a WAN pool: the latest known coordinates of all members.
-    pub(crate) coordinates: Mutex<BTreeMap<NodeId, CoordinateV1>>,
+    pub(crate) coordinates: Mutex<Arc<BTreeMap<NodeId, CoordinateV1>>>,
     /// The keys that the pool uses.
     ring: Mutex<Arc<Ring>>,
     /// The WAN pool that uses the keys of this pool. Set only in the LAN pool of a server.
@@ -340,8 +340,8 @@ impl Membership for Gossip {
         self.link.wan.get().map(|wan| Arc::clone(wan) as Arc<dyn Membership>)
     }
 
-    fn coordinates(&self) -> BTreeMap<NodeId, CoordinateV1> {
-        rt::lock(&self.link.coordinates).clone()
+    fn coordinates(&self) -> Arc<BTreeMap<NodeId, CoordinateV1>> {
+        Arc::clone(&rt::lock(&self.link.coordinates))
     }
 
     fn inspect(&self) -> BoxFuture<'static, Result<Inspection, MembershipError>> {

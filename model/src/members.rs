@@ -70,8 +70,8 @@ pub trait Membership: Send + Sync + 'static {
 
     /// Latest known network coordinates of the members, including this node. Only WAN pools keep
     /// them; the coordinates of a LAN pool are in the catalog.
-    fn coordinates(&self) -> BTreeMap<NodeId, CoordinateV1> {
-        BTreeMap::new()
+    fn coordinates(&self) -> Arc<BTreeMap<NodeId, CoordinateV1>> {
+        Arc::default()
     }
 
     /// Lists or changes the encryption keys of all members of this datacenter. Returns each

@@ -497,7 +497,7 @@ impl Driver {
             *rt::lock(&self.link.coordinate) = coordinate;
             if let Some(all) = self.core.context.rtts.coordinates(self.core.context.config.node_id)
             {
-                *rt::lock(&self.link.coordinates) = all;
+                *rt::lock(&self.link.coordinates) = Arc::new(all);
             }
         }
     }

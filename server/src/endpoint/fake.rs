@@ -432,8 +432,8 @@ impl Membership for FakeGossip {
         wan.map(|wan| wan as Arc<dyn Membership>)
     }
 
-    fn coordinates(&self) -> BTreeMap<NodeId, CoordinateV1> {
-        self.coordinates.lock().expect("no panic").clone()
+    fn coordinates(&self) -> Arc<BTreeMap<NodeId, CoordinateV1>> {
+        Arc::new(self.coordinates.lock().expect("no panic").clone())
     }
 
     fn stats(&self) -> BTreeMap<String, String> {
