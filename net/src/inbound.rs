@@ -158,6 +158,15 @@ async fn poll_once<F: Future + Unpin>(mut future: F) -> Poll<F::Output> {
 /// stream that has already sent its own end.
 type Done = (u32, Option<Result<Bytes, NetError>>);
 
+/// Returns a future that never completes, for [`Exchanges::running`].
+///
+/// Whenever a [`FuturesUnordered`] has polled all its futures, it wakes its own task. With a single
+/// running call, that would happen at each poll, and the runtime would wake another thread to take
+/// over the task. This future is polled only once, which prevents that.
+fn placeholder() -> Abortable<BoxFuture<'static, Done>> {
+    Abortable::new(Box::pin(std::future::pending()), AbortHandle::new_pair().1)
+}
+
 /// The calls and streams of one connection.
 struct Exchanges<'a> {
     peer: Peer,
@@ -190,7 +199,7 @@ impl<'a> Exchanges<'a> {
             handler,
             limits,
             outbox,
-            running: FuturesUnordered::new(),
+            running: FuturesUnordered::from_iter([placeholder()]),
             open: HashMap::new(),
             open_bytes: 0,
         }

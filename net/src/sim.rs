@@ -75,6 +75,7 @@ pub async fn serve(
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering};
     use std::time::Duration;
 
     use bytes::Bytes;
@@ -117,7 +118,11 @@ mod tests {
     }
 
     /// A network in which every address leads to the same server.
-    struct OneServer(Tasks);
+    struct OneServer {
+        tasks: Tasks,
+        /// Counts how often the tasks of the server's connections have run.
+        polls: Arc<AtomicUsize>,
+    }
 
     fn identity(number: u8, role: Role) -> Identity {
         let (node_id, datacenter) = (NodeId([number; 16]), "dc1".to_owned());
@@ -127,23 +132,45 @@ mod tests {
     impl Network for OneServer {
         fn connect(&self, to: SocketAddr) -> BoxFuture<'static, io::Result<DuplexStream>> {
             let (ours, theirs) = tokio::io::duplex(1_024);
-            let stop = self.0.token();
-            self.0.spawn("server", async move {
+            let (stop, polls) = (self.tasks.token(), Arc::clone(&self.polls));
+            self.tasks.spawn("server", async move {
                 let (us, limits) = (identity(1, Role::Server), Limits::default());
                 let handler: Arc<dyn Handler> = Arc::new(Echo);
-                serve(theirs, to, &us, &handler, &limits, stop).await;
+                let mut serving = Box::pin(serve(theirs, to, &us, &handler, &limits, stop));
+                std::future::poll_fn(|context| {
+                    polls.fetch_add(1, Ordering::Relaxed);
+                    serving.as_mut().poll(context)
+                })
+                .await;
             });
             Box::pin(std::future::ready(Ok(ours)))
         }
     }
 
+    /// Returns a pool whose connections lead to this server.
+    fn pool_for(server: OneServer, tasks: &Tasks) -> Pool {
+        use_network(Arc::new(server));
+        let (us, limits) = (identity(2, Role::Client), Limits::default());
+        Pool::new(us, limits, RpcTls::off(), Clock::system(), Rng::from_seed(1), tasks)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_call_that_waits_runs_the_task_of_its_connection_only_twice() {
+        let (tasks, polls) = (Tasks::new(), Arc::<AtomicUsize>::default());
+        let pool = pool_for(OneServer { tasks: tasks.clone(), polls: Arc::clone(&polls) }, &tasks);
+        let address = SocketAddr::from(([10, 0, 0, 1], 8300));
+        let call = || pool.call(address, Channel::Rpc, 1, Bytes::new(), Duration::from_secs(5));
+        call().await.expect("an answer");
+        polls.store(0, Ordering::Relaxed);
+        call().await.expect("an answer");
+        assert_eq!(polls.load(Ordering::Relaxed), 2, "for the request and for the answer");
+        tasks.stop_and_wait(Duration::from_secs(1)).await;
+    }
+
     #[tokio::test(start_paused = true)]
     async fn calls_need_neither_sockets_nor_real_time() {
         let (tasks, servers) = (Tasks::new(), Tasks::new());
-        use_network(Arc::new(OneServer(servers.clone())));
-        let (us, limits) = (identity(2, Role::Client), Limits::default());
-        let (clock, rng) = (Clock::system(), Rng::from_seed(1));
-        let pool = Pool::new(us, limits, RpcTls::off(), clock, rng, &tasks);
+        let pool = pool_for(OneServer { tasks: servers.clone(), polls: Arc::default() }, &tasks);
         let (address, body) =
             (SocketAddr::from(([10, 0, 0, 1], 8300)), Bytes::from(vec![7; 5_000]));
         let call = || pool.call(address, Channel::Rpc, 1, body.clone(), Duration::from_secs(5));
