@@ -19,7 +19,7 @@ const LOST: Duration = Duration::from_secs(30);
 
 /// Changes the status of a TTL check at the agent of the leader, again and again. The delay is the
 /// time from just before the change is sent until the watcher receives the response.
-pub(crate) async fn run(cluster: &Cluster) -> Result<(Run, Duration), String> {
+pub(crate) async fn run(cluster: &Cluster) -> Result<Run, String> {
     let to = cluster.leader().await?;
     let connect = async || Http::connect(to).await.map_err(|cause| cause.to_string());
     let (mut agent, mut watcher) = (connect().await?, connect().await?);
@@ -45,7 +45,7 @@ pub(crate) async fn run(cluster: &Cluster) -> Result<(Run, Duration), String> {
     }
     let cpu = cluster.cpu().saturating_sub(before);
     latencies.sort_unstable();
-    Ok((Run { took: Duration::ZERO, latencies }, cpu))
+    Ok(Run { took: Duration::ZERO, latencies, cpu })
 }
 
 /// Watches the service until its check has this status. Returns the time at which the response with

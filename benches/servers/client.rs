@@ -3,12 +3,12 @@
 use base64::Engine as _;
 use serde_json::json;
 
-use super::catalog;
 use super::http::Http;
 use super::load::{KEYS, Work};
 use super::program::Kind;
 use super::redis::Redis;
 use super::target::Target;
+use super::{catalog, datacenters};
 
 /// Size of a value, in bytes.
 pub(crate) const VALUE_BYTES: usize = 256;
@@ -56,12 +56,11 @@ impl Client {
         self.random
     }
 
-    /// Changes the value that the client writes from now on.
-    pub(crate) fn set_value(&mut self, number: u64) {
-        let digits = number.to_string();
-        for (to, from) in self.value.iter_mut().zip(digits.bytes()) {
-            *to = from;
-        }
+    /// Changes the value that the client writes. A server has less work with a value that it has
+    /// already stored.
+    fn change_value(&mut self) {
+        let digits = self.draw().to_string();
+        self.value[..digits.len()].copy_from_slice(digits.as_bytes());
     }
 
     /// Performs one operation.
@@ -69,7 +68,7 @@ impl Client {
         let key = self.draw() % KEYS;
         match work {
             Work::Put => self.put(key).await,
-            Work::GetDefault | Work::GetStale | Work::GetConsistent => {
+            Work::GetDefault | Work::GetStale | Work::GetConsistent | Work::GetElsewhere => {
                 match self.get(work, key).await? {
                     true => Ok(()),
                     false => Err(format!("key {key} is not there")),
@@ -111,20 +110,20 @@ impl Client {
     }
 
     pub(crate) async fn put(&mut self, key: u64) -> Result<(), String> {
-        let value = self.value.clone();
-        let Self { kind, connection, .. } = self;
+        self.change_value();
+        let Self { kind, connection, value, .. } = self;
         match connection {
             Connection::Redis(redis) => {
-                let done = redis.ask(&[b"SET", name(key).as_bytes(), &value]).await;
+                let done = redis.ask(&[b"SET", name(key).as_bytes(), value]).await;
                 done.map(drop).map_err(|cause| cause.to_string())
             }
             Connection::Http(http) if *kind == Kind::Etcd => {
-                let body = format!("{{{}}}", etcd_put(key, &value));
+                let body = format!("{{{}}}", etcd_put(key, value));
                 asked(http, "POST", "/v3/kv/put", body.as_bytes()).await.map(drop)
             }
             Connection::Http(http) => {
                 let path = format!("/v1/kv/{}", name(key));
-                asked(http, "PUT", &path, &value).await.map(drop)
+                asked(http, "PUT", &path, value).await.map(drop)
             }
         }
     }
@@ -149,6 +148,7 @@ impl Client {
         let mode = match work {
             Work::GetStale => "?stale",
             Work::GetConsistent => "?consistent",
+            Work::GetElsewhere => &format!("?dc={}", datacenters::OTHER),
             _ => "",
         };
         let path = format!("/v1/kv/{}{mode}", name(key));
@@ -181,12 +181,14 @@ impl Client {
         Ok(())
     }
 
-    async fn bulk(&mut self, first: u64) -> Result<(), String> {
+    /// Writes a group of [`BULK_KEYS`] keys in one transaction.
+    pub(crate) async fn bulk(&mut self, group: u64) -> Result<(), String> {
+        self.change_value();
         let Self { kind, connection, value, .. } = self;
         let Connection::Http(http) = connection else {
             return Err("no transactions over this protocol".into());
         };
-        let keys = (0..BULK_KEYS).map(|n| first * BULK_KEYS + n);
+        let keys = (0..BULK_KEYS).map(|n| group * BULK_KEYS + n);
         if *kind == Kind::Etcd {
             let puts: Vec<_> = keys
                 .map(|key| format!("{{\"requestPut\":{{{}}}}}", etcd_put(key, value)))

@@ -1,17 +1,18 @@
 //! Starts the servers to measure, each in its own directory. The servers are killed when the
 //! cluster is dropped.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
 use serde_json::Value;
 
 use super::bare;
 use super::http::Http;
+use super::processes::Processes;
 use super::program::{Kind, Program};
 use super::target::Target;
 
@@ -38,17 +39,7 @@ pub(crate) struct Cluster {
     extra: Extra,
     dir: PathBuf,
     ports: Vec<[u16; PORTS]>,
-    children: Vec<Child>,
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        for child in &mut self.children {
-            // Ignore an error, which means that the process has already ended.
-            let _ = child.kill();
-            let _ = child.wait();
-        }
-    }
+    processes: Processes,
 }
 
 impl Cluster {
@@ -65,23 +56,20 @@ impl Cluster {
         extra: Extra,
     ) -> Result<Self, String> {
         let ports = free_ports(count).map_err(|cause| format!("no free ports: {cause}"))?;
-        let (program, dir, children) = (program.clone(), dir.to_owned(), Vec::new());
-        let mut cluster = Self { program, extra, dir, ports, children };
+        let (program, dir, processes) = (program.clone(), dir.to_owned(), Processes::default());
+        let mut cluster = Self { program, extra, dir, ports, processes };
         for n in 0..count {
-            let child = cluster.spawn(n)?;
-            cluster.children.push(child);
+            cluster.spawn(n)?;
         }
         cluster.leader().await?;
         Ok(cluster)
     }
 
-    fn spawn(&self, n: usize) -> Result<Child, String> {
-        let failed =
-            |cause: io::Error| format!("cannot start {}: {cause}", self.program.kind.name());
+    fn spawn(&mut self, n: usize) -> Result<(), String> {
+        let kind = self.program.kind;
+        let failed = |cause: io::Error| format!("cannot start {}: {cause}", kind.name());
         let dir = self.dir.join(n.to_string());
         fs::create_dir_all(&dir).map_err(failed)?;
-        let log =
-            File::options().create(true).append(true).open(dir.join("log")).map_err(failed)?;
         let mut command = Command::new(&self.program.path);
         match self.program.kind {
             Kind::Muster | Kind::Consul => self.agent(&mut command, n, &dir).map_err(failed)?,
@@ -92,13 +80,11 @@ impl Cluster {
                 command.args(self.extra.probed.iter().map(SocketAddr::to_string));
             }
         }
-        command.stdin(Stdio::null()).stdout(log.try_clone().map_err(failed)?).stderr(log);
-        command.spawn().map_err(failed)
+        self.processes.start(&mut command, &dir.join("log")).map_err(failed)
     }
 
     fn agent(&self, command: &mut Command, n: usize, dir: &Path) -> io::Result<()> {
         let [http, server, lan, wan, dns, https] = self.ports[n];
-        let join: Vec<String> = self.ports.iter().map(|p| format!("127.0.0.1:{}", p[2])).collect();
         let mut settings = serde_json::json!({
             "server": true,
             "bootstrap_expect": self.ports.len(),
@@ -106,10 +92,13 @@ impl Cluster {
             "data_dir": dir.join("data"),
             "bind_addr": "127.0.0.1",
             "client_addr": "127.0.0.1",
-            "retry_join": join,
+            "retry_join": self.gossip_addresses(),
             "log_level": "WARN",
             "performance": { "raft_multiplier": 1 },
-            "limits": { "http_max_conns_per_client": 16_384 },
+            "limits": {
+                "http_max_conns_per_client": connections_max(),
+                "rpc_max_conns_per_client": connections_max(),
+            },
             "ports": {
                 "http": http, "server": server, "serf_lan": lan, "serf_wan": wan, "dns": dns,
             },
@@ -149,6 +138,7 @@ impl Cluster {
     fn redis(&self, command: &mut Command, n: usize, dir: &Path) {
         command.args(["--bind", "127.0.0.1", "--save", "", "--appendonly", "no", "--port"]);
         command.arg(self.ports[n][0].to_string()).arg("--dir").arg(dir);
+        command.arg("--maxclients").arg(connections_max().to_string());
     }
 
     /// Returns the address of server `n` for clients.
@@ -159,6 +149,16 @@ impl Cluster {
     /// Returns the address of server `n` for clients with HTTPS.
     pub(crate) fn https_address(&self, n: usize) -> SocketAddr {
         ([127, 0, 0, 1], self.ports[n][5]).into()
+    }
+
+    /// Returns the addresses at which agents can join the servers.
+    pub(crate) fn gossip_addresses(&self) -> Vec<SocketAddr> {
+        self.ports.iter().map(|ports| ([127, 0, 0, 1], ports[2]).into()).collect()
+    }
+
+    /// Returns the address at which servers of other datacenters can join server `n`.
+    pub(crate) fn wan_address(&self, n: usize) -> SocketAddr {
+        ([127, 0, 0, 1], self.ports[n][3]).into()
     }
 
     /// Returns the leader as a target for plain HTTP.
@@ -219,58 +219,34 @@ impl Cluster {
 
     /// Returns the last log line of a server that has exited, if there is one.
     fn ended(&self) -> Option<String> {
-        let gone = |child: &Child| {
-            let stat = fs::read_to_string(format!("/proc/{}/stat", child.id()));
-            // A zombie process has also ended: its parent has not called `wait` yet.
-            stat.map_or(true, |stat| {
-                stat.rsplit(')').next().is_some_and(|s| s.trim().starts_with('Z'))
-            })
-        };
-        let n = self.children.iter().position(gone)?;
+        let n = self.processes.ended()?;
         let log = fs::read_to_string(self.dir.join(n.to_string()).join("log")).unwrap_or_default();
         Some(log.trim_end().lines().next_back().unwrap_or("its log is empty").to_owned())
     }
 
-    /// Returns the processor time that all servers have used so far.
-    pub(crate) fn cpu(&self) -> Duration {
-        /// Clock ticks per second in the files of /proc. The value is the same on all supported
-        /// Linux systems.
-        const TICKS: u64 = 100;
-        let ticks = |child: &Child| {
-            let stat = fs::read_to_string(format!("/proc/{}/stat", child.id())).ok()?;
-            let fields: Vec<&str> = stat.rsplit(')').next()?.split_whitespace().collect();
-            let number = |at: usize| fields.get(at)?.parse::<u64>().ok();
-            Some(number(11)? + number(12)?)
-        };
-        let all: u64 = self.children.iter().filter_map(ticks).sum();
-        Duration::from_millis(all * 1_000 / TICKS)
+    pub(crate) fn processes(&self) -> &Processes {
+        &self.processes
     }
 
-    /// Returns the resident memory of server 0, in KiB.
+    /// Returns the processor time that all servers have used so far.
+    pub(crate) fn cpu(&self) -> Duration {
+        self.processes.cpu()
+    }
+
+    /// Returns the resident memory of all servers, in KiB.
     pub(crate) fn resident_kib(&self) -> u64 {
-        let of = |child: &Child| {
-            let status = fs::read_to_string(format!("/proc/{}/status", child.id())).ok()?;
-            let line = status.lines().find(|line| line.starts_with("VmRSS:"))?;
-            line.split_whitespace().nth(1)?.parse::<u64>().ok()
-        };
-        self.children.first().and_then(of).unwrap_or(0)
+        self.processes.resident_kib()
     }
 
     pub(crate) fn kind(&self) -> Kind {
         self.program.kind
     }
 
-    /// Kills server 0 with SIGKILL and starts it again.
+    /// Kills the last server with SIGKILL and starts it again.
     pub(crate) fn crash(&mut self) -> Result<(), String> {
-        let failed =
-            |cause: io::Error| format!("cannot kill {}: {cause}", self.program.kind.name());
-        if let Some(mut child) = self.children.pop() {
-            child.kill().map_err(failed)?;
-            child.wait().map_err(failed)?;
-        }
-        let child = self.spawn(0)?;
-        self.children.push(child);
-        Ok(())
+        let name = self.program.kind.name();
+        self.processes.kill_last().map_err(|cause| format!("cannot kill {name}: {cause}"))?;
+        self.spawn(self.ports.len() - 1)
     }
 
     /// Stops the servers and deletes their data.
@@ -280,6 +256,13 @@ impl Cluster {
         // Ignore an error, because the parent directory is deleted at the end in any case.
         let _ = fs::remove_dir_all(dir);
     }
+}
+
+/// Returns the number of connections that a server must accept. Consul does not start if this number
+/// is close to its limit of open files.
+fn connections_max() -> u64 {
+    let files = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
+    files.unwrap_or(u64::MAX).saturating_sub(500).min(100_000)
 }
 
 /// Returns ports that are currently unused.

@@ -1,113 +1,224 @@
-//! Measures how long one change takes to reach a thousand blocking queries.
+//! Measures how long one change takes to reach many blocking queries.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
+use serde_json::json;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::client::Client;
+use super::catalog;
+use super::client::asked;
 use super::cluster::Cluster;
 use super::http::Http;
+use super::http2::Http2;
 use super::load::Run;
+use super::program::Kind;
+use super::redis::Redis;
 
-/// Number of concurrent blocking queries.
-pub(crate) const WATCHERS: usize = 1_000;
 /// Number of changes to measure.
-const CHANGES: u64 = 10;
-/// Time that the clients get to send their next query after all of them have received a response.
-const PARK: Duration = Duration::from_millis(250);
+const CHANGES: u64 = 20;
+/// Time that each client gets to send its next query after all of them have received a response.
+const PARK_EACH: Duration = Duration::from_micros(200);
 /// Time without a response after which a change counts as lost.
 const LOST: Duration = Duration::from_secs(30);
-/// Number of the key that changes. No other measurement uses keys that begin with this number.
-const KEY: u64 = 4_000_000_000;
+/// Name of the key, service or channel that changes. No other measurement uses it.
+const NAME: &str = "fanout";
+/// Maximum number of clients that each get a connection of their own. If there are more, they share
+/// connections of HTTP/2, so that they need fewer open files. Consul supports that only with TLS.
+const CONNECTIONS_MAX: usize = 10_000;
+/// Number of clients that share a connection of HTTP/2.
+const STREAMS: usize = 100;
+
+/// The time at which a client received a response, or the reason why it did not.
+type Heard = Result<Instant, String>;
 
 /// The data that the blocking queries watch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Watched {
     Key,
     Prefix,
+    /// A service with one instance. In Redis, a channel to which the clients subscribe.
+    Service,
 }
 
 impl Watched {
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Key => "change to 1,000 watchers of a key",
-            Self::Prefix => "change to 1,000 watchers of a prefix",
+    /// Returns what can be watched on this kind of server.
+    pub(crate) fn all(kind: Kind) -> &'static [Self] {
+        match kind {
+            Kind::Muster | Kind::Consul => &[Self::Key, Self::Prefix, Self::Service],
+            Kind::Redis => &[Self::Service],
+            Kind::Etcd | Kind::Bare => &[],
         }
     }
 
-    fn path(self) -> String {
-        let how = if self == Self::Key { "" } else { "recurse&" };
-        format!("/v1/kv/bench/{KEY}?{how}wait=5m")
+    pub(crate) fn name(self, watchers: usize) -> String {
+        let what = match self {
+            Self::Key => "key",
+            Self::Prefix => "prefix",
+            Self::Service => "service",
+        };
+        format!("change to {watchers} watchers of a {what}")
+    }
+
+    /// Returns the path of a blocking query, without the index.
+    pub(crate) fn path(self) -> String {
+        match self {
+            Self::Key => format!("/v1/kv/{NAME}?wait=9m"),
+            Self::Prefix => format!("/v1/kv/{NAME}?recurse&wait=9m"),
+            Self::Service => format!("/v1/health/service/{NAME}?wait=9m"),
+        }
+    }
+
+    /// Changes the data. Each call needs another number, because an equal value is no change.
+    pub(crate) async fn change(self, http: &mut Http, number: u64) -> Result<(), String> {
+        let (path, body) = match self {
+            Self::Key | Self::Prefix => (format!("/v1/kv/{NAME}"), value(number)),
+            Self::Service => {
+                let mut body = catalog::registration(NAME, NAME, 0);
+                body["Check"]["Output"] = json!(number.to_string());
+                ("/v1/catalog/register".to_owned(), body.to_string())
+            }
+        };
+        asked(http, "PUT", &path, body.as_bytes()).await.map(drop)
     }
 }
 
-/// Measures the delay of each response, starting just before the change is sent. Also returns the
-/// processor time that the servers used.
-pub(crate) async fn run(cluster: &Cluster, watched: Watched) -> Result<(Run, Duration), String> {
-    let target = cluster.target().await?;
-    let (to, mut writer) = (target.address, Client::connect(&target, 1).await?);
-    writer.put(KEY).await?;
-    // One slot per client is enough, because each client has at most one response in the channel.
-    let (told, mut answers) = mpsc::channel(WATCHERS);
-    let mut watchers = JoinSet::new();
-    for _ in 0..WATCHERS {
-        let told = told.clone();
-        let mut http = Http::connect(to).await.map_err(|cause| cause.to_string())?;
-        watchers.spawn(async move {
-            let mut index = 0;
-            loop {
-                let path = format!("{}&index={index}", watched.path());
-                let Ok((200, _)) = http.ask("GET", &path, b"").await else { return };
-                // Ignore a response whose index shows no change.
-                if http.index() > index {
-                    index = http.index();
-                    if told.send(Instant::now()).await.is_err() {
-                        return;
-                    }
-                }
+/// Returns a value of 256 bytes.
+fn value(number: u64) -> String {
+    format!("{number:0256}")
+}
+
+/// The client that makes the changes.
+enum Writer {
+    Http(Http, Watched),
+    Redis(Redis),
+}
+
+impl Writer {
+    async fn connect(kind: Kind, to: SocketAddr, watched: Watched) -> std::io::Result<Self> {
+        Ok(match kind {
+            Kind::Redis => Self::Redis(Redis::connect(to).await?),
+            _ => Self::Http(Http::connect(to).await?, watched),
+        })
+    }
+
+    async fn change(&mut self, number: u64) -> Result<(), String> {
+        match self {
+            Self::Http(http, watched) => watched.change(http, number).await,
+            Self::Redis(redis) => {
+                let sent =
+                    redis.ask(&[b"PUBLISH", NAME.as_bytes(), value(number).as_bytes()]).await;
+                sent.map(drop).map_err(|cause| cause.to_string())
             }
-        });
+        }
     }
-    drop(told);
-    // The first query of each client returns at once, so wait for these responses first.
-    all(&mut answers).await?;
-    let mut latencies = Vec::new();
-    let mut cpu = Duration::ZERO;
-    for change in 0..CHANGES {
-        tokio::time::sleep(PARK).await;
-        // Write a different value each time, because an equal value would not change the key.
-        writer.set_value(change);
-        let (sent, before) = (Instant::now(), cluster.cpu());
-        writer.put(KEY).await?;
-        let heard = all(&mut answers).await?;
-        latencies.extend(heard.into_iter().map(|at| at.duration_since(sent)));
-        // Wait for the clients' next queries, so that the measured processor time includes them.
-        // Clients send these queries after every change, so the queries are part of the cost of a
-        // change.
-        tokio::time::sleep(PARK).await;
-        cpu += cluster.cpu().saturating_sub(before);
+}
+
+/// Measures the delay of each response, starting just before the change is sent.
+pub(crate) async fn run(cluster: &Cluster, watched: Watched, count: usize) -> Result<Run, String> {
+    let mut shared = None;
+    let (kind, to) = (cluster.kind(), cluster.leader().await?);
+    let failed = |cause: std::io::Error| cause.to_string();
+    let mut writer = Writer::connect(kind, to, watched).await.map_err(failed)?;
+    writer.change(0).await?;
+    // One slot per client is enough, because each client has at most one response in the channel.
+    let (heard, mut answers) = mpsc::channel(count);
+    let mut watchers = JoinSet::new();
+    for number in 0..count {
+        let heard = heard.clone();
+        if kind == Kind::Redis {
+            watchers.spawn(subscribe(Redis::connect(to).await.map_err(failed)?, heard));
+            continue;
+        }
+        if count > CONNECTIONS_MAX && number % STREAMS == 0 {
+            shared = Some(Http2::connect(to, &mut watchers).await.map_err(failed)?);
+        }
+        let watcher = match &shared {
+            Some(shared) => Watcher::Shared(Http2::clone(shared)),
+            None => Watcher::Own(Http::connect(to).await.map_err(failed)?),
+        };
+        watchers.spawn(watch(watcher, watched, heard));
     }
+    drop(heard);
+    // The first request of each client returns at once, so wait for these responses first.
+    all(&mut answers, count).await?;
+    let park = PARK_EACH * u32::try_from(count).unwrap_or(u32::MAX);
+    tokio::time::sleep(park).await;
+    let (mut latencies, before) = (Vec::new(), cluster.cpu());
+    for change in 1..=CHANGES {
+        let sent = Instant::now();
+        writer.change(change).await?;
+        let times = all(&mut answers, count).await?;
+        latencies.extend(times.into_iter().map(|at| at.duration_since(sent)));
+        // Clients send their next queries after every change, so these queries are part of the
+        // processor time of a change.
+        tokio::time::sleep(park).await;
+    }
+    let cpu = cluster.cpu().saturating_sub(before);
     watchers.shutdown().await;
     latencies.sort_unstable();
-    Ok((Run { took: Duration::ZERO, latencies }, cpu))
+    Ok(Run { took: Duration::ZERO, latencies, cpu })
+}
+
+/// The connection of a client that sends blocking queries.
+enum Watcher {
+    Own(Http),
+    Shared(Http2),
+}
+
+impl Watcher {
+    /// Sends a query, and returns the index of the response.
+    async fn ask(&mut self, path: &str) -> Result<u64, String> {
+        match self {
+            Self::Own(http) => asked(http, "GET", path, b"").await.map(drop).map(|()| http.index()),
+            Self::Shared(http) => http.index_of(path).await,
+        }
+    }
+}
+
+/// Sends blocking queries, and reports the time of each response that shows a change.
+async fn watch(mut watcher: Watcher, watched: Watched, heard: mpsc::Sender<Heard>) {
+    let (path, mut index) = (watched.path(), 0);
+    loop {
+        let report = match watcher.ask(&format!("{path}&index={index}")).await {
+            Ok(found) if found <= index => continue,
+            Ok(found) => {
+                index = found;
+                Ok(Instant::now())
+            }
+            Err(error) => Err(error),
+        };
+        let has_failed = report.is_err();
+        if heard.send(report).await.is_err() || has_failed {
+            return;
+        }
+    }
+}
+
+/// Subscribes to the channel, and reports the time of the confirmation and of each message.
+async fn subscribe(mut redis: Redis, heard: mpsc::Sender<Heard>) {
+    let mut received = redis.ask(&[b"SUBSCRIBE", NAME.as_bytes()]).await;
+    while received.is_ok() && heard.send(Ok(Instant::now())).await.is_ok() {
+        received = redis.receive().await;
+    }
 }
 
 /// Waits until each client has received one response. Returns the times of the responses.
-async fn all(answers: &mut mpsc::Receiver<Instant>) -> Result<Vec<Instant>, String> {
-    let mut heard = Vec::with_capacity(WATCHERS);
+async fn all(answers: &mut mpsc::Receiver<Heard>, count: usize) -> Result<Vec<Instant>, String> {
+    let mut times = Vec::with_capacity(count);
     let every = async {
-        while heard.len() < WATCHERS {
+        while times.len() < count {
             match answers.recv().await {
-                Some(at) => heard.push(at),
-                None => return Err("a blocking query was refused".to_owned()),
+                Some(at) => times.push(at?),
+                None => return Err("all watchers have lost their connections".to_owned()),
             }
         }
         Ok(())
     };
     match tokio::time::timeout(LOST, every).await {
-        Ok(ended) => ended.map(|()| heard),
+        Ok(ended) => ended.map(|()| times),
         Err(_) => Err("a change did not reach all watchers".into()),
     }
 }

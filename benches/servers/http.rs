@@ -13,6 +13,10 @@ use super::target::Target;
 
 /// Maximum size of a response, in bytes.
 const ANSWER_BYTES_MAX: usize = 64 << 20;
+/// Maximum number of headers in a response.
+const HEADERS_MAX: usize = 24;
+/// Minimum free space in the buffer before each read, in bytes. Most responses then need one read.
+const READ_BYTES: usize = 16 << 10;
 
 /// A connection with or without TLS.
 trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -73,36 +77,46 @@ impl Http {
         // The TLS stream may have buffered the end of the request.
         self.stream.flush().await?;
         self.answer.clear();
-        let head_end = loop {
-            if let Some(at) = self.answer.windows(4).position(|bytes| bytes == b"\r\n\r\n") {
-                break at + 4;
-            }
+        let head = loop {
             self.more().await?;
-        };
-        let head = String::from_utf8_lossy(&self.answer[..head_end]).to_ascii_lowercase();
-        let status = head.split(' ').nth(1).and_then(|status| status.parse().ok());
-        let status = status.ok_or(io::ErrorKind::InvalidData)?;
-        let number = |name: &str| {
-            let line = head.lines().find_map(|line| line.strip_prefix(name))?;
-            line.trim().parse::<u64>().ok()
-        };
-        self.index = number("x-consul-index:").unwrap_or(0);
-        match number("content-length:") {
-            Some(length) => {
-                let length = usize::try_from(length).unwrap_or(usize::MAX).min(ANSWER_BYTES_MAX);
-                while self.answer.len() < head_end + length {
-                    self.more().await?;
-                }
-                Ok((status, self.answer[head_end..head_end + length].to_vec()))
+            if let Some(head) = Head::parse(&self.answer)? {
+                break head;
             }
-            // Read a chunked response to its end without decoding it, because its content is not
-            // used.
-            None => {
-                while !self.answer.ends_with(b"0\r\n\r\n") {
-                    self.more().await?;
-                }
-                Ok((status, self.answer[head_end..].to_vec()))
+        };
+        self.index = head.index;
+        let body = match head.body_bytes {
+            Some(length) => self.take(head.bytes, length).await?.to_vec(),
+            None => self.chunks(head.bytes).await?,
+        };
+        Ok((head.status, body))
+    }
+
+    /// Waits for a part of the response, and returns it.
+    async fn take(&mut self, at: usize, length: usize) -> io::Result<&[u8]> {
+        while self.answer.len() < at.saturating_add(length) {
+            self.more().await?;
+        }
+        Ok(&self.answer[at..at + length])
+    }
+
+    /// Reads a chunked body (RFC 9112 §7.1) that begins at this position of the response.
+    async fn chunks(&mut self, mut at: usize) -> io::Result<Vec<u8>> {
+        let mut body = Vec::new();
+        loop {
+            let line = httparse::parse_chunk_size(&self.answer[at..]);
+            let httparse::Status::Complete((line_bytes, length)) =
+                line.map_err(|_| io::ErrorKind::InvalidData)?
+            else {
+                self.more().await?;
+                continue;
+            };
+            let length = usize::try_from(length).unwrap_or(usize::MAX).min(ANSWER_BYTES_MAX);
+            // A line break follows each chunk, also the last one, which is empty.
+            body.extend_from_slice(&self.take(at + line_bytes, length + 2).await?[..length]);
+            if length == 0 {
+                return Ok(body);
             }
+            at += line_bytes + length + 2;
         }
     }
 
@@ -118,10 +132,43 @@ impl Http {
     }
 
     async fn more(&mut self) -> io::Result<()> {
+        self.answer.reserve(READ_BYTES);
         let too_long = self.answer.len() > ANSWER_BYTES_MAX;
         if too_long || self.stream.read_buf(&mut self.answer).await? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
         Ok(())
+    }
+}
+
+/// The head of a response.
+struct Head {
+    /// Length of the head in bytes.
+    bytes: usize,
+    status: u16,
+    /// `None` if the body is chunked.
+    body_bytes: Option<usize>,
+    /// `X-Consul-Index`, or 0.
+    index: u64,
+}
+
+impl Head {
+    /// Parses the beginning of a response. Returns `None` if the head is not complete yet.
+    fn parse(received: &[u8]) -> io::Result<Option<Self>> {
+        let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
+        let mut head = httparse::Response::new(&mut headers);
+        let parsed = head.parse(received).map_err(io::Error::other)?;
+        let httparse::Status::Complete(bytes) = parsed else { return Ok(None) };
+        let number = |name: &str| {
+            let header =
+                head.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name))?;
+            std::str::from_utf8(header.value).ok()?.parse::<u64>().ok()
+        };
+        Ok(Some(Self {
+            bytes,
+            status: head.code.ok_or(io::ErrorKind::InvalidData)?,
+            body_bytes: number("content-length").and_then(|length| length.try_into().ok()),
+            index: number("x-consul-index").unwrap_or(0),
+        }))
     }
 }

@@ -6,22 +6,24 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::client::{Client, VALUE_BYTES};
+use super::client::{BULK_KEYS, Client, VALUE_BYTES};
 use super::cluster::{Cluster, PATIENCE};
 use super::load::Work;
 use super::program::Program;
 use super::target::Target;
 
-/// Number of clients that write the keys.
-const LOADERS: u64 = 64;
+/// Number of clients that write the keys, with transactions.
+const LOADERS: u64 = 4;
 /// Time that a server gets to release memory after the keys are written.
 const SETTLE: Duration = Duration::from_secs(5);
 
 /// Measures one server of each kind: writes the keys, measures the server's memory, kills the
 /// server and starts it again.
 pub(crate) async fn run(programs: &[Program], keys: u64, place: &Path) -> Result<(), String> {
+    let groups = keys.div_ceil(BULK_KEYS);
+    let keys = groups * BULK_KEYS;
     println!("{keys} keys of {} bytes on one server\n", VALUE_BYTES);
-    println!("| server | load s | puts/s | memory MiB | kill to first read s | memory MiB |");
+    println!("| server | load s | keys/s | memory MiB | kill to first read s | memory MiB |");
     println!("|---|---|---|---|---|---|");
     // Skip Redis and the bare server: Redis stores nothing on disk here, and the bare server has no
     // data.
@@ -34,8 +36,8 @@ pub(crate) async fn run(programs: &[Program], keys: u64, place: &Path) -> Result
         for loader in 0..LOADERS {
             let mut client = Client::connect(&target, loader).await?;
             loaders.spawn(async move {
-                for key in (loader..keys).step_by(usize::try_from(LOADERS).unwrap_or(1)) {
-                    client.put(key).await?;
+                for group in (loader..groups).step_by(usize::try_from(LOADERS).unwrap_or(1)) {
+                    client.bulk(group).await?;
                 }
                 Ok::<_, String>(())
             });

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use tokio::task::JoinSet;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 
 use super::client::Client;
 use super::program::Kind;
@@ -27,6 +27,8 @@ pub(crate) enum Work {
     GetDefault,
     GetStale,
     GetConsistent,
+    /// Reads a key in another datacenter.
+    GetElsewhere,
     /// Creates a session, acquires and releases a lock, and destroys the session.
     Lock,
     /// Writes 64 keys in one transaction.
@@ -47,6 +49,7 @@ impl Work {
             Self::GetDefault => "get default",
             Self::GetStale => "get stale",
             Self::GetConsistent => "get consistent",
+            Self::GetElsewhere => "get from another datacenter",
             Self::Lock => "lock cycle",
             Self::Bulk => "txn of 64 puts",
             Self::Churn => "register, deregister",
@@ -75,14 +78,18 @@ pub(crate) struct Run {
     pub(crate) took: Duration,
     /// Time of each operation, shortest first.
     pub(crate) latencies: Vec<Duration>,
+    /// Processor time that the servers used for these operations.
+    pub(crate) cpu: Duration,
 }
 
-/// Runs `clients` clients at the same time. The measurement takes `time`.
+/// Runs `clients` clients at the same time. The measurement takes `time`. `cpu` returns the
+/// processor time that the servers have used so far.
 pub(crate) async fn run(
     target: &Target,
     work: Work,
     clients: usize,
     time: Duration,
+    cpu: impl Fn() -> Duration,
 ) -> Result<Run, String> {
     let mut all = JoinSet::new();
     let begin = Instant::now() + WARM_UP;
@@ -102,12 +109,14 @@ pub(crate) async fn run(
             }
         });
     }
+    sleep_until(begin).await;
+    let before = cpu();
     let mut latencies = Vec::new();
     while let Some(ended) = all.join_next().await {
         latencies.extend(ended.map_err(|cause| cause.to_string())??);
     }
     latencies.sort_unstable();
-    Ok(Run { took: time, latencies })
+    Ok(Run { took: time, latencies, cpu: cpu().saturating_sub(before) })
 }
 
 /// Writes every key once, so that reads find them.

@@ -4,6 +4,7 @@
 #![expect(clippy::print_stdout, reason = "the tables are what this program is for")]
 
 mod access;
+mod agents;
 mod bare;
 mod catalog;
 #[path = "../../tests/support/certificates.rs"]
@@ -12,13 +13,18 @@ mod change;
 mod checks;
 mod client;
 mod cluster;
+mod datacenters;
 mod encryption;
 mod fanout;
 mod http;
+mod http2;
+mod idle;
 mod keys;
+mod large_catalog;
 mod load;
 mod options;
 mod park;
+mod processes;
 mod program;
 mod redis;
 mod table;
@@ -28,7 +34,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use cluster::Cluster;
-use load::{Run, Work};
+use load::Work;
 use options::Options;
 use program::{Kind, Program};
 use table::{Figures, Table};
@@ -39,10 +45,6 @@ use target::Target;
 const USUAL: usize = 64;
 /// Number of clients for transactions, each of which writes 64 keys.
 const BULK_CLIENTS: usize = 4;
-/// Number of clients that read from a large catalog.
-const HEALTH_CLIENTS: usize = 16;
-/// The large catalog: 100,000 instances.
-const LARGE: catalog::Size = catalog::Size { services: 10_000, instances: 10, nodes: 1_000 };
 
 fn main() -> Result<(), String> {
     let mut args = std::env::args().skip(1).peekable();
@@ -97,7 +99,9 @@ struct Bench<'a> {
 impl Bench<'_> {
     async fn run(&self, table: &mut Table) -> Result<(), String> {
         let kind = self.program.kind;
-        if kind.is_cluster() {
+        if kind.is_cluster()
+            && ["put", "get", "lock", "catalog"].iter().any(|set| self.options.has(set))
+        {
             let cluster = Cluster::start(self.program, 3, &self.dir.join("three")).await?;
             self.three(&cluster, table).await?;
             cluster.stop();
@@ -117,19 +121,19 @@ impl Bench<'_> {
     /// Runs the measurements that need servers of their own, with much data or with other settings.
     async fn with_own_servers(&self, table: &mut Table) -> Result<(), String> {
         if self.options.has("health") {
-            let cluster = Cluster::start(self.program, 1, &self.dir.join("large")).await?;
-            let target = cluster.target().await?;
-            catalog::fill(&target, LARGE).await?;
-            let work = Work::Health { services: LARGE.services };
-            let what = format!("{} c{HEALTH_CLIENTS}, 100,000 instances", work.name());
-            self.measure(&cluster, &target, work, HEALTH_CLIENTS, &what, table).await?;
-            cluster.stop();
+            large_catalog::run(self, table).await?;
         }
         if self.options.has("access") {
             access::run(self, table).await?;
         }
         if self.options.has("tls") {
             encryption::run(self, table).await?;
+        }
+        if self.options.has("datacenters") {
+            datacenters::run(self, table).await?;
+        }
+        if self.options.has("idle") {
+            idle::run(self, table).await?;
         }
         Ok(())
     }
@@ -190,20 +194,20 @@ impl Bench<'_> {
         }
         if self.options.has("change") && kind.is_consul() {
             let sync_us = load::fdatasync_us(self.dir)?;
-            let (run, cpu) = change::run(cluster).await?;
+            let run = change::run(cluster).await?;
             let what = "status of a check to 1 watcher";
-            table.add(what.into(), kind, figures(&run, cpu, Some(sync_us)));
+            table.add(what.into(), kind, Figures::of(&run, Some(sync_us)));
         }
-        if self.options.has("fanout") && kind.is_consul() {
-            for watched in [fanout::Watched::Key, fanout::Watched::Prefix] {
-                let (run, cpu) = fanout::run(cluster, watched).await?;
-                table.add(watched.name().into(), kind, figures(&run, cpu, None));
+        if self.options.has("fanout") {
+            for watched in fanout::Watched::all(kind) {
+                let run = fanout::run(cluster, *watched, self.options.watchers).await?;
+                table.add(watched.name(self.options.watchers), kind, Figures::of(&run, None));
             }
         }
         if self.options.has("park") && (kind.is_consul() || kind == Kind::Bare) {
-            let parked_kib = Some(park::run(cluster).await?);
+            let each_kib = Some(park::run(cluster).await?);
             let what = format!("{} parked queries", park::PARKED);
-            table.add(what, kind, Figures { parked_kib, ..Figures::default() });
+            table.add(what, kind, Figures { each_kib, ..Figures::default() });
         }
         Ok(())
     }
@@ -233,33 +237,28 @@ impl Bench<'_> {
         what: &str,
         table: &mut Table,
     ) -> Result<(), String> {
+        self.measure_all(|| cluster.cpu(), target, work, clients, what, table).await
+    }
+
+    /// Like [`Bench::measure`], if more than one cluster does the work. `cpu` returns the processor
+    /// time that all of them have used so far.
+    async fn measure_all(
+        &self,
+        cpu: impl Fn() -> Duration,
+        target: &Target,
+        work: Work,
+        clients: usize,
+        what: &str,
+        table: &mut Table,
+    ) -> Result<(), String> {
         let sync_us = load::fdatasync_us(self.dir)?;
-        let before = cluster.cpu();
         let time = Duration::from_secs(self.options.secs);
-        let run = load::run(target, work, clients, time).await?;
-        let cpu = cluster.cpu().saturating_sub(before);
-        table.add(what.to_owned(), cluster.kind(), figures(&run, cpu, Some(sync_us)));
+        let run = load::run(target, work, clients, time, cpu).await?;
+        table.add(what.to_owned(), target.kind, Figures::of(&run, Some(sync_us)));
         Ok(())
     }
 }
 
 fn plural(count: usize) -> &'static str {
     if count == 1 { "" } else { "s" }
-}
-
-fn figures(run: &Run, cpu: Duration, sync_us: Option<f64>) -> Figures {
-    let ops = run.latencies.len();
-    let at = |share: usize| {
-        let nth = (ops * share / 100).min(ops.saturating_sub(1));
-        run.latencies.get(nth).map(|latency| latency.as_secs_f64() * 1e6)
-    };
-    let secs = run.took.as_secs_f64();
-    Figures {
-        ops_s: (secs > 0.0).then(|| ops as f64 / secs),
-        p50_us: at(50),
-        p99_us: at(99),
-        cpu_us: (ops > 0).then(|| cpu.as_secs_f64() * 1e6 / ops as f64),
-        sync_us,
-        ..Figures::default()
-    }
 }

@@ -1,6 +1,15 @@
 //! Command-line options.
 
+use std::fmt::Display;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
+use std::str::FromStr;
+
+use super::agents::AGENTS_MAX;
+use super::large_catalog::PER_NODE;
+
+/// Maximum number of watchers.
+const WATCHERS_MAX: usize = 100_000;
 
 /// The parsed command line.
 pub(crate) struct Options {
@@ -8,14 +17,29 @@ pub(crate) struct Options {
     pub(crate) secs: u64,
     pub(crate) clients: Vec<usize>,
     pub(crate) keys: u64,
+    pub(crate) instances: u64,
+    pub(crate) watchers: usize,
+    pub(crate) agents: u32,
     pub(crate) only: Vec<String>,
     pub(crate) muster: Option<PathBuf>,
     pub(crate) peers: Option<PathBuf>,
 }
 
 /// The available measurements, in the order in which they run.
-const SETS: [&str; 12] = [
-    "put", "get", "lock", "catalog", "bulk", "fanout", "park", "change", "health", "access", "tls",
+const SETS: [&str; 14] = [
+    "put",
+    "get",
+    "lock",
+    "catalog",
+    "bulk",
+    "fanout",
+    "park",
+    "change",
+    "health",
+    "access",
+    "tls",
+    "datacenters",
+    "idle",
     "checks",
 ];
 
@@ -26,6 +50,9 @@ impl Options {
             secs: 3,
             clients: vec![1, 64, 256],
             keys: 0,
+            instances: 100_000,
+            watchers: 1_000,
+            agents: 10,
             only: SETS.map(str::to_owned).to_vec(),
             muster: None,
             peers: None,
@@ -42,6 +69,9 @@ impl Options {
                 "--rounds" => options.rounds = usize::try_from(number()?).unwrap_or(usize::MAX),
                 "--secs" => options.secs = number()?,
                 "--keys" => options.keys = number()?,
+                "--instances" => options.instances = number()?.max(1).next_multiple_of(PER_NODE),
+                "--watchers" => options.watchers = within(&arg, &value, 1..=WATCHERS_MAX)?,
+                "--agents" => options.agents = within(&arg, &value, 1..=AGENTS_MAX)?,
                 "--clients" => {
                     let parsed: Result<_, _> = value.split(',').map(str::parse).collect();
                     options.clients =
@@ -65,4 +95,15 @@ impl Options {
     pub(crate) fn has(&self, set: &str) -> bool {
         self.only.iter().any(|asked| asked == set)
     }
+}
+
+/// Parses the value of the option `name`, which must be a number in this range.
+fn within<T>(name: &str, value: &str, range: RangeInclusive<T>) -> Result<T, String>
+where
+    T: Display + FromStr + PartialOrd,
+{
+    let number = value.parse().ok().filter(|number| range.contains(number));
+    number.ok_or_else(|| {
+        format!("{name}: {value} is not a number from {} to {}", range.start(), range.end())
+    })
 }

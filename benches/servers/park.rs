@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use super::client::Client;
+use super::client::asked;
 use super::cluster::Cluster;
+use super::fanout::Watched;
 use super::http::Http;
 use super::program::Kind;
 
@@ -11,21 +12,18 @@ use super::program::Kind;
 pub(crate) const PARKED: usize = 5_000;
 /// Time to wait until the server's memory usage is stable.
 const SETTLE: Duration = Duration::from_secs(2);
-/// Number of the key that is watched.
-const KEY: u64 = 1;
 
-/// Returns the resident memory for each waiting query including its connection, in KiB.
+/// Returns the resident memory for each query that watches a service, including its connection, in KiB.
 pub(crate) async fn run(cluster: &Cluster) -> Result<f64, String> {
-    let target = cluster.target().await?;
-    let to = target.address;
+    let to = cluster.leader().await?;
     let path = match cluster.kind() {
         Kind::Bare => "/sleep".to_owned(),
         _ => {
-            Client::connect(&target, 1).await?.put(KEY).await?;
-            let path = format!("/v1/kv/bench/{KEY}");
             let mut http = Http::connect(to).await.map_err(|cause| cause.to_string())?;
-            http.ask("GET", &path, b"").await.map_err(|cause| cause.to_string())?;
-            format!("{path}?wait=9m&index={}", http.index())
+            Watched::Service.change(&mut http, 0).await?;
+            let path = Watched::Service.path();
+            asked(&mut http, "GET", &path, b"").await?;
+            format!("{path}&index={}", http.index())
         }
     };
     tokio::time::sleep(SETTLE).await;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use super::load::Run;
 use super::program::Kind;
 
 /// The results of one measurement for one kind of server. A value is `None` if it was not measured.
@@ -16,10 +17,30 @@ pub(crate) struct Figures {
     pub(crate) cpu_us: Option<f64>,
     /// Processor time of all servers in percent of one processor.
     pub(crate) cpu_percent: Option<f64>,
-    /// Resident memory in KiB per waiting blocking query.
-    pub(crate) parked_kib: Option<f64>,
+    /// Resident memory in KiB per waiting blocking query, instance or process.
+    pub(crate) each_kib: Option<f64>,
     /// Time of an fdatasync just before the measurement, in microseconds.
     pub(crate) sync_us: Option<f64>,
+}
+
+impl Figures {
+    /// Returns the figures of a run. `sync_us` is the time of an fdatasync just before it.
+    pub(crate) fn of(run: &Run, sync_us: Option<f64>) -> Self {
+        let ops = run.latencies.len();
+        let at = |share: usize| {
+            let nth = (ops * share / 100).min(ops.saturating_sub(1));
+            run.latencies.get(nth).map(|latency| latency.as_secs_f64() * 1e6)
+        };
+        let secs = run.took.as_secs_f64();
+        Self {
+            ops_s: (secs > 0.0).then(|| ops as f64 / secs),
+            p50_us: at(50),
+            p99_us: at(99),
+            cpu_us: (ops > 0).then(|| run.cpu.as_secs_f64() * 1e6 / ops as f64),
+            sync_us,
+            ..Self::default()
+        }
+    }
 }
 
 type Column = (&'static str, fn(&Figures) -> Option<f64>);
@@ -30,7 +51,7 @@ const COLUMNS: [Column; 7] = [
     ("p99 us", |figures| figures.p99_us),
     ("cpu us/op", |figures| figures.cpu_us),
     ("cpu %", |figures| figures.cpu_percent),
-    ("KiB each", |figures| figures.parked_kib),
+    ("KiB each", |figures| figures.each_kib),
     ("fdatasync us", |figures| figures.sync_us),
 ];
 
@@ -72,7 +93,7 @@ impl Table {
     ) -> fmt::Result {
         let quotients: Vec<String> = COLUMNS
             .into_iter()
-            .filter(|(name, _)| *name != "fdatasync us" && *name != "p50 us")
+            .filter(|(name, _)| *name != "fdatasync us")
             .filter_map(|column| {
                 let own = self.median(what, who, column)?;
                 let base = self.median(base_what, base_who, column)?;

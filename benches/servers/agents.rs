@@ -1,0 +1,98 @@
+//! Starts client agents. Each has a loopback address of its own, and uses the default ports.
+
+use std::fs;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
+
+use super::client::asked;
+use super::cluster::{Cluster, PATIENCE};
+use super::http::Http;
+use super::processes::Processes;
+use super::program::Program;
+
+/// Address of the first agent. The other agents have the following addresses.
+const FIRST: Ipv4Addr = Ipv4Addr::new(127, 77, 0, 1);
+/// Maximum number of agents, so that all addresses begin with `127.77`.
+pub(crate) const AGENTS_MAX: u32 = 65_000;
+/// Pause between the starts of two agents, so that the machine is not overloaded.
+const START_PAUSE: Duration = Duration::from_millis(50);
+/// Number of agents after which the load of the machine is measured again.
+const LOAD_EVERY: u32 = 50;
+/// Duration of this measurement.
+const LOAD_TIME: Duration = Duration::from_secs(1);
+/// Maximum share of the processors that the agents may use. Agents that wait for a processor suspect
+/// each other, which causes even more work, until the machine hardly responds.
+const LOAD_MAX: f64 = 0.6;
+/// Pause between two checks of whether all agents have registered their service.
+const LOOK: Duration = Duration::from_millis(200);
+/// Name of the service of which each agent has one instance.
+const SERVICE: &str = "on-each-agent";
+
+/// Returns the address at which an agent serves HTTP.
+pub(crate) fn address(number: u32) -> SocketAddr {
+    (Ipv4Addr::from_bits(FIRST.to_bits() + number), 8_500).into()
+}
+
+/// Starts agents that join these servers. Returns when the catalog has a healthy instance on each.
+pub(crate) async fn start(
+    program: &Program,
+    servers: &Cluster,
+    count: u32,
+    dir: &Path,
+) -> Result<Processes, String> {
+    let mut agents = Processes::default();
+    for number in 0..count {
+        let (dir, ip) = (dir.join(format!("agent-{number}")), address(number).ip());
+        let settings = json!({
+            "node_name": format!("a{number}"),
+            "data_dir": dir.join("data"),
+            "bind_addr": ip,
+            "client_addr": ip,
+            "retry_join": servers.gossip_addresses(),
+            "log_level": "WARN",
+            "service": {"name": SERVICE, "port": 80},
+        });
+        let (path, mut command) = (dir.join("settings.json"), Command::new(&program.path));
+        command.arg("agent").arg("-config-file").arg(&path);
+        fs::create_dir_all(&dir)
+            .and_then(|()| fs::write(&path, settings.to_string()))
+            .and_then(|()| agents.start(&mut command, &dir.join("log")))
+            .map_err(|cause| format!("cannot start agent {number}: {cause}"))?;
+        sleep(START_PAUSE).await;
+        if number % LOAD_EVERY == LOAD_EVERY - 1 && is_overloaded(&agents).await {
+            return Err(format!("this machine is too small for more than {} agents", number + 1));
+        }
+    }
+    until_healthy(servers, count).await?;
+    Ok(agents)
+}
+
+async fn is_overloaded(agents: &Processes) -> bool {
+    let (before, began) = (agents.cpu(), Instant::now());
+    sleep(LOAD_TIME).await;
+    let busy = agents.cpu().saturating_sub(before).div_duration_f64(began.elapsed());
+    let processors = std::thread::available_parallelism().map_or(1, usize::from);
+    busy > LOAD_MAX * processors as f64
+}
+
+/// Waits until the catalog has healthy instances on exactly this number of agents.
+pub(crate) async fn until_healthy(servers: &Cluster, count: u32) -> Result<(), String> {
+    let mut http = Http::connect(servers.leader().await?).await.map_err(|e| e.to_string())?;
+    let (path, end) = (format!("/v1/health/service/{SERVICE}?passing"), Instant::now() + PATIENCE);
+    loop {
+        let body = asked(&mut http, "GET", &path, b"").await?;
+        let healthy: Vec<Value> = serde_json::from_slice(&body).map_err(|e| e.to_string())?;
+        if healthy.len() == count as usize {
+            return Ok(());
+        }
+        if Instant::now() > end {
+            return Err(format!("{} agents are healthy, and not {count}", healthy.len()));
+        }
+        sleep(LOOK).await;
+    }
+}

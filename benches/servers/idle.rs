@@ -1,0 +1,49 @@
+//! Measures a cluster that gets no requests, and how soon it notices that an agent was killed.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use super::cluster::Cluster;
+use super::processes::Processes;
+use super::table::{Figures, Table};
+use super::{Bench, agents};
+
+/// Number of servers.
+const SERVERS: u32 = 3;
+/// Time for the work that follows the start of a cluster.
+const SETTLE: Duration = Duration::from_secs(15);
+/// Duration of the measurement.
+const MEASURE: Duration = Duration::from_secs(30);
+
+/// Measures the average processor time and memory of a server, and of a client agent.
+pub(crate) async fn run(bench: &Bench<'_>, table: &mut Table) -> Result<(), String> {
+    let (dir, count, kind) = (bench.dir.join("idle"), bench.options.agents, bench.program.kind);
+    let servers = Cluster::start(bench.program, SERVERS as usize, &dir).await?;
+    let mut clients = agents::start(bench.program, &servers, count, &dir).await?;
+    sleep(SETTLE).await;
+    let before = [servers.processes().cpu(), clients.cpu()];
+    sleep(MEASURE).await;
+    let each = |processes: &Processes, before: Duration, count: u32| {
+        let share = processes.cpu().saturating_sub(before).div_duration_f64(MEASURE);
+        Figures {
+            cpu_percent: Some(share * 100.0 / f64::from(count)),
+            each_kib: Some(processes.resident_kib() as f64 / f64::from(count)),
+            ..Figures::default()
+        }
+    };
+    let server = each(servers.processes(), before[0], SERVERS);
+    table.add(format!("idle server, {count} agents"), kind, server);
+    table.add(format!("idle agent, {count} agents"), kind, each(&clients, before[1], count));
+
+    agents::until_healthy(&servers, count).await?;
+    let killed = Instant::now();
+    clients.kill_last().map_err(|cause| format!("cannot kill an agent: {cause}"))?;
+    agents::until_healthy(&servers, count - 1).await?;
+    let noticed =
+        Figures { p50_us: Some(killed.elapsed().as_secs_f64() * 1e6), ..Figures::default() };
+    table.add(format!("killed agent is unhealthy, {count} agents"), kind, noticed);
+    drop(clients);
+    servers.stop();
+    Ok(())
+}

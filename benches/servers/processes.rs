@@ -1,0 +1,74 @@
+//! Running programs, and the processor time and memory that they use.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+/// Duration of a clock tick in the files of /proc. It is the same on all supported Linux systems.
+const TICK: Duration = Duration::from_millis(10);
+
+/// Running programs. They are killed when this value is dropped.
+#[derive(Default)]
+pub(crate) struct Processes(Vec<Child>);
+
+impl Drop for Processes {
+    fn drop(&mut self) {
+        // Ignore errors, which mean that a process has already ended. Kill all processes before
+        // waiting for any, so that none of them has time to react to the end of the others.
+        self.0.iter_mut().for_each(|child| drop(child.kill()));
+        self.0.iter_mut().for_each(|child| drop(child.wait()));
+    }
+}
+
+impl Processes {
+    /// Starts a program, whose output is appended to the file `log`.
+    pub(crate) fn start(&mut self, command: &mut Command, log: &Path) -> io::Result<()> {
+        let log = File::options().create(true).append(true).open(log)?;
+        command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+        self.0.push(command.spawn()?);
+        Ok(())
+    }
+
+    /// Kills the process that was started last, with SIGKILL.
+    pub(crate) fn kill_last(&mut self) -> io::Result<()> {
+        let Some(mut child) = self.0.pop() else { return Ok(()) };
+        child.kill()?;
+        child.wait().map(drop)
+    }
+
+    /// Returns the number of a process that has ended by itself, if there is one.
+    pub(crate) fn ended(&self) -> Option<usize> {
+        // A zombie process has also ended: its parent has not called `wait` yet.
+        self.0.iter().position(|child| status(child).is_none_or(|text| text.starts_with('Z')))
+    }
+
+    /// Returns the processor time that all processes have used so far.
+    pub(crate) fn cpu(&self) -> Duration {
+        let ticks = |child: &Child| {
+            let text = status(child)?;
+            let mut times = text.split_whitespace().skip(11).map(str::parse::<u32>);
+            let (user, system) = (times.next()?.ok()?, times.next()?.ok()?);
+            Some(user + system)
+        };
+        TICK * self.0.iter().filter_map(ticks).sum::<u32>()
+    }
+
+    /// Returns the resident memory of all processes, in KiB. A page that several processes share,
+    /// such as one of the program, counts for each of them.
+    pub(crate) fn resident_kib(&self) -> u64 {
+        let of = |child: &Child| {
+            let status = fs::read_to_string(format!("/proc/{}/status", child.id())).ok()?;
+            let line = status.lines().find(|line| line.starts_with("VmRSS:"))?;
+            line.split_whitespace().nth(1)?.parse::<u64>().ok()
+        };
+        self.0.iter().filter_map(of).sum()
+    }
+}
+
+/// Returns the fields of /proc/PID/stat that follow the name of the program.
+fn status(child: &Child) -> Option<String> {
+    let text = fs::read_to_string(format!("/proc/{}/stat", child.id())).ok()?;
+    Some(text.rsplit(')').next()?.trim_start().to_owned())
+}
