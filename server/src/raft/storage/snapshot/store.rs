@@ -274,9 +274,7 @@ impl SnapshotStore {
             return Ok(state);
         }
         match stored.data {
-            Data::Memory(bytes) => {
-                *self.newest() = Some(Stored::memory(bytes)?);
-            }
+            Data::Memory(bytes) => self.record(Stored::memory(bytes)?),
             Data::File(files, path) => {
                 let directory = path.parent().unwrap_or(&path).to_owned();
                 let file = files.open(&path).map_err(io_error("open", &path))?;
@@ -284,6 +282,15 @@ impl SnapshotStore {
             }
         }
         Ok(state)
+    }
+
+    /// Records a complete snapshot as the newest one, unless there is a newer one. While this server
+    /// writes a snapshot, it may receive a newer one from the leader and purge its log up to there.
+    fn record(&self, stored: Stored) {
+        let mut newest = self.newest();
+        if newest.as_ref().is_none_or(|known| known.meta.last_log_id <= stored.meta.last_log_id) {
+            *newest = Some(stored);
+        }
     }
 
     /// Syncs a written snapshot and gives it its final name. Then removes older snapshots.
@@ -300,7 +307,7 @@ impl SnapshotStore {
                 Stored { meta, ..Stored::file(&files, target.join(FILE))? }
             }
         };
-        *self.newest() = Some(stored.clone());
+        self.record(stored.clone());
         if let Location::Directory(files, snapshots) = &self.location {
             let mut whole = sweep_whole(&**files, snapshots)?;
             whole.truncate(whole.len().saturating_sub(KEPT));

@@ -71,6 +71,18 @@ fn some(bytes: u64) -> Announced {
 }
 
 #[test]
+fn an_older_snapshot_that_is_finished_later_does_not_become_the_newest() {
+    let directory = tempfile::tempdir().expect("temporary directory");
+    for place in [Some(directory.path()), None] {
+        let (snapshots, _) = SnapshotStore::open(place).expect("opened");
+        for index in [60, 50] {
+            snapshots.dump(meta(index), &filled(index)).expect("dumped");
+        }
+        assert_eq!(snapshots.current().expect("there is one").meta, meta(60));
+    }
+}
+
+#[test]
 fn the_newest_snapshot_is_loaded_and_two_are_kept() {
     let directory = tempfile::tempdir().expect("temporary directory");
     let (snapshots, loaded) = SnapshotStore::open(Some(directory.path())).expect("opens");
