@@ -91,10 +91,14 @@ pub(crate) async fn run(
     time: Duration,
     cpu: impl Fn() -> Duration,
 ) -> Result<Run, String> {
+    // Connect all clients first. While others send requests, this could take longer than the warm-up.
+    let mut connected = Vec::with_capacity(clients);
+    for seed in 0..clients {
+        connected.push(Client::connect(target, seed as u64).await?);
+    }
     let mut all = JoinSet::new();
     let begin = Instant::now() + WARM_UP;
-    for seed in 0..clients {
-        let mut client = Client::connect(target, seed as u64).await?;
+    for mut client in connected {
         all.spawn(async move {
             let mut latencies = Vec::new();
             loop {
