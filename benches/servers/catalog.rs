@@ -1,6 +1,6 @@
 //! Content of the catalog for the measurements.
 
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::task::JoinSet;
 
 use super::client::asked;
@@ -32,24 +32,27 @@ pub(crate) fn instance(number: u64) -> String {
     format!("i-{number}")
 }
 
-/// Returns an instance and its check, which is passing.
-fn rows(node: &str, service: &str, number: u64) -> (Value, Value) {
+// The bodies are written as text. `serde_json::Value` would take a fifth as much processor time as
+// the server, with which the client shares the machine.
+
+/// Returns the JSON of an instance and of its check, which is passing.
+fn rows(node: &str, service: &str, number: u64) -> (String, String) {
     let id = instance(number);
-    let row = json!({
-        "ID": id, "Service": service, "Address": "10.0.0.1", "Port": 8_080,
-        "Tags": ["bench", "v1"], "Meta": {"zone": "a", "version": "1.2.3"},
-    });
-    let check = json!({
-        "Node": node, "CheckID": format!("service:{id}"), "Name": "bench", "Status": "passing",
-        "ServiceID": id,
-    });
+    let row = format!(
+        "{{\"ID\":\"{id}\",\"Service\":\"{service}\",\"Address\":\"10.0.0.1\",\"Port\":8080,\
+         \"Tags\":[\"bench\",\"v1\"],\"Meta\":{{\"zone\":\"a\",\"version\":\"1.2.3\"}}}}"
+    );
+    let check = format!(
+        "{{\"Node\":\"{node}\",\"CheckID\":\"service:{id}\",\"Name\":\"bench\",\
+         \"Status\":\"passing\",\"ServiceID\":\"{id}\"}}"
+    );
     (row, check)
 }
 
 /// Returns the body of a request that registers an instance.
-pub(crate) fn registration(node: &str, service: &str, number: u64) -> Value {
+pub(crate) fn registration(node: &str, service: &str, number: u64) -> String {
     let (row, check) = rows(node, service, number);
-    json!({"Node": node, "Address": "10.0.0.1", "Service": row, "Check": check})
+    format!(r#"{{"Node":"{node}","Address":"10.0.0.1","Service":{row},"Check":{check}}}"#)
 }
 
 /// Registers as many nodes, services and instances as `size` says. The instances are spread over
@@ -78,8 +81,8 @@ pub(crate) async fn fill(target: &Target, size: Size) -> Result<(), String> {
         all.spawn(async move {
             for start in (first..total).step_by(step as usize) {
                 let numbers = start..total.min(start + INSTANCES_PER_TXN);
-                let ops: Vec<Value> = numbers.flat_map(|number| set(size, number)).collect();
-                let body = Value::Array(ops).to_string();
+                let ops: Vec<String> = numbers.flat_map(|number| set(size, number)).collect();
+                let body = format!("[{}]", ops.join(","));
                 asked(&mut http, "PUT", "/v1/txn", body.as_bytes()).await?;
             }
             Ok::<_, String>(())
@@ -96,11 +99,11 @@ fn node_name(number: u64) -> String {
 }
 
 /// Returns the operations that create an instance and its check.
-fn set(size: Size, number: u64) -> [Value; 2] {
+fn set(size: Size, number: u64) -> [String; 2] {
     let node = node_name(number % size.nodes);
     let (row, check) = rows(&node, &service(number / size.instances), number);
     [
-        json!({"Service": {"Verb": "set", "Node": node, "Service": row}}),
-        json!({"Check": {"Verb": "set", "Check": check}}),
+        format!(r#"{{"Service":{{"Verb":"set","Node":"{node}","Service":{row}}}}}"#),
+        format!(r#"{{"Check":{{"Verb":"set","Check":{check}}}}}"#),
     ]
 }

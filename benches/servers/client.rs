@@ -101,12 +101,12 @@ impl Client {
         self.churned += 1;
         let (path, body) = if is_registered {
             let id = catalog::instance(number);
-            ("/v1/catalog/deregister", json!({"Node": node, "ServiceID": id}))
+            ("/v1/catalog/deregister", json!({"Node": node, "ServiceID": id}).to_string())
         } else {
             let service = format!("churn-{}", (self.seed + number) % 100);
             ("/v1/catalog/register", catalog::registration(&node, &service, number))
         };
-        asked(self.http()?, "PUT", path, body.to_string().as_bytes()).await.map(drop)
+        asked(self.http()?, "PUT", path, body.as_bytes()).await.map(drop)
     }
 
     pub(crate) async fn put(&mut self, key: u64) -> Result<(), String> {
@@ -197,13 +197,13 @@ impl Client {
             return asked(http, "POST", "/v3/kv/txn", body.as_bytes()).await.map(drop);
         }
         let value = base64(value);
-        let sets: Vec<_> = keys
-            .map(|key| {
-                let key = name(key);
-                format!("{{\"KV\":{{\"Verb\":\"set\",\"Key\":\"{key}\",\"Value\":\"{value}\"}}}}")
-            })
-            .collect();
-        let body = format!("[{}]", sets.join(","));
+        let mut body = String::with_capacity(BULK_KEYS as usize * (value.len() + 64));
+        for key in keys {
+            body.push(if body.is_empty() { '[' } else { ',' });
+            let key = name(key);
+            body.extend([r#"{"KV":{"Verb":"set","Key":""#, &key, r#"","Value":""#, &value, "\"}}"]);
+        }
+        body.push(']');
         asked(http, "PUT", "/v1/txn", body.as_bytes()).await.map(drop)
     }
 }

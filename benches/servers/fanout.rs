@@ -76,7 +76,8 @@ impl Watched {
         let (path, body) = match self {
             Self::Key | Self::Prefix => (format!("/v1/kv/{NAME}"), value(number)),
             Self::Service => {
-                let mut body = catalog::registration(NAME, NAME, 0);
+                let body = catalog::registration(NAME, NAME, 0);
+                let mut body: serde_json::Value = body.parse().map_err(|e| format!("{e}"))?;
                 body["Check"]["Output"] = json!(number.to_string());
                 ("/v1/catalog/register".to_owned(), body.to_string())
             }
