@@ -16,13 +16,15 @@ const SETTLE: Duration = Duration::from_secs(15);
 /// Duration of the measurement.
 const MEASURE: Duration = Duration::from_secs(30);
 
-/// Measures the average processor time and memory of a server, and of a client agent.
+/// Measures the average processor time and memory of a server, and of a client agent. Also measures
+/// a single server without agents, which has no heartbeats to send.
 pub(crate) async fn run(bench: &Bench<'_>, table: &mut Table) -> Result<(), String> {
+    let single = Cluster::start(bench.program, 1, &bench.dir.join("idle-single")).await?;
     let (dir, count, kind) = (bench.dir.join("idle"), bench.options.agents, bench.program.kind);
     let servers = Cluster::start(bench.program, SERVERS as usize, &dir).await?;
     let mut clients = agents::start(bench.program, &servers, count, &dir).await?;
     sleep(SETTLE).await;
-    let before = [servers.processes().cpu(), clients.cpu()];
+    let before = [servers.cpu(), clients.cpu(), single.cpu()];
     sleep(MEASURE).await;
     let each = |processes: &Processes, before: Duration, count: u32| {
         let share = processes.cpu().saturating_sub(before).div_duration_f64(MEASURE);
@@ -33,8 +35,10 @@ pub(crate) async fn run(bench: &Bench<'_>, table: &mut Table) -> Result<(), Stri
         }
     };
     let server = each(servers.processes(), before[0], SERVERS);
-    table.add(format!("idle server, {count} agents"), kind, server);
+    table.add(format!("idle server, 3 servers, {count} agents"), kind, server);
     table.add(format!("idle agent, {count} agents"), kind, each(&clients, before[1], count));
+    table.add("idle server, 1 server".to_owned(), kind, each(single.processes(), before[2], 1));
+    single.stop();
 
     agents::until_healthy(&servers, count).await?;
     let killed = Instant::now();
