@@ -1,5 +1,6 @@
 //! The `muster` binary.
 
+mod allocator;
 mod auto_encrypt;
 mod child;
 mod cli;
@@ -15,13 +16,6 @@ mod watch;
 mod watches;
 
 use std::process::ExitCode;
-
-use mimalloc::MiMalloc;
-
-/// This allocator reduces the processor time of a KV write by a tenth, compared with the system's
-/// allocator.
-#[global_allocator]
-static ALLOCATOR: MiMalloc = MiMalloc;
 
 fn main() -> ExitCode {
     #[cfg(all(target_env = "gnu", target_feature = "crt-static"))]

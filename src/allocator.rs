@@ -1,0 +1,88 @@
+//! The memory allocator, mimalloc. It reduces the processor time of a KV write by a tenth, compared
+//! with the system's allocator.
+//!
+//! The crate `mimalloc` asks for an aligned block in every call. For most sizes, mimalloc then takes
+//! a slower path and returns a block of the next larger size. This module only asks for an alignment
+//! if ordinary blocks do not have it anyway.
+#![expect(unsafe_code, reason = "an allocator cannot be written without it")]
+
+use std::alloc::{GlobalAlloc, Layout};
+
+use libmimalloc_sys::{
+    mi_free, mi_malloc, mi_malloc_aligned, mi_realloc_aligned, mi_zalloc, mi_zalloc_aligned,
+};
+
+/// Alignment in bytes that all of mimalloc's blocks have.
+const ALIGNMENT: usize = size_of::<usize>();
+
+struct Allocator;
+
+#[global_allocator]
+static ALLOCATOR: Allocator = Allocator;
+
+// SAFETY: each function returns null, or a block of mimalloc with the size and the alignment that
+// were requested. None of them unwinds.
+unsafe impl GlobalAlloc for Allocator {
+    #[inline]
+    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        // SAFETY: both functions accept any size, and the alignment of a layout is a power of two.
+        unsafe {
+            match layout.align() {
+                ..=ALIGNMENT => mi_malloc(layout.size()).cast(),
+                alignment => mi_malloc_aligned(layout.size(), alignment).cast(),
+            }
+        }
+    }
+
+    #[inline]
+    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        // SAFETY: as in `alloc`.
+        unsafe {
+            match layout.align() {
+                ..=ALIGNMENT => mi_zalloc(layout.size()).cast(),
+                alignment => mi_zalloc_aligned(layout.size(), alignment).cast(),
+            }
+        }
+    }
+
+    #[inline]
+    unsafe fn realloc(&self, block: *mut u8, layout: Layout, bytes: usize) -> *mut u8 {
+        // This function already skips the slower path for small alignments.
+        // SAFETY: the caller guarantees that the block comes from this allocator and is not freed.
+        unsafe { mi_realloc_aligned(block.cast(), bytes, layout.align()).cast() }
+    }
+
+    #[inline]
+    unsafe fn dealloc(&self, block: *mut u8, _: Layout) {
+        // SAFETY: as in `realloc`.
+        unsafe { mi_free(block.cast()) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn blocks_have_the_requested_alignment_and_keep_it_when_they_grow() {
+        for alignment in (0..=12).map(|power| 1_usize << power) {
+            for bytes in [1, 7, 8, 24, 40, 100, 1_000, 5_000, 300_000] {
+                let layout = Layout::from_size_align(bytes, alignment).expect("valid");
+                let larger = Layout::from_size_align(bytes * 3, alignment).expect("valid");
+                let is_aligned = |at: *mut u8| !at.is_null() && at.addr().is_multiple_of(alignment);
+                // SAFETY: no size is 0. Each block is checked before it is used, and freed once.
+                unsafe {
+                    let (plain, zeroed) = (ALLOCATOR.alloc(layout), ALLOCATOR.alloc_zeroed(layout));
+                    assert!(is_aligned(plain) && is_aligned(zeroed), "{layout:?}");
+                    plain.write_bytes(7, bytes);
+                    let grown = ALLOCATOR.realloc(plain, layout, larger.size());
+                    assert!(is_aligned(grown), "{larger:?}");
+                    assert_eq!(std::slice::from_raw_parts(grown, bytes), vec![7; bytes]);
+                    assert_eq!(std::slice::from_raw_parts(zeroed, bytes), vec![0; bytes]);
+                    ALLOCATOR.dealloc(grown, larger);
+                    ALLOCATOR.dealloc(zeroed, layout);
+                }
+            }
+        }
+    }
+}
