@@ -62,8 +62,12 @@ pub fn first_value(body: &[u8]) -> Result<Value, InputError> {
 /// Like [`first_value`], but the result refers to the texts in the body and does not copy them,
 /// which is much cheaper.
 pub fn first_body_value(body: &[u8]) -> Result<BodyValue<'_>, InputError> {
-    BodyValue::deserialize(&mut serde_json::Deserializer::from_slice(body))
-        .or_else(|_| first_value(body).map(BodyValue::from))
+    // Checking the whole body for UTF-8 is faster than letting serde check each string.
+    let parse = |text| BodyValue::deserialize(&mut serde_json::Deserializer::from_str(text)).ok();
+    match std::str::from_utf8(body).ok().and_then(parse) {
+        Some(value) => Ok(value),
+        None => first_value(body).map(BodyValue::from),
+    }
 }
 
 /// Replaces invalid characters by U+FFFD, as Go does. Bytes that are not UTF-8 and escapes of
@@ -170,6 +174,7 @@ impl<'a, V: JsonValue> Object<'a, V> {
     }
 
     /// Returns whether the field was given. A field that is `null` counts as given.
+    #[inline]
     pub fn has(&self, name: &str) -> bool {
         self.left.iter().any(|(key, _)| key.eq_ignore_ascii_case(name))
     }
@@ -179,6 +184,10 @@ impl<'a, V: JsonValue> Object<'a, V> {
     /// several times, its last value counts. As in Go, a `null` after another value only counts if
     /// that value is a list or an object.
     pub fn take_nullable(&mut self, names: &[&str]) -> Option<&'a V> {
+        // Most fields are absent.
+        if !names.iter().any(|name| self.has(name)) {
+            return None;
+        }
         // The value that counts so far, and the position of its name in `names`.
         let mut found: Option<(usize, &'a V)> = None;
         self.left.retain(|(key, value)| {

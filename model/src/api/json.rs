@@ -6,10 +6,10 @@ mod string;
 use std::fmt::{Display, Write as _};
 
 use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
 use unicode_properties::{GeneralCategory, UnicodeGeneralCategory};
 
 use self::string::write_string;
+use super::fast_base64;
 
 /// JSON text under construction. All nested values share one buffer.
 #[derive(Debug, Default)]
@@ -263,7 +263,7 @@ fn eight_digits(value: u64) -> u64 {
 pub(crate) fn write_base64(out: &mut Vec<u8>, bytes: &[u8]) {
     let start = out.len();
     out.resize(start + bytes.len().div_ceil(3) * 4, 0);
-    let written = BASE64_STANDARD.encode_slice(bytes, &mut out[start..]);
+    let written = fast_base64::engine().encode_slice(bytes, &mut out[start..]);
     written.expect("the space has the length of the text");
 }
 

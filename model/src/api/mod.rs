@@ -29,6 +29,7 @@ pub mod connect;
 pub mod coordinate;
 pub mod definition;
 pub mod event;
+mod fast_base64;
 pub mod input;
 pub mod json;
 pub mod kv;

@@ -3,7 +3,7 @@
 use super::input::{InputError, JsonValue, Object};
 use super::metadata::{self, Reserved};
 use super::{definition, proxy};
-use crate::id::Name;
+use crate::id::{LogIndex, Name};
 use crate::row::{
     CheckV1, LocalityV1, NameMap, NodeV1, ServiceAddressV1, ServiceV1, Status, WeightsV1,
 };
@@ -203,7 +203,8 @@ pub(crate) fn read_service<V: JsonValue>(value: &V, node: &str) -> Result<Servic
         proxy_json: proxy::normalised(object.take(&["Proxy"]).map(V::to_serde).as_deref(), "")?,
         connect_native,
         locality: locality(object.take(&["Locality"]))?,
-        ..ServiceV1::default()
+        create_index: LogIndex::ZERO,
+        modify_index: LogIndex::ZERO,
     };
     object.ignore(&["CreateIndex", "ModifyIndex", "PeerName"]);
     refuse_tenants(&mut object)?;
@@ -301,7 +302,8 @@ pub(crate) fn read_check<V: JsonValue>(
         timeout: object.text(&["Timeout"])?.into(),
         exposed_port: u16_field(&mut object, "ExposedPort")?,
         definition_json: definition.json,
-        ..CheckV1::default()
+        create_index: LogIndex::ZERO,
+        modify_index: LogIndex::ZERO,
     };
     object.ignore(&["CreateIndex", "ModifyIndex", "PeerName"]);
     refuse_tenants(&mut object)?;

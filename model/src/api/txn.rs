@@ -1,16 +1,15 @@
 //! Parses the body of `/v1/txn` into operations and encodes the response.
 
 use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
 use bytes::{Bytes, BytesMut};
 
 use super::catalog::{self, EmptyList};
 use super::input::{InputError, JsonValue, Object, View};
 use super::json::{Fields, Json};
-use super::kv;
 use super::registration::{
     RegistrationError, locality, names, read_check, read_service, uuid_fault,
 };
+use super::{fast_base64, kv};
 use crate::id::{LogIndex, Name};
 use crate::row::NodeV1;
 use crate::rpc::{Meta, TxnOp};
@@ -26,7 +25,7 @@ pub(crate) fn base64(text: &str) -> Result<Vec<u8>, InputError> {
     // Fast path, about ten times as fast as the loop below. If it fails, the text may still be
     // valid base64 with line breaks, which the loop can decode. For invalid base64, the loop finds
     // the position of the error.
-    if let Ok(bytes) = BASE64_STANDARD.decode(text) {
+    if let Ok(bytes) = fast_base64::engine().decode(text) {
         return Ok(bytes);
     }
     let mut out = Vec::with_capacity(text.len() / 4 * 3);
@@ -120,7 +119,7 @@ impl Texts {
         let bytes_max = text.len().div_ceil(4) * 3;
         self.reserve(bytes_max);
         self.free.resize(bytes_max, 0);
-        let Ok(length) = BASE64_STANDARD.decode_slice(text, &mut self.free) else {
+        let Ok(length) = fast_base64::engine().decode_slice(text, &mut self.free) else {
             self.free.clear();
             return base64(text).map(Bytes::from);
         };
@@ -345,7 +344,7 @@ mod tests {
             let body: Vec<_> = texts(bytes)
                 .map(|text| {
                     let key = format!("k{}", "x".repeat(text.len()));
-                    json!({"KV": {"Verb": "set", "Key": key, "Value": BASE64_STANDARD.encode(text)}})
+                    json!({"KV": {"Verb": "set", "Key": key, "Value": fast_base64::engine().encode(text)}})
                 })
                 .collect();
             let ops = operations(&json!(body)).expect("readable");

@@ -2,12 +2,17 @@
 
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
+use std::marker::PhantomData;
 use std::ops::Index;
 use std::{fmt, slice, vec};
 
+use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::id::Name;
+
+/// Maximum number of entries for which memory is reserved before they are decoded.
+const RESERVED_MAX: usize = 64;
 
 /// A map with names as keys, stored as a sorted array without unused space. Most maps in rows have
 /// only a few entries, but a `BTreeMap` always allocates space for 11. Both have the same encoding.
@@ -60,6 +65,12 @@ impl<V> SortedMap<V> {
     /// Returns the entries, ordered by key.
     pub fn iter(&self) -> Iter<'_, V> {
         self.into_iter()
+    }
+
+    /// Lets `share` replace the names in each entry by equal ones, to save memory. It must not
+    /// change the text of a key.
+    pub fn share_names(&mut self, mut share: impl FnMut(&mut Name, &mut V)) {
+        self.0.iter_mut().for_each(|(key, value)| share(key, value));
     }
 
     /// Returns the keys in order.
@@ -140,8 +151,26 @@ impl<V: Serialize> Serialize for SortedMap<V> {
 
 impl<'de, V: Deserialize<'de>> Deserialize<'de> for SortedMap<V> {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        let entries = BTreeMap::<Name, V>::deserialize(from)?;
-        Ok(Self(entries.into_iter().collect()))
+        struct Entries<V>(PhantomData<V>);
+
+        impl<'de, V: Deserialize<'de>> Visitor<'de> for Entries<V> {
+            type Value = SortedMap<V>;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("a map")
+            }
+
+            fn visit_map<A: MapAccess<'de>>(self, mut from: A) -> Result<Self::Value, A::Error> {
+                let announced = from.size_hint().unwrap_or(0);
+                let mut entries = Vec::with_capacity(announced.min(RESERVED_MAX));
+                while let Some(entry) = from.next_entry()? {
+                    entries.push(entry);
+                }
+                Ok(entries.into_iter().collect())
+            }
+        }
+
+        from.deserialize_map(Entries(PhantomData))
     }
 }
 
