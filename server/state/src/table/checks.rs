@@ -7,7 +7,7 @@ use model::row::{CheckV1, Status};
 use model::{LogIndex, Name};
 
 use super::record::{Record, Rows, cap_both, on_node, reindex, reindex_key};
-use super::row_names::{ByInstance, ByNode, ByService, RowNames, store};
+use super::row_names::{ByInstance, ByNode, ByService, NodeAndId, RowNames, store};
 use crate::change::{Change, Row, Table};
 use crate::fold::{empty, fold};
 use crate::hash::RunningHash;
@@ -15,11 +15,15 @@ use crate::intern::Interner;
 use crate::state::Space;
 use crate::watch::{Touched, Watched};
 
+/// The default id of an instance's only check is this text, followed by the id of the instance.
+const DEFAULT_ID: &str = "service:";
+
 /// Rows by node and id.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Checks {
     rows: OrdMap<ByNode, Arc<CheckV1>>,
-    /// Does not contain node-level checks.
+    /// Does not contain node-level checks. Also omits checks with the [default id](DEFAULT_ID),
+    /// which can be found in `rows`. Most checks have this id.
     by_instance: OrdSet<ByInstance>,
     /// Node-level checks. They have a map of their own, because a read of a service looks up the
     /// checks of the node for each instance, and a small map is faster to search.
@@ -33,7 +37,7 @@ pub(crate) struct Checks {
 
 impl Checks {
     pub(crate) fn get(&self, node: &Name, id: &Name) -> Option<&Arc<CheckV1>> {
-        self.rows.get(&ByNode::new(node, id))
+        self.rows.get(&NodeAndId(node, id))
     }
 
     /// Checks on a node, including those of its instances, ordered by id.
@@ -70,13 +74,21 @@ impl Checks {
             instance: Name::clone(service_id),
             ..RowNames::default()
         };
-        let of_instance = self
+        let mut found: Vec<(&Name, &Arc<CheckV1>)> = self
             .by_instance
             .range(ByInstance::from(first)..)
             .take_while(move |key| key.node == *node && key.instance == *service_id)
-            .filter_map(move |key| self.rows.get(&ByNode(Arc::clone(&key.0))));
+            .filter_map(move |key| Some((&key.id, self.get(node, &key.id)?)))
+            .collect();
+        let default_id: Name = [DEFAULT_ID, service_id].concat().into();
+        if let Some((key, row)) = self.rows.get_key_value(&NodeAndId(node, &default_id))
+            && !service_id.is_empty()
+            && fold(&row.service_id) == *service_id
+        {
+            found.insert(found.partition_point(|(id, _)| **id < default_id), (&key.id, row));
+        }
         let of_node = service_id.is_empty().then(|| self.of_node(node));
-        of_instance.chain(of_node.into_iter().flatten())
+        found.into_iter().map(|(_, row)| row).chain(of_node.into_iter().flatten())
     }
 
     /// Checks of all instances of a service, ordered by node and id.
@@ -124,7 +136,7 @@ impl Checks {
     }
 
     pub(crate) fn remove(&mut self, node: &Name, id: &Name) -> Option<Arc<CheckV1>> {
-        let (ByNode(names), row) = self.rows.remove_with_key(&ByNode::new(node, id))?;
+        let (ByNode(names), row) = self.rows.remove_with_key(&NodeAndId(node, id))?;
         self.changed(&names, Some(&row), None);
         Some(row)
     }
@@ -159,7 +171,8 @@ impl Checks {
         reindex(&mut self.by_service, old_names.and_then(by_service), new_key.zip(new.cloned()));
 
         let by_instance = |names: &Arc<RowNames>| {
-            (!names.instance.is_empty()).then(|| ByInstance(Arc::clone(names)))
+            let has_default_id = names.id.strip_prefix(DEFAULT_ID) == Some(&names.instance);
+            (!names.instance.is_empty() && !has_default_id).then(|| ByInstance(Arc::clone(names)))
         };
         reindex_key(
             &mut self.by_instance,
@@ -319,20 +332,22 @@ mod tests {
         const STATUSES: [Status; 3] = [Status::Passing, Status::Warning, Status::Critical];
         let nodes = ["n1", "n2"].map(Name::from);
         let instances = ["", "a", "b"].map(Name::from);
+        // A check with a default id may also belong to another instance, or to the node.
+        let ids = ["c", "service:", "service:a", "Service:B", "service:a:1", "t", "u"];
         let mut checks = Checks::default();
         for step in 0..300 {
             let instance = &instances[step / 3 % 3];
             let service = if instance.is_empty() { "" } else { ["db", "web"][step / 4 % 2] };
             let row = CheckV1 {
                 node: Name::clone(&nodes[step % 2]),
-                id: format!("c{}", step % 7).into(),
+                id: ids[step % 7].into(),
                 service_id: Name::clone(instance),
                 service_name: service.into(),
                 status: STATUSES[step / 5 % 3],
                 ..CheckV1::default()
             };
             match step % 11 {
-                0 => _ = checks.remove(&row.node, &row.id),
+                0 => _ = checks.remove(&row.node, &fold(&row.id)),
                 _ => _ = checks.put(row.into()),
             }
             checks.verify().expect("the indexes follow from the rows");

@@ -6,6 +6,7 @@ use std::cmp::Ordering;
 use std::ops::Deref;
 use std::sync::Arc;
 
+use equivalent::{Comparable, Equivalent};
 use imbl::OrdMap;
 use model::Name;
 
@@ -82,6 +83,21 @@ impl ByNode {
     pub(crate) fn new(node: &Name, id: &Name) -> Self {
         let (node, id) = (Name::clone(node), Name::clone(id));
         RowNames { node, id, service: empty(), instance: empty() }.into()
+    }
+}
+
+/// Finds a [`ByNode`] by its node and its id, without allocating a key.
+pub(super) struct NodeAndId<'a>(pub(super) &'a Name, pub(super) &'a Name);
+
+impl Comparable<ByNode> for NodeAndId<'_> {
+    fn compare(&self, key: &ByNode) -> Ordering {
+        compare(self.0, &key.node).then_with(|| compare(self.1, &key.id))
+    }
+}
+
+impl Equivalent<ByNode> for NodeAndId<'_> {
+    fn equivalent(&self, key: &ByNode) -> bool {
+        self.compare(key).is_eq()
     }
 }
 

@@ -11,7 +11,7 @@ use model::{LogIndex, Name};
 use serde::Deserialize;
 
 use super::record::{Record, Rows, cap_both, map_bytes, on_node, reindex, reindex_key};
-use super::row_names::{ByNode, ByService, RowNames, store};
+use super::row_names::{ByNode, ByService, NodeAndId, RowNames, store};
 use super::tag_index::TagIndex;
 use crate::change::{Change, Table};
 use crate::fold::{empty, fold, fold_str, ip};
@@ -54,7 +54,7 @@ pub(crate) fn connect_target(row: &ServiceV1) -> Option<Name> {
 
 impl Services {
     pub(crate) fn get(&self, node: &Name, id: &Name) -> Option<&Arc<ServiceV1>> {
-        self.rows.get(&ByNode::new(node, id))
+        self.rows.get(&NodeAndId(node, id))
     }
 
     /// Instances on a node, ordered by id.
@@ -118,7 +118,7 @@ impl Services {
     }
 
     pub(crate) fn remove(&mut self, node: &Name, id: &Name) -> Option<Arc<ServiceV1>> {
-        let (ByNode(names), row) = self.rows.remove_with_key(&ByNode::new(node, id))?;
+        let (ByNode(names), row) = self.rows.remove_with_key(&NodeAndId(node, id))?;
         self.changed(&names, Some(&row), None);
         Some(row)
     }
@@ -281,14 +281,10 @@ impl Record for Arc<ServiceV1> {
         }
         row.tags.iter_mut().for_each(|tag| names.name(tag));
         row.meta.iter_mut().for_each(|map| names.map(map));
-        row.tagged_addresses = std::mem::take(&mut row.tagged_addresses)
-            .into_iter()
-            .map(|(mut tag, mut address)| {
-                names.name(&mut tag);
-                names.name(&mut address.address);
-                (tag, address)
-            })
-            .collect();
+        row.tagged_addresses.share_names(|tag, address| {
+            names.name(tag);
+            names.name(&mut address.address);
+        });
     }
 
     fn cap_indexes(&mut self, cap: LogIndex) {

@@ -67,9 +67,14 @@ impl TagIndex {
 
 /// Counts one more use. Returns true if it is the first.
 fn count<K: Ord + Clone>(uses: &mut OrdMap<K, usize>, key: K) -> bool {
-    let count = uses.entry(key).or_insert(0);
-    *count += 1;
-    *count == 1
+    // `OrdMap::entry` would search twice for a known key.
+    match uses.get_mut(&key) {
+        Some(count) => {
+            *count += 1;
+            false
+        }
+        None => uses.insert(key, 1).is_none(),
+    }
 }
 
 /// Counts one use less. Returns true if it was the last.
