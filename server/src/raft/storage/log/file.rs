@@ -55,7 +55,7 @@ const UNFINISHED: &str = "raft.new";
 /// Size of redb's page cache in bytes. Most reads of log entries are served from memory and need no
 /// cache. The cache only holds the inner tree pages that each commit reads. A larger cache would
 /// only cost memory.
-const CACHE_BYTES: usize = 8 << 20;
+const CACHE_BYTES: usize = 4 << 20;
 
 /// The value that the database stores under the key `format`: the log's format, the release that
 /// wrote it, and the log's owner.
