@@ -26,15 +26,15 @@ impl Node {
             .filter(|(id, _)| **id != without && peer_stats::votes(&configuration, id))
             .map(|(id, node)| self.obstacle(*id, node.address))
             .collect();
-        let (mut missing, mut obstacles) = (answers.len() / 2 + 1, Vec::new());
+        let (mut missing, mut first_obstacle) = (answers.len() / 2 + 1, None);
         while let Some(obstacle) = answers.next().await {
             match obstacle {
-                Some(obstacle) => obstacles.push(obstacle),
+                Some(obstacle) => first_obstacle = first_obstacle.or(Some(obstacle)),
                 None if missing == 1 => return Ok(()),
                 None => missing -= 1,
             }
         }
-        match obstacles.first() {
+        match first_obstacle {
             Some(obstacle) => {
                 Err(rejected(format!("without {without} there would be no majority: {obstacle}")))
             }
