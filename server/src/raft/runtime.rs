@@ -10,12 +10,11 @@ use std::io;
 use std::sync::Arc;
 
 use rt::Tasks;
-use tokio::runtime::{Builder, Handle, RuntimeFlavor};
+use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
-use tokio::task::block_in_place;
 
-/// An async runtime with its own thread. During [`run_long`], it has a second one. The threads end
-/// when the last clone of this value is dropped.
+/// An async runtime with its own thread. The thread ends when the last clone of this value is
+/// dropped.
 #[derive(Clone)]
 pub(super) struct RaftRuntime {
     handle: Handle,
@@ -25,19 +24,13 @@ pub(super) struct RaftRuntime {
 impl RaftRuntime {
     /// Starts the thread.
     pub(super) fn open() -> io::Result<Self> {
-        // `run_long` needs this kind of runtime, even with a single thread.
-        let runtime = Builder::new_multi_thread()
-            .worker_threads(1)
-            .thread_name("raft")
-            .enable_all()
-            .build()?;
+        // The name is that of the threads for blocking work.
+        let runtime =
+            Builder::new_current_thread().thread_name("raft-blocking").enable_all().build()?;
         let handle = runtime.handle().clone();
         let (open, closed) = oneshot::channel::<()>();
-        // A tokio runtime must not be dropped on one of its own threads or on those of another
-        // runtime. Therefore this separate thread waits until the last clone is dropped, and then
-        // shuts the runtime down.
-        std::thread::Builder::new().name("raft-runtime".to_owned()).spawn(move || {
-            let _ = closed.blocking_recv();
+        std::thread::Builder::new().name("raft".to_owned()).spawn(move || {
+            let _ = runtime.block_on(closed);
             runtime.shutdown_background();
         })?;
         Ok(Self { handle, _open: Arc::new(open) })
@@ -66,22 +59,8 @@ impl RaftRuntime {
     }
 }
 
-/// Runs work that may keep the thread busy for long. Meanwhile, another thread runs Raft's other
-/// tasks, so that heartbeats are sent and answered in time. Waking that thread costs more than a
-/// short piece of work, so run short work directly.
-///
-/// If the caller's runtime cannot do this, as in simulations, the other tasks have to wait.
-pub(super) fn run_long<T>(work: impl FnOnce() -> T) -> T {
-    match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
-        Ok(RuntimeFlavor::MultiThread) => block_in_place(work),
-        _ => work(),
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
     #[tokio::test]
@@ -93,19 +72,5 @@ mod tests {
         assert_ne!(name(), Some("raft".to_owned()));
         assert_eq!(runtime.run(&tasks, async { panic!("a defect") }).await, None::<()>);
         drop(runtime);
-    }
-
-    #[tokio::test]
-    async fn other_tasks_run_during_long_work() {
-        let (runtime, tasks) = (RaftRuntime::open().expect("threads"), Tasks::new());
-        let (ask, asked) = std::sync::mpsc::channel();
-        let long = runtime.run(&tasks, async move {
-            // This work ends only when another task has run.
-            run_long(move || asked.recv_timeout(Duration::from_secs(60)))
-        });
-        let other = runtime.run(&tasks, async move { ask.send(7) });
-        let (long, other) = tokio::join!(long, other);
-        assert_eq!((long, other), (Some(Ok(7)), Some(Ok(()))));
-        assert_eq!(run_long(|| 8), 8, "without such a runtime");
     }
 }

@@ -14,7 +14,6 @@ use super::inbound::{Inbound, broken, convert, off};
 use crate::raft::encoding::{SnapshotAnswerV1, SnapshotOpenV1, message};
 use crate::raft::errors;
 use crate::raft::metrics;
-use crate::raft::runtime::run_long;
 use crate::raft::storage::log::Stepping;
 use crate::raft::storage::snapshot::{Announced, Incoming, SnapshotStore};
 use crate::raft::types::{SnapshotMeta, TypeConfig, Vote};
@@ -120,7 +119,9 @@ impl Inbound {
         let installed = self.raft.install_full_snapshot(vote, snapshot).await;
         // openraft rejects the snapshot if this server has newer data by now. In that case,
         // dropping the snapshot here frees the memory of a whole state.
-        run_long(|| drop(stored));
+        if self.stepping == Stepping::Threads {
+            self.off(|| drop(stored)).await?;
+        }
         installed.map_err(|fatal| errors::of_fatal(&fatal))
     }
 }

@@ -1,5 +1,6 @@
-//! Estimates which commands take long to apply. While they are applied, another thread must run
-//! Raft's other tasks, so that heartbeats are sent and answered in time.
+//! Estimates which commands take long to apply. They are applied on another thread (see
+//! `apply_thread`), so that heartbeats are sent and answered in time. Waking that thread costs more
+//! than a short command, so Raft's own thread applies all others.
 
 use model::LogIndex;
 use model::command::{
@@ -21,12 +22,20 @@ const BYTES_MAX: usize = 1 << 20;
 
 /// Returns whether applying these commands to the state may take longer than about a millisecond.
 /// `bytes` is the size of their encodings.
-pub(super) fn takes_long(commands: &[(LogIndex, EnvelopeV1)], bytes: usize, state: &State) -> bool {
-    let changes_few = |(_, envelope): &(LogIndex, EnvelopeV1)| changes_few_rows(envelope, state);
-    let is_kv =
-        |(_, envelope): &(LogIndex, EnvelopeV1)| matches!(envelope.command, Command::KvV1(_));
-    let commands_max = if commands.iter().all(is_kv) { KEYS_MAX } else { COMMANDS_MAX };
-    bytes > BYTES_MAX || commands.len() > commands_max || !commands.iter().all(changes_few)
+pub(super) fn takes_long<'a>(
+    commands: impl IntoIterator<Item = &'a (LogIndex, EnvelopeV1)>,
+    bytes: usize,
+    state: &State,
+) -> bool {
+    let (mut count, mut commands_max) = (0, KEYS_MAX);
+    bytes > BYTES_MAX
+        || commands.into_iter().any(|(_, envelope)| {
+            count += 1;
+            if !matches!(envelope.command, Command::KvV1(_)) {
+                commands_max = COMMANDS_MAX;
+            }
+            count > commands_max || !changes_few_rows(envelope, state)
+        })
 }
 
 /// Returns whether a command can only change a few rows. Returns false for rarely used commands,

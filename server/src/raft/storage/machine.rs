@@ -1,33 +1,25 @@
-//! Applies committed entries to the state machine, publishes the new state, responds to the writers
-//! and wakes blocking queries, in this order.
-//!
-//! A blocking query therefore sees the change that woke it. Writers get their responses before the
-//! blocking queries are woken, because thousands of queries may watch the same data and waking them
-//! takes time.
+//! The state machine that openraft drives, and the published state that the rest of the server
+//! reads. Module `batch` applies the entries.
 
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use arc_swap::ArcSwap;
 use futures_util::{FutureExt as _, Stream, TryStreamExt as _};
-use model::LogIndex;
-use model::command::{EnvelopeV1, Outcome};
-use model::wire::{self, Kind};
-use openraft::storage::{
-    ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine, Snapshot,
-};
+use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine, Snapshot};
 use openraft::{EntryPayload, OptionalSend};
-use state::{Changes, Registry, State};
+use state::{Registry, State};
 
-use super::checkpoint::{self, Checkpoint, Checkpoints};
+use super::apply_thread::ApplyThread;
+use super::checkpoint::{Checkpoint, Checkpoints};
 use super::log::{LogHandle, Stepping};
-use super::long_commands;
 use super::snapshot::{SnapshotError, SnapshotStore, Stored};
-use super::wakes::{self, WakeQueue};
+use super::wakes::WakeQueue;
+use super::{batch, long_commands};
 use crate::planted::{Bug, planted};
-use crate::raft::encoding::ENTRY_BYTES_MAX;
-use crate::raft::runtime::run_long;
-use crate::raft::types::{LogId, RaftMembership, SnapshotMeta, StoredMembership, TypeConfig};
+use crate::raft::types::{
+    LogId, RaftMembership, SnapshotMeta, StoredMembership, TypeConfig, entry_bytes,
+};
 use crate::watched::{Changing, Watched};
 
 /// Maximum number of entries that are applied before the new state is published.
@@ -35,12 +27,12 @@ const BATCH_ENTRIES: usize = 1_024;
 
 /// The published state, which the rest of the server reads.
 pub(crate) struct Published {
-    state: ArcSwap<State>,
+    pub(super) state: ArcSwap<State>,
     registry: Arc<Registry>,
-    applied: Changing<Option<LogId>>,
-    epoch: Changing<u64>,
+    pub(super) applied: Changing<Option<LogId>>,
+    pub(super) epoch: Changing<u64>,
     checkpoints: Mutex<Checkpoints>,
-    wakes: WakeQueue,
+    pub(super) wakes: WakeQueue,
 }
 
 impl Published {
@@ -85,7 +77,7 @@ impl Published {
         self.lock_checkpoints().at(index)
     }
 
-    fn lock_checkpoints(&self) -> MutexGuard<'_, Checkpoints> {
+    pub(super) fn lock_checkpoints(&self) -> MutexGuard<'_, Checkpoints> {
         rt::lock(&self.checkpoints)
     }
 
@@ -104,6 +96,7 @@ pub(crate) struct Machine {
     snapshots: SnapshotStore,
     log: LogHandle,
     stepping: Stepping,
+    apply_thread: ApplyThread,
     /// The state before the last batch of entries was applied. Only set if the simulator must find
     /// the deliberate bug [`Bug::SnapshotWithoutLast`].
     before: Option<State>,
@@ -135,6 +128,7 @@ impl Machine {
             snapshots,
             log,
             stepping,
+            apply_thread: ApplyThread::new(stepping),
         };
         machine.note_checkpoint();
         (machine, published)
@@ -158,30 +152,14 @@ impl Machine {
         }
     }
 
-    /// Applies commands and records a checkpoint at each index where one is due. All replicas
-    /// record checkpoints at the same indexes, even if they apply the entries in different batches.
-    fn apply_commands(
-        &mut self,
-        commands: &[(LogIndex, EnvelopeV1)],
-        last: u64,
-    ) -> Vec<(Outcome, Changes)> {
-        let before = self.applied.map_or(0, |id| id.index);
-        let (mut results, mut rest) = (Vec::with_capacity(commands.len()), commands);
-        for index in checkpoint::due(before, last) {
-            let (upto, behind) = rest.split_at(rest.partition_point(|(at, _)| at.0 <= index));
-            results.extend(state::apply(&mut self.state, upto));
-            self.published.lock_checkpoints().note(index, self.state.hash());
-            rest = behind;
-        }
-        results.extend(state::apply(&mut self.state, rest));
-        results
-    }
-
     /// Replaces the state with a faulty one, for tests. A software defect or a memory error could
     /// have a similar effect.
     #[cfg(test)]
     pub(crate) fn corrupt_state(&mut self) {
-        let command = model::command::Command::TickV1;
+        use model::LogIndex;
+        use model::command::{Command, EnvelopeV1};
+
+        let command = Command::TickV1;
         let stray = EnvelopeV1 {
             namespace: "default".into(),
             retry: None,
@@ -195,93 +173,34 @@ impl Machine {
         state::apply(&mut self.state, &[(LogIndex(self.applied.map_or(0, |id| id.index)), stray)]);
     }
 
-    fn apply_batch(&mut self, batch: Vec<EntryResponder<TypeConfig>>) {
-        let Some((last, _)) = batch.last() else { return };
-        let last = last.log_id;
-        let (mut commands, mut bytes) = (Vec::with_capacity(batch.len()), 0);
-        let mut waiting: Vec<(LogIndex, bool, Option<ApplyResponder<TypeConfig>>)> =
-            Vec::with_capacity(batch.len());
-        for (entry, responder) in batch {
-            let index = LogIndex(entry.log_id.index);
-            let is_command = matches!(entry.payload, EntryPayload::Normal(_));
-            match &entry.payload {
-                EntryPayload::Blank => {}
-                EntryPayload::Normal(payload) => {
-                    bytes += payload.0.len();
-                    commands.push((index, decode(index, &payload.0)));
-                }
-                EntryPayload::Membership(membership) => {
-                    self.membership = StoredMembership::new(Some(entry.log_id), membership.clone());
-                }
+    /// Applies entries. If that takes long, another thread does the work.
+    async fn apply_entries(&mut self, entries: Vec<EntryResponder<TypeConfig>>) -> io::Result<()> {
+        let (before, mut bytes) = (self.applied.map_or(0, |id| id.index), 0);
+        for (entry, _) in &entries {
+            self.applied = Some(entry.log_id);
+            bytes += entry_bytes(entry);
+            if let EntryPayload::Membership(membership) = &entry.payload {
+                self.membership = StoredMembership::new(self.applied, membership.clone());
             }
-            waiting.push((index, is_command, responder));
         }
-        let epoch = self.state.epoch();
         if planted(Bug::SnapshotWithoutLast) {
             self.before = Some(self.state.clone());
         }
-        let results = if long_commands::takes_long(&commands, bytes, &self.state) {
-            run_long(|| self.apply_and_publish(&commands, last.index))
-        } else {
-            self.apply_and_publish(&commands, last.index)
+        let batches = batch::divide(entries, before);
+        let commands = batches.iter().flat_map(|batch| &batch.commands);
+        if !long_commands::takes_long(commands, bytes, &self.state) {
+            batches.into_iter().for_each(|batch| batch.finish(&mut self.state, &self.published));
+            return Ok(());
+        }
+        // `self.state` stays empty if this function fails or is cancelled. In both cases, openraft
+        // has stopped, and does not use it again.
+        let (mut state, published) = (std::mem::take(&mut self.state), Arc::clone(&self.published));
+        let work = move || {
+            batches.into_iter().for_each(|batch| batch.finish(&mut state, &published));
+            state
         };
-        assert_eq!(results.len(), commands.len(), "one outcome for each command");
-        self.applied = Some(last);
-        let (outcomes, mut changed): (Vec<Outcome>, Vec<Changes>) = results.into_iter().unzip();
-        // Restoring an archive replaces whole tables without listing the changed rows, so all
-        // blocking queries must be woken.
-        let restored = self.state.epoch() != epoch;
-        let announced = restored && !planted(Bug::RestoreWithoutEpoch);
-        if announced {
-            self.published.epoch.set(self.state.epoch());
-        }
-        self.published.applied.set(self.applied);
-        let mut outcomes = outcomes.into_iter();
-        for (index, is_command, responder) in waiting {
-            let outcome = if is_command { outcomes.next() } else { None };
-            if let Some(responder) = responder {
-                responder.send((index, outcome.unwrap_or(Outcome::Done)));
-            }
-        }
-        if announced {
-            self.published.wakes.replaced();
-        }
-        if wakes::may_be_needed(&self.published.registry, &changed) {
-            changed.retain(|changes| !changes.is_empty());
-            self.published.wakes.changed(changed);
-        }
-    }
-}
-
-impl Machine {
-    fn apply_and_publish(
-        &mut self,
-        commands: &[(LogIndex, EnvelopeV1)],
-        last: u64,
-    ) -> Vec<(Outcome, Changes)> {
-        let results = rt::fatal_on_panic("state machine", || self.apply_commands(commands, last));
-        if !commands.is_empty() {
-            // This drops the previous state and frees the memory of deleted rows, which takes long
-            // if there are many.
-            self.published.state.store(Arc::new(self.state.clone()));
-        }
-        results
-    }
-}
-
-/// Decodes a committed log entry.
-///
-/// If decoding fails, this ends the process, because the entry is damaged or was written by a newer
-/// release. If the entry were skipped, this replica would differ from the others.
-fn decode(index: LogIndex, bytes: &[u8]) -> EnvelopeV1 {
-    match wire::decode(Kind::Envelope, bytes, ENTRY_BYTES_MAX) {
-        Ok(envelope) if planted(Bug::AppliedTwice) => EnvelopeV1 { retry: None, ..envelope },
-        Ok(envelope) => envelope,
-        Err(cause) => rt::fatal(
-            &format!("log entry {index} holds a command that this release cannot read: {cause}"),
-            "state machine",
-            "start the release that the other servers run",
-        ),
+        self.state = self.apply_thread.run(work).await?;
+        Ok(())
     }
 }
 
@@ -307,7 +226,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
                     None => break,
                 }
             }
-            self.apply_batch(batch);
+            self.apply_entries(batch).await?;
         }
         Ok(())
     }
@@ -345,8 +264,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
         self.published.epoch.set(self.state.epoch());
         self.published.applied.set(self.applied);
         // This frees the memory of a whole state.
-        run_long(|| drop((replaced, unpublished)));
-        Ok(())
+        self.apply_thread.run(|| drop((replaced, unpublished))).await
     }
 
     async fn get_current_snapshot(

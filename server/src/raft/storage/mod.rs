@@ -1,5 +1,7 @@
 //! What a server stores: the log, snapshots and the state machine.
 
+mod apply_thread;
+mod batch;
 pub(super) mod checkpoint;
 pub(super) mod disk_space;
 pub(super) mod log;

@@ -15,8 +15,8 @@ use tokio::sync::Notify;
 /// queries are woken. Some of them then read the state although their data has not changed.
 const WAITING_MAX: usize = 1_000_000;
 
-/// If there are at most this many changes, Raft's thread itself looks up whether they affect a
-/// query. Usually they do not, and then the task that wakes queries can continue to sleep.
+/// If there are at most this many changes, the thread that has applied them looks up whether they
+/// affect a query. Usually they do not, and then the task that wakes queries can continue to sleep.
 const FEW: usize = 16;
 
 /// Number of changes that are handled before the task yields to other tasks. This takes about a

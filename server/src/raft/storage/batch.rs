@@ -1,0 +1,176 @@
+//! Committed log entries that are applied together. A batch is applied to the state, the new state
+//! is published, the writers get their responses and blocking queries are woken, in this order.
+//!
+//! A blocking query therefore sees the change that woke it. Writers get their responses before the
+//! blocking queries are woken, because thousands of queries may watch the same data and waking them
+//! takes time.
+
+use model::LogIndex;
+use model::command::{Command, EnvelopeV1, Outcome};
+use model::wire::{self, Kind};
+use openraft::EntryPayload;
+use openraft::storage::{ApplyResponder, EntryResponder};
+use state::{Changes, State};
+
+use super::machine::Published;
+use super::{checkpoint, wakes};
+use crate::planted::{Bug, planted};
+use crate::raft::encoding::ENTRY_BYTES_MAX;
+use crate::raft::types::{LogId, TypeConfig};
+
+/// Consecutive log entries with their decoded commands.
+#[derive(Default)]
+pub(super) struct Batch {
+    pub(super) commands: Vec<(LogIndex, EnvelopeV1)>,
+    entries: Vec<Waiting>,
+    /// Index of the entry before the first one.
+    before: u64,
+}
+
+/// An entry, and the writer that waits for its outcome.
+struct Waiting {
+    id: LogId,
+    is_command: bool,
+    responder: Option<ApplyResponder<TypeConfig>>,
+}
+
+/// Decodes the entries that follow the index `before`, and divides them into batches.
+///
+/// The commands of a batch share the work of copying the changed parts of the tables. A transaction
+/// copies them anyway, so that it can be undone. It therefore ends a batch, and its writer need not
+/// wait for the following entries.
+pub(super) fn divide(entries: Vec<EntryResponder<TypeConfig>>, before: u64) -> Vec<Batch> {
+    let (mut batches, mut batch) = (Vec::new(), Batch { before, ..Batch::default() });
+    batch.commands.reserve(entries.len());
+    batch.entries.reserve(entries.len());
+    for (entry, responder) in entries {
+        let (id, index) = (entry.log_id, LogIndex(entry.log_id.index));
+        let envelope = match &entry.payload {
+            EntryPayload::Normal(payload) => Some(decode(index, &payload.0)),
+            EntryPayload::Blank | EntryPayload::Membership(_) => None,
+        };
+        let is_last = matches!(envelope, Some(EnvelopeV1 { command: Command::TxnV1(_), .. }));
+        batch.entries.push(Waiting { id, is_command: envelope.is_some(), responder });
+        batch.commands.extend(envelope.map(|envelope| (index, envelope)));
+        if is_last {
+            let next = Batch { before: id.index, ..Batch::default() };
+            batches.push(std::mem::replace(&mut batch, next));
+        }
+    }
+    if !batch.entries.is_empty() {
+        batches.push(batch);
+    }
+    batches
+}
+
+impl Batch {
+    /// Applies the entries, publishes the state, responds to the writers and wakes blocking queries.
+    pub(super) fn finish(self, state: &mut State, published: &Published) {
+        let Some(last) = self.entries.last().map(|last| last.id) else { return };
+        let epoch = state.epoch();
+        let results =
+            rt::fatal_on_panic("state machine", || self.apply(state, published, last.index));
+        assert_eq!(results.len(), self.commands.len(), "one outcome for each command");
+        // Drop the previous state last. This frees the memory of deleted rows, for which the
+        // writers need not wait.
+        let _previous = (!results.is_empty()).then(|| published.state.swap(state.clone().into()));
+        let (outcomes, mut changed): (Vec<Outcome>, Vec<Changes>) = results.into_iter().unzip();
+        // Restoring an archive replaces whole tables without listing the changed rows, so all
+        // blocking queries must be woken.
+        let restored = state.epoch() != epoch;
+        let announced = restored && !planted(Bug::RestoreWithoutEpoch);
+        if announced {
+            published.epoch.set(state.epoch());
+        }
+        published.applied.set(Some(last));
+        let mut outcomes = outcomes.into_iter();
+        for Waiting { id, is_command, responder } in self.entries {
+            let outcome = if is_command { outcomes.next() } else { None };
+            if let Some(responder) = responder {
+                responder.send((LogIndex(id.index), outcome.unwrap_or(Outcome::Done)));
+            }
+        }
+        if announced {
+            published.wakes.replaced();
+        }
+        if wakes::may_be_needed(published.registry(), &changed) {
+            changed.retain(|changes| !changes.is_empty());
+            published.wakes.changed(changed);
+        }
+    }
+
+    /// Applies the commands and records a checkpoint at each index where one is due. All replicas
+    /// record checkpoints at the same indexes, even if they apply the entries in different batches.
+    fn apply(
+        &self,
+        state: &mut State,
+        published: &Published,
+        last: u64,
+    ) -> Vec<(Outcome, Changes)> {
+        let (mut results, mut rest) = (Vec::with_capacity(self.commands.len()), &self.commands[..]);
+        for index in checkpoint::due(self.before, last) {
+            let (upto, behind) = rest.split_at(rest.partition_point(|(at, _)| at.0 <= index));
+            results.extend(state::apply(state, upto));
+            published.lock_checkpoints().note(index, state.hash());
+            rest = behind;
+        }
+        results.extend(state::apply(state, rest));
+        results
+    }
+}
+
+/// Decodes a committed log entry.
+///
+/// If decoding fails, this ends the process, because the entry is damaged or was written by a newer
+/// release. If the entry were skipped, this replica would differ from the others.
+fn decode(index: LogIndex, bytes: &[u8]) -> EnvelopeV1 {
+    match wire::decode(Kind::Envelope, bytes, ENTRY_BYTES_MAX) {
+        Ok(envelope) if planted(Bug::AppliedTwice) => EnvelopeV1 { retry: None, ..envelope },
+        Ok(envelope) => envelope,
+        Err(cause) => rt::fatal(
+            &format!("log entry {index} holds a command that this release cannot read: {cause}"),
+            "state machine",
+            "start the release that the other servers run",
+        ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft::types::{Entry, Payload, log_id};
+
+    fn entry(index: u64, command: Option<Command>) -> EntryResponder<TypeConfig> {
+        let payload = command.map_or(EntryPayload::Blank, |command| {
+            let envelope = EnvelopeV1 {
+                namespace: "default".into(),
+                retry: None,
+                actor: "".into(),
+                reason: "".into(),
+                cluster_time_ms: 0,
+                wall_ms: 0,
+                command,
+            };
+            EntryPayload::Normal(Payload(wire::encode(Kind::Envelope, &envelope).into()))
+        });
+        (Entry { log_id: log_id(1, index), payload }, None)
+    }
+
+    #[test]
+    fn a_transaction_ends_a_batch() {
+        let (tick, txn) = (|| Some(Command::TickV1), || Some(Command::TxnV1(Vec::new())));
+        // Columns: the commands of the entries from index 11 on. Then for each batch the index
+        // before it, the number of its entries and the number of its commands.
+        for (commands, expected) in [
+            (vec![], vec![]),
+            (vec![tick(), None, tick()], vec![(10, 3, 2)]),
+            (vec![txn(), txn()], vec![(10, 1, 1), (11, 1, 1)]),
+            (vec![None, tick(), txn(), None], vec![(10, 3, 2), (13, 1, 0)]),
+        ] {
+            let entries = (11..).zip(commands).map(|(index, command)| entry(index, command));
+            let shape = |batch: &Batch| (batch.before, batch.entries.len(), batch.commands.len());
+            let found: Vec<_> = divide(entries.collect(), 10).iter().map(shape).collect();
+            assert_eq!(found, expected);
+        }
+    }
+}
