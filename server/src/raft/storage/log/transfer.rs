@@ -23,6 +23,10 @@ use crate::raft::fault::OnFault;
 /// purged records cannot accumulate, and no transfer takes much longer than others.
 const PURGE_SLICE: u64 = 5_000;
 
+/// A cursor is closed after this many bytes of records. Until then, it copies them to a buffer. A
+/// larger buffer would not stay in the processor's cache.
+const CURSOR_BYTES: usize = 128 << 10;
+
 /// Commits that redb takes over from the journal.
 pub(super) struct Transfer {
     /// The merged changes of these commits.
@@ -152,10 +156,15 @@ fn append(
     if let Some(first) = stale {
         return Err(redb::Error::Corrupted(format!("entry {first} is on disk already")));
     }
-    let mut cursor = log.upper_bound_mut(std::ops::Bound::<u64>::Unbounded)?;
-    for (index, record) in entries {
-        cursor.insert_before(*index, &**record)?;
+    let mut entries = entries.iter().peekable();
+    while entries.peek().is_some() {
+        let mut cursor = log.upper_bound_mut(std::ops::Bound::<u64>::Unbounded)?;
+        let mut bytes = 0;
+        while let Some((index, record)) = entries.next_if(|_| bytes < CURSOR_BYTES) {
+            cursor.insert_before(*index, &**record)?;
+            bytes += record.len();
+        }
+        cursor.close()?;
     }
-    cursor.close()?;
     Ok(())
 }
