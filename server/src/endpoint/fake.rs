@@ -74,9 +74,9 @@ pub(crate) struct FakeConsensus {
     pub(crate) ready: AtomicBool,
     /// Duration of a leadership confirmation in milliseconds.
     pub(crate) confirm_ms: AtomicU64,
-    /// Errors that the next proposals return. The last error in the list is used first. The flag
-    /// says whether the proposal is applied in spite of the error. When the list is empty,
-    /// proposals succeed.
+    /// Errors that the next proposals and removals of servers return. The last error in the list is
+    /// used first. The flag says whether a proposal is applied in spite of the error. When the list
+    /// is empty, they succeed.
     pub(crate) faults: Mutex<Vec<(bool, RpcError)>>,
     /// Committed entries that are not applied yet, as on a new leader. Confirming the lease applies
     /// them.
@@ -254,6 +254,9 @@ impl Consensus for FakeConsensus {
     }
 
     fn remove_server(&self, id: NodeId) -> BoxFuture<'static, Result<(), RpcError>> {
+        if let Some((_, error)) = self.faults.lock().expect("no panic").pop() {
+            return ready(Err(error));
+        }
         self.servers.lock().expect("no panic").retain(|server| server.id != id);
         ready(Ok(()))
     }

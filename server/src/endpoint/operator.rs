@@ -143,6 +143,11 @@ impl Endpoint {
         self.parts.duties.recently_removed.add(id, self.now());
         match consensus.remove_server(id).await {
             Ok(()) => Ok((LogIndex::ZERO, Body::Done)),
+            // After all other errors, the server may still be removed.
+            Err(refusal @ RpcError::Rejected(_)) => {
+                self.parts.duties.recently_removed.remove(id);
+                Err(refusal)
+            }
             Err(RpcError::Broken(text)) => Err(rejected(text)),
             Err(error) => Err(error),
         }

@@ -28,13 +28,14 @@ impl RecentlyRemoved {
         recently_removed.insert(id, now);
     }
 
-    /// Forgets that an operator removed the server with this id. Called after that server has left
-    /// the cluster. If it returns, it is added to Raft immediately.
-    fn remove(&self, id: NodeId) {
+    /// Forgets that an operator removed the server with this id. Called if the removal was
+    /// refused, and after that server has left the cluster. If it returns, it is added to Raft
+    /// immediately.
+    pub(crate) fn remove(&self, id: NodeId) {
         rt::lock(&self.0).remove(&id);
     }
 
-    fn contains(&self, id: NodeId, now: Instant) -> bool {
+    pub(crate) fn contains(&self, id: NodeId, now: Instant) -> bool {
         let recently_removed = rt::lock(&self.0);
         recently_removed.get(&id).is_some_and(|at| now.saturating_duration_since(*at) < READD_DELAY)
     }

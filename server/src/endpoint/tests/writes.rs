@@ -274,8 +274,14 @@ async fn status_and_configuration_are_answered() {
     let unknown = Op::RemovePeer { id: NodeId([7; 16]) };
     let text = write(&backend, unknown).await.expect_err("unknown").to_string();
     assert!(text.ends_with("was not found in the Raft configuration"), "{text}");
-    let known = Op::RemovePeer { id: NodeId([2; 16]) };
-    assert_eq!(write(&backend, known).await, Ok(Body::Done));
+    let id = NodeId([2; 16]);
+    let counts_as_removed = || stage.duties.recently_removed.contains(id, stage.endpoint.now());
+    let refusal = crate::endpoint::rejected("there would be no majority");
+    stage.consensus.faults.lock().expect("no panic").push((false, refusal.clone()));
+    assert_eq!(write(&backend, Op::RemovePeer { id }).await, Err(refusal));
+    assert!(!counts_as_removed());
+    assert_eq!(write(&backend, Op::RemovePeer { id }).await, Ok(Body::Done));
+    assert!(counts_as_removed());
 }
 
 #[tokio::test(start_paused = true)]
