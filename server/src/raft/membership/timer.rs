@@ -108,9 +108,6 @@ pub(in crate::raft) async fn run(core: Core, contact: Contact, timing: Timing, c
         tokio::select! {
             biased;
             changed = metrics.changed() => if changed.is_err() { return },
-            // Begin a new pause now, while the thread is awake. If the old one were left to end, the
-            // thread would wake up twice as often.
-            () = contact.next_heartbeat() => {}
             () = pause => {}
         }
     }

@@ -19,7 +19,6 @@ use openraft::{Raft, ServerState};
 use rt::Clock;
 use serde::de::DeserializeOwned;
 use tokio::runtime::Handle;
-use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::transport::method;
@@ -49,14 +48,11 @@ pub(crate) struct Contact {
     heard: Arc<AtomicU64>,
     /// When the last heartbeat arrived, in the same form.
     heartbeat: Arc<AtomicU64>,
-    /// Notified after each heartbeat.
-    beats: Arc<Notify>,
 }
 
 impl Contact {
     pub(crate) fn new(clock: Clock) -> Self {
-        let (heard, heartbeat, beats) = Default::default();
-        Self { start: clock.now(), clock, heard, heartbeat, beats }
+        Self { start: clock.now(), clock, heard: Arc::default(), heartbeat: Arc::default() }
     }
 
     fn ms_at(&self, moment: Instant) -> u64 {
@@ -76,12 +72,6 @@ impl Contact {
     pub(crate) fn record_heartbeat(&self, arrived: Instant) {
         self.heartbeat.fetch_max(self.ms_at(arrived), Ordering::Relaxed);
         self.record_contact();
-        self.beats.notify_waiters();
-    }
-
-    /// Waits until the next heartbeat is recorded.
-    pub(crate) async fn next_heartbeat(&self) {
-        self.beats.notified().await;
     }
 
     /// Returns when the last heartbeat arrived, rounded down to milliseconds.
