@@ -85,6 +85,8 @@ fn services_stay_in_use_while_their_agent_restarts() {
     };
     agent.wait_for_leader();
     agent.put("/v1/agent/service/register", r#"{"Name": "web", "Port": 80}"#);
+    // The agent may register its service before the leader has added the check of its node.
+    eventually("the node is healthy", || healthy_since(server, "c11"));
 
     let restart = |agent: &mut Muster| -> Result<(), String> {
         eventually("web is found", found);
