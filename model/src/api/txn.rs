@@ -333,6 +333,7 @@ fn result(fields: &mut Fields<'_>, row: &TxnResultV1, dc: &str) {
 
 #[cfg(test)]
 mod tests {
+    use base64::prelude::BASE64_STANDARD;
     use serde_json::json;
 
     use super::*;
@@ -344,7 +345,7 @@ mod tests {
             let body: Vec<_> = texts(bytes)
                 .map(|text| {
                     let key = format!("k{}", "x".repeat(text.len()));
-                    json!({"KV": {"Verb": "set", "Key": key, "Value": fast_base64::engine().encode(text)}})
+                    json!({"KV": {"Verb": "set", "Key": key, "Value": BASE64_STANDARD.encode(text)}})
                 })
                 .collect();
             let ops = operations(&json!(body)).expect("readable");
