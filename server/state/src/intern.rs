@@ -32,7 +32,7 @@ pub(crate) struct Interner {
 }
 
 /// Names in the order of their last use, with the most recent one first.
-#[derive(Clone, Default)]
+#[derive(Default)]
 struct Bucket {
     /// A part of each name's hash, so that a search need not read the names that differ.
     hashes: [u16; BUCKET_NAMES],
