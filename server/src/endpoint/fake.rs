@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 use model::backend::{BoxFuture, ByteStream};
-use model::command::{EnvelopeV1, Outcome};
+use model::command::{Command, EnvelopeV1, Outcome};
 use model::event::Event;
 use model::members::{FailureKind, Member, MemberState, Members, Membership, MembershipError};
 use model::row::{AutopilotV1, CoordinateV1};
@@ -61,6 +61,19 @@ pub(crate) fn config() -> Config {
         acl: crate::config::AclConfig::default(),
         config_entries: crate::config::ConfigEntrySource::default(),
         tls: tls::RpcTls::off(),
+    }
+}
+
+/// Returns a log entry's content with this command, in the default namespace and at time 0.
+pub(crate) fn envelope(command: Command) -> EnvelopeV1 {
+    EnvelopeV1 {
+        namespace: "default".into(),
+        retry: None,
+        actor: Name::default(),
+        reason: Name::default(),
+        cluster_time_ms: 0,
+        wall_ms: 0,
+        command,
     }
 }
 

@@ -138,11 +138,11 @@ fn repaired(policy: AclPolicyV1, tables: &AclTables) -> Option<AclPolicyV1> {
 mod tests {
     use std::sync::Arc;
 
-    use model::Name;
     use model::command::{EnvelopeV1, Outcome};
     use state::State;
 
     use super::*;
+    use crate::endpoint::fake::envelope;
 
     /// Creates all missing built-in objects. Returns the number of commands that this needed.
     fn complete(state: &mut State, secret: &str) -> usize {
@@ -158,15 +158,7 @@ mod tests {
 
     fn apply(state: &mut State, command: AclCommandV1) {
         let index = LogIndex(state.applied().0 + 1);
-        let envelope = EnvelopeV1 {
-            namespace: "default".into(),
-            retry: None,
-            actor: Name::default(),
-            reason: Name::default(),
-            cluster_time_ms: index.0,
-            wall_ms: 0,
-            command: Command::AclV1(command),
-        };
+        let envelope = EnvelopeV1 { cluster_time_ms: index.0, ..envelope(Command::AclV1(command)) };
         let done = state::apply(state, &[(index, envelope)]);
         assert!(matches!(done[0].0, Outcome::Done), "{:?}", done[0].0);
     }

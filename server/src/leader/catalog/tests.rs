@@ -3,10 +3,8 @@
 
 use std::sync::Arc;
 
-use model::command::EnvelopeV1;
-
 use super::*;
-use crate::endpoint::fake::{member, rows};
+use crate::endpoint::fake::{envelope, member, rows};
 
 fn members(list: Vec<Arc<Member>>) -> Members {
     Members { sequence: 1, list }
@@ -23,16 +21,7 @@ fn with_reconnect_timeout(seconds: u64) -> CatalogReconcile {
 fn apply(state: &mut State, commands: Vec<Command>) {
     for command in commands {
         let index = LogIndex(state.applied().0 + 1);
-        let envelope = EnvelopeV1 {
-            namespace: NAMESPACE.into(),
-            retry: None,
-            actor: "".into(),
-            reason: "".into(),
-            cluster_time_ms: 0,
-            wall_ms: 0,
-            command,
-        };
-        state::apply(state, &[(index, envelope)]);
+        state::apply(state, &[(index, envelope(command))]);
     }
 }
 

@@ -23,8 +23,6 @@ use crate::raft::types::{LogId, TypeConfig};
 pub(super) struct Batch {
     pub(super) commands: Vec<(LogIndex, EnvelopeV1)>,
     entries: Vec<Waiting>,
-    /// Index of the entry before the first one.
-    before: u64,
 }
 
 /// An entry, and the writer that waits for its outcome.
@@ -34,13 +32,13 @@ struct Waiting {
     responder: Option<ApplyResponder<TypeConfig>>,
 }
 
-/// Decodes the entries that follow the index `before`, and divides them into batches.
+/// Decodes consecutive entries, and divides them into batches.
 ///
 /// The commands of a batch share the work of copying the changed parts of the tables. A transaction
 /// copies them anyway, so that it can be undone. It therefore ends a batch, and its writer need not
 /// wait for the following entries.
-pub(super) fn divide(entries: Vec<EntryResponder<TypeConfig>>, before: u64) -> Vec<Batch> {
-    let (mut batches, mut batch) = (Vec::new(), Batch { before, ..Batch::default() });
+pub(super) fn divide(entries: Vec<EntryResponder<TypeConfig>>) -> Vec<Batch> {
+    let (mut batches, mut batch) = (Vec::new(), Batch::default());
     batch.commands.reserve(entries.len());
     batch.entries.reserve(entries.len());
     for (entry, responder) in entries {
@@ -53,8 +51,7 @@ pub(super) fn divide(entries: Vec<EntryResponder<TypeConfig>>, before: u64) -> V
         batch.entries.push(Waiting { id, is_command: envelope.is_some(), responder });
         batch.commands.extend(envelope.map(|envelope| (index, envelope)));
         if is_last {
-            let next = Batch { before: id.index, ..Batch::default() };
-            batches.push(std::mem::replace(&mut batch, next));
+            batches.push(std::mem::take(&mut batch));
         }
     }
     if !batch.entries.is_empty() {
@@ -99,6 +96,11 @@ impl Batch {
         }
     }
 
+    /// Returns the index of the entry before the first one, or 0 if there is none.
+    fn before(&self) -> u64 {
+        self.entries.first().map_or(0, |first| first.id.index.saturating_sub(1))
+    }
+
     /// Applies the commands and records a checkpoint at each index where one is due. All replicas
     /// record checkpoints at the same indexes, even if they apply the entries in different batches.
     fn apply(
@@ -108,7 +110,7 @@ impl Batch {
         last: u64,
     ) -> Vec<(Outcome, Changes)> {
         let (mut results, mut rest) = (Vec::with_capacity(self.commands.len()), &self.commands[..]);
-        for index in checkpoint::due(self.before, last) {
+        for index in checkpoint::due(self.before(), last) {
             let (upto, behind) = rest.split_at(rest.partition_point(|(at, _)| at.0 <= index));
             results.extend(state::apply(state, upto));
             published.lock_checkpoints().note(index, state.hash());
@@ -138,20 +140,12 @@ fn decode(index: LogIndex, bytes: &[u8]) -> EnvelopeV1 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::endpoint::fake::envelope;
     use crate::raft::types::{Entry, Payload, log_id};
 
     fn entry(index: u64, command: Option<Command>) -> EntryResponder<TypeConfig> {
         let payload = command.map_or(EntryPayload::Blank, |command| {
-            let envelope = EnvelopeV1 {
-                namespace: "default".into(),
-                retry: None,
-                actor: "".into(),
-                reason: "".into(),
-                cluster_time_ms: 0,
-                wall_ms: 0,
-                command,
-            };
-            EntryPayload::Normal(Payload(wire::encode(Kind::Envelope, &envelope).into()))
+            EntryPayload::Normal(Payload(wire::encode(Kind::Envelope, &envelope(command)).into()))
         });
         (Entry { log_id: log_id(1, index), payload }, None)
     }
@@ -168,8 +162,8 @@ mod tests {
             (vec![None, tick(), txn(), None], vec![(10, 3, 2), (13, 1, 0)]),
         ] {
             let entries = (11..).zip(commands).map(|(index, command)| entry(index, command));
-            let shape = |batch: &Batch| (batch.before, batch.entries.len(), batch.commands.len());
-            let found: Vec<_> = divide(entries.collect(), 10).iter().map(shape).collect();
+            let shape = |batch: &Batch| (batch.before(), batch.entries.len(), batch.commands.len());
+            let found: Vec<_> = divide(entries.collect()).iter().map(shape).collect();
             assert_eq!(found, expected);
         }
     }

@@ -95,18 +95,10 @@ mod tests {
     use model::{NodeId, SessionId};
 
     use super::*;
+    use crate::endpoint::fake::envelope;
 
     fn entry(index: u64, command: Command) -> [(LogIndex, EnvelopeV1); 1] {
-        let envelope = EnvelopeV1 {
-            namespace: "default".into(),
-            retry: None,
-            actor: "".into(),
-            reason: "".into(),
-            cluster_time_ms: 0,
-            wall_ms: 0,
-            command,
-        };
-        [(LogIndex(index), envelope)]
+        [(LogIndex(index), envelope(command))]
     }
 
     #[test]

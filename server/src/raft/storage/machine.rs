@@ -157,25 +157,15 @@ impl Machine {
     #[cfg(test)]
     pub(crate) fn corrupt_state(&mut self) {
         use model::LogIndex;
-        use model::command::{Command, EnvelopeV1};
 
-        let command = Command::TickV1;
-        let stray = EnvelopeV1 {
-            namespace: "default".into(),
-            retry: None,
-            actor: "".into(),
-            reason: "".into(),
-            cluster_time_ms: 0,
-            wall_ms: 0,
-            command,
-        };
+        let stray = crate::endpoint::fake::envelope(model::command::Command::TickV1);
         self.state = State::default();
         state::apply(&mut self.state, &[(LogIndex(self.applied.map_or(0, |id| id.index)), stray)]);
     }
 
     /// Applies entries. If that takes long, another thread does the work.
     async fn apply_entries(&mut self, entries: Vec<EntryResponder<TypeConfig>>) -> io::Result<()> {
-        let (before, mut bytes) = (self.applied.map_or(0, |id| id.index), 0);
+        let mut bytes = 0;
         for (entry, _) in &entries {
             self.applied = Some(entry.log_id);
             bytes += entry_bytes(entry);
@@ -186,7 +176,7 @@ impl Machine {
         if planted(Bug::SnapshotWithoutLast) {
             self.before = Some(self.state.clone());
         }
-        let batches = batch::divide(entries, before);
+        let batches = batch::divide(entries);
         let commands = batches.iter().flat_map(|batch| &batch.commands);
         if !long_commands::takes_long(commands, bytes, &self.state) {
             batches.into_iter().for_each(|batch| batch.finish(&mut self.state, &self.published));

@@ -104,13 +104,14 @@ mod tests {
 
     use futures_util::{FutureExt as _, stream};
     use model::NodeId;
-    use model::command::{Command, EnvelopeV1, KvCommandV1, KvPutV1};
+    use model::command::{Command, KvCommandV1, KvPutV1};
     use model::rpc::Op;
     use model::wire::{self, Kind};
     use openraft::entry::RaftEntry as _;
     use openraft::storage::RaftStateMachine as _;
 
     use super::*;
+    use crate::endpoint::fake::envelope;
     use crate::raft::fault::OnFault;
     use crate::raft::storage::log::{Disk, LogStore, Stepping};
     use crate::raft::storage::machine::Machine;
@@ -118,20 +119,8 @@ mod tests {
     use crate::raft::types::{Entry, Payload, log_id};
 
     fn put(index: u64, key: &str) -> Entry {
-        let envelope = EnvelopeV1 {
-            namespace: "default".into(),
-            retry: None,
-            actor: "".into(),
-            reason: "".into(),
-            cluster_time_ms: 0,
-            wall_ms: 0,
-            command: Command::KvV1(KvCommandV1::Set(KvPutV1 {
-                key: key.as_bytes().to_vec().into(),
-                value: "v".into(),
-                flags: 0,
-            })),
-        };
-        let bytes = wire::encode(Kind::Envelope, &envelope);
+        let put = KvPutV1 { key: key.as_bytes().to_vec().into(), value: "v".into(), flags: 0 };
+        let bytes = wire::encode(Kind::Envelope, &envelope(Command::KvV1(KvCommandV1::Set(put))));
         Entry::new_normal(log_id(1, index), Payload(bytes.into()))
     }
 

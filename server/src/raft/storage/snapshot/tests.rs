@@ -10,6 +10,7 @@ use model::command::{Command, EnvelopeV1, KvCommandV1, KvPutV1};
 use state::State;
 
 use super::*;
+use crate::endpoint::fake::envelope;
 use crate::raft::types::{SnapshotMeta, StoredMembership, log_id};
 
 fn filled(count: u64) -> State {
@@ -21,16 +22,8 @@ fn filled(count: u64) -> State {
                 value: vec![index as u8; 1_000].into(),
                 flags: 0,
             };
-            let envelope = EnvelopeV1 {
-                namespace: "default".into(),
-                retry: None,
-                actor: "".into(),
-                reason: "".into(),
-                cluster_time_ms: index,
-                wall_ms: 0,
-                command: Command::KvV1(KvCommandV1::Set(put)),
-            };
-            (LogIndex(index), envelope)
+            let command = Command::KvV1(KvCommandV1::Set(put));
+            (LogIndex(index), EnvelopeV1 { cluster_time_ms: index, ..envelope(command) })
         })
         .collect();
     state::apply(&mut state, &batch);
