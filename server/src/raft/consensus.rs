@@ -137,8 +137,10 @@ impl Consensus for Raft {
 
     fn read_index(&self) -> BoxFuture<'static, Result<LogIndex, RpcError>> {
         let (core, timing) = (self.0.core.clone(), self.0.timing);
+        let read_index = self.0.read_index.clone();
         Box::pin(async move {
             let last = linearize(core, ReadPolicy::ReadIndex.into(), timing).await?;
+            read_index.set_if_new(last.index);
             Ok(LogIndex(last.index))
         })
     }

@@ -35,7 +35,7 @@
 //! | `proposer` | limits the bytes in flight and adds the leader's time stamps |
 //! | `transport`, `network`, `inbound` | outgoing and incoming messages |
 //! | `appends` | streams entries to one follower and filters the responses for openraft |
-//! | `commit_delay` | announces commits together with the next entries |
+//! | `pacing` | sends fewer messages to followers while the cluster is busy |
 //! | `lag` | decides how long the leader's log waits for followers that lag |
 //! | `connections` | keeps connections to the other servers open |
 //! | `snapshot_receiver` | receives a snapshot from another server |
@@ -101,7 +101,7 @@ pub use self::storage::snapshot::archive;
 use self::timing::Timing;
 use self::types::{LogId, RaftId, TypeConfig};
 use crate::consensus::{Leadership, PeerStats};
-use crate::watched::Watched;
+use crate::watched::{Changing, Watched};
 
 type Core = openraft::Raft<TypeConfig, Machine>;
 
@@ -170,6 +170,8 @@ pub(crate) struct Node {
     ready_at: Option<LogId>,
     handed_over: HandedOver,
     announced: AnnouncedCommit,
+    /// The last read index that this server has determined as the leader.
+    read_index: Changing<u64>,
     /// Permits one change of the Raft configuration at a time.
     changes: Semaphore,
     /// Permits one restore of an archive at a time.

@@ -21,6 +21,7 @@ use super::repair::{recovery, restore};
 use super::replication::inbound::{CatchUp, Contact, Inbound};
 use super::replication::lag::FollowerLag;
 use super::replication::network::{Addresses, Network};
+use super::replication::pacing::Progress;
 use super::replication::proposer::{Proposer, Stamping};
 use super::replication::transport::Transport;
 use super::replication::{connections, snapshot_receiver};
@@ -75,7 +76,13 @@ impl Raft {
         let runtime = context.start_thread()?;
         let (addresses, announced) = (Addresses::default(), AnnouncedCommit::default());
         let lag = FollowerLag::default();
-        let network = context.network(&addresses, &announced, &lag, &log);
+        let read_index = Changing::default();
+        let progress = Progress {
+            appended: log.watch_appended(),
+            committed: log.committed_index(),
+            read_index: read_index.watch(),
+        };
+        let network = context.network(&addresses, &announced, &lag, progress);
         let may_campaign = log.campaigns();
         let core =
             context.start_core(network, store, machine, may_campaign, runtime.as_ref()).await?;
@@ -112,6 +119,7 @@ impl Raft {
             ready_at,
             handed_over: HandedOver::default(),
             announced,
+            read_index,
             changes: Semaphore::new(1),
             restores: Arc::new(Semaphore::new(1)),
             archives: Arc::new(Semaphore::new(restore::ARCHIVES_MAX)),
@@ -173,7 +181,7 @@ impl StartContext {
         addresses: &Addresses,
         announced: &AnnouncedCommit,
         lag: &FollowerLag,
-        log: &LogHandle,
+        progress: Progress,
     ) -> Network {
         Network {
             transport: Arc::clone(&self.transport),
@@ -181,7 +189,7 @@ impl StartContext {
             addresses: addresses.clone(),
             announced: announced.clone(),
             lag: lag.clone(),
-            appended: log.watch_appended(),
+            progress,
         }
     }
 

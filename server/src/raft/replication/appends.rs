@@ -28,8 +28,8 @@ use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
 use rt::Clock;
 use tokio::sync::mpsc;
 
-use super::commit_delay::CommitDelay;
 use super::lag::FollowerLag;
+use super::pacing::Pacing;
 use crate::raft::types::TypeConfig;
 
 /// Maximum number of requests in the connection's queue. Each request has up to 1 MiB of entries,
@@ -62,7 +62,7 @@ pub(in crate::raft) struct Appends<S, A> {
     requests: Option<(S, mpsc::Sender<Request>)>,
     answers: A,
     unanswered: Unanswered,
-    delay: CommitDelay,
+    pacing: Pacing,
     /// Last log index that the follower has.
     acknowledged: Arc<AtomicU64>,
     /// Completes when the leader no longer keeps the entries that the follower needs next.
@@ -100,7 +100,7 @@ impl Opening {
         requests: S,
         answers: A,
         lag: &FollowerLag,
-        delay: CommitDelay,
+        pacing: Pacing,
     ) -> impl Stream<Item = Answer> + Send + use<S, A>
     where
         S: Stream<Item = Request> + Send + Unpin,
@@ -112,7 +112,7 @@ impl Opening {
             Box::pin(lag.clone().until_left_behind(Arc::clone(&acknowledged)));
         let left_behind = left_behind.fuse();
         let requests = Some((requests, way));
-        let appends = Appends { requests, answers, unanswered, delay, acknowledged, left_behind };
+        let appends = Appends { requests, answers, unanswered, pacing, acknowledged, left_behind };
         stream::unfold(appends, |mut appends| async {
             let answer = appends.next().await?;
             Some((answer, appends))
@@ -131,8 +131,10 @@ where
                 biased;
                 answer = self.answers.next() => {
                     let answer = answer?;
-                    if let Ok(Ok(Some(last))) = &answer {
-                        self.acknowledged.fetch_max(last.index, Ordering::Relaxed);
+                    if let Ok(Ok(Some(last))) = &answer
+                        && self.acknowledged.fetch_max(last.index, Ordering::Relaxed) < last.index
+                    {
+                        self.pacing.on_acknowledged(last.index);
                     }
                     let may_know = self.unanswered.answered();
                     if may_know || !matches!(answer, Ok(Ok(_))) {
@@ -144,10 +146,10 @@ where
                     let text = "the follower lags too much to get the entries of the log";
                     return Some(Err(RPCError::Network(NetworkError::from_string(text))));
                 }
-                request = next_request(&mut self.requests, &mut self.delay) => match request {
+                request = next_request(&mut self.requests, &mut self.pacing) => match request {
                     Some((request, place)) => {
                         self.unanswered.sent(&request);
-                        self.delay.on_request(&request, Clock::system().now());
+                        self.pacing.on_request(&request, Clock::system().now());
                         place.send(request);
                         false
                     }
@@ -165,16 +167,16 @@ where
 /// this slot.
 async fn next_request<'a, S: Stream<Item = Request> + Unpin>(
     requests: &'a mut Option<(S, mpsc::Sender<Request>)>,
-    delay: &mut CommitDelay,
+    pacing: &mut Pacing,
 ) -> Option<(Request, mpsc::Permit<'a, Request>)> {
     let Some((requests, way)) = requests else { return std::future::pending().await };
-    delay.passed().await;
+    pacing.passed().await;
     let place = way.reserve().await.ok()?;
     Some((requests.next().await?, place))
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use std::time::Duration;
 
     use futures_util::stream::BoxStream;
@@ -182,15 +184,15 @@ mod tests {
     use openraft::raft::StreamAppendError;
 
     use super::*;
+    use crate::raft::replication::pacing::tests::Leader;
     use crate::raft::types::{Entry, Vote, log_id};
-    use crate::watched::Changing;
 
     fn vote() -> Vote {
         Vote::new_committed(1, 1.into())
     }
 
     /// Creates a request with this many entries, the last of which has index `last`.
-    fn request(entries: u64, last: u64) -> Request {
+    pub(in crate::raft::replication) fn request(entries: u64, last: u64) -> Request {
         let entry = |index| Entry { log_id: log_id(1, index), payload: EntryPayload::Blank };
         Request {
             vote: vote(),
@@ -209,22 +211,23 @@ mod tests {
             .boxed()
     }
 
-    /// Returns the delay for a log that always has further entries.
-    fn no_delay() -> CommitDelay {
-        CommitDelay::new(Changing::new(u64::MAX).watch())
+    /// Returns the pacing for a log that always has further entries.
+    fn no_delay() -> Pacing {
+        let leader = Leader::default();
+        leader.appended.set(u64::MAX);
+        leader.pacing()
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_commit_is_announced_later_only_if_writes_follow_each_other_closely() {
         let ((ask, asked), (_answer, answered)) = (mpsc::channel(8), mpsc::channel::<Answer>(8));
-        let (appended, lag) = (Changing::new(1), FollowerLag::default());
+        let (leader, lag) = (Leader::default(), FollowerLag::default());
         let (opening, sent) = begin(request(1, 1));
-        let delay = CommitDelay::new(appended.watch());
-        let mut told = opening.answers(of(asked), of(answered), &lag, delay).boxed();
+        let mut told = opening.answers(of(asked), of(answered), &lag, leader.pacing()).boxed();
         let mut sent = sent.skip(1).boxed();
         // Lets openraft offer a request, and returns the milliseconds until the request is sent.
         let mut offer = async |entries, last| {
-            appended.set(last);
+            leader.appended.set(last);
             ask.try_send(request(entries, last)).expect("room");
             let offered = Clock::system().now();
             tokio::select! {

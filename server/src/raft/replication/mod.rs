@@ -1,11 +1,11 @@
 //! Proposals, and the messages between the cluster's servers.
 
 pub(super) mod appends;
-pub(super) mod commit_delay;
 pub(super) mod connections;
 pub(super) mod inbound;
 pub(super) mod lag;
 pub(super) mod network;
+pub(super) mod pacing;
 pub(super) mod proposer;
 pub(super) mod snapshot_receiver;
 pub(super) mod transport;

@@ -25,9 +25,9 @@ use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 
 use super::appends;
-use super::commit_delay::CommitDelay;
 use super::inbound::off;
 use super::lag::FollowerLag;
+use super::pacing::{Pacing, Progress};
 use super::transport::{Transport, method};
 use crate::planted::{Bug, planted};
 use crate::raft::encoding::{
@@ -39,7 +39,6 @@ use crate::raft::membership::lease::AnnouncedCommit;
 use crate::raft::storage::log::Stepping;
 use crate::raft::storage::snapshot::{Readable, SnapshotError, Stored};
 use crate::raft::types::{RaftId, RaftNode, TypeConfig, Vote};
-use crate::watched::Watched;
 
 /// Bytes of a snapshot per message.
 const SNAPSHOT_MESSAGE_BYTES: usize = 1 << 20;
@@ -99,8 +98,7 @@ pub(crate) struct Network {
     pub(crate) addresses: Addresses,
     pub(in crate::raft) announced: AnnouncedCommit,
     pub(in crate::raft) lag: FollowerLag,
-    /// Index of the entry that was last appended to this server's log.
-    pub(in crate::raft) appended: Watched<u64>,
+    pub(in crate::raft) progress: Progress,
 }
 
 /// Sends messages to one server. All links share the connections of `transport`.
@@ -113,7 +111,7 @@ pub(crate) struct Link {
     addresses: Addresses,
     announced: AnnouncedCommit,
     lag: FollowerLag,
-    appended: Watched<u64>,
+    progress: Progress,
     /// Whether this link is for heartbeats. Heartbeats are single calls on the control channel, so
     /// that they never wait behind log entries.
     heartbeat: bool,
@@ -129,7 +127,7 @@ impl Network {
             addresses: self.addresses.clone(),
             announced: self.announced.clone(),
             lag: self.lag.clone(),
-            appended: self.appended.clone(),
+            progress: self.progress.clone(),
             heartbeat,
         }
     }
@@ -293,8 +291,8 @@ impl RaftNetworkV2<TypeConfig> for Link {
                 return Ok(stream::once(std::future::ready(Ok(Ok(last)))).boxed());
             }
             let answers = open.map_err(|cause| rpc_error(&cause))?;
-            let delay = CommitDelay::new(link.appended.clone());
-            Ok(opening.answers(input, answers.map(appended), &link.lag, delay).boxed())
+            let pacing = Pacing::new(link.progress.clone());
+            Ok(opening.answers(input, answers.map(appended), &link.lag, pacing).boxed())
         };
         let results = stream::once(opening).try_flatten();
         Box::pin(std::future::ready(Ok(Box::pin(results) as AppendResults<'s>)))

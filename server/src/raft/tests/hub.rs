@@ -81,6 +81,10 @@ struct Wires {
     cut: BTreeSet<SocketAddr>,
     /// Servers that receive log entries but never acknowledge them.
     hung: BTreeSet<SocketAddr>,
+    /// How long each request with log entries takes to reach a server.
+    delays: BTreeMap<SocketAddr, Duration>,
+    /// Number of requests that each server has received in streams of log entries.
+    appends: BTreeMap<SocketAddr, usize>,
     /// Number of bytes sent in each snapshot transfer, including lost bytes.
     snapshots: Vec<u64>,
     /// A server to cut off during a snapshot transfer, as soon as this many bytes have been sent to
@@ -121,6 +125,33 @@ impl Hub {
         let mut wires = self.wires();
         wires.hung.insert(server);
         wires.break_all();
+    }
+
+    /// Delays each further request in the stream of log entries to a server.
+    pub(super) fn delay(&self, server: SocketAddr, delay: Duration) {
+        self.wires().delays.insert(server, delay);
+    }
+
+    /// Returns how many requests a server has received in streams of log entries since the last
+    /// call.
+    pub(super) fn take_appends(&self, server: SocketAddr) -> usize {
+        self.wires().appends.remove(&server).unwrap_or(0)
+    }
+
+    /// Counts and delays the requests in a stream of log entries to a server.
+    fn delayed(&self, to: SocketAddr, outgoing: ByteStream) -> ByteStream {
+        let hub = self.clone();
+        Box::pin(outgoing.then(move |request| {
+            let mut wires = hub.wires();
+            *wires.appends.entry(to).or_default() += 1;
+            let delay = wires.delays.get(&to).copied();
+            async move {
+                if let Some(delay) = delay {
+                    tokio::time::sleep(delay).await;
+                }
+                request
+            }
+        }))
     }
 
     /// Cuts a server off during the next snapshot transfer to it, once this many bytes have been
@@ -242,7 +273,7 @@ impl Transport for Wire {
             let (inbound, broken) = way?;
             let outgoing = match number {
                 method::SNAPSHOT => hub.counted(to, outgoing),
-                _ => outgoing,
+                _ => hub.delayed(to, outgoing),
             };
             let outgoing = Box::pin(outgoing.take_until(broken.clone().cancelled_owned()));
             let answers: ByteStream = match number {

@@ -8,6 +8,7 @@ mod hub;
 mod identity;
 mod idle;
 mod lease;
+mod pacing;
 mod purge;
 mod readmission;
 mod recovery;

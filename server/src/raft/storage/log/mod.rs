@@ -25,6 +25,7 @@ use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, Range, RangeBounds};
 use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use futures_util::{Stream, StreamExt as _, stream};
@@ -110,6 +111,8 @@ struct Shared {
     delays: Delays,
     /// Index of the entry that was last appended. It may not be on disk yet.
     appended: Changing<u64>,
+    /// Index of the last entry that was committed since the log was opened.
+    committed: Arc<AtomicU64>,
 }
 
 impl Shared {
@@ -147,8 +150,8 @@ impl LogStore {
         let Opened { db, place, witness, journal, sequence, found } = file::open(disk, owner)?;
         let purged_below = found.purged.map_or(0, |purged| purged.index + 1);
         let (tail, delays) = (Mutex::new(Tail::new(found)), Delays::default());
-        let appended = Changing::default();
-        let shared = Arc::new(Shared { tail, db, place, stepping, delays, appended });
+        let (appended, committed) = (Changing::default(), Arc::default());
+        let shared = Arc::new(Shared { tail, db, place, stepping, delays, appended, committed });
         let no_thread = |cause| StartError::io("start the writer of", shared.place.as_ref(), cause);
         let transfers = match stepping {
             Stepping::Threads => Transfers::on_thread(Arc::clone(&shared), on_fault.clone()),
@@ -206,6 +209,12 @@ impl LogHandle {
     /// Watches the index of the entry that was last appended. It is 0 until the first append.
     pub(crate) fn watch_appended(&self) -> Watched<u64> {
         self.shared.appended.watch()
+    }
+
+    /// Returns the index of the last committed entry, which the log keeps up to date. It is 0 until
+    /// the first commit.
+    pub(crate) fn committed_index(&self) -> Arc<AtomicU64> {
+        Arc::clone(&self.shared.committed)
     }
 
     /// Returns the id of the last purged entry and the id of the last entry.
@@ -301,6 +310,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         self.shared.tail().set_committed(committed);
+        self.shared.committed.store(committed.map_or(0, |id| id.index), Ordering::Relaxed);
         Ok(())
     }
 
