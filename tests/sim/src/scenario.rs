@@ -196,6 +196,27 @@ impl Scenario {
         Self { restorers: 2, ..Self::new(seed) }
     }
 
+    /// Like [`Self::new`], but shorter, and with writes that follow each other so closely that the
+    /// leader collects entries for followers that the majority does not need.
+    pub fn busy(seed: u64) -> Self {
+        Self {
+            chaos: Duration::from_secs(6),
+            clients: 8,
+            think_ms: (0, 2),
+            pause_ms: (50, 800),
+            ..Self::new(seed)
+        }
+    }
+
+    /// Creates a scenario in which all servers crash at once, often while their disks are slow.
+    pub fn blackouts(seed: u64) -> Self {
+        Self {
+            pause_ms: (50, 600),
+            faults: Faults { slow: 6, blackout: 1, ..Faults::NONE },
+            ..Self::new(seed)
+        }
+    }
+
     /// Creates a scenario in which leaders are paused until another server leads.
     pub fn dozers(seed: u64) -> Self {
         Self {

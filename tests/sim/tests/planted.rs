@@ -44,7 +44,7 @@ fn a_restarted_server_that_votes_at_once() {
 
 #[test]
 fn a_callback_before_the_sync() {
-    find(Bug::CallbackBeforeSync, Scenario::new);
+    find(Bug::CallbackBeforeSync, Scenario::blackouts);
 }
 
 #[test]

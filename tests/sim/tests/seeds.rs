@@ -19,6 +19,10 @@ const SNAPSHOTS_LEAST: u64 = 10;
 const RESTORES_LEAST: u64 = 10;
 /// Default number of seeds of `Scenario::wipes`.
 const WIPES_LEAST: u64 = 10;
+/// Default number of seeds of `Scenario::busy`.
+const BUSY_LEAST: u64 = 8;
+/// Default number of seeds of `Scenario::blackouts`.
+const BLACKOUTS_LEAST: u64 = 5;
 
 fn variable(name: &str) -> Option<u64> {
     #[expect(clippy::disallowed_methods, reason = "environment variables select the seeds")]
@@ -107,6 +111,16 @@ fn snapshots() {
 #[test]
 fn restores() {
     all_well("seeds::restores", RESTORES_LEAST, Duration::ZERO, Scenario::restores);
+}
+
+#[test]
+fn busy() {
+    all_well("seeds::busy", BUSY_LEAST, Duration::ZERO, Scenario::busy);
+}
+
+#[test]
+fn blackouts() {
+    all_well("seeds::blackouts", BLACKOUTS_LEAST, Duration::ZERO, Scenario::blackouts);
 }
 
 #[test]
