@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::path::unescape;
+use super::path::unescape_into;
 
 /// Maximum number of parameters in a query string. A query string with more parameters is rejected,
 /// like one that cannot be decoded.
@@ -11,7 +11,13 @@ const PARAMS_MAX: usize = 1_024;
 /// Decoded query parameters, in the order of the query string. Values are bytes, because the
 /// `separator` of a key listing need not be UTF-8.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Params(Vec<(Vec<u8>, Vec<u8>)>);
+pub struct Params {
+    /// All names and values, one after another. They share one allocation, because a request looks
+    /// through its parameters dozens of times.
+    bytes: Vec<u8>,
+    /// The lengths of each name and its value in `bytes`.
+    lengths: Vec<(usize, usize)>,
+}
 
 /// The query string cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,28 +29,36 @@ impl Params {
         let Some(query) = query.filter(|query| !query.is_empty()) else {
             return Ok(Self::default());
         };
-        let mut pairs = Vec::new();
+        let (mut bytes, mut lengths) = (Vec::with_capacity(query.len()), Vec::new());
         for pair in query.split('&').filter(|pair| !pair.is_empty()) {
-            if pair.contains(';') || pairs.len() == PARAMS_MAX {
+            if pair.contains(';') || lengths.len() == PARAMS_MAX {
                 return Err(Undecodable);
             }
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-            let name = unescape(name.as_bytes(), true).ok_or(Undecodable)?;
-            let value = unescape(value.as_bytes(), true).ok_or(Undecodable)?;
-            pairs.push((name, value));
+            let name = unescape_into(&mut bytes, name.as_bytes(), true).ok_or(Undecodable)?;
+            let value = unescape_into(&mut bytes, value.as_bytes(), true).ok_or(Undecodable)?;
+            lengths.push((name, value));
         }
-        Ok(Self(pairs))
+        Ok(Self { bytes, lengths })
+    }
+
+    /// Returns the name and the value of each parameter.
+    fn pairs(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
+        let mut rest = self.bytes.as_slice();
+        self.lengths.iter().map_while(move |(name, value)| {
+            Some((rest.split_off(..*name)?, rest.split_off(..*value)?))
+        })
     }
 
     /// Returns whether the parameter is present, with or without a value. Consul reads flags such
     /// as `?stale` in this way.
     pub fn has(&self, name: &str) -> bool {
-        self.0.iter().any(|(given, _)| given == name.as_bytes())
+        self.pairs().any(|(given, _)| given == name.as_bytes())
     }
 
     /// Returns the first value as bytes.
     pub fn bytes(&self, name: &str) -> Option<&[u8]> {
-        self.0.iter().find(|(given, _)| given == name.as_bytes()).map(|(_, value)| value.as_slice())
+        self.pairs().find(|(given, _)| *given == name.as_bytes()).map(|(_, value)| value)
     }
 
     /// Returns the first value as text; empty if the parameter is absent.
@@ -54,9 +68,8 @@ impl Params {
 
     /// Returns all values as text.
     pub fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = Cow<'a, str>> {
-        self.0
-            .iter()
-            .filter(move |(given, _)| given == name.as_bytes())
+        self.pairs()
+            .filter(move |(given, _)| *given == name.as_bytes())
             .map(|(_, value)| String::from_utf8_lossy(value))
     }
 
@@ -77,7 +90,7 @@ impl Params {
             b"cached",
             b"pretty",
         ];
-        let mut key = Vec::with_capacity(pattern.len() + rest.len() + 16);
+        let mut key = Vec::with_capacity(pattern.len() + rest.len() + self.bytes.len() + 16);
         let mut part = |bytes: &[u8]| {
             // Write the length before each part. Otherwise, different lists of parts could result
             // in the same key.
@@ -86,7 +99,7 @@ impl Params {
         };
         part(pattern.as_bytes());
         part(rest);
-        for (name, value) in self.0.iter().filter(|(name, _)| !APART.contains(&name.as_slice())) {
+        for (name, value) in self.pairs().filter(|(name, _)| !APART.contains(name)) {
             part(name);
             part(value);
         }
@@ -96,8 +109,8 @@ impl Params {
     /// Returns the query string with all parameters sorted by name and escaped, as Go writes it.
     /// The value of `token` is replaced, because the result appears in error texts and in the log.
     pub fn sorted_query(&self) -> String {
-        let mut pairs: Vec<_> = self.0.iter().collect();
-        pairs.sort_by(|a, b| a.0.cmp(&b.0));
+        let mut pairs: Vec<_> = self.pairs().collect();
+        pairs.sort_by_key(|(name, _)| *name);
         let mut out = String::new();
         for (name, value) in pairs {
             if !out.is_empty() {
@@ -105,7 +118,7 @@ impl Params {
             }
             escape(&mut out, name);
             out.push('=');
-            match name.as_slice() {
+            match name {
                 b"token" => out.push_str("hidden"),
                 _ => escape(&mut out, value),
             }

@@ -17,7 +17,12 @@ pub(crate) fn decode(raw: &str) -> Option<Cow<'_, [u8]>> {
 /// Decodes `%XX`. If `plus` is set, also decodes `+` as a space.
 pub(crate) fn unescape(raw: &[u8], plus: bool) -> Option<Vec<u8>> {
     let mut out = Vec::with_capacity(raw.len());
-    let mut rest = raw.iter();
+    unescape_into(&mut out, raw, plus).map(|_| out)
+}
+
+/// Like [`unescape`], but appends the decoded bytes to `out` and returns their number.
+pub(super) fn unescape_into(out: &mut Vec<u8>, raw: &[u8], plus: bool) -> Option<usize> {
+    let (before, mut rest) = (out.len(), raw.iter());
     while let Some(byte) = rest.next() {
         match byte {
             b'%' => {
@@ -29,7 +34,7 @@ pub(crate) fn unescape(raw: &[u8], plus: bool) -> Option<Vec<u8>> {
             byte => out.push(*byte),
         }
     }
-    Some(out)
+    Some(out.len() - before)
 }
 
 /// Escapes the characters of a request target that hyper would reject. Go's server accepts these

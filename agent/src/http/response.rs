@@ -55,7 +55,7 @@ impl std::fmt::Debug for ApiResponse {
 }
 
 impl ApiResponse {
-    fn new(status: StatusCode, content: Content, body: Bytes) -> Self {
+    pub(super) fn new(status: StatusCode, content: Content, body: Bytes) -> Self {
         let headers = HeaderMap::with_capacity(HEADERS);
         Self {
             status,

@@ -174,16 +174,12 @@ impl StoredResponse {
     }
 
     fn to_response(&self) -> ApiResponse {
-        ApiResponse {
-            status: self.status,
-            content: self.content,
-            body: self.body.clone(),
-            stream: None,
-            endless: false,
-            parts: None,
-            headers: self.headers.clone(),
-            forms: None,
+        // A clone of the headers would have no room for those that are added later.
+        let mut response = ApiResponse::new(self.status, self.content, self.body.clone());
+        for (name, value) in &self.headers {
+            response.headers.append(name, value.clone());
         }
+        response
     }
 }
 
