@@ -3,6 +3,7 @@
 use base64::Engine as _;
 use serde_json::json;
 
+use super::dns::{self, Resolver};
 use super::http::Http;
 use super::load::{KEYS, Work};
 use super::program::Kind;
@@ -29,6 +30,7 @@ pub(crate) struct Client {
 enum Connection {
     Http(Http),
     Redis(Redis),
+    Dns(Resolver),
 }
 
 impl Client {
@@ -38,14 +40,24 @@ impl Client {
             Kind::Redis => Redis::connect(to).await.map(Connection::Redis),
             _ => Http::open(target).await.map(Connection::Http),
         };
-        let connection = connection.map_err(|cause| format!("{to}: {cause}"))?;
+        Ok(Self::new(kind, connection.map_err(|cause| format!("{to}: {cause}"))?, seed))
+    }
+
+    /// Creates a client for [`Work::Resolve`]. `target` has the address for DNS.
+    pub(crate) async fn resolver(target: &Target, seed: u64) -> Result<Self, String> {
+        let to = target.address;
+        let resolver = Resolver::connect(to).await.map_err(|cause| format!("{to}: {cause}"))?;
+        Ok(Self::new(target.kind, Connection::Dns(resolver), seed))
+    }
+
+    fn new(kind: Kind, connection: Connection, seed: u64) -> Self {
         // Make the seed odd. The state of the random generator must never be zero, and an odd
         // number is never zero.
         let (value, random, churned) = (Vec::new(), seed * 2 + 1, 0);
         let mut client = Self { kind, connection, value, seed, random, churned };
         // Use random letters, so that no server benefits from compressing the value.
         client.value = (0..VALUE_BYTES).map(|_| b'a' + (client.draw() % 26) as u8).collect();
-        Ok(client)
+        client
     }
 
     /// Returns a random number (Marsaglia's xorshift64).
@@ -84,13 +96,20 @@ impl Client {
                     .await
                     .map(drop)
             }
+            Work::Resolve => {
+                let service = catalog::service(key % dns::SIZE.services);
+                match &mut self.connection {
+                    Connection::Dns(resolver) => resolver.resolve(&service).await,
+                    _ => Err("no DNS over this protocol".into()),
+                }
+            }
         }
     }
 
     fn http(&mut self) -> Result<&mut Http, String> {
         match &mut self.connection {
             Connection::Http(http) => Ok(http),
-            Connection::Redis(_) => Err("this server has no HTTP interface".to_owned()),
+            _ => Err("no HTTP over this protocol".into()),
         }
     }
 
@@ -125,6 +144,7 @@ impl Client {
                 let path = format!("/v1/kv/{}", name(key));
                 asked(http, "PUT", &path, value).await.map(drop)
             }
+            Connection::Dns(_) => Err("no keys over this protocol".into()),
         }
     }
 
@@ -137,6 +157,7 @@ impl Client {
                 return found.map(|value| value.is_some()).map_err(|cause| cause.to_string());
             }
             Connection::Http(http) => http,
+            Connection::Dns(_) => return Err("no keys over this protocol".into()),
         };
         if *kind == Kind::Etcd {
             let serializable = work == Work::GetStale;

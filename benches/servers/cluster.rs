@@ -151,6 +151,11 @@ impl Cluster {
         ([127, 0, 0, 1], self.ports[n][5]).into()
     }
 
+    /// Returns the address of server `n` for DNS queries.
+    pub(crate) fn dns_address(&self, n: usize) -> SocketAddr {
+        ([127, 0, 0, 1], self.ports[n][4]).into()
+    }
+
     /// Returns the addresses at which agents can join the servers.
     pub(crate) fn gossip_addresses(&self) -> Vec<SocketAddr> {
         self.ports.iter().map(|ports| ([127, 0, 0, 1], ports[2]).into()).collect()

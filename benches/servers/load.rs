@@ -40,6 +40,8 @@ pub(crate) enum Work {
     Health {
         services: u64,
     },
+    /// Looks up a random service in DNS.
+    Resolve,
 }
 
 impl Work {
@@ -54,6 +56,7 @@ impl Work {
             Self::Bulk => "txn of 64 puts",
             Self::Churn => "register, deregister",
             Self::Health { .. } => "health read",
+            Self::Resolve => "DNS query",
         }
     }
 
@@ -94,7 +97,10 @@ pub(crate) async fn run(
     // Connect all clients first. While others send requests, this could take longer than the warm-up.
     let mut connected = Vec::with_capacity(clients);
     for seed in 0..clients {
-        connected.push(Client::connect(target, seed as u64).await?);
+        connected.push(match work {
+            Work::Resolve => Client::resolver(target, seed as u64).await?,
+            _ => Client::connect(target, seed as u64).await?,
+        });
     }
     let mut all = JoinSet::new();
     let begin = Instant::now() + WARM_UP;

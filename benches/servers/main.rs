@@ -14,6 +14,7 @@ mod checks;
 mod client;
 mod cluster;
 mod datacenters;
+mod dns;
 mod encryption;
 mod fanout;
 mod http;
@@ -122,6 +123,9 @@ impl Bench<'_> {
     async fn with_own_servers(&self, table: &mut Table) -> Result<(), String> {
         if self.options.has("health") {
             large_catalog::run(self, table).await?;
+        }
+        if self.options.has("dns") {
+            dns::run(self, table).await?;
         }
         if self.options.has("access") {
             access::run(self, table).await?;

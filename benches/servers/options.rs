@@ -26,7 +26,7 @@ pub(crate) struct Options {
 }
 
 /// The available measurements, in the order in which they run.
-const SETS: [&str; 14] = [
+const SETS: [&str; 15] = [
     "put",
     "get",
     "lock",
@@ -36,6 +36,7 @@ const SETS: [&str; 14] = [
     "park",
     "change",
     "health",
+    "dns",
     "access",
     "tls",
     "datacenters",

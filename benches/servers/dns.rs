@@ -1,0 +1,72 @@
+//! Measures DNS queries for the instances of services, over UDP.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use tokio::net::UdpSocket;
+use tokio::time::timeout;
+
+use super::catalog::{self, Size};
+use super::cluster::Cluster;
+use super::load::Work;
+use super::table::Table;
+use super::target::Target;
+use super::{Bench, USUAL};
+
+/// The catalog. Three instances fit into a response without EDNS.
+pub(crate) const SIZE: Size = Size { services: 100, instances: 3, nodes: 10 };
+/// Time without a response after which a query counts as lost.
+const LOST: Duration = Duration::from_secs(5);
+/// Maximum size of a response without EDNS, in bytes (RFC 1035 §2.3.4).
+const RESPONSE_BYTES: usize = 512;
+/// The header of a query after its id: recursion desired, and one question (RFC 1035 §4.1.1).
+const HEADER: [u8; 10] = [1, 0, 0, 1, 0, 0, 0, 0, 0, 0];
+/// The end of a question: the root label, type SRV and class IN.
+const SRV: [u8; 5] = [0, 0, 33, 0, 1];
+
+pub(crate) async fn run(bench: &Bench<'_>, table: &mut Table) -> Result<(), String> {
+    let cluster = Cluster::start(bench.program, 1, &bench.dir.join("dns")).await?;
+    catalog::fill(&cluster.target().await?, SIZE).await?;
+    let target = Target::new(cluster.kind(), cluster.dns_address(0));
+    let what = format!("{} c{USUAL}, 1 server", Work::Resolve.name());
+    bench.measure(&cluster, &target, Work::Resolve, USUAL, &what, table).await?;
+    cluster.stop();
+    Ok(())
+}
+
+/// A DNS client with its own socket.
+pub(crate) struct Resolver {
+    socket: UdpSocket,
+    /// Id of the last query.
+    id: u16,
+}
+
+impl Resolver {
+    pub(crate) async fn connect(to: SocketAddr) -> std::io::Result<Self> {
+        let socket = UdpSocket::bind("127.0.0.1:0").await?;
+        socket.connect(to).await?;
+        Ok(Self { socket, id: 0 })
+    }
+
+    /// Asks for the SRV records of a service. Fails unless the response has one for each instance.
+    pub(crate) async fn resolve(&mut self, service: &str) -> Result<(), String> {
+        self.id = self.id.wrapping_add(1);
+        let mut query = [&self.id.to_be_bytes()[..], &HEADER].concat();
+        for label in [service, "service", "consul"] {
+            query.push(label.len() as u8);
+            query.extend_from_slice(label.as_bytes());
+        }
+        query.extend_from_slice(&SRV);
+        let failed = |cause: &dyn std::fmt::Display| format!("DNS query for {service}: {cause}");
+        self.socket.send(&query).await.map_err(|cause| failed(&cause))?;
+        let mut response = [0; RESPONSE_BYTES];
+        let received = timeout(LOST, self.socket.recv(&mut response)).await;
+        received.map_err(|cause| failed(&cause))?.map_err(|cause| failed(&cause))?;
+        let number_at = |at: usize| u16::from_be_bytes([response[at], response[at + 1]]);
+        let (id, records) = (number_at(0), number_at(6));
+        if id != self.id || u64::from(records) != SIZE.instances {
+            return Err(failed(&format!("the response has id {id} and {records} records")));
+        }
+        Ok(())
+    }
+}
