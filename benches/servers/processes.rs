@@ -6,6 +6,8 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use rustix::process::{Pid, Signal, kill_process};
+
 /// Duration of a clock tick in the files of /proc. It is the same on all supported Linux systems.
 const TICK: Duration = Duration::from_millis(10);
 
@@ -17,7 +19,9 @@ impl Drop for Processes {
     fn drop(&mut self) {
         // Ignore errors, which mean that a process has already ended. Kill all processes before
         // waiting for any, so that none of them has time to react to the end of the others.
-        self.0.iter_mut().for_each(|child| drop(child.kill()));
+        for child in &self.0 {
+            let _ = kill_process(Pid::from_child(child), stop_signal());
+        }
         self.0.iter_mut().for_each(|child| drop(child.wait()));
     }
 }
@@ -65,6 +69,14 @@ impl Processes {
         };
         self.0.iter().filter_map(of).sum()
     }
+}
+
+/// Returns the signal that ends a program. A program that records a profile for the compiler (see
+/// `scripts/build-optimized`) only writes it if it exits normally.
+fn stop_signal() -> Signal {
+    #[expect(clippy::disallowed_methods, reason = "the measured programs inherit this variable")]
+    let is_recorded = std::env::var_os("LLVM_PROFILE_FILE").is_some();
+    if is_recorded { Signal::TERM } else { Signal::KILL }
 }
 
 /// Returns the fields of /proc/PID/stat that follow the name of the program.
