@@ -6,6 +6,7 @@ use rt::Clock;
 
 use super::cluster::everywhere;
 use super::hub::{Hub, Server, cluster, leader};
+use crate::consensus::Consensus as _;
 
 const WRITES: usize = 300;
 
@@ -63,4 +64,18 @@ async fn a_spare_follower_that_becomes_the_faster_one_is_no_longer_spare() {
     hub.delay(servers[2].address, Duration::from_millis(1));
     let times = write(&servers[0]).await;
     assert_eq!(times[10..], [1; WRITES - 10]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn entries_do_not_wait_while_there_are_consistent_reads() {
+    let hub = Hub::default();
+    let servers = start(&hub).await;
+    hub.take_appends(servers[2].address);
+    for _ in 0..WRITES {
+        servers[0].set("k", "v").await.expect("written");
+        servers[0].raft.read_index().await.expect("confirmed");
+    }
+    // The follower can take a request every 2 ms. Collected entries would come every 3 ms.
+    let requests = hub.take_appends(servers[2].address);
+    assert!(requests >= WRITES / 2 - 1, "{requests} requests");
 }
