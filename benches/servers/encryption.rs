@@ -30,7 +30,7 @@ fn certificate(dir: &Path) -> Result<(serde_json::Value, Arc<ClientConfig>), Str
     let mut roots = RootCertStore::empty();
     let root = CertificateDer::from_pem_file(&authority.file).map_err(|cause| failed(&cause))?;
     roots.add(root).map_err(|cause| failed(&cause))?;
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .map_err(|cause| failed(&cause))?

@@ -20,7 +20,7 @@ use rt::{Clock, Rng};
 use rustls::SignatureScheme;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier as _;
-use rustls::crypto::ring;
+use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::{ServerName, UnixTime};
 use tls::{Credentials, Settings};
 
@@ -319,7 +319,7 @@ impl CertificateAuthority {
     ) -> Result<Certificate, String> {
         let certificate = params.signed_by(key, &self.issuer).map_err(failed)?;
         let authorities = Arc::clone(self.trusted.authorities());
-        let provider = Arc::new(ring::default_provider());
+        let provider = Arc::new(aws_lc_rs::default_provider());
         let verifier = WebPkiServerVerifier::builder_with_provider(authorities, provider).build();
         let name = ServerName::try_from(name.to_owned()).map_err(|error| error.to_string())?;
         let now = UnixTime::since_unix_epoch(Clock::system().wall());

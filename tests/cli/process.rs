@@ -52,7 +52,7 @@ fn watch_handler_with_a_trusted_self_signed_certificate_is_called() {
     let certificate = params.self_signed(&key).expect("signed");
     let trusted = dir.path().join("trusted.pem");
     std::fs::write(&trusted, certificate.pem()).expect("written");
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let tls = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .expect("supported")

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use rustls::client::danger::ServerCertVerifier;
 use rustls::client::{Resumption, WebPkiServerVerifier};
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -191,7 +191,7 @@ pub(crate) fn invalid(cause: impl std::fmt::Display) -> TlsError {
 /// Returns the cryptographic algorithms of the TLS library. `names` restricts the cipher suites of
 /// TLS 1.2. All cipher suites of TLS 1.3 remain allowed.
 fn provider(names: &[String]) -> Result<CryptoProvider, TlsError> {
-    let mut provider = ring::default_provider();
+    let mut provider = aws_lc_rs::default_provider();
     if names.is_empty() {
         return Ok(provider);
     }

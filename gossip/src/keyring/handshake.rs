@@ -10,7 +10,7 @@
 
 use std::sync::Arc;
 
-use ring::aead::{Aad, LessSafeKey, Nonce};
+use aws_lc_rs::aead::{Aad, LessSafeKey, Nonce};
 
 use crate::config::Security;
 use crate::keyring::ring::{KEYS_MAX, Key, Ring};

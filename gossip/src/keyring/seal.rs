@@ -10,8 +10,8 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use aws_lc_rs::aead::{Aad, LessSafeKey, Nonce};
 use model::NodeId;
-use ring::aead::{Aad, LessSafeKey, Nonce};
 
 use crate::keyring::handshake::Terms;
 use crate::keyring::replay::Window;

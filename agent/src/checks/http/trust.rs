@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, WebPkiServerVerifier, verify_server_name};
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -47,8 +47,9 @@ impl Trust {
 
     /// Returns TLS settings that accept every certificate.
     pub fn unverified(&self) -> Arc<ClientConfig> {
-        let settings =
-            || settings(Arc::new(Anyone(Arc::new(ring::default_provider()))), self.certificate());
+        let settings = || {
+            settings(Arc::new(Anyone(Arc::new(aws_lc_rs::default_provider()))), self.certificate())
+        };
         Arc::clone(self.trusting.get_or_init(settings))
     }
 
@@ -83,10 +84,10 @@ fn settings(
     verifier: Arc<dyn ServerCertVerifier>,
     certificate: Option<&Arc<CertifiedKey>>,
 ) -> Arc<ClientConfig> {
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(aws_lc_rs::default_provider());
     let builder = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
-        .expect("ring supports TLS 1.2 and 1.3")
+        .expect("the provider supports TLS 1.2 and 1.3")
         .dangerous()
         .with_custom_certificate_verifier(verifier);
     let mut settings = match certificate {
@@ -125,7 +126,7 @@ impl TrustedCertificates {
     }
 
     fn of(trusted: Arc<RootCertStore>) -> Result<Self, String> {
-        let provider = Arc::new(ring::default_provider());
+        let provider = Arc::new(aws_lc_rs::default_provider());
         let chains =
             WebPkiServerVerifier::builder_with_provider(Arc::clone(&trusted), provider).build();
         Ok(Self { chains: chains.map_err(|error| error.to_string())?, trusted, name: None })

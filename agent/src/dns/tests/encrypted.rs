@@ -53,7 +53,7 @@ fn agent_of(catalog: Catalog, settings: DnsSettings) -> (DnsFixture, SocketAddr,
 async fn connect(to: SocketAddr, trusted: &CertificateDer<'static>) -> TlsStream<TcpStream> {
     let mut roots = RootCertStore::empty();
     roots.add(trusted.clone()).expect("a certificate");
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .expect("versions")
@@ -87,7 +87,7 @@ async fn send(stream: &mut TlsStream<TcpStream>, asked: &Message) {
 /// Returns a client for DNS over HTTPS that trusts this certificate.
 fn https_client(trusted: &CertificateDer<'static>) -> reqwest::Client {
     // This call fails if another test has already installed a provider.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     reqwest::Client::builder()
         .tls_certs_only([reqwest::Certificate::from_der(trusted).expect("a certificate")])
         .no_proxy()

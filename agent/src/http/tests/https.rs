@@ -48,7 +48,7 @@ impl Pair {
     /// Returns a client that trusts this certificate.
     fn client(&self) -> ClientBuilder {
         // This call fails if another test has already installed a provider.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
         let trusted = Certificate::from_pem(self.certificate.as_bytes()).expect("a certificate");
         Client::builder().tls_certs_only([trusted]).no_proxy()
     }

@@ -87,7 +87,7 @@ async fn tokens_are_verified_with_configured_keys() {
     let (_, payload) = content.split_once('.').expect("three parts");
     let unsigned = format!("{}.{payload}.", URL_SAFE_NO_PAD.encode("{\"alg\":\"none\"}"));
     // An attacker knows the public key, and could use it as the secret of a symmetric algorithm.
-    let secret = EncodingKey::from_secret(key.public_key_pem().as_bytes());
+    let secret = EncodingKey::from_secret(key.public_key_pem().as_bytes()).expect("a secret");
     let symmetric = encode(&Header::default(), &claims(), &secret).expect("signed");
     let changed = with("app", "admin").to_string();
     let header = content.split_once('.').expect("three parts").0;

@@ -51,7 +51,7 @@ impl TestAgent {
     }
 
     async fn with(config: Config) -> Self {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
         let (servers, gossip, tasks) =
             (CatalogServers::new(true), FakeMembership::alone(), rt::Tasks::new());
         let (clock, rng) = (rt::Clock::system(), rt::Rng::from_seed(3));
