@@ -216,7 +216,7 @@ fn the_binary_carries_no_simulator_and_no_planted_bug() {
     for binary in [env!("CARGO_BIN_EXE_muster"), env!("CARGO_BIN_EXE_agent")] {
         let bytes = fs::read(binary).expect("the binary was built for this test");
         let found = bytes.windows(text.len()).any(|part| part == text.as_bytes());
-        assert!(!found, "{binary} contains the simulator: build with --exclude sim");
+        assert!(!found, "{binary} contains the simulator: build without --workspace");
     }
     for folder in [".", "model", "rt", "net", "server/state", "server", "gossip", "agent"] {
         let manifest = read(&root().join(folder).join("Cargo.toml"));

@@ -177,6 +177,6 @@ pub enum GossipError {
     /// This binary was built together with tests/sim. In that case, Cargo enables the simulation
     /// features in this binary too, so the binary refuses to gossip.
     #[cfg(feature = "sim")]
-    #[error("this build carries the simulator; build without crate sim (--exclude sim)")]
+    #[error("this build carries the simulator; build without --workspace")]
     Simulator,
 }

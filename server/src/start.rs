@@ -44,7 +44,7 @@ pub enum StartError {
     Raft(#[from] raft::StartError),
     /// This build contains the simulator, because Cargo has enabled the features of `tests/sim`.
     #[cfg(feature = "sim")]
-    #[error("this build carries the simulator; build without crate sim (--exclude sim)")]
+    #[error("this build carries the simulator; build without --workspace")]
     Simulator,
 }
 

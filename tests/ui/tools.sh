@@ -19,7 +19,7 @@ fi
 
 if [ -z "${MUSTER_BINARY:-}" ]; then
     # Use the same build as the other tests of the real binary, so that nothing is compiled twice.
-    cargo test --quiet --workspace --exclude sim --test api --no-run
+    cargo test --quiet --test api --no-run
     MUSTER_BINARY="$target/debug/muster"
 fi
 CHROMIUM="$(command -v chromium)"

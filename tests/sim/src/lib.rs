@@ -17,7 +17,7 @@
 //! | `invariants/` | rules that must hold at all times, one per file |
 //! | `trace` | log of a run, identical for identical seeds |
 
-#[cfg(not(tokio_unstable))]
+#[cfg(not(any(tokio_unstable, clippy)))]
 compile_error!("build crate sim in its own folder: scripts/sim, or (cd tests/sim && cargo test)");
 
 mod client;
