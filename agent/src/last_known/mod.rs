@@ -415,6 +415,7 @@ fn rows(body: &Body) -> Option<usize> {
         Body::Checks(rows) => rows.len(),
         Body::Names(rows) => rows.len(),
         Body::Node(found) => found.as_ref().map_or(0, |(_, services)| 1 + services.len()),
+        Body::FullNodes(nodes) => nodes.iter().map(|node| 1 + node.services.len()).sum(),
         Body::AddressOwner(owner) => usize::from(owner.is_some()),
         Body::PreparedQueryOutcome(outcome) => outcome.instances.len(),
         _ => return None,

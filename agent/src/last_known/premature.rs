@@ -27,6 +27,9 @@ pub(super) fn is_premature(body: &Body, known: usize, members: Option<&Members>)
             rows.iter().flat_map(|row| &row.checks).any(|check| is_wrong(check))
         }
         Body::Checks(rows) => rows.iter().any(|check| is_wrong(check)),
+        Body::FullNodes(rows) => {
+            rows.iter().flat_map(|row| &row.checks).any(|check| is_wrong(check))
+        }
         // The result of a query does not contain the instances on failed nodes.
         Body::PreparedQueryOutcome(outcome) => outcome.instances.len() < known,
         _ => false,

@@ -59,6 +59,7 @@ fn is_discovery(op: &Op) -> bool {
             | Op::HealthNode { .. }
             | Op::HealthChecks { .. }
             | Op::HealthState { .. }
+            | Op::FullNodes { .. }
             | Op::Datacenters
             | Op::AddressOwner { .. }
             | Op::PreparedQueryExecute(_)

@@ -16,6 +16,7 @@ use model::row::NameMap;
 use model::rpc::{Body, Consistency, Instance, LockHolders, Meta, Op, Reply, RpcError};
 
 use super::discovery::{elsewhere, filter, shown_dc};
+use crate::http::cached::CacheStatus;
 use crate::http::call::{Call, unexpected_reply};
 use crate::http::context::Permission;
 use crate::http::error::ApiError;
@@ -44,13 +45,13 @@ pub(crate) fn routes() -> Vec<Route> {
     ]
 }
 
-/// Like [`Call::ask`], but if there is no leader, any server may answer. So the web UI still works
-/// when it is needed most.
-async fn ask(call: &Call, options: &Options, op: Op) -> Result<Reply, ApiError> {
-    match call.ask(options, op.clone()).await {
+/// Like [`Call::discover`], but if there is no leader, any server may answer in every read mode. So
+/// the web UI still works when it is needed most.
+async fn ask(call: &Call, options: &Options, op: Op) -> Result<(Reply, CacheStatus), ApiError> {
+    match call.discover(options, op.clone()).await {
         Err(ApiError::Rpc(RpcError::NoLeader)) if options.consistency != Consistency::Stale => {
             let stale = Options { consistency: Consistency::Stale, ..options.clone() };
-            call.ask(&stale, op).await
+            call.discover(&stale, op).await
         }
         answered => answered,
     }
@@ -62,13 +63,13 @@ async fn full_nodes(
     call: &Call,
     options: &Options,
     node: Option<Name>,
-) -> Result<(Meta, Vec<FullNode>), ApiError> {
-    let Reply { meta, body } = ask(call, options, Op::FullNodes { node }).await?;
+) -> Result<(Meta, CacheStatus, Vec<FullNode>), ApiError> {
+    let (Reply { meta, body }, source) = ask(call, options, Op::FullNodes { node }).await?;
     let Body::FullNodes(mut nodes) = body else { return Err(unexpected_reply()) };
     let gossip = &call.context.gossip;
     let members = if options.dc.is_empty() { gossip.members() } else { gossip.wan_members() };
     add_versions(&mut nodes, &members);
-    Ok((meta, nodes))
+    Ok((meta, source, nodes))
 }
 
 fn add_versions(nodes: &mut [FullNode], members: &Members) {
@@ -94,7 +95,7 @@ async fn nodes(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.options()?;
     let elsewhere = elsewhere(&call)?;
     let filter = filter(&call, &FULL_NODE)?;
-    let (meta, nodes) = full_nodes(&call, &options, None).await?;
+    let (meta, source, nodes) = full_nodes(&call, &options, None).await?;
     let answer = call.encoded(Body::FullNodes(nodes), |body| {
         let Body::FullNodes(mut nodes) = body else { return Err(unexpected_reply()) };
         nodes.retain(|node| {
@@ -104,14 +105,14 @@ async fn nodes(call: Call) -> Result<ApiResponse, ApiError> {
         json.array(&nodes, ui::full_node);
         Ok(ApiResponse::json(json.into_bytes()))
     })?;
-    Ok(answer.meta(&meta))
+    Ok(source.add_headers(answer.meta(&meta)))
 }
 
 async fn node(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.options()?;
     let name = call.named("Missing node name")?;
     let elsewhere = elsewhere(&call)?;
-    let (meta, nodes) = full_nodes(&call, &options, Some(name)).await?;
+    let (meta, source, nodes) = full_nodes(&call, &options, Some(name)).await?;
     let answer = match nodes.first().filter(|_| !elsewhere) {
         Some(node) => {
             let mut json = Json::default();
@@ -120,14 +121,14 @@ async fn node(call: Call) -> Result<ApiResponse, ApiError> {
         }
         None => ApiResponse::missing(),
     };
-    Ok(answer.meta(&meta))
+    Ok(source.add_headers(answer.meta(&meta)))
 }
 
 async fn services(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.options()?;
     let elsewhere = elsewhere(&call)?;
     let filter = filter(&call, &HEALTH)?;
-    let reply = ask(&call, &options, Op::FullNodes { node: None }).await?;
+    let (reply, source) = ask(&call, &options, Op::FullNodes { node: None }).await?;
     let dc = shown_dc(&call, &options);
     let answer = call.encoded(reply.body, |body| {
         let mut rows = instances(body)?;
@@ -138,7 +139,7 @@ async fn services(call: Call) -> Result<ApiResponse, ApiError> {
         ServiceOverview::of(&rows).list(&mut json, dc);
         Ok(ApiResponse::json(json.into_bytes()))
     })?;
-    Ok(answer.meta(&reply.meta))
+    Ok(source.add_headers(answer.meta(&reply.meta)))
 }
 
 fn instances(body: Body) -> Result<Vec<Instance>, ApiError> {
@@ -161,7 +162,7 @@ async fn topology(call: Call) -> Result<ApiResponse, ApiError> {
         return Err(ApiError::BadRequest(format!("Unsupported service kind {kind}")));
     }
     call.caller().await?.require(Resource::Service, Access::Read, Some(&service))?;
-    let reply = ask(&call, &options, Op::FullNodes { node: None }).await?;
+    let (reply, source) = ask(&call, &options, Op::FullNodes { node: None }).await?;
     let dc = shown_dc(&call, &options);
     let acl = &call.context.config.acl;
     let allowed = !acl.enabled || acl.default_allow;
@@ -171,16 +172,16 @@ async fn topology(call: Call) -> Result<ApiResponse, ApiError> {
         ServiceOverview::of(&rows).topology(&mut json, &service, dc, allowed);
         Ok(ApiResponse::json(json.into_bytes()))
     })?;
-    Ok(answer.meta(&reply.meta))
+    Ok(source.add_headers(answer.meta(&reply.meta)))
 }
 
 async fn catalog_overview(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.options()?;
-    let reply = ask(&call, &options, Op::CatalogHealth).await?;
+    let (reply, source) = ask(&call, &options, Op::CatalogHealth).await?;
     let Body::CatalogHealth(health) = reply.body else { return Err(unexpected_reply()) };
     let mut json = Json::default();
     ui::catalog_health(&mut json, &health);
-    Ok(ApiResponse::json(json.into_bytes()).meta(&reply.meta))
+    Ok(source.add_headers(ApiResponse::json(json.into_bytes()).meta(&reply.meta)))
 }
 
 /// Answers with the keys that sessions have locked: all of them, or those of one session or node.
@@ -191,7 +192,7 @@ async fn locks(call: Call) -> Result<ApiResponse, ApiError> {
     let limit = locks_limit(&call)?;
     // Ask for one key more than the response may contain, to find out whether there are more keys.
     let op = Op::LockedKeys { holders, limit: limit + 1 };
-    let reply = ask(&call, &options, op).await?;
+    let (reply, source) = ask(&call, &options, op).await?;
     let limit = usize::try_from(limit).unwrap_or(usize::MAX);
     let answer = call.encoded(reply.body, |body| {
         let Body::LockedKeys(mut rows) = body else { return Err(unexpected_reply()) };
@@ -201,7 +202,7 @@ async fn locks(call: Call) -> Result<ApiResponse, ApiError> {
         ui::locked_keys(&mut json, &rows, is_truncated);
         Ok(ApiResponse::json(json.into_bytes()))
     })?;
-    Ok(answer.meta(&reply.meta))
+    Ok(source.add_headers(answer.meta(&reply.meta)))
 }
 
 /// Parses `session` and `node`. A request can have only one of them.
@@ -247,8 +248,8 @@ async fn behind_gateway(call: Call) -> Result<ApiResponse, ApiError> {
 
 /// Sends a read, and answers with an empty list that has the index of the read.
 async fn nothing(call: &Call, options: &Options, op: Op) -> Result<ApiResponse, ApiError> {
-    let meta = ask(call, options, op).await?.meta;
-    Ok(ApiResponse::json("[]").meta(&Meta { filtered: false, ..meta }))
+    let (reply, source) = ask(call, options, op).await?;
+    Ok(source.add_headers(ApiResponse::json("[]").meta(&Meta { filtered: false, ..reply.meta })))
 }
 
 async fn metrics_proxy(_: Call) -> Result<ApiResponse, ApiError> {

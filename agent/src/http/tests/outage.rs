@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use model::overview::FullNode;
 use model::query::QueryOutcome;
 use model::rpc::{Answer, Body, Consistency, Instance, Op, Request, RpcError};
 
@@ -14,7 +15,7 @@ use crate::config::Config;
 use crate::last_known::tests::until_closed;
 
 /// One request for each kind of data about services and nodes.
-const DISCOVERY: [&str; 13] = [
+const DISCOVERY: [&str; 16] = [
     "/v1/catalog/datacenters",
     "/v1/catalog/nodes",
     "/v1/catalog/services",
@@ -27,6 +28,9 @@ const DISCOVERY: [&str; 13] = [
     "/v1/health/state/any",
     "/v1/health/service/web?passing",
     "/v1/health/service/web?near=_agent&stale",
+    "/v1/internal/ui/services",
+    "/v1/internal/ui/nodes",
+    "/v1/internal/ui/node/foo",
     "/v1/query/q/execute",
 ];
 
@@ -43,6 +47,11 @@ fn answer(request: &Request) -> Answer {
         Op::HealthNode { .. } | Op::HealthChecks { .. } | Op::HealthState { .. } => {
             Body::Checks(Vec::new())
         }
+        Op::FullNodes { .. } => Body::FullNodes(vec![FullNode {
+            node: node(),
+            services: vec![service("web-1")],
+            checks: Vec::new(),
+        }]),
         Op::PreparedQueryExecute(_) => Body::PreparedQueryOutcome(Box::new(QueryOutcome {
             service: "web".into(),
             instances: vec![instance()],
