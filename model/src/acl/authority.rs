@@ -204,12 +204,17 @@ impl Authority {
 
     /// Whether an access to at least one object of a resource is allowed.
     pub fn allows_some(&self, resource: Resource, access: Access) -> bool {
+        self.allows_some_below(resource, access, b"")
+    }
+
+    /// Whether an access to at least one object whose name begins with `prefix` is allowed.
+    pub fn allows_some_below(&self, resource: Resource, access: Access, prefix: &[u8]) -> bool {
         let table = self.table(resource);
-        let mut rules = table.below(resource, b"");
-        // The rule for the empty prefix applies to all names that have no rule of their own.
+        let mut rules = table.below(resource, prefix);
+        // The rule that covers the prefix applies to all names that have no rule of their own.
         self.unlimited
             || rules.any(|rule| access.is_allowed_by(rule.entry.level))
-            || self.verdict(resource, access, table.covering(resource, b""))
+            || self.verdict(resource, access, table.covering(resource, prefix))
     }
 
     /// Decides like [`Authority::allows`], and says which rule the decision is based on.

@@ -74,6 +74,11 @@ impl Question<'_> {
             (Resource::Key, "write-prefix") => {
                 return Ok(authority.allows_write_below(resource, name));
             }
+            // Consul lacks this question. The web UI asks it before it offers to create an object,
+            // whose name is not known yet.
+            (_, "write-some") if resource.has_names() => {
+                return Ok(authority.allows_some_below(resource, Access::Write, name));
+            }
             _ => {
                 let (resource, access) = (self.resource, self.access);
                 return Err(format!("Invalid access level for {resource} resource: {access}"));
@@ -105,6 +110,10 @@ mod tests {
             ("key", "write", "a/x", false),
             ("key", "write-prefix", "a/b", true),
             ("key", "write-prefix", "a/", false),
+            ("key", "write-some", "", true),
+            ("key", "write-some", "a/b/", true),
+            ("key", "write-some", "b/", false),
+            ("service", "write-some", "", false),
             ("service", "read", "web", true),
             ("operator", "read", "", true),
             ("acl", "read", "", false),
