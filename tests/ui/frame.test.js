@@ -46,10 +46,8 @@ test('pages name the missing permission, and signing in shows their data', async
   await page.getByText('web-reader').waitFor();
   await page.keyboard.press('Escape');
   await page.getByRole('link', { name: 'web' }).click();
-  await page.getByRole('button', { name: 'Start maintenance' }).click();
-  await page.getByRole('dialog').getByRole('button', { name: 'Start maintenance' }).click();
-  await page.getByRole('dialog').getByText('service:write').waitFor();
-  await page.keyboard.press('Escape');
+  await page.getByRole('heading', { name: 'web', level: 1 }).waitFor();
+  await page.getByText('service:write').waitFor();
 
   await page.reload();
   await page.getByRole('button', { name: 'Account' }).click();

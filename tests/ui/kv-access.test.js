@@ -6,11 +6,14 @@ import { before, test } from 'node:test';
 import { Agent, open } from './support.js';
 
 const ROOT = '5f3a1c9e-0b7d-4c52-9a61-2d8e4f7b6a10';
+const RULES = 'key_prefix "shop/" { policy = "read" }';
 
 /** @type {Agent} */
 let agent;
 /** Secret of a token that may only read the keys of the shop. */
 let reader;
+/** Id of its policy. */
+let policy;
 
 before(async () => {
   agent = await Agent.start('s1', {
@@ -18,7 +21,8 @@ before(async () => {
   });
   await agent.request('PUT', '/v1/kv/shop/port', '80');
   await agent.request('PUT', '/v1/kv/other/secret', 'x');
-  await agent.put('/v1/acl/policy', { Name: 'reader', Rules: 'key_prefix "shop/" { policy = "read" }' });
+  const created = await agent.request('PUT', '/v1/acl/policy', JSON.stringify({ Name: 'reader', Rules: RULES }));
+  policy = (await created.json()).ID;
   const answer = await agent.request('PUT', '/v1/acl/token', JSON.stringify({ Policies: [{ Name: 'reader' }] }));
   reader = (await answer.json()).SecretID;
 });
@@ -30,7 +34,14 @@ test('pages name the missing permission', async (t) => {
   await page.reload();
   await page.getByRole('link', { name: 'shop/' }).click();
   await page.getByRole('link', { name: 'port' }).click();
+  await page.locator('.key-details').getByText('Read only: changes need key:write').waitFor();
+
+  // The permission can also be taken away while the user edits.
+  const change = (Rules) => agent.put(`/v1/acl/policy/${policy}`, { Name: 'reader', Rules });
+  await change('key_prefix "shop/" { policy = "write" }');
+  await page.reload();
   await page.getByRole('button', { name: 'Edit' }).click();
+  await change(RULES);
   await page.getByRole('textbox', { name: 'Value' }).fill('81');
   await page.keyboard.press('Control+s');
   const dialog = page.getByRole('dialog');

@@ -47,10 +47,8 @@ test('locks on keys that the token may not read are missing, and the page says s
   await page.getByRole('link', { name: 'open/leader' }).first().waitFor();
   await page.getByText('key:read').waitFor();
   assert.equal(await page.getByText('secret/leader').count(), 0);
-  await page.getByRole('button', { name: 'End session' }).click();
-  await page.getByRole('dialog').getByRole('button', { name: 'End session' }).click();
-  await page.getByRole('dialog').getByText('session:write').waitFor();
-  assert.equal((await agent.get(`/v1/session/info/${ID}`)).length, 1);
+  await page.getByText('Read only: changes need session:write').waitFor();
+  assert.equal(await page.getByRole('button', { name: 'End session' }).count(), 0);
 });
 
 test('a query with a hidden token is only saved with a token', async (t) => {

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after } from 'node:test';
 
-const { MUSTER_BINARY, MUSTER_UI_TOOLS, MUSTER_UI_NETWORK, CHROMIUM } = process.env;
+const { MUSTER_BINARY, MUSTER_UI_DIR, MUSTER_UI_TOOLS, MUSTER_UI_NETWORK, CHROMIUM } = process.env;
 const { chromium } = createRequire(`${MUSTER_UI_TOOLS}/`)('playwright-core');
 
 /** Maximum time to wait for a condition, in milliseconds. */
@@ -75,17 +75,19 @@ export class Agent {
     const dir = await mkdtemp(join(tmpdir(), 'muster-ui-'));
     const role = agents === 1 ? ['-dev'] : [`-data-dir=${dir}`, `-retry-join=${NETWORK}.${first + 1}`];
     const file = join(dir, 'settings.json');
-    await writeFile(file, JSON.stringify(settings));
+    const ui = MUSTER_UI_DIR && { ui_config: { dir: MUSTER_UI_DIR } };
+    await writeFile(file, JSON.stringify({ ...ui, ...settings }));
     const flags = [`-node=${node}`, `-bind=${ip}`, `-client=${ip}`, `-config-file=${file}`];
     const child = spawn(MUSTER_BINARY, ['agent', ...role, ...flags], { stdio: 'ignore' });
     const ended = new Promise((resolve) => child.once('exit', resolve));
     cleanups.push(async () => {
-      child.kill();
+      child.kill('SIGKILL');
       await ended;
       await rm(dir, { recursive: true, force: true });
     });
     const agent = new Agent(ip, node);
     agent.crash = () => child.kill('SIGKILL');
+    agent.signal = (name) => child.kill(name);
     agent.token = settings.acl?.tokens?.initial_management ?? '';
     await eventually(`${node} is in the catalog`, async () =>
       (await agent.get(`/v1/health/node/${node}`)).some(({ CheckID }) => CheckID === 'serfHealth'));
@@ -98,6 +100,8 @@ export class Agent {
     this.token = '';
     /** Kills the process, so that it cannot leave the cluster first. */
     this.crash = () => false;
+    /** Sends a signal to the process, such as `SIGSTOP`. */
+    this.signal = (_name) => false;
   }
 
   async get(path) {

@@ -1,6 +1,6 @@
 /** Information about the agent, which the agent has written into `index.html`. */
 
-const { path = '/ui/', datacenter = '', node = '', acl, version = '' } = document.documentElement.dataset;
+const { path = '/ui/', datacenter = '', node = '', acl, lastKnown, version = '' } = document.documentElement.dataset;
 
 export const agent = {
   /** Path of the interface, with a slash at both ends. */
@@ -10,5 +10,7 @@ export const agent = {
   node,
   /** Whether requests need permissions. */
   hasAcl: acl === 'on',
+  /** Whether the agent answers from its last known data while no server can be reached. */
+  hasLastKnown: lastKnown !== 'off',
   version,
 };

@@ -47,9 +47,12 @@ export class ApiError extends Error {
  * @property {number} index for the next blocking query; 0 if the path does not support them
  * @property {boolean} isFiltered whether results are left out that the token may not see
  * @property {boolean} deniesByDefault whether a token sees only what its rules name
+ * @property {boolean} isFromServers false for the data of the agent itself, such as its members
  * @property {boolean} hasLeader whether the server that answered knows a leader
  * @property {number} size in characters
  * @property {Date} time when it arrived
+ * @property {Date} confirmed when the data was last known to be current; earlier than `time` if there
+ *   is no leader
  */
 
 /**
@@ -156,6 +159,8 @@ async function read(response) {
 function answer(headers, text) {
   const isJson = headers.get('content-type')?.startsWith('application/json');
   const index = Number(headers.get('x-consul-index') ?? 0);
+  const hasLeader = headers.get('x-consul-knownleader') !== 'false';
+  const age = hasLeader ? 0 : Number(headers.get('x-consul-lastcontact') ?? 0);
   return {
     // Flags of a key have 64 bits. JavaScript would round them, so large ones become texts.
     data: text === '' ? null : isJson ? JSON.parse(text.replace(/"Flags": ?(\d{16,})/g, '"Flags":"$1"')) : text,
@@ -163,8 +168,10 @@ function answer(headers, text) {
     index: Number.isSafeInteger(index) ? index : 0,
     isFiltered: headers.get('x-consul-results-filtered-by-acls') === 'true',
     deniesByDefault: headers.get('x-consul-default-acl-policy') === 'deny',
-    hasLeader: headers.get('x-consul-knownleader') !== 'false',
+    isFromServers: headers.has('x-consul-knownleader'),
+    hasLeader,
     size: text.length,
     time: new Date(),
+    confirmed: new Date(Math.max(0, Date.now() - age)),
   };
 }

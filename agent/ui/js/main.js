@@ -7,7 +7,8 @@ import { loadDatacenters, shell } from './components/shell.js';
 import { failure } from './components/state.js';
 import { toast } from './components/toast.js';
 import { redraw, start } from './dom.js';
-import { startRouter } from './router.js';
+import { followServers, outage } from './outage.js';
+import { current, startRouter } from './router.js';
 
 /** How often relative times are drawn again, in milliseconds. */
 const TICK = 10_000;
@@ -30,6 +31,15 @@ async function openPage() {
   // Before the router, because the address that the provider opens is not a page.
   await completeSignIn();
   startRouter();
+  loadAccount();
+  loadDatacenters();
+  followServers(readAgain);
+}
+
+/** Ends the waits and pauses of the page when an outage begins or ends. */
+function readAgain() {
+  current.page?.refresh();
+  if (outage()) return;
   loadAccount();
   loadDatacenters();
 }

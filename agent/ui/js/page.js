@@ -16,11 +16,16 @@ import { changeQuery, here, navigate, pathOf, queryValue } from './address.js';
 import { agent } from './agent.js';
 import * as api from './api.js';
 import { showDialog } from './components/dialog.js';
+import { Permissions } from './permissions.js';
 import { Watch } from './watch.js';
 
 /** @typedef {Pick<api.Options, 'name' | 'query'>} ReadOptions */
 
 export class Page {
+  /** @type {Watch<any>[]} */
+  #watches = [];
+  #permissions = new Permissions((body) => this.post('/v1/internal/acl/authorize', { body }));
+
   /**
    * @param {string} datacenter
    * @param {Record<string, string>} params
@@ -43,6 +48,15 @@ export class Page {
     return this.datacenter === agent.datacenter;
   }
 
+  /**
+   * When the oldest data of the page that comes from the servers was last known to be current;
+   * `undefined` if there is none.
+   */
+  get confirmed() {
+    const times = this.#watches.flatMap(({ answer }) => (answer?.isFromServers ? [answer.confirmed.getTime()] : []));
+    return times.length > 0 ? new Date(Math.min(...times)) : undefined;
+  }
+
   /** @param {string} text */
   set title(text) {
     document.title = `${text} · ${this.datacenter} · Muster`;
@@ -63,7 +77,26 @@ export class Page {
     const query = { stale: true, ...this.query(options) };
     /** @type {import('./watch.js').Read<Reads[Path]>} */
     const read = (more, rest) => api.get(path, { ...options, ...rest, query: { ...query, ...more } });
-    return new Watch(JSON.stringify([path, options.name, query]), read, this.signal);
+    const watch = new Watch(JSON.stringify([path, options.name, query]), read, this.signal);
+    this.#watches.push(watch);
+    return watch;
+  }
+
+  /** Reads the data of all watches again now. */
+  refresh() {
+    for (const watch of this.#watches) watch.refresh();
+  }
+
+  /**
+   * Whether the token may make a change: `page.may('service', 'web')`. Returns `undefined` until the
+   * agent has answered, and then draws the page again.
+   *
+   * @param {string} resource as in a rule
+   * @param {string} [name] of the object, or the prefix
+   * @param {import('./permissions.js').WriteAccess} [access]
+   */
+  may(resource, name = '', access = 'write') {
+    return this.#permissions.allows({ Resource: resource, Segment: name, Access: access });
   }
 
   /**

@@ -83,6 +83,11 @@ export class Watch {
     this.#run(end);
   }
 
+  /** Whether the data may have changed without our knowledge, because its source has failed. */
+  get isOutdated() {
+    return this.error !== undefined || this.answer?.hasLeader === false;
+  }
+
   /** Reads the data again now, for example after a change by the user. */
   refresh() {
     this.#interrupt.abort();
@@ -159,7 +164,7 @@ export class Watch {
  * @param {AbortSignal} signal
  * @returns {Promise<void>}
  */
-function sleep(ms, signal) {
+export function sleep(ms, signal) {
   return new Promise((resolve) => {
     if (signal.aborted) return resolve();
     const timer = setTimeout(resolve, ms);

@@ -34,7 +34,7 @@ use super::error::ApiError;
 use super::response::ApiResponse;
 use super::route::Route;
 use super::watch_groups::FormattedBodies;
-use crate::config::Config;
+use crate::config::{Config, DownPolicy};
 
 /// The page that is returned for every path that is not a file.
 const INDEX: &str = "index.html";
@@ -79,7 +79,7 @@ pub(super) fn routes(config: &Config) -> Vec<Route> {
 struct Ui {
     source: FileSource,
     /// Texts that replace placeholders in `index.html`, by the name of the placeholder.
-    values: [(&'static str, String); 6],
+    values: [(&'static str, String); 7],
 }
 
 /// Where the files come from.
@@ -117,12 +117,16 @@ impl Ui {
             }
         };
         let acl = if config.acl.enabled { "on" } else { "off" };
+        let denies = config.acl.enabled && config.acl.down_policy == DownPolicy::Deny;
+        let last_known =
+            if denies || config.last_known_good_max_age.is_zero() { "off" } else { "on" };
         let values = [
             ("{{path}}", path),
             ("{{assets}}", assets),
             ("{{datacenter}}", config.datacenter.clone()),
             ("{{node}}", config.node_name.clone()),
             ("{{acl}}", acl.to_owned()),
+            ("{{last-known}}", last_known.to_owned()),
             ("{{version}}", MUSTER_VERSION.to_owned()),
         ];
         Self { source, values }

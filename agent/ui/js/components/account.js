@@ -4,6 +4,7 @@ import { pathOf } from '../address.js';
 import { agent } from '../agent.js';
 import { ApiError, get, post } from '../api.js';
 import { h, redraw } from '../dom.js';
+import { outage } from '../outage.js';
 import { reopen } from '../router.js';
 import { read, write } from '../stored.js';
 import { say } from '../text/shell.js';
@@ -108,6 +109,8 @@ function showAgain() {
 /** Describes the menu of the account. Without access control, there is none. */
 export function accountMenu() {
   if (!agent.hasAcl) return '';
+  // Only a server can describe the token, but the user is still signed in.
+  if (!token && secret() && outage()) return h('button', { type: 'button', onclick: signOut }, say.signOut);
   if (!token) return h('button', { type: 'button', onclick: signIn }, say.signIn);
   const names = (/** @type {AclLink[] | null | undefined} */ links) => links?.map(({ Name }) => Name).join(', ');
   const title = titleOf(token);

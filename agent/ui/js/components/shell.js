@@ -10,6 +10,7 @@ import { say } from '../text/shell.js';
 import { accountMenu } from './account.js';
 import { dialogs } from './dialog.js';
 import { icon, logo } from './icon.js';
+import { outageBanner } from './outage-banner.js';
 import { settingsMenu } from './settings.js';
 import { empty, skeleton } from './state.js';
 import { toasts } from './toast.js';
@@ -50,8 +51,10 @@ export function shell() {
       href: pathOf(datacenter, [path]),
       'aria-current': path === section ? 'page' : undefined,
     }, icon(name), title()))),
-    h('main', { id: 'main', tabindex: -1, key: current.path }, content()),
-    dialogs(),
+    // The styles of a section apply only inside this element.
+    h('div.section', { 'data-section': section },
+      h('main', { id: 'main', tabindex: -1, key: current.path }, outageBanner(current.page), content()),
+      dialogs()),
     toasts());
 }
 

@@ -3,6 +3,8 @@
 import { agent } from '../agent.js';
 import { ApiError } from '../api.js';
 import { h } from '../dom.js';
+import { outage } from '../outage.js';
+import { say as sayOutage } from '../text/outage.js';
 import { say } from '../text/shell.js';
 import { secret } from '../token.js';
 import { signIn } from './account.js';
@@ -20,11 +22,15 @@ import { relativeTime } from './time.js';
  */
 export function loaded(watch, view) {
   const { answer, error } = watch;
+  // The banner above the page explains an outage, and says how old the data is.
+  const isOutage = outage() !== undefined && (!error || error.status === 500);
+  if (error && !answer && isOutage) return problem('warning', sayOutage.unavailable, sayOutage.unavailableText);
   if (error && (error.status === 403 || !answer)) return failure(error);
   if (!answer) return skeleton();
+  const age = [say.lastUpdate, ' ', relativeTime(answer.confirmed)];
   return [
-    error && notice(error.status === 0 ? say.offline : [say.failed, ': ', error.text], '. ', say.lastUpdate, ' ', relativeTime(answer.time)),
-    !error && !answer.hasLeader && notice(say.leaderless),
+    !isOutage && error && notice(error.status === 0 ? say.offline : [say.failed, ': ', error.text], '. ', age),
+    !isOutage && !error && !answer.hasLeader && notice(say.leaderless, ' ', age),
     answer.isFiltered && notice(say.filtered),
     view(answer.data),
   ];

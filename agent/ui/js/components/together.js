@@ -12,7 +12,8 @@ import { loaded } from './state.js';
  * @returns {Child}
  */
 export function loadedTogether(watches, view) {
-  const shown = watches.find(({ error }) => error) ?? watches.find(({ answer }) => !answer) ?? watches[0];
+  const shown = watches.find(({ answer, error }) => error && !answer) ?? watches.find(({ error }) => error)
+    ?? watches.find(({ answer }) => !answer) ?? watches[0];
   const isComplete = watches.every(({ answer }) => answer);
   const data = /** @type {Data} */ (watches.map(({ answer }) => answer?.data));
   return shown && loaded(shown, () => isComplete && view(...data));

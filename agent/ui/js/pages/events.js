@@ -3,6 +3,7 @@
 import { agent } from '../agent.js';
 import { heading } from '../components/heading.js';
 import { icon } from '../components/icon.js';
+import { permitted } from '../components/permitted.js';
 import { matcher, search } from '../components/search.js';
 import { FirstSeen } from '../components/since.js';
 import { empty, emptyList, loaded } from '../components/state.js';
@@ -43,7 +44,8 @@ export default function events(page) {
       h('p.about', say.about(agent.node)),
       h('div.filters', search(page, say.search)),
       shown.length > 0
-        ? h('ol.events', { 'aria-label': say.title }, shown.map((event) => eventView(event, seen.view(event.ID), send)))
+        ? h('ol.events', { 'aria-label': say.title }, shown.map((event) =>
+          eventView(event, seen.view(event.ID), page.may('event', event.Name) ? send : undefined)))
         : empty(say.noMatches, '', reset()),
     ];
   });
@@ -51,7 +53,8 @@ export default function events(page) {
   return () => [
     heading(page, {
       title: say.title,
-      actions: h('button.primary', { type: 'button', onclick: () => send() }, icon('plus'), say.send),
+      actions: permitted(page.may('event', '', 'write-some'), 'event:write',
+        h('button.primary', { type: 'button', onclick: () => send() }, icon('plus'), say.send)),
     }),
     list ? view(list) : empty(say.elsewhere(page.datacenter), say.elsewhereText),
   ];
@@ -60,7 +63,7 @@ export default function events(page) {
 /**
  * @param {UserEvent} event
  * @param {Child} time
- * @param {(event: UserEvent) => unknown} send
+ * @param {(event: UserEvent) => unknown} [send] missing if the token may not send this event
  */
 function eventView(event, time, send) {
   const { ID, Name, Payload, NodeFilter, ServiceFilter, TagFilter } = event;
@@ -71,7 +74,7 @@ function eventView(event, time, send) {
     h('header',
       h('strong', Name),
       h('small', time),
-      h('button.quiet', { type: 'button', onclick: () => send(event) }, `${say.sendAgain}…`)),
+      send && h('button.quiet', { type: 'button', onclick: () => send(event) }, `${say.sendAgain}…`)),
     text === undefined ? h('p.muted', say.binary(bytes.length)) : text !== '' && h('pre', text),
     filters.length > 0 && h('p.muted', say.onlyFor, filters.map(([what, filter]) => [' ', what, ' ', h('code', filter)])));
 }

@@ -8,6 +8,7 @@ import { navigate } from '../address.js';
 import { heading, subheading } from '../components/heading.js';
 import { icon } from '../components/icon.js';
 import { action, menu } from '../components/menu.js';
+import { permitted } from '../components/permitted.js';
 import { search } from '../components/search.js';
 import { empty, emptyList, loaded } from '../components/state.js';
 import { h } from '../dom.js';
@@ -48,21 +49,22 @@ export default function kv(page) {
   }
 
   function actions() {
-    return [
+    const mayMove = folder !== '' && page.may('key', folder, 'write-prefix');
+    return permitted(page.may('key', folder, 'write-some'), 'key:write', [
       h('button.primary', {
         type: 'button',
         onclick: () => navigate(isFolder ? page.linkTo({ new: '1', key: '' }) : `${folderLink(page, folder)}?new=1`),
       }, icon('plus'), say.newKey),
       menu({ name: 'folder', label: say.more, class: 'square', button: icon('more') }, [
         action(`${say.newFolder}…`, () => openFolder(createFolder(page, folder))),
-        folder !== '' && [
+        mayMove && [
           action(`${say.renameFolder}…`, () => openFolder(renameFolder(page, folder))),
           action(`${say.removeFolder}…`, async () => {
             if (await removeFolder(page, folder)) navigate(folderLink(page, folderOf(folder)));
           }, { isDangerous: true }),
         ],
       ]),
-    ];
+    ]);
   }
 
   /**

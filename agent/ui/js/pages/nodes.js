@@ -9,9 +9,10 @@ import { tabs } from '../components/tabs.js';
 import { loadedTogether } from '../components/together.js';
 import { cached, h } from '../dom.js';
 import { compareNames, number } from '../i18n.js';
+import { outage } from '../outage.js';
 import { say } from '../text/nodes.js';
-import { FAILED, MemberHistory, releaseNotice, releaseOf } from './node/members.js';
-import { AGENT_CHECK, FAILING_NODES, reasonOf } from './node/reason.js';
+import { FAILED, LEFT, MemberHistory, releaseNotice, releaseOf } from './node/members.js';
+import { AGENT_CHECK, FAILING_NODES, causeOf, reasonOf } from './node/reason.js';
 import { SERVERS } from './service/instance.js';
 
 /** What runs on a node: a server, another agent, or no agent. */
@@ -51,7 +52,7 @@ export default function nodes(page) {
       { name: 'name', title: () => say.node, width: 'minmax(0, 3fr)', cell: nodeCell, compare: byName },
       { name: 'health', title: () => say.health, width: '7rem', cell: ({ health }) => badge(health), compare: byHealth, narrow: 'side' },
       { name: 'reason', title: () => say.reason, width: 'minmax(0, 4fr)', cell: reasonCell, narrow: 'below' },
-      { name: 'services', title: () => say.services, width: '6rem', cell: (row) => number(row.services), compare: byServices, narrow: 'hidden' },
+      { name: 'services', title: () => say.services, width: '6rem', cell: (row) => services.answer && number(row.services), compare: byServices, narrow: 'hidden' },
       { name: 'role', title: () => say.role, width: '6rem', cell: ({ role }) => say[role], compare: byRole, narrow: 'hidden' },
       ...(page.isLocal ? [release] : []),
     ],
@@ -69,7 +70,7 @@ export default function nodes(page) {
   function reasonCell({ name, health, checks }) {
     if (health === 'passing') return '';
     const reason = reasonOf(checks, dead ? history.members(dead).get(name) : undefined);
-    return h('span.muted', { title: reason }, reason);
+    return h('span.muted', { title: reason }, causeOf(reason));
   }
 
   /**
@@ -90,7 +91,28 @@ export default function nodes(page) {
     ];
   }
 
-  return () => [heading(page, { title: say.title }), loadedTogether([list, failing], view)];
+  const asNodes = cached((/** @type {Member[]} */ all) => all.filter(({ Status }) => Status !== LEFT).map(nodeOf));
+
+  function content() {
+    const known = members?.answer?.data;
+    if (!outage() || !known?.length || (list.answer && failing.answer)) return loadedTogether([list, failing], view);
+    return [notice(say.onlyMembers), view(asNodes(known), NO_CHECKS)];
+  }
+
+  return () => [heading(page, { title: say.title }), content()];
+}
+
+/** @type {HealthCheck[]} */
+const NO_CHECKS = [];
+
+/**
+ * Describes a member like a node of the catalog.
+ *
+ * @param {Member} member
+ * @returns {CatalogNode}
+ */
+function nodeOf({ Name, Addr, Tags }) {
+  return { ID: Tags.id ?? '', Node: Name, Address: Addr, Datacenter: Tags.dc ?? '', TaggedAddresses: null, Meta: null };
 }
 
 /**

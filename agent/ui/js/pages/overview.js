@@ -4,8 +4,9 @@ import { heading } from '../components/heading.js';
 import { emptyList } from '../components/state.js';
 import { loadedTogether } from '../components/together.js';
 import { cached, h } from '../dom.js';
+import { outage } from '../outage.js';
 import { say } from '../text/overview.js';
-import { MemberHistory, OTHER_RELEASE, releaseNotice } from './node/members.js';
+import { FAILED, MemberHistory, OTHER_RELEASE, releaseNotice, withFailedMembers } from './node/members.js';
 import { AGENT_CHECK } from './node/reason.js';
 import { recentChanges } from './overview/changes.js';
 import { problemList, problemsOf } from './overview/problems.js';
@@ -18,26 +19,29 @@ export default function overview(page) {
   const failing = page.watch('/v1/health/state/', { name: 'any', query: { filter: 'Status != "passing"' } });
   const nodes = page.watch('/v1/catalog/nodes');
   const checks = page.watch('/v1/internal/ui/catalog-overview');
-  // Read only the servers and the agents with another release. There may be thousands of other
-  // members.
+  // Read only the servers, the failed agents and those with another release. There may be thousands
+  // of other members.
   const members = page.isLocal
-    ? page.watch('/v1/agent/members', { query: { filter: `Tags.role == "consul" or ${OTHER_RELEASE}` } })
+    ? page.watch('/v1/agent/members', { query: { filter: `Tags.role == "consul" or Status == ${FAILED} or ${OTHER_RELEASE}` } })
     : undefined;
   const servers = serverList(page, members);
   const history = new MemberHistory(page);
   const changes = recentChanges(page);
 
+  const completed = cached(withFailedMembers);
   const problems = cached(problemsOf);
   const healthOfNodes = cached(nodeHealth);
   const counts = cached(countAll);
 
   /**
    * @param {ServiceSummary[]} all
-   * @param {(HealthCheck & Indexes)[]} bad checks that are not passing
+   * @param {(HealthCheck & Indexes)[]} reported checks that are not passing
    * @param {CatalogNode[]} list
    */
-  function view(all, bad, list) {
+  function view(all, reported, list) {
     if (all.length === 0 && list.length === 0) return emptyList(services, 'service:read', '');
+    const isOutdated = outage() !== undefined || [services, failing, nodes].some((watch) => watch.isOutdated);
+    const bad = isOutdated ? completed(reported, members?.answer?.data) : reported;
     const byNode = healthOfNodes(list, bad);
     const dead = bad.filter(({ CheckID }) => CheckID === AGENT_CHECK).map(({ Node }) => Node);
     const known = history.members(dead.join());
@@ -45,13 +49,20 @@ export default function overview(page) {
     changes.observe(all, byNode, servers.leader(), new Date(oldest));
     return [
       releaseNotice(page, members?.answer?.data ?? []),
-      totals(page, counts(all, byNode, bad), checks),
+      totals(page, counts(all, byNode, bad), checks, isOutdated),
       h('div.overview',
-        h('section.panel.attention', h('h2', say.attention), problemList(page, problems(all, bad), known)),
-        h('section.panel.server-list', h('h2', say.servers), servers.view()),
+        h('section.panel.attention', h('h2', say.attention), problemList(page, problems(all, bad), known, isOutdated)),
+        serverPanel(),
         h('section.panel.changes', h('h2', say.changes), changes.view(known, history.missing))),
     ];
   }
 
-  return () => [heading(page, { title: say.title }), loadedTogether([services, failing, nodes], view)];
+  const serverPanel = () => h('section.panel.server-list', h('h2', say.servers), servers.view());
+
+  return () => [
+    heading(page, { title: say.title }),
+    loadedTogether([services, failing, nodes], view),
+    // Gossip knows the servers even if the agent has no data of the catalog.
+    outage() && members && [services, failing, nodes].some(({ answer }) => !answer) && serverPanel(),
+  ];
 }

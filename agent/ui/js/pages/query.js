@@ -4,6 +4,7 @@ import { confirm } from '../components/form.js';
 import { heading, subheading } from '../components/heading.js';
 import { icon } from '../components/icon.js';
 import { action, menu } from '../components/menu.js';
+import { permitted } from '../components/permitted.js';
 import { empty, loaded } from '../components/state.js';
 import { toast } from '../components/toast.js';
 import { h, redraw } from '../dom.js';
@@ -38,11 +39,18 @@ export default function query(page) {
   }
 
   /** @param {PreparedQuery} known */
-  const actions = (known) => [
+  const actions = (known) => permitted(mayChange(known), 'query:write', [
     h('button', { type: 'button', onclick: () => edit(known) }, say.edit),
     menu({ name: 'query', label: say.moreActions, class: 'square', button: icon('more') },
       action(`${say.remove}…`, () => remove(known), { isDangerous: true })),
-  ];
+  ]);
+
+  /**
+   * A query without a name is only protected by its id.
+   *
+   * @param {PreparedQuery} known
+   */
+  const mayChange = (known) => (known.Name === '' && !isTemplate(known)) || page.may('query', known.Name);
 
   return () => {
     const { answer, error } = definition;

@@ -8,6 +8,7 @@
 import { URGENCY, badge, healthFilter, healthOf } from '../components/health.js';
 import { heading } from '../components/heading.js';
 import { icon } from '../components/icon.js';
+import { permitted } from '../components/permitted.js';
 import { matcher, search } from '../components/search.js';
 import { empty, emptyList, loaded } from '../components/state.js';
 import { table } from '../components/table.js';
@@ -69,7 +70,8 @@ export default function service(page) {
     heading(page, {
       title: name,
       parents: [{ title: say.title, href: page.link('services') }],
-      actions: h('button', { type: 'button', onclick: () => registerService(page, name) }, icon('plus'), say.registerInstance),
+      actions: permitted(page.may('service', name), 'service:write',
+        h('button', { type: 'button', onclick: () => registerService(page, name) }, icon('plus'), say.registerInstance)),
     }),
     loaded(instances, (all) => (all.length > 0
       ? view(all)

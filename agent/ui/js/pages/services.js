@@ -3,6 +3,7 @@
 import { heading } from '../components/heading.js';
 import { URGENCY, healthFilter } from '../components/health.js';
 import { icon } from '../components/icon.js';
+import { permitted } from '../components/permitted.js';
 import { matcher, search } from '../components/search.js';
 import { empty, emptyList, loaded } from '../components/state.js';
 import { table } from '../components/table.js';
@@ -38,7 +39,8 @@ export default function services(page) {
   return () => [
     heading(page, {
       title: say.title,
-      actions: h('button.primary', { type: 'button', onclick: () => registerService(page) }, icon('plus'), say.register),
+      actions: permitted(page.may('service', '', 'write-some'), 'service:write',
+        h('button.primary', { type: 'button', onclick: () => registerService(page) }, icon('plus'), say.register)),
     }),
     loaded(list, (all) => {
       if (all.length === 0) return emptyList(list, 'service:read', empty(say.noServices, say.noServicesText));

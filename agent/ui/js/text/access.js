@@ -63,7 +63,6 @@ const grants = {
 export const say = texts({
   // Lists
   access: { en: 'Access', zh: '访问控制' },
-  readOnly: { en: ['Read only: changes need ', h('code', 'acl:write')], zh: ['只读：更改需要 ', h('code', 'acl:write')] },
   ownAccess: { en: 'See what you may do', zh: '查看您的权限' },
   allowsByDefault: {
     en: ['The default policy is ', h('code', 'allow'), '. So everyone may do everything that no rule denies, even without a token. Only access control always needs a permission.'],

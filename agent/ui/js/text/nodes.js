@@ -33,6 +33,10 @@ export const say = texts({
   noNodesText: { en: 'Nodes appear when their agents join the cluster.', zh: 'Agent 加入集群后，其节点将显示在此处。' },
   noMatches: { en: 'Nothing found', zh: '没有匹配的结果' },
   showAll: { en: 'Show all', zh: '显示全部' },
+  onlyMembers: {
+    en: 'The agent has no last known data about nodes. These are the members that it knows from gossip, without their checks.',
+    zh: 'Agent 没有节点的最后已知数据。以下是它通过 Gossip 得知的成员，不含其健康检查。',
+  },
   someServices: {
     en: 'Your token does not have permission to see all services, so their numbers may be too low.',
     zh: '您的令牌无权查看全部服务，因此服务数量可能偏低。',

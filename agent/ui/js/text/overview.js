@@ -16,6 +16,7 @@ export const say = texts({
   nodes: { en: 'Nodes', zh: '节点' },
   checks: { en: 'Health checks', zh: '健康检查' },
   allHealthy: { en: 'All healthy', zh: '全部正常' },
+  wereHealthy: { en: 'Last seen healthy', zh: '最后已知正常' },
   count: (/** @type {number} */ count, /** @type {string} */ health) => ({
     en: `${number(count)} ${health.toLowerCase()}`,
     zh: `${number(count)} 个${health}`,
@@ -24,6 +25,10 @@ export const say = texts({
   // Problems
   attention: { en: 'Needs attention', zh: '需要关注' },
   allWell: { en: 'All services and nodes are healthy.', zh: '所有服务和节点均正常。' },
+  noKnownProblem: {
+    en: 'The last known data shows no problem. Newer failures are not known.',
+    zh: '最后已知的数据中没有问题，此后的故障无法得知。',
+  },
   serviceProblem: (/** @type {Problem} */ { health, isDown, instances, of }) => ({
     en: isDown && health === 'critical' ? 'no healthy instance' : `${number(instances)} of ${plural(of, '# instance', '# instances')}`,
     zh: isDown && health === 'critical' ? '没有正常的实例' : `${number(of)} 个实例中的 ${number(instances)} 个`,

@@ -88,6 +88,10 @@ export const say = texts({
     en: ['This needs ', h('code', rule), name && [' for ', h('code', name)], '.'],
     zh: ['需要权限 ', h('code', rule), name && ['，对象为 ', h('code', name)], '。'],
   }),
+  readOnly: (/** @type {string} */ rule) => ({
+    en: ['Read only: changes need ', h('code', rule)],
+    zh: ['只读：更改需要 ', h('code', rule)],
+  }),
   unknownSession: { en: 'Your token is no longer valid', zh: '您的令牌已失效' },
   unknownSessionText: { en: 'It was deleted, or it has expired.', zh: '它已被删除或已过期。' },
   lastUpdate: { en: 'Last update:', zh: '上次更新：' },

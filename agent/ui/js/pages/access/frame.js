@@ -1,12 +1,12 @@
 /** The parts that all pages about access control share. */
 
 import { agent } from '../../agent.js';
-import { ApiError } from '../../api.js';
 import { copyable } from '../../components/copy.js';
 import { heading } from '../../components/heading.js';
 import { icon } from '../../components/icon.js';
+import { permitted } from '../../components/permitted.js';
 import { empty, loaded, notice } from '../../components/state.js';
-import { h, redraw } from '../../dom.js';
+import { h } from '../../dom.js';
 import { parts, say } from '../../text/access.js';
 import { say as common } from '../../text/shell.js';
 
@@ -30,14 +30,13 @@ export function accessPage(start) {
  * @param {object} options
  * @param {Part} options.part
  * @param {import('../../watch.js').Watch<unknown>} options.list
- * @param {{ mayWrite: boolean }} options.permission
  * @param {Child} options.actions
  * @param {Child} content
  */
-export function accessList(page, { part, list, permission, actions }, content) {
+export function accessList(page, { part, list, actions }, content) {
   const isDenied = list.error?.status === 403;
   return [
-    heading(page, { title: parts[part], actions: !isDenied && changes(permission, actions) }),
+    heading(page, { title: parts[part], actions: !isDenied && changes(page, actions) }),
     h('nav.tabs.parts', { 'aria-label': say.access }, /** @type {Part[]} */ (Object.keys(parts)).map((name) => h('a', {
       href: page.link('acls', name),
       'aria-current': name === part ? 'page' : undefined,
@@ -64,32 +63,11 @@ export function loadedObject(watch, view) {
 /**
  * Returns the actions that change something, or says why there are none.
  *
- * @param {{ mayWrite: boolean }} permission
+ * @param {Page} page
  * @param {Child} actions
  */
-export function changes({ mayWrite }, actions) {
-  return mayWrite ? actions : h('span.read-only', icon('lock'), h('span', say.readOnly));
-}
-
-/**
- * Finds out whether the user may change tokens and policies. Assumes so until the answer arrives.
- *
- * @param {Page} page
- */
-export function writePermission(page) {
-  const permission = { mayWrite: true };
-  const ask = async () => {
-    try {
-      const [answer] = await page.post('/v1/internal/acl/authorize', { body: [{ Resource: 'acl', Access: 'write' }] });
-      permission.mayWrite = answer?.Allow ?? true;
-      redraw();
-    } catch (error) {
-      // Ignore the error. The list of the page fails for the same reason, and shows the error.
-      if (!(error instanceof ApiError)) throw error;
-    }
-  };
-  ask();
-  return permission;
+export function changes(page, actions) {
+  return permitted(page.may('acl'), 'acl:write', actions);
 }
 
 const SETTINGS = `acl {

@@ -12,7 +12,7 @@ import { bindTypes, say } from '../../text/methods.js';
 import { card, columns } from './cards.js';
 import { codeView } from './editor/code-view.js';
 import { askBinding, deleteBinding, deleteMethod, editMethod } from './forms/method-form.js';
-import { accessPage, changes, loadedObject, writePermission } from './frame.js';
+import { accessPage, changes, loadedObject } from './frame.js';
 import { lifetimeText } from './methods.js';
 
 /** The settings that are secret. Their names can be written in any case. */
@@ -23,7 +23,6 @@ export default accessPage((page) => {
   const watch = page.watch('/v1/acl/auth-method/', { name });
   const bindings = page.watch('/v1/acl/binding-rules', { query: { authmethod: name } });
   const tokens = page.watch('/v1/acl/tokens', { query: { authmethod: name } });
-  const permission = writePermission(page);
   const config = codeView();
   const count = () => tokens.answer?.data.length ?? 0;
 
@@ -43,7 +42,7 @@ export default accessPage((page) => {
         h('p.muted', Selector ? say.loginsWhere(Selector) : say.allLogins),
         h('p', bindTypes[BindType], ' ', bound(BindType, [BindName, BindVars?.name].filter(Boolean).join(' '))),
         Description && h('p.muted', Description)),
-      permission.mayWrite && menu({ name: `binding-${ID}`, label: access.more, class: 'quiet square', button: icon('more') }, [
+      page.may('acl') && menu({ name: `binding-${ID}`, label: access.more, class: 'quiet square', button: icon('more') }, [
         action(`${access.edit}…`, () => askBinding(page, name, rule, bindings)),
         action(`${access.remove}…`, () => deleteBinding(page, rule, bindings), { isDangerous: true }),
       ]));
@@ -65,7 +64,7 @@ export default accessPage((page) => {
   const view = (method) => columns([
     method.Description && h('p.lead', method.Description),
     h('section.card',
-      subheading(say.bindings, '', permission.mayWrite && h('button', { type: 'button', onclick: () => askBinding(page, name, undefined, bindings) }, icon('plus'), say.createBinding)),
+      subheading(say.bindings, '', page.may('acl') && h('button', { type: 'button', onclick: () => askBinding(page, name, undefined, bindings) }, icon('plus'), say.createBinding)),
       loaded(bindings, (all) => (all.length > 0
         ? h('ul.bindings', all.map(bindingView))
         : h('p.muted', say.noBindings)))),
@@ -86,7 +85,7 @@ export default accessPage((page) => {
       heading(page, {
         title: name,
         parents: [{ title: parts['auth-methods'], href: page.link('acls', 'auth-methods') }],
-        actions: method && !watch.error && changes(permission, actions(method)),
+        actions: method && !watch.error && changes(page, actions(method)),
       }),
       loadedObject(watch, view),
     ];

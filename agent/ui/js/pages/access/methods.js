@@ -8,11 +8,10 @@ import { compareNames } from '../../i18n.js';
 import { parts, say as access } from '../../text/access.js';
 import { say } from '../../text/methods.js';
 import { createMethod } from './forms/method-form.js';
-import { accessList, accessPage, writePermission } from './frame.js';
+import { accessList, accessPage } from './frame.js';
 
 export default accessPage((page) => {
   const list = page.watch('/v1/acl/auth-methods');
-  const permission = writePermission(page);
 
   const rows = table(page, {
     label: () => parts['auth-methods'],
@@ -29,7 +28,7 @@ export default accessPage((page) => {
 
   const create = () => h('button.primary', { type: 'button', onclick: () => createMethod(page) }, icon('plus'), say.createMethod);
 
-  return () => accessList(page, { part: 'auth-methods', list, permission, actions: create() },
+  return () => accessList(page, { part: 'auth-methods', list, actions: create() },
     loaded(list, (all) => (all.length > 0 ? rows(all) : empty(say.noMethods, say.noMethodsText))));
 });
 

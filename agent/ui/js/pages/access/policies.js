@@ -8,13 +8,12 @@ import { cached, h } from '../../dom.js';
 import { compareNames } from '../../i18n.js';
 import { parts, say } from '../../text/access.js';
 import { say as policies } from '../../text/policies.js';
-import { accessList, accessPage, writePermission } from './frame.js';
+import { accessList, accessPage } from './frame.js';
 import { phrases } from './grants/grant-list.js';
 import { policyWords } from './grants/policy-words.js';
 
 export default accessPage((page) => {
   const list = page.watch('/v1/acl/policies');
-  const permission = writePermission(page);
   const wordsOf = policyWords(page, list);
 
   const rows = table(page, {
@@ -43,7 +42,6 @@ export default accessPage((page) => {
   return () => accessList(page, {
     part: 'policies',
     list,
-    permission,
     actions: h('button.primary', { type: 'button', onclick: () => page.open('acls', 'policies', 'create') }, icon('plus'), policies.createPolicy),
   }, loaded(list, (all) => {
     const shown = found(all, page.state('q'));

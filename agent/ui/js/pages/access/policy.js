@@ -16,7 +16,7 @@ import { permissionCheck } from './check.js';
 import { codeView } from './editor/code-view.js';
 import { beginDraft, draftOf } from './editor/drafts.js';
 import { policyEditor } from './editor/policy-editor.js';
-import { accessPage, changes, loadedObject, writePermission } from './frame.js';
+import { accessPage, changes, loadedObject } from './frame.js';
 import { phraseList } from './grants/grant-list.js';
 import { readPolicy } from './grants/sources.js';
 import { watchUsage } from './grants/usage.js';
@@ -44,7 +44,6 @@ function showPolicy(page) {
   const { id = '' } = page.params;
   const watch = page.watch('/v1/acl/policy/', { name: id });
   const usage = watchUsage(page, 'policy', id);
-  const permission = writePermission(page);
   const check = permissionCheck(page);
   const code = codeView();
   const editor = policyEditor(page, id, () => watch.refresh());
@@ -109,7 +108,7 @@ function showPolicy(page) {
         title: policy?.Name ?? policies.policy,
         note: isBuiltIn && h('span.tag', policies.builtIn),
         parents: parentsOf(page),
-        actions: policy && !draft && !watch.error && changes(permission, actions(policy)),
+        actions: policy && !draft && !watch.error && changes(page, actions(policy)),
       }),
       draft ? editor(draft) : loadedObject(watch, view),
     ];

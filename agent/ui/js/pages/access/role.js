@@ -9,7 +9,7 @@ import { h } from '../../dom.js';
 import { parts, say } from '../../text/access.js';
 import { card, columns } from './cards.js';
 import { deleteRole, editRole } from './forms/role-form.js';
-import { accessPage, changes, loadedObject, writePermission } from './frame.js';
+import { accessPage, changes, loadedObject } from './frame.js';
 import { grantList } from './grants/grant-list.js';
 import { policyWords } from './grants/policy-words.js';
 import { watchUsage } from './grants/usage.js';
@@ -18,7 +18,6 @@ export default accessPage((page) => {
   const { id = '' } = page.params;
   const watch = page.watch('/v1/acl/role/', { name: id });
   const usage = watchUsage(page, 'role', id);
-  const permission = writePermission(page);
   const wordsOf = policyWords(page, page.watch('/v1/acl/policies'));
 
   /** @param {AclRole} role */
@@ -35,7 +34,7 @@ export default accessPage((page) => {
       heading(page, {
         title: role?.Name ?? say.role,
         parents: [{ title: parts.roles, href: page.link('acls', 'roles') }],
-        actions: role && !watch.error && changes(permission, actions(role)),
+        actions: role && !watch.error && changes(page, actions(role)),
       }),
       loadedObject(watch, (current) => columns([
         current.Description && h('p.lead', current.Description),

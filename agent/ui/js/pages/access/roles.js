@@ -8,14 +8,13 @@ import { cached, h } from '../../dom.js';
 import { compareNames } from '../../i18n.js';
 import { parts, say } from '../../text/access.js';
 import { createRole } from './forms/role-form.js';
-import { accessList, accessPage, writePermission } from './frame.js';
+import { accessList, accessPage } from './frame.js';
 import { accessCell } from './grants/grant-list.js';
 import { grantsOf } from './grants/grants.js';
 import { policyWords } from './grants/policy-words.js';
 
 export default accessPage((page) => {
   const list = page.watch('/v1/acl/roles');
-  const permission = writePermission(page);
   const wordsOf = policyWords(page, page.watch('/v1/acl/policies'));
 
   const rows = table(page, {
@@ -37,7 +36,7 @@ export default accessPage((page) => {
 
   const create = () => h('button.primary', { type: 'button', onclick: () => createRole(page) }, icon('plus'), say.createRole);
 
-  return () => accessList(page, { part: 'roles', list, permission, actions: create() }, loaded(list, (all) => {
+  return () => accessList(page, { part: 'roles', list, actions: create() }, loaded(list, (all) => {
     if (all.length === 0) return empty(say.noRoles, say.noRolesText);
     const shown = found(all, page.state('q'));
     return [

@@ -18,7 +18,7 @@ import { secret as ownSecret } from '../../token.js';
 import { card, columns } from './cards.js';
 import { permissionCheck } from './check.js';
 import { cloneToken, deleteToken, editToken } from './forms/token-form.js';
-import { accessPage, changes, loadedObject, writePermission } from './frame.js';
+import { accessPage, changes, loadedObject } from './frame.js';
 import { grantList } from './grants/grant-list.js';
 import { ruleList } from './grants/rule-list.js';
 import { isValidIn, readPolicy, sourceOf } from './grants/sources.js';
@@ -33,7 +33,6 @@ export default accessPage((page) => {
   const { id = '' } = page.params;
   const isSelf = id === 'self';
   const watch = page.watch('/v1/acl/token/', { name: id, query: { expanded: true } });
-  const permission = writePermission(page);
   const check = permissionCheck(page);
   const rules = ruleList();
   let isSecretShown = false;
@@ -117,7 +116,7 @@ export default accessPage((page) => {
         title: token ? titleOf(token) : isSelf ? common.ownAccess : say.token,
         note: token && isOwn(token) && h('span.tag', say.own),
         parents: [{ title: parts.tokens, href: page.link('acls', 'tokens') }],
-        actions: token && !watch.error && changes(permission, actions(token)),
+        actions: token && !watch.error && changes(page, actions(token)),
       }),
       isSelf && !ownSecret() && watch.error?.status === 403 ? signedOut()
         : isSelf ? loaded(watch, view)

@@ -12,7 +12,7 @@ import { compareNames } from '../../i18n.js';
 import { parts, say, tokenKinds } from '../../text/access.js';
 import { say as common } from '../../text/shell.js';
 import { createToken } from './forms/token-form.js';
-import { accessList, accessPage, writePermission } from './frame.js';
+import { accessList, accessPage } from './frame.js';
 import { accessCell } from './grants/grant-list.js';
 import { grantsOf } from './grants/grants.js';
 import { policyWords } from './grants/policy-words.js';
@@ -27,7 +27,6 @@ const KINDS = {
 
 export default accessPage((page) => {
   const list = page.watch('/v1/acl/tokens');
-  const permission = writePermission(page);
   const wordsOf = policyWords(page, page.watch('/v1/acl/policies'));
 
   const rows = table(page, {
@@ -57,7 +56,6 @@ export default accessPage((page) => {
   return () => accessList(page, {
     part: 'tokens',
     list,
-    permission,
     actions: h('button.primary', { type: 'button', onclick: () => createToken(page) }, icon('plus'), say.createToken),
   }, loaded(list, (all) => {
     const matching = found(all, page.state('q'));

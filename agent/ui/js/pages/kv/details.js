@@ -5,6 +5,7 @@ import { subheading } from '../../components/heading.js';
 import { icon } from '../../components/icon.js';
 import { action, menu } from '../../components/menu.js';
 import { pairs } from '../../components/pairs.js';
+import { permitted } from '../../components/permitted.js';
 import { empty, failure, notice, skeleton } from '../../components/state.js';
 import { toast } from '../../components/toast.js';
 import { cached, h } from '../../dom.js';
@@ -80,15 +81,18 @@ export function keyDetails(page, list, folder) {
   function actions(entry) {
     const canEdit = isText(entry.Value);
     const replaceAction = `${say.replace}…`;
+    const mayWrite = page.may('key', entry.Key);
     return [
-      canEdit
+      permitted(mayWrite, 'key:write', canEdit
         ? h('button', { type: 'button', onclick: () => editKey(page, entry) }, say.edit)
-        : h('button', { type: 'button', onclick: () => replace(entry) }, replaceAction),
+        : h('button', { type: 'button', onclick: () => replace(entry) }, replaceAction)),
       menu({ name: 'key', label: say.moreForKey, class: 'square', button: icon('more') }, [
         action(say.download, () => download(entry.Key, decode(entry.Value))),
-        canEdit && action(replaceAction, () => replace(entry)),
-        action(`${say.rename}…`, () => rename(entry)),
-        action(`${say.remove}…`, () => remove(entry), { isDangerous: true }),
+        mayWrite && [
+          canEdit && action(replaceAction, () => replace(entry)),
+          action(`${say.rename}…`, () => rename(entry)),
+          action(`${say.remove}…`, () => remove(entry), { isDangerous: true }),
+        ],
       ]),
       h('button.quiet.square.closes', {
         type: 'button', 'aria-label': common.close, title: common.close, onclick: () => folder.open(''),

@@ -4,6 +4,7 @@ import { copyable } from '../../components/copy.js';
 import { subheading } from '../../components/heading.js';
 import { icon } from '../../components/icon.js';
 import { pairs } from '../../components/pairs.js';
+import { permitted } from '../../components/permitted.js';
 import { empty } from '../../components/state.js';
 import { table } from '../../components/table.js';
 import { h } from '../../dom.js';
@@ -110,7 +111,9 @@ function byNode(a, b) {
  * @param {Session} session
  */
 export function endButton(context, session) {
-  return h('button.danger', { type: 'button', onclick: () => endSession(context, session) }, `${say.end}…`);
+  // The node is empty if the token may not even read the session.
+  return permitted(session.Node !== '' && context.page.may('session', session.Node), 'session:write',
+    h('button.danger', { type: 'button', onclick: () => endSession(context, session) }, `${say.end}…`));
 }
 
 /**

@@ -13,6 +13,7 @@
 import { agent } from '../../agent.js';
 import { askForm, confirm, field } from '../../components/form.js';
 import { isMaintenance } from '../../components/health.js';
+import { permitted } from '../../components/permitted.js';
 import { toast } from '../../components/toast.js';
 import { h } from '../../dom.js';
 import { say } from '../../text/nodes.js';
@@ -45,13 +46,14 @@ export function managerOf(page, { Node, Checks }) {
 export function nodeActions(page, full, watch) {
   const manager = managerOf(page, full);
   const inMaintenance = full.Checks.some((check) => isMaintenance(check) && check.ServiceID === '' && check.Status !== 'passing');
-  return [
-    (inMaintenance || manager !== 'dead') && h('button', {
-      type: 'button',
-      onclick: () => (inMaintenance ? endMaintenance : startMaintenance)(page, full, watch),
-    }, inMaintenance ? say.endMaintenance : say.startMaintenance),
-    ['dead', 'catalog'].includes(manager) && h('button.danger', { type: 'button', onclick: () => remove(page, full) }, `${say.remove}…`),
-  ];
+  const mayWrite = page.may('node', full.Node);
+  const maintenance = h('button', {
+    type: 'button',
+    onclick: () => (inMaintenance ? endMaintenance : startMaintenance)(page, full, watch),
+  }, inMaintenance ? say.endMaintenance : say.startMaintenance);
+  const removal = h('button.danger', { type: 'button', onclick: () => remove(page, full) }, `${say.remove}…`);
+  if (manager !== 'dead') return permitted(mayWrite, 'node:write', [maintenance, manager === 'catalog' && removal]);
+  return [inMaintenance && mayWrite && maintenance, permitted(page.may('operator'), 'operator:write', removal)];
 }
 
 /**

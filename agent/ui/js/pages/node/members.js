@@ -5,9 +5,11 @@ import { ApiError } from '../../api.js';
 import { notice } from '../../components/state.js';
 import { cached, redraw } from '../../dom.js';
 import { say } from '../../text/nodes.js';
+import { AGENT_CHECK } from './reason.js';
 
 /** Values of `Member.Status`. */
 export const ALIVE = 1;
+export const LEFT = 3;
 export const FAILED = 4;
 
 /** Selects members that run another release than our agent. */
@@ -22,6 +24,25 @@ export function releaseOf(member) {
   // The tag begins with the release of Consul that has the same API.
   return member?.Tags.build?.split(':')[1] ?? '';
 }
+
+/**
+ * Adds a critical check for each failed member that has none. Without a leader, the catalog does not
+ * learn that a member has failed.
+ *
+ * @param {(HealthCheck & Indexes)[]} failing checks that are not passing
+ * @param {Member[]} [members]
+ * @returns {(HealthCheck & Indexes)[]}
+ */
+export function withFailedMembers(failing, members = []) {
+  const known = new Set(failing.filter(({ CheckID }) => CheckID === AGENT_CHECK).map(({ Node }) => Node));
+  const failed = members.filter(({ Name, Status }) => Status === FAILED && !known.has(Name));
+  return [...failing, ...failed.map(({ Name }) => ({ ...FAILED_AGENT, Node: Name }))];
+}
+
+const FAILED_AGENT = /** @type {const} */ ({
+  CheckID: AGENT_CHECK, Name: '', Status: 'critical', Notes: '', Output: '', ServiceID: '', ServiceName: '',
+  Type: '', Interval: '', Timeout: '', CreateIndex: 0, ModifyIndex: 0,
+});
 
 /**
  * Says which members run another release than our agent, for example during an upgrade.

@@ -9,6 +9,9 @@ export const FAILING_NODES = 'ServiceID == "" and Status != "passing"';
 /** The check of a node with an agent. It is critical while the agent does not respond. */
 export const AGENT_CHECK = 'serfHealth';
 
+/** Number of characters of a check's output that a reason contains at most. */
+const LINE_MAX = 300;
+
 /**
  * Says why a node is not healthy.
  *
@@ -25,13 +28,27 @@ export function reasonOf(checks, member) {
 }
 
 /**
- * Returns the name of a check and the first line of its output.
+ * Returns the name of a check and the first line of its output. A long line loses its middle, because
+ * the cause of an error usually stands at its end.
  *
  * @param {HealthCheck} check
  */
 export function summaryOf({ Name, CheckID, Output }) {
   const [line = ''] = Output.trim().split('\n', 1);
-  return line ? `${Name || CheckID}: ${line}` : Name || CheckID;
+  const short = line.length > LINE_MAX ? `${line.slice(0, LINE_MAX / 2)} … ${line.slice(-LINE_MAX / 2)}` : line;
+  return short ? `${Name || CheckID}: ${short}` : Name || CheckID;
+}
+
+/** The parts of a check's output that say what was tried, such as `Get "http://…": dial tcp …: `. */
+const ATTEMPTS = /(?<=: )(?:[A-Z][a-z]+ "\S+"|HTTP [A-Z]+ \S+|(?:dial|read|write) (?:tcp|udp|unix) \S+|connect): /g;
+
+/**
+ * Shortens a reason for the cell of a table, which would otherwise end before the cause.
+ *
+ * @param {string} reason
+ */
+export function causeOf(reason) {
+  return reason.replace(ATTEMPTS, '');
 }
 
 /**

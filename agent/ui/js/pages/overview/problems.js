@@ -82,8 +82,10 @@ function newest({ checks }) {
  * @param {import('../../page.js').Page} page
  * @param {Problem[]} problems
  * @param {Map<string, import('../node/members.js').KnownMember>} members
+ * @param {boolean} isOutdated whether anything may have failed since the data was read
  */
-export function problemList(page, problems, members) {
+export function problemList(page, problems, members, isOutdated) {
+  if (problems.length === 0 && isOutdated) return h('p.muted', say.noKnownProblem);
   if (problems.length === 0) {
     return h('p.all-well', h('span.passing', icon('passing')), say.allWell);
   }
@@ -94,9 +96,10 @@ export function problemList(page, problems, members) {
       const reason = section === 'nodes' ? reasonOf(problem.checks, members.get(name)) : whyOf(problem);
       return h('li', { key: `${section}/${name}` },
         h(`span.${health}`, icon(health)),
-        h('a', { href: page.link(section, name) }, name),
-        h('span.extent', section === 'nodes' ? say.nodeProblem(problem.instances) : say.serviceProblem(problem)),
-        h('p.muted', { title: reason }, reason));
+        h('div.problem-title',
+          h('a', { href: page.link(section, name) }, name),
+          h('span.extent', section === 'nodes' ? say.nodeProblem(problem.instances) : say.serviceProblem(problem))),
+        h('p.muted', reason));
     })),
     rest.length > 0 && h('p.more', say.moreProblems(rest.length),
       /** @type {const} */ (['services', 'nodes']).map((section) => rest.some((problem) => problem.section === section)

@@ -4,6 +4,7 @@ import { icon } from '../../components/icon.js';
 import { skeleton } from '../../components/state.js';
 import { cached, h } from '../../dom.js';
 import { compareNames } from '../../i18n.js';
+import { outage } from '../../outage.js';
 import { say as common } from '../../text/shell.js';
 import { say } from '../../text/overview.js';
 import { ALIVE, releaseOf } from '../node/members.js';
@@ -43,12 +44,16 @@ export function serverList(page, members) {
     ];
   }
 
-  /** @param {import('../../api.js').ApiError} error why there are no details */
+  /** @param {import('../../api.js').ApiError} [error] why there are no details; missing in an outage */
   function addresses(error) {
-    const leader = leaderAddress().answer?.data;
-    const known = new Map(members?.answer?.data.map((member) => [`${member.Addr}:${member.Tags.port}`, member]));
+    const servers = members?.answer?.data.filter(({ Tags }) => Tags.role === 'consul') ?? [];
+    const known = new Map(servers.map((member) => [`${member.Addr}:${member.Tags.port}`, member]));
+    // In an outage, only gossip is certain to answer.
+    const leader = error && leaderAddress().answer?.data;
+    const isLeaderless = error ? leader === '' : outage()?.kind === 'leaderless';
+    const all = error ? peers().answer?.data ?? [] : [...known.keys()];
     return [
-      h('ul.servers', (peers().answer?.data ?? []).toSorted(compareNames).map((address) => {
+      h('ul.servers', all.toSorted(compareNames).map((address) => {
         const member = known.get(address);
         const health = member?.Status === ALIVE ? 'passing' : 'critical';
         return h('li', { key: address },
@@ -58,8 +63,8 @@ export function serverList(page, members) {
           h('small', releaseOf(member)),
           h('p.muted', health === 'critical' && member && say.notAlive));
       })),
-      leader === '' ? h('p.critical', say.noLeader)
-        : h('p.muted', error.permission ? [say.moreWith, ' ', common.needs(error.permission.rule, '')] : error.text),
+      isLeaderless ? h('p.critical', say.noLeader)
+        : error && h('p.muted', error.permission ? [say.moreWith, ' ', common.needs(error.permission.rule, '')] : error.text),
     ];
   }
 
@@ -68,6 +73,7 @@ export function serverList(page, members) {
     leader: () => Object.values(watch.answer?.data.Servers ?? {}).find(({ Status }) => Status === 'leader')?.Name,
     view() {
       const { answer, error } = watch;
+      if (outage() && members) return addresses();
       // While our agent cannot be reached, show the last known state.
       if (error && error.status !== 0) return addresses(error);
       return answer ? details(answer.data) : skeleton();

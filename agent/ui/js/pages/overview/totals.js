@@ -47,20 +47,21 @@ export function countAll(services, nodes, failing) {
  * @param {import('../../page.js').Page} page
  * @param {ReturnType<typeof countAll>} counts
  * @param {import('../../watch.js').Watch<CatalogOverview>} checks
+ * @param {boolean} isOutdated whether anything may have failed since the data was read
  */
-export function totals(page, counts, { answer, error }) {
+export function totals(page, counts, { answer, error }, isOutdated) {
   const needs = error?.permission;
   const all = answer?.data.Checks.reduce((sum, { Total }) => sum + Total, 0) ?? 0;
   const failing = URGENCY.reduce((sum, health) => sum + counts.checks[health], 0);
   // The two numbers come from answers of different times, so the difference could be negative.
   const ofChecks = { ...counts.checks, passing: Math.max(0, all - failing) };
-  return h('div.totals',
-    total(say.services, counts.services, (health) => link(page, 'services', health)),
-    total(say.instances, counts.instances),
-    total(say.nodes, counts.nodes, (health) => link(page, 'nodes', health)),
+  return h('div.totals', { class: isOutdated && 'is-outdated' },
+    total(say.services, counts.services, isOutdated, (health) => link(page, 'services', health)),
+    total(say.instances, counts.instances, isOutdated),
+    total(say.nodes, counts.nodes, isOutdated, (health) => link(page, 'nodes', health)),
     needs
-      ? total(say.checks, counts.checks, undefined, [icon('lock'), h('code', needs.rule)])
-      : total(say.checks, ofChecks, undefined, answer ? undefined : ''));
+      ? total(say.checks, counts.checks, isOutdated, undefined, [icon('lock'), h('code', needs.rule)])
+      : total(say.checks, ofChecks, isOutdated, undefined, answer ? undefined : ''));
 }
 
 /** @returns {Counts} */
@@ -91,20 +92,22 @@ function link(page, section, health) {
 /**
  * @param {string} title
  * @param {Counts} counts
+ * @param {boolean} isOutdated
  * @param {(health: Health | '') => string} [linkTo] returns the address of the list
  * @param {Child} [missing] shown instead of the sum if the sum is not known: the missing
  *   permission, or an empty text while the page loads
  */
-function total(title, counts, linkTo, missing) {
+function total(title, counts, isOutdated, linkTo, missing) {
   const sum = URGENCY.reduce((all, health) => all + counts[health], 0);
   const shown = URGENCY.filter((health) => counts[health] > 0 && (health !== 'passing' || sum === counts.passing));
   return h('section.panel.total',
     h('h2', linkTo ? h('a', { href: linkTo('') }, title) : title),
     h('strong', missing === undefined ? number(sum) : h('span.missing', missing)),
     h('div.shares', { 'aria-hidden': 'true' }, URGENCY.map((health) =>
-      counts[health] > 0 && h(`span.${health}`, { style: { 'flex-grow': String(counts[health]) } }))),
+      missing === undefined && counts[health] > 0 && h(`span.${health}`, { style: { 'flex-grow': String(counts[health]) } }))),
     h('div.total-counts', shown.map((health) => {
-      const text = [icon(health), health === 'passing' ? say.allHealthy : say.count(counts[health], common[health])];
+      const allHealthy = isOutdated ? [icon('waiting'), say.wereHealthy] : [icon('passing'), say.allHealthy];
+      const text = health === 'passing' ? allHealthy : [icon(health), say.count(counts[health], common[health])];
       return linkTo && health !== 'passing'
         ? h(`a.${health}`, { key: health, href: linkTo(health) }, text)
         : h(`span.${health}`, { key: health }, text);

@@ -64,11 +64,14 @@ export function addressOf({ Node, Service }) {
  */
 function actions(page, instance, watch, inMaintenance) {
   const change = inMaintenance ? endMaintenance : startMaintenance;
+  const mayWrite = page.may('service', instance.Service.Service);
+  // The permission for a node is sufficient to remove anything on it.
+  const mayRemove = page.may('node', instance.Node.Node) || mayWrite;
   return [
-    h('button', { type: 'button', onclick: () => change(page, instance, watch) },
+    mayWrite && h('button', { type: 'button', onclick: () => change(page, instance, watch) },
       inMaintenance ? say.endMaintenance : say.startMaintenance),
-    menu({ name: 'instance', label: say.more, class: 'square', button: icon('more') }, [
-      managerOf(page, instance) !== 'other agent' && action(`${say.edit}…`, () => editInstance(page, instance, watch)),
+    mayRemove && menu({ name: 'instance', label: say.more, class: 'square', button: icon('more') }, [
+      mayWrite && managerOf(page, instance) !== 'other agent' && action(`${say.edit}…`, () => editInstance(page, instance, watch)),
       action(`${say.deregister}…`, () => deregister(page, instance, watch), { isDangerous: true }),
     ]),
   ];

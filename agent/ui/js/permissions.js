@@ -1,0 +1,60 @@
+/** Finds out what the user's token may change, so that pages offer only these actions. */
+
+import { agent } from './agent.js';
+import { ApiError } from './api.js';
+import { redraw } from './dom.js';
+
+/**
+ * `write` is about one object. `write-prefix` is about all objects whose names have a prefix, and
+ * `write-some` about at least one of them.
+ *
+ * @typedef {'write' | 'write-prefix' | 'write-some'} WriteAccess
+ */
+
+/** Number of questions that the agent accepts in one request. */
+const QUESTIONS_MAX = 64;
+
+/** The answers for one page. Each question is asked once. */
+export class Permissions {
+  /** @type {Map<string, boolean | undefined>} */
+  #answers = new Map();
+  /** @type {PermissionQuestion[]} */
+  #unasked = [];
+  #ask;
+
+  /** @param {(questions: PermissionQuestion[]) => Promise<{ Allow: boolean }[]>} ask */
+  constructor(ask) {
+    this.#ask = ask;
+  }
+
+  /**
+   * Returns the answer; `undefined` until it has arrived.
+   *
+   * @param {PermissionQuestion} question
+   */
+  allows(question) {
+    if (!agent.hasAcl) return true;
+    const key = JSON.stringify(question);
+    if (!this.#answers.has(key)) {
+      this.#answers.set(key, undefined);
+      // Wait until the page is described, so that its questions share a request.
+      if (this.#unasked.push(question) === 1) queueMicrotask(() => this.#askAll());
+    }
+    return this.#answers.get(key);
+  }
+
+  async #askAll() {
+    const all = this.#unasked.splice(0);
+    while (all.length > 0) {
+      const questions = all.splice(0, QUESTIONS_MAX);
+      const answers = await this.#ask(questions).catch((error) => {
+        if (!(error instanceof ApiError)) throw error;
+        // An unknown token may do nothing. After other errors, offer the action: the agent decides
+        // when the user tries it.
+        return questions.map(() => ({ Allow: error.status !== 403 }));
+      });
+      questions.forEach((question, i) => this.#answers.set(JSON.stringify(question), answers[i]?.Allow ?? true));
+      redraw();
+    }
+  }
+}
