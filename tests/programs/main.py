@@ -1,0 +1,31 @@
+"""Runs the scenarios with Vault and Traefik. `scripts/test-programs` starts this with a folder for logs."""
+
+import shutil
+import signal
+import sys
+import traceback
+from pathlib import Path
+
+from support import Machine
+from traefik import TraefikScenarios
+from vault import VaultScenarios
+
+folder = Path(sys.argv[1])
+shutil.rmtree(folder, ignore_errors=True)
+# Exit through the `with` below, which stops the programs.
+signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+passed = failed = 0
+for group in (VaultScenarios, TraefikScenarios):
+    with Machine(folder / group.__name__) as machine:
+        scenarios = group(machine)
+        # The scenarios of a group share its programs, and run in the order of their source.
+        for name in (name for name in vars(group) if name.startswith("test_")):
+            try:
+                getattr(scenarios, name)()
+                passed += 1
+                print(f"ok      {name}", flush=True)
+            except Exception:
+                failed += 1
+                print(f"FAILED  {name}\n{traceback.format_exc()}Logs: {machine.folder}", flush=True)
+print(f"{passed} passed, {failed} failed")
+sys.exit(failed > 0)

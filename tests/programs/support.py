@@ -1,0 +1,107 @@
+"""Starts programs on loopback addresses, sends requests, and waits for conditions."""
+
+import json
+import os
+import subprocess
+import time
+from http.client import HTTPConnection
+
+NETWORK = os.environ.get("MUSTER_PROGRAMS_NETWORK", f"127.253.{os.getpid() % 250}")
+# Maximum time to wait for a condition, in seconds.
+PATIENCE = 90
+
+
+def request(address, method, path, body=None, headers=None):
+    """Returns the status and the body of the response. JSON is parsed."""
+    connection = HTTPConnection(address, timeout=30)
+    try:
+        connection.request(method, path, None if body is None else json.dumps(body), headers or {})
+        response = connection.getresponse()
+        text = response.read().decode()
+        is_json = text and "json" in response.getheader("Content-Type", "")
+        return response.status, json.loads(text) if is_json else text
+    finally:
+        connection.close()
+
+
+def call(address, method, path, body=None, headers=None):
+    """Returns the body of a response that must be a success."""
+    status, answer = request(address, method, path, body, headers)
+    assert status < 300, f"{method} {address}{path}: {status} {answer}"
+    return answer
+
+
+def eventually(what, look):
+    """Waits until `look` returns a true value, and returns it."""
+    end = time.monotonic() + PATIENCE
+    while True:
+        try:
+            last = look()
+            if last:
+                return last
+        except (AssertionError, OSError) as error:
+            last = error
+        assert time.monotonic() < end, f"not within {PATIENCE} s: {what}; last seen: {last}"
+        time.sleep(0.2)
+
+
+class Program:
+    """A process with a log file, which can be started again."""
+
+    def __init__(self, machine, name, command, environment=None):
+        self.command = command
+        self.log = machine.folder / f"{name}.log"
+        # Pass on none of the user's variables. They could name real servers, tokens or a proxy.
+        self.environment = {"PATH": os.environ["PATH"], "HOME": str(machine.folder), **(environment or {})}
+        self.start()
+        machine.programs.append(self)
+
+    def start(self):
+        with self.log.open("a") as log:
+            self.process = subprocess.Popen(
+                self.command, env=self.environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log
+            )
+
+    def kill(self):
+        self.process.kill()
+        self.process.wait()
+
+
+class Agent(Program):
+    """An agent of Muster. The one with the number 1 is the server, and the others join it."""
+
+    def __init__(self, machine, number):
+        self.node = f"n{number}"
+        self.ip = f"{NETWORK}.{number}"
+        self.address = f"{self.ip}:8500"
+        role = ["-server", "-bootstrap"] if number == 1 else [f"-retry-join={NETWORK}.1"]
+        flags = [f"-node={self.node}", f"-bind={self.ip}", f"-client={self.ip}"]
+        data = f"-data-dir={machine.folder / self.node}"
+        super().__init__(machine, self.node, [os.environ["MUSTER_BINARY"], "agent", *role, *flags, data])
+        eventually(f"{self.node} is healthy", self.is_healthy)
+
+    def is_healthy(self):
+        checks = self.get(f"/v1/health/node/{self.node}?consistent")
+        return any(check["CheckID"] == "serfHealth" and check["Status"] == "passing" for check in checks)
+
+    def get(self, path):
+        return call(self.address, "GET", path)
+
+    def put(self, path, body=None):
+        return call(self.address, "PUT", path, body)
+
+
+class Machine:
+    """The programs of a group of scenarios. They are killed at the end of the `with` block."""
+
+    def __init__(self, folder):
+        self.folder = folder
+        self.programs = []
+        folder.mkdir(parents=True)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        for program in reversed(self.programs):
+            program.kill()

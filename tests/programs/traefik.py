@@ -1,0 +1,76 @@
+"""Traefik with its provider for the catalog, in front of two instances of a service."""
+
+import sys
+
+from support import Agent, Program, eventually, request
+
+TAGS = ["traefik.enable=true", "traefik.http.routers.shop.rule=Host(`shop.test`)"]
+
+
+class TraefikScenarios:
+    def __init__(self, machine):
+        Agent(machine, 1)
+        self.agent = Agent(machine, 2)
+        self.address = f"{self.agent.ip}:8000"
+        self.ports = {"shop-1": 8001, "shop-2": 8002}
+        self.instances = {}
+        # Each instance answers with its id.
+        for name, port in self.ports.items():
+            pages = machine.folder / name
+            pages.mkdir()
+            (pages / "index.html").write_text(name)
+            server = [sys.executable, "-m", "http.server", "--bind", self.agent.ip, "--directory", pages, str(port)]
+            self.instances[name] = Program(machine, name, server)
+        # Without a file of its own, Traefik would prefer one in /etc/traefik to its flags.
+        settings = machine.folder / "traefik.toml"
+        settings.write_text(f"""
+            global = {{ checkNewVersion = false, sendAnonymousUsage = false }}
+            entryPoints.web.address = "{self.address}"
+
+            [providers]
+            providersThrottleDuration = "100ms"
+
+            [providers.consulCatalog]
+            endpoint.address = "{self.agent.address}"
+            exposedByDefault = false
+            watch = true
+            # So only blocking queries can tell Traefik of a change in time.
+            refreshInterval = "1h"
+        """)
+        Program(machine, "traefik", ["traefik", f"--configFile={settings}"])
+        self.expect(404)
+
+    def test_route_appears_for_a_registered_service(self):
+        for name, port in self.ports.items():
+            check = {"HTTP": f"http://{self.agent.ip}:{port}/", "Interval": "1s", "Timeout": "10s"}
+            service = {"ID": name, "Name": "shop", "Port": port, "Tags": TAGS, "Check": check}
+            self.agent.put("/v1/agent/service/register", service)
+        self.expect("shop-1", "shop-2")
+
+    def test_route_follows_the_health_of_instances(self):
+        self.instances["shop-1"].kill()
+        self.expect("shop-2")
+        self.instances["shop-1"].start()
+        self.expect("shop-1", "shop-2")
+
+    def test_route_leaves_out_an_instance_in_maintenance(self):
+        self.agent.put("/v1/agent/service/maintenance/shop-2?enable=true")
+        self.expect("shop-1")
+        self.agent.put("/v1/agent/service/maintenance/shop-2?enable=false")
+        self.expect("shop-1", "shop-2")
+
+    def test_route_disappears_with_its_last_instance(self):
+        for name in self.ports:
+            self.agent.put(f"/v1/agent/service/deregister/{name}")
+        self.expect(404)
+
+    def expect(self, *wanted):
+        """Waits until exactly these instances answer. A number stands for the status of an error."""
+
+        def look():
+            responses = [request(self.address, "GET", "/", headers={"Host": "shop.test"}) for _ in range(6)]
+            seen = {body if status == 200 else status for status, body in responses}
+            assert seen == set(wanted), seen
+            return True
+
+        eventually(f"the responses are {wanted}", look)
