@@ -32,8 +32,9 @@ pub trait Consensus: Send + Sync + 'static {
     /// Watches which server leads, as far as this server knows.
     fn leadership(&self) -> Watched<Leadership>;
 
-    /// Returns the milliseconds since this server last heard from the leader. Returns 0 on the
-    /// leader, and `None` if this server never heard from one.
+    /// Returns the milliseconds since this server last heard from the leader. Returns `None` if
+    /// this server never heard from one. The leader returns 0 while it has contact with a quorum,
+    /// and otherwise the time since that contact.
     fn last_contact_ms(&self) -> Option<u64>;
 
     /// On the leader, proposes a command and waits until this server has applied it. Fails with

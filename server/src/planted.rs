@@ -14,6 +14,9 @@ pub enum Bug {
     CommitWithoutQuorum,
     /// A leader answers default reads without checking that it still holds its lease.
     LeaseNotChecked,
+    /// The leader's lease grows with its own `raft_multiplier`, although other servers may have
+    /// shorter timeouts.
+    LeaseScaled,
     /// A restarted server votes at once, although a leader that it acknowledged before may still
     /// hold its lease.
     VoteGuardOff,

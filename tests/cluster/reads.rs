@@ -30,8 +30,11 @@ fn a_stale_answer_says_how_old_it_may_be_and_one_too_old_comes_from_the_leader()
     let contact = |answer: &crate::support::http::Answer| {
         answer.header("X-Consul-LastContact").parse::<u64>().expect("a number")
     };
-    let answer = cluster.servers[leader].get("/v1/kv/k?stale");
-    assert_eq!((answer.status, contact(&answer)), (200, 0));
+    eventually("the leader has contact with a majority", || {
+        let answer = cluster.servers[leader].get("/v1/kv/k?stale");
+        let is_current = answer.status == 200 && contact(&answer) == 0;
+        if is_current { Ok(()) } else { Err(format!("{answer:?}")) }
+    });
     eventually("the follower has it", || {
         let answer = cluster.servers[follower].get("/v1/kv/k?stale");
         let known = answer.header("X-Consul-KnownLeader") == "true";

@@ -465,22 +465,28 @@ impl Endpoint {
     }
 
     /// Returns the time since this server last heard from a leader. If it never did, returns the
-    /// time since its start.
+    /// time since its start. For a leader that is cut off, returns the time since it last heard
+    /// from a quorum, because the other servers may have elected another leader since.
     fn leaderless(&self, leadership: &Leadership) -> Duration {
-        if leadership.is_leader {
-            return Duration::ZERO;
-        }
         let contact = self.parts.consensus.last_contact_ms().map(Duration::from_millis);
+        if leadership.is_leader {
+            return contact.unwrap_or_default();
+        }
         contact.unwrap_or_else(|| self.now() - self.started)
     }
 
     /// Creates the metadata of a reply from this server.
     fn meta(&self, index: LogIndex, consistency: Consistency) -> Meta {
         let leadership = self.leadership.get();
+        let is_confirmed = leadership.is_leader && consistency != Consistency::Stale;
         Meta {
             index,
             known_leader: leadership.is_leader || leadership.leader.is_some(),
-            last_contact_ms: rt::millis(self.leaderless(&leadership)),
+            last_contact_ms: if is_confirmed {
+                0
+            } else {
+                rt::millis(self.leaderless(&leadership))
+            },
             consistency,
             filtered: false,
         }

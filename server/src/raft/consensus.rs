@@ -104,7 +104,7 @@ impl Consensus for Raft {
 
     fn last_contact_ms(&self) -> Option<u64> {
         let leader_status = self.0.metrics.look(leadership::LeaderStatus::of);
-        leader_status.contact_ms(&self.0.inbound.contact, self.0.timing)
+        leader_status.contact_ms(&self.0.inbound.contact)
     }
 
     fn propose(
@@ -233,7 +233,7 @@ impl Consensus for Raft {
         };
         let index = |id: Option<LogId>| id.map_or(0, |id| id.index).to_string();
         let term_of = |id: Option<LogId>| id.map_or(0, |id| id.leader_id.term).to_string();
-        let last_contact = match leader_status.contact_ms(&self.0.inbound.contact, self.0.timing) {
+        let last_contact = match leader_status.contact_ms(&self.0.inbound.contact) {
             Some(0) => "0".to_owned(),
             Some(ms) => format!("{ms}ms"),
             None => "never".to_owned(),

@@ -1,10 +1,15 @@
 //! Raft's timeouts and the rest of openraft's configuration.
+//!
+//! Each server has its own multiplier, and does not know those of the others. So the multiplier
+//! only lengthens the times for which a server waits. What a server expects of the others, and what
+//! they expect of it, is the same for all multipliers: the heartbeats and the leader's lease.
 
 use std::time::Duration;
 
 use openraft::{Config, SnapshotPolicy};
 
 use super::fault::StartError;
+use crate::planted::{Bug, planted};
 
 /// Highest allowed multiplier of the timeouts, as in Consul.
 const MULTIPLIER_MAX: u32 = 10;
@@ -19,6 +24,14 @@ pub(crate) struct Timing {
 }
 
 impl Timing {
+    /// The shortest timeouts that any server can have.
+    pub(crate) const SHORTEST: Self = Self { multiplier: 1 };
+
+    /// Time between two heartbeats of the leader. With openraft's own timer and the shortest
+    /// timeouts, they would be as far apart: that timer sends a heartbeat at its first tick after
+    /// the heartbeat interval.
+    pub(crate) const HEARTBEAT_PAUSE: Duration = Duration::from_millis(84);
+
     pub(crate) fn new(multiplier: u32) -> Result<Self, StartError> {
         if !(1..=MULTIPLIER_MAX).contains(&multiplier) {
             let text =
@@ -38,12 +51,6 @@ impl Timing {
         Duration::from_millis(self.scaled(200))
     }
 
-    /// Returns the time between two heartbeats of the leader. With openraft's own timer, they would
-    /// be as far apart: that timer sends a heartbeat at its first tick after the heartbeat interval.
-    pub(crate) fn heartbeat_pause(self) -> Duration {
-        Duration::from_millis(self.scaled(84))
-    }
-
     /// Returns the longest election timeout. A server starts an election when it has not heard from
     /// a leader for the election timeout.
     pub(crate) fn election_max(self) -> Duration {
@@ -53,11 +60,12 @@ impl Timing {
     /// Returns the duration of the leader's lease. The leader answers default reads without asking
     /// the other servers if its last contact with a quorum is not older than this duration.
     ///
-    /// The lease is shorter than the shortest election timeout. After a restart, a server grants no
-    /// vote for the longest election timeout. So no new leader can be elected while the lease is
-    /// valid.
+    /// The lease is shorter than the shortest election timeout of any server. After a restart, a
+    /// server grants no vote for its longest election timeout. So no new leader can be elected
+    /// while the lease is valid.
     pub(crate) fn lease(self) -> Duration {
-        self.election_max() / 2
+        let followers = if planted(Bug::LeaseScaled) { self } else { Self::SHORTEST };
+        followers.election_max() / 2
     }
 
     /// Returns how long a server without contact to the leader continues to report that leader. The
@@ -77,6 +85,7 @@ impl Timing {
     pub(crate) fn config(self) -> Result<Config, StartError> {
         let config = Config {
             cluster_name: "muster".to_owned(),
+            // This is also the time limit of a heartbeat. `membership::timer` sends them.
             heartbeat_interval: self.scaled(70),
             election_timeout_min: self.scaled(200),
             election_timeout_max: self.scaled(350),
@@ -116,10 +125,10 @@ mod tests {
         for multiplier in 1..=MULTIPLIER_MAX {
             let timing = Timing::new(multiplier).expect("within range");
             let config = timing.config().expect("valid");
-            assert!(timing.lease().as_millis() < u128::from(config.election_timeout_min));
+            assert!(timing.lease() < Timing::SHORTEST.election_min());
             assert_eq!(timing.election_min().as_millis(), u128::from(config.election_timeout_min));
             // The lease holds even if one heartbeat is lost.
-            assert!(timing.heartbeat_pause() * 2 < timing.lease());
+            assert!(Timing::HEARTBEAT_PAUSE * 2 < timing.lease());
         }
         assert!(Timing::new(0).is_err());
         assert!(Timing::new(11).is_err());

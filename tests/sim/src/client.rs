@@ -39,8 +39,8 @@ const WAIT_MS_MAX: u64 = 3_500;
 /// Maximum time until a watcher sends its next blocking query.
 pub(crate) const WATCH_MAX: Duration = Duration::from_millis(WAIT_MS_MAX).saturating_add(PATIENCE);
 /// Servers say how long ago they heard from the leader, and clients check this. A server may be
-/// wrong by this many microseconds, because a leader that has lost its quorum notices this only
-/// after up to three election timeouts and one check.
+/// wrong by this many microseconds, because a leader that has lost its quorum reports this only
+/// after an election timeout, and because followers count a message when they have stored it.
 const CONTACT_SLACK_US: u64 = 1_500_000;
 /// Time limit of each request of [`Client::contest`].
 const CONTEST_MAX: Duration = Duration::from_millis(80);

@@ -32,9 +32,11 @@ pub struct Scenario {
     /// Maximum deviation of a clock, in microseconds per second.
     ///
     /// Up to a deviation of 66,000, a leader's lease expires before another server can be elected.
-    /// The lease is 175 ms, half the longest election timeout. Measured by the slowest clock, it is
+    /// The lease is 175 ms, whatever the multiplier of the timeouts is. Measured by the slowest clock, it is
     /// still shorter than the shortest election timeout (200 ms) measured by the fastest clock.
     pub drift_ppm: i64,
+    /// Highest `raft_multiplier`. Each server draws its own multiplier whenever it starts.
+    pub multiplier_max: u32,
     /// Relative probability of each fault.
     pub faults: Faults,
     /// A deliberate bug that the run should find.
@@ -186,6 +188,7 @@ impl Scenario {
             trailing: seed % 5 * 25,
             pause_ms: (50, 1_500),
             drift_ppm: if seed.is_multiple_of(2) { 60_000 } else { 0 },
+            multiplier_max: if seed.is_multiple_of(3) { 5 } else { 1 },
             faults: Faults::ALL,
             bug: None,
         }
@@ -224,6 +227,19 @@ impl Scenario {
             clients: 2,
             faults: Faults { doze: 1, ..Faults::NONE },
             ..Self::new(seed)
+        }
+    }
+
+    /// Like [`Self::dozers`], but with three servers whose timeouts differ widely. Restarts change
+    /// the timeouts, and transfers of leadership make servers with long timeouts lead.
+    pub fn multipliers(seed: u64) -> Self {
+        Self {
+            voters: 3,
+            spares: 0,
+            chaos: Duration::from_secs(40),
+            multiplier_max: 10,
+            faults: Faults { doze: 3, transfer: 3, bounce: 2, ..Faults::NONE },
+            ..Self::dozers(seed)
         }
     }
 

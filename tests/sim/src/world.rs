@@ -219,6 +219,18 @@ impl World {
         (at < running.len()).then(|| running.swap_remove(at))
     }
 
+    /// Draws the `raft_multiplier` for one start of a server. It is 1 in half of the cases, because
+    /// it takes a majority with short timeouts to replace a leader early.
+    fn multiplier(&self, number: u8) -> u32 {
+        let most = u64::from(self.scenario.multiplier_max);
+        if most == 1 || self.rng.below(2) == 0 {
+            return 1;
+        }
+        let multiplier = 2 + self.rng.below(most - 1) as u32;
+        self.trace.note(format_args!("server {number} has raft_multiplier {multiplier}"));
+        multiplier
+    }
+
     fn config(&self, number: u8, expects: bool) -> Config {
         Config {
             node_id: node_id(number),
@@ -234,7 +246,7 @@ impl World {
                 true => Bootstrap::Expect(self.scenario.voters.into()),
                 false => Bootstrap::Wait,
             },
-            raft_multiplier: 1,
+            raft_multiplier: self.multiplier(number),
             raft_snapshot_threshold: rt::Tunable::new(self.scenario.snapshot_every),
             raft_trailing_logs: rt::Tunable::new(self.scenario.trailing),
             rpc_hold_timeout: Duration::from_secs(7),

@@ -38,6 +38,11 @@ fn a_lease_that_is_not_checked() {
 }
 
 #[test]
+fn a_lease_that_assumes_equal_timeouts_on_all_servers() {
+    find(Bug::LeaseScaled, Scenario::multipliers);
+}
+
+#[test]
 fn a_restarted_server_that_votes_at_once() {
     find(Bug::VoteGuardOff, Scenario::usurpers);
 }

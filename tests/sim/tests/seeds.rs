@@ -13,6 +13,8 @@ const SEEDS_TIME: Duration = Duration::from_secs(150);
 const USURPERS_LEAST: u64 = 5;
 /// Default number of seeds of `Scenario::dozers`.
 const DOZERS_LEAST: u64 = 5;
+/// Default number of seeds of `Scenario::multipliers`.
+const MULTIPLIERS_LEAST: u64 = 10;
 /// Default number of seeds of `Scenario::snapshots`.
 const SNAPSHOTS_LEAST: u64 = 10;
 /// Default number of seeds of `Scenario::restores`.
@@ -101,6 +103,11 @@ fn usurpers() {
 #[test]
 fn dozers() {
     all_well("seeds::dozers", DOZERS_LEAST, Duration::ZERO, Scenario::dozers);
+}
+
+#[test]
+fn multipliers() {
+    all_well("seeds::multipliers", MULTIPLIERS_LEAST, Duration::ZERO, Scenario::multipliers);
 }
 
 #[test]

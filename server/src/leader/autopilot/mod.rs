@@ -39,7 +39,7 @@ const SEED_AGAIN: Duration = Duration::from_millis(200);
 /// release that does not support autopilot's configuration.
 const SEED_LATER: Duration = Duration::from_secs(10);
 /// Minimum time without contact after which a follower counts as unhealthy. It is two heartbeat
-/// intervals, so that one missed heartbeat has no effect.
+/// intervals, so that one missed heartbeat has no effect. `raft_multiplier` multiplies it.
 const SILENCE_MIN: Duration = Duration::from_millis(170);
 
 /// Autopilot's latest view of the servers, for the endpoint.

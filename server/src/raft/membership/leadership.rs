@@ -120,13 +120,14 @@ impl LeaderStatus {
     /// contact.
     ///
     /// A leader that has contact with a quorum returns 0. A leader that is cut off returns the time
-    /// since its last contact with a quorum, because its data may be that old.
-    pub(in crate::raft) fn contact_ms(&self, contact: &Contact, timing: Timing) -> Option<u64> {
+    /// since its last contact with a quorum, because its data may be that old. It does so as soon
+    /// as servers with the shortest timeouts can have elected another leader.
+    pub(in crate::raft) fn contact_ms(&self, contact: &Contact) -> Option<u64> {
         if !self.leads() {
             return contact.ago_ms();
         }
         let Some(silence) = self.silence(contact) else { return contact.ago_ms() };
-        if silence < timing.election_max() {
+        if silence < Timing::SHORTEST.election_max() {
             return Some(0);
         }
         Some(rt::millis(silence))

@@ -64,7 +64,7 @@ fn plan(duty: Duty, sent: Option<Duration>, received: Option<Duration>, timing: 
     let left = |since: Option<Duration>, limit: Duration| {
         since.and_then(|since| limit.checked_sub(since)).filter(|left| !left.is_zero())
     };
-    let (every, quiet) = (timing.heartbeat_pause(), timing.election_min());
+    let (every, quiet) = (Timing::HEARTBEAT_PAUSE, timing.election_min());
     match duty {
         Duty::Nothing => Plan { ticks: false, heartbeat: false, pause: None },
         Duty::Heartbeats => {

@@ -79,6 +79,8 @@ fn watchdog() -> mpsc::Sender<()> {
 struct Wires {
     servers: BTreeMap<SocketAddr, (Inbound, CancellationToken)>,
     cut: BTreeSet<SocketAddr>,
+    /// The multiplier with which a server starts, if it is not 1.
+    multipliers: BTreeMap<SocketAddr, u32>,
     /// Servers that receive log entries but never acknowledge them.
     hung: BTreeSet<SocketAddr>,
     /// How long each request with log entries takes to reach a server.
@@ -110,6 +112,11 @@ impl Hub {
     pub(super) fn watching() -> (Self, Faults) {
         let faults = Faults::default();
         (Self { faults: Some(Arc::clone(&faults)), ..Self::default() }, faults)
+    }
+
+    /// Sets the multiplier of the timeouts with which a server starts.
+    pub(super) fn set_multiplier(&self, server: SocketAddr, multiplier: u32) {
+        self.wires().multipliers.insert(server, multiplier);
     }
 
     /// Cuts a server off from all others. Open requests and streams to the server fail.
@@ -357,7 +364,8 @@ impl Server {
         address: SocketAddr,
         directory: tempfile::TempDir,
     ) -> Result<Self, StartError> {
-        let config = config(number, address, directory.path());
+        let multiplier = hub.wires().multipliers.get(&address).copied().unwrap_or(1);
+        let config = RaftConfig { multiplier, ..config(number, address, directory.path()) };
         let parts = Parts {
             transport: Arc::new(Wire { hub: hub.clone(), from: address }),
             disk: Disk::Directory(directory.path().to_owned()),

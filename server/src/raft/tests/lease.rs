@@ -1,7 +1,9 @@
 //! Tests of the leader's lease. While the lease holds, default reads are answered without asking
 //! Raft's core.
 
-use super::hub::{Hub, cluster, leader, until};
+use std::time::Duration;
+
+use super::hub::{Hub, Server, address, cluster, leader, until};
 use crate::consensus::Consensus as _;
 use crate::raft::types::log_id;
 
@@ -22,6 +24,42 @@ async fn only_the_leader_holds_the_lease_and_loses_it_without_contact() {
     // contact with a quorum is too long ago.
     assert!(servers[at].raft.leadership().get().is_leader);
     hub.heal(servers[at].address);
+}
+
+/// Starts three servers. The first one leads, and its timeouts are ten times those of the others.
+async fn with_slow_leader(hub: &Hub) -> Vec<Server> {
+    hub.set_multiplier(address(1), 10);
+    let servers = cluster(hub, 3).await;
+    let at = leader(&servers).await;
+    if at != 0 {
+        servers[at].raft.transfer(Some(servers[0].id)).await.expect("handed over");
+    }
+    until("the first server leads", || servers[0].raft.lease_holds().then_some(())).await;
+    servers
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_lease_ends_before_servers_with_shorter_timeouts_elect_another_leader() {
+    let hub = Hub::default();
+    let servers = with_slow_leader(&hub).await;
+    let (old, others) = servers.split_first().expect("three servers");
+    old.set("k", "old").await.expect("written");
+    hub.cut(old.address);
+    others[leader(others).await].set("k", "new").await.expect("written");
+    assert!(old.raft.leadership().get().is_leader, "it has not noticed the election");
+    assert!(!old.raft.lease_holds());
+    assert!(old.raft.last_contact_ms() >= Some(350), "stale reads say how old they may be");
+    assert!(old.raft.confirm_lease().await.is_err());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_with_long_timeouts_keeps_its_lease_and_its_followers() {
+    let hub = Hub::default();
+    let servers = with_slow_leader(&hub).await;
+    for _ in 0..100 {
+        tokio::time::sleep(Duration::from_millis(50)).await;
+        assert!(servers[0].raft.lease_holds());
+    }
 }
 
 #[tokio::test(start_paused = true)]
