@@ -43,7 +43,7 @@ impl Core {
     pub(crate) fn failures(&self) -> BTreeMap<NodeId, FailureKind> {
         let kind = |entry: &MemberEntry| match entry.failure_reason()?.evidence {
             Evidence::Refused { .. } => Some(FailureKind::Process),
-            Evidence::Silent { .. } => Some(FailureKind::Silence),
+            Evidence::Silent { silence, .. } => Some(FailureKind::Silence(silence)),
             Evidence::Isolated(_) => Some(FailureKind::Isolation),
             Evidence::Unsaid => None,
         };

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::backend::BoxFuture;
 use crate::event::Event;
@@ -137,8 +138,9 @@ pub enum FailureKind {
     /// Nothing listens on the member's port, but its machine responds. So only the process has
     /// stopped.
     Process,
-    /// The member does not respond at all.
-    Silence,
+    /// The member does not respond at all. It had been silent for at least this long when it was
+    /// marked as failed.
+    Silence(Duration),
     /// This node has received nothing from any member. Its own network may be at fault.
     Isolation,
 }

@@ -34,6 +34,9 @@ pub type NameMap = SortedMap<Name>;
 
 /// Id of the check that reflects a node's state in gossip. The leader maintains it for each member.
 pub const SERF_HEALTH: &str = "serfHealth";
+/// Id of the critical check that takes the services of a failed node out of use while its sessions
+/// still last. A critical [`SERF_HEALTH`] would end the sessions.
+pub const AGENT_ABSENT: &str = "_agent_absent";
 
 /// Id of the check that marks a node as in maintenance mode.
 pub const NODE_MAINTENANCE: &str = "_node_maintenance";

@@ -50,6 +50,8 @@ pub struct Config {
     pub rpc_handshake_timeout: Duration,
     /// Minimum TTL of a session.
     pub session_ttl_min: Duration,
+    /// How long the sessions of a failed node last after the last sign of life of its agent.
+    pub session_grace_period: Duration,
     /// Maximum size of a key's value in bytes.
     pub kv_value_bytes_max: usize,
     /// Default of the protection threshold (see [`model::protection`]), in millionths. Prepared

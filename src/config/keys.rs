@@ -338,6 +338,7 @@ static KEYS: &[Key] = &[
     key("snapshot_schedule.retain", Int, Built),
     key("snapshot_schedule.path", Text, Built),
     key("session_ttl_min", Duration, Built),
+    key("session_grace_period", Duration, Built),
     key("config_entries.bootstrap", Objects, Built),
     key("connect.enabled", Bool, Built),
     key("connect.ca_provider", Text, Later),

@@ -7,6 +7,7 @@ mod register;
 #[path = "../support/mod.rs"]
 mod support;
 
+mod absence;
 mod archive;
 mod connect;
 mod coordinates;

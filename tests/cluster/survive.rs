@@ -97,7 +97,8 @@ fn a_killed_agent_turns_critical_and_its_locks_are_freed() {
     dying.kill();
     eventually("serfHealth of c11 is critical", || {
         let checks = watching.json("/v1/health/node/c11");
-        if checks[0]["Status"] == "critical" { Ok(()) } else { Err(checks.to_string()) }
+        let is_critical = checks[0]["CheckID"] == "serfHealth" && checks[0]["Status"] == "critical";
+        if is_critical { Ok(()) } else { Err(checks.to_string()) }
     });
     watching.wait_for_members(PATIENCE, 4, &["c11"]);
     assert_eq!(watching.json("/v1/health/service/web?passing"), json!([]));

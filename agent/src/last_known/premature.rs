@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 
 use model::members::Members;
-use model::row::{CheckV1, SERF_HEALTH, Status};
+use model::row::{AGENT_ABSENT, CheckV1, SERF_HEALTH, Status};
 use model::rpc::Body;
 
 /// Whether the answer possibly treats a live node as failed. `known` is the number of rows of the
@@ -18,7 +18,7 @@ pub(super) fn is_premature(body: &Body, known: usize, members: Option<&Members>)
     let alive: Option<BTreeSet<&str>> =
         members.map(|members| members.alive().map(|member| &*member.name).collect());
     let is_wrong = |check: &CheckV1| {
-        *check.id == *SERF_HEALTH
+        [SERF_HEALTH, AGENT_ABSENT].contains(&&*check.id)
             && check.status == Status::Critical
             && alive.as_ref().is_none_or(|alive| alive.contains(&*check.node))
     };
@@ -52,12 +52,13 @@ mod tests {
         for (node, id, status, wanted) in [
             ("a", SERF_HEALTH, Status::Critical, true),
             ("a", SERF_HEALTH, Status::Passing, false),
+            ("a", AGENT_ABSENT, Status::Critical, true),
             ("a", "disk", Status::Critical, false),
             ("b", SERF_HEALTH, Status::Critical, false),
             ("c", SERF_HEALTH, Status::Critical, false),
         ] {
             let check = CheckV1 { node: node.into(), id: id.into(), status, ..CheckV1::default() };
-            let is_failed = id == SERF_HEALTH && status == Status::Critical;
+            let is_failed = id != "disk" && status == Status::Critical;
             let body = Body::Checks(vec![Arc::new(check)]);
             assert_eq!(is_premature(&body, 0, Some(&members)), wanted, "{node} {id} {status:?}");
             assert_eq!(is_premature(&body, 0, None), is_failed, "{node} {id} {status:?}");

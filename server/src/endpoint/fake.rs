@@ -49,6 +49,7 @@ pub(crate) fn config() -> Config {
         client_limits: Default::default(),
         rpc_handshake_timeout: Duration::from_secs(5),
         session_ttl_min: Duration::from_secs(10),
+        session_grace_period: Duration::from_secs(8),
         kv_value_bytes_max: 1_024,
         protection_threshold: Default::default(),
         leave_drain_time: Duration::from_secs(5),

@@ -1,8 +1,12 @@
-//! Decides for how long the services of a failed member stay in use (no I/O).
+//! Decides for how long the services of a failed member stay in use, and for how long its sessions
+//! last (no I/O).
 //!
 //! If only the agent of a machine has stopped, the services on the machine still run, and the agent
 //! is usually back within seconds. If the machine itself does not respond, its services are taken
 //! out of use at once.
+//!
+//! Sessions last for a grace period in both cases. A lock that is lost cannot be acquired again
+//! before its lock-delay is over, so a short absence would otherwise cause a long outage.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -36,6 +40,9 @@ struct Absence {
     since: Instant,
     /// How long the leader waits for the member.
     wait: Duration,
+    /// How long the member had been silent when the leader noticed the failure. It is never too
+    /// long, so sessions never end early.
+    silence: Duration,
     is_isolation: bool,
     /// Whether gossip has said how it noticed the failure.
     is_explained: bool,
@@ -43,14 +50,33 @@ struct Absence {
     is_noted: bool,
 }
 
+impl Absence {
+    fn services_end(&self) -> Instant {
+        self.since + self.wait
+    }
+
+    fn sessions_end(&self, grace: Duration) -> Instant {
+        self.noticed + grace.saturating_sub(self.silence)
+    }
+}
+
 /// The failed members, and how long the leader waits for each of them.
-#[derive(Debug, Default)]
-pub(super) struct Absences(BTreeMap<NodeId, Absence>);
+#[derive(Debug)]
+pub(super) struct Absences {
+    /// How long sessions last after the last sign of life of their member.
+    session_grace: Duration,
+    members: BTreeMap<NodeId, Absence>,
+}
 
 impl Absences {
+    pub(super) fn new(session_grace: Duration) -> Self {
+        Self { session_grace, members: BTreeMap::new() }
+    }
+
     /// Whether there are failed members about which [`Absences::update`] needs to know more.
     pub(super) fn needs_explanation(&self, members: &Members) -> bool {
-        failed(members).any(|member| self.0.get(&member.id).is_none_or(|one| !one.is_explained))
+        failed(members)
+            .any(|member| self.members.get(&member.id).is_none_or(|one| !one.is_explained))
     }
 
     /// Updates the failed members from the current members. `failures` says how gossip noticed the
@@ -61,12 +87,13 @@ impl Absences {
         failures: &BTreeMap<NodeId, FailureKind>,
         now: Instant,
     ) {
-        let before = std::mem::take(&mut self.0);
+        let before = std::mem::take(&mut self.members);
         let is_alone = members.alive().nth(1).is_none();
         let new = Absence {
             noticed: now,
             since: now,
             wait: KIND_MAX,
+            silence: Duration::ZERO,
             is_isolation: false,
             is_explained: false,
             is_noted: false,
@@ -76,37 +103,45 @@ impl Absences {
             if !absence.is_explained {
                 let kind = failures.get(&member.id);
                 absence.wait = match kind {
-                    Some(FailureKind::Silence) => Duration::ZERO,
+                    Some(FailureKind::Silence(_)) => Duration::ZERO,
                     Some(FailureKind::Isolation) => RETURN_MAX,
                     Some(FailureKind::Process) | None if member.is_restarting() => RESTART_MAX,
                     Some(FailureKind::Process) => CRASH_MAX,
                     None => KIND_MAX,
                 };
+                if let Some(FailureKind::Silence(silence)) = kind {
+                    absence.silence = *silence;
+                }
                 absence.is_explained = kind.is_some() || now >= absence.since + KIND_MAX;
                 absence.is_isolation = kind == Some(&FailureKind::Isolation);
             }
             if absence.is_isolation && is_alone && now < absence.noticed + ISOLATION_MAX {
                 absence.since = now;
             }
-            self.0.insert(member.id, absence);
+            self.members.insert(member.id, absence);
         }
     }
 
-    /// Whether the leader still waits for this failed member.
+    /// Whether the services of this failed member still stay in use.
     pub(super) fn is_awaited(&self, node: &NodeId, now: Instant) -> bool {
-        self.0.get(node).is_some_and(|absence| now < absence.since + absence.wait)
+        self.members.get(node).is_some_and(|absence| now < absence.services_end())
+    }
+
+    /// Whether the sessions of this failed member still last.
+    pub(super) fn keeps_sessions(&self, node: &NodeId, now: Instant) -> bool {
+        self.members.get(node).is_some_and(|absence| now < absence.sessions_end(self.session_grace))
     }
 
     /// Returns true on the first call for the current failure of a member.
     pub(super) fn is_news(&mut self, node: &NodeId) -> bool {
-        let absence = self.0.get_mut(node);
+        let absence = self.members.get_mut(node);
         absence.is_some_and(|absence| !std::mem::replace(&mut absence.is_noted, true))
     }
 
-    /// Returns when the leader next stops waiting for a member.
+    /// Returns when the time for the services or for the sessions of a member next ends.
     pub(super) fn next_end(&self, now: Instant) -> Option<Instant> {
-        let ends = self.0.values().map(|absence| absence.since + absence.wait);
-        ends.filter(|end| *end > now).min()
+        let ends = |one: &Absence| [one.services_end(), one.sessions_end(self.session_grace)];
+        self.members.values().flat_map(ends).filter(|end| *end > now).min()
     }
 }
 
@@ -128,7 +163,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn services_stay_in_use_while_only_the_agent_is_away() {
         const RESTARTING: &[(&str, &str)] = &[(RESTARTING_TAG, "true")];
-        let (process, silence) = (Some(FailureKind::Process), Some(FailureKind::Silence));
+        let (process, silence) =
+            (Some(FailureKind::Process), Some(FailureKind::Silence(Duration::from_secs(3))));
         // Columns: tags of the member, what gossip says about the failure, after how many
         // milliseconds gossip says so, and for how many milliseconds the leader waits.
         for (tags, kind, after_ms, wait_ms) in [
@@ -141,7 +177,7 @@ mod tests {
             (&[], None, 0, 200),
         ] {
             let (start, members) = (Instant::now(), members(MemberState::Failed, tags));
-            let mut absences = Absences::default();
+            let mut absences = Absences::new(Duration::ZERO);
             let mut waited_ms = 0;
             loop {
                 let now = start + Duration::from_millis(waited_ms);
@@ -169,7 +205,7 @@ mod tests {
         found.list.push(other);
         // Columns: second from which another member is alive, and second at which the wait ends.
         for (found_at, wanted) in [(0, 30), (120, 150), (u64::MAX, 630)] {
-            let mut absences = Absences::default();
+            let mut absences = Absences::new(Duration::ZERO);
             let awaited = (0..2_000).step_by(10).take_while(|second| {
                 let now = start + Duration::from_secs(*second);
                 let members = if *second >= found_at { &found } else { &alone };
@@ -187,7 +223,7 @@ mod tests {
         let at = |seconds| start + Duration::from_secs(seconds);
         let crashed = [(node, FailureKind::Process)].into();
         let failed = members(MemberState::Failed, &[]);
-        let mut absences = Absences::default();
+        let mut absences = Absences::new(Duration::ZERO);
         assert!(absences.needs_explanation(&failed) && !absences.is_news(&node));
         absences.update(&failed, &crashed, at(0));
         assert!(!absences.needs_explanation(&failed));

@@ -8,10 +8,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::command::{CatalogWriteV1, Command, DeregisterV1, NodeWriteV1, RegisterV1};
+use model::command::{CatalogWriteV1, Command, DeregisterV1, RegisterV1};
 use model::members::{Member, MemberState, Members};
-use model::row::{CheckV1, NodeV1, SERF_HEALTH, ServiceV1, Status, WeightsV1};
-use model::rpc::{Body, Op};
+use model::row::{NodeV1, SERF_HEALTH, ServiceV1, Status, WeightsV1};
 use model::txn::{CatalogVerbV1, TxnOpV1};
 use model::{CONSUL_VERSION, LogIndex, Name, NodeId};
 use state::State;
@@ -19,6 +18,7 @@ use tokio::time::Instant;
 
 use super::NAMESPACE;
 use super::absence::Absences;
+use super::failed_node::{self, critical, health, of_machine, same_health};
 
 /// Time after which the health check of a catalog node becomes critical, if gossip does not know
 /// the node.
@@ -59,13 +59,19 @@ struct Unknown {
 }
 
 impl CatalogReconcile {
-    /// `reconnect_timeout` is the time for which gossip remembers failed members.
-    pub(super) fn new(us: NodeId, datacenter: String, reconnect_timeout: Duration) -> Self {
+    /// `reconnect_timeout` is the time for which gossip remembers failed members. `session_grace`
+    /// is the time for which sessions last after the last sign of life of their node.
+    pub(super) fn new(
+        us: NodeId,
+        datacenter: String,
+        reconnect_timeout: Duration,
+        session_grace: Duration,
+    ) -> Self {
         Self {
             us,
             datacenter,
             gone_after: reconnect_timeout.min(UNKNOWN_GONE_AFTER),
-            absences: Absences::default(),
+            absences: Absences::new(session_grace),
             unknown: BTreeMap::new(),
             known: BTreeMap::new(),
             replaced: BTreeMap::new(),
@@ -157,12 +163,9 @@ impl CatalogReconcile {
         };
         let us = self.us;
         let mut dead = || match member.state {
-            MemberState::Failed => its().filter(|_| !lives_on()).and_then(|node| {
-                if !self.absences.is_awaited(&member.id, now) {
-                    return critical(node, state);
-                }
-                sessions_end(node, state).filter(|_| self.absences.is_news(&member.id))
-            }),
+            MemberState::Failed => its()
+                .filter(|_| !lives_on())
+                .and_then(|node| self.of_failed(&member.id, node, state, now)),
             // If the leader itself has left, the next leader deregisters its node.
             MemberState::Left => {
                 its().filter(|_| !lives_on() && member.id != us).map(|node| gone(node, state))
@@ -171,8 +174,32 @@ impl CatalogReconcile {
             MemberState::Alive | MemberState::Leaving => None,
         };
         match member.state {
-            MemberState::Alive => alive(member, node.as_deref(), state),
+            MemberState::Alive => {
+                let mut plan = alive(member, node.as_deref(), state);
+                plan.extend(its().and_then(|node| failed_node::returned(node, state)));
+                plan
+            }
             _ => dead().into_iter().collect(),
+        }
+    }
+
+    /// Takes the services of a failed member out of use and ends its sessions, each in its time.
+    fn of_failed(
+        &mut self,
+        id: &NodeId,
+        node: &NodeV1,
+        state: &State,
+        now: Instant,
+    ) -> Option<Command> {
+        match (self.absences.is_awaited(id, now), self.absences.keeps_sessions(id, now)) {
+            (true, true) => None,
+            (true, false) => {
+                failed_node::sessions_end(node, state).filter(|_| self.absences.is_news(id))
+            }
+            (false, true) if failed_node::has_sessions(&node.name, state) => {
+                failed_node::services_end(node, state)
+            }
+            (false, _) => critical(node, state),
         }
     }
 
@@ -305,87 +332,9 @@ fn alive(member: &Member, node: Option<&NodeV1>, state: &State) -> Vec<Command> 
     moved.into_iter().chain([register]).collect()
 }
 
-fn critical(node: &NodeV1, state: &State) -> Option<Command> {
-    let check = state.check(NAMESPACE, &node.name, SERF_HEALTH);
-    if check.is_some_and(|check| same_health(&check, Status::Critical)) {
-        return None;
-    }
-    let register = RegisterV1 {
-        node: node.clone(),
-        skip_node_update: true,
-        services: Vec::new(),
-        checks: vec![health(&node.name, Status::Critical)],
-    };
-    Some(of_machine(node, CatalogWriteV1::Register(register), state))
-}
-
-/// Returns the command that ends the sessions of a healthy node and leaves the node healthy. `None`
-/// if no session depends on the health of the node.
-///
-/// The services of the node may still run although its agent has stopped. But the programs that
-/// hold locks may have stopped with the agent, so their locks must become free.
-fn sessions_end(node: &NodeV1, state: &State) -> Option<Command> {
-    let known = state.check(NAMESPACE, &node.name, SERF_HEALTH)?;
-    let sessions = state::query(state, NAMESPACE, &Op::SessionsOfNode { node: node.name.clone() })?;
-    let Body::Sessions(sessions) = sessions.body else { return None };
-    let depends = sessions.iter().any(|session| session.check_ids().any(|id| **id == *SERF_HEALTH));
-    if known.status == Status::Critical || !depends {
-        return None;
-    }
-    let set_health = |verb, status| {
-        let modify_index = known.modify_index;
-        TxnOpV1::Check(verb, CheckV1 { modify_index, ..health(&node.name, status) })
-    };
-    // A critical check ends the sessions. Nobody sees this status, because the transaction is one
-    // change.
-    Some(Command::TxnV1(vec![
-        set_health(CatalogVerbV1::Cas, Status::Critical),
-        set_health(CatalogVerbV1::Set, Status::Passing),
-    ]))
-}
-
 fn gone(node: &NodeV1, state: &State) -> Command {
     let gone = DeregisterV1 { node: node.name.clone(), service_id: None, check_id: None };
     of_machine(node, CatalogWriteV1::Deregister(gone), state)
-}
-
-/// Returns a write that is only applied if the node still has the same id. It has no effect if
-/// another machine has taken over the name in the meantime.
-fn of_machine(node: &NodeV1, write: CatalogWriteV1, state: &State) -> Command {
-    match node.id {
-        Some(id) if state.version() >= NodeWriteV1::STATE_VERSION => {
-            Command::NodeWriteV1(NodeWriteV1 { id, write })
-        }
-        _ => write.into(),
-    }
-}
-
-fn health(node: &Name, status: Status) -> CheckV1 {
-    CheckV1 {
-        node: node.clone(),
-        id: SERF_HEALTH.into(),
-        name: "Serf Health Status".into(),
-        status,
-        notes: "".into(),
-        output: match status {
-            Status::Passing => "Agent alive and reachable".into(),
-            Status::Warning | Status::Critical => "Agent not live or unreachable".into(),
-        },
-        service_id: "".into(),
-        service_name: "".into(),
-        service_tags: Vec::new(),
-        kind: "".into(),
-        interval: "".into(),
-        timeout: "".into(),
-        exposed_port: 0,
-        definition_json: None,
-        ..CheckV1::default()
-    }
-}
-
-fn same_health(found: &CheckV1, status: Status) -> bool {
-    let wanted = health(&found.node, status);
-    found.status == status && found.output == wanted.output && found.service_id.is_empty()
 }
 
 /// Returns the `consul` service that the catalog should contain for a server.

@@ -10,7 +10,7 @@
 //! | module | purpose |
 //! |---|---|
 //! | `timers`, `expiry` | TTLs of sessions and catalog leases: logic and its task |
-//! | `catalog`, `absence`, `reconcile` | registers gossip's members in the catalog |
+//! | `catalog`, `absence`, `failed_node`, `reconcile` | registers gossip's members in the catalog |
 //! | `servers`, `membership` | adds gossip's servers to Raft: logic and its task |
 //! | `autopilot/` | health of the servers, promotion, removal of dead servers |
 //! | `schedule` | scheduled snapshots |
@@ -28,6 +28,7 @@ mod catalog;
 mod connect;
 mod coordinates;
 mod expiry;
+mod failed_node;
 mod membership;
 mod reconcile;
 mod schedule;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream;
-use model::command::{CatalogWriteV1, Command, NodeWriteV1, RegisterV1};
+use model::command::{CatalogWriteV1, Command, DeregisterV1, NodeWriteV1, RegisterV1};
 use model::rpc::{Op, RpcError};
 use model::txn::TxnOpV1;
 use model::{Name, NodeId};
@@ -30,8 +30,12 @@ const PROPOSE_MAX: Duration = Duration::from_secs(10);
 
 pub(super) async fn run(context: LeaderContext) {
     let config = &context.config;
-    let mut reconcile =
-        CatalogReconcile::new(config.node_id, config.datacenter.clone(), config.reconnect_timeout);
+    let mut reconcile = CatalogReconcile::new(
+        config.node_id,
+        config.datacenter.clone(),
+        config.reconnect_timeout,
+        config.session_grace_period,
+    );
     loop {
         let awaited = reconcile.awaited();
         let keys: Vec<_> = awaited
@@ -52,7 +56,8 @@ pub(super) async fn run(context: LeaderContext) {
         let (_, servers) = context.consensus.configuration();
         let voters: Vec<NodeId> =
             servers.iter().filter(|server| server.voter).map(|server| server.id).collect();
-        let plan = reconcile.plan(&members, &voters, &state, context.clock.now());
+        let planned = context.clock.now();
+        let plan = reconcile.plan(&members, &voters, &state, planned);
         drop(state);
         let failed = stream::iter(plan)
             .map(|command| propose(&context, command))
@@ -66,9 +71,9 @@ pub(super) async fn run(context: LeaderContext) {
             continue;
         }
         let mut pause = if failed > 0 { PASS_AGAIN } else { PASS_EVERY };
-        let now = context.clock.now();
-        if let Some(end) = reconcile.absences.next_end(now) {
-            pause = pause.min(end - now);
+        // The time for a member may have ended while the commands were proposed.
+        if let Some(end) = reconcile.absences.next_end(planned) {
+            pause = pause.min(end.saturating_duration_since(context.clock.now()));
         }
         tokio::select! {
             biased;
@@ -110,12 +115,16 @@ fn describe(command: &Command) -> String {
         let status = register.checks.first().map_or("", |check| check.status.as_str());
         format!("set node {} to {status}", register.node.name)
     };
+    let deregistered = |gone: &DeregisterV1| match &gone.check_id {
+        Some(check) => format!("deregister check {check} of node {}", gone.node),
+        None => format!("deregister node {}", gone.node),
+    };
     match command {
         Command::RegisterV1(register) => registered(register),
-        Command::DeregisterV1(gone) => format!("deregister node {}", gone.node),
+        Command::DeregisterV1(gone) => deregistered(gone),
         Command::NodeWriteV1(NodeWriteV1 { write, .. }) => match write {
             CatalogWriteV1::Register(register) => registered(register),
-            CatalogWriteV1::Deregister(gone) => format!("deregister node {}", gone.node),
+            CatalogWriteV1::Deregister(gone) => deregistered(gone),
         },
         Command::TxnV1(ops) => describe_txn(ops),
         _ => String::new(),

@@ -1,7 +1,9 @@
 //! Tests of the leader's tasks with a fake Raft and paused time.
 
+mod failures;
+
 use model::command::{DeregisterV1, LeaseCommandV1, RegisterV1};
-use model::members::{FailureKind, Member, MemberState};
+use model::members::{Member, MemberState};
 use model::row::{CoordinateV1, NodeCoordinateV1, SERF_HEALTH, SessionBehavior, SessionV1, Status};
 use model::rpc::{Body, Op, Registration, Reply, Request};
 use model::{LeaseId, NodeId, SessionId};
@@ -143,37 +145,6 @@ async fn a_new_leader_registers_its_members_and_follows_them() {
     sleep(Duration::from_secs(3_600)).await;
     assert!(stage.consensus.proposed() - proposed <= 3);
     assert!(stage.tasks.stop_and_wait(Duration::from_secs(5)).await.unfinished.is_empty());
-}
-
-#[tokio::test(start_paused = true)]
-async fn services_of_a_crashed_agent_stay_in_use_for_a_moment_but_its_sessions_end() {
-    let stage = stage();
-    stage.consensus.lead(Some(1));
-    let members =
-        |state| vec![member(1, MemberState::Alive, true, &[]), member(2, state, false, &[])];
-    stage.gossip.set(members(MemberState::Alive));
-    sleep(Duration::from_secs(1)).await;
-    let create = || {
-        let node_checks = Some(vec![SERF_HEALTH.into()]);
-        let row = SessionV1 { node_checks, ..SessionV1::new(SessionId([7; 16]), "n2".into()) };
-        assert_eq!(stage.apply(Command::SessionCreateV1(row)), Outcome::Done);
-    };
-    let session = || stage.consensus.state().session(NAMESPACE, SessionId([7; 16])).is_some();
-    // In the first case, the agent is back after three seconds. In the second case, it is back
-    // after seven.
-    for (away, status) in [(3, Status::Passing), (7, Status::Critical)] {
-        create();
-        let failures = [(NodeId([2; 16]), FailureKind::Process)].into();
-        *stage.gossip.failures.lock().expect("no panic") = failures;
-        stage.gossip.set(members(MemberState::Failed));
-        sleep(Duration::from_secs(1)).await;
-        assert_eq!((stage.health("n2"), session()), (Some(Status::Passing), false));
-        sleep(Duration::from_secs(away - 1)).await;
-        assert_eq!(stage.health("n2"), Some(status), "{away}");
-        stage.gossip.set(members(MemberState::Alive));
-        sleep(Duration::from_secs(1)).await;
-        assert_eq!(stage.health("n2"), Some(Status::Passing));
-    }
 }
 
 /// Creates the command that registers a node with its `serfHealth` check and the service `db`.

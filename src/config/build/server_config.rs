@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::path::Path;
+use std::time::Duration;
 
 use model::row::AutopilotV1;
 use server::ClientLimits;
@@ -18,6 +19,9 @@ const DISK_RESERVE: u64 = 128 << 20;
 /// On a small file system, the reserve is its size divided by this number.
 const DISK_RESERVE_SHARE: u64 = 10;
 
+/// Longest time for which the locks of a failed node may stay taken.
+const SESSION_GRACE_MAX: Duration = Duration::from_secs(3_600);
+
 /// Reads the settings of the server. Returns `None` if the node runs no server. The returned
 /// settings do not contain the id of the node yet.
 pub(super) fn read(
@@ -28,6 +32,7 @@ pub(super) fn read(
     let NodeSettings { role, ports, addresses, limits, .. } = node;
     // Check these settings on client agents too, although only a server uses them.
     let raft_multiplier = raft_multiplier(tree)?;
+    let session_grace_period = session_grace_period(tree)?;
     let snapshot_schedule = schedule::read(tree, role.server)?;
     let connect = connect::read(tree, warnings)?;
     if !role.server {
@@ -50,6 +55,7 @@ pub(super) fn read(
         client_limits: ClientLimits::new(&limits.clients),
         rpc_handshake_timeout: limits.rpc_handshake_timeout,
         session_ttl_min: tree.seconds("session_ttl_min", 10),
+        session_grace_period,
         kv_value_bytes_max: limits.kv_value_bytes,
         protection_threshold: node.tunables.protection_threshold.clone(),
         leave_drain_time: limits.leave_drain_time,
@@ -73,6 +79,14 @@ fn raft_multiplier(tree: &Tree) -> Result<u32, String> {
         .ok()
         .filter(|number| (1..=10).contains(number))
         .ok_or_else(|| format!("performance.raft_multiplier {multiplier} must be between 1 and 10"))
+}
+
+fn session_grace_period(tree: &Tree) -> Result<Duration, String> {
+    let period = tree.seconds("session_grace_period", 8);
+    if period > SESSION_GRACE_MAX {
+        return Err(format!("session_grace_period {period:?} must be at most 1h"));
+    }
+    Ok(period)
 }
 
 /// Returns the autopilot configuration that the first leader stores.
@@ -144,6 +158,16 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn grace_period_of_sessions_is_eight_seconds_and_at_most_an_hour() {
+        assert_eq!(session_grace_period(&Tree::default()), Ok(Duration::from_secs(8)));
+        for (text, seconds) in [("0s", Some(0)), ("1h", Some(3_600)), ("61m", None)] {
+            let mut tree = Tree::default();
+            tree.set("a", "session_grace_period", json!(text)).expect("valid");
+            assert_eq!(session_grace_period(&tree).ok(), seconds.map(Duration::from_secs));
+        }
+    }
 
     #[test]
     fn reserve_is_a_tenth_of_a_small_disk_and_128_mib_of_a_large_one() {

@@ -253,6 +253,7 @@ impl World {
             client_limits: server::ClientLimits::default(),
             rpc_handshake_timeout: Duration::from_secs(5),
             session_ttl_min: Duration::from_secs(1),
+            session_grace_period: Duration::from_secs(8),
             kv_value_bytes_max: 4_096,
             protection_threshold: Default::default(),
             leave_drain_time: Duration::from_secs(1),

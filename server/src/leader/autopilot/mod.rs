@@ -22,7 +22,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use self::cleanup::{CleanupInputs, Dead};
 use self::health::{Demotion, Health, HealthInputs, ObservedAt};
-use super::{LeaderContext, NAMESPACE};
+use super::{LeaderContext, NAMESPACE, failed_node};
 use crate::consensus::PeerStats;
 
 /// Interval at which autopilot looks for dead servers. It is 10 s, like the interval of Consul's
@@ -132,9 +132,15 @@ impl Autopilot {
         self.failed = failed.map(|member| (member.id, since(&member.id))).collect();
     }
 
-    fn is_dead(&self, dead: &Dead, now: Instant) -> bool {
+    fn is_dead(&self, context: &LeaderContext, dead: &Dead, now: Instant) -> bool {
+        // Removing a server also removes its node, which would end its sessions early.
+        let has_sessions = |name| failed_node::has_sessions(name, &context.consensus.state());
+        let mut wait = DEAD_AFTER;
+        if dead.failed.as_ref().is_some_and(has_sessions) {
+            wait = wait.max(context.config.session_grace_period);
+        }
         let failed = self.failed.get(&dead.id);
-        failed.is_none_or(|since| now.saturating_duration_since(*since) >= DEAD_AFTER)
+        failed.is_none_or(|since| now.saturating_duration_since(*since) >= wait)
     }
 
     /// Logs when the disk of another server is nearly full, once for each time that this happens.
@@ -185,7 +191,7 @@ impl Autopilot {
             settings: &settings,
             settled: now.saturating_duration_since(self.began) >= CLEANUP_EVERY,
         });
-        for dead in plan.into_iter().filter(|dead| self.is_dead(dead, now)) {
+        for dead in plan.into_iter().filter(|dead| self.is_dead(context, dead, now)) {
             remove(context, dead).await;
         }
     }

@@ -2,15 +2,16 @@
 
 use std::time::Duration;
 
-use model::NodeId;
+use model::command::RegisterV1;
 use model::members::MemberState;
-use model::row::AutopilotV1;
+use model::row::{AutopilotV1, SERF_HEALTH, SessionV1};
+use model::{NodeId, SessionId};
 use rt::{Clock, Rng, Tasks};
 use tokio::time::sleep;
 
 use super::*;
 use crate::consensus::{Consensus as _, ServerReport, ServerStats};
-use crate::endpoint::fake::{self, FakeConsensus, FakeGossip};
+use crate::endpoint::fake::{self, FakeConsensus, FakeGossip, rows};
 use crate::leader::Duties;
 
 pub(super) use crate::endpoint::fake::{member, raft_server};
@@ -187,12 +188,45 @@ async fn a_server_that_is_started_again_keeps_its_vote() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_failed_server_is_not_removed_while_its_sessions_last() {
+    use MemberState::{Alive, Failed};
+    let stage = stage(4);
+    stage.consensus.apply(proposal(Command::RegisterV1(RegisterV1 {
+        node: rows::node("n4", 4),
+        skip_node_update: false,
+        services: Vec::new(),
+        checks: vec![rows::check("n4", SERF_HEALTH, "")],
+    })));
+    let node_checks = Some(vec![SERF_HEALTH.into()]);
+    let session = SessionV1 { node_checks, ..SessionV1::new(SessionId([7; 16]), "n4".into()) };
+    stage.consensus.apply(proposal(Command::SessionCreateV1(session)));
+    stage.rounds(1, &[1, 2, 3, 4]).await;
+    // Autopilot looks for dead servers at a different moment of each failure.
+    for _ in 0..10 {
+        stage.gossip.set(members(&[Alive, Alive, Alive, Failed]));
+        stage.rounds(3, &[1, 2, 3]).await;
+        stage.answer(&[1, 2, 3]);
+        sleep(Duration::from_secs(1)).await;
+        stage.gossip.set(members(&[Alive; 4]));
+        stage.rounds(1, &[1, 2, 3, 4]).await;
+        assert_eq!(stage.voters(), [1, 2, 3, 4]);
+    }
+    stage.gossip.set(members(&[Alive, Alive, Alive, Failed]));
+    stage.rounds(11, &[1, 2, 3]).await;
+    assert_eq!(stage.voters(), [1, 2, 3]);
+}
+
 fn set(row: AutopilotV1) -> crate::consensus::Proposal {
+    proposal(Command::AutopilotV1(AutopilotCommandV1::Set(row)))
+}
+
+fn proposal(command: Command) -> crate::consensus::Proposal {
     crate::consensus::Proposal {
         namespace: NAMESPACE.into(),
         retry: None,
         actor: "".into(),
         reason: "".into(),
-        command: Command::AutopilotV1(AutopilotCommandV1::Set(row)),
+        command,
     }
 }

@@ -15,7 +15,12 @@ fn reconcile() -> CatalogReconcile {
 }
 
 fn with_reconnect_timeout(seconds: u64) -> CatalogReconcile {
-    CatalogReconcile::new(NodeId([1; 16]), "dc1".into(), Duration::from_secs(seconds))
+    CatalogReconcile::new(
+        NodeId([1; 16]),
+        "dc1".into(),
+        Duration::from_secs(seconds),
+        Duration::ZERO,
+    )
 }
 
 fn apply(state: &mut State, commands: Vec<Command>) {
