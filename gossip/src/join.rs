@@ -1,6 +1,8 @@
 //! Joins the cluster, and joins it again after members were lost. This implements the setting
 //! `retry_join`.
 
+mod servers;
+
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -130,13 +132,20 @@ pub(crate) struct RejoinDelays {
     /// If more than half of the members are missing for this long, this node joins again, because a
     /// partition may have divided the pool. Members that merely restart are back sooner.
     pub(crate) thin: Duration,
+    /// If a datacenter has no live server for this long, this node looks for its servers. They may
+    /// have been replaced by servers that know no member of this pool.
+    pub(crate) serverless: Duration,
 }
 
-const REJOIN_DELAYS: RejoinDelays =
-    RejoinDelays { second_look: Duration::from_secs(10), thin: Duration::from_secs(60) };
+const REJOIN_DELAYS: RejoinDelays = RejoinDelays {
+    second_look: Duration::from_secs(10),
+    thin: Duration::from_secs(60),
+    serverless: Duration::from_secs(5),
+};
 
 /// Runs after [`run`], and never ends. Joins the cluster again after a minute in which this node
-/// was alone, or in which more than half of the members that it once knew were missing.
+/// was alone, or in which more than half of the members that it once knew were missing. Also does so
+/// while a datacenter has no live server.
 pub async fn keep(gossip: Arc<Gossip>, settings: Join, clock: Clock, rng: Rng) -> Infallible {
     keep_with(REJOIN_DELAYS, gossip, settings, clock, rng).await
 }
@@ -149,16 +158,31 @@ pub(crate) async fn keep_with(
     clock: Clock,
     rng: Rng,
 ) -> Infallible {
+    tokio::select! {
+        biased;
+        never = keep_members(delays, &gossip, settings.clone(), &clock, &rng) => never,
+        never = servers::keep(delays.serverless, &gossip, &settings, &rng) => never,
+    }
+}
+
+/// Joins the cluster again whenever most members are missing.
+async fn keep_members(
+    delays: RejoinDelays,
+    gossip: &Gossip,
+    settings: Join,
+    clock: &Clock,
+    rng: &Rng,
+) -> Infallible {
     if settings.addresses.is_empty() && gossip.known_peers().is_empty() {
         return std::future::pending().await;
     }
     let settings = Join { attempts_max: 0, ..settings };
     tokio::time::sleep(delays.second_look).await;
-    attempt(&gossip, &settings.addresses, &[], Author::Settings).await;
+    attempt(gossip, &settings.addresses, &[], Author::Settings).await;
     let mut most = 1;
     loop {
-        most = until(&gossip, most, is_thin).await;
-        let back = until(&gossip, most, |live, most| !is_thin(live, most));
+        most = until(gossip, most, is_thin).await;
+        let back = until(gossip, most, |live, most| !is_thin(live, most));
         if let Ok(now) = timeout(delays.thin, back).await {
             most = now;
             continue;
@@ -173,8 +197,8 @@ pub(crate) async fn keep_with(
         // number of its attempts is unlimited.
         tokio::select! {
             biased;
-            _ = until(&gossip, most, |live, most| !is_thin(live, most)) => {}
-            _ = search(&gossip, &settings, &clock, &rng) => {}
+            _ = until(gossip, most, |live, most| !is_thin(live, most)) => {}
+            _ = search(gossip, &settings, clock, rng) => {}
         }
         // No address led to the members that are still missing, so stop expecting these members.
         most = gossip.members().alive().count();

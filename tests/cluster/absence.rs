@@ -48,3 +48,21 @@ fn a_lock_survives_a_pause_and_a_crash_of_its_agent_but_not_force_leave() {
         holder => Err(holder.to_string()),
     });
 }
+
+#[test]
+fn a_client_without_an_address_to_join_says_that_it_has_no_server() {
+    let (dir, network) = (tempfile::tempdir().expect("a directory"), Network::new());
+    let ip = network.ip(1);
+    let data = format!("-data-dir={}", dir.path().join("data").display());
+    let args = vec![format!("-bind={ip}"), format!("-client={ip}"), data];
+    let mut client = Muster::prepare(dir.path(), &ip, "c1", args);
+    client.start();
+    eventually("a warning", || {
+        let log = client.tail();
+        if log.contains("no server: ") && log.contains("Set retry_join") {
+            Ok(())
+        } else {
+            Err(log)
+        }
+    });
+}

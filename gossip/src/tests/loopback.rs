@@ -169,7 +169,7 @@ async fn a_node_that_is_alone_joins_again() {
     let second = start(config(52, "b", None)).await;
     let soon = Duration::from_millis(50);
     let keep = join::keep_with(
-        join::RejoinDelays { second_look: soon, thin: soon },
+        join::RejoinDelays { second_look: soon, thin: soon, serverless: LIMIT * 10 },
         Arc::clone(&second.gossip),
         settings(&[first.gossip.local_addr()]),
         Clock::system(),
@@ -193,6 +193,53 @@ async fn a_node_that_is_alone_joins_again() {
     tokio::select! {
         never = keep => match never {},
         () = joined => {}
+    }
+}
+
+#[tokio::test]
+async fn members_find_the_servers_that_replace_those_of_a_datacenter() {
+    // Columns: the pool, the first of four addresses, and the role and datacenter of the two members
+    // that remain.
+    for (pool, host, role, datacenter) in
+        [(Pool::Lan, 201, "node", "dc1"), (Pool::Wan, 205, "consul", "dc2")]
+    {
+        let member = |host: u8, name: &str, role: &str, datacenter: &str| {
+            let tags = [("role".into(), role.into()), ("dc".into(), datacenter.into())].into();
+            GossipConfig { pool, tags, datacenter: datacenter.into(), ..config(host, name, None) }
+        };
+        let old = start(member(host, "old", "consul", "dc1")).await;
+        let seed = old.gossip.local_addr();
+        let first = start(member(host + 1, "a", role, datacenter)).await;
+        let second = start(member(host + 2, "b", role, datacenter)).await;
+        for node in [&second, &first] {
+            node.gossip.contact(seed).await.expect("joined");
+        }
+        // One of the join addresses always answers, but does not lead to a server.
+        let keep = join::keep_with(
+            join::RejoinDelays {
+                second_look: LIMIT * 10,
+                thin: LIMIT * 10,
+                serverless: Duration::from_millis(50),
+            },
+            Arc::clone(&first.gossip),
+            settings(&[seed, second.gossip.local_addr()]),
+            Clock::system(),
+            Rng::from_seed(5),
+        );
+        let replaced = async {
+            wait(&first, "joined", |members| members.alive().count() == 3).await;
+            old.tasks.stop_and_wait(LIMIT).await;
+            wait(&first, "no server", |members| members.alive().count() == 2).await;
+            let new = member(host + 3, "new", "consul", "dc1");
+            let new = start(GossipConfig { bind: seed, advertise: seed, ..new }).await;
+            wait(&second, "found", |members| state(members, "new") == Some(MemberState::Alive))
+                .await;
+            new.tasks.stop();
+        };
+        tokio::select! {
+            never = keep => match never {},
+            () = replaced => {}
+        }
     }
 }
 
