@@ -1,7 +1,7 @@
 //! [`Gossip`]: the handle through which the rest of the process uses the gossip thread.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -48,6 +48,8 @@ pub struct Gossip {
     pub(crate) events: broadcast::Sender<DeliveredEvent>,
     pub(crate) pool: Pool,
     pub(crate) address: SocketAddr,
+    /// Address at which other members are told to reach this node.
+    pub(crate) advertised: IpAddr,
     pub(crate) peers: Vec<SocketAddr>,
     pub(crate) rng: Rng,
 }
@@ -206,6 +208,13 @@ impl Gossip {
 
     /// Contacts the node at this address, and merges both member tables.
     pub async fn contact(&self, address: SocketAddr) -> Result<Contact, MembershipError> {
+        if self.address.ip().is_unspecified() && !can_reach(address.ip(), self.advertised) {
+            return Err(MembershipError::Join(format!(
+                "this node advertises {}, which other machines cannot reach; restart it with {}",
+                self.advertised,
+                self.pool.advertise_flag()
+            )));
+        }
         let (done, answer) = oneshot::channel();
         self.send(Command::Join { address, done }).await?;
         answer.await.map_err(|_| MembershipError::Stopped)?
@@ -227,10 +236,17 @@ impl Gossip {
             events: self.events.clone(),
             pool: self.pool,
             address: self.address,
+            advertised: self.advertised,
             peers: Vec::new(),
             rng: self.rng.clone(),
         }
     }
+}
+
+/// Whether a member at the address `member` may be able to reach our address `advertised`. Loopback
+/// can only be reached from this machine, and only addresses of this machine can be bound.
+fn can_reach(member: IpAddr, advertised: IpAddr) -> bool {
+    !advertised.is_loopback() || member.is_loopback() || UdpSocket::bind((member, 0)).is_ok()
 }
 
 impl Membership for Gossip {
@@ -355,5 +371,18 @@ impl Membership for Gossip {
 
     fn stats(&self) -> BTreeMap<String, String> {
         rt::lock(&self.link.stats).clone()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn loopback_can_only_be_reached_from_this_machine() {
+        let [loopback, other, ours] =
+            [[127, 0, 0, 1], [203, 0, 113, 9], [10, 0, 0, 7]].map(IpAddr::from);
+        assert!(can_reach(loopback, loopback) && can_reach(other, ours));
+        assert!(!can_reach(other, loopback));
     }
 }

@@ -93,7 +93,7 @@ pub async fn start(
     };
     let (ready, is_ready) = oneshot::channel();
     let (ending, ended) = oneshot::channel::<()>();
-    let (pool, thread_rng) = (config.pool, rng.clone());
+    let (pool, advertised, thread_rng) = (config.pool, config.advertise.ip(), rng.clone());
     // Run gossip on a thread of its own. Work on other threads must not delay it, or the cluster
     // would consider this node failed. (Simulations run the core without this thread.)
     std::thread::Builder::new()
@@ -122,6 +122,7 @@ pub async fn start(
         events,
         pool,
         address,
+        advertised,
         peers: known,
         rng,
     }))

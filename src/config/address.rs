@@ -1,7 +1,7 @@
 //! Reads addresses from settings, which can contain IP addresses and templates. Also chooses the
 //! default address to advertise.
 
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use super::interface::Interface;
 use super::template;
@@ -79,10 +79,24 @@ pub(super) fn words(text: &str) -> impl Iterator<Item = String> {
     words.filter(|word| !word.is_empty()).map(str::to_owned)
 }
 
+/// Whether an entry of a setting such as `retry_join` certainly means this machine.
+pub(crate) fn is_loopback_entry(entry: &str) -> bool {
+    let ip = entry.parse::<SocketAddr>().map(|address| address.ip()).or_else(|_| parse("", entry));
+    ip.map_or_else(|_| entry.split(':').next() == Some("localhost"), |ip| ip.is_loopback())
+}
+
 /// Returns the address to advertise if none is configured. This is the bind address, unless it is a
-/// wildcard. For `0.0.0.0`, it is the machine's only private IPv4 address, or loopback if there is
-/// none. For `::`, it is the only public IPv6 address.
-pub(crate) fn advertise(bind: IpAddr, interfaces: &[Interface]) -> Result<IpAddr, String> {
+/// wildcard. For `::`, it is the only public IPv6 address. For `0.0.0.0`, it is the machine's only
+/// private IPv4 address.
+///
+/// Without a private address, an agent that joins other machines (`joins`) gets the only public
+/// IPv4 address, and any other agent gets loopback.
+pub(crate) fn advertise(
+    bind: IpAddr,
+    interfaces: &[Interface],
+    joins: bool,
+    warnings: &mut Vec<String>,
+) -> Result<IpAddr, String> {
     if !bind.is_unspecified() {
         return Ok(bind);
     }
@@ -102,21 +116,40 @@ pub(crate) fn advertise(bind: IpAddr, interfaces: &[Interface]) -> Result<IpAddr
             _ => Err(format!("Multiple public IPv6 addresses found. {advice}")),
         };
     }
-    match private(interfaces).as_slice() {
-        [one] => Ok(*one),
-        [] if interfaces.iter().any(|one| one.ip == IpAddr::V4(Ipv4Addr::LOCALHOST)) => {
-            Ok(IpAddr::V4(Ipv4Addr::LOCALHOST))
+    match ipv4(interfaces, is_private).as_slice() {
+        [one] => return Ok(*one),
+        [] => {}
+        _ => return Err(format!("Multiple private IPv4 addresses found. {advice}")),
+    }
+    let (none, loopback) = ("No private IPv4 address found", IpAddr::V4(Ipv4Addr::LOCALHOST));
+    let public = ipv4(interfaces, |ip| !ip.is_loopback());
+    match (joins, public.as_slice()) {
+        (true, [one]) => {
+            warnings.push(format!("{none}; advertising the public address {one}"));
+            Ok(*one)
         }
-        [] => Err(format!("No private IPv4 address found. {advice}")),
-        _ => Err(format!("Multiple private IPv4 addresses found. {advice}")),
+        (true, []) => Err(format!(
+            "{none}, and the members that this agent joins could not reach it at {loopback}. \
+             {advice} For IPv6, bind to '::'."
+        )),
+        (true, _) => Err(format!("{none}, and multiple public ones. {advice}")),
+        (false, _) if interfaces.iter().any(|one| one.ip == loopback) => {
+            warnings.push(format!(
+                "{none}; advertising {loopback}, which other machines cannot reach. To form a \
+                 cluster with them, set bind_addr or advertise_addr"
+            ));
+            Ok(loopback)
+        }
+        (false, _) => Err(format!("{none}. {advice}")),
     }
 }
 
-fn private(interfaces: &[Interface]) -> Vec<IpAddr> {
+/// Returns the machine's IPv4 addresses of one kind.
+fn ipv4(interfaces: &[Interface], is_wanted: fn(Ipv4Addr) -> bool) -> Vec<IpAddr> {
     let mut found: Vec<IpAddr> = interfaces
         .iter()
         .filter_map(|one| match one.ip {
-            IpAddr::V4(ip) if is_private(ip) => Some(IpAddr::V4(ip)),
+            IpAddr::V4(ip) if is_wanted(ip) => Some(IpAddr::V4(ip)),
             _ => None,
         })
         .collect();
@@ -159,12 +192,35 @@ mod tests {
     #[test]
     fn the_advertised_address_is_the_only_private_one() {
         let any = "0.0.0.0".parse().expect("ip");
-        let found = |ips: &[&str]| advertise(any, &machine(ips)).map(|ip| ip.to_string());
+        let found = |ips: &[&str]| {
+            advertise(any, &machine(ips), false, &mut Vec::new()).map(|ip| ip.to_string())
+        };
         assert_eq!(found(&["127.0.0.1", "10.0.0.7", "8.8.8.8"]), Ok("10.0.0.7".to_owned()));
         assert_eq!(found(&["127.0.0.1", "8.8.8.8"]), Ok("127.0.0.1".to_owned()));
         assert!(found(&["10.0.0.7", "192.168.1.1"]).expect_err("two").starts_with("Multiple"));
         let given = "127.0.0.5".parse().expect("ip");
-        assert_eq!(advertise(given, &[]), Ok(given));
+        assert_eq!(advertise(given, &[], true, &mut Vec::new()), Ok(given));
+    }
+
+    #[test]
+    fn an_agent_that_joins_other_machines_never_falls_back_to_loopback() {
+        let any = "0.0.0.0".parse().expect("ip");
+        for (ips, wanted) in [
+            (&["127.0.0.1", "10.0.0.7", "203.0.113.7"][..], "10.0.0.7"),
+            (&["127.0.0.1", "::1", "203.0.113.7"], "203.0.113.7"),
+            (&["127.0.0.1", "203.0.113.7", "203.0.113.8"], "multiple public ones"),
+            (&["127.0.0.1", "2001:db8::7"], "could not reach it"),
+        ] {
+            let found = advertise(any, &machine(ips), true, &mut Vec::new());
+            let text = found.map_or_else(|error| error, |ip| ip.to_string());
+            assert!(text.contains(wanted), "{ips:?}: {text}");
+        }
+        for entry in ["127.0.0.2", "127.0.0.1:8301", "::1", "[::1]", "[::1]:8301", "localhost:1"] {
+            assert!(is_loopback_entry(entry), "{entry}");
+        }
+        for entry in ["10.0.0.1", "[2001:db8::1]:8301", "localhost.example", "exec=/bin/servers"] {
+            assert!(!is_loopback_entry(entry), "{entry}");
+        }
     }
 
     #[test]

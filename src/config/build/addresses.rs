@@ -30,10 +30,11 @@ impl Addresses {
         tree: &Tree,
         ports: &Ports,
         interfaces: &[Interface],
+        warnings: &mut Vec<String>,
     ) -> Result<Self, String> {
         let bind = tree.text("bind_addr").unwrap_or("0.0.0.0");
         let bind = address::single("bind_addr", bind, interfaces)?;
-        let advertise = advertise(tree, bind, interfaces)?;
+        let advertise = advertise(tree, bind, interfaces, warnings)?;
         let serf_lan = match tree.filled("serf_lan") {
             Some(text) => address::single("serf_lan", text, interfaces)?,
             None => bind,
@@ -54,9 +55,19 @@ impl Addresses {
     }
 }
 
-fn advertise(tree: &Tree, bind: IpAddr, interfaces: &[Interface]) -> Result<IpAddr, String> {
+fn advertise(
+    tree: &Tree,
+    bind: IpAddr,
+    interfaces: &[Interface],
+    warnings: &mut Vec<String>,
+) -> Result<IpAddr, String> {
     let Some(text) = tree.filled("advertise_addr") else {
-        return address::advertise(bind, interfaces);
+        return address::advertise(
+            bind,
+            interfaces,
+            joins_other_machines(tree, interfaces)?,
+            warnings,
+        );
     };
     let ip = address::single("advertise_addr", text, interfaces)?;
     if ip.is_unspecified() {
@@ -65,6 +76,21 @@ fn advertise(tree: &Tree, bind: IpAddr, interfaces: &[Interface]) -> Result<IpAd
         ));
     }
     Ok(ip)
+}
+
+/// Whether this node may tell its advertised address to members on other machines.
+fn joins_other_machines(tree: &Tree, interfaces: &[Interface]) -> Result<bool, String> {
+    let mut settings = vec!["retry_join", "start_join"];
+    if tree.is_on("server") && tree.filled("advertise_addr_wan").is_none() {
+        settings.extend(["retry_join_wan", "start_join_wan"]);
+    }
+    for setting in settings {
+        let entries = address::members(setting, &tree.texts(setting), interfaces)?;
+        if !entries.iter().all(|entry| address::is_loopback_entry(entry)) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Returns the addresses on which a service for clients listens: its own setting, or `client_addr`.
@@ -162,4 +188,30 @@ fn collide(one: SocketAddr, other: SocketAddr) -> bool {
     let same_ip =
         one.ip() == other.ip() || one.ip().is_unspecified() || other.ip().is_unspecified();
     same_ip && one.port() == other.port()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_addresses_of_other_machines_rule_out_loopback() {
+        let wan = json!({"server": true, "retry_join_wan": ["10.0.0.1"]});
+        let mut own_address = wan.clone();
+        own_address["advertise_addr_wan"] = "10.0.0.2".into();
+        for (object, wanted) in [
+            (json!({}), false),
+            (json!({"retry_join": ["127.0.0.1:9301"]}), false),
+            (json!({"retry_join": ["127.0.0.1, 10.0.0.1"]}), true),
+            (json!({"start_join": ["servers.example.com"]}), true),
+            (wan, true),
+            (own_address, false),
+        ] {
+            let mut tree = Tree::default();
+            tree.merge_object("a.json", &object).expect("valid");
+            assert_eq!(joins_other_machines(&tree, &[]), Ok(wanted), "{object}");
+        }
+    }
 }

@@ -44,7 +44,7 @@ impl NodeSettings {
         check_protocols(tree)?;
         let role = NodeRole::read(tree, dev, warnings)?;
         let ports = Ports::read(tree, warnings)?;
-        let addresses = Addresses::read(tree, &ports, &machine.interfaces)?;
+        let addresses = Addresses::read(tree, &ports, &machine.interfaces, warnings)?;
         let name = name(tree, machine, warnings)?;
         let (limits, tunables) = (Limits::read(tree)?, Tunables::read(tree)?);
         Ok(Self { name, datacenter, data_dir, dev, role, ports, addresses, limits, tunables })
