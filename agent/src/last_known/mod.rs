@@ -11,6 +11,7 @@
 //! | `contact` | decides whether the agent has lost all servers (no I/O) |
 //! | `premature` | recognises wrong answers just after an outage (no I/O) |
 //! | `read_key` | identifies the reads whose answers are stored (no I/O) |
+//! | `row_names` | tells apart answers that were filtered for other permissions (no I/O) |
 //! | `stored_answers` | decides which answers are stored, written and deleted (no I/O) |
 //! | `file` | the file `last-known.redb` |
 //! | `writer` | the task that writes the file |
@@ -19,6 +20,7 @@ mod contact;
 mod file;
 mod premature;
 mod read_key;
+mod row_names;
 mod stored_answers;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -41,6 +43,7 @@ use self::contact::ServerContact;
 use self::file::AnswerFile;
 use self::premature::is_premature;
 pub(crate) use self::read_key::ReadKey;
+pub(crate) use self::row_names::names_hash;
 use self::stored_answers::{AnswerInfo, StoredAnswers};
 use crate::acl::Authorizer;
 use crate::config::{Config, DownPolicy};
@@ -178,8 +181,7 @@ impl LastKnown {
     pub(crate) fn checked(&self, read: &ReadKey, answer: Answer) -> Answer {
         match &answer {
             Ok(reply) if self.is_worse(read, reply) => return Err(RpcError::NotReady),
-            // A server without a leader may have older data than the last known answer.
-            Ok(reply) if reply.meta.known_leader => self.store(read, reply),
+            Ok(reply) => self.store(read, reply),
             Err(RpcError::AclNotFound) => {
                 rt::lock(&self.answers).remove_all(read.token_part());
                 // Wake the writer, which then deletes the answers from the disk, too.
@@ -189,7 +191,7 @@ impl LastKnown {
                 rt::lock(&self.answers).remove(&read.bytes);
                 self.unsaved.notify_one();
             }
-            Ok(_) | Err(_) => {}
+            Err(_) => {}
         }
         answer
     }
@@ -207,6 +209,10 @@ impl LastKnown {
         if !has_leader {
             return has_index(&reply.body) && reply.meta.index < known.index;
         }
+        if reply.meta.filtered && !known.filtered {
+            // Rows are missing because the token has lost a permission.
+            return false;
+        }
         let contact = self.look(Duration::ZERO);
         contact.has_gossip_returned(self.clock.now()).is_some_and(|has_returned| {
             let members = has_returned.then(|| self.gossip.members());
@@ -219,17 +225,24 @@ impl LastKnown {
         let now_ms = self.clock.wall_ms().saturating_sub(reply.meta.last_contact_ms);
         let index = Some(reply.meta.index).filter(|_| has_index(&reply.body));
         let may_lag = reply.meta.consistency == Consistency::Stale;
+        // A change of permissions changes the rows, but not their index.
+        let names_hash = if self.acl { names_hash(&reply.body) } else { 0 };
+        let mut answers = rt::lock(&self.answers);
+        let replaced = self.acl.then(|| answers.with_other_rows(&read.bytes, names_hash)).flatten();
+        // A server without a leader may have older data than the last known answer. Its answer only
+        // replaces rows that the token may have lost the permission for.
+        let may_store = reply.meta.known_leader || replaced.is_some();
+        if !may_store
+            || may_lag && answers.has_newer(&read.bytes, index, now_ms)
+            || answers.confirm(&read.bytes, index, now_ms) && replaced.is_none()
         {
-            let mut answers = rt::lock(&self.answers);
-            if may_lag && answers.has_newer(&read.bytes, index, now_ms)
-                || answers.confirm(&read.bytes, index, now_ms)
-            {
-                return;
-            }
+            return;
         }
+        drop(answers);
         let info = AnswerInfo {
             index: reply.meta.index,
-            confirmed_ms: now_ms,
+            confirmed_ms: replaced.map_or(now_ms, |replaced| replaced.confirmed_ms.max(now_ms)),
+            names_hash,
             filtered: reply.meta.filtered,
             rows: u32::try_from(rows).unwrap_or(u32::MAX),
             ..AnswerInfo::default()

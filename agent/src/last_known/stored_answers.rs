@@ -23,8 +23,8 @@ pub(super) const ROWS_MAX: usize = 20_000;
 /// Number of rows after which no further answer is added to a write.
 const ROWS_PER_WRITE: usize = 2_000;
 
-/// Time after which an answer is stored again although its index is the same, in milliseconds. The
-/// permissions of its token may have changed.
+/// Time after which an answer is stored again although its index is the same, in milliseconds.
+/// After a restore, the same index can stand for other rows.
 const REPEAT_MS: u64 = 60_000;
 
 /// Like [`REPEAT_MS`], for answers whose index does not tell whether they have changed.
@@ -53,6 +53,9 @@ pub(super) struct AnswerInfo {
     pub(super) bytes: u32,
     /// Checksum of the rows on disk.
     pub(super) checksum: u32,
+    /// Hash of the names of the rows; 0 without access control. It is not stored on disk.
+    #[serde(skip)]
+    pub(super) names_hash: u64,
 }
 
 #[derive(Debug)]
@@ -143,6 +146,11 @@ impl StoredAnswers {
         })
     }
 
+    /// Returns the stored answer if the names of its rows have another hash.
+    pub(super) fn with_other_rows(&self, key: &[u8], names_hash: u64) -> Option<AnswerInfo> {
+        self.answers.get(key).map(|answer| answer.info).filter(|info| info.names_hash != names_hash)
+    }
+
     /// Records that a server has answered with this index. Returns false if the rows must be stored
     /// with [`StoredAnswers::put`]. `index` is `None` if it does not tell whether the rows have
     /// changed.
@@ -173,7 +181,14 @@ impl StoredAnswers {
         }
         let replaced = self.answers.get(&read.bytes).map_or(0, StoredAnswer::rows_in_memory);
         if self.rows - replaced + rows > ROWS_MAX {
-            // The disk does not keep up. The next request for the same data tries again.
+            // The disk does not keep up. The next request for the same data tries again. Until then,
+            // the previous answer is better than none, unless the token may have lost permissions.
+            if self
+                .with_other_rows(&read.bytes, info.names_hash)
+                .is_some_and(|old| old.names_hash != 0)
+            {
+                self.remove(&read.bytes);
+            }
             return;
         }
         self.rows = self.rows - replaced + rows;

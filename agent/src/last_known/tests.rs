@@ -269,6 +269,29 @@ async fn answers_of_servers_that_lag_behind_the_agent_are_rejected() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn answer_with_the_same_index_and_other_rows_replaces_the_stored_one() {
+    for known_leader in [true, false] {
+        let folder = tempfile::tempdir().expect("a folder");
+        let servers = Servers::new();
+        let agent = start(&servers, folder.path());
+        assert_eq!(agent.ask(&servers, "reader").await, seen("s1", true));
+        agent.written("reader").await;
+        // The policy of the token now allows another service in place of the first.
+        let request = Request::new(Op::Services { meta: Default::default() });
+        let mut reply = answer(&request, 1).expect("answered");
+        reply.body = Body::Services(vec![("other".into(), Vec::new())]);
+        reply.meta.known_leader = known_leader;
+        agent.last_known.checked(&agent.read("reader"), Ok(reply)).expect("accepted");
+        servers.set_up(false);
+        assert_eq!(agent.ask(&servers, "reader").await, seen("other", false));
+        agent.stop().await;
+        let agent = start(&servers, folder.path());
+        assert_eq!(agent.ask(&servers, "reader").await, seen("other", false));
+        agent.stop().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn old_answer_is_returned_only_after_the_search_for_servers() {
     let folder = tempfile::tempdir().expect("a folder");
     let servers = Servers::new();

@@ -1,0 +1,34 @@
+//! Tells apart answers that have the same index, but were filtered for other permissions (no I/O).
+
+use std::hash::{DefaultHasher, Hash, Hasher as _};
+
+use model::rpc::{AddressOwner, Body};
+
+/// Returns a hash of which rows an answer has. It does not depend on their order or their content.
+pub(crate) fn names_hash(body: &Body) -> u64 {
+    match body {
+        Body::Nodes(rows) => sum(rows.iter().map(|node| &node.name)),
+        Body::Services(rows) => sum(rows.iter().map(|(name, _)| name)),
+        Body::Names(rows) => sum(rows),
+        Body::Checks(rows) => sum(rows.iter().map(|check| (&check.node, &check.id))),
+        Body::Instances(rows) => sum(rows.iter().map(|row| (&row.node.name, &row.service.id))),
+        Body::PreparedQueryOutcome(outcome) => {
+            sum(outcome.instances.iter().map(|row| (&row.node.name, &row.service.id)))
+        }
+        Body::Node(Some((node, services))) => {
+            sum(services.iter().map(|service| &service.id).chain([&node.name]))
+        }
+        Body::AddressOwner(Some(AddressOwner::Node(name) | AddressOwner::Service(name))) => {
+            sum([name])
+        }
+        _ => 0,
+    }
+}
+
+fn sum(names: impl IntoIterator<Item: Hash>) -> u64 {
+    names.into_iter().fold(0, |sum, name| {
+        let mut hasher = DefaultHasher::new();
+        name.hash(&mut hasher);
+        sum.wrapping_add(hasher.finish())
+    })
+}
