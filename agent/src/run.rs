@@ -22,7 +22,7 @@ use crate::local::{self, Local, LocalError};
 use crate::remote_exec::RemoteExec;
 use crate::rpc_limits::LimitedBackend;
 use crate::telemetry::Telemetry;
-use crate::view::View;
+use crate::view::{PermissionWatch, View};
 use crate::{checks, dns, http};
 
 /// What the binary creates for an agent before it starts the agent.
@@ -131,7 +131,8 @@ pub async fn start(
         tasks,
     );
     let asked = Arc::clone(&for_clients);
-    let view = View::with_policy(policy, asked, clock.clone(), rng.clone(), tasks);
+    let permissions = PermissionWatch::new(&config, Arc::clone(&backend), tasks);
+    let view = View::with_policy(policy, permissions, asked, clock.clone(), rng.clone(), tasks);
     let last_known = view.last_known().map(Arc::clone);
     let (dns, dns_settings) = watch::channel(Arc::new(config.reloadable.dns.clone()));
     let (protection_threshold, threshold) = watch::channel(config.reloadable.protection_threshold);

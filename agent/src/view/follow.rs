@@ -8,6 +8,7 @@ use model::rpc::{Reply, Request, RpcError};
 use model::wire;
 
 use super::entry::CacheEntry;
+use super::permissions::Recheck;
 use super::size::memory;
 use super::table::{EntryGuard, EntryTable};
 use super::{Answer, IDLE_MAX, ViewError};
@@ -63,12 +64,22 @@ pub(super) async fn follow(guard: &EntryGuard, hold: Duration) {
         Err(error) => return entry.fail(ViewError::Rpc(error)),
     };
     let (mut confirmed_ms, mut pause) = (table.now_ms(), RENEW_PAUSE);
+    let mut recheck = Recheck::new(table.permissions.as_ref(), &entry.question);
+    if let Some(first) = entry.answer() {
+        recheck.on_answer(confirmed_ms, &first.reply.body);
+    }
     loop {
+        let due_ms = recheck.due_ms();
         let renewed = tokio::select! {
             biased;
             () = entry.ended() => return,
             () = idle(table, entry) => return,
-            renewed = renew(table, entry, index, pause) => renewed,
+            () = recheck.changed() => {
+                recheck.on_change();
+                pause = RENEW_PAUSE;
+                continue;
+            }
+            renewed = renew(table, entry, index, pause, due_ms) => renewed,
         };
         match table.checked(&entry.question, renewed) {
             Ok(reply) => {
@@ -80,6 +91,7 @@ pub(super) async fn follow(guard: &EntryGuard, hold: Duration) {
                 let changed = reply.meta.index != index;
                 let early = table.now_ms().saturating_sub(confirmed_ms) < 1_000;
                 confirmed_ms = table.now_ms();
+                recheck.on_answer(confirmed_ms, &reply.body);
                 let size;
                 (index, size) = keep(guard, index, reply);
                 pause = match (changed, early) {
@@ -117,22 +129,22 @@ async fn idle(table: &EntryTable, entry: &CacheEntry) {
     }
 }
 
-/// Sends one blocking read, after a pause.
+/// Sends one blocking read, after a pause. The read waits for a change no longer than until
+/// `due_ms` (see [`Recheck::due_ms`]).
 async fn renew(
     table: &EntryTable,
     entry: &CacheEntry,
     index: LogIndex,
     pause: Duration,
+    due_ms: Option<u64>,
 ) -> Result<Reply, RpcError> {
     entry.set_paused(Some(table.now_ms()));
     tokio::time::sleep(pause + table.rng.jitter(pause / 4)).await;
     entry.set_paused(None);
-    let wait = WAIT + table.rng.jitter(WAIT / 4);
-    let request = Request {
-        min_index: index,
-        wait_ms: rt::millis(wait),
-        ..entry.question.request(RENEW_HOLD)
-    };
+    let left_ms = due_ms.map_or(u64::MAX, |due_ms| due_ms.saturating_sub(table.now_ms()));
+    let wait_ms = rt::millis(WAIT + table.rng.jitter(WAIT / 4)).min(left_ms);
+    let min_index = if wait_ms == 0 { LogIndex::ZERO } else { index };
+    let request = Request { min_index, wait_ms, ..entry.question.request(RENEW_HOLD) };
     table.backend.ask(request).await
 }
 

@@ -9,6 +9,9 @@
 //! and entries without use are dropped after a while. An entry without a first answer is never
 //! evicted, because requests that wait for it would fail although the servers are healthy.
 //!
+//! With access control, an answer also depends on the permissions of its token. When they change,
+//! the entry reads its rows again (`permissions`).
+//!
 //! Only `stale` reads are cached, because a cached answer can be slightly out of date. All other
 //! reads go to the servers each time.
 //!
@@ -19,6 +22,7 @@
 
 mod entry;
 mod follow;
+mod permissions;
 mod size;
 mod table;
 #[cfg(test)]
@@ -40,6 +44,7 @@ use crate::last_known::{AnswerFrom, LastKnown, OutagePolicy};
 
 pub use entry::EntryHandle;
 pub(crate) use follow::is_outage;
+pub use permissions::PermissionWatch;
 
 /// Maximum number of questions in the cache. For each of them, a blocking read waits at a server.
 /// The limit is half of the 16,384 calls that a connection can carry. The other half is left for
@@ -141,18 +146,20 @@ impl View {
     /// Creates an empty view, which stores nothing on disk. The background tasks of its entries end
     /// with `tasks`.
     pub fn new(backend: Arc<dyn Backend>, clock: Clock, rng: Rng, tasks: &Tasks) -> Arc<Self> {
-        Self::with_policy(OutagePolicy::Memory, backend, clock, rng, tasks)
+        Self::with_policy(OutagePolicy::Memory, None, backend, clock, rng, tasks)
     }
 
     /// Like [`View::new`]. The policy says what the view answers while no server can be reached.
+    /// `permissions` is needed if access control is enabled.
     pub fn with_policy(
         policy: OutagePolicy,
+        permissions: Option<Arc<PermissionWatch>>,
         backend: Arc<dyn Backend>,
         clock: Clock,
         rng: Rng,
         tasks: &Tasks,
     ) -> Arc<Self> {
-        let table = Arc::new(EntryTable::new(policy, backend, clock, rng));
+        let table = Arc::new(EntryTable::new(policy, permissions, backend, clock, rng));
         Arc::new(Self { table, tasks: tasks.child() })
     }
 

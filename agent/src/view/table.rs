@@ -11,7 +11,7 @@ use rt::{Clock, Rng};
 use tokio::time::Instant;
 
 use super::entry::CacheEntry;
-use super::{ENTRIES_MAX, EntryHandle, HELD_BYTES_MAX, Question, is_outage};
+use super::{ENTRIES_MAX, EntryHandle, HELD_BYTES_MAX, PermissionWatch, Question, is_outage};
 use crate::last_known::{AnswerFrom, LastKnown, OutagePolicy, ReadBounds, ReadKey};
 
 /// If no server was reachable for this many milliseconds, a new question fails at once instead of
@@ -33,6 +33,8 @@ const LED: u64 = u64::MAX;
 /// State that the view shares with the tasks of its entries.
 pub(super) struct EntryTable {
     policy: OutagePolicy,
+    /// `None` if access control is disabled.
+    pub(super) permissions: Option<Arc<PermissionWatch>>,
     pub(super) backend: Arc<dyn Backend>,
     pub(super) clock: Clock,
     pub(super) rng: Rng,
@@ -64,6 +66,7 @@ struct Entries {
 impl EntryTable {
     pub(super) fn new(
         policy: OutagePolicy,
+        permissions: Option<Arc<PermissionWatch>>,
         backend: Arc<dyn Backend>,
         clock: Clock,
         rng: Rng,
@@ -71,6 +74,7 @@ impl EntryTable {
         let start = clock.now();
         Self {
             policy,
+            permissions,
             backend,
             clock,
             rng,

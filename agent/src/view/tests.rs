@@ -1,3 +1,5 @@
+mod permissions;
+
 use std::sync::Mutex;
 
 use model::rpc::{Body, Meta};

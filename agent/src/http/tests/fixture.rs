@@ -20,7 +20,7 @@ use crate::fake::{self, FakeServers};
 use crate::http::{ApiContext, Listener, Route, SocketFile, start};
 use crate::last_known::OutagePolicy;
 use crate::telemetry::Telemetry;
-use crate::view::View;
+use crate::view::{PermissionWatch, View};
 
 struct NoMembership;
 
@@ -146,7 +146,15 @@ pub(super) fn open_on(
         clock.clone(),
         &tasks,
     );
-    let view = View::with_policy(policy, Arc::clone(&backend), clock.clone(), rng.clone(), &tasks);
+    let permissions = PermissionWatch::new(&config, Arc::clone(&backend), &tasks);
+    let view = View::with_policy(
+        policy,
+        permissions,
+        Arc::clone(&backend),
+        clock.clone(),
+        rng.clone(),
+        &tasks,
+    );
     let context = ApiContext {
         config: Arc::new(config),
         reloadable,
