@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::support::dns::short;
 use crate::support::http::Answer;
-use crate::support::{Muster, Network, eventually, http};
+use crate::support::{Muster, Network, PATIENCE, eventually, http};
 
 /// Token with all permissions.
 const ROOT: &str = "11111111-1111-1111-1111-111111111111";
@@ -128,6 +128,37 @@ fn every_endpoint_of_the_agent_needs_its_permission() {
         "Permission denied: anonymous token lacks permission 'agent:read' on \"s1\". The anonymous \
          token is used implicitly when a request does not specify a token."
     );
+}
+
+#[test]
+fn dns_and_cached_reads_follow_a_change_of_permissions() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let server = server(dir.path(), &Network::new());
+    let write = |method: &str, path: &str, body: Value| {
+        let answer = send(&server, method, path, ROOT, &body.to_string());
+        assert_eq!(answer.status, 200, "{path}: {}", answer.text());
+    };
+    let instance = json!({"Node": "n", "Address": "10.0.0.7", "Service": {"Service": "web"}});
+    write("PUT", "/v1/catalog/register", instance);
+    write("POST", "/v1/query", json!({"Name": "q", "Service": {"Service": "web"}}));
+    let shows_instance = |path: &str| {
+        let headers = [("Cache-Control", "max-age=3600")];
+        let answer = http::request(&server.address(), "GET", path, &headers, b"", PATIENCE);
+        answer.expect("answered").text().contains("10.0.0.7")
+    };
+    for policies in [json!([]), json!([{"Name": "reader"}]), json!([])] {
+        let is_allowed = policies != json!([]);
+        let anonymous = "/v1/acl/token/00000000-0000-0000-0000-000000000002";
+        write("PUT", anonymous, json!({ "Policies": policies }));
+        eventually("the answers for the new permissions", || {
+            let found = [
+                !short(&server.ip, &["web.service.consul"]).is_empty(),
+                shows_instance("/v1/health/service/web?cached"),
+                shows_instance("/v1/query/q/execute?cached"),
+            ];
+            if found == [is_allowed; 3] { Ok(()) } else { Err(format!("{found:?}")) }
+        });
+    }
 }
 
 #[test]

@@ -15,6 +15,7 @@ use model::{LogIndex, Name, QueryId, strconv};
 use serde_json::Value;
 
 use self::recent::{Freshness, RecentReplies};
+use crate::config::DownPolicy;
 use crate::http::cached::CacheStatus;
 use crate::http::call::{Call, unexpected_reply};
 use crate::http::error::ApiError;
@@ -159,24 +160,27 @@ async fn execute(
         token: Name::clone(&options.token),
         client: call.client,
     };
-    let clock = &call.context.clock;
+    let (clock, config) = (&call.context.clock, &call.context.config);
     // If the token was deleted, use no stored result. The servers then refuse the request.
-    let known = match recent.get(&question, clock.now()) {
-        Some(known) if call.caller().await.is_ok() => Some(known),
-        _ => None,
-    };
-    if let Some((reply, age)) = &known
+    let caller = call.caller().await.ok();
+    let known = caller.as_ref().and_then(|_| recent.get(&question, clock.now()));
+    // The agent has the same `Caller` for a token as long as its permissions stay the same.
+    let permissions = caller.as_ref().map(Arc::downgrade).unwrap_or_default();
+    let is_allowed = known.as_ref().is_some_and(|(.., earlier)| earlier.ptr_eq(&permissions));
+    if let Some((reply, age, _)) = &known
+        && is_allowed
         && fresh.max_age.is_some_and(|most| *age <= most)
     {
         return outcome(reply, CacheStatus::Hit(age.as_secs()));
     }
+    let known = known.filter(|_| is_allowed || config.acl.down_policy == DownPolicy::Allow);
     match (call.discover(&options, question.op.clone()).await, known) {
         (Ok((reply, CacheStatus::Servers)), _) => {
-            recent.put(question, clock.now(), &reply);
+            recent.put(question, clock.now(), &reply, permissions);
             outcome(&reply, CacheStatus::Miss)
         }
         (Ok((reply, status)), _) => outcome(&reply, status),
-        (Err(ApiError::Rpc(error)), Some((reply, age)))
+        (Err(ApiError::Rpc(error)), Some((reply, age, _)))
             if is_outage(&error) && age <= fresh.stale_if_error =>
         {
             outcome(&reply, CacheStatus::Hit(age.as_secs()))

@@ -2,11 +2,12 @@
 //!
 //! Other cached reads are kept current with blocking reads. Results of prepared queries have no
 //! index, so no blocking read can wait for a change of them. A stored result is therefore returned
-//! only up to the age that the client's `Cache-Control` header allows.
+//! only up to the age that the client's `Cache-Control` header allows, and only while the
+//! permissions of its token stay the same.
 
 use std::collections::VecDeque;
 use std::net::IpAddr;
-use std::sync::Mutex;
+use std::sync::{Mutex, Weak};
 use std::time::Duration;
 
 use http::HeaderMap;
@@ -14,6 +15,8 @@ use http::header::CACHE_CONTROL;
 use model::Name;
 use model::rpc::{Body, Op, Reply};
 use tokio::time::Instant;
+
+use crate::acl::Caller;
 
 /// Maximum number of results.
 const REPLIES_MAX: usize = 256;
@@ -68,6 +71,8 @@ struct RecentReply {
     question: ExecutionKey,
     at: Instant,
     reply: Reply,
+    /// The permissions that the token had when the query ran.
+    permissions: Weak<Caller>,
 }
 
 impl RecentReply {
@@ -84,22 +89,32 @@ impl RecentReply {
 pub(super) struct RecentReplies(Mutex<VecDeque<RecentReply>>);
 
 impl RecentReplies {
-    /// Returns the stored result for this question with its age, unless it is older than
-    /// [`AGE_MAX`].
-    pub(super) fn get(&self, question: &ExecutionKey, now: Instant) -> Option<(Reply, Duration)> {
+    /// Returns the stored result for this question with its age and the permissions for which it
+    /// was made, unless it is older than [`AGE_MAX`].
+    pub(super) fn get(
+        &self,
+        question: &ExecutionKey,
+        now: Instant,
+    ) -> Option<(Reply, Duration, Weak<Caller>)> {
         let kept = rt::lock(&self.0);
         let found = kept.iter().find(|kept| kept.question == *question)?;
         let age = now.saturating_duration_since(found.at);
-        (age < AGE_MAX).then(|| (found.reply.clone(), age))
+        (age < AGE_MAX).then(|| (found.reply.clone(), age, Weak::clone(&found.permissions)))
     }
 
     /// Keeps a result. Drops the oldest ones if there are too many.
-    pub(super) fn put(&self, question: ExecutionKey, now: Instant, reply: &Reply) {
+    pub(super) fn put(
+        &self,
+        question: ExecutionKey,
+        now: Instant,
+        reply: &Reply,
+        permissions: Weak<Caller>,
+    ) {
         let mut kept = rt::lock(&self.0);
         kept.retain(|kept| {
             kept.question != question && now.saturating_duration_since(kept.at) < AGE_MAX
         });
-        kept.push_back(RecentReply { question, at: now, reply: reply.clone() });
+        kept.push_back(RecentReply { question, at: now, reply: reply.clone(), permissions });
         let mut instances: usize = kept.iter().map(RecentReply::instances).sum();
         while kept.len() > REPLIES_MAX || instances > INSTANCES_MAX {
             let Some(oldest) = kept.pop_front() else { return };
@@ -159,23 +174,23 @@ mod tests {
     async fn the_last_result_is_kept_for_each_question() {
         let (recent, begin) = (RecentReplies::default(), Instant::now());
         let later = |seconds| begin + Duration::from_secs(seconds);
-        recent.put(question("a"), begin, &reply(1, Body::Done));
-        recent.put(question("b"), begin, &reply(2, Body::Done));
-        recent.put(question("a"), later(3), &reply(3, Body::Done));
-        let get = |name| recent.get(&question(name), later(5));
+        recent.put(question("a"), begin, &reply(1, Body::Done), Weak::new());
+        recent.put(question("b"), begin, &reply(2, Body::Done), Weak::new());
+        recent.put(question("a"), later(3), &reply(3, Body::Done), Weak::new());
+        let get = |name| recent.get(&question(name), later(5)).map(|(reply, age, _)| (reply, age));
         assert_eq!(get("a"), Some((reply(3, Body::Done), Duration::from_secs(2))));
         assert_eq!(get("b"), Some((reply(2, Body::Done), Duration::from_secs(5))));
         assert_eq!(get("c"), None);
-        recent.put(question("c"), later(3_601), &reply(4, Body::Done));
+        recent.put(question("c"), later(3_601), &reply(4, Body::Done), Weak::new());
         assert_eq!((get("b"), get("a").is_some()), (None, true));
-        assert_eq!(recent.get(&question("c"), later(3_601 + 3_600)), None);
+        assert!(recent.get(&question("c"), later(3_601 + 3_600)).is_none());
     }
 
     #[tokio::test(start_paused = true)]
     async fn the_number_of_results_and_instances_is_limited() {
         let (recent, now) = (RecentReplies::default(), Instant::now());
         for i in 0..REPLIES_MAX + 10 {
-            recent.put(question(&i.to_string()), now, &reply(1, Body::Done));
+            recent.put(question(&i.to_string()), now, &reply(1, Body::Done), Weak::new());
         }
         assert_eq!(rt::lock(&recent.0).len(), REPLIES_MAX);
         let body = json!({"Node": "n", "Address": "10.0.0.1", "Service": {"Service": "web"}});
@@ -192,8 +207,8 @@ mod tests {
             protected: false,
         };
         let large = Body::PreparedQueryOutcome(Box::new(outcome));
-        recent.put(question("x"), now, &reply(1, large.clone()));
-        recent.put(question("y"), now, &reply(1, large));
+        recent.put(question("x"), now, &reply(1, large.clone()), Weak::new());
+        recent.put(question("y"), now, &reply(1, large), Weak::new());
         assert_eq!(rt::lock(&recent.0).len(), 1);
         assert!(recent.get(&question("y"), now).is_some());
     }
