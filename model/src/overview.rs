@@ -1,6 +1,7 @@
 //! Nodes with everything on them, and numbers of healthy and unhealthy objects. Web UIs for Consul
 //! show both (`/v1/internal/ui`).
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -24,15 +25,17 @@ impl FullNode {
     /// Returns the service instances on this node. Each instance comes with the checks of the node,
     /// followed by its own checks.
     pub fn instances(&self) -> impl Iterator<Item = Instance> {
-        let of = |id: &str| {
-            let belongs = move |check: &&Arc<CheckV1>| check.service_id.eq_ignore_ascii_case(id);
-            self.checks.iter().filter(belongs).cloned().collect::<Vec<_>>()
-        };
-        let of_node = of("");
-        self.services.iter().map(move |service| Instance {
-            node: Arc::clone(&self.node),
-            service: Arc::clone(service),
-            checks: [of_node.clone(), of(&service.id)].concat(),
+        let mut by_service: BTreeMap<String, Vec<&Arc<CheckV1>>> = BTreeMap::new();
+        for check in &self.checks {
+            by_service.entry(check.service_id.to_ascii_lowercase()).or_default().push(check);
+        }
+        self.services.iter().map(move |service| {
+            let lists = [by_service.get(""), by_service.get(&service.id.to_ascii_lowercase())];
+            Instance {
+                node: Arc::clone(&self.node),
+                service: Arc::clone(service),
+                checks: lists.into_iter().flatten().flatten().copied().cloned().collect(),
+            }
         })
     }
 }
@@ -106,5 +109,22 @@ mod tests {
             (id.to_owned(), checks.iter().map(|id| (*id).to_owned()).collect())
         };
         assert_eq!(found, [of("db", &["c", "b"]), of("web", &["c", "a", "d"])]);
+    }
+
+    #[test]
+    #[expect(clippy::disallowed_methods, reason = "the test is about time")]
+    fn instances_of_a_full_node_take_linear_time() {
+        let ids = || (0..50_000).map(|number| Name::from(format!("service-{number}")));
+        let check = |service_id| Arc::new(CheckV1 { service_id, ..CheckV1::default() });
+        let node = FullNode {
+            node: Arc::default(),
+            services: ids().map(|id| Arc::new(ServiceV1 { id, ..ServiceV1::default() })).collect(),
+            checks: ids().map(check).collect(),
+        };
+        let began = std::time::Instant::now();
+        for instance in node.instances() {
+            assert_eq!(instance.checks.len(), 1);
+            assert!(began.elapsed().as_secs() < 15, "comparing all pairs takes minutes");
+        }
     }
 }
