@@ -140,6 +140,7 @@ pub(super) const REQUESTS: &[(&str, &str, &str)] = &[
     ("POST /v1/internal/acl/authorize", "", r#"[{"Resource": "acl", "Access": "read"}]"#),
     // Operators.
     ("GET /v1/operator/usage", "", ""),
+    ("GET /v1/peerings", "", ""),
     ("GET /v1/operator/autopilot/configuration", "", ""),
     ("PUT /v1/operator/autopilot/configuration", "", r#"{"CleanupDeadServers": true}"#),
     ("GET /v1/operator/autopilot/health", "", ""),

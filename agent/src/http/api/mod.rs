@@ -12,6 +12,7 @@
 //! | `/v1/connect` | `connect` |
 //! | `/v1/coordinate` | `coordinate` |
 //! | `/v1/event` | `event` |
+//! | `/v1/peerings` | `peering` |
 //! | `/v1/query` | `query` |
 //! | `/v1/internal/ui` | `ui` |
 
@@ -29,6 +30,7 @@ mod keyring;
 mod kv;
 mod lease;
 mod operator;
+mod peering;
 mod query;
 mod session;
 mod snapshot;
@@ -58,6 +60,7 @@ pub(super) fn routes(config: &Config) -> Vec<Route> {
         kv::routes(config.kv_value_bytes_max),
         lease::routes(),
         operator::routes(),
+        peering::routes(),
         query::routes(),
         session::routes(),
         snapshot::routes(),

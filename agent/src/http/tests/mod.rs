@@ -17,6 +17,7 @@ mod keyring;
 mod leases;
 mod limits;
 mod outage;
+mod peering;
 mod permission_table;
 mod permissions;
 mod protection;
