@@ -2,17 +2,12 @@
 
 use std::borrow::Cow;
 
-use regex::Regex;
-
 use super::FilterError;
 use super::parse::{Operator, Parsed, parse};
 use super::record::{Address, Record, Value};
 use super::schema::{FieldType, Schema};
-use crate::regexp;
+use crate::regexp::{Matcher, RegexBudget};
 use crate::strconv::{parse_bool, parse_int};
-
-/// Maximum memory for a compiled regular expression, in bytes.
-const REGEX_BYTES_MAX: usize = 1 << 20;
 
 /// A parsed expression that was checked against a type of records.
 #[derive(Debug)]
@@ -40,13 +35,15 @@ enum Test {
     Bool(bool),
     Contains(String),
     NotEmpty,
-    Matches(Regex),
+    Matches(Matcher),
 }
 
 impl Filter {
     /// Parses an expression and checks it against the type of the records.
     pub fn compile(text: &str, schema: &'static Schema) -> Result<Self, FilterError> {
-        compile(parse(text)?, schema).map(Self)
+        let parsed = parse(text)?;
+        let mut budget = RegexBudget::new(parsed.regular_expressions());
+        compile(parsed, schema, &mut budget).map(Self)
     }
 
     /// Whether the record matches the expression.
@@ -55,18 +52,22 @@ impl Filter {
     }
 }
 
-fn compile(parsed: Parsed, schema: &'static Schema) -> Result<Condition, FilterError> {
-    let all = |parts: Vec<Parsed>| {
-        parts.into_iter().map(|part| compile(part, schema)).collect::<Result<Vec<_>, _>>()
+fn compile(
+    parsed: Parsed,
+    schema: &'static Schema,
+    budget: &mut RegexBudget,
+) -> Result<Condition, FilterError> {
+    let mut all = |parts: Vec<Parsed>| {
+        parts.into_iter().map(|part| compile(part, schema, budget)).collect::<Result<Vec<_>, _>>()
     };
     match parsed {
         Parsed::Or(parts) => all(parts).map(Condition::Or),
         Parsed::And(parts) => all(parts).map(Condition::And),
-        Parsed::Not(inner) => Ok(Condition::Not(Box::new(compile(*inner, schema)?))),
+        Parsed::Not(inner) => Ok(Condition::Not(Box::new(compile(*inner, schema, budget)?))),
         Parsed::Match { selector, operator, value } => {
             let path = resolve(&selector, schema)?;
             let kind = path.last().map_or(&FieldType::Text, |step| step.kind);
-            let test = test(kind, operator, value, selector.join("."))?;
+            let test = test(kind, operator, value, selector.join("."), budget)?;
             Ok(Condition::Match { path, test, negative: operator.negative() })
         }
     }
@@ -92,6 +93,7 @@ fn test(
     operator: Operator,
     value: String,
     selector: String,
+    budget: &mut RegexBudget,
 ) -> Result<Test, FilterError> {
     use Operator::{Equal, In, IsEmpty, IsNotEmpty, Matches, NotEqual, NotIn, NotMatches};
     match (kind, operator) {
@@ -112,7 +114,7 @@ fn test(
             IsEmpty | IsNotEmpty,
         ) => Ok(Test::NotEmpty),
         (FieldType::Text, Matches | NotMatches) => {
-            let compiled = regexp::compile(&value, REGEX_BYTES_MAX);
+            let compiled = budget.compile(&value);
             compiled.map(Test::Matches).map_err(|why| FilterError::Regex {
                 expression: value,
                 why: format!("error parsing regexp: {why}"),
@@ -237,7 +239,7 @@ fn holds(test: &Test, negative: bool, value: &Value<'_>) -> bool {
             json.as_array().is_some_and(|list| !list.is_empty())
                 || json.as_object().is_some_and(|map| !map.is_empty())
         }
-        (Test::Matches(regex), Value::Text(text)) => regex.is_match(text),
+        (Test::Matches(regex), Value::Text(text)) => regex.is_match(&**text),
         _ => false,
     };
     positive != negative

@@ -19,8 +19,8 @@ pub use schema::{
     SERVICE, SERVICE_DEFAULTS, SERVICE_NODE, Schema,
 };
 
-/// Maximum length of an expression, in bytes.
-pub const EXPRESSION_BYTES_MAX: usize = 4 << 10;
+/// Maximum length of an expression, in bytes. No URL is longer.
+pub const EXPRESSION_BYTES_MAX: usize = 64 << 10;
 
 /// Maximum nesting depth of parentheses and `not`.
 pub const DEPTH_MAX: usize = 32;

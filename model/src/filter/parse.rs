@@ -13,6 +13,21 @@ pub(crate) enum Parsed {
     Match { selector: Vec<String>, operator: Operator, value: String },
 }
 
+impl Parsed {
+    /// Returns the number of regular expressions.
+    pub(crate) fn regular_expressions(&self) -> usize {
+        match self {
+            Parsed::Or(parts) | Parsed::And(parts) => {
+                parts.iter().map(Parsed::regular_expressions).sum()
+            }
+            Parsed::Not(inner) => inner.regular_expressions(),
+            Parsed::Match { operator, .. } => {
+                usize::from(matches!(operator, Operator::Matches | Operator::NotMatches))
+            }
+        }
+    }
+}
+
 /// A test of a field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Operator {

@@ -192,6 +192,39 @@ fn expressions_above_the_limits_are_refused() {
     assert!(matches!(holds("Service matches \"(x{1000}){1000}\""), Err(FilterError::Regex { .. })));
 }
 
+#[test]
+fn expression_may_be_as_long_as_a_url() {
+    for (term, count) in
+        [("Service == \"web-#.eu-west-1\"", 1_900), ("ID matches `^web-#-.*$`", 1_000)]
+    {
+        let others = (0..count).map(|number| term.replace('#', &number.to_string()) + " or ");
+        let others: String = others.collect();
+        assert_eq!(holds(&format!("{others}Service matches `^w.b$`")), Ok(true), "{term}");
+        assert_eq!(holds(&format!("{others}Service matches `^d.b$`")), Ok(false), "{term}");
+    }
+}
+
+#[test]
+fn regular_expressions_of_a_filter_share_one_budget() {
+    let filter =
+        |regex: &str, count| vec![format!("Service matches `{regex}`"); count].join(" or ");
+    assert_eq!(holds(&filter("\\pL{20}", 3)), Ok(false));
+    assert_eq!(holds(&filter("(?i)^[\\S.]\\pL[A-Z]$", 3)), Ok(true));
+    for expression in [
+        filter("\\pL{20}", 125),
+        // These take memory or time before they are compiled.
+        filter(&"\\pL".repeat(20_000), 1),
+        filter(&format!("(?i){}", "[\\S.]".repeat(1_000)), 1),
+        filter(&format!("(?i){}", "[a-\\x{10ffff}]".repeat(1_000)), 1),
+    ] {
+        let error = holds(&expression).expect_err("too large").to_string();
+        assert!(
+            error.ends_with("all regular expressions together need more than 8 MiB"),
+            "{error}"
+        );
+    }
+}
+
 fn instance(statuses: &[Status]) -> Instance {
     let check = |status: &Status| {
         Arc::new(CheckV1 {

@@ -17,18 +17,41 @@ const CLASSES: [&str; 14] = [
     "space", "upper", "word", "xdigit",
 ];
 
+/// Estimated memory for parsing a Unicode class such as `\pL`, in bytes.
+const UNICODE_CLASS_BYTES: usize = 16 << 10;
+
+/// What a wide class costs if case is ignored, in bytes. The parser then visits each character of
+/// the class, which takes as long as compiling an automaton of this size.
+const FOLDED_CLASS_BYTES: usize = 256 << 10;
+
+/// Number of characters above which a range such as `a-z` is a wide class.
+const NARROW_RANGE_MAX: u32 = 4_096;
+
+/// An expression for the crate `regex`.
+pub(super) struct Translation {
+    pub(super) text: String,
+    /// Estimated cost of parsing the character classes, in bytes. The size limits of the crate only
+    /// apply after that.
+    pub(super) class_bytes: usize,
+}
+
 /// Returns an expression for the crate `regex` that has the same matches and the same groups. The
 /// error text is the one that Go writes after `error parsing regexp: `.
-pub(super) fn translate(text: &str) -> Result<String, String> {
-    let mut translator = Translator { rest: text, out: String::with_capacity(text.len() + 16) };
+pub(super) fn translate(text: &str) -> Result<Translation, String> {
+    let out = String::with_capacity(text.len() + 16);
+    let mut translator = Translator { rest: text, out, may_ignore_case: false, class_bytes: 0 };
     translator.all()?;
-    Ok(translator.out)
+    Ok(Translation { text: translator.out, class_bytes: translator.class_bytes })
 }
 
 struct Translator<'a> {
     /// The part of the expression that is not translated yet.
     rest: &'a str,
     out: String,
+    /// Whether the flag `i` has occurred.
+    may_ignore_case: bool,
+    /// See [`Translation::class_bytes`].
+    class_bytes: usize,
 }
 
 impl<'a> Translator<'a> {
@@ -83,6 +106,13 @@ impl<'a> Translator<'a> {
     /// Returns an error that quotes the expression from `start` to the current position.
     fn error(&self, why: &str, start: &str) -> String {
         format!("{why}: `{}`", &start[..start.len() - self.rest.len()])
+    }
+
+    /// Counts a class that may contain a large part of Unicode.
+    fn count_wide_class(&mut self) {
+        if self.may_ignore_case {
+            self.class_bytes = self.class_bytes.saturating_add(FOLDED_CLASS_BYTES);
+        }
     }
 
     /// Copies the next `bytes` bytes unchanged, because they have the same meaning in both
@@ -161,6 +191,7 @@ impl<'a> Translator<'a> {
         let length = start.len() - flags.len();
         match flags.chars().next() {
             Some(':' | ')') => {
+                self.may_ignore_case |= start[..length].contains('i');
                 self.copy(length + 1);
                 Ok(())
             }
@@ -240,6 +271,8 @@ impl<'a> Translator<'a> {
         if plain.is_empty() || !plain.bytes().all(|b| b.is_ascii_alphabetic() || b == b'_') {
             return Err(self.error("invalid character class range", start));
         }
+        self.class_bytes = self.class_bytes.saturating_add(UNICODE_CLASS_BYTES);
+        self.count_wide_class();
         self.out.push_str(if negated { "\\P{" } else { "\\p{" });
         self.out.push_str(plain);
         self.out.push('}');
@@ -257,6 +290,9 @@ impl<'a> Translator<'a> {
         let mut first = true;
         while first || !self.rest.starts_with(']') {
             first = false;
+            if ["\\D", "\\S", "\\W", "[:^"].iter().any(|negated| self.rest.starts_with(negated)) {
+                self.count_wide_class();
+            }
             if self.named_class()? || self.class()? {
                 continue;
             }
@@ -275,6 +311,9 @@ impl<'a> Translator<'a> {
                 let high = self.character()?;
                 if high < low {
                     return Err(self.error("invalid character class range", range));
+                }
+                if u32::from(high) - u32::from(low) > NARROW_RANGE_MAX {
+                    self.count_wide_class();
                 }
                 self.literal(high);
             }
