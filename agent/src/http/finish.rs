@@ -98,6 +98,9 @@ fn success(answer: ApiResponse, form: BodyFormat) -> Response {
     };
     *response.status_mut() = status;
     *response.headers_mut() = headers;
+    if endless {
+        response.extensions_mut().insert(EndlessBody);
+    }
     if let Some(label) = label {
         response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(label));
     }
@@ -106,6 +109,10 @@ fn success(answer: ApiResponse, form: BodyFormat) -> Response {
     }
     response
 }
+
+/// Marks a response whose body only ends when the client disconnects or the agent stops.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct EndlessBody;
 
 /// A body in the form that a client asked for.
 #[derive(Debug, Clone)]

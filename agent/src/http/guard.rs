@@ -29,6 +29,10 @@ const IDLE: Duration = Duration::from_secs(600);
 /// Time within which a client must accept at least one byte of the response.
 const WRITE_STALL: Duration = Duration::from_secs(30);
 
+/// How long a request without an end of its own continues after the client has closed its sending
+/// side. The client has probably gone, but it may also wait for a response that is nearly ready.
+const CLOSED_GRACE: Duration = Duration::from_secs(1);
+
 /// Size of the buffer in which [`Guarded::poll_peek`] receives the beginning of a request, in
 /// bytes. Most requests are smaller.
 const PEEK_BYTES: usize = 4_096;
@@ -100,6 +104,8 @@ pub(crate) struct Guarded<S> {
     head_since: Option<usize>,
     read: StallTimer,
     write: StallTimer,
+    /// Ends [`CLOSED_GRACE`] after the end of the requests was noticed.
+    closed: Option<Pin<Box<Sleep>>>,
 }
 
 /// A timer that is cheap to restart, because a restart only changes `deadline`. The runtime's timer
@@ -142,6 +148,7 @@ impl<S> Guarded<S> {
             head_since: None,
             read: StallTimer::default(),
             write: StallTimer::default(),
+            closed: None,
         }
     }
 
@@ -161,8 +168,8 @@ impl<S> Guarded<S> {
         &self.front
     }
 
-    /// Escapes characters in the first line of [`Guarded::received`], which must be the first line of
-    /// a request.
+    /// Escapes characters in the first line of [`Guarded::received`], which must belong to the
+    /// first line of a request.
     pub(crate) fn escape_first_line(&mut self) {
         self.front = path::escape_first_line(std::mem::take(&mut self.front));
     }
@@ -170,6 +177,15 @@ impl<S> Guarded<S> {
     /// Removes the first bytes of [`Guarded::received`].
     pub(crate) fn skip(&mut self, length: usize) {
         drop(self.front.split_to(length));
+    }
+
+    /// Moves the first bytes of [`Guarded::received`] to `buf`, which must have room for them.
+    pub(crate) fn read_received(&mut self, length: usize, buf: &mut ReadBuf<'_>) {
+        buf.put_slice(&self.front.split_to(length));
+        // While a request is being answered, these bytes are its body.
+        if !self.activity.busy() {
+            self.begin_head();
+        }
     }
 
     /// Starts the time limit for the head of the next request, unless earlier bytes of this head
@@ -196,6 +212,16 @@ impl<S: AsyncRead + Unpin> Guarded<S> {
         self.put_back(buf.filled());
         Poll::Ready(read.is_ok() && !buf.filled().is_empty())
     }
+
+    /// Waits until the client has closed at least its sending side, and [`CLOSED_GRACE`] has passed.
+    /// Never ends if the client has sent another request.
+    pub(crate) fn poll_abandoned(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        if self.closed.is_none() && ready!(self.poll_peek(cx)) {
+            return Poll::Pending;
+        }
+        let grace = || Box::pin(tokio::time::sleep(CLOSED_GRACE));
+        self.closed.get_or_insert_with(grace).as_mut().poll(cx)
+    }
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for Guarded<S> {
@@ -206,9 +232,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Guarded<S> {
     ) -> Poll<io::Result<()>> {
         let this = &mut *self;
         if !this.front.is_empty() {
-            let take = this.front.len().min(buf.remaining());
-            buf.put_slice(&this.front.split_to(take));
-            this.begin_head();
+            this.read_received(this.front.len().min(buf.remaining()), buf);
             return Poll::Ready(Ok(()));
         }
         let read = Pin::new(&mut this.inner).poll_read(cx, buf);

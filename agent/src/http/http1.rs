@@ -8,13 +8,17 @@
 //! connection. An agent may have tens of thousands of requests that wait for minutes. So when a
 //! request begins to wait, this module drops hyper's connection, and keeps only the socket and the
 //! future of the response.
+//!
+//! A client may close its sending side after its last request, and still read the responses. This
+//! looks the same as a client that has gone. So all requests are completed, except those that might
+//! never end: blocking queries, and responses without an end.
 
 use std::cell::Cell;
 use std::convert::Infallible;
 use std::future::{poll_fn, ready};
 use std::pin::Pin;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError};
 use std::task::{self, Poll};
 
 use axum::BoxError;
@@ -32,8 +36,10 @@ use rt::Clock;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio_util::sync::CancellationToken;
 
-use super::finish;
+use super::finish::{self, EndlessBody};
+use super::framing::RequestPart;
 use super::guard::Guarded;
+use super::hyper_stream::{HyperStream, LentStream};
 use super::server::STOP_GRACE;
 use super::small_messages::{self, COPIED_MAX};
 
@@ -110,18 +116,20 @@ where
         });
         let answering = small.map(|(request, length)| {
             stream.skip(length);
-            answer(request)
+            (is_blocking(&request), answer(request))
         });
-        let mut answering = match answering {
+        let (mut blocks, mut answering) = match answering {
             Some(answering) => answering,
             None => {
                 let Some(waiting) = with_hyper(stream, None).await? else { return Ok(()) };
                 stream = waiting.stream;
-                waiting.answering
+                (true, waiting.answering)
             }
         };
         loop {
-            let Some(mut response) = wait(answering, &mut stream).await else { return Ok(()) };
+            let Some(mut response) = wait(answering, blocks, &mut stream).await else {
+                return Ok(());
+            };
             if stopping.load(Ordering::Relaxed) {
                 // The client must send its next request to another agent, or later.
                 let close = HeaderValue::from_static("close");
@@ -132,7 +140,7 @@ where
                 break;
             }
             let Some(waiting) = with_hyper(stream, Some(response)).await? else { return Ok(()) };
-            (stream, answering) = (waiting.stream, waiting.answering);
+            (stream, blocks, answering) = (waiting.stream, true, waiting.answering);
         }
     }
 }
@@ -163,24 +171,32 @@ where
     }
     let response = Cell::new(response);
     let activity = stream.activity();
+    let lent = Mutex::new(LentStream { stream, part: RequestPart::Gap });
     // hyper polls the future of a request that may wait here, so that it can be taken away from
     // hyper.
     let waiting: Mutex<Option<F>> = Mutex::new(None);
-    let (activity, waiting) = (&activity, &waiting);
+    // Whether the current request must end if the client has gone.
+    let may_never_end = AtomicBool::new(false);
+    let (activity, shared, waiting, may_never_end) = (&activity, &lent, &waiting, &may_never_end);
+    let finished = move |response: Response<Body>, is_head: bool| {
+        let is_endless = response.extensions().get::<EndlessBody>().is_some();
+        may_never_end.store(is_endless && !is_head, Ordering::Relaxed);
+        Ok::<_, Infallible>(finish::with_length(response, is_head))
+    };
     let service = service_fn(move |request: Request<Incoming>| {
+        rt::lock(shared).part = RequestPart::body(request.body().size_hint().exact());
         if let Some(response) = response.take() {
             // Otherwise, the substitute would count as the beginning of the next request.
             drop(activity.begin());
-            let response = finish::with_length(response, false);
-            return Either::Left(Either::Left(ready(Ok::<_, Infallible>(response))));
+            return Either::Left(Either::Left(ready(finished(response, false))));
         }
+        may_never_end.store(is_blocking(&request), Ordering::Relaxed);
         // hyper must stay until it has written all earlier responses.
         let may_wait = may_wait(&request) && !activity.is_writing();
         let is_head = *request.method() == Method::HEAD;
         let answering = answer(request.map(Body::new));
         if !may_wait {
-            let answering = answering
-                .map(move |response| Ok::<_, Infallible>(finish::with_length(response, is_head)));
+            let answering = answering.map(move |response| finished(response, is_head));
             return Either::Left(Either::Right(answering));
         }
         *rt::lock(waiting) = Some(answering);
@@ -189,10 +205,10 @@ where
             let Some(answering) = &mut *waiting else { return Poll::Pending };
             let response = task::ready!(answering.poll_unpin(cx));
             *waiting = None;
-            Poll::Ready(Ok::<_, Infallible>(finish::with_length(response, false)))
+            Poll::Ready(finished(response, false))
         }))
     });
-    let io = TokioIo::new(stream);
+    let io = TokioIo::new(HyperStream(shared));
     let mut connection = Box::new(builder(head_bytes_max).serve_connection(io, service));
     let mut is_closing = false;
     let begins_to_wait = poll_fn(|cx| {
@@ -203,6 +219,11 @@ where
             if let Some(answering) = rt::lock(waiting).take() {
                 return Poll::Ready(Ok(Some(answering)));
             }
+            if may_never_end.load(Ordering::Relaxed)
+                && rt::lock(shared).stream.poll_abandoned(cx).is_ready()
+            {
+                return Poll::Ready(Ok(None));
+            }
             if is_closing || !stopping.load(Ordering::Relaxed) {
                 return Poll::Pending;
             }
@@ -211,9 +232,9 @@ where
         }
     });
     let Some(answering) = begins_to_wait.await? else { return Ok(None) };
-    let parts = (*connection).into_parts();
-    let mut stream = parts.io.into_inner();
-    stream.put_back(&parts.read_buf);
+    // hyper has read nothing behind the head of this request.
+    drop(connection);
+    let LentStream { stream, .. } = lent.into_inner().unwrap_or_else(PoisonError::into_inner);
     Ok(Some(Waiting { stream, answering }))
 }
 
@@ -223,17 +244,24 @@ fn builder(head_bytes_max: usize) -> http1::Builder {
         // [`Guarded`] limits the time for the request head. Hyper's own timer would also close idle
         // connections.
         .header_read_timeout(None)
+        .half_close(true)
         .title_case_headers(true)
         .max_buf_size(head_bytes_max.max(8192));
     builder
 }
 
-/// Whether a request may wait for a change, and hyper can read [`SUBSTITUTE`] in its place.
-fn may_wait(request: &Request<Incoming>) -> bool {
+/// Whether a request is a blocking query, which may wait for a change.
+fn is_blocking(request: &Request<impl hyper::body::Body>) -> bool {
     let is_index = |param: &str| param.starts_with("index=") || param.starts_with("hash=");
     request.uri().query().is_some_and(|query| query.split('&').any(is_index))
-        && (request.method(), request.version()) == (&Method::GET, Version::HTTP_11)
+        && matches!(*request.method(), Method::GET | Method::HEAD)
         && request.body().is_end_stream()
+}
+
+/// Whether a request may wait for a change, and hyper can read [`SUBSTITUTE`] in its place.
+fn may_wait(request: &Request<Incoming>) -> bool {
+    is_blocking(request)
+        && (request.method(), request.version()) == (&Method::GET, Version::HTTP_11)
         && stays_open(request.headers())
 }
 
@@ -243,8 +271,12 @@ fn stays_open(headers: &HeaderMap) -> bool {
     values.all(|value| value.as_bytes().eq_ignore_ascii_case(b"keep-alive"))
 }
 
-/// Waits for a response. Returns `None` if the client disconnects.
-async fn wait<S, F>(mut answering: F, stream: &mut Guarded<S>) -> Option<Response<Body>>
+/// Waits for a response. Returns `None` if the request `blocks` and its client has gone.
+async fn wait<S, F>(
+    mut answering: F,
+    blocks: bool,
+    stream: &mut Guarded<S>,
+) -> Option<Response<Body>>
 where
     S: AsyncRead + Unpin,
     F: Future<Output = Response<Body>> + Unpin,
@@ -253,11 +285,7 @@ where
         if let Poll::Ready(response) = answering.poll_unpin(cx) {
             return Poll::Ready(Some(response));
         }
-        match stream.poll_peek(cx) {
-            Poll::Ready(false) => Poll::Ready(None),
-            // The next request has to wait until this one is answered.
-            Poll::Ready(true) | Poll::Pending => Poll::Pending,
-        }
+        if blocks { stream.poll_abandoned(cx).map(|()| None) } else { Poll::Pending }
     })
     .await
 }
@@ -282,6 +310,9 @@ where
     stream.flush().await?;
     Ok(())
 }
+
+#[cfg(test)]
+mod properties;
 
 #[cfg(test)]
 mod tests {

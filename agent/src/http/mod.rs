@@ -2,9 +2,9 @@
 //!
 //! `listener` binds the ports, `server` accepts connections, `https` adds TLS to them, and `guard`
 //! closes slow or idle ones. `http1` reads the requests: most of them with `small_messages`, and all
-//! others with hyper. hyper also serves HTTP/2. `dispatcher` handles each request: it finds the
-//! route, checks the method and the permission, reads the body, runs the handler and completes the
-//! response.
+//! others with hyper, through `hyper_stream` and `framing`. hyper also serves HTTP/2. `dispatcher`
+//! handles each request: it finds the route, checks the method and the permission, reads the body,
+//! runs the handler and completes the response.
 //!
 //! A handler turns a [`Call`] into an operation for the servers, and their reply into an
 //! [`ApiResponse`]. Only [`ApiError`] chooses the status codes of errors.
@@ -26,11 +26,13 @@ mod context;
 mod dispatcher;
 mod error;
 mod finish;
+mod framing;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 mod guard;
 mod http1;
 mod https;
+mod hyper_stream;
 mod listener;
 mod options;
 mod params;

@@ -37,15 +37,16 @@ pub(super) fn unescape_into(out: &mut Vec<u8>, raw: &[u8], plus: bool) -> Option
     Some(out.len() - before)
 }
 
-/// Escapes the characters of a request target that hyper would reject. Go's server accepts these
-/// characters, and people type them (`?filter=Name=="x"`).
+/// Escapes the characters of a request target that hyper would reject, or that it would drop with
+/// everything behind them (`#`). Go's server accepts these characters, and people type them
+/// (`?filter=Name=="x"`).
 ///
-/// `front` must begin with a request. Otherwise, bytes of a body could be mistaken for a request
-/// line.
+/// `front` must begin with a request, or within its first line. Otherwise, bytes of a body could be
+/// mistaken for a request line.
 pub(crate) fn escape_first_line(front: Bytes) -> Bytes {
     const REFUSED: &[u8] = b"\"#<>\\^`{|}";
     let refused = |byte: &u8| REFUSED.contains(byte) || !byte.is_ascii();
-    let Some(end) = front.iter().position(|byte| *byte == b'\n') else { return front };
+    let end = front.iter().position(|byte| *byte == b'\n').unwrap_or(front.len());
     let (line, rest) = front.split_at(end);
     if !line.iter().any(refused) {
         return front;
@@ -144,7 +145,7 @@ mod tests {
             ("GET /a?f=N==\"x\" HTTP/1.1\r\n\"", "GET /a?f=N==%22x%22 HTTP/1.1\r\n\""),
             ("GET /<a>#b HTTP/1.1\n", "GET /%3Ca%3E%23b HTTP/1.1\n"),
             ("GET /é HTTP/1.1\n", "GET /%C3%A9 HTTP/1.1\n"),
-            ("GET /<", "GET /<"),
+            ("GET /<", "GET /%3C"),
             ("", ""),
         ] {
             let found = escape_first_line(Bytes::copy_from_slice(front.as_bytes()));

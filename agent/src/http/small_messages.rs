@@ -54,7 +54,9 @@ pub(super) fn parse(received: &Bytes) -> Option<(Request, usize)> {
         "DELETE" => Method::DELETE,
         _ => return None,
     };
-    let uri = Uri::from_maybe_shared(received.slice_ref(head.path?.as_bytes())).ok()?;
+    // `Uri` would drop `#` and everything behind it, but Consul treats it as part of the target.
+    let target = head.path.filter(|target| !target.contains('#'))?;
+    let uri = Uri::from_maybe_shared(received.slice_ref(target.as_bytes())).ok()?;
     let mut headers = HeaderMap::with_capacity(head.headers.len());
     let mut body_bytes = 0;
     for field in head.headers.iter() {
@@ -181,6 +183,7 @@ mod tests {
             ("GET / HTTP/1.1", &*many),
             ("GET / HTTP/1.1", "Host : x\r\n\r\n"),
             ("GET /< HTTP/1.1", "Host: x\r\n\r\n"),
+            ("DELETE /k#a HTTP/1.1", "Host: x\r\n\r\n"),
             ("GET / HTTP/1.0", "Host: x\r\n\r\n"),
             ("HEAD / HTTP/1.1", "Host: x\r\n\r\n"),
             ("PUT / HTTP/1.1", "Host: x\r\nContent-Length: 4\r\n\r\nabc"),

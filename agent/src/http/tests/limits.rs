@@ -81,16 +81,17 @@ async fn connections_of_one_client_are_limited() {
 
 #[tokio::test]
 async fn disconnect_cancels_a_blocking_read() {
-    let server = open(|_| reply(Body::Nodes(vec![]))).await;
-    let mut stream = TcpStream::connect(server.address).await.expect("listening");
-    stream
-        .write_all(b"GET /v1/catalog/nodes?index=42 HTTP/1.1\r\nHost: x\r\n\r\n")
-        .await
-        .expect("sent");
-    server.servers.waiting().wait_for(|n| *n == 1).await.expect("parked");
-    assert_eq!(*server.servers.cancelled().borrow(), 0);
-    drop(stream);
-    server.servers.cancelled().wait_for(|n| *n == 1).await.expect("cancelled");
+    // The second request stays with hyper while it waits.
+    for header in ["", "Connection: close\r\n"] {
+        let server = open(|_| reply(Body::Nodes(vec![]))).await;
+        let mut stream = TcpStream::connect(server.address).await.expect("listening");
+        let request = format!("GET /v1/catalog/nodes?index=42 HTTP/1.1\r\nHost: x\r\n{header}\r\n");
+        stream.write_all(request.as_bytes()).await.expect("sent");
+        server.servers.waiting().wait_for(|n| *n == 1).await.expect("parked");
+        assert_eq!(*server.servers.cancelled().borrow(), 0);
+        drop(stream);
+        server.servers.cancelled().wait_for(|n| *n == 1).await.expect("cancelled");
+    }
 }
 
 #[tokio::test]
