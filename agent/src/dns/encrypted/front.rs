@@ -1,11 +1,11 @@
-//! Accepts the connections of clients, copies the bytes between them and hickory-server, and
-//! applies the limits that hickory-server lacks.
+//! Accepts the connections of clients. For DNS over TLS, copies the bytes between them and
+//! hickory-server, and applies the limits that hickory-server lacks.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::sync::atomic::{AtomicU16, AtomicUsize, Ordering};
+use std::net::{IpAddr, Ipv4Addr};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ use tokio::time::timeout;
 use super::super::tcp::{ERROR_PAUSE, connection_limit};
 use super::{Carrier, IDLE_TIME, INTERNAL_BUFFER};
 
-/// Number of sockets that the agent uses for an encrypted connection: one to the client, and both
+/// Number of sockets that the agent uses for DNS over TLS: one to the client, and both
 /// ends of the internal connection to hickory-server. For this reason, fewer encrypted connections
 /// are allowed than plain TCP connections.
 const SOCKETS: usize = 3;
@@ -48,15 +48,14 @@ pub(super) fn client_limit(files: usize) -> ConnectionLimit {
     connection_limit(files / SOCKETS)
 }
 
-/// Accepts connections until the task is cancelled. Connects each client to hickory-server, which
-/// listens on the internal port `port`.
-pub(super) async fn accept(
+/// Accepts connections until the task is cancelled. `serve` gets each connection with the address
+/// of its client.
+pub(super) async fn accept<F: Future<Output = io::Result<()>> + Send + 'static>(
     carrier: Carrier,
     listener: TcpListener,
     connections: ConnectionLimit,
     tasks: Tasks,
-    clients: Arc<Clients>,
-    port: Arc<AtomicU16>,
+    serve: impl Fn(TcpStream, IpAddr) -> F,
 ) {
     loop {
         let (client, from) = match listener.accept().await {
@@ -72,9 +71,9 @@ pub(super) async fn accept(
             metrics::counter!("muster.dns.connections_refused").increment(1);
             continue;
         };
-        let (clients, port) = (Arc::clone(&clients), port.load(Ordering::Acquire));
+        let serving = serve(client, from.ip().to_canonical());
         tasks.spawn_until_stop("dns-connection", async move {
-            if let Err(error) = clients.connect(client, from, port).await {
+            if let Err(error) = serving.await {
                 tracing::trace!(client = %from, %error, "dns: connection closed");
             }
             drop(permit);
@@ -98,7 +97,7 @@ pub(super) struct EncryptedClient {
 pub(super) struct Unanswered(Arc<EncryptedClient>);
 
 impl EncryptedClient {
-    fn new(address: IpAddr) -> Arc<Self> {
+    pub(super) fn new(address: IpAddr) -> Arc<Self> {
         Arc::new(Self { address, unanswered: AtomicUsize::new(0) })
     }
 
@@ -109,7 +108,7 @@ impl EncryptedClient {
         Unanswered(Arc::clone(self))
     }
 
-    fn waits(&self) -> bool {
+    pub(super) fn waits(&self) -> bool {
         self.unanswered.load(Ordering::Relaxed) > 0
     }
 }
@@ -128,13 +127,18 @@ impl Clients {
 
     /// Connects a client to hickory-server, which listens on the internal port `port`. Returns when
     /// the client or hickory-server ends the connection.
-    async fn connect(&self, client: TcpStream, from: SocketAddr, port: u16) -> io::Result<()> {
+    pub(super) async fn connect(
+        &self,
+        client: TcpStream,
+        from: IpAddr,
+        port: u16,
+    ) -> io::Result<()> {
         let server = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await?;
         client.set_nodelay(true)?;
         server.set_nodelay(true)?;
         SockRef::from(&server).set_send_buffer_size(INTERNAL_BUFFER)?;
         let local = server.local_addr()?.port();
-        let state = EncryptedClient::new(from.ip().to_canonical());
+        let state = EncryptedClient::new(from);
         rt::lock(&self.0).insert(local, Arc::clone(&state));
         let _registered = Registered { clients: self, local };
         copy(client, server, &state).await

@@ -63,7 +63,7 @@ impl RequestHandler for QueryHandler {
                 && let Err(error) = send(&answer, truncate, response).await
             {
                 tracing::debug!(%error,
-                    "dns: cannot send an answer to a client of DNS over TLS or HTTPS");
+                    "dns: cannot send an answer to a client of DNS over TLS");
             }
             drop(unanswered);
         });

@@ -1,11 +1,12 @@
 //! DNS over TLS (RFC 7858) and over HTTPS (RFC 8484).
 //!
-//! The crate hickory-server implements both protocols, and passes each query to [`handler`]. It
-//! does not limit the number of connections, so clients do not connect to it directly. For each
-//! protocol, hickory-server listens on an internal port of the loopback interface. [`front`]
-//! accepts the clients' connections, applies the limits, and copies the bytes.
+//! The crate hickory-server implements DNS over TLS, and passes each query to [`handler`]. It does
+//! not limit the number of connections, so clients do not connect to it directly. It listens on an
+//! internal port of the loopback interface. [`front`] accepts the clients' connections, applies the
+//! limits, and copies the bytes.
 //!
-//! Over HTTPS, hickory-server accepts only POST requests.
+//! [`https`] serves DNS over HTTPS with hyper, because hickory-server refuses GET requests, and
+//! clients that accept any media type.
 //!
 //! All of this runs on a thread of its own. So TLS handshakes do not delay other work of the agent,
 //! and the tasks of hickory-server can be counted.
@@ -13,6 +14,7 @@
 mod certificate;
 mod front;
 mod handler;
+mod https;
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
@@ -34,6 +36,7 @@ use super::responder::{AnswerOutcome, Responder};
 use certificate::CurrentCertificate;
 use front::{Clients, accept, client_limit};
 use handler::QueryHandler;
+use https::HttpsServer;
 
 /// A connection without unanswered queries is closed if no byte arrives within this time.
 pub(super) const IDLE_TIME: Duration = Duration::from_secs(10);
@@ -46,9 +49,6 @@ const HICKORY_TIME: Duration = Duration::from_secs(60);
 /// Size of the receive buffers of internal connections, in bytes. Small, so that few requests wait
 /// in them when the limit of tasks is reached.
 const INTERNAL_BUFFER: usize = 4_096;
-
-/// Path of DNS over HTTPS.
-const HTTPS_PATH: &str = "/dns-query";
 
 /// Pause before hickory-server is started again after an error.
 const RESTART_PAUSE: Duration = Duration::from_millis(100);
@@ -152,18 +152,27 @@ async fn serve(
                 "dns: cannot use a listener for encrypted DNS; restart the agent to try again"),
         }
     }
-    for (carrier, listeners) in [(Carrier::Tls, tls), (Carrier::Https, https)] {
-        if !listeners.is_empty() {
-            serve_carrier(carrier, listeners, &settings, &queries, &connections, &tasks);
+    if !tls.is_empty() {
+        serve_tls(tls, &settings, &queries, &connections, &tasks);
+    }
+    match HttpsServer::new(CurrentCertificate(settings), queries, tasks.clone()) {
+        Ok(server) => {
+            for listener in https {
+                let server = Arc::clone(&server);
+                let serve = move |stream, from| Arc::clone(&server).serve(stream, from);
+                let (connections, own_tasks) = (connections.clone(), tasks.clone());
+                let accepting = accept(Carrier::Https, listener, connections, own_tasks, serve);
+                tasks.spawn_until_stop("dns-front", accepting);
+            }
         }
+        Err(error) => tracing::error!(%error, "dns: DNS over HTTPS cannot start"),
     }
     tasks.stopping().await;
     // The thread now drops its runtime, which ends all tasks.
 }
 
-/// Starts hickory-server for one protocol, and the tasks that connect clients to it.
-fn serve_carrier(
-    carrier: Carrier,
+/// Starts hickory-server, and the tasks that connect clients to it.
+fn serve_tls(
     listeners: Vec<tokio::net::TcpListener>,
     settings: &watch::Receiver<Arc<DnsSettings>>,
     queries: &mpsc::Sender<EncryptedQuery>,
@@ -174,20 +183,24 @@ fn serve_carrier(
     for listener in listeners {
         let (connections, tasks_of_it) = (connections.clone(), tasks.clone());
         let (clients, port) = (Arc::clone(&clients), Arc::clone(&port));
-        let accepting = accept(carrier, listener, connections, tasks_of_it, clients, port);
+        let connect = move |stream, from| {
+            let (clients, port) = (Arc::clone(&clients), port.load(Ordering::Acquire));
+            async move { clients.connect(stream, from, port).await }
+        };
+        let accepting = accept(Carrier::Tls, listener, connections, tasks_of_it, connect);
         tasks.spawn_until_stop("dns-front", accepting);
     }
     let certificate = Arc::new(CurrentCertificate(settings.clone()));
-    let received = metrics::counter!("muster.dns.questions", "network" => carrier.label());
+    let received = metrics::counter!("muster.dns.questions", "network" => Carrier::Tls.label());
     let (queries, settings) = (queries.clone(), settings.clone());
     let handler = QueryHandler { queries, clients, settings, tasks: tasks.clone(), received };
     tasks.spawn_until_stop("dns-hickory", async move {
         loop {
-            let Err(error) = run(carrier, &port, handler.clone(), &certificate).await else {
+            let Err(error) = run(&port, handler.clone(), &certificate).await else {
                 return;
             };
-            tracing::error!(%error, protocol = ?carrier,
-                "dns: server for encrypted DNS stopped unexpectedly; restarting it");
+            tracing::error!(%error,
+                "dns: server for DNS over TLS stopped unexpectedly; restarting it");
             tokio::time::sleep(RESTART_PAUSE).await;
         }
     });
@@ -196,7 +209,6 @@ fn serve_carrier(
 /// Runs hickory-server on an internal port, and stores this port in `port`. Returns only if the
 /// server fails.
 async fn run(
-    carrier: Carrier,
     port: &AtomicU16,
     handler: QueryHandler,
     certificate: &Arc<CurrentCertificate>,
@@ -207,13 +219,7 @@ async fn run(
     let address: SocketAddr = listener.local_addr()?;
     let mut server = Server::new(handler);
     let certificate = Arc::clone(certificate);
-    match carrier {
-        Carrier::Tls => server.register_tls_listener(listener, HICKORY_TIME, certificate)?,
-        Carrier::Https => {
-            let path = HTTPS_PATH.to_owned();
-            server.register_https_listener(listener, HICKORY_TIME, certificate, None, path)?;
-        }
-    }
+    server.register_tls_listener(listener, HICKORY_TIME, certificate)?;
     port.store(address.port(), Ordering::Release);
     Ok(server.block_until_done().await?)
 }

@@ -3,6 +3,8 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::RecordType;
 use rustls::pki_types::{CertificateDer, ServerName};
@@ -154,6 +156,44 @@ async fn both_protocols_answer_like_plain_dns() {
     }
     drop(stream);
     assert!(tasks.stop_and_wait(LIMIT).await.unfinished.is_empty());
+}
+
+#[tokio::test]
+async fn https_accepts_get_and_post_and_names_the_mistake_in_other_requests() {
+    let (certificate, trusted) = certificate();
+    let service_ttl = [("web".to_owned(), std::time::Duration::from_secs(7))].into();
+    let certificate = Some(certificate);
+    let (_fixture, _, https) =
+        agent(DnsSettings { certificate, service_ttl, ..DnsSettings::default() });
+    let http_2 = https_client(&trusted);
+    let http_1 = reqwest::Client::builder()
+        .tls_certs_only([reqwest::Certificate::from_der(&trusted).expect("a certificate")])
+        .no_proxy()
+        .http1_only();
+    let packet = question("web.service.consul", RecordType::A).to_vec().expect("a question");
+    let url = format!("https://{https}/dns-query");
+    for client in [http_2, http_1.build().expect("a client")] {
+        let get = |dns: &str| client.get(format!("{url}?ct&dns={dns}"));
+        let post = |label: &str| client.post(&url).header("content-type", label);
+        for (request, status) in [
+            (get(&URL_SAFE_NO_PAD.encode(&packet)), 200),
+            (post("application/dns-message").header("accept", "*/*").body(packet.clone()), 200),
+            (get("!"), 400),
+            (get("AAAA"), 400),
+            (client.get(format!("{url}/other")), 404),
+            (client.delete(&url), 405),
+            (post("text/plain"), 415),
+        ] {
+            let response = timeout(LIMIT, request.send()).await.expect("in time").expect("sent");
+            assert_eq!(response.status().as_u16(), status);
+            if status == 200 {
+                assert_eq!(response.headers()["content-type"], "application/dns-message");
+                assert_eq!(response.headers()["cache-control"], "max-age=7");
+                let answer = Message::from_vec(&response.bytes().await.expect("a body"));
+                assert_eq!(answer.expect("readable").answers.len(), 2);
+            }
+        }
+    }
 }
 
 #[tokio::test]
