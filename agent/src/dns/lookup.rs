@@ -37,8 +37,8 @@ pub(crate) fn parse(labels: &[&str], question_kind: u16) -> Option<Lookup> {
     let mut found = None;
     for (at, label) in labels.iter().enumerate().rev() {
         match *label {
-            "service" | "connect" | "virtual" | "ingress" | "node" | "query" | "addr" => {
-                found = Some((*label, labels.get(..at)?, labels.get(at + 1..)?));
+            label if is_keyword(label) => {
+                found = Some((label, labels.get(..at)?, labels.get(at + 1..)?));
             }
             // SRV queries for RFC 2782 names may omit `.service`.
             label if question_kind == kind::SRV && label.starts_with('_') => {
@@ -76,6 +76,26 @@ pub(crate) fn parse(labels: &[&str], question_kind: u16) -> Option<Lookup> {
         }
         // The keyword is `addr`. Labels after it are ignored.
         _ => earlier.is_empty().then(|| hex_address(last)).flatten().map(Lookup::Address),
+    }
+}
+
+fn is_keyword(label: &str) -> bool {
+    matches!(label, "service" | "connect" | "virtual" | "ingress" | "node" | "query" | "addr")
+}
+
+/// Recognises the labels of a name that has no records for this type of question, but that other
+/// names end with, such as `service.dc1` or `_tcp`. Returns where these other names are looked up.
+pub(crate) fn parent_scope(labels: &[&str], question_kind: u16) -> Option<LookupScope> {
+    let underscores = labels.iter().take_while(|label| label.starts_with('_')).count();
+    match (underscores, labels.get(underscores..)?) {
+        (0, [keyword, suffixes @ ..]) if is_keyword(keyword) => scope(suffixes),
+        (0, ["dc"]) => scope(&[]),
+        (1, ["service" | "query", suffixes @ ..]) => scope(suffixes),
+        (_, rest) if rest.iter().any(|label| is_keyword(label)) => None,
+        (0 | 1, suffixes) => scope(suffixes),
+        // `_web._tcp` has only SRV records.
+        (2, suffixes) if question_kind != kind::SRV => scope(suffixes),
+        _ => None,
     }
 }
 

@@ -269,6 +269,15 @@ pub(crate) fn reverse_address(labels: &[&[u8]]) -> Option<IpAddr> {
     }
 }
 
+/// Whether names of reverse lookups end with these labels. They must be in lower case, and the last
+/// one must be `arpa`.
+pub(crate) fn is_reverse_parent(labels: &[&[u8]]) -> bool {
+    let whole = if labels.contains(&b"ip6".as_slice()) { 34 } else { 6 };
+    let mut padded: Vec<&[u8]> = vec![b"0"; usize::saturating_sub(whole, labels.len())];
+    padded.extend(labels);
+    labels.len() == 1 || labels.len() < whole && reverse_address(&padded).is_some()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -28,8 +28,6 @@ pub(crate) enum Tail {
     ZoneLower,
     /// Our primary domain.
     Domain,
-    /// The zone that SOA records describe. See `Settings::soa_zone`.
-    SoaZone,
 }
 
 impl DnsName {

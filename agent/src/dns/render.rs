@@ -11,7 +11,7 @@
 
 use super::order::{Marks, Order};
 use super::query::{HEADER, Query, Transport, kind};
-use super::record::{DnsResponse, Record, RecordGroup};
+use super::record::{Data, DnsResponse, Record, RecordGroup};
 use super::settings::Settings;
 use super::spelling::Spelling;
 use super::write::{Counts, MessageWriter, Names, Soa, opt_len, plain_len};
@@ -181,6 +181,14 @@ impl MessageBuilder<'_> {
         let all = self.answers.len();
         let limit = answer_limit.min(UDP_ANSWERS_MAX);
         if size > UDP_SIZE || all <= limit {
+            return self.write_most(size - UDP_SLACK) < all + left_out;
+        }
+        let is_alias = |(record, _): &&(&Record, _)| matches!(record.data, Data::Cname(_));
+        let aliases = self.answers.iter().take_while(is_alias).count();
+        if aliases > 0 && limit > 0 {
+            // The limit does not count CNAME records. Without an address behind them, they are
+            // useless to most clients.
+            self.answers.truncate(aliases + limit);
             return self.write_most(size - UDP_SLACK) < all + left_out;
         }
         // This client accepts only 512 bytes, and there are more answers than `limit`. As in

@@ -10,9 +10,9 @@ use model::rpc::{AddressOwner, Body, Consistency, Instance, Op, RpcError};
 
 use crate::view::{Answer, Question, ViewError};
 
-use super::lookup::{Lookup, LookupScope, address_label, parse};
+use super::lookup::{Lookup, LookupScope, address_label, parent_scope, parse};
 use super::order::{Order, Random};
-use super::query::{Query, Rcode, kind, reverse_address};
+use super::query::{Query, Rcode, is_reverse_parent, kind, reverse_address};
 use super::record::{Data, DnsName, DnsResponse, Record, RecordGroup, Tail, labels, name_text};
 use super::row_cache::{CachedRead, HostLookup, RowCache};
 use super::settings::Settings;
@@ -127,27 +127,43 @@ impl Resolver<'_> {
             kind::AXFR => return DnsResponse { rcode: Rcode::NotImp, ..DnsResponse::empty() },
             _ => {}
         }
-        let lookup = self.settings.zones(self.name).find_map(|zone| {
-            let local = lower.get(..lower.len() - zone.len()).unwrap_or_default();
-            // A label that is not UTF-8 cannot be the name of anything.
-            let texts: Option<Vec<&str>> =
-                self::labels(local).map(|label| std::str::from_utf8(label).ok()).collect();
-            parse(&texts?, self.kind)
-        });
-        let Some(lookup) = lookup else { return self.no_such_name() };
-        match lookup {
-            Lookup::Node { node, scope } => node::node(self, &node, &scope),
-            Lookup::Service { service, tag, connect, scope } => {
+        // The labels before each of our domains that the name ends with.
+        let (settings, question_kind) = (self.settings, self.kind);
+        let local_labels = || {
+            settings.zones(&lower).filter_map(|zone| {
+                let local = lower.get(..lower.len() - zone.len()).unwrap_or_default();
+                // A label that is not UTF-8 cannot be the name of anything.
+                let texts = self::labels(local).map(|label| std::str::from_utf8(label).ok());
+                texts.collect::<Option<Vec<&str>>>()
+            })
+        };
+        let response = match local_labels().find_map(|labels| parse(&labels, question_kind)) {
+            None | Some(Lookup::Ingress) => self.no_such_name(),
+            Some(Lookup::Node { node, scope }) => node::node(self, &node, &scope),
+            Some(Lookup::Service { service, tag, connect, scope }) => {
                 service::service(self, &service, tag.as_deref(), connect, &scope)
             }
-            Lookup::Ingress => self.no_such_name(),
-            Lookup::Query { name, datacenter } => prepared::prepared(self, &name, datacenter),
-            Lookup::Virtual => DnsResponse::empty(),
-            Lookup::Address(address) => {
+            Some(Lookup::Query { name, datacenter }) => prepared::prepared(self, &name, datacenter),
+            Some(Lookup::Virtual) => DnsResponse::empty(),
+            Some(Lookup::Address(address)) => {
                 let local = lower.get(..lower.len() - zone_len).unwrap_or_default();
                 self.address(local, address)
             }
+        };
+        // NXDOMAIN also denies all names below the one that was asked for (RFC 8020).
+        let mut scopes = local_labels().filter_map(|labels| parent_scope(&labels, question_kind));
+        if response.rcode == Rcode::NxDomain
+            && (settings.has_domain_in(&lower) || scopes.any(|scope| self.may_exist(&scope)))
+        {
+            return self.no_records();
         }
+        response
+    }
+
+    /// Returns false if it is certain that there is no such datacenter or peer.
+    fn may_exist(&mut self, scope: &LookupScope) -> bool {
+        *self.datacenter(scope) == *self.settings.datacenter && *scope != LookupScope::Peer
+            || !self.instances("consul", false, scope).is_err_and(|no| no.rcode == Rcode::NxDomain)
     }
 
     /// Answers a query for a name that encodes an address. The address is in the answer section if
@@ -175,6 +191,7 @@ impl Resolver<'_> {
             }
             _ if self.settings.recurses() => return DnsResponse::forwarded(),
             Some(Err(response)) => return response,
+            None if is_reverse_parent(labels) => self.no_records(),
             Some(Ok(None)) | None => self.no_such_name(),
         };
         if self.kind == kind::SOA && response.authority.is_empty() {
@@ -268,6 +285,11 @@ impl Resolver<'_> {
             authority: vec![zone::soa_record(self.settings)],
             ..DnsResponse::empty()
         }
+    }
+
+    /// Returns the response for a name that exists, but has no records of the requested type.
+    pub(super) fn no_records(&self) -> DnsResponse {
+        DnsResponse { rcode: Rcode::NoError, ..self.no_such_name() }
     }
 
     /// Returns the records of a host name. In our domain, these are the same as for a query of type

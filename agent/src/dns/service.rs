@@ -14,7 +14,7 @@ use super::render::SRV_FIT_MAX;
 use super::resolver::Resolver;
 use super::{node, zone};
 
-/// Maximum number of records of one host name for a client without EDNS (Consul's limit).
+/// Maximum number of addresses of one host name for a client without EDNS (Consul's limit).
 const CHASED_MAX: usize = 5;
 
 /// Answers `<service>.service` and `<service>.connect`.
@@ -33,15 +33,19 @@ pub(super) fn service(
         let tags = &instance.service.tags;
         tag.is_none_or(|tag| tags.iter().any(|have| have.to_lowercase() == tag))
     };
-    let instances: Vec<&Instance> = instances.usable().filter(has_tag).collect();
-    if instances.is_empty() {
-        return resolver.no_such_name();
+    let found: Vec<&Instance> = instances.usable().filter(has_tag).collect();
+    if found.is_empty() {
+        // The name of the tag `v1.primary` lies below that of the tag `primary`.
+        let end = tag.map(|tag| format!(".{tag}"));
+        let mut tags = instances.usable().flat_map(|instance| &instance.service.tags);
+        let is_parent = end.is_some_and(|end| tags.any(|have| have.to_lowercase().ends_with(&end)));
+        return if is_parent { resolver.no_records() } else { resolver.no_such_name() };
     }
     let datacenter = resolver.datacenter(scope);
     let wan = resolver.uses_wan(&datacenter);
     let ttl = resolver.settings.service_ttl(name);
     let context = AnswerContext { ttl, datacenter, wan, ordered: false };
-    answer(resolver, &instances, &context)
+    answer(resolver, &found, &context)
 }
 
 /// Answers with the records of these instances.
@@ -264,9 +268,16 @@ fn alias(resolver: &mut Resolver<'_>, host: &str, context: &AnswerContext) -> Op
 /// Returns the CNAME and address records of a host name, with the service's TTL.
 fn chased(resolver: &mut Resolver<'_>, host: &DnsName, ttl: u32) -> Vec<Record> {
     let most = if resolver.edns { usize::MAX } else { CHASED_MAX };
-    let records = resolver.chase(host).into_iter();
-    let wanted = records.filter(|record| matches!(record.data, Data::Cname(_) | Data::Address(_)));
-    wanted.take(most).map(|record| Record { ttl, ..record }).collect()
+    let mut addresses = 0;
+    let wanted = resolver.chase(host).into_iter().filter(|record| match record.data {
+        Data::Cname(_) => true,
+        Data::Address(_) => {
+            addresses += 1;
+            addresses <= most
+        }
+        _ => false,
+    });
+    wanted.map(|record| Record { ttl, ..record }).collect()
 }
 
 /// Answers with one SRV record for each node, address and port, and with the addresses of the

@@ -45,7 +45,6 @@ pub(crate) struct Settings {
     /// All our domains in wire format and lower case, longest first.
     domains: Vec<Box<[u8]>>,
     domain: Box<[u8]>,
-    alt_domain: Option<Box<[u8]>>,
     pub(crate) datacenter: Box<str>,
     pub(crate) node_name: Name,
     pub(crate) translate_wan_addrs: bool,
@@ -74,7 +73,6 @@ impl Settings {
         Ok(Self {
             domains,
             domain,
-            alt_domain,
             datacenter: zone.datacenter.to_ascii_lowercase().into(),
             node_name: zone.node_name.as_str().into(),
             translate_wan_addrs: zone.translate_wan_addrs,
@@ -104,29 +102,13 @@ impl Settings {
     /// Returns the configured domains that `name` ends with, ignoring case. The longer one comes
     /// first.
     pub(crate) fn zones(&self, name: &[u8]) -> impl Iterator<Item = &[u8]> {
-        let same = <[u8]>::eq_ignore_ascii_case;
         let domains = self.domains.iter().map(|domain| &**domain);
-        domains.filter(move |domain| is_suffix(name, domain, same))
+        domains.filter(move |domain| is_suffix(name, domain))
     }
 
-    /// Returns the zone whose SOA record belongs in answers to `name`. As in Consul, this is the
-    /// alternative domain only if `name` is longer than that domain and spells it in lower case.
-    /// Otherwise it is the primary domain.
-    ///
-    /// One case differs from Consul: if the alternative domain contains the primary one, names in
-    /// the primary domain get the SOA record of the primary domain. Consul would return the record
-    /// of the alternative domain, even if the question is for the SOA record of the primary one.
-    pub(crate) fn soa_zone(&self, name: &[u8]) -> &[u8] {
-        match &self.alt_domain {
-            Some(alt)
-                if name.len() > alt.len()
-                    && is_suffix(name, alt, <[u8]>::eq)
-                    && self.zone(name) == Some(alt) =>
-            {
-                alt
-            }
-            _ => &self.domain,
-        }
+    /// Whether one of our domains is `name` or lies below it.
+    pub(crate) fn has_domain_in(&self, name: &[u8]) -> bool {
+        self.domains.iter().any(|domain| is_suffix(domain, name))
     }
 
     /// Returns the length in bytes of our longest domain. Names in answers end with one of our
@@ -154,8 +136,8 @@ pub(super) fn seconds(time: Duration) -> u32 {
     u32::try_from(time.as_secs()).unwrap_or(u32::MAX)
 }
 
-/// True if `name` ends with `suffix` at a label boundary. `same` compares the bytes.
-fn is_suffix(name: &[u8], suffix: &[u8], same: fn(&[u8], &[u8]) -> bool) -> bool {
+/// True if `name` ends with `suffix` at a label boundary, ignoring case.
+fn is_suffix(name: &[u8], suffix: &[u8]) -> bool {
     let Some(at) = name.len().checked_sub(suffix.len()) else { return false };
     let (mut start, mut rest) = (0, labels(name));
     while start < at {
@@ -164,7 +146,7 @@ fn is_suffix(name: &[u8], suffix: &[u8], same: fn(&[u8], &[u8]) -> bool) -> bool
             None => return false,
         }
     }
-    start == at && name.get(at..).is_some_and(|end| same(end, suffix))
+    start == at && name.get(at..).is_some_and(|end| end.eq_ignore_ascii_case(suffix))
 }
 
 #[cfg(test)]
@@ -195,26 +177,6 @@ mod tests {
         ] {
             let wire = wire_name(name).expect("a name");
             assert_eq!(settings.zone(&wire).map(<[u8]>::len), length, "{name}");
-        }
-    }
-
-    #[test]
-    fn the_soa_zone_needs_a_label_before_the_second_domain_and_its_spelling() {
-        let settings = settings("consul", "other", &DnsSettings::default());
-        for (name, zone) in
-            [("web.other", "other"), ("web.OTHER", "consul"), ("other", "consul"), ("x", "consul")]
-        {
-            let wire = wire_name(name).expect("a name");
-            assert_eq!(settings.soa_zone(&wire), &*wire_name(zone).expect("a name"), "{name}");
-        }
-        let settings = self::settings("consul.example", "example", &DnsSettings::default());
-        for (name, zone) in [
-            ("consul.example", "consul.example"),
-            ("web.service.consul.example", "consul.example"),
-            ("web.service.example", "example"),
-        ] {
-            let wire = wire_name(name).expect("a name");
-            assert_eq!(settings.soa_zone(&wire), &*wire_name(zone).expect("a name"), "{name}");
         }
     }
 

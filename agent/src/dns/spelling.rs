@@ -11,7 +11,6 @@ pub(super) struct Spelling<'a> {
     zone: &'a [u8],
     zone_lower: &'a [u8],
     domain: &'a [u8],
-    soa_zone: &'a [u8],
 }
 
 /// A complete name in wire format, stored inline.
@@ -34,7 +33,7 @@ impl<'a> Spelling<'a> {
             Some(lower) => (question.get(question.len() - lower.len()..).unwrap_or(domain), lower),
             None => (domain, domain),
         };
-        Self { question, zone, zone_lower, domain, soa_zone: settings.soa_zone(question) }
+        Self { question, zone, zone_lower, domain }
     }
 
     /// Returns a tail in wire format.
@@ -45,7 +44,6 @@ impl<'a> Spelling<'a> {
             Tail::Zone => self.zone,
             Tail::ZoneLower => self.zone_lower,
             Tail::Domain => self.domain,
-            Tail::SoaZone => self.soa_zone,
         }
     }
 

@@ -8,6 +8,7 @@ mod fixture;
 mod goldens;
 mod outage;
 mod packets;
+mod parents;
 mod prepared;
 pub(super) mod recursors;
 mod sizes;

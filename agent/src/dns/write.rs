@@ -162,7 +162,7 @@ impl<'a> MessageWriter<'a> {
             Data::Soa => {
                 let Soa { serial, timers: (refresh, retry, expire, minimum) } = self.soa;
                 for label in [&b"\x02ns"[..], b"\x0ahostmaster"] {
-                    self.parts(label, Tail::SoaZone);
+                    self.parts(label, Tail::ZoneLower);
                 }
                 for field in [serial, refresh, retry, expire, minimum] {
                     self.u32(field);

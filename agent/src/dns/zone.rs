@@ -12,7 +12,7 @@ const NAME_SERVERS_MAX: usize = 3;
 
 /// Returns the SOA record. Its fields are filled in from the settings during encoding.
 pub(super) fn soa_record(settings: &Settings) -> Record {
-    let owner = DnsName { labels: [].into(), tail: Tail::SoaZone };
+    let owner = DnsName { labels: [].into(), tail: Tail::ZoneLower };
     Record { owner, ttl: settings.dns.soa.3, data: Data::Soa }
 }
 

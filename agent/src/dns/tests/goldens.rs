@@ -100,10 +100,6 @@ fn a_service_on_the_address_of_its_node() {
         "web.connect.consul",
         "web.ingress.consul",
         "web.query.consul",
-        "consul",
-        "service.consul",
-        "node.consul",
-        "query.consul",
         "foo.bar.consul",
         "foo.node.dc1.extra.more.consul",
         "web.service.dc1.extra.more.consul",
@@ -459,13 +455,7 @@ fn reverse_lookups() {
             );
         }
     }
-    for name in [
-        "4.2.1.10.in-addr.arpa",
-        "2.1.10.in-addr.arpa",
-        "in-addr.arpa",
-        "x.ip6.arpa",
-        "0.3.2.1.10.in-addr.arpa",
-    ] {
+    for name in ["4.2.1.10.in-addr.arpa", "x.ip6.arpa", "0.3.2.1.10.in-addr.arpa"] {
         check(&client, &format!("{name} PTR"), NXDOMAIN);
     }
     let soa = ["ok", "an 3.2.1.10.in-addr.arpa. 0 PTR foo.node.dc1.consul.", "th SOA!"];
@@ -489,7 +479,8 @@ fn a_second_domain_is_answered_in_its_own_names() {
     let soa =
         "test-domain. 0 SOA ns.test-domain. hostmaster.test-domain. 1700000000 3600 600 86400 0";
     check(&client, "no.service.test-domain A", &["nxdomain", &format!("th {soa}")]);
-    check(&client, "no.service.TEST-domain A", NXDOMAIN);
+    check(&client, "no.service.TEST-domain A", &["nxdomain", &format!("th {soa}")]);
+    check(&client, "test-domain SOA", &["ok", &format!("an {soa}")]);
     // If one domain contains the other, the longer one is tried first.
     client.zone.alt_domain = "test.consul".into();
     for name in ["web.service.consul", "web.service.test.consul", "web.service.dc1.test.consul"] {

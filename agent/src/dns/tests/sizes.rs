@@ -43,6 +43,23 @@ fn plain_datagrams_carry_the_answer_limit() {
 }
 
 #[test]
+fn answer_limit_counts_addresses_and_not_the_aliases_before_them() {
+    let catalog = (0..9).fold(Catalog::default().node("n", "10.1.2.3"), |catalog, i| {
+        catalog.service("d", i).at(&format!("10.0.0.{i}"))
+    });
+    let chain = [("a", "b"), ("b", "c"), ("c", "d")];
+    let mut client = TestClient::new(chain.iter().fold(catalog, |catalog, (from, to)| {
+        catalog.service(from, 1).at(&format!("{to}.service.consul"))
+    }));
+    for (limit, addresses) in [(1, 1), (3, 3), (8, 5)] {
+        client.dns.udp_answer_limit = limit;
+        let answers = client.ask("a.service.consul", RecordType::A).answers;
+        let kinds: Vec<RecordType> = answers.iter().map(|record| record.record_type()).collect();
+        assert_eq!(kinds, [vec![RecordType::CNAME; 3], vec![RecordType::A; addresses]].concat());
+    }
+}
+
+#[test]
 fn a_record_limit_counts_addresses_on_every_transport_but_not_srv() {
     for limit in 1..=6 {
         let mut client = many(30, false);
