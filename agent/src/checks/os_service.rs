@@ -8,11 +8,14 @@ use super::{ProbeResult, command};
 
 /// The program that reads the state of a unit.
 const PROGRAM: &[&str] = &["systemctl"];
-/// Maximum size of the program's output, in bytes. Two short lines are expected.
+/// The argument that selects the properties of the unit.
+const PROPERTIES: &str = "--property=LoadState,ActiveState,SubState,NRestarts";
+/// Maximum size of the program's output, in bytes. Four short lines are expected.
 const OUTPUT_BYTES_MAX: usize = 4_096;
 
 /// Asks systemd for the state of a unit. The result is passing if the unit is active, a warning
-/// while it starts or stops, and else critical.
+/// while it starts or stops, and else critical. A unit that systemd restarts by itself is critical
+/// until it is active, because it may be crashing in a loop.
 pub(super) async fn probe(unit: &str, timeout: Duration, limit: usize) -> ProbeResult {
     ask(PROGRAM, unit, timeout, limit).await
 }
@@ -23,7 +26,7 @@ async fn ask(program: &[&str], unit: &str, timeout: Duration, limit: usize) -> P
         let text = format!("OS Service unhealthy: {unit} is not the name of a unit");
         return ProbeResult::cut(Status::Critical, &text, limit);
     }
-    let argv = [program, &["show", "--property=LoadState,ActiveState", "--", unit]].concat();
+    let argv = [program, &["show", PROPERTIES, "--", unit]].concat();
     let argv: Vec<String> = argv.into_iter().map(str::to_owned).collect();
     let shown = command::probe(&argv, timeout, OUTPUT_BYTES_MAX).await;
     if shown.status != Status::Passing {
@@ -46,7 +49,16 @@ fn judge(unit: &str, properties: &str) -> (Status, String) {
         "active" | "reloading" | "refreshing" => {
             return (Status::Passing, format!("Service \"{unit}\" is healthy"));
         }
-        "activating" | "deactivating" => Status::Warning,
+        "activating" | "deactivating" => {
+            // The unit is in `auto-restart` only during the pause before the next attempt. The
+            // counter covers the attempts themselves.
+            let restarts = property("NRestarts").parse::<u64>().unwrap_or(0);
+            if restarts > 0 || property("SubState").starts_with("auto-restart") {
+                let text = format!("OS Service unhealthy: {unit} is {active} (auto-restart)");
+                return (Status::Critical, text);
+            }
+            Status::Warning
+        }
         _ => Status::Critical,
     };
     let loaded = property("LoadState");
@@ -71,6 +83,23 @@ mod tests {
             assert_eq!(judge("web", &properties), (status, text.to_owned()));
         }
         assert_eq!(judge("web", "").0, Status::Critical);
+    }
+
+    #[test]
+    fn unit_that_crashes_in_a_loop_is_critical() {
+        for (active, sub, restarts, status) in [
+            ("activating", "start", 0, Status::Warning),
+            ("activating", "auto-restart", 0, Status::Critical),
+            ("activating", "auto-restart-queued", 0, Status::Critical),
+            ("activating", "start", 3, Status::Critical),
+            ("deactivating", "stop-post", 3, Status::Critical),
+            ("active", "running", 3, Status::Passing),
+        ] {
+            let properties = format!(
+                "NRestarts={restarts}\nLoadState=loaded\nActiveState={active}\nSubState={sub}\n"
+            );
+            assert_eq!(judge("web", &properties).0, status, "{properties}");
+        }
     }
 
     #[tokio::test]
