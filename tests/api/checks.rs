@@ -1,6 +1,7 @@
 //! Health checks against real programs: nginx, Redis, databases, a script.
 
-use std::net::UdpSocket;
+use std::io::{Read as _, Write as _};
+use std::net::{TcpStream, UdpSocket};
 use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
@@ -300,6 +301,23 @@ fn log_with(path: &Path, text: &str) -> String {
     })
 }
 
+/// Opens connections to a database that wait for their login. `hello` is what a client sends first,
+/// and `accepts` judges the first bytes of the response.
+fn occupy(
+    address: &str,
+    count: usize,
+    hello: &[u8],
+    accepts: fn([u8; 5]) -> bool,
+) -> Vec<TcpStream> {
+    let open = || -> std::io::Result<TcpStream> {
+        let (mut stream, mut head) = (TcpStream::connect(address)?, [0; 5]);
+        stream.write_all(hello)?;
+        stream.read_exact(&mut head)?;
+        if accepts(head) { Ok(stream) } else { Err(std::io::Error::other("refused")) }
+    };
+    (0..count).map(|_| eventually("a connection", || open().map_err(|e| e.to_string()))).collect()
+}
+
 #[test]
 fn postgresql_check_leaves_no_errors_in_the_log() {
     let (initdb, postgres) = (installed("initdb"), installed("postgres"));
@@ -322,12 +340,19 @@ fn postgresql_check_leaves_no_errors_in_the_log() {
         let mut server = as_user(&postgres);
         server.arg("-D").arg(&data).args(["-h", &ip, "-p", "15432"]);
         server.args(["-c", "unix_socket_directories=", "-c", "log_connections=on"]);
+        server.args(["-c", "max_connections=10", "-c", "authentication_timeout=600"]);
         let (server, log) = start_logged(dir.path(), method, server);
         assert_eq!(status(&dev, "db", "passing"), format!("PostgreSQL connect {address}: Success"));
         let log = log_with(&log, "connection received");
         let failed = log.lines().filter(|line| line.contains("FATAL"));
         let failed = failed.filter(|line| !line.contains("starting up")).count();
         assert_eq!(failed, errors, "{method}: {log}");
+        if method != "trust" {
+            // Only the three connections for administrators are left.
+            let hello = b"\0\0\0\x10\0\x03\0\0user\0a\0\0";
+            let _clients = occupy(&address, 7, hello, |head| head[0] == b'R');
+            assert!(status(&dev, "db", "warning").contains("too many clients"));
+        }
         status(&dev, "db", "passing");
         drop(server);
         status(&dev, "db", "critical");
@@ -351,7 +376,7 @@ fn mysql_check_never_logs_in() {
     create.arg(format!("--datadir={}", data.display()));
     run(create);
     let mut server = as_user(&mariadb);
-    server.args(["--no-defaults", "--port=13306"]);
+    server.args(["--no-defaults", "--port=13306", "--max-connections=10", "--connect-timeout=600"]);
     server.arg(format!("--bind-address={ip}")).arg(format!("--datadir={}", data.display()));
     server.arg(format!("--socket={}", data.join("socket").display()));
     let (server, log) = start_logged(dir.path(), "mariadb", server);
@@ -360,6 +385,11 @@ fn mysql_check_never_logs_in() {
     // no aborted connections.
     let log = log_with(&log, "Access denied for user 'muster'");
     assert!(!log.contains("Aborted connection") && !log.contains("[ERROR]"), "{log}");
+    // Only the connection for administrators is left.
+    let clients = occupy(&address, 10, b"", |head| head[4] == 10);
+    assert!(status(&dev, "db", "warning").contains("Too many connections"));
+    drop(clients);
+    status(&dev, "db", "passing");
     drop(server);
     status(&dev, "db", "critical");
 }

@@ -3,6 +3,10 @@
 //!
 //! The result is a warning if the server has no free connection. It is critical after any other
 //! problem, for example while the server is still starting.
+//!
+//! MySQL and PostgreSQL reserve their last connections for administrators, and refuse other users
+//! only after they have logged in. A single connection without a password therefore succeeds on a
+//! full server. So a check opens one more connection than the server reserves.
 
 mod mysql;
 mod postgresql;
@@ -87,24 +91,56 @@ impl Databases {
         let mut connection: Connection = Box::new(self.dialer.connect(host, port).await?);
         let without_login = rt::lock(&self.without_login).contains(check);
         let found = match protocol {
-            Database::MySql => mysql::ask(&mut connection).await,
+            Database::MySql => {
+                // The server counts the first connection until the login on it is refused.
+                let full = self.find_full(protocol, host, port, mysql::RESERVED).await;
+                mysql::ask(&mut connection).await.map(|found| full.unwrap_or(found))
+            }
             Database::Redis => redis::ask(&mut connection).await,
             Database::PostgreSql if without_login => {
                 postgresql::ask_for_tls(connection, tls, host).await
             }
-            Database::PostgreSql => {
-                postgresql::ask(&mut connection).await.map(|(found, is_logged)| {
-                    if is_logged {
-                        rt::lock(&self.without_login).insert(Name::clone(check));
-                    }
-                    found
-                })
-            }
+            Database::PostgreSql => match postgresql::ask(&mut connection).await {
+                Ok((found, true)) => {
+                    rt::lock(&self.without_login).insert(Name::clone(check));
+                    Ok(found)
+                }
+                // The server counts this connection while it waits for the password.
+                Ok((found @ (Status::Passing, _), false)) => {
+                    let full = self.find_full(protocol, host, port, postgresql::RESERVED).await;
+                    Ok(full.unwrap_or(found))
+                }
+                other => other.map(|(found, _)| found),
+            },
         };
         found.map_err(|cause| match cause.kind() {
             io::ErrorKind::UnexpectedEof => "the server closed the connection".to_owned(),
             _ => dial::text_of(&cause),
         })
+    }
+
+    /// Opens `count` more connections to MySQL or PostgreSQL. Returns the warning if the server has
+    /// no room for one of them. Other problems are left to the first connection of the check.
+    async fn find_full(
+        &self,
+        protocol: Database,
+        host: &str,
+        port: u16,
+        count: usize,
+    ) -> Option<Finding> {
+        let mut open = Vec::with_capacity(count);
+        for _ in 0..count {
+            let mut connection = self.dialer.connect(host, port).await.ok()?;
+            let found = match protocol {
+                Database::MySql => mysql::ask(&mut connection).await.ok()?,
+                _ => postgresql::ask(&mut connection).await.ok()?.0,
+            };
+            if found.0 == Status::Warning {
+                return Some(found);
+            }
+            open.push(connection);
+        }
+        None
     }
 }
 

@@ -12,6 +12,9 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
 use super::{Finding, USER, works};
 
+/// Number of connections beyond `max_connections` that a server reserves for administrators.
+pub(super) const RESERVED: usize = 1;
+
 /// Maximum size of a packet from the server, in bytes. Greetings and errors are much shorter.
 const PACKET_BYTES_MAX: usize = 16 << 10;
 /// Maximum number of times that the server may choose another method of authentication.

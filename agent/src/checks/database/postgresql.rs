@@ -19,6 +19,10 @@ use crate::config::CheckTls;
 /// does not let the check in.
 const DATABASE: &str = "muster health check";
 
+/// Number of connections that a server reserves for administrators: the default of
+/// `superuser_reserved_connections`.
+pub(super) const RESERVED: usize = 3;
+
 /// Maximum size of a message from the server, in bytes. Requests for a password and errors are much
 /// shorter.
 const MESSAGE_BYTES_MAX: usize = 16 << 10;

@@ -46,12 +46,19 @@ async fn databases_that_ask_for_a_password_pass() {
     ];
     let postgresql: Script = &[(STARTUP, b"R\0\0\0\x08\0\0\0\x03")];
     let redis: Script = &[(b"*1\r\n$4\r\nPING\r\n", b"-NOAUTH Authentication required.\r\n")];
-    for (protocol, name, script) in [
-        (Database::MySql, "MySQL", mysql),
-        (Database::PostgreSql, "PostgreSQL", postgresql),
-        (Database::Redis, "Redis", redis),
+    for (protocol, name, script, connections) in [
+        (Database::MySql, "MySQL", mysql, 2),
+        (Database::PostgreSql, "PostgreSQL", postgresql, 4),
+        (Database::Redis, "Redis", redis, 1),
     ] {
-        let (address, served) = serve_one(move |socket| play(socket, script)).await;
+        let (listener, address) = listen().await;
+        let served = serve(async move {
+            let mut plays = Vec::new();
+            for _ in 0..connections {
+                plays.push(serve(play(listener.accept().await.expect("a client").0, script)));
+            }
+            futures_util::future::try_join_all(plays).await.expect("all scripts");
+        });
         let found = run(protocol, &address, LONG).await;
         let text = format!("{name} connect {address}: Success");
         assert_eq!(found, ProbeResult::new(Status::Passing, text));
