@@ -201,7 +201,8 @@ pub(crate) async fn start_local(
     let servers = Arc::clone(&backend);
     let loaded = local::load(config, backend, gossip, clock.clone(), rng.clone(), tasks).await?;
     let (local, anti_entropy) = loaded;
-    let checks = checks::run(Arc::clone(&local), servers, &config.docker_host, clock, rng);
+    let files = crate::FileShares::of_process().checks;
+    let checks = checks::run(Arc::clone(&local), servers, &config.docker_host, files, clock, rng);
     tasks.spawn_until_stop("checks", checks);
     tasks.spawn_until_stop("anti-entropy", anti_entropy.run());
     Ok(local)

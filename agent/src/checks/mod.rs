@@ -7,6 +7,7 @@
 //! | `first_runs` | decides how soon a new check runs again (no I/O) |
 //! | `schedule` | decides when each check runs next (no I/O) |
 //! | `queues` | limits how many checks run at once (no I/O) |
+//! | `interruptions` | interrupts probes that seem to hang while other checks wait (no I/O) |
 //! | `tcp`, `udp`, `http`, `http2`, `grpc`, `database` | probes of servers |
 //! | `command`, `docker`, `os_service` | probes that run a program |
 //! | `dial`, `stream` | name lookups and connections, with or without TLS |
@@ -24,6 +25,7 @@ mod first_runs;
 mod grpc;
 mod http;
 mod http2;
+mod interruptions;
 mod os_service;
 mod queues;
 mod runner;

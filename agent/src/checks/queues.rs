@@ -32,9 +32,15 @@ pub(crate) enum Uses {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Class {
     pub(crate) uses: Uses,
-    /// True if the last probe used its whole time limit. Such checks have a queue of their own, so
-    /// that they never delay the others.
+    /// True if the last probe used its whole time limit, or was interrupted. Such checks have a
+    /// queue of their own, so that they never delay the others.
     pub(crate) hung: bool,
+}
+
+impl Class {
+    /// The class whose probes may be interrupted. Programs are not, because they may be changing
+    /// something.
+    pub(crate) const INTERRUPTIBLE: Self = Self { uses: Uses::Network, hung: false };
 }
 
 /// A check that may run now. Call [`Queues::finish`] when its probe has ended.
@@ -103,6 +109,11 @@ impl Queues {
         if let Some(queue) = self.queue(class) {
             queue.running = queue.running.saturating_sub(1);
         }
+    }
+
+    /// Returns the number of checks that wait in the queue of this class.
+    pub(crate) fn waiting(&self, class: Class) -> usize {
+        self.0.iter().find(|queue| queue.class == class).map_or(0, |queue| queue.waiting.len())
     }
 
     /// Removes a check from its queue.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
+use futures_util::future::{AbortHandle, Abortable};
 use futures_util::stream::FuturesUnordered;
 use model::Name;
 use model::backend::Backend;
@@ -17,12 +18,12 @@ use super::database::Databases;
 use super::dial::Dialer;
 use super::docker::Docker;
 use super::first_runs::FirstRuns;
+use super::interruptions::{Interruptions, ProbeKey};
 use super::queues::{Class, Queues, Start, Uses};
 use super::schedule::Schedule;
 use super::stream::Tls;
 use super::threshold::Threshold;
 use super::{ProbeResult, command, grpc, http, http2, os_service, tcp, udp};
-use crate::FileShares;
 use crate::local::definition::{CheckDefinition, Probe};
 use crate::local::{CheckJob, Local, Paused};
 
@@ -43,6 +44,8 @@ struct ActiveCheck {
     class: Class,
     status: Status,
     first_runs: FirstRuns,
+    /// Time that the last probe took.
+    took: Duration,
 }
 
 /// Delays the first anti-entropy run after a start until the checks without a restored status have
@@ -61,6 +64,7 @@ struct Runner {
     aliases: Aliases,
     schedule: Schedule,
     queues: Queues,
+    interruptions: Interruptions,
     jobs: BTreeMap<Name, ActiveCheck>,
     first_results: Option<FirstResults>,
 }
@@ -77,9 +81,11 @@ struct ProbeClients {
 /// Result of a probe that has ended.
 struct EndedProbe {
     start: Start,
-    result: ProbeResult,
-    /// True if the probe used its whole time limit.
-    hung: bool,
+    /// `None` if the probe was interrupted.
+    result: Option<ProbeResult>,
+    took: Duration,
+    /// `None` if the probe could not be interrupted.
+    key: Option<ProbeKey>,
 }
 
 /// Runs the checks of this node until the future is dropped, which also cancels running probes.
@@ -87,11 +93,13 @@ struct EndedProbe {
 /// Checks that exist when this function is called do not wait for their interval before the first
 /// run. They were restored from disk or come from configuration files.
 ///
-/// `docker_host` is the address of Docker, as in the variable `DOCKER_HOST`.
+/// `docker_host` is the address of Docker, as in the variable `DOCKER_HOST`. `files` is the number
+/// of files that running checks may use.
 pub(crate) fn run(
     local: Arc<Local>,
     backend: Arc<dyn Backend>,
     docker_host: &str,
+    files: usize,
     clock: Clock,
     rng: Rng,
 ) -> impl Future<Output = ()> + Send + use<> {
@@ -119,7 +127,8 @@ pub(crate) fn run(
         clock,
         rng,
         schedule: Schedule::default(),
-        queues: Queues::new(FileShares::of_process().checks),
+        queues: Queues::new(files),
+        interruptions: Interruptions::default(),
         jobs: BTreeMap::new(),
         first_results,
     };
@@ -162,11 +171,15 @@ impl Runner {
             }
             let next = self.schedule.next();
             let first_results = self.first_results.as_ref().map(|first| first.until);
+            let waiting = self.queues.waiting(Class::INTERRUPTIBLE);
+            let interruption = self.interruptions.next(waiting);
             tokio::select! {
                 biased;
                 touched = local.touched_checks() => self.on_touched(touched, false),
                 Some(ended) = probes.next() => self.on_ended(&ended),
                 () = until(first_results) => self.release(),
+                // This comes after the probes, so that none is interrupted which is about to end.
+                () = until(interruption) => self.interruptions.make_room(waiting, self.clock.now()),
                 () = until(next) => {}
                 () = self.aliases.run() => {}
             }
@@ -239,8 +252,15 @@ impl Runner {
             let first_runs = if at_once { FirstRuns::new() } else { FirstRuns::none() };
             let output_bytes_max = self.local.output_limit(&definition);
             let class = Class { uses, hung: false };
-            let job =
-                ActiveCheck { definition, threshold, output_bytes_max, class, status, first_runs };
+            let job = ActiveCheck {
+                definition,
+                threshold,
+                output_bytes_max,
+                class,
+                status,
+                first_runs,
+                took: Duration::ZERO,
+            };
             self.jobs.insert(id, job);
         }
     }
@@ -262,6 +282,10 @@ impl Runner {
 
     fn probe(&mut self, start: Start) -> impl Future<Output = EndedProbe> + Send + use<> {
         let job = self.jobs.get(&start.id);
+        let usual = job.map_or(Duration::ZERO, |job| job.took);
+        let (abort, registration) = AbortHandle::new_pair();
+        let key = (start.class == Class::INTERRUPTIBLE)
+            .then(|| self.interruptions.add(start.generation, self.clock.now(), usual, abort));
         let job = job.map(|job| (Arc::clone(&job.definition), job.output_bytes_max));
         let tls = self.local.check_tls();
         if !Arc::ptr_eq(self.clients.http.tls(), &tls) {
@@ -272,29 +296,37 @@ impl Runner {
         let (clients, clock) = (self.clients.clone(), self.clock.clone());
         async move {
             let Some((definition, limit)) = job else {
-                let result = ProbeResult::new(Status::Critical, String::new());
-                return EndedProbe { start, result, hung: false };
+                return EndedProbe { start, result: None, took: Duration::ZERO, key };
             };
-            let end = clock.now() + definition.timeout;
-            let result = clients.probe(&definition, limit).await;
-            EndedProbe { start, result, hung: clock.now() >= end }
+            let began = clock.now();
+            let result = Abortable::new(clients.probe(&definition, limit), registration).await.ok();
+            EndedProbe { start, result, took: clock.now() - began, key }
         }
     }
 
     fn on_ended(&mut self, ended: &EndedProbe) {
-        let EndedProbe { start: Start { class, id, generation }, result, hung } = ended;
+        let EndedProbe { start: Start { class, id, generation }, result, took, key } = ended;
         self.queues.finish(*class);
+        if let Some(key) = key {
+            self.interruptions.on_ended(*key);
+        }
         if !self.schedule.is_live(id, *generation) {
             return;
         }
         let Some(job) = self.jobs.get_mut(id) else { return };
+        let Some(result) = result else {
+            job.class.hung = true;
+            self.queues.push(job.class, Arc::clone(id), *generation);
+            return;
+        };
         tracing::debug!(check = %id, status = result.status.as_str(), "health check has run");
         metrics::counter!("checks.run", "status" => result.status.as_str()).increment(1);
         if let Some(status) = job.threshold.on_result(result) {
             job.status = status;
             self.local.check_result(id, *generation, status, &result.output);
         }
-        job.class.hung = *hung;
+        job.class.hung = *took >= job.definition.timeout;
+        job.took = *took;
         let interval = job.definition.interval;
         let pause = job.first_runs.pause(job.status, interval, self.rng.unit());
         self.schedule.plan(id, *generation, self.clock.now() + pause);

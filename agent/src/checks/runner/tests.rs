@@ -69,6 +69,35 @@ async fn probes_that_hang_do_not_delay_others_and_restored_checks_run_at_once() 
         .await;
 }
 
+#[tokio::test]
+async fn probes_that_hang_for_the_first_time_make_room_for_others() {
+    let tasks = rt::Tasks::new();
+    let silent = silent(&tasks).await;
+    let hanging = |n| {
+        json!({"name": format!("a{n}"), "http": format!("http://{silent}/"), "interval": "1h",
+            "timeout": "1h"})
+    };
+    let open = json!({"name": "open", "tcp": silent.to_string(), "interval": "1h"});
+    let checks = (0..50).map(hanging).chain([open]);
+    let mut config: Config = fake::config();
+    config.reloadable.checks = checks.map(|one| parse_file_check(&one).expect("valid")).collect();
+    let (servers, gossip) = (CatalogServers::new(true), FakeMembership::alone());
+    let (clock, rng) = (Clock::system(), Rng::from_seed(1));
+    let loaded =
+        crate::local::load(&config, servers.clone(), gossip, clock.clone(), rng.clone(), &tasks);
+    let (local, anti_entropy) = loaded.await.expect("it starts");
+    // With 64 files, 24 probes of each queue run at once.
+    let checks = run(Arc::clone(&local), servers.clone(), "", 64, clock, rng);
+    tasks.spawn_until_stop("checks", checks);
+    tasks.spawn_until_stop("anti-entropy", anti_entropy.run());
+    servers
+        .until("a result before any timeout", |catalog| {
+            catalog.checks.get("open").is_some_and(|check| check.status == Status::Passing)
+        })
+        .await;
+    assert_eq!(&*local.check("a0").expect("registered").output, "", "it has no result yet");
+}
+
 #[tokio::test(start_paused = true)]
 async fn first_push_waits_briefly_for_the_first_results() {
     let tasks = rt::Tasks::new();
