@@ -137,7 +137,7 @@ pub(super) struct Owner<'a> {
 pub fn file_check(value: &Value, warnings: &mut Vec<Remark>) -> Result<CheckDefinition, Remark> {
     let mut raw = RawCheck::read(LocatedValue::whole(value), Dialect::File, false)?;
     warnings.append(&mut raw.warnings);
-    if raw.name.is_empty() {
+    if raw.name.is_empty() && raw.id.is_empty() {
         return Err(Fault::invalid("", "Missing check name").into());
     }
     let token = raw.token.clone();

@@ -357,6 +357,12 @@ fn files_write_snake_case_in_any_case_and_durations_as_texts() {
 }
 
 #[test]
+fn check_in_a_file_needs_no_name_if_it_has_an_id() {
+    let row = parse_file_check(&json!({"id": "beat", "ttl": "10s"})).expect("valid").check;
+    assert_eq!((&*row.id, &*row.name), ("beat", ""));
+}
+
+#[test]
 fn mistakes_in_files_name_the_key_and_its_correction() {
     for (json, pointer, text) in [
         (json!({"name": "web", "prot": 1}), "/prot", "unknown key"),
