@@ -243,8 +243,9 @@ impl LocalState {
         let mut batch = Batch { pushes: Vec::new(), bytes: 0, full: false, ops_max, skip };
         // Register before removing. If a client replaces a service by one with another id, the
         // catalog then always contains at least one of the two.
-        self.add_registrations(&mut batch);
-        self.add_removals(&mut batch);
+        if self.add_registrations(&mut batch) {
+            self.add_removals(&mut batch);
+        }
         batch.pushes
     }
 
@@ -274,13 +275,25 @@ impl LocalState {
         }
     }
 
-    fn add_registrations(&self, batch: &mut Batch<'_>) {
+    /// Adds the pending registrations, in the order that module `node_checks` requires. Returns
+    /// false if a service has to wait for a check of the node.
+    fn add_registrations(&self, batch: &mut Batch<'_>) -> bool {
+        let worst = self.node_checks.worst().and_then(|id| self.checks.get_key_value(id));
+        let first = worst.map(|(id, _)| SyncTarget::check(id));
+        if let Some((check, target)) = worst.zip(first.as_ref())
+            && self.unsynced.contains(target)
+            && !batch.skip.contains(target)
+        {
+            self.add_alone(batch, None, check);
+        }
         let mut seen: BTreeSet<&Name> = BTreeSet::new();
+        let mut is_complete = true;
         for (target, change) in self.unsynced.iter() {
             if batch.full {
-                return;
+                break;
             }
-            if change.removal.is_some() || batch.skip.contains(target) {
+            let is_added = first.as_ref() == Some(target);
+            if is_added || change.removal.is_some() || batch.skip.contains(target) {
                 continue;
             }
             let service = match target {
@@ -301,9 +314,14 @@ impl LocalState {
                 // cannot be registered without it.
                 && !batch.skip.contains(&SyncTarget::service(id))
             {
-                self.add_service_pushes(batch, id, service);
+                if !self.is_listed(id) && self.node_checks.delays(service) {
+                    is_complete = false;
+                } else {
+                    self.add_service_pushes(batch, id, service);
+                }
             }
         }
+        is_complete
     }
 
     /// Adds the pending pushes of the service and of its checks.

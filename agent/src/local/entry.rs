@@ -24,6 +24,10 @@ pub(crate) struct ServiceEntry {
     pub(crate) row: Arc<ServiceV1>,
     pub(crate) token: String,
     pub(crate) source: Source,
+    /// True if the service was registered as the sidecar of another one, and is removed with it.
+    pub(crate) is_sidecar: bool,
+    /// When the service was first registered on this agent, or restored at its start.
+    pub(crate) added: Instant,
 }
 
 /// A registered check.

@@ -9,6 +9,7 @@
 //! | `merge` | adds definitions from configuration files and from disk to the state |
 //! | `new_check` | keeps healthy services in use while they get new checks (no I/O) |
 //! | `node` | the node's own record |
+//! | `node_checks` | keeps a new service out of use while a check of its node fails (no I/O) |
 //! | `ttl` | decides when a TTL check turns critical (no I/O) |
 //! | `alias` | computes the status of alias checks (no I/O) |
 //! | `output` | truncates the output of checks (no I/O) |
@@ -34,6 +35,7 @@ mod maintenance;
 mod merge;
 mod new_check;
 mod node;
+mod node_checks;
 pub(crate) mod output;
 mod paused;
 mod service;

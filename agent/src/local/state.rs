@@ -23,6 +23,7 @@ use super::definition::{CheckDefinition, Probe, ServiceDefinition};
 use super::entry::{CheckEntry, CheckJob, ServiceEntry, Source};
 use super::ids::{ById, fold};
 use super::new_check::{FIRST_RESULT_WAIT, RemovedResults, is_run};
+use super::node_checks::NodeChecks;
 use super::store::Edit;
 use super::ttl::{self, TtlCheck};
 use super::unsynced::{Removal, SyncTarget, Unsynced};
@@ -63,6 +64,7 @@ pub(crate) struct LocalState {
     touched: BTreeSet<Name>,
     /// Results of removed checks, which new checks of the same change may take over.
     pub(super) removed: RemovedResults,
+    pub(super) node_checks: NodeChecks,
     version: u64,
 }
 
@@ -81,6 +83,7 @@ impl LocalState {
             deferred: BTreeSet::new(),
             touched: BTreeSet::new(),
             removed: RemovedResults::default(),
+            node_checks: NodeChecks::default(),
             version: 0,
         }
     }
@@ -129,13 +132,14 @@ impl LocalState {
         definition.service.node = Arc::clone(&self.node.name);
         let row = Arc::new(definition.service.clone());
         let old = self.services.get(&id);
-        let was = old.map(|old| old.source);
+        let (was, added) = (old.map(|old| old.source), old.map_or(now, |old| old.added));
         if !old.is_some_and(|old| old.row == row && old.token == definition.token) {
             let version = self.bump();
             self.unsynced.register(SyncTarget::service(&id), version);
         }
-        let token = definition.token.clone();
-        self.services.insert(Arc::clone(&id), ServiceEntry { row, token, source });
+        let (token, is_sidecar) = (definition.token.clone(), definition.is_sidecar);
+        let entry = ServiceEntry { row, token, source, is_sidecar, added };
+        self.services.insert(Arc::clone(&id), entry);
         match (source, was) {
             (Source::Api, _) => edits.push(Edit::PutService(Box::new(definition))),
             (Source::File, Some(Source::Api)) => edits.push(Edit::DropService(Arc::clone(&id))),
@@ -369,6 +373,7 @@ impl LocalState {
         let Some(entry) = self.checks.get_mut(id) else { return };
         let before = std::mem::replace(&mut entry.deferred, due);
         entry.withheld &= due.is_some();
+        self.node_checks.update(entry, before);
         if let Some(before) = before {
             self.deferred.remove(&(before, Arc::clone(id)));
         }
@@ -382,6 +387,7 @@ impl LocalState {
         self.set_deferred(&id, None);
         let (id, entry) = self.checks.remove_entry(&id)?;
         self.removed.add(&entry);
+        self.node_checks.remove(&id);
         self.unlist(&entry.row.service_id, &id);
         let version = self.bump();
         let target = SyncTarget::check(&id);

@@ -96,7 +96,7 @@ fn push_all(state: &mut LocalState) {
 }
 
 #[test]
-fn the_node_goes_first_and_alone_then_services_with_their_checks() {
+fn the_node_goes_first_and_alone_then_its_failing_check_then_services() {
     let mut state = state(false);
     with_service(&mut state, json!({"Name": "web", "Check": {"TTL": "1s"}}), "");
     with_service(&mut state, json!({"Name": "db"}), "");
@@ -105,7 +105,7 @@ fn the_node_goes_first_and_alone_then_services_with_their_checks() {
     assert_eq!(words(&first), ["+node /"]);
     assert!(state.pending(&[SyncTarget::Node].into()).is_empty(), "nothing before the node");
     state.settle(&first[0], PushOutcome::Done);
-    assert_eq!(pending(&state), ["+db/", "+web/service:web", "+/mem"]);
+    assert_eq!(pending(&state), ["+/mem", "+db/", "+web/service:web"]);
     assert_eq!(words(&state.pending_up_to(&BTreeSet::new(), 2)).len(), 2);
     push_all(&mut state);
     assert!(pending(&state).is_empty());
@@ -119,7 +119,7 @@ fn pushes_with_different_tokens_are_separate() {
     with_check(&mut state, json!({"Name": "extra", "TTL": "1s", "ServiceID": "web"}), "t2");
     with_check(&mut state, json!({"Name": "mem", "TTL": "1s"}), "t1");
     let first = state.pending_up_to(&BTreeSet::new(), 100);
-    assert_eq!(words(&first), ["+web/service:web", "+/mem"]);
+    assert_eq!(words(&first), ["+/mem", "+web/service:web"]);
     assert!(first.iter().all(|push| push.token == "t1"));
     for push in &first {
         state.settle(push, PushOutcome::Done);
