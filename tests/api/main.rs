@@ -22,6 +22,7 @@ mod metrics;
 mod permissions;
 mod query;
 mod restart;
+mod revoked_tokens;
 mod services;
 mod sessions;
 mod settings;

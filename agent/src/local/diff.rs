@@ -21,7 +21,7 @@ const SERVER_SERVICE: &str = "consul";
 const SERVER_ADDRESS_PREFIX: &str = "consul-";
 
 /// Maximum number of operations in one batch. Servers accept 1,024.
-const BATCH_OPS_MAX: usize = 64;
+pub(super) const BATCH_OPS_MAX: usize = 64;
 /// Maximum size of a batch, in bytes. A frame or a Raft log entry could hold up to 15 MiB, but a
 /// batch of 4 MiB is sent and stored in well under a second. A registration that is larger than
 /// this is sent alone.
@@ -402,7 +402,7 @@ impl LocalState {
         Some((target, version))
     }
 
-    fn registration(
+    pub(super) fn registration(
         &self,
         skip_node_update: bool,
         services: Vec<ServiceV1>,

@@ -16,6 +16,7 @@
 //! | `ids` | maps by id; the catalog compares ids without regard to case |
 //! | `unsynced` | services and checks whose catalog copy may be outdated (no I/O) |
 //! | `diff` | compares the local state with the catalog and builds the writes (no I/O) |
+//! | `refused_checks` | reports failures of checks whose tokens the servers refuse (no I/O) |
 //! | `sync_schedule` | schedule of full comparisons and retries (no I/O) |
 //! | `store` | `local.redb`: definitions and TTL states that survive a restart |
 //! | `everywhere` | services that a client has deregistered everywhere |
@@ -38,6 +39,7 @@ mod node;
 mod node_checks;
 pub(crate) mod output;
 mod paused;
+mod refused_checks;
 mod service;
 mod state;
 mod store;

@@ -7,15 +7,16 @@ use std::time::Duration;
 
 use model::backend::Backend;
 use model::members::{Members, Membership};
-use model::rpc::{Body, Op, Request, RpcError};
+use model::rpc::{Body, Op, Reply, Request, RpcError};
 use model::{Name, NodeId};
 use rt::{Clock, Rng};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use super::Local;
-use super::diff::{CatalogCopy, Push, PushOutcome};
+use super::diff::{BATCH_OPS_MAX, CatalogCopy, Push, PushOutcome};
 use super::everywhere::{RefusedServices, acceptance, refused_service};
+use super::refused_checks::failing_checks;
 use super::sync_schedule::SyncSchedule;
 use super::unsynced::SyncTarget;
 use crate::config::Config;
@@ -188,9 +189,14 @@ impl Syncer {
         let mut failed = BTreeSet::new();
         let mut first_error = None;
         let mut permitted = true;
+        let mut unreported = BTreeSet::new();
         loop {
             let pushes = self.local.state().pending(&failed);
             if pushes.is_empty() {
+                if let Err(error) = self.report_failures(&unreported).await {
+                    tracing::warn!(%error,
+                        "cannot report failing checks with the agent's token; retrying");
+                }
                 return first_error.map_or(Ok(permitted), Err);
             }
             let results = self.send(&pushes).await?;
@@ -202,7 +208,10 @@ impl Syncer {
                     continue;
                 }
                 match self.settle(push, result, &mut failed) {
-                    Ok(PushOutcome::Refused) => permitted = false,
+                    Ok(PushOutcome::Refused) => {
+                        permitted = false;
+                        unreported.extend(failing_checks(push));
+                    }
                     Ok(_) => {}
                     Err(error) => {
                         first_error.get_or_insert(error);
@@ -211,6 +220,33 @@ impl Syncer {
             }
             self.local.save_refused(refused).await;
         }
+    }
+
+    /// Writes the failures of checks whose own tokens were refused, see [`super::refused_checks`].
+    /// If this fails, the next full comparison finds these checks again.
+    async fn report_failures(&self, refused: &BTreeSet<Name>) -> Result<(), RpcError> {
+        if refused.is_empty() {
+            return Ok(());
+        }
+        let token = Name::clone(&self.local.state().tokens.for_agent().0);
+        let reply = self.request(Op::HealthNode { node: Arc::clone(&self.node) }, &token).await?;
+        let Body::Checks(catalog) = reply.body else {
+            return Err(RpcError::Protocol("unexpected type of response".into()));
+        };
+        let reports = self.local.state().failure_reports(refused, &catalog, reply.meta.filtered);
+        for batch in reports.chunks(BATCH_OPS_MAX) {
+            for (report, result) in batch.iter().zip(self.send(batch).await?) {
+                let check = failing_checks(report).next().unwrap_or_default();
+                match result {
+                    Ok(()) => tracing::warn!(%check,
+                        "failing check reported with the agent's token, because its own token is \
+                         refused; it stays failing until it is registered with a valid token"),
+                    Err(error) => tracing::debug!(%check, %error,
+                        "failing check not reported with the agent's token"),
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Handles a service that the catalog refuses, because a client has deregistered it everywhere.
@@ -306,10 +342,14 @@ impl Syncer {
     }
 
     async fn ask(&self, op: Op, token: &str) -> Result<Body, RpcError> {
+        self.request(op, token).await.map(|reply| reply.body)
+    }
+
+    async fn request(&self, op: Op, token: &str) -> Result<Reply, RpcError> {
         let mut request = Request::new(op);
         request.token = token.into();
         request.hold_ms = self.hold_ms;
-        self.backend.ask(request).await.map(|reply| reply.body)
+        self.backend.ask(request).await
     }
 
     fn look_at_link(&mut self) {

@@ -136,6 +136,33 @@ pub(super) fn check(
     Ok(RegisterV1 { node, skip_node_update: asked.skip_node_update, services, checks })
 }
 
+/// Refuses a client's registration if its names, tags or notes are too large.
+///
+/// Not for the writes of agents. An agent applies the limits when something is registered on it,
+/// and must be able to report the health of whatever it has already stored.
+pub(super) fn check_sizes(asked: &Registration) -> Result<(), RpcError> {
+    sizes::check_node(&asked.node)
+        .and_then(|()| asked.services.iter().try_for_each(sizes::check_service))
+        .and_then(|()| asked.checks.iter().try_for_each(sizes::check_health_check))
+        .map_err(rejected)
+}
+
+/// Returns whether a registration only gives a worse status to checks that the catalog has.
+///
+/// An agent needs only the permission for its node to write this, so that it can report the failure
+/// of a service whose token no longer exists. That permission also allows it to remove the service.
+pub(super) fn only_reports_failures(asked: &Registration, state: &State, namespace: &str) -> bool {
+    let is_worse = |check: &CheckV1| {
+        state.check(namespace, &asked.node.name, &check.id).is_some_and(|known| {
+            check.status > known.status && check.service_id == known.service_id
+        })
+    };
+    asked.skip_node_update
+        && asked.services.is_empty()
+        && !asked.checks.is_empty()
+        && asked.checks.iter().all(is_worse)
+}
+
 /// Validates an instance of a service, and fills in defaults.
 pub(super) fn complete_service(service: &mut ServiceV1, node: &Name) -> Result<(), RpcError> {
     service.node = node.clone();

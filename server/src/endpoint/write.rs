@@ -2,6 +2,7 @@
 //! they are applied.
 
 use futures_util::future::join_all;
+use model::acl::Resource;
 use model::command::{
     AutopilotCommandV1, CatalogWriteV1, Command, DeregisterV1, NodeWriteV1, Outcome, Rejection,
     RetryV1,
@@ -11,8 +12,8 @@ use model::{LogIndex, Name, NodeId, SessionId};
 
 use super::acl::actor;
 use super::table::{may_be_batched, need};
-use super::{Caller, Endpoint, key, rejected, session, txn};
-use crate::acl::{self, Subject};
+use super::{Caller, Endpoint, key, register, rejected, session, txn};
+use crate::acl::{self, Need, Subject};
 use crate::consensus::Proposal;
 
 /// Maximum number of operations in a batch.
@@ -164,7 +165,7 @@ impl Endpoint {
             if !may_be_batched(op) {
                 return Err(rejected("this operation is not allowed in a batch"));
             }
-            need(op).check(frame.subject, &self.parts.consensus.state(), frame.namespace)?;
+            self.permit_in_batch(frame, op)?;
             self.write_one(frame, op).await
         });
         // `join_all` first polls the futures in order, and each proposal enters the log's queue
@@ -183,6 +184,21 @@ impl Endpoint {
             }
         }
         Ok((index, Body::Batch(bodies)))
+    }
+
+    /// Fails if the sender of a batch lacks the permission for one of its operations.
+    fn permit_in_batch(&self, frame: &Frame<'_>, op: &Op) -> Result<(), RpcError> {
+        let state = self.parts.consensus.state();
+        let need = match op {
+            Op::Register(asked)
+                if frame.agent.is_some()
+                    && register::only_reports_failures(asked, &state, frame.namespace) =>
+            {
+                Need::WriteOnNode(Resource::Node, &asked.node.name)
+            }
+            op => need(op),
+        };
+        need.check(frame.subject, &state, frame.namespace)
     }
 
     /// Proposes a write to the catalog. A write that an agent sent is rejected if the name of the

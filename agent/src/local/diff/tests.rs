@@ -112,6 +112,48 @@ fn the_node_goes_first_and_alone_then_its_failing_check_then_services() {
 }
 
 #[test]
+fn new_service_waits_for_a_new_check_of_the_node() {
+    for (result, wanted) in [
+        (None, ["+/disk", "+new/", "-old/"]),
+        (Some(Status::Passing), ["+new/", "+/disk", "-old/"]),
+    ] {
+        let mut state = state(false);
+        with_service(&mut state, json!({"Name": "old"}), "");
+        push_all(&mut state);
+        state.remove_service("old").expect("registered");
+        with_service(&mut state, json!({"Name": "new"}), "");
+        with_check(&mut state, json!({"Name": "disk", "TCP": "h:1", "Interval": "1h"}), "");
+        assert_eq!(pending(&state), [""; 0], "the old service stays until the new one comes");
+        // A check that is registered later does not make the service wait longer.
+        let later = parse_api_check(br#"{"Name": "later", "TCP": "h:2", "Interval": "1h"}"#);
+        state.add_check(later.expect("valid"), Source::Api, now() + SECOND / 2).expect("room");
+        if let Some(status) = result {
+            state.set_result("disk", state.checks["disk"].generation, status, "", now(), 0.0);
+        } else {
+            state.due_deferred(now() + SECOND);
+        }
+        assert_eq!(pending(&state), wanted);
+    }
+}
+
+#[test]
+fn only_failures_of_checks_in_the_catalog_are_reported_with_the_agents_token() {
+    let mut state = state(false);
+    state.tokens.agent = SecretV1("agent".into());
+    let check = |id| json!({"CheckID": id, "TTL": "1h", "Status": "passing"});
+    with_service(&mut state, json!({"Name": "web", "Checks": [check("a"), check("b")]}), "gone");
+    let catalog = mirror(&state).checks;
+    state.ttl_heartbeat("a", Status::Critical, "", now(), 0.0).expect("a TTL check");
+    with_check(&mut state, json!({"Name": "new", "TTL": "1h"}), "gone");
+    let refused = ["a", "b", "new"].map(Name::from).into();
+    let reports = state.failure_reports(&refused, &catalog, false);
+    assert_eq!((words(&reports), &*reports[0].token), (vec!["+/a".to_owned()], "agent"));
+    assert!(state.failure_reports(&refused, &mirror(&state).checks, false).is_empty());
+    assert!(state.failure_reports(&refused, &[], false).is_empty());
+    assert_eq!(words(&state.failure_reports(&refused, &[], true)), ["+/a"]);
+}
+
+#[test]
 fn pushes_with_different_tokens_are_separate() {
     let mut state = state(false);
     push_all(&mut state);
