@@ -1,5 +1,7 @@
 //! Rules for the metadata of nodes and services, as in Consul.
 
+use crate::row::NameMap;
+
 /// Maximum number of key-value pairs that one node or service can have.
 pub const PAIRS_MAX: usize = 64;
 /// Maximum length of a key, in characters.
@@ -18,6 +20,12 @@ pub enum Reserved {
     Allowed,
     /// Only the key `consul-wan-federation` is allowed, because mesh gateways use it.
     MeshGateway,
+}
+
+/// Checks the metadata of a service of this kind. Errors have Consul's text.
+pub fn validate_service(meta: &NameMap, kind: &str) -> Result<(), String> {
+    let reserved = if kind == "mesh-gateway" { Reserved::MeshGateway } else { Reserved::Refused };
+    validate(meta.iter().map(|(key, value)| (&**key, &**value)), reserved)
 }
 
 /// Checks metadata. Errors have Consul's text.

@@ -20,6 +20,7 @@
 //! | [`definition`] | the `Definition` object of a check, normalised |
 //! | [`query`] | prepared queries and their results |
 //! | [`registration`] | the bodies of `/v1/catalog/register` and `/v1/catalog/deregister` |
+//! | [`sizes`] | limits for the names, tags and notes of nodes, services and checks |
 //! | [`txn`] | the body of `/v1/txn` and its response |
 //! | [`ui`] | what web UIs show: full nodes, summaries of services |
 
@@ -38,6 +39,7 @@ pub mod peers;
 pub mod proxy;
 pub mod query;
 pub mod registration;
+pub mod sizes;
 mod syntax;
 pub mod txn;
 pub mod ui;

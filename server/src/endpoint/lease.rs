@@ -7,7 +7,7 @@ use model::rpc::{Body, Lease, NewLease, RpcError};
 use model::{LeaseId, LogIndex, Name};
 
 use super::write::Frame;
-use super::{Endpoint, rejected, session};
+use super::{Endpoint, register, rejected, session};
 
 impl Endpoint {
     /// Registers services and checks with a new lease, which belongs to the token of the request.
@@ -20,6 +20,7 @@ impl Endpoint {
         if !NewLease::TTL_MS.contains(&ttl_ms) {
             return Err(rejected("the TTL of a lease must be between 1s and 24h"));
         }
+        register::check_sizes(&new.registration)?;
         let register = Box::new(self.check_registration(frame.namespace, &new.registration).await?);
         self.await_health(frame.namespace, &register.node.name).await;
         if let Some(node) = self.node_with_agent(frame.namespace, &register.node) {

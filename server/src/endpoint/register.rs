@@ -4,8 +4,9 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use model::Name;
+use model::api::{metadata, sizes};
 use model::command::RegisterV1;
-use model::row::{CheckV1, NameMap, NodeV1, SERF_HEALTH, ServiceV1, Status, WeightsV1};
+use model::row::{CheckV1, NodeV1, SERF_HEALTH, ServiceV1, Status, WeightsV1};
 use model::rpc::{Op, Registration, RpcError};
 use state::{State, watch_keys};
 use tokio::time::timeout;
@@ -15,11 +16,6 @@ use super::{Endpoint, rejected};
 /// Maximum number of services in one registration. The same limit applies to the checks. Consul has
 /// no such limit. Agents send dozens of services and checks at most.
 const PARTS_MAX: usize = 1_024;
-/// Maximum number of metadata pairs: 64, as in Consul. Keys have at most 128 characters and values
-/// at most 512.
-const META_PAIRS_MAX: usize = 64;
-const META_KEY_MAX: usize = 128;
-const META_VALUE_MAX: usize = 512;
 
 /// Maximum time to wait until the leader has freed the name of a replaced machine. On an idle
 /// machine, this takes tens of milliseconds.
@@ -189,7 +185,7 @@ pub(super) fn complete_service(service: &mut ServiceV1, node: &Name) -> Result<(
 
 /// Returns Consul's error text if the metadata of a service is invalid.
 pub(super) fn service_meta_fault(service: &ServiceV1) -> Option<String> {
-    let fault = meta_fault(service.meta.as_ref()?, &service.kind)?;
+    let fault = metadata::validate_service(service.meta.as_ref()?, &service.kind).err()?;
     let (node, id) = (&service.node, &service.id);
     Some(format!("Invalid Service Meta for node {node} and serviceID {id}: {fault}"))
 }
@@ -214,32 +210,6 @@ fn check_check(asked: &CheckV1, node: &Name) -> Result<CheckV1, RpcError> {
 fn unspecified(address: &str) -> bool {
     let bare = address.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
     bare.unwrap_or(address).parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified())
-}
-
-/// Returns Consul's error text if metadata is invalid.
-fn meta_fault(meta: &NameMap, kind: &str) -> Option<String> {
-    if meta.len() > META_PAIRS_MAX {
-        return Some(format!(
-            "Node metadata cannot contain more than {META_PAIRS_MAX} key/value pairs"
-        ));
-    }
-    meta.iter().find_map(|(key, value)| {
-        let gateway = kind == "mesh-gateway" && &**key == "consul-wan-federation";
-        let fault = if key.is_empty() {
-            "Key cannot be blank"
-        } else if !key.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_') {
-            "Key contains invalid characters"
-        } else if key.len() > META_KEY_MAX {
-            "Key is too long (limit: 128 characters)"
-        } else if key.starts_with("consul-") && !gateway {
-            "Key prefix 'consul-' is reserved for internal use"
-        } else if value.len() > META_VALUE_MAX {
-            "Value is too long (limit: 512 characters)"
-        } else {
-            return None;
-        };
-        Some(format!("Couldn't load metadata pair ('{key}', '{value}'): {fault}"))
-    })
 }
 
 #[cfg(test)]

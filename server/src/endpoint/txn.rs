@@ -3,6 +3,7 @@
 
 use model::Name;
 use model::acl::{Access, Resource};
+use model::api::sizes;
 use model::rpc::{Op, Request, RpcError, TxnOp};
 use model::txn::{CatalogVerbV1, KvTxnV1, KvVerbV1, OPERATIONS_MAX, TxnErrorV1, TxnOpV1};
 
@@ -93,12 +94,16 @@ fn check_one(op: &mut TxnOpV1, value_bytes_max: usize) -> Result<(), RpcError> {
         TxnOpV1::Kv(op) => check_key(op, value_bytes_max),
         TxnOpV1::Node(CatalogVerbV1::Get, _) => Ok(()),
         TxnOpV1::Node(_, row) if row.name.is_empty() => Err(rejected("Must provide node")),
+        TxnOpV1::Node(CatalogVerbV1::Set | CatalogVerbV1::Cas, row) => {
+            sizes::check_node(row).map_err(rejected)
+        }
         TxnOpV1::Node(..) => Ok(()),
         TxnOpV1::Service(verb, row) => {
             if row.id.is_empty() {
                 row.id = Name::clone(&row.name);
             }
             if matches!(verb, CatalogVerbV1::Set | CatalogVerbV1::Cas) {
+                sizes::check_service(row).map_err(rejected)?;
                 let node = Name::clone(&row.node);
                 register::complete_service(row, &node)?;
                 if let Some(fault) = register::service_meta_fault(row) {
@@ -111,11 +116,14 @@ fn check_one(op: &mut TxnOpV1, value_bytes_max: usize) -> Result<(), RpcError> {
             if row.id.is_empty() {
                 row.id = Name::clone(&row.name);
             }
+            if !matches!(verb, CatalogVerbV1::Set | CatalogVerbV1::Cas) {
+                return Ok(());
+            }
             // Reject an empty check id. Otherwise a check without an id would be created.
-            if row.id.is_empty() && matches!(verb, CatalogVerbV1::Set | CatalogVerbV1::Cas) {
+            if row.id.is_empty() {
                 return Err(rejected("failed inserting check: object missing primary index"));
             }
-            Ok(())
+            sizes::check_health_check(row).map_err(rejected)
         }
     }
 }

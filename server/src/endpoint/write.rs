@@ -74,6 +74,9 @@ impl Endpoint {
         let config = &self.parts.config;
         match op {
             Op::Register(registration) => {
+                if frame.agent.is_none() {
+                    register::check_sizes(registration)?;
+                }
                 let checked = self.check_registration(frame.namespace, registration).await?;
                 self.await_name(frame.namespace, registration).await;
                 self.write_catalog(frame, CatalogWriteV1::Register(checked)).await

@@ -428,6 +428,20 @@ async fn status_of_a_check_survives_a_restart_before_the_check_has_run() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn stored_service_beyond_the_size_limits_is_restored() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let config = Config { data_dir: Some(folder.path().to_owned()), ..fake::config() };
+    let fixture = LocalFixture::new(&config, true).await;
+    let mut large = parse_api_service(br#"{"Name": "web"}"#).expect("valid");
+    large.service.tags = vec!["a".into(); 5_000];
+    fixture.local.add_service(large, Source::Api, false).await.expect("stored");
+    fixture.stop().await;
+    let fixture = LocalFixture::new(&config, true).await;
+    assert_eq!(fixture.local.service("web").expect("restored").tags.len(), 5_000);
+    fixture.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn definition_in_a_file_replaces_the_stored_one() {
     let folder = tempfile::tempdir().expect("a folder");
     let plain = Config { data_dir: Some(folder.path().to_owned()), ..fake::config() };
