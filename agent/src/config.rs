@@ -16,7 +16,7 @@ use tls::Credentials;
 
 use crate::checks::Trust;
 use crate::http::{HttpAccess, HttpsTls, UiSettings};
-use crate::local::definition::{CheckDefinition, ServiceDefinition};
+use crate::local::definition::{CheckDefinition, ServiceDefinition, SidecarPorts};
 use crate::rpc_limits::RpcLimits;
 
 /// Settings that cannot change while the process runs.
@@ -64,6 +64,8 @@ pub struct Config {
     pub dns_https: Vec<SocketAddr>,
     /// gRPC port to announce; `None` if gRPC is disabled.
     pub grpc_port: Option<u16>,
+    /// Ports for sidecar services that name none.
+    pub sidecar_ports: SidecarPorts,
     /// Data directory; `None` with `-dev`.
     pub data_dir: Option<PathBuf>,
     /// Whether to announce the gossip tag `bootstrap=1`.

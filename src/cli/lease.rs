@@ -50,12 +50,16 @@ pub(super) fn run(given: &Given, ttl: &str, services: &[ServiceDefinition]) -> D
 
 impl<'a> LeasedService<'a> {
     fn new(given: &Given, ttl: &'a str, services: &[ServiceDefinition]) -> Result<Self, String> {
-        let [ServiceDefinition { service, checks, .. }] = services else {
+        let [ServiceDefinition { service, checks, sidecar, .. }] = services else {
             return Err("-lease takes one service; start this command once for each".to_owned());
         };
         if !checks.is_empty() {
             let name = &service.name;
             return Err(format!("service {name} has checks, but with -lease no agent runs them"));
+        }
+        if sidecar.is_some() {
+            let name = &service.name;
+            return Err(format!("service {name} has a sidecar, which needs an agent; omit -lease"));
         }
         let address = given.get("address").unwrap_or(&service.address);
         if address.is_empty() {

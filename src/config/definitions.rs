@@ -1,10 +1,11 @@
 //! Reads the service and check definitions in configuration files, for the commands `agent`,
 //! `validate` and `services register`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use agent::local::definition::{self, CheckDefinition, Remark, ServiceDefinition};
+use agent::local::definition::{self, CheckDefinition, Remark, ServiceDefinition, SidecarPorts};
+use agent::local::{CHECKS_MAX, SERVICES_MAX};
 
 use super::block::Block;
 use super::tree::Tree;
@@ -91,19 +92,26 @@ impl<'a> Ids<'a> {
 }
 
 /// Returns an error if the agent cannot start with these definitions: if a check runs a command
-/// although commands are not allowed, or if the service of a check does not exist.
+/// although commands are not allowed, if the service of a check does not exist, if there are too
+/// many services or checks, or if no port is left for a sidecar.
 pub(super) fn startable(
     tree: &Tree,
     services: &[ServiceDefinition],
     checks: &[CheckDefinition],
+    sidecar_ports: &SidecarPorts,
     commands_allowed: bool,
     data_dir: Option<&Path>,
     warnings: &mut Vec<String>,
 ) -> Result<(), String> {
     let alone = || tree.blocks("checks").iter().zip(checks);
-    let of_services = tree.blocks("services").iter().zip(services);
-    let of_services = of_services
+    let (blocks, services) = with_sidecars(tree, services, sidecar_ports)?;
+    let with_blocks = || blocks.iter().copied().zip(&services);
+    let of_services = with_blocks()
         .flat_map(|(block, definition)| definition.checks.iter().map(move |check| (block, check)));
+    let service_ids = with_blocks().map(|(block, one)| (block, &*one.service.id));
+    check_count("services", SERVICES_MAX, service_ids)?;
+    let check_ids = of_services.clone().chain(alone()).map(|(block, one)| (block, &*one.check.id));
+    check_count("checks", CHECKS_MAX, check_ids)?;
     for (block, definition) in of_services.chain(alone()) {
         if definition.probe.runs_program() && !commands_allowed {
             return Err(format!(
@@ -119,7 +127,7 @@ pub(super) fn startable(
     let may_be_stored = data_dir.is_some_and(|dir| dir.join("local.redb").exists());
     // If ids differ only in case, the agent uses the first one and leaves the others out.
     let mut ids: BTreeMap<String, &str> = BTreeMap::new();
-    for service in services {
+    for service in &services {
         ids.entry(service.service.id.to_lowercase()).or_insert(&service.service.id);
     }
     for (block, definition) in alone() {
@@ -147,6 +155,42 @@ pub(super) fn startable(
         warnings.push(format!(
             "{told}; the agent only starts if that service was registered over HTTP"
         ));
+    }
+    Ok(())
+}
+
+/// Returns the services that the agent registers, including sidecars, and the block of each.
+fn with_sidecars<'a>(
+    tree: &'a Tree,
+    services: &[ServiceDefinition],
+    ports: &SidecarPorts,
+) -> Result<(Vec<&'a Block>, Vec<ServiceDefinition>), String> {
+    let mut defined = tree.blocks("services").iter().zip(services);
+    let blocks = defined.clone().flat_map(|(block, definition)| {
+        std::iter::once(block).chain(definition.sidecar.as_ref().map(|_| block))
+    });
+    match definition::with_sidecars(services.to_vec(), ports, std::iter::empty()) {
+        Ok(all) => Ok((blocks.collect(), all)),
+        Err(error) => {
+            let found = defined.find(|(_, definition)| definition.service.id == error.service);
+            let place = found.map(|(block, _)| block.origin()).unwrap_or_default();
+            Err(format!("{place}: {error}; see ports.sidecar_min_port and ports.sidecar_max_port"))
+        }
+    }
+}
+
+/// Returns an error at the first definition that exceeds the `limit` of different ids.
+fn check_count<'a>(
+    what: &str,
+    limit: usize,
+    ids: impl Iterator<Item = (&'a Block, &'a str)>,
+) -> Result<(), String> {
+    let mut seen = BTreeSet::new();
+    for (block, id) in ids {
+        seen.insert(id.to_lowercase());
+        if seen.len() > limit {
+            return Err(format!("{}: an agent can have at most {limit} {what}", block.origin()));
+        }
     }
     Ok(())
 }
@@ -236,11 +280,33 @@ mod tests {
     }
 
     #[test]
+    fn definitions_beyond_the_limits_of_an_agent_are_rejected() {
+        let judged = |file: &str| {
+            let tree = tree(file);
+            let (services, checks) = all(&tree, &mut Vec::new()).expect("valid");
+            startable(&tree, &services, &checks, &Some(7..=7), false, None, &mut Vec::new())
+        };
+        let meshed =
+            |name| format!(r#"{{"name": "{name}", "connect": {{"sidecar_service": {{}}}}}}"#);
+        let (a, b) = (meshed("a"), meshed("b"));
+        let check = r#"{"id": "c", "ttl": "1m", "service_id": "a-sidecar-proxy"}"#;
+        assert_eq!(judged(&format!(r#"{{"service": {a}, "check": {check}}}"#)), Ok(()));
+        let error = judged(&format!("{{\"services\": [{a},\n{b}]}}")).expect_err("one port");
+        assert!(error.starts_with("a.json: line 2: service \"b\": no port provided"), "{error}");
+        // The sidecar is one service too many.
+        let many: Vec<String> =
+            (1..SERVICES_MAX).map(|n| format!(r#"{{"name":"s{n}"}}"#)).collect();
+        let error = judged(&format!("{{\"services\": [{},\n{a}]}}", many.join(",")));
+        let said = "a.json: line 2: service \"a\": an agent can have at most 16384 services";
+        assert_eq!(error, Err(said.to_owned()));
+    }
+
+    #[test]
     fn definitions_that_prevent_the_start_are_rejected() {
         let judged = |file: &str, allowed, dir: Option<&Path>| {
             let (tree, mut warnings) = (tree(file), Vec::new());
             let (services, checks) = all(&tree, &mut warnings).expect("valid");
-            startable(&tree, &services, &checks, allowed, dir, &mut warnings)
+            startable(&tree, &services, &checks, &None, allowed, dir, &mut warnings)
                 .map(|()| warnings.len())
         };
         let command = "{\"service\": {\"name\": \"a\", \"check\": {\"args\": [\"x\"], \"interval\": \"1m\"}}}";

@@ -26,6 +26,8 @@ mod revoked_tokens;
 mod services;
 mod sessions;
 mod settings;
+mod sidecars;
+mod sizes;
 mod start;
 mod streams;
 mod ui;

@@ -33,6 +33,7 @@ pub(crate) fn config() -> Config {
         dns_tls: Vec::new(),
         dns_https: Vec::new(),
         grpc_port: None,
+        sidecar_ports: None,
         data_dir: None,
         bootstrap: true,
         bootstrap_expect: 0,

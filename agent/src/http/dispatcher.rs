@@ -401,8 +401,8 @@ const MESH_PATHS: [&[u8]; 5] = [
     b"/v1/catalog/gateway-services/",
     b"/v1/health/ingress/",
 ];
-const NO_MESH: &str = "Muster has no service mesh yet: intentions, sidecar services, gateways and \
-                       discovery chains are not supported\n";
+const NO_MESH: &str = "Muster has no service mesh yet: intentions, gateways and discovery chains \
+                       are not supported\n";
 
 /// Reports the panic of a handler, and resumes it, so that the connection is closed.
 fn panic_again(panic: Box<dyn Any + Send>) -> Response {

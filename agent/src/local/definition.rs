@@ -5,10 +5,12 @@
 
 mod body;
 mod check;
+mod connect;
 mod fields;
 mod kind;
 mod proxy;
 mod service;
+mod sidecar;
 
 use std::time::Duration;
 
@@ -19,6 +21,8 @@ pub(crate) use check::{MAINTENANCE_TYPE, maintenance_check};
 pub use check::{file_check, parse_api_check};
 pub use fields::{expected, whole_number};
 pub use service::{file_service, file_service_id, parse_api_service, tag_warning};
+pub(crate) use sidecar::sidecar_id;
+pub use sidecar::{NoSidecarPort, SidecarPorts, with_sidecars};
 
 /// An error or a warning about a definition from a file, with the position in the definition.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -57,6 +61,14 @@ pub struct ServiceDefinition {
     pub checks: Vec<CheckDefinition>,
     /// Token for the registration. If it is empty, the agent's token is used.
     pub token: String,
+    /// The service in `connect.sidecar_service`. It may still lack its port, token and checks:
+    /// [`with_sidecars`] completes it and makes it a definition of its own.
+    #[serde(skip)]
+    pub sidecar: Option<Box<ServiceDefinition>>,
+    /// True if this is the sidecar of another service, and is removed with that service. Not part
+    /// of the encoded form: `local.redb` has a table for it.
+    #[serde(skip)]
+    pub is_sidecar: bool,
 }
 
 /// A check of this node.

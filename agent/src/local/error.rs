@@ -2,6 +2,7 @@
 
 use model::duration::quote;
 
+use super::definition::NoSidecarPort;
 use super::store::StoreError;
 
 /// Why a change to this node's services and checks was refused. If Consul has the same error, the
@@ -61,6 +62,9 @@ pub enum LocalError {
         /// The maximum.
         limit: usize,
     },
+    /// A sidecar has no port, and the agent has none to give to it.
+    #[error(transparent)]
+    NoPort(#[from] NoSidecarPort),
     /// A definition in a configuration file is invalid.
     #[error("{what}: {cause}")]
     File {

@@ -7,15 +7,30 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::Name;
-use model::row::Status;
+use model::row::{ServiceV1, Status};
 use tokio::time::Instant;
 
-use super::definition::{CheckDefinition, ServiceDefinition};
+use super::definition::{CheckDefinition, ServiceDefinition, SidecarPorts, with_sidecars};
 use super::ids::fold;
 use super::state::LocalState;
 use super::store::Edit;
 use super::{LocalError, Source};
 use crate::config::Reloadable;
+
+/// Returns the settings with each sidecar as a service of its own. `registered` are the services
+/// that the agent has now, each with whether a client has registered it.
+pub(super) fn with_file_sidecars<'a>(
+    files: &Reloadable,
+    ports: &SidecarPorts,
+    registered: impl Iterator<Item = (&'a ServiceV1, bool)>,
+) -> Result<Reloadable, LocalError> {
+    let mut files = files.clone();
+    files.services = with_sidecars(files.services, ports, registered).map_err(|cause| {
+        let what = format!("service {:?}", &*cause.service);
+        LocalError::File { what, cause: Box::new(cause.into()) }
+    })?;
+    Ok(files)
+}
 
 /// Adds the stored services, except those that a configuration file replaces. Returns the edits
 /// that delete the replaced ones from disk.

@@ -52,6 +52,7 @@ pub use entry::Source;
 pub use error::LocalError;
 pub use paused::Paused;
 pub use service::Local;
+pub use state::{CHECKS_MAX, SERVICES_MAX};
 pub use store::StoreError;
 
 pub(crate) use entry::CheckJob;

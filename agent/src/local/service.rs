@@ -13,10 +13,12 @@ use rt::{Clock, Rng, Tasks};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::Instant;
 
-use super::definition::{CheckDefinition, Probe, ServiceDefinition, maintenance_check};
+use super::definition::{
+    CheckDefinition, Probe, ServiceDefinition, SidecarPorts, maintenance_check, with_sidecars,
+};
 use super::merge::{
     add_file_checks, add_file_services, add_stored_checks, add_stored_services,
-    remove_absent_file_entries,
+    remove_absent_file_entries, with_file_sidecars,
 };
 use super::node::NodeTemplate;
 use super::paused::Paused;
@@ -53,6 +55,7 @@ pub struct Local {
     hold: Duration,
     enable_script_checks: bool,
     enable_local_script_checks: bool,
+    sidecar_ports: SidecarPorts,
     template: NodeTemplate,
     check_tls: Mutex<Arc<CheckTls>>,
 }
@@ -100,6 +103,7 @@ pub(crate) async fn load(
         hold: config.rpc_hold_timeout,
         enable_script_checks: config.enable_script_checks,
         enable_local_script_checks: config.enable_local_script_checks,
+        sidecar_ports: config.sidecar_ports.clone(),
         template,
         check_tls: Mutex::new(Arc::clone(&config.reloadable.check_tls)),
     });
@@ -156,27 +160,39 @@ impl Local {
         self.changed.subscribe()
     }
 
-    /// Registers a service and its checks.
+    /// Registers a service, its checks and its sidecar. If one of them is refused, nothing changes.
     pub async fn add_service(
         &self,
         definition: ServiceDefinition,
         source: Source,
         replace_existing_checks: bool,
     ) -> Result<(), LocalError> {
-        for check in &definition.checks {
+        let of_sidecar = definition.sidecar.iter().flat_map(|sidecar| &sidecar.checks);
+        for check in definition.checks.iter().chain(of_sidecar) {
             self.permit(check, source)?;
         }
         let now = self.clock.now();
-        let id = Arc::clone(&definition.service.id);
         self.edit(|state| {
-            let edits = state.add_service(definition, source, replace_existing_checks, now)?;
-            state.unsynced.claim(&id, now);
+            let registered = state.services.values().map(|entry| (&*entry.row, true));
+            let services = with_sidecars(vec![definition], &self.sidecar_ports, registered)?;
+            // The sidecar may be refused after its service was added.
+            let mut before = (services.len() > 1).then(|| state.clone());
+            let mut edits = Vec::new();
+            for definition in services {
+                let id = Arc::clone(&definition.service.id);
+                let added = state.add_service(definition, source, replace_existing_checks, now);
+                if let Some(before) = before.take_if(|_| added.is_err()) {
+                    *state = before;
+                }
+                edits.extend(added?);
+                state.unsynced.claim(&id, now);
+            }
             Ok(edits)
         })
         .await
     }
 
-    /// Removes a service and its checks.
+    /// Removes a service, its checks and its sidecar.
     pub async fn remove_service(&self, id: &str) -> Result<(), LocalError> {
         self.edit(|state| state.remove_service(id)).await
     }
@@ -326,11 +342,14 @@ impl Local {
     /// function fails, nothing has changed.
     pub async fn reload(self: &Arc<Self>, new: &Reloadable) -> Result<(), LocalError> {
         let _paused = self.pause();
-        self.permit_files(new)?;
         let now = self.clock.now();
         // Do not wait until the changes are on disk. Definitions from configuration files are not
         // stored there, and a disk that hangs must not delay the other settings of a reload.
         self.change(|state| {
+            let entries = state.services.values();
+            let registered = entries.map(|entry| (&*entry.row, entry.source == Source::Api));
+            let new = &with_file_sidecars(new, &self.sidecar_ports, registered)?;
+            self.permit_files(new)?;
             let mut draft = state.clone();
             draft.rules.discard_output = new.discard_check_output;
             draft.set_node(self.template.row(new));
@@ -527,6 +546,8 @@ impl Local {
     /// Adds the stored definitions and those of the configuration files to the state. Does not wait
     /// until the resulting edits are on disk.
     fn fill(&self, files: &Reloadable, loaded: Loaded) -> Result<(), LocalError> {
+        let stored = loaded.services.iter().map(|definition| (&definition.service, true));
+        let files = &with_file_sidecars(files, &self.sidecar_ports, stored)?;
         self.permit_files(files)?;
         let now = self.clock.now();
         let wall_ms = self.clock.wall_ms();

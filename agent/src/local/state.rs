@@ -19,7 +19,7 @@ use model::acl::AgentTokens;
 use model::row::{NodeV1, Status};
 use tokio::time::Instant;
 
-use super::definition::{CheckDefinition, Probe, ServiceDefinition};
+use super::definition::{CheckDefinition, Probe, ServiceDefinition, sidecar_id};
 use super::entry::{CheckEntry, CheckJob, ServiceEntry, Source};
 use super::ids::{ById, fold};
 use super::new_check::{FIRST_RESULT_WAIT, RemovedResults, is_run};
@@ -31,9 +31,9 @@ use super::{LocalError, output};
 
 /// Maximum number of services on one agent, so that they cannot use too much memory. Real nodes
 /// have far fewer.
-pub(crate) const SERVICES_MAX: usize = 16_384;
+pub const SERVICES_MAX: usize = 16_384;
 /// Maximum number of checks on one agent.
-pub(crate) const CHECKS_MAX: usize = 65_536;
+pub const CHECKS_MAX: usize = 65_536;
 
 /// Settings of [`LocalState`].
 #[derive(Debug, Clone)]
@@ -181,7 +181,7 @@ impl LocalState {
         Ok(())
     }
 
-    /// Removes a service and its checks.
+    /// Removes a service, its checks and its sidecar.
     pub(crate) fn remove_service(&mut self, id: &str) -> Result<Vec<Edit>, LocalError> {
         let Some((id, entry)) = self.services.remove_entry(id) else {
             return Err(LocalError::UnknownService(id.to_owned()));
@@ -193,7 +193,11 @@ impl LocalState {
         let checks: Vec<Name> = self.checks_of(&id).map(|(id, _)| Arc::clone(id)).collect();
         let mut edits: Vec<Edit> =
             checks.iter().filter_map(|check| self.forget_check(check)).collect();
+        let sidecar = sidecar_id(&id);
         edits.push(Edit::DropService(id));
+        if self.services.get(sidecar.as_str()).is_some_and(|entry| entry.is_sidecar) {
+            edits.extend(self.remove_service(&sidecar)?);
+        }
         Ok(edits)
     }
 

@@ -2,7 +2,8 @@
 //! each check, in the file `local.redb`.
 //!
 //! The table `meta` holds the magic bytes and the version of the file. The tables `services`,
-//! `checks` and `ttl` (the statuses) map ids to records (see [`record`]).
+//! `checks` and `ttl` (the statuses) map ids to records (see [`record`]). The table `sidecars`
+//! holds only ids.
 //!
 //! Only one task writes, and it puts all queued changes into one commit. Queueing never waits:
 //! while the disk hangs or is full, the latest change of each row is kept in memory.
@@ -32,6 +33,9 @@ use crate::disk;
 
 const META: TableDefinition<&str, &[u8]> = TableDefinition::new("meta");
 const SERVICES: TableDefinition<&str, &[u8]> = TableDefinition::new("services");
+/// Ids of the services that are removed with another service, because they are its sidecar. A file
+/// need not have this table.
+const SIDECARS: TableDefinition<&str, ()> = TableDefinition::new("sidecars");
 const CHECKS: TableDefinition<&str, &[u8]> = TableDefinition::new("checks");
 /// Named after the TTL checks, whose statuses were the first in this table.
 const STATUSES: TableDefinition<&str, &[u8]> = TableDefinition::new("ttl");
@@ -286,10 +290,15 @@ impl OpenStore {
             .collect()
         };
         let mut loaded = Loaded::default();
+        let sidecars = match read.open_table(SIDECARS) {
+            Err(redb::TableError::TableDoesNotExist(_)) => None,
+            opened => Some(opened.map_err(|cause| failed(cause.into()))?),
+        };
         for (id, bytes) in table(SERVICES).map_err(failed)? {
-            loaded
-                .services
-                .push(decode(&bytes).map_err(|e| damaged(format!("service {id}: {e}")))?);
+            let service = decode(&bytes).map_err(|e| damaged(format!("service {id}: {e}")))?;
+            let row = sidecars.as_ref().map_or(Ok(None), |table| table.get(id.as_str()));
+            let is_sidecar = row.map_err(|cause| failed(cause.into()))?.is_some();
+            loaded.services.push(ServiceDefinition { is_sidecar, ..service });
         }
         for (id, bytes) in table(CHECKS).map_err(failed)? {
             loaded.checks.push(decode(&bytes).map_err(|e| damaged(format!("check {id}: {e}")))?);
@@ -422,6 +431,7 @@ fn put(database: &Database, changes: &Changes) -> Result<(), redb::Error> {
     let write = database.begin_write()?;
     {
         let mut services = write.open_table(SERVICES)?;
+        let mut sidecars = write.open_table(SIDECARS)?;
         let mut checks = write.open_table(CHECKS)?;
         let mut statuses = write.open_table(STATUSES)?;
         let is_new = |edit: Option<&Edit>| match edit {
@@ -432,6 +442,11 @@ fn put(database: &Database, changes: &Changes) -> Result<(), redb::Error> {
             put_version(&mut write.open_table(META)?, VERSION)?;
         }
         for (table, id, edit) in changes.rows() {
+            if matches!(edit, Some(Edit::PutService(definition)) if definition.is_sidecar) {
+                sidecars.insert(&**id, ())?;
+            } else if table == StoreTable::Services {
+                sidecars.remove(&**id)?;
+            }
             let table = match table {
                 StoreTable::Services => &mut services,
                 StoreTable::Checks => &mut checks,

@@ -65,6 +65,7 @@ pub(super) fn read(
         dns_tls: addresses.dns_tls.clone(),
         dns_https: addresses.dns_https.clone(),
         grpc_port: ports.grpc,
+        sidecar_ports: ports.sidecars.clone(),
         data_dir: node.data_dir.clone(),
         bootstrap: role.bootstrap == Bootstrap::Alone,
         bootstrap_expect: match role.bootstrap {
@@ -161,6 +162,7 @@ fn check_definitions(
         tree,
         &found.services,
         &found.checks,
+        &node.ports.sidecars,
         scripts.from_anywhere || scripts.from_files,
         node.data_dir.as_deref(),
         warnings,

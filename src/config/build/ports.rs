@@ -1,5 +1,7 @@
 //! `ports`: the ports on which the node listens.
 
+use agent::local::definition::SidecarPorts;
+
 use crate::config::tree::Tree;
 
 /// Ports of the node. `None` means that the listener is disabled.
@@ -14,6 +16,7 @@ pub(super) struct Ports {
     pub(super) server: u16,
     pub(super) serf_lan: u16,
     pub(super) serf_wan: Option<u16>,
+    pub(super) sidecars: SidecarPorts,
 }
 
 impl Ports {
@@ -30,6 +33,7 @@ impl Ports {
             server: required(tree, "ports.server", 8300)?,
             serf_lan: required(tree, "ports.serf_lan", 8301)?,
             serf_wan: optional(tree, "ports.serf_wan", 8302)?,
+            sidecars: sidecars(tree),
         };
         if tree.int("ports.grpc").is_some_and(|port| port > 0) {
             let text = "ports.grpc: the port is advertised, but nothing listens on it yet";
@@ -37,6 +41,15 @@ impl Ports {
         }
         Ok(ports)
     }
+}
+
+/// Reads the range of automatic ports for sidecars. 0 or a negative number disables it.
+fn sidecars(tree: &Tree) -> SidecarPorts {
+    let port = |path, default| {
+        let port = tree.int(path).unwrap_or(default);
+        (port > 0).then(|| u16::try_from(port).unwrap_or(u16::MAX))
+    };
+    Some(port("ports.sidecar_min_port", 21_000)?..=port("ports.sidecar_max_port", 21_255)?)
 }
 
 /// Reads the port of an optional listener. 0 or a negative number disables the listener.

@@ -9,8 +9,8 @@ async fn invalid_paths_and_methods_are_answered_as_by_go() {
     const NOT_API: &str =
         "Invalid URL path: if attempting to use the HTTP API, ensure the path starts with '/v1/'\n";
     const NO_ENDPOINT: &str = "Invalid URL path: not a recognized HTTP API endpoint\n";
-    const NO_MESH: &str = "Muster has no service mesh yet: intentions, sidecar services, gateways \
-                           and discovery chains are not supported\n";
+    const NO_MESH: &str = "Muster has no service mesh yet: intentions, gateways and discovery \
+                           chains are not supported\n";
     for (method, path, status, text) in [
         ("GET", "/v1/nope", 404, NO_ENDPOINT),
         ("GET", "/v1/acl/list", 404, NO_ENDPOINT),

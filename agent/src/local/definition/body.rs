@@ -13,6 +13,10 @@ impl ServiceDefinition {
     ///
     /// [`parse_api_service`]: super::parse_api_service
     pub fn to_api_body(&self) -> Value {
+        Value::Object(self.fields().0)
+    }
+
+    fn fields(&self) -> Body {
         let service = &self.service;
         let tagged = service.tagged_addresses.iter().map(|(key, address)| {
             (key.to_string(), json!({"Address": &*address.address, "Port": address.port}))
@@ -33,9 +37,16 @@ impl ServiceDefinition {
         let weights = &service.weights;
         body.put("Weights", json!({"Passing": weights.passing, "Warning": weights.warning}));
         body.flag("EnableTagOverride", service.enable_tag_override);
-        if service.connect_native {
-            body.put("Connect", json!({"Native": true}));
+        let mut connect = Body::default();
+        connect.flag("Native", service.connect_native);
+        if let Some(sidecar) = &self.sidecar {
+            let mut nested = sidecar.fields();
+            // Only the agent may set the id of a sidecar.
+            nested.0.retain(|name, _| name != "ID");
+            nested.text("Token", &sidecar.token);
+            connect.object("SidecarService", nested.0);
         }
+        body.object("Connect", connect.0);
         if let Some(locality) = &service.locality {
             body.put("Locality", json!({"Region": &*locality.region, "Zone": &*locality.zone}));
         }
@@ -43,7 +54,7 @@ impl ServiceDefinition {
             body.put::<Value>("Proxy", proxy);
         }
         body.list("Checks", self.checks.iter().map(CheckDefinition::to_api_body).collect());
-        Value::Object(body.0)
+        body
     }
 }
 

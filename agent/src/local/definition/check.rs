@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use model::Name;
-use model::api::input;
+use model::api::{input, sizes};
 use model::duration::GoDuration;
-use model::row::{CheckV1, Status};
+use model::row::{CheckV1, ServiceV1, Status};
 use serde_json::Value;
 
 use super::fields::{Dialect, Fault, Field, Fields, LocatedValue};
@@ -19,6 +19,8 @@ const DEREGISTER_MIN: Duration = Duration::from_secs(60);
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Default time limit of a program, and of the question to systemd.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
+/// Interval of the default TCP check of a sidecar.
+const SIDECAR_INTERVAL: GoDuration = GoDuration(10_000_000_000);
 
 // Lists the fields of a check. A check that is registered on its own has the same fields as a check
 // inside a service. Only the key of the id differs, so the field of the id is an argument.
@@ -150,15 +152,19 @@ pub fn file_check(value: &Value, warnings: &mut Vec<Remark>) -> Result<CheckDefi
 pub fn parse_api_check(body: &[u8]) -> Result<CheckDefinition, DefinitionError> {
     let value =
         input::first_value(body).map_err(|error| DefinitionError::Decode(error.to_string()))?;
-    let raw = RawCheck::read(LocatedValue::whole(&value), Dialect::Api, false)?;
+    let mut raw = RawCheck::read(LocatedValue::whole(&value), Dialect::Api, false)?;
     if raw.name.is_empty() {
         return Err(DefinitionError::Invalid("Missing check name".into()));
     }
     if status_of(&raw.status).is_none() {
         return Err(DefinitionError::Invalid("Bad check status".into()));
     }
-    raw.log_warnings();
-    Ok(raw.build(None).map_err(Fault::in_check)?)
+    let warnings = std::mem::take(&mut raw.warnings);
+    let definition = raw.build(None).map_err(Fault::in_check)?;
+    for Remark { pointer, text } in warnings {
+        tracing::warn!(check = %definition.check.name, "check definition: {pointer}: {text}");
+    }
+    Ok(definition)
 }
 
 /// Type of the checks that this agent creates for maintenance mode.
@@ -186,6 +192,28 @@ pub(crate) fn maintenance_check(id: &str, service: Option<&str>, reason: &str) -
     definition.check.timeout = "".into();
     definition.check.service_id = service.unwrap_or_default().into();
     definition
+}
+
+/// Returns the default checks of a sidecar: that it listens at `address`, and that the service with
+/// the id `parent` is healthy.
+pub(super) fn sidecar_checks(
+    sidecar: &ServiceV1,
+    address: String,
+    parent: &str,
+) -> Vec<CheckDefinition> {
+    let listening = RawCheck {
+        name: "Connect Sidecar Listening".to_owned(),
+        tcp: address,
+        interval: SIDECAR_INTERVAL,
+        ..RawCheck::default()
+    };
+    let aliasing = RawCheck {
+        name: format!("Connect Sidecar Aliasing {parent}"),
+        alias_service: parent.to_owned(),
+        ..RawCheck::default()
+    };
+    let owner = |position| Owner { id: &sidecar.id, name: &sidecar.name, position: Some(position) };
+    vec![listening.complete(Some(&owner(1))), aliasing.complete(Some(&owner(2)))]
 }
 
 /// Parses a status. An empty text means critical. Returns `None` if the status is invalid.
@@ -306,13 +334,6 @@ impl RawCheck {
         .collect()
     }
 
-    /// Logs the warnings of a check that is registered over HTTP.
-    pub(super) fn log_warnings(&self) {
-        for Remark { pointer, text } in &self.warnings {
-            tracing::warn!(check = %self.name, "check definition: {pointer}: {text}");
-        }
-    }
-
     pub(super) fn is_empty(&self) -> bool {
         *self == Self { pointer: self.pointer.clone(), ..Self::default() }
     }
@@ -350,10 +371,19 @@ impl RawCheck {
         if let Some(text) = self.broken_rule() {
             return Err(Fault::invalid(&self.pointer, text));
         }
+        let pointer = self.pointer.clone();
+        let definition = self.complete(owner);
+        sizes::check_health_check(&definition.check)
+            .map_err(|text| Fault::invalid(&pointer, text))?;
+        Ok(definition)
+    }
+
+    /// Completes a check that follows the rules.
+    fn complete(self, owner: Option<&Owner<'_>>) -> CheckDefinition {
         let (probe, kind) = self.probe();
         let mut definition = self.into_definition(owner, probe);
         definition.check.kind = kind.into();
-        Ok(definition)
+        definition
     }
 
     fn into_definition(self, owner: Option<&Owner<'_>>, probe: Probe) -> CheckDefinition {

@@ -4,7 +4,7 @@ use super::check::RawCheck;
 use super::{Database, Probe, ProbeTls};
 
 /// Host that is used if an address names no host.
-const THIS_MACHINE: &str = "127.0.0.1";
+pub(super) const THIS_MACHINE: &str = "127.0.0.1";
 
 /// Adds this machine as the host if an address has none, as in `:8080`. Go's dialer does the same.
 fn with_host(address: &str) -> String {

@@ -7,7 +7,10 @@ use model::Name;
 use model::api::input::InputError;
 use model::api::proxy;
 use model::duration::quote;
-use serde_json::Value;
+use model::row::ServiceV1;
+use serde_json::{Value, json};
+
+use super::kind::THIS_MACHINE;
 
 /// The `Proxy` object of a service.
 #[derive(Default)]
@@ -23,6 +26,7 @@ pub(super) struct ServiceProperties<'a> {
     pub(super) port: u16,
     pub(super) reachable: bool,
     pub(super) connect_native: bool,
+    pub(super) has_sidecar: bool,
 }
 
 impl Proxy {
@@ -33,6 +37,31 @@ impl Proxy {
         let value =
             json.as_deref().and_then(|json| serde_json::from_str(json).ok()).unwrap_or_default();
         Ok(Self { json, value })
+    }
+
+    /// Makes this the proxy of a service: sets the destination and the local service, unless the
+    /// definition names them.
+    pub(super) fn in_front_of(self, service: &ServiceV1) -> Result<Self, InputError> {
+        let mut defaults = vec![
+            ("DestinationServiceName", json!(&*service.name)),
+            ("DestinationServiceID", json!(&*service.id)),
+        ];
+        let has = |name| self.value.get(name).is_some();
+        let has_address = has("LocalServiceAddress") && has("LocalServicePort");
+        if !has_address && !has("LocalServiceSocketPath") {
+            if service.socket_path.is_empty() {
+                defaults.push(("LocalServiceAddress", json!(THIS_MACHINE)));
+                defaults.push(("LocalServicePort", json!(service.port)));
+            } else {
+                defaults.push(("LocalServiceSocketPath", json!(&*service.socket_path)));
+            }
+        }
+        // The normalised object has none of these keys with an empty value.
+        let mut proxy = self.value.as_object().cloned().unwrap_or_default();
+        for (name, value) in defaults {
+            proxy.entry(name).or_insert(value);
+        }
+        Self::read(&Value::Object(proxy))
     }
 
     pub(super) fn into_json(self) -> Option<Name> {
@@ -64,12 +93,18 @@ impl Proxy {
     /// has a message for the rule, uses Consul's wording.
     pub(super) fn broken_rules(&self, properties: &ServiceProperties<'_>) -> Vec<String> {
         match properties.kind {
-            "connect-proxy" => self.broken_as_sidecar(properties),
+            "connect-proxy" => self.broken_as_proxy(properties),
             "mesh-gateway" | "terminating-gateway" | "ingress-gateway" | "api-gateway" => {
                 let mut broken = Vec::new();
                 let needs_port = matches!(properties.kind, "mesh-gateway" | "terminating-gateway");
                 if needs_port && properties.port == 0 {
                     broken.push(format!("Port must be non-zero for a {}", properties.kind));
+                }
+                if properties.has_sidecar {
+                    broken.push(format!(
+                        "A {} cannot have a sidecar service defined",
+                        properties.kind
+                    ));
                 }
                 if self.names_service() {
                     broken.push(format!(
@@ -83,7 +118,7 @@ impl Proxy {
         }
     }
 
-    fn broken_as_sidecar(&self, properties: &ServiceProperties<'_>) -> Vec<String> {
+    fn broken_as_proxy(&self, properties: &ServiceProperties<'_>) -> Vec<String> {
         let destination = self.text("DestinationServiceName");
         let rules = [
             (

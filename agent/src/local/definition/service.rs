@@ -5,14 +5,15 @@ use std::net::IpAddr;
 
 use model::Name;
 use model::api::input::{self, InputError};
-use model::api::metadata::{self, Reserved};
+use model::api::{metadata, sizes};
 use model::duration::quote;
 use model::row::{LocalityV1, NameMap, ServiceAddressV1, ServiceV1, WeightsV1};
 use serde_json::Value;
 
 use super::check::{Owner, RawCheck, status_of};
+use super::connect::Connect;
 use super::fields::{Dialect, Fault, Field, Fields, LocatedValue};
-use super::{CheckDefinition, DefinitionError, Remark, ServiceDefinition, proxy};
+use super::{CheckDefinition, DefinitionError, Remark, ServiceDefinition, proxy, sidecar};
 
 const SERVICE: &[Field] = &[
     Field("ID", &["id"], &[]),
@@ -38,16 +39,15 @@ const WEIGHTS: &[Field] =
     &[Field("Passing", &["passing"], &[]), Field("Warning", &["warning"], &[])];
 const LOCALITY: &[Field] = &[Field("Region", &["region"], &[]), Field("Zone", &["zone"], &[])];
 
+/// Maximum number of warnings that one registration over HTTP writes to the log.
+const WARNINGS_LOGGED_MAX: usize = 20;
+
 /// Reads a service from a configuration file.
 pub fn file_service(
     value: &Value,
     warnings: &mut Vec<Remark>,
 ) -> Result<ServiceDefinition, Remark> {
-    let mut raw = RawService::read(LocatedValue::whole(value), Dialect::File)?;
-    warnings.append(&mut raw.warnings);
-    for check in &mut raw.checks {
-        warnings.append(&mut check.warnings);
-    }
+    let raw = RawService::read(LocatedValue::whole(value), Dialect::File, false, warnings)?;
     let token = raw.token.clone();
     let mut definition = raw.build(Dialect::File)?;
     definition.token = token;
@@ -68,48 +68,57 @@ pub fn file_service_id(value: &Value) -> String {
 }
 
 /// Parses the body of `/v1/agent/service/register`. Ignores a token in the body, because only the
-/// token of the request counts.
+/// token of the request counts. A sidecar may have a token of its own.
 pub fn parse_api_service(body: &[u8]) -> Result<ServiceDefinition, DefinitionError> {
     let value =
         input::first_value(body).map_err(|error| DefinitionError::Decode(error.to_string()))?;
-    let raw = RawService::read(LocatedValue::whole(&value), Dialect::Api)?;
-    for Remark { pointer, text } in &raw.warnings {
-        tracing::warn!(service = %raw.name, "service definition: {pointer}: {text}");
+    let mut warnings = Vec::new();
+    let raw = RawService::read(LocatedValue::whole(&value), Dialect::Api, false, &mut warnings)?;
+    let definition = raw.build(Dialect::Api)?;
+    for Remark { pointer, text } in warnings.iter().take(WARNINGS_LOGGED_MAX) {
+        tracing::warn!(service = %definition.service.name, "service definition: {pointer}: {text}");
     }
-    for check in &raw.checks {
-        check.log_warnings();
-    }
-    Ok(raw.build(Dialect::Api)?)
+    Ok(definition)
 }
 
 /// Fields of a service before they are validated.
-struct RawService {
-    id: String,
-    name: String,
-    kind: String,
-    tags: Vec<Name>,
-    address: String,
+pub(super) struct RawService {
+    /// JSON pointer to the service in its definition. Empty, except for a sidecar.
+    pub(super) pointer: String,
+    pub(super) id: String,
+    pub(super) name: String,
+    pub(super) kind: String,
+    pub(super) tags: Vec<Name>,
+    pub(super) address: String,
     port: u16,
     socket_path: String,
     tagged_addresses: BTreeMap<Name, ServiceAddressV1>,
-    meta: NameMap,
+    pub(super) meta: NameMap,
     weights: Option<(i64, i64)>,
-    token: String,
+    pub(super) token: String,
     enable_tag_override: bool,
-    locality: Option<LocalityV1>,
-    proxy: proxy::Proxy,
+    pub(super) locality: Option<LocalityV1>,
+    pub(super) proxy: proxy::Proxy,
     connect_native: bool,
-    sidecar: bool,
+    is_sidecar: bool,
+    /// True if the service defines a sidecar, even if it is a sidecar itself.
+    has_sidecar: bool,
+    sidecar: Option<Box<RawService>>,
     checks: Vec<RawCheck>,
-    /// Warnings about values that are accepted but probably not intended.
-    warnings: Vec<Remark>,
 }
 
 impl RawService {
-    fn read(from: LocatedValue<'_>, dialect: Dialect) -> Result<Self, Fault> {
+    /// Reads a service. `warnings` gets the values that are accepted but probably not intended.
+    fn read(
+        from: LocatedValue<'_>,
+        dialect: Dialect,
+        is_sidecar: bool,
+        warnings: &mut Vec<Remark>,
+    ) -> Result<Self, Fault> {
         let fields = Fields::read(from, SERVICE, dialect, "ServiceDefinition")?;
-        let (connect_native, sidecar) = read_connect(&fields)?;
-        Ok(Self {
+        let mut connect = Connect::read(&fields, dialect)?;
+        let mut service = Self {
+            pointer: fields.pointer().to_owned(),
             id: fields.word("ID")?,
             name: fields.word("Name")?,
             kind: fields.word("Kind")?,
@@ -141,15 +150,25 @@ impl RawService {
                 }
             },
             proxy: read_proxy(&fields, dialect)?,
-            connect_native,
-            sidecar,
+            connect_native: connect.native,
+            is_sidecar,
+            has_sidecar: connect.sidecar.is_some(),
+            sidecar: None,
             checks: read_checks(&fields, dialect)?,
-            warnings: doubts(&fields)?,
-        })
+        };
+        warnings.extend(doubts(&fields)?);
+        warnings.append(&mut connect.warnings);
+        for check in &mut service.checks {
+            warnings.append(&mut check.warnings);
+        }
+        if let Some(given) = connect.sidecar.filter(|_| !is_sidecar) {
+            service.sidecar = Some(Box::new(Self::read(given, dialect, true, warnings)?));
+        }
+        Ok(service)
     }
 
     /// Validates and completes the service, in Consul's order.
-    fn build(self, dialect: Dialect) -> Result<ServiceDefinition, Fault> {
+    pub(super) fn build(self, dialect: Dialect) -> Result<ServiceDefinition, Fault> {
         let invalid = |text: String| Err(Fault::invalid("", text));
         if self.name.is_empty() {
             return invalid("Missing service name".into());
@@ -161,7 +180,7 @@ impl RawService {
             Ok(weights) => weights,
             Err(text) => return invalid(format!("Invalid Weights: {text}")),
         };
-        if let Err(text) = check_meta(&self.meta, &self.kind) {
+        if let Err(text) = metadata::validate_service(&self.meta, &self.kind) {
             return invalid(format!("Invalid Service Meta: {text}"));
         }
         match (self.broken_rules().as_slice(), dialect) {
@@ -177,19 +196,12 @@ impl RawService {
             }
         }
         let id: Name = if self.id.is_empty() { self.name.as_str() } else { &self.id }.into();
-        let checks = build_checks(self.checks, &id, &self.name, dialect)?;
-        if self.sidecar {
-            return invalid(
-                "Invalid SidecarService: sidecar services are not supported yet in this release"
-                    .into(),
-            );
-        }
         let mut tagged_addresses = self.tagged_addresses;
-        add_tagged(&mut tagged_addresses, &self.address, self.port);
-        if let Err(text) = check_families(&tagged_addresses) {
-            let error = DefinitionError::Internal(text);
-            return Err(Fault { pointer: String::new(), error });
+        // A sidecar gets these addresses when its port is known.
+        if !self.is_sidecar {
+            add_tagged(&mut tagged_addresses, &self.address, self.port);
         }
+        let families = check_families(&tagged_addresses);
         let service = ServiceV1 {
             node: "".into(),
             id,
@@ -208,12 +220,22 @@ impl RawService {
             locality: self.locality.map(Box::new),
             ..ServiceV1::default()
         };
-        Ok(ServiceDefinition { service, checks, token: String::new() })
+        sizes::check_service(&service).map_err(|text| Fault::invalid("", text))?;
+        let checks = build_checks(self.checks, &service.id, &service.name, dialect)?;
+        let sidecar = self.sidecar.map(|raw| sidecar::build(*raw, &service, dialect));
+        let sidecar = sidecar.transpose()?.map(Box::new);
+        if let Err(text) = families {
+            let error = DefinitionError::Internal(text);
+            return Err(Fault { pointer: String::new(), error });
+        }
+        let (token, is_sidecar) = (String::new(), self.is_sidecar);
+        Ok(ServiceDefinition { service, checks, token, sidecar, is_sidecar })
     }
 
-    /// Returns the violated rules about the kind, the proxy and the locality.
+    /// Returns the violated rules about the kind, the proxy, the sidecar and the locality.
     fn broken_rules(&self) -> Vec<String> {
-        let reachable = self.port != 0 || !self.socket_path.is_empty();
+        // A sidecar without a port gets one from the agent.
+        let reachable = self.is_sidecar || self.port != 0 || !self.socket_path.is_empty();
         let mut broken = Vec::new();
         if self.locality.as_ref().is_some_and(|l| l.region.is_empty() && !l.zone.is_empty()) {
             broken.push("zone cannot be set without region".to_owned());
@@ -226,8 +248,18 @@ impl RawService {
             port: self.port,
             reachable,
             connect_native: self.connect_native,
+            has_sidecar: self.has_sidecar,
         };
         broken.extend(self.proxy.broken_rules(&properties));
+        if let Some(sidecar) = &self.sidecar {
+            if !sidecar.id.is_empty() {
+                let text = "A SidecarService cannot specify an ID as this is managed by the agent";
+                broken.push(text.to_owned());
+            }
+            if sidecar.has_sidecar {
+                broken.push("A SidecarService cannot have a nested SidecarService".to_owned());
+            }
+        }
         broken
     }
 }
@@ -248,21 +280,6 @@ fn doubts(fields: &Fields<'_>) -> Result<Vec<Remark>, Fault> {
         ));
     }
     Ok(doubts)
-}
-
-fn read_connect(fields: &Fields<'_>) -> Result<(bool, bool), Fault> {
-    let (mut native, mut sidecar) = (false, false);
-    // Ignore unknown keys. Consul does so in `connect`, but nowhere else.
-    for (key, LocatedValue { value, .. }) in fields.map("Connect")? {
-        if key.eq_ignore_ascii_case("native") {
-            native = value.as_bool().unwrap_or(native);
-        } else if key.eq_ignore_ascii_case("sidecarservice")
-            || key.eq_ignore_ascii_case("sidecar_service")
-        {
-            sidecar = !value.is_null();
-        }
-    }
-    Ok((native, sidecar))
 }
 
 fn read_proxy(fields: &Fields<'_>, dialect: Dialect) -> Result<proxy::Proxy, Fault> {
@@ -415,14 +432,9 @@ fn weights(given: Option<(i64, i64)>) -> Result<WeightsV1, &'static str> {
     }
 }
 
-fn check_meta(meta: &NameMap, kind: &str) -> Result<(), String> {
-    let reserved = if kind == "mesh-gateway" { Reserved::MeshGateway } else { Reserved::Refused };
-    metadata::validate(meta.iter().map(|(key, value)| (&**key, &**value)), reserved)
-}
-
 /// Adds the service's own address as a tagged address for the LAN and the WAN, for example as
 /// `lan_ipv4` and `wan_ipv4`. Keeps tagged addresses that the definition sets.
-fn add_tagged(tagged: &mut BTreeMap<Name, ServiceAddressV1>, address: &str, port: u16) {
+pub(super) fn add_tagged(tagged: &mut BTreeMap<Name, ServiceAddressV1>, address: &str, port: u16) {
     let Ok(ip) = address.parse::<IpAddr>() else { return };
     let keys = if ip.is_ipv4() { ["lan_ipv4", "wan_ipv4"] } else { ["lan_ipv6", "wan_ipv6"] };
     for key in keys {

@@ -156,10 +156,6 @@ fn rules_of_services_are_checked_in_consuls_order() {
         ),
         (r#"{"Name":"x","Checks":[{}]}"#, "Invalid check: TTL must be > 0 for TTL checks".into()),
         (
-            r#"{"Name":"x","Connect":{"sidecar_service":{}}}"#,
-            "Invalid SidecarService: sidecar services are not supported yet in this release".into(),
-        ),
-        (
             r#"{"Name":"x","TaggedAddresses":{"wan_ipv6":{"Address":"10.0.0.1"}}}"#,
             "Service tagged address \"wan_ipv6\" must be a valid ipv6 address".into(),
         ),
@@ -510,6 +506,14 @@ fn unlikely_values_in_files_cause_warnings() {
             vec![("/address", "write the port under \"port\"")],
         ),
         (json!({"name": "a", "address": "::1"}), vec![]),
+        (
+            json!({"name": "a", "connect": {"native": "true"}}),
+            vec![("/connect/native", "ignored: expected true or false, got a string")],
+        ),
+        (
+            json!({"name": "a", "connect": {"sidecar": {}}}),
+            vec![("/connect/sidecar", "ignored: unknown key")],
+        ),
         (
             json!({"name": "a", "checks": [{"tcp": "localhost", "interval": "100ms"},
                 {"http": "localhost/health", "interval": "10s",

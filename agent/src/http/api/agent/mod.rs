@@ -109,6 +109,7 @@ impl From<LocalError> for ApiError {
             | LocalError::ScriptsDisabledRemote
             | LocalError::ScriptsDisabled
             | LocalError::Full { .. }
+            | LocalError::NoPort(_)
             | LocalError::File { .. }
             | LocalError::Store(_)
             | LocalError::Stopping => ApiError::Internal(text),

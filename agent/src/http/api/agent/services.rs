@@ -9,7 +9,7 @@ use model::filter::{self as filters, ServiceRecord};
 use tokio::time::Instant;
 
 use super::{Permission, enable, filter, hash, json, keeps, open, permission, with};
-use crate::http::call::Call;
+use crate::http::call::{Call, CallToken};
 use crate::http::error::ApiError;
 use crate::http::response::ApiResponse;
 use crate::http::{Route, options};
@@ -88,13 +88,20 @@ async fn changes_before(changed: &mut tokio::sync::watch::Receiver<u64>, at: Ins
     matches!(tokio::time::timeout_at(at, changed.changed()).await, Ok(Ok(())))
 }
 
-async fn register(local: Arc<Local>, call: Call) -> Result<ApiResponse, ApiError> {
+async fn register(local: Arc<Local>, mut call: Call) -> Result<ApiResponse, ApiError> {
     open(&call)?;
     let mut definition = parse_api_service(&call.bytes()?)?;
     permission::to_register(&local, &call, &definition.service).await?;
     definition.token = call.sent_token().to_owned();
     for check in &mut definition.checks {
         check.token.clone_from(&definition.token);
+    }
+    // Permissions do not depend on the port that the sidecar will get.
+    if let Some(sidecar) = definition.completed_sidecar(0) {
+        if !sidecar.token.is_empty() {
+            call.token = CallToken { secret: sidecar.token.as_str().into(), is_default: false };
+        }
+        permission::to_register(&local, &call, &sidecar).await?;
     }
     // Some clients register their services again every few seconds. Log the warning only for the
     // first registration.
