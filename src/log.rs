@@ -3,7 +3,7 @@
 //!
 //! The lines go to stdout. They can also go to a file ([`file`](mod@file)) and to syslog
 //! ([`syslog`]), through queues ([`queue`]) and threads ([`outputs`]), so that logging never waits for
-//! a disk.
+//! a disk. Each event is one line: the formatters escape control characters for all outputs.
 
 mod file;
 mod monitor;
@@ -31,6 +31,7 @@ pub(crate) use self::monitor::Log;
 pub(crate) use self::outputs::OutputSettings;
 use self::outputs::{LogWriter, Outputs};
 pub(crate) use self::syslog::Facility;
+use crate::escape;
 
 /// Our own crates, whose events are logged in more detail than those of libraries.
 const CRATES: [&str; 9] =
@@ -137,9 +138,7 @@ impl Visit for Fields {
     }
 
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
-        // Escape line breaks, so that an event stays on one line.
-        let text = format!("{value:?}").replace('\n', "\\n");
-        self.record_str_plain(field, &text);
+        self.record_str_plain(field, &format!("{value:?}"));
     }
 }
 
@@ -199,8 +198,8 @@ where
             "{} {level} {}: {}{colon}{}",
             timestamp(),
             module_of(event.metadata().target()),
-            fields.message,
-            fields.rest
+            escape::text(&fields.message),
+            escape::text(&fields.rest)
         )
     }
 }
@@ -228,17 +227,17 @@ where
 
 /// Formats an error as a line of the JSON log. Used for the error with which the process ends.
 pub(crate) fn json_error(text: &str) -> String {
-    object("error", text, "agent", Map::new()).to_string()
+    object("error", text, "agent", Map::new())
 }
 
-/// Builds a log entry: the four keys that every entry has, then one for each field.
-fn object(level: &str, message: &str, module: &str, fields: Map<String, Value>) -> Value {
+/// Formats a log entry as JSON: the four keys that every entry has, then one for each field.
+fn object(level: &str, message: &str, module: &str, fields: Map<String, Value>) -> String {
     let mut entry = Map::new();
     let head = [("@level", level), ("@message", message), ("@module", module)];
     entry.extend(head.map(|(name, text)| (name.to_owned(), text.into())));
     entry.insert("@timestamp".to_owned(), timestamp().into());
     entry.extend(fields);
-    Value::Object(entry)
+    escape::json(&Value::Object(entry).to_string()).into_owned()
 }
 
 /// The fields of an event as members of a JSON object. Numbers and booleans keep their type.
@@ -315,6 +314,25 @@ mod tests {
         fn make_writer(&'a self) -> Self {
             self.clone()
         }
+    }
+
+    #[test]
+    fn names_cannot_forge_lines_or_control_the_terminal() {
+        let (text, json) = (Kept::default(), Kept::default());
+        let layers = tracing_subscriber::registry()
+            .with(tracing_subscriber::fmt::layer().with_writer(text.clone()).event_format(Lines))
+            .with(tracing_subscriber::fmt::layer().with_writer(json.clone()).event_format(Json));
+        let name = "a\x1b\r\u{9b}\u{202e}";
+        tracing::subscriber::with_default(layers, || {
+            tracing::warn!(plain = name, shown = %name, "{name}\nb");
+        });
+        let [text, json] =
+            [text, json].map(|kept| String::from_utf8(rt::lock(&kept.0).clone()).expect("UTF-8"));
+        let shown = r"a\u{1b}\r\u{9b}\u{202e}";
+        let wanted = format!("muster.log: {shown}\\nb: plain={shown} shown={shown}\n");
+        assert_eq!(without_head(&text), wanted);
+        assert!(json.is_ascii(), "{json}");
+        assert_eq!(serde_json::from_str::<Value>(&json).expect("JSON")["shown"], name);
     }
 
     #[test]

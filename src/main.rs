@@ -5,6 +5,7 @@ mod auto_encrypt;
 mod child;
 mod cli;
 mod config;
+mod escape;
 mod log;
 mod metrics;
 mod notify;

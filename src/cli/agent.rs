@@ -1,6 +1,5 @@
 //! `agent`: reads the settings and runs the agent process.
 
-use std::fmt::Write as _;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
@@ -147,17 +146,13 @@ pub(super) fn logs_json(args: &[String]) -> bool {
 
 /// Prints the addresses of a started agent, and commands to try.
 pub(crate) fn banner(lines: &[(String, String)], hints: &[String]) {
-    let mut text = "==> Muster agent running!\n".to_owned();
+    let mut text = vec!["==> Muster agent running!".to_owned()];
     let width = lines.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
-    for (name, value) in lines {
-        let _ = writeln!(text, "    {name:>width$}: {value}");
-    }
+    text.extend(lines.iter().map(|(name, value)| format!("    {name:>width$}: {value}")));
     if !hints.is_empty() {
-        text.push_str("\n==> Try:\n");
-        for hint in hints {
-            let _ = writeln!(text, "    {hint}");
-        }
+        text.extend(["", "==> Try:"].map(str::to_owned));
+        text.extend(hints.iter().map(|hint| format!("    {hint}")));
     }
-    text.push_str("\n==> Log data will now stream in as it occurs:\n\n");
-    out::notice(&text);
+    text.extend(["", "==> Log data will now stream in as it occurs:", ""].map(str::to_owned));
+    out::notice(text);
 }

@@ -118,7 +118,7 @@ fn nodes(given: &Given) -> Done {
         }
         rows.push(row);
     }
-    out::line(out::table(&rows));
+    out::lines(out::table(&rows));
     Ok(())
 }
 
@@ -187,6 +187,6 @@ fn services(given: &Given) -> Done {
             vec![name, tags.join(",")]
         })
         .collect();
-    out::line(out::table_with_gap(&rows, TAGS_GAP));
+    out::lines(out::table_with_gap(&rows, TAGS_GAP));
     Ok(())
 }

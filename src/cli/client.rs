@@ -373,7 +373,8 @@ fn root(error: &reqwest::Error) -> &dyn std::error::Error {
 impl AgentResponse {
     /// Returns the agent's error text in the wording of Consul's Go client.
     pub(super) fn refusal(&self) -> String {
-        let text = String::from_utf8_lossy(&self.body);
+        // A list of errors has a line for each, but a command prints its error as one line.
+        let text = String::from_utf8_lossy(&self.body).replace("\n\t* ", " * ");
         format!("Unexpected response code: {} ({})", self.status.as_u16(), text.trim())
     }
 }

@@ -178,7 +178,7 @@ fn exported(given: &Given) -> Done {
         return Ok(());
     }
     if format == "json" {
-        out::line(pretty_json(&list));
+        out::json(pretty_json(&list));
         return Ok(());
     }
     let mut rows = vec![vec!["Service".to_owned(), "Consumer".to_owned()]];
@@ -186,7 +186,7 @@ fn exported(given: &Given) -> Done {
         let peers = consumers.peers.iter();
         rows.extend(peers.map(|peer| vec![service.clone(), format!("Peer: {peer}")]));
     }
-    out::line(out::table(&rows));
+    out::lines(out::table(&rows));
     Ok(())
 }
 

@@ -9,6 +9,7 @@ use serde::Deserialize;
 use super::client::{self, Agent, parse};
 use super::flags::{Flag, Given, Kind, flag};
 use super::{Command, Done, Failure, out, tree};
+use crate::escape;
 
 static GET: &[Flag] = &[
     flag("base64", Kind::Bool, "Print the value in base64."),
@@ -91,7 +92,7 @@ impl Entry {
     fn print(&self, base64: bool, detailed: bool, prefix: &[u8]) -> Done {
         let value = self.value(base64)?;
         if !detailed {
-            out::bytes(&[prefix, &value, b"\n"].concat());
+            out::raw(&[prefix, &value, b"\n"].concat());
             return Ok(());
         }
         let session = self.session.as_deref().unwrap_or("-");
@@ -107,7 +108,7 @@ impl Entry {
         }
         // Like Consul, print no spaces after the label if the value is empty.
         let name: &[u8] = if value.is_empty() { b"Value" } else { b"Value            " };
-        out::bytes(&[name, &value, b"\n"].concat());
+        out::raw(&[name, &value, b"\n"].concat());
         Ok(())
     }
 }
@@ -161,7 +162,8 @@ fn get(given: &Given) -> Done {
             if detailed && !std::mem::take(&mut first) {
                 out::line("");
             }
-            entry.print(base64, detailed, format!("{}:", entry.key).as_bytes())?;
+            let prefix = format!("{}:", escape::except_tabs(&entry.key));
+            entry.print(base64, detailed, prefix.as_bytes())?;
             out::written()
         });
     }
@@ -188,8 +190,7 @@ fn list_keys(given: &Given, agent: &Agent, prefix: &str) -> Done {
         StatusCode::NOT_FOUND => Vec::new(),
         _ => return Err(not_answered(answer.refusal())),
     };
-    let lines: String = keys.into_iter().flat_map(|key| [key, "\n".to_owned()]).collect();
-    out::bytes(lines.as_bytes());
+    out::lines(keys);
     Ok(())
 }
 

@@ -91,10 +91,11 @@ fn list(agent: &Agent) -> Done {
         .get("/v1/agent/checks", &[])
         .map_err(|error| Failure::Verbatim(format!("Error getting checks: {error}")))?;
     for (id, Check { node, notes, service_id }) in checks {
+        let reason = format!("  Reason: {notes}");
         if id == "_node_maintenance" {
-            out::line(format!("Node:\n  Name:   {node}\n  Reason: {notes}\n"));
+            out::lines(["Node:", &format!("  Name:   {node}"), &reason, ""]);
         } else if id.starts_with("_service_maintenance:") {
-            out::line(format!("Service:\n  ID:     {service_id}\n  Reason: {notes}\n"));
+            out::lines(["Service:", &format!("  ID:     {service_id}"), &reason, ""]);
         }
     }
     Ok(())

@@ -148,14 +148,19 @@ fn debug(given: &Given, wanted: Option<&Regex>) -> Done {
     if rows.len() == 1 {
         return Err(Failure::Code(2));
     }
-    out::line(out::table(&rows));
+    out::lines(out::table(&rows));
     Ok(())
 }
 
 fn run(given: &Given) -> Done {
     no_arguments(given)?;
     let wanted = given.get("status").map(Regex::new).transpose();
-    let wanted = wanted.map_err(|error| format!("Failed to compile status regexp: {error}"))?;
+    let wanted = wanted.map_err(|error| {
+        // The last line of the error has the cause. The others repeat the expression.
+        let error = error.to_string();
+        let cause = error.lines().last().unwrap_or_default().trim_start_matches("error: ");
+        format!("Failed to compile status regexp: {cause}")
+    })?;
     if given.is("debug") {
         return debug(given, wanted.as_ref());
     }
@@ -178,7 +183,7 @@ fn run(given: &Given) -> Done {
     let detailed = given.is("detailed");
     let mut rows = vec![header(detailed)];
     rows.extend(members.iter().map(|member| row(member, detailed)));
-    out::line(out::table(&rows));
+    out::lines(out::table(&rows));
     Ok(())
 }
 

@@ -54,7 +54,7 @@ use crate::log;
 pub(crate) enum Failure {
     /// Printed to stderr as `error: …`; exit code 1.
     Message(String),
-    /// Printed to stderr as it is, in Consul's wording, which scripts may match; exit code 1.
+    /// Printed to stderr without a prefix, in Consul's wording, which scripts may match; exit code 1.
     Verbatim(String),
     /// Exit code without a message.
     Code(u8),
@@ -129,7 +129,7 @@ pub(crate) fn run(args: &[String]) -> ExitCode {
             return finish(version::run(&Given::default()));
         }
         Some("-h" | "--help" | "-help" | "help") => {
-            out::line(overview(&commands, ""));
+            out::lines(overview(&commands, ""));
             return finish(Ok(()));
         }
         Some("-autocomplete-install" | "--autocomplete-install") => {
@@ -150,21 +150,21 @@ pub(crate) fn run(args: &[String]) -> ExitCode {
         }
         if commands.iter().any(|command| in_group(command, &name)) {
             if args[count..].iter().any(|arg| asks_for_help(arg)) {
-                out::line(overview(&commands, &name));
+                out::lines(overview(&commands, &name));
                 return finish(Ok(()));
             }
             // Print the help to stderr, because a script expects a value on stdout.
-            out::error(match words.get(count) {
-                Some(word) => unknown(&commands, &format!("{name} "), word),
-                None => overview(&commands, &name),
-            });
+            match words.get(count) {
+                Some(word) => out::error(unknown(&commands, &format!("{name} "), word)),
+                None => out::errors(overview(&commands, &name)),
+            }
             return ExitCode::from(1);
         }
     }
-    out::error(match words.first() {
-        Some(word) => unknown(&commands, "", word),
-        None => overview(&commands, ""),
-    });
+    match words.first() {
+        Some(word) => out::error(unknown(&commands, "", word)),
+        None => out::errors(overview(&commands, "")),
+    }
     ExitCode::from(127)
 }
 
@@ -237,7 +237,7 @@ fn asks_for_help(arg: &str) -> bool {
 
 fn help(command: &Command, groups: &[(&str, Vec<Flag>)]) -> ExitCode {
     let line = format!("muster {} [options] {}", command.name, command.arguments);
-    out::line(flags::usage(line.trim_end(), command.summary, groups));
+    out::lines(flags::usage(line.trim_end(), command.summary, groups).split('\n'));
     finish(Ok(()))
 }
 
@@ -261,20 +261,19 @@ fn first_line(text: &str) -> String {
     text.lines().next().unwrap_or_default().to_owned()
 }
 
-/// Returns the list of all commands, or of those in one group.
-fn overview(commands: &[Command], group: &str) -> String {
-    let mut text = format!(
-        "Usage: muster {}<command> [options] [arguments]\n\nCommands:\n",
-        if group.is_empty() { String::new() } else { format!("{group} ") }
-    );
+/// Returns the lines that list all commands, or those in one group.
+fn overview(commands: &[Command], group: &str) -> Vec<String> {
+    let prefix = if group.is_empty() { String::new() } else { format!("{group} ") };
+    let usage = format!("Usage: muster {prefix}<command> [options] [arguments]");
     let rows: Vec<Vec<String>> = commands
         .iter()
         .filter(|command| group.is_empty() || in_group(command, group))
-        .map(|command| vec![format!("  {}", command.name), first_line(command.summary)])
+        .map(|command| vec![command.name.to_owned(), first_line(command.summary)])
         .collect();
-    text.push_str(&out::table(&rows));
-    text.push_str("\n\nEvery command takes -help.");
-    text
+    let mut lines = vec![usage, String::new(), "Commands:".to_owned()];
+    lines.extend(out::table(&rows).iter().map(|row| format!("  {row}")));
+    lines.extend([String::new(), "Every command takes -help.".to_owned()]);
+    lines
 }
 
 /// Fails if there are arguments after the flags.

@@ -27,8 +27,13 @@ Exit code: 0 after an interrupt, 1 if the agent ended the connection.",
 };
 
 /// Message at the end of the log, in Consul's wording.
-const ENDED: &str = "Remote side ended the monitor! This usually means that the\nremote side has \
-                     exited or crashed.";
+const ENDED: [&str; 2] = [
+    "Remote side ended the monitor! This usually means that the",
+    "remote side has exited or crashed.",
+];
+
+/// Longest line that is kept until its end has arrived, in bytes.
+const LINE_BYTES_MAX: usize = 1 << 20;
 
 fn run(given: &Given) -> Done {
     no_arguments(given)?;
@@ -50,14 +55,24 @@ async fn follow(agent: &Agent, given: &Given) -> Done {
     };
     let mut log =
         started.map_err(|error| Failure::Verbatim(format!("Error starting monitor: {error}")))?;
+    let mut received = Vec::new();
     loop {
         let part = tokio::select! {
             biased;
             listening = &mut interrupted => return listening.map_err(Failure::Message),
             part = log.chunk() => part,
         };
-        let Ok(Some(lines)) = part else { return Err(Failure::Verbatim(ENDED.to_owned())) };
-        out::bytes(&lines);
+        let Ok(Some(part)) = part else {
+            out::errors(ENDED);
+            return Err(Failure::Code(1));
+        };
+        // Escape the log here too, because not every agent does. This needs whole lines.
+        received.extend_from_slice(&part);
+        let lines = out::take_lines(&mut received, LINE_BYTES_MAX);
+        match given.is("log-json") {
+            true => out::json(lines),
+            false => out::lines(lines.lines()),
+        }
         out::written()?;
     }
 }

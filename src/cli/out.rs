@@ -3,11 +3,15 @@
 //! Commands print without checking for errors. The first failed write is remembered. When the
 //! command has ended, [`written`] turns the failure into the exit code. So no command can forget
 //! the check.
+//!
+//! All text is escaped ([`escape`]), so a command can print any name as it is. A line break in a
+//! text is escaped too: [`lines`] prints several lines. Only [`raw`] and [`Stdout`] change nothing.
 
 use std::io::{self, Write};
 use std::sync::OnceLock;
 
 use super::{Done, Failure};
+use crate::escape;
 
 /// The error of the first failed write to stdout. After this error, nothing more is written.
 static FAILED: OnceLock<io::Error> = OnceLock::new();
@@ -52,63 +56,99 @@ pub(crate) fn written() -> Done {
     }
 }
 
-/// Prints a line to stdout.
+/// Prints a text as one line to stdout.
 pub(crate) fn line(text: impl AsRef<str>) {
-    bytes(format!("{}\n", text.as_ref()).as_bytes());
+    lines([text]);
 }
 
-/// Writes bytes to stdout unchanged.
-pub(crate) fn bytes(bytes: &[u8]) {
+/// Prints each text as one line to stdout.
+pub(crate) fn lines(texts: impl IntoIterator<Item: AsRef<str>>) {
+    raw(joined(texts).as_bytes());
+}
+
+/// Prints JSON to stdout, and ends its last line.
+pub(crate) fn json(json: impl AsRef<[u8]>) {
+    let json = String::from_utf8_lossy(json.as_ref());
+    let end = if json.is_empty() || json.ends_with('\n') { "" } else { "\n" };
+    raw(format!("{}{end}", escape::json(&json)).as_bytes());
+}
+
+/// Writes bytes to stdout unchanged. Only for values of keys, and for text that no user chooses.
+pub(crate) fn raw(bytes: &[u8]) {
     // `Stdout` remembers the error in `FAILED`, so ignore it here.
     let _ = Stdout.write_all(bytes);
 }
 
-/// Prints to stdout and ignores errors, because an agent must keep running when its terminal is
+/// Like [`lines`], but ignores errors, because an agent must keep running when its terminal is
 /// closed.
-pub(crate) fn notice(text: &str) {
-    let _ = io::stdout().lock().write_all(text.as_bytes());
+pub(crate) fn notice(texts: impl IntoIterator<Item: AsRef<str>>) {
+    let _ = io::stdout().lock().write_all(joined(texts).as_bytes());
 }
 
-/// Prints a line to stderr.
+/// Prints a text as one line to stderr.
 pub(crate) fn error(text: impl AsRef<str>) {
-    let mut stderr = io::stderr().lock();
-    let _ = writeln!(stderr, "{}", text.as_ref());
+    errors([text]);
 }
 
-/// Formats a table. Columns are left-aligned and two spaces apart; trailing spaces are trimmed.
-pub(crate) fn table(rows: &[Vec<String>]) -> String {
+/// Prints each text as one line to stderr.
+pub(crate) fn errors(texts: impl IntoIterator<Item: AsRef<str>>) {
+    let _ = io::stderr().lock().write_all(joined(texts).as_bytes());
+}
+
+/// Removes the complete lines from text that arrives in parts, and returns them. A line that has
+/// grown beyond `line_bytes_max` counts as complete.
+pub(crate) fn take_lines(received: &mut Vec<u8>, line_bytes_max: usize) -> String {
+    let end = match received.iter().rposition(|byte| *byte == b'\n') {
+        Some(end) => end + 1,
+        None if received.len() > line_bytes_max => received.len(),
+        None => 0,
+    };
+    String::from_utf8_lossy(received.drain(..end).as_slice()).into_owned()
+}
+
+fn joined(texts: impl IntoIterator<Item: AsRef<str>>) -> String {
+    let mut all = String::new();
+    for text in texts {
+        all.push_str(&escape::except_tabs(text.as_ref()));
+        all.push('\n');
+    }
+    all
+}
+
+/// Returns the lines of a table. Columns are left-aligned and two spaces apart; trailing spaces are
+/// trimmed.
+pub(crate) fn table(rows: &[Vec<String>]) -> Vec<String> {
     table_with_gap(rows, 2)
 }
 
 /// Like [`table`], with `gap` spaces between columns.
-pub(crate) fn table_with_gap(rows: &[Vec<String>], gap: usize) -> String {
+pub(crate) fn table_with_gap(rows: &[Vec<String>], gap: usize) -> Vec<String> {
     let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
     let mut widths = vec![0; columns];
     for row in rows {
         for (width, cell) in widths.iter_mut().zip(row) {
-            *width = (*width).max(cell.chars().count());
+            *width = (*width).max(escape::cell(cell).chars().count());
         }
     }
-    let lines: Vec<String> = rows
-        .iter()
-        .map(|row| {
-            let mut line = String::new();
-            for (cell, width) in row.iter().zip(&widths) {
-                line.push_str(cell);
-                line.extend(std::iter::repeat_n(' ', width + gap - cell.chars().count()));
-            }
-            line.trim_end().to_owned()
-        })
-        .collect();
-    lines.join("\n")
+    let line = |row: &Vec<String>| {
+        let mut line = String::new();
+        for (cell, width) in row.iter().zip(&widths) {
+            let cell = escape::cell(cell);
+            line.push_str(&cell);
+            line.extend(std::iter::repeat_n(' ', width + gap - cell.chars().count()));
+        }
+        line.trim_end().to_owned()
+    };
+    rows.iter().map(line).collect()
 }
 
 #[cfg(test)]
 mod tests {
     #[test]
     fn columns_line_up_without_trailing_blanks() {
-        let rows = [["Node", "Status"], ["a-long-name", "alive"]]
+        let rows = [["Node", "Status"], ["a-long-name", "alive"], ["a  b\n", "left"]]
             .map(|row| row.map(str::to_owned).to_vec());
-        assert_eq!(super::table(&rows), "Node         Status\na-long-name  alive");
+        let lines = ["Node         Status", "a-long-name  alive", r"a \u{20}b\n  left"];
+        assert_eq!(super::table(&rows), lines);
     }
 }

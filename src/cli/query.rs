@@ -162,7 +162,7 @@ fn list(given: &Given) -> Done {
             text(&definition["Service"], "Service").to_owned(),
         ]
     });
-    out::line(out::table(&std::iter::once(head).chain(rows).collect::<Vec<_>>()));
+    out::lines(out::table(&std::iter::once(head).chain(rows).collect::<Vec<_>>()));
     Ok(())
 }
 
@@ -387,7 +387,7 @@ fn execute(given: &Given) -> Done {
         let address = if service.address.is_empty() { node.address } else { service.address };
         vec![node.node, service.id, address, service.port.to_string(), outcome.datacenter.clone()]
     });
-    out::line(out::table(&std::iter::once(head).chain(rows).collect::<Vec<_>>()));
+    out::lines(out::table(&std::iter::once(head).chain(rows).collect::<Vec<_>>()));
     Ok(())
 }
 

@@ -194,7 +194,7 @@ fn list(given: &Given, path: &str) -> Done {
         let (name, ttl) = (or_hyphen(session.name), or_hyphen(session.ttl));
         vec![session.id, name, session.node, ttl, session.behavior, delay]
     });
-    out::line(out::table(&std::iter::once(head).chain(rows).collect::<Vec<_>>()));
+    out::lines(out::table(&std::iter::once(head).chain(rows).collect::<Vec<_>>()));
     Ok(())
 }
 
@@ -289,6 +289,6 @@ pub(super) fn or_hyphen(text: String) -> String {
 pub(super) fn indented(answer: &[u8]) -> Done {
     let value: Value = parse(answer)?;
     let text = serde_json::to_vec(&value).map_err(|error| error.to_string())?;
-    out::bytes(&model::api::json::indented(&text));
+    out::json(model::api::json::indented(&text));
     Ok(())
 }

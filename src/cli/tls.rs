@@ -168,10 +168,10 @@ fn create_certificate(given: &Given) -> Done {
     let (ca_file, ca_key_file) = (file("ca", "agent-ca"), file("key", "agent-ca-key"));
     let ca = CertificateAuthority::load(&ca_file, &ca_key_file)?;
     if role == "server" {
-        out::line(
-            "==> WARNING: The key of a server certificate gives full control of the cluster.\n    \
-             Copy it only to servers, and protect it like the key of the authority.",
-        );
+        out::lines([
+            "==> WARNING: The key of a server certificate gives full control of the cluster.",
+            "    Copy it only to servers, and protect it like the key of the authority.",
+        ]);
     }
     out::line(format!("==> Using {ca_file} and {ca_key_file}"));
     let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(failed)?;
@@ -256,7 +256,7 @@ fn save(file: &str, certificate: &Certificate, key_file: &str, key: &KeyPair) ->
         let _ = std::fs::remove_file(key_file);
         return Err(error.into());
     }
-    out::line(format!("==> Saved {file}\n==> Saved {key_file}"));
+    out::lines([file, key_file].map(|file| format!("==> Saved {file}")));
     Ok(())
 }
 

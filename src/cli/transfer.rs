@@ -18,6 +18,7 @@ use super::kv::{Entry, at_most_one, consul_error, decode_base64, key, path, verb
 use super::progress::Progress;
 use super::{Command, Done, Failure, out, tree};
 use crate::config::text;
+use crate::escape;
 
 /// Bytes that are read or written at a time.
 const PORTION_BYTES: usize = 64 << 10;
@@ -74,12 +75,15 @@ fn export(given: &Given) -> Done {
     text.write_all(b"\n").and_then(|()| text.flush()).map_err(|error| failed(&error))
 }
 
-/// Writes to stdout, and hides the progress bar while it writes.
+/// Writes JSON to stdout, and hides the progress bar while it writes.
 struct Printer<'a>(&'a Progress);
 
 impl Write for Printer<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.suspend(|| out::Stdout.write(bytes))
+        // The JSON serializer never splits a character between two writes.
+        let text = String::from_utf8_lossy(bytes);
+        self.0.suspend(|| out::Stdout.write_all(escape::json(&text).as_bytes()))?;
+        Ok(bytes.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -27,7 +27,7 @@ pub(super) fn run(given: &Given) -> Done {
                 "MusterVersion": MUSTER_VERSION,
                 "RPC": {"Default": 2, "Min": 2, "Max": 3},
             });
-            out::line(pretty_json(&version));
+            out::json(pretty_json(&version));
         }
         "pretty" => {
             out::line(format!("Muster v{MUSTER_VERSION}"));

@@ -134,7 +134,7 @@ impl Watch {
             };
             let text = encode(&data);
             if self.program.is_empty() {
-                out::bytes(&indented(&text));
+                out::json(indented(&text));
                 return Ok(());
             }
             if self.handle(index, [&text[..], b"\n"].concat(), signals).await?

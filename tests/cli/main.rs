@@ -6,6 +6,7 @@ mod support;
 mod acl;
 mod config;
 mod docs;
+mod escapes;
 mod exec;
 mod kv;
 mod lease;

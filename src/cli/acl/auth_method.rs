@@ -143,7 +143,8 @@ fn fields(method: &AuthMethod, named: bool, meta: bool) -> String {
 
 fn text(method: &AuthMethod, meta: bool) -> String {
     let config = model::api::json::indented(method.config.to_string().as_bytes());
-    format!("{}Config:\n{}", fields(method, true, meta), String::from_utf8_lossy(&config))
+    let config = String::from_utf8_lossy(&config);
+    format!("{}Config:\n{}", fields(method, true, meta), crate::escape::json(&config))
 }
 
 /// Reads the auth method that `-name` selects. Returns the agent's JSON.

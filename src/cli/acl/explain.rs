@@ -107,7 +107,7 @@ fn explain(given: &Given) -> Done {
     if json {
         indented(answer.to_json().to_string().as_bytes())?;
     } else {
-        out::bytes(answer.to_text(&given.rest, &token.default_policy).as_bytes());
+        out::lines(answer.to_text(&given.rest, &token.default_policy).lines());
     }
     if answer.decision.allowed { Ok(()) } else { Err(Failure::Code(1)) }
 }

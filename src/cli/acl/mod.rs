@@ -77,7 +77,7 @@ impl OutputFormat {
         if self.json {
             return indented(answer);
         }
-        out::bytes(show(&parse(answer)?, self.meta).as_bytes());
+        out::lines(show(&parse(answer)?, self.meta).lines());
         Ok(())
     }
 

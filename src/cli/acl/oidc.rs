@@ -80,10 +80,8 @@ impl LoginPage {
     /// request that completes the login.
     pub(super) fn wait(mut self, agent: &Agent) -> Result<(Browser, Map<String, Value>), Failure> {
         // Print this to stderr, because the token may be printed to stdout.
-        out::error(format!(
-            "To log in, open this address in a browser on this machine:\n\n    {}\n",
-            self.url
-        ));
+        let url = format!("    {}", self.url);
+        out::errors(["To log in, open this address in a browser on this machine:", "", &url, ""]);
         let returned = agent.run(async { timeout(LOGIN_MAX, self.returned()).await });
         let late = |_| format!("nobody has logged in within {} minutes", LOGIN_MAX.as_secs() / 60);
         let (mut browser, mut query) = returned.map_err(late)??;

@@ -4,6 +4,8 @@ use std::fmt::{Display, Write as _};
 
 use serde::{Deserialize, Deserializer};
 
+use crate::escape;
+
 /// Reads a list. The agent's JSON has `null` for some empty lists.
 fn list<'de, D, T>(deserializer: D) -> Result<Vec<T>, D::Error>
 where
@@ -135,7 +137,7 @@ pub(super) struct Role {
     pub(super) permissions: Permissions,
 }
 
-/// Lines of the form `Name:    value`.
+/// Lines of the form `Name:    value`. Line breaks in a value are escaped.
 pub(super) struct FieldLines {
     pub(super) text: String,
     /// Column in which the values begin.
@@ -149,11 +151,17 @@ impl FieldLines {
 
     /// Adds a line. As in Consul, the spaces before a value are printed even if it is empty.
     pub(super) fn field(&mut self, name: &str, value: impl Display) {
-        let _ = writeln!(self.text, "{:<1$}{value}", format!("{name}:"), self.column);
+        self.line(format!("{:<1$}{value}", format!("{name}:"), self.column));
     }
 
     pub(super) fn line(&mut self, text: impl Display) {
-        let _ = writeln!(self.text, "{text}");
+        let _ = writeln!(self.text, "{}", escape::except_tabs(&text.to_string()));
+    }
+
+    /// Adds the rules of a policy, which keep their line breaks.
+    pub(super) fn rules(&mut self, rules: &str) {
+        self.line("Rules:");
+        rules.split('\n').for_each(|line| self.line(line.trim_end_matches('\r')));
     }
 
     /// Adds a text of several lines, each with this indentation.
@@ -302,8 +310,7 @@ fn policy_fields(policy: &Policy, named: bool, meta: bool) -> FieldLines {
 /// Shows a policy with its rules.
 pub(super) fn policy(policy: &Policy, meta: bool) -> String {
     let mut lines = policy_fields(policy, true, meta);
-    lines.line("Rules:");
-    lines.line(policy.rules.trim_end());
+    lines.rules(policy.rules.trim_end());
     lines.text
 }
 
@@ -339,7 +346,7 @@ pub(super) fn listed_role(role: &Role, meta: bool) -> String {
 
 /// Shows the fields of an object below its name.
 pub(super) fn listed(name: &str, fields: &str) -> String {
-    format!("{name}:\n{}", indent("   ", fields))
+    format!("{}:\n{}", escape::text(name), indent("   ", fields))
 }
 
 #[cfg(test)]
@@ -402,6 +409,14 @@ Templated Policies:
                         \t\t   165d - node1-write\nService Identities:\n";
         assert!(text.contains(policies), "{text}");
         assert!(text.ends_with("Default Policy: deny\n"), "{text}");
+    }
+
+    #[test]
+    fn description_cannot_forge_a_field() {
+        let row = json!({"Description": "x\nName: b", "Rules": "# \u{1b}\r\n\tacl = \"read\""});
+        let text = policy(&serde_json::from_value(row).expect("a policy"), false);
+        assert!(text.contains("Description:  x\\nName: b\n"), "{text}");
+        assert!(text.ends_with("Rules:\n# \\u{1b}\n\tacl = \"read\"\n"), "{text}");
     }
 
     #[test]

@@ -66,8 +66,7 @@ fn text(template: &Template, _: bool) -> String {
     lines.field("Description", &template.description);
     let variables = if template.template.contains("{{.Name}}") { "name" } else { "none" };
     lines.field("Variables", variables);
-    lines.line("Rules:");
-    lines.line(template.template.trim());
+    lines.rules(template.template.trim());
     lines.text
 }
 

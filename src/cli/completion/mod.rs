@@ -68,7 +68,7 @@ fn run(given: &Given) -> Done {
         [shell] if shell == "fish" => FISH,
         _ => return Err("name one shell: bash, zsh or fish".into()),
     };
-    out::bytes(script.as_bytes());
+    out::raw(script.as_bytes());
     Ok(())
 }
 

@@ -57,13 +57,7 @@ impl UnfinishedLines {
     fn add(&mut self, node: &str, output: &[u8]) -> Vec<String> {
         let line = self.0.entry(node.to_owned()).or_default();
         line.extend_from_slice(output);
-        let end = match line.iter().rposition(|byte| *byte == b'\n') {
-            Some(end) => end + 1,
-            None if line.len() > LINE_BYTES_MAX => line.len(),
-            None => 0,
-        };
-        let complete: Vec<u8> = line.drain(..end).collect();
-        String::from_utf8_lossy(&complete).lines().map(str::to_owned).collect()
+        out::take_lines(line, LINE_BYTES_MAX).lines().map(str::to_owned).collect()
     }
 
     /// Returns the rest of a node's output.

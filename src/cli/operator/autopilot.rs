@@ -2,7 +2,6 @@
 //! which the leader manages them.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 
 use model::duration::GoDuration;
 use reqwest::Method;
@@ -212,27 +211,26 @@ fn state(given: &Given) -> Done {
         .ok(Method::GET, "/v1/operator/autopilot/state", &[], None)
         .map_err(|error| Failure::Verbatim(format!("Error querying Autopilot state: {error}")))?;
     if format == "json" {
-        out::line(String::from_utf8_lossy(&model::api::json::indented(&body)));
+        out::json(model::api::json::indented(&body));
         return Ok(());
     }
-    out::line(pretty(&client::parse(&body)?).trim_end());
+    out::lines(pretty(&client::parse(&body)?));
     Ok(())
 }
 
-fn pretty(state: &AutopilotState) -> String {
-    let mut text = String::new();
-    let _ = writeln!(text, "Healthy:                      {}", state.healthy);
-    let _ = writeln!(text, "Failure Tolerance:            {}", state.failure_tolerance);
+fn pretty(state: &AutopilotState) -> Vec<String> {
+    let mut lines = vec![format!("Healthy:                      {}", state.healthy)];
+    lines.push(format!("Failure Tolerance:            {}", state.failure_tolerance));
     let optimistic = state.optimistic_failure_tolerance;
-    let _ = writeln!(text, "Optimistic Failure Tolerance: {optimistic}");
-    let _ = writeln!(text, "Leader:                       {}", state.leader);
-    text.push_str("Voters:\n");
+    lines.push(format!("Optimistic Failure Tolerance: {optimistic}"));
+    lines.push(format!("Leader:                       {}", state.leader));
+    lines.push("Voters:".to_owned());
     for voter in &state.voters {
-        let _ = writeln!(text, "   {voter}");
+        lines.push(format!("   {voter}"));
     }
-    text.push_str("Servers:\n");
+    lines.push("Servers:".to_owned());
     for (id, server) in &state.servers {
-        let _ = writeln!(text, "   {id}");
+        lines.push(format!("   {id}"));
         for (title, value) in [
             ("Name:", &server.name),
             ("Address:", &server.address),
@@ -245,14 +243,14 @@ fn pretty(state: &AutopilotState) -> String {
             ("Last Term:", &server.last_term.to_string()),
             ("Last Index:", &server.last_index.to_string()),
         ] {
-            let _ = writeln!(text, "      {title:<16} {value}");
+            lines.push(format!("      {title:<16} {value}"));
         }
         if !server.meta.is_empty() {
-            text.push_str("      Meta\n");
+            lines.push("      Meta".to_owned());
         }
         for (key, value) in &server.meta {
-            let _ = writeln!(text, "         {key:?}: {value:?}");
+            lines.push(format!("         {key:?}: {value:?}"));
         }
     }
-    text
+    lines
 }

@@ -95,7 +95,7 @@ fn list_peers(given: &Given) -> Done {
             trails,
         ]);
     }
-    out::line(out::table(&rows));
+    out::lines(out::table(&rows));
     Ok(())
 }
 

@@ -66,10 +66,12 @@ fn instances(given: &Given) -> Done {
         });
         // The column with the datacenter is left out if there is only one datacenter.
         let head = ["Datacenter", "Services", "Service instances"];
-        out::line(format!("\nBillable Services\n{}", table(&head, services.collect(), all)));
+        out::lines(["", "Billable Services"]);
+        out::lines(table(&head, services.collect(), all));
         let nodes =
             usage.iter().map(|(datacenter, usage)| (vec![&**datacenter], vec![usage.nodes]));
-        out::line(format!("\nNodes\n{}", table(&["Datacenter", "Count"], nodes.collect(), true)));
+        out::lines(["", "Nodes"]);
+        out::lines(table(&["Datacenter", "Count"], nodes.collect(), true));
     }
     if !billable {
         let kinds = usage.iter().flat_map(|(datacenter, usage)| {
@@ -77,15 +79,18 @@ fn instances(given: &Given) -> Done {
             kinds.map(move |(kind, number)| (vec![&**datacenter, &**kind], vec![*number]))
         });
         let head = ["Datacenter", "Type", "Service instances"];
-        let blank = if connect { "" } else { "\n" };
-        out::line(format!("{blank}Connect Services\n{}", table(&head, kinds.collect(), all)));
+        if !connect {
+            out::line("");
+        }
+        out::line("Connect Services");
+        out::lines(table(&head, kinds.collect(), all));
     }
     Ok(())
 }
 
 /// Formats a table. Each row consists of texts, beginning with the datacenter, and numbers. With
 /// `all`, the table has the datacenter column and a line of totals.
-fn table(head: &[&str], rows: Vec<(Vec<&str>, Vec<u64>)>, all: bool) -> String {
+fn table(head: &[&str], rows: Vec<(Vec<&str>, Vec<u64>)>, all: bool) -> Vec<String> {
     let mut lines = vec![head.iter().map(ToString::to_string).collect::<Vec<_>>()];
     let mut sums = vec![0; rows.first().map_or(0, |(_, numbers)| numbers.len())];
     for (texts, numbers) in rows {
@@ -112,11 +117,14 @@ mod tests {
     fn one_datacenter_needs_no_name_and_several_have_a_sum() {
         let rows = || vec![(vec!["dc1"], vec![2, 3]), (vec!["dc2"], vec![1, 1])];
         let head = ["Datacenter", "A", "B"];
-        let whole = table(&head, rows(), true);
+        let whole = table(&head, rows(), true).join("\n");
         let line = |number: usize| -> Vec<&str> {
             whole.lines().nth(number).into_iter().flat_map(str::split_whitespace).collect()
         };
         assert_eq!([line(0), line(3)], [vec!["Datacenter", "A", "B"], vec!["Total", "3", "4"]]);
-        assert_eq!(table(&head, vec![(vec!["dc1"], vec![2, 3])], false), "A      B\n2      3");
+        assert_eq!(
+            table(&head, vec![(vec!["dc1"], vec![2, 3])], false).join("\n"),
+            "A      B\n2      3"
+        );
     }
 }

@@ -24,11 +24,11 @@ pub(super) fn run(given: &Given) -> Done {
         lines.extend(json.into_bytes());
         lines.push(b'\n');
         if lines.len() >= PORTION_BYTES {
-            out::bytes(&lines);
+            out::json(&lines);
             lines.clear();
         }
     });
-    out::bytes(&lines);
+    out::json(&lines);
     out::written()
 }
 

@@ -76,7 +76,10 @@ pub(super) fn run(given: &Given) -> Done {
         )
     });
     let report = report(&contents, keys);
-    out::line(if json { pretty_json(&report) } else { text(&report) });
+    match json {
+        true => out::json(pretty_json(&report)),
+        false => out::lines(lines(&report)),
+    }
     Ok(())
 }
 
@@ -125,7 +128,7 @@ fn folded<'a>(
     largest_first(sorts.collect())
 }
 
-fn text(report: &Report) -> String {
+fn lines(report: &Report) -> Vec<String> {
     let SnapshotMeta { id, size, index, term, version } = &report.meta;
     let head = [
         ("ID", id.clone()),
@@ -140,10 +143,10 @@ fn text(report: &Report) -> String {
     if let Some(keys) = &report.stats_kv {
         blocks.push(table("Key Name", keys, report.total_size_kv));
     }
-    blocks.join("\n\n")
+    blocks.join(&String::new())
 }
 
-fn table(title: &str, sorts: &[Sort], total: u64) -> String {
+fn table(title: &str, sorts: &[Sort], total: u64) -> Vec<String> {
     let row = |name: &str, count: &str, size: &str| {
         vec![format!(" {name}"), count.to_owned(), size.to_owned()]
     };
@@ -222,6 +225,6 @@ mod tests {
                     ----\n Total                 1.7KB\n\n Key Name      Count      Size\n ----          \
                     ----       ----\n a/b           3          1.5KB\n ----          ----       ----\n \
                     Total                    1.5KB";
-        assert_eq!(text(&report), said);
+        assert_eq!(lines(&report).join("\n"), said);
     }
 }

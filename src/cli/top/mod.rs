@@ -88,12 +88,12 @@ fn run(given: &Given) -> Done {
 }
 
 fn print(facts: &Facts) {
-    let mut rows = vec![vec!["Datacenter".to_owned(), text::clean(facts.datacenter())]];
+    let mut rows = vec![vec!["Datacenter".to_owned(), facts.datacenter().to_owned()]];
     for (name, parts) in Summary::new(facts).lines() {
         let parts: Vec<String> = parts.into_iter().map(|(text, _)| text).collect();
         rows.push(vec![name.to_owned(), parts.join(", ")]);
     }
-    out::line(out::table(&rows));
+    out::lines(out::table(&rows));
     for problem in problems(facts) {
         out::error(format!("cannot read {problem}"));
     }
@@ -101,7 +101,8 @@ fn print(facts: &Facts) {
     for tab in Tab::ALL {
         let table = tab.table(facts, now);
         if !table.rows.is_empty() {
-            out::line(format!("\n{}\n{}", tab.title(), out::table(&table.lines())));
+            out::lines(["", tab.title()]);
+            out::lines(out::table(&table.lines()));
         }
     }
 }
@@ -114,6 +115,6 @@ fn print_json(facts: &Facts) -> Done {
     }
     all.insert("Errors".to_owned(), problems(facts).into());
     let text = serde_json::to_vec(&Value::Object(all)).map_err(|error| error.to_string())?;
-    out::bytes(&model::api::json::indented(&text));
+    out::json(model::api::json::indented(&text));
     Ok(())
 }

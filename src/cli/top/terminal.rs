@@ -69,12 +69,12 @@ impl Terminal {
         modes.special_codes[SpecialCodeIndex::VMIN] = 0;
         modes.special_codes[SpecialCodeIndex::VTIME] = 0;
         tcsetattr(io::stdin(), OptionalActions::Now, &modes)?;
-        out::bytes(ENTER.as_bytes());
+        out::raw(ENTER.as_bytes());
         Ok(())
     }
 
     fn leave(&self) {
-        out::bytes(LEAVE.as_bytes());
+        out::raw(LEAVE.as_bytes());
         // If this fails, the terminal is gone.
         let _ = tcsetattr(io::stdin(), OptionalActions::Now, &self.before);
     }
@@ -104,7 +104,7 @@ impl Terminal {
         // Each line overwrites the old line in the same place and erases what is left of it. So the
         // screen never looks empty during a redraw.
         let text = lines.join("\x1b[K\r\n");
-        out::bytes(format!("\x1b[H{text}\x1b[K\x1b[J").as_bytes());
+        out::raw(format!("\x1b[H{text}\x1b[K\x1b[J").as_bytes());
         out::written()
     }
 

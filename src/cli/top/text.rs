@@ -1,7 +1,8 @@
 //! Text on a terminal: its width, colours, and a form without control characters.
 
-use model::api::json::is_printable;
 use unicode_width::UnicodeWidthChar as _;
+
+use crate::escape;
 
 /// Marks the end of a text that was cut.
 const CUT: char = '…';
@@ -38,20 +39,9 @@ impl Tone {
     }
 }
 
-/// Returns the text with escapes instead of characters that a terminal would not print. Users choose
-/// the names of services and the output of checks, and must not be able to control the terminal.
+/// Returns the text with escapes instead of characters that would control the terminal.
 pub(super) fn clean(text: &str) -> String {
-    let mut cleaned = String::with_capacity(text.len());
-    for c in text.chars() {
-        if is_printable(c) {
-            cleaned.push(c);
-        } else if c.is_whitespace() && !c.is_control() {
-            cleaned.push(' ');
-        } else {
-            cleaned.extend(c.escape_default());
-        }
-    }
-    cleaned
+    escape::text(text).into_owned()
 }
 
 /// Returns the number of columns that a text needs.
@@ -128,13 +118,6 @@ impl ScreenLine {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn users_cannot_control_the_terminal() {
-        assert_eq!(clean("a\x1b[2J\r\nb\u{9b}31m"), "a\\u{1b}[2J\\r\\nb\\u{9b}31m");
-        assert_eq!(clean("a\u{202e}b"), "a\\u{202e}b", "it would reverse the rest of the line");
-        assert_eq!(clean("数据库\u{3000}é"), "数据库 é");
-    }
 
     #[test]
     fn wide_characters_are_cut_at_the_right_column() {

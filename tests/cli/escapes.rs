@@ -1,0 +1,72 @@
+//! Tests that names cannot forge lines of the log or of a command's output, or control the terminal.
+
+use serde_json::{Value, json};
+
+use crate::support::process::BackgroundProcess;
+use crate::{dev, eventually, run};
+
+const NAME: &str = "db\x1b[2J\r\nghost\u{9b}\u{202e}";
+const ESCAPED: &str = r"db\u{1b}[2J\r\nghost\u{9b}\u{202e}";
+
+#[track_caller]
+fn assert_harmless(text: &str) {
+    assert!(!text.contains(['\x1b', '\r', '\u{9b}', '\u{202e}']), "{text:?}");
+    assert!(!text.contains("\nghost"), "{text:?}");
+}
+
+#[test]
+fn commands_escape_names_but_not_values() {
+    let (_dir, dev) = dev();
+    let service = json!({"Service": NAME, "Tags": ["a  b"]});
+    let node = json!({"Node": NAME, "Address": "192.0.2.1", "Service": service});
+    dev.put("/v1/catalog/register", node.to_string());
+    dev.put("/v1/txn", json!([{"KV": {"Verb": "set", "Key": NAME}}]).to_string());
+    dev.put("/v1/session/create", json!({"Name": NAME, "Checks": []}).to_string());
+    assert_eq!(run(&dev, &["maint"], &["-enable", "-reason", NAME]).0, 0);
+    for (words, rest) in [
+        (&["catalog", "nodes"][..], &[][..]),
+        (&["catalog", "services"], &[]),
+        (&["catalog", "services"], &["-tags"]),
+        (&["kv", "get"], &["-keys"]),
+        (&["kv", "get"], &["-recurse"]),
+        (&["kv", "get"], &["-recurse", "-detailed"]),
+        (&["maint"], &[]),
+        (&["session", "list"], &[]),
+        (&["top"], &["-once"]),
+        (&["kv", "put"], &[&format!("/{NAME}")]),
+    ] {
+        let (_, out, err) = run(&dev, words, rest);
+        let text = out + &err;
+        assert!(text.contains(ESCAPED), "{words:?} {rest:?}: {text:?}");
+        assert_harmless(&text);
+    }
+    assert!(run(&dev, &["catalog", "services"], &["-tags"]).1.contains(r"a \u{20}b"));
+
+    let exported = run(&dev, &["kv", "export"], &[]).1;
+    let watched = run(&dev, &["watch"], &["-type=keyprefix", "-prefix=db"]).1;
+    for (text, field) in [(exported, "key"), (watched, "Key")] {
+        assert_harmless(&text);
+        assert_eq!(serde_json::from_str::<Value>(&text).expect("JSON")[0][field], NAME);
+    }
+    dev.put("/v1/kv/value", NAME);
+    assert_eq!(run(&dev, &["kv", "get"], &["value"]).1, format!("{NAME}\n"));
+}
+
+#[test]
+fn log_and_monitor_escape_names() {
+    let (dir, dev) = dev();
+    let (file, address) = (dir.path().join("monitor"), format!("-http-addr={}", dev.address()));
+    let _monitor = BackgroundProcess::with_stdout_file(&["monitor", &address], &file);
+    let mut number = 0;
+    for log in [&file, &dev.log] {
+        let text = eventually("the expired check is logged", || {
+            number += 1;
+            let check =
+                json!({"Name": format!("{NAME}{number}"), "TTL": "10ms", "Status": "passing"});
+            dev.put("/v1/agent/check/register", check.to_string());
+            let text = std::fs::read_to_string(log).map_err(|error| error.to_string())?;
+            if text.contains("ghost") { Ok(text) } else { Err(text) }
+        });
+        assert_harmless(&text);
+    }
+}
