@@ -1,8 +1,8 @@
 //! `enable_syslog`: sends the log to the syslog daemon of this machine (RFC 3164, syslog(3)).
 
-use std::io;
-use std::os::unix::net::UnixDatagram;
-use std::path::PathBuf;
+use std::io::{self, Write as _};
+use std::os::unix::net::{UnixDatagram, UnixStream};
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rt::Clock;
@@ -48,7 +48,7 @@ impl Facility {
 pub(super) struct Syslog {
     facility: Facility,
     sockets: Vec<PathBuf>,
-    open: Option<UnixDatagram>,
+    open: Option<DaemonSocket>,
     retry_at: Option<Instant>,
 }
 
@@ -61,37 +61,62 @@ impl Syslog {
         Self { facility, sockets, open: None, retry_at: None }
     }
 
-    fn connect(&mut self) -> io::Result<UnixDatagram> {
+    fn connect(&mut self) -> io::Result<DaemonSocket> {
         let now = Clock::system().now();
         if self.retry_at.is_some_and(|at| now < at) {
             return Err(io::ErrorKind::NotConnected.into());
         }
-        let socket = UnixDatagram::unbound()?;
-        socket.set_write_timeout(Some(SEND_MAX))?;
         let mut found = Err(io::ErrorKind::NotFound.into());
         for path in &self.sockets {
-            found = socket.connect(path);
+            found = DaemonSocket::connect(path);
             if found.is_ok() {
                 break;
             }
         }
         self.retry_at = found.is_err().then(|| now + RETRY_AFTER);
-        found.map(|()| socket)
+        found
+    }
+}
+
+/// A connected socket, of the type that the daemon has chosen.
+enum DaemonSocket {
+    Datagram(UnixDatagram),
+    Stream(UnixStream),
+}
+
+impl DaemonSocket {
+    fn connect(path: &Path) -> io::Result<Self> {
+        let socket = UnixDatagram::unbound()?;
+        if socket.connect(path).is_ok() {
+            socket.set_write_timeout(Some(SEND_MAX))?;
+            return Ok(Self::Datagram(socket));
+        }
+        let socket = UnixStream::connect(path)?;
+        socket.set_write_timeout(Some(SEND_MAX))?;
+        Ok(Self::Stream(socket))
+    }
+
+    /// Sends a message. In a stream, a line break ends it (RFC 6587 §3.4.2).
+    fn send(&mut self, message: &str) -> io::Result<()> {
+        match self {
+            Self::Datagram(socket) => socket.send(message.as_bytes()).map(drop),
+            Self::Stream(socket) => socket.write_all(format!("{message}\n").as_bytes()),
+        }
     }
 }
 
 impl LogOutput for Syslog {
     fn write(&mut self, level: Level, line: &str) -> io::Result<()> {
         let message = message(self.facility, level, std::process::id(), line);
-        if let Some(open) = self.open.take()
-            && open.send(message.as_bytes()).is_ok()
+        if let Some(mut open) = self.open.take()
+            && open.send(&message).is_ok()
         {
             self.open = Some(open);
             return Ok(());
         }
         // Connect again, because the daemon may have been restarted.
-        let open = self.connect()?;
-        open.send(message.as_bytes())?;
+        let mut open = self.connect()?;
+        open.send(&message)?;
         self.open = Some(open);
         Ok(())
     }
@@ -147,6 +172,27 @@ mod tests {
         assert_eq!(found, "<131>muster[7]: {\"@level\":\"error\"}");
         let long = message(facility, Level::INFO, 7, &format!("{{{}", "ä".repeat(MESSAGE_MAX)));
         assert!((MESSAGE_MAX - 1..=MESSAGE_MAX).contains(&long.len()), "{}", long.len());
+    }
+
+    #[test]
+    fn daemon_with_a_stream_socket_gets_lines() {
+        use std::io::BufRead as _;
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = dir.path().join("log");
+        let daemon = std::os::unix::net::UnixListener::bind(&path).expect("a socket");
+        let mut syslog = Syslog::at(Facility::by_name("USER").expect("known"), vec![path]);
+        let pid = std::process::id();
+        // The daemon closes the connection after each pair of lines.
+        for texts in [["{1", "{2"], ["{3", "{4"]] {
+            for text in texts {
+                syslog.write(Level::INFO, &format!("{text}\n")).expect("sent");
+            }
+            let connection = daemon.accept().expect("a connection").0;
+            let lines = io::BufReader::new(&connection).lines().take(2);
+            let lines: Vec<String> = lines.map(|line| line.expect("a line")).collect();
+            assert_eq!(lines, texts.map(|text| format!("<14>muster[{pid}]: {text}")));
+            connection.shutdown(std::net::Shutdown::Both).expect("closed");
+        }
     }
 
     #[test]
