@@ -1,7 +1,7 @@
 image:
   # Build the image with packaging/Containerfile, and push it to your registry.
   repository: muster
-  # Default: appVersion of the chart.
+  # Default: appVersion of the chart. Put a tag like "1.10" or "0123" in quotes, or YAML drops its zeros.
   tag: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []

@@ -5,6 +5,7 @@ configuration to the directory.
 """
 
 import pathlib
+import re
 import sys
 
 import kubernetes_validate
@@ -36,6 +37,7 @@ def check(objects):
         if one["kind"] == "PodDisruptionBudget":
             assert any(selects(spec["selector"]["matchLabels"], each) for each in templates), name
         if one["kind"] == "Service":
+            assert re.fullmatch("[a-z][-a-z0-9]*", one["metadata"]["name"]), f"{name}: not a DNS label"
             (template,) = [each for each in templates if selects(spec["selector"], each)]
             ports = {port["name"] for port in template["spec"]["containers"][0]["ports"]}
             missing = [port["targetPort"] for port in spec["ports"] if port["targetPort"] not in ports]

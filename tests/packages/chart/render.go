@@ -6,6 +6,7 @@ package main
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -31,7 +32,12 @@ func read(path string) object {
 	check(err)
 	found := object{}
 	check(yaml.Unmarshal(text, &found))
-	return found
+	// Helm converts values to JSON and back, which makes every number a float64.
+	text, err = json.Marshal(found)
+	check(err)
+	converted := object{}
+	check(json.Unmarshal(text, &converted))
+	return converted
 }
 
 // merge copies all values of the second object to the first one. Nested objects are merged.

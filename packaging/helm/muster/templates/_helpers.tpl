@@ -1,12 +1,20 @@
-{{/* Name of all objects. */}}
+{{/* A value as text. Helm reads 20261226 as a floating-point number, and would print 2.0261226e+07. */}}
+{{- define "muster.text" -}}
+{{- if and (kindIs "float64" .) (eq (float64 .) (floor .)) }}{{ int64 . }}{{ else if not (kindIs "invalid" .) }}{{ . }}{{ end }}
+{{- end }}
+
+{{/* Name of all objects. The name of a service must begin with a letter, and cannot contain dots. */}}
 {{- define "muster.name" -}}
-{{- if contains "muster" .Release.Name }}{{ .Release.Name | trunc 40 | trimSuffix "-" }}{{ else }}{{ printf "%s-muster" .Release.Name | trunc 40 | trimSuffix "-" }}{{ end }}
+{{- $name := .Release.Name | replace "." "-" }}
+{{- if regexMatch "^[0-9]" $name }}{{ $name = printf "muster-%s" $name }}{{ end }}
+{{- if not (contains "muster" $name) }}{{ $name = printf "%s-muster" $name }}{{ end }}
+{{- $name | trunc 40 | trimSuffix "-" }}
 {{- end }}
 
 {{/* Labels that never change, to select pods. */}}
 {{- define "muster.selector" -}}
 app.kubernetes.io/name: muster
-app.kubernetes.io/instance: {{ .Release.Name }}
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 
 {{- define "muster.labels" -}}
@@ -16,7 +24,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end }}
 
 {{- define "muster.image" -}}
-{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+{{ .Values.image.repository }}:{{ include "muster.text" .Values.image.tag | default .Chart.AppVersion }}
 {{- end }}
 
 {{/* Settings that servers and clients share. With HTTPS, plain HTTP works only inside the pod. */}}
@@ -26,7 +34,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- range $i := until (int .Values.server.replicas) }}
 {{- $servers = append $servers (printf "%s-%d.%s-servers.%s.svc" $name $i $name $.Release.Namespace) }}
 {{- end }}
-{{- $config := dict "datacenter" .Values.datacenter "data_dir" "/var/lib/muster" "retry_join" $servers }}
+{{- $config := dict "datacenter" (include "muster.text" .Values.datacenter) "data_dir" "/var/lib/muster" "retry_join" $servers }}
 {{- $_ := set $config "retry_interval" "5s" }}
 {{- $_ := set $config "addresses" (dict "http" (ternary "127.0.0.1" "0.0.0.0" .Values.tls.enabled) "https" "0.0.0.0" "dns" "0.0.0.0") }}
 {{- if .Values.tls.enabled }}
@@ -39,6 +47,19 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- $_ := set $config "acl" (dict "enabled" true "default_policy" .Values.acl.defaultPolicy) }}
 {{- end }}
 {{- toJson (mergeOverwrite $config .Values.extraConfig) }}
+{{- end }}
+
+{{/* A map whose values Kubernetes accepts only as text, in JSON. The seconds of a toleration stay a number. */}}
+{{- define "muster.textMap" -}}
+{{- $map := dict }}
+{{- range $key, $value := . }}
+{{- $_ := set $map $key (ternary $value (include "muster.text" $value) (eq $key "tolerationSeconds")) }}
+{{- end }}
+{{- toJson $map }}
+{{- end }}
+
+{{- define "muster.textMaps" -}}
+[{{ range $i, $map := . }}{{ if $i }}, {{ end }}{{ include "muster.textMap" $map }}{{ end }}]
 {{- end }}
 
 {{/* Ports of every agent. */}}

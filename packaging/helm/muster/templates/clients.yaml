@@ -20,13 +20,13 @@ spec:
       automountServiceAccountToken: false
       securityContext: {{- include "muster.podSecurityContext" . | nindent 8 }}
       {{- with .Values.imagePullSecrets }}
-      imagePullSecrets: {{- toYaml . | nindent 8 }}
+      imagePullSecrets: {{ include "muster.textMaps" . }}
       {{- end }}
       {{- with .Values.client.nodeSelector }}
-      nodeSelector: {{- toYaml . | nindent 8 }}
+      nodeSelector: {{ include "muster.textMap" . }}
       {{- end }}
       {{- with .Values.client.tolerations }}
-      tolerations: {{- toYaml . | nindent 8 }}
+      tolerations: {{ include "muster.textMaps" . }}
       {{- end }}
       containers:
         - name: muster
@@ -67,10 +67,10 @@ spec:
           configMap: {name: {{ include "muster.name" . }}}
         {{- with .Values.configSecretName }}
         - name: secret
-          secret: {secretName: {{ . | quote }}}
+          secret: {secretName: {{ include "muster.text" . | quote }}}
         {{- end }}
         {{- if .Values.tls.enabled }}
         - name: tls
-          secret: {secretName: {{ required "tls.clientSecretName is needed for tls.enabled with client.enabled" .Values.tls.clientSecretName | quote }}}
+          secret: {secretName: {{ required "tls.clientSecretName is needed for tls.enabled with client.enabled" .Values.tls.clientSecretName | include "muster.text" | quote }}}
         {{- end }}
 {{- end }}

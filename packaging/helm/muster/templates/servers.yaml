@@ -26,13 +26,13 @@ spec:
       terminationGracePeriodSeconds: 30
       securityContext: {{- include "muster.podSecurityContext" . | nindent 8 }}
       {{- with .Values.imagePullSecrets }}
-      imagePullSecrets: {{- toYaml . | nindent 8 }}
+      imagePullSecrets: {{ include "muster.textMaps" . }}
       {{- end }}
       {{- with .Values.server.nodeSelector }}
-      nodeSelector: {{- toYaml . | nindent 8 }}
+      nodeSelector: {{ include "muster.textMap" . }}
       {{- end }}
       {{- with .Values.server.tolerations }}
-      tolerations: {{- toYaml . | nindent 8 }}
+      tolerations: {{ include "muster.textMaps" . }}
       {{- end }}
       affinity:
         podAntiAffinity:
@@ -90,11 +90,11 @@ spec:
           configMap: {name: {{ include "muster.name" . }}}
         {{- with .Values.configSecretName }}
         - name: secret
-          secret: {secretName: {{ . | quote }}}
+          secret: {secretName: {{ include "muster.text" . | quote }}}
         {{- end }}
         {{- if .Values.tls.enabled }}
         - name: tls
-          secret: {secretName: {{ required "tls.secretName is needed for tls.enabled" .Values.tls.secretName | quote }}}
+          secret: {secretName: {{ required "tls.secretName is needed for tls.enabled" .Values.tls.secretName | include "muster.text" | quote }}}
         {{- end }}
   volumeClaimTemplates:
     - metadata:
@@ -102,11 +102,11 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         {{- with .Values.server.storage.className }}
-        storageClassName: {{ . | quote }}
+        storageClassName: {{ include "muster.text" . | quote }}
         {{- end }}
         resources:
           requests:
-            storage: {{ .Values.server.storage.size | quote }}
+            storage: {{ include "muster.text" .Values.server.storage.size | quote }}
 ---
 # Kubernetes stops only one server at a time for the maintenance of machines.
 apiVersion: policy/v1
