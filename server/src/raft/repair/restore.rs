@@ -118,9 +118,18 @@ impl Node {
         let mut file = off(stepping, move || unnamed(directory.as_deref()))
             .await?
             .map_err(|cause| RpcError::Broken(format!("cannot store the archive: {cause}")))?;
-        let mut bytes = 0_u64;
+        let (mut bytes, mut unchecked) = (0_u64, Some(Vec::new()));
         while let Some(part) = archive.next().await {
             let part = part?;
+            if let Some(beginning) = &mut unchecked {
+                beginning.extend(part.iter().take(archive::BEGINNING_BYTES - beginning.len()));
+            }
+            if let Some(beginning) =
+                unchecked.take_if(|so_far| so_far.len() == archive::BEGINNING_BYTES)
+            {
+                let checked = off(stepping, move || archive::check_beginning(&beginning)).await?;
+                checked.map_err(|cause| rejected(cause.to_string()))?;
+            }
             bytes += part.len() as u64;
             if bytes > ARCHIVE_BYTES_MAX {
                 let text = format!("the archive has more than {ARCHIVE_BYTES_MAX} bytes");

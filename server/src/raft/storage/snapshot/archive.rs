@@ -32,6 +32,12 @@ const NAMESPACE: &str = "default";
 /// Maximum bytes of `meta.json` and of `SHA256SUMS`.
 pub const SMALL_BYTES_MAX: u64 = 1 << 20;
 
+/// Number of bytes that [`check_beginning`] needs to recognise a file that is not an archive.
+pub const BEGINNING_BYTES: usize = 64 << 10;
+
+/// First bytes of Consul's `state.bin`: a MessagePack map with the only key `LastIndex`.
+const CONSUL_MAGIC: &[u8] = b"\x81\xa9LastIndex";
+
 /// The content of `meta.json`, with Consul's fields.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -90,6 +96,12 @@ pub enum ArchiveError {
     /// The checksum of one of the archived files does not match.
     #[error("failed to read snapshot file: hash check failed for \"{0}\"")]
     Checksum(&'static str),
+    /// Consul has written the archive. Its `state.bin` has another format.
+    #[error(
+        "this is a snapshot of Consul, whose format Muster cannot read; copy the keys with `kv \
+         export` and `kv import`"
+    )]
+    Consul,
 }
 
 fn content(cause: impl std::fmt::Display) -> ArchiveError {
@@ -131,10 +143,23 @@ pub fn inspect(archive: impl Read) -> Result<Contents, ArchiveError> {
     counted.contents(meta)
 }
 
-/// Returns whether a file that begins with these bytes is a bare `state.bin`, which is not inside
-/// an archive.
+/// Checks the beginning of an archive, so that a wrong file is refused before all of it is sent
+/// and stored.
+///
+/// # Errors
+/// No archive of Muster begins with these bytes.
+pub fn check_beginning(mut beginning: &[u8]) -> Result<(), ArchiveError> {
+    match read(&mut beginning, |_| Ok(())) {
+        // The decompression needs more bytes.
+        Err(ArchiveError::Compression(_)) if beginning.is_empty() => Ok(()),
+        checked => checked.map(drop),
+    }
+}
+
+/// Returns whether a file that begins with these bytes is a bare `state.bin` of Muster or Consul,
+/// which is not inside an archive.
 pub fn is_state(beginning: &[u8]) -> bool {
-    beginning.starts_with(format::MAGIC)
+    beginning.starts_with(format::MAGIC) || beginning.starts_with(CONSUL_MAGIC)
 }
 
 /// Like [`inspect`], but for a bare `state.bin` of `size` bytes, which is not inside an archive.
@@ -151,7 +176,7 @@ pub fn inspect_state(
 ) -> Result<Contents, ArchiveError> {
     let described = description.map(ArchiveMeta::read).transpose()?;
     described.iter().try_for_each(|meta| meta.must_fit(size))?;
-    let mut source = Source { bytes: io::BufReader::new(state), path: PathBuf::from(STATE) };
+    let mut source = state_source(state)?;
     let meta = source.meta().map_err(content)?;
     let mut counted = Counted::new();
     blocks(&mut source, &mut |block| counted.push(&block))?;
@@ -347,7 +372,7 @@ fn members<R: Read>(
     let entry = next(STATE)?;
     meta.must_fit(entry.size())?;
     let mut state = Measured { bytes: entry, sha256: Sha256::new() };
-    let mut source = Source { bytes: io::BufReader::new(&mut state), path: PathBuf::from(STATE) };
+    let mut source = state_source(&mut state)?;
     source.meta().map_err(content)?;
     blocks(&mut source, block)?;
     let found = state.sha256.finalize();
@@ -370,6 +395,20 @@ fn members<R: Read>(
     // Read the gzip data to its end, so that its checksum is verified too.
     io::copy(&mut archive.take(SMALL_BYTES_MAX), &mut io::sink()).map_err(content)?;
     Ok(meta)
+}
+
+/// A `state.bin` whose first bytes were read ahead.
+type StateSource<R> = Source<io::BufReader<io::Chain<io::Cursor<Vec<u8>>, R>>>;
+
+/// Opens a `state.bin`. Fails if it has Consul's format.
+fn state_source<R: Read>(mut state: R) -> Result<StateSource<R>, ArchiveError> {
+    let mut magic = Vec::new();
+    (&mut state).take(CONSUL_MAGIC.len() as u64).read_to_end(&mut magic).map_err(content)?;
+    if magic == CONSUL_MAGIC {
+        return Err(ArchiveError::Consul);
+    }
+    let bytes = io::BufReader::new(io::Cursor::new(magic).chain(state));
+    Ok(Source { bytes, path: PathBuf::from(STATE) })
 }
 
 /// Reads all blocks and passes them to `block`.

@@ -80,6 +80,19 @@ fn flipped_bytes_and_truncated_archives_are_rejected() {
     assert!(refused(b"no gzip at all, but text").starts_with("failed to decompress snapshot"));
 }
 
+#[test]
+fn every_beginning_of_an_archive_is_accepted() {
+    for (rows, step) in [(3, 1), (200, 97)] {
+        let whole = archive(&filled(rows));
+        for length in (0..whole.len()).step_by(step).chain([whole.len()]) {
+            let checked = archive::check_beginning(&whole[..length]);
+            assert!(checked.is_ok(), "{length} of {} bytes: {checked:?}", whole.len());
+        }
+    }
+    assert!(archive::check_beginning(&vec![0; archive::BEGINNING_BYTES]).is_err());
+    assert!(archive::check_beginning(&tarred(&[("disk.img", b"x")])).is_err());
+}
+
 /// Returns a compressed tar file that contains these files.
 fn tarred(members: &[(&str, &[u8])]) -> Vec<u8> {
     let gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
