@@ -6,7 +6,7 @@ use std::io::{self, Read};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use futures_util::stream;
+use futures_util::{StreamExt as _, stream};
 use model::encoding::decode;
 use reqwest::{Body, Client, Method, RequestBuilder, Response, StatusCode, header, redirect};
 use rustls::ClientConfig;
@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 use tokio::io::AsyncReadExt as _;
 
 use super::flags::{Flag, Given, Kind, flag};
-use super::{Failure, address, https};
+use super::{Failure, address, https, input};
 
 /// Flags of every command that talks to an agent.
 pub(super) static FLAGS: &[Flag] = &[
@@ -58,6 +58,11 @@ pub(super) static FLAGS: &[Flag] = &[
 
 /// Largest response body accepted, in bytes.
 pub(super) const ANSWER_BYTES_MAX: usize = 1 << 30;
+/// Largest request body in bytes, except for uploads. No agent accepts more. It would close the
+/// connection while the body is sent, which looks as if it did not run.
+const REQUEST_BYTES_MAX: usize = 16 << 20;
+/// Maximum size of a file with a token, in bytes.
+const TOKEN_FILE_BYTES_MAX: u64 = 1 << 20;
 /// Bytes of a file that are read and sent at a time.
 const UPLOAD_PART_BYTES: usize = 256 << 10;
 
@@ -192,6 +197,10 @@ impl Agent {
         body: Option<Vec<u8>>,
     ) -> Result<AgentResponse, String> {
         if let Some(body) = body {
+            if body.len() > REQUEST_BYTES_MAX {
+                let length = body.len();
+                return Err(format!("the request is too large for an agent: {length} bytes"));
+            }
             request = request.body(body);
         }
         let response = request.send().await.map_err(|error| self.unreachable(&error))?;
@@ -260,13 +269,21 @@ impl Agent {
         }
     }
 
-    /// Sends a request whose body is streamed from a file. Any status other than 200 is an error.
-    pub(super) fn upload(&self, method: Method, path: &str, file: File) -> Result<(), String> {
+    /// Sends a request whose body is streamed from a file, whose `beginning` has been read already.
+    /// Any status other than 200 is an error.
+    pub(super) fn upload(
+        &self,
+        method: Method,
+        path: &str,
+        beginning: Vec<u8>,
+        file: File,
+    ) -> Result<(), String> {
         let parts = stream::try_unfold(tokio::fs::File::from_std(file), |mut file| async move {
             let mut part = BytesMut::with_capacity(UPLOAD_PART_BYTES);
             let read = file.read_buf(&mut part).await?;
             Ok::<_, io::Error>((read > 0).then(|| (part.freeze(), file)))
         });
+        let parts = stream::iter([Ok(Bytes::from(beginning))]).chain(parts);
         let request = self.request(method, path, &[]).body(Body::wrap_stream(parts));
         self.runtime.block_on(async {
             let response = request.send().await.map_err(|error| self.unreachable(&error))?;
@@ -293,6 +310,9 @@ impl Agent {
         let address = address::without_login(&self.base);
         if error.is_timeout() && !error.is_connect() {
             return format!("the agent at {address} did not respond in time; is it overloaded?");
+        }
+        if error.is_builder() {
+            return format!("cannot make a request to {address}: {}", root(error));
         }
         match https::explain(error) {
             Some(why) => format!("cannot use the agent at {address}: {why}"),
@@ -420,7 +440,8 @@ pub(crate) fn escape(text: &str) -> String {
 fn token(given: &Given) -> Result<Option<String>, String> {
     let read = |path: &str| {
         let fail = |why: String| format!("cannot read token file {path}: {why}");
-        let bytes = std::fs::read(path).map_err(|error| fail(error.to_string()))?;
+        let bytes =
+            input::file(path, TOKEN_FILE_BYTES_MAX).map_err(|error| fail(error.to_string()))?;
         Ok::<_, String>(decode(&bytes).map_err(fail)?.trim().to_owned())
     };
     let token = match (given.get("token-file"), given.get("token")) {
@@ -431,6 +452,9 @@ fn token(given: &Given) -> Result<Option<String>, String> {
             None => environment("HTTP_TOKEN"),
         },
     };
+    if token.as_deref().is_some_and(|token| header::HeaderValue::from_str(token).is_err()) {
+        return Err("the token contains a line break or another control character".to_owned());
+    }
     Ok(token.filter(|token| !token.is_empty()))
 }
 

@@ -1,14 +1,13 @@
 //! `kv get`, `kv put`, `kv delete`.
 
 use std::borrow::Cow;
-use std::io::Read as _;
 
 use reqwest::{Method, StatusCode};
 use serde::Deserialize;
 
 use super::client::{self, Agent, parse};
 use super::flags::{Flag, Given, Kind, flag};
-use super::{Command, Done, Failure, out, tree};
+use super::{Command, Done, Failure, input, out, tree};
 use crate::escape;
 
 static GET: &[Flag] = &[
@@ -285,14 +284,10 @@ fn put(given: &Given) -> Done {
 pub(super) fn value_argument(argument: Option<&str>) -> Result<Vec<u8>, Failure> {
     match argument {
         None => Ok(Vec::new()),
-        Some("-") => {
-            let mut bytes = Vec::new();
-            let read = std::io::stdin().lock().read_to_end(&mut bytes);
-            read.map_err(|error| consul_error(format!("Failed to read stdin: {error}")))?;
-            Ok(bytes)
-        }
+        Some("-") => input::read(std::io::stdin().lock(), input::BYTES_MAX)
+            .map_err(|error| consul_error(format!("Failed to read stdin: {error}"))),
         Some(text) => match text.strip_prefix('@') {
-            Some(file) => std::fs::read(file)
+            Some(file) => input::file(file, input::BYTES_MAX)
                 .map_err(|error| consul_error(format!("Failed to read file: {file}: {error}"))),
             None => Ok(text.as_bytes().to_vec()),
         },

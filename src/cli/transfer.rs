@@ -1,5 +1,6 @@
 //! `kv export` and `kv import`: keys as JSON, in the format of Consul's commands.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::fs::File;
@@ -14,14 +15,17 @@ use serde_json::Value;
 
 use super::client::Agent;
 use super::flags::{Flag, Given, Kind, flag};
-use super::kv::{Entry, at_most_one, consul_error, decode_base64, key, path, verbatim};
+use super::import::{ImportTrial, KeyWrite};
+use super::kv::{Entry, at_most_one, consul_error, decode_base64, key, verbatim};
 use super::progress::Progress;
-use super::{Command, Done, Failure, out, tree};
+use super::{Command, Done, Failure, input, out, tree};
 use crate::config::text;
 use crate::escape;
 
 /// Bytes that are read or written at a time.
 const PORTION_BYTES: usize = 64 << 10;
+/// Maximum size in bytes of an import that is held in memory. A file in UTF-8 can have any size.
+const IN_MEMORY_BYTES_MAX: u64 = 1 << 30;
 
 static IMPORT: &[Flag] =
     &[flag("prefix", Kind::Value, "Prefix to put before the keys, joined with a slash.")];
@@ -119,16 +123,18 @@ impl ImportText {
         };
         let failed = |error| consul_error(format!("Failed to read {what}: {error}"));
         let mut file = opened.map_err(failed)?;
-        if let Ok(start) = file.stream_position() {
-            let mut beginning = Vec::new();
-            (&file).take(2).read_to_end(&mut beginning).map_err(failed)?;
-            file.seek(SeekFrom::Start(start)).map_err(failed)?;
-            if is_utf8(&beginning) {
-                return Ok(Self::File(file, start));
-            }
+        let start = file.stream_position();
+        let beginning = input::beginning(&file, PORTION_BYTES).map_err(failed)?;
+        if let Ok(start) = start
+            && is_utf8(&beginning)
+        {
+            return Ok(Self::File(file, start));
         }
-        let mut text = Vec::new();
-        file.read_to_end(&mut text).map_err(failed)?;
+        if beginning.len() == PORTION_BYTES && !begins_list(&beginning) {
+            return Err(not_understood(&"it is not a list of keys, as kv export writes it"));
+        }
+        let all = beginning.as_slice().chain(file);
+        let mut text = input::read(all, IN_MEMORY_BYTES_MAX).map_err(failed)?;
         if !is_utf8(&text) {
             let decoded = text::decode(&text).map_err(|error| not_understood(&error))?;
             text = decoded.into_owned().into_bytes();
@@ -144,7 +150,7 @@ impl ImportText {
                 file.seek(SeekFrom::Start(*start)).map_err(|error| {
                     consul_error(format!("Failed to read the file again: {error}"))
                 })?;
-                read(BufReader::with_capacity(PORTION_BYTES, file), each)
+                read(file, each)
             }
         }
     }
@@ -156,9 +162,41 @@ fn is_utf8(text: &[u8]) -> bool {
     text.iter().take(2).all(|byte| (1..0x80).contains(byte))
 }
 
+/// Checks whether text in any of these encodings begins with a JSON list.
+fn begins_list(text: &[u8]) -> bool {
+    // Byte order marks consist of bytes outside of ASCII.
+    text.iter().find(|byte| byte.is_ascii_graphic()) == Some(&b'[')
+}
+
+/// A reader that fails when one entry of the list has become too large.
+struct EntryLimit<'a, R> {
+    text: R,
+    /// Bytes that were read since the last entry ended.
+    entry_bytes: &'a Cell<u64>,
+}
+
+impl<R: Read> Read for EntryLimit<'_, R> {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        if self.entry_bytes.get() > input::BYTES_MAX {
+            let text = format!("an entry is too large: the limit is {} bytes", input::BYTES_MAX);
+            return Err(io::Error::other(text));
+        }
+        let length = self.text.read(into)?;
+        self.entry_bytes.set(self.entry_bytes.get() + length as u64);
+        Ok(length)
+    }
+}
+
 /// Reads a JSON list of entries, and passes each to `each`. Field names may have any case, `null`
 /// means an empty value, and unknown fields are ignored. Stops when `each` first fails.
-fn read(text: impl Read, each: impl FnMut(ExportedKey) -> Done) -> Done {
+fn read(text: impl Read, mut each: impl FnMut(ExportedKey) -> Done) -> Done {
+    let entry_bytes = Cell::new(0);
+    let text = EntryLimit { text, entry_bytes: &entry_bytes };
+    let each = |entry: ExportedKey| {
+        entry_bytes.set(0);
+        each(entry)
+    };
+    let text = BufReader::with_capacity(PORTION_BYTES, text);
     let mut json = serde_json::Deserializer::from_reader(text);
     let mut stopped = None;
     let list = json.deserialize_seq(List { each, stopped: &mut stopped });
@@ -227,27 +265,31 @@ fn import(given: &Given) -> Done {
         return Err(consul_error("Empty DATA argument"));
     }
     let prefix = given.get("prefix").unwrap_or("");
-    let value = |entry: &ExportedKey| {
-        decode_base64(&entry.value).map_err(|error| {
-            verbatim(format!("Error base 64 decoding value for key {}: {error}", entry.key))
-        })
+    let to_write = |ExportedKey { key, flags, value }| match decode_base64(&value) {
+        Ok(value) => Ok(KeyWrite { key: below(prefix, &key), flags, value }),
+        Err(error) => Err(verbatim(format!("Error base 64 decoding value for key {key}: {error}"))),
     };
     let mut source = ImportText::open(data)?;
-    // Check all entries before writing the first, so that an invalid value does not leave a partial
-    // import.
-    let (mut total, mut names) = (0, Names::default());
+    let agent = Agent::new(given)?;
+    // Check all entries before writing the first, so that none of them can end the import half way.
+    let (mut total, mut names, mut trial) = (0, Names::default(), ImportTrial::new(&agent));
     source.each(|entry| {
         total += 1;
         names.add(&entry.key)?;
-        value(&entry).map(|_| ())
+        trial.add(to_write(entry)?)
     })?;
-    let agent = Agent::new(given)?;
-    let progress = Progress::count("importing", total);
+    trial.finish()?;
+    let (mut written, progress) = (0_u64, Progress::count("importing", total));
     source.each(|entry| {
-        let (key, value) = (below(prefix, &entry.key), value(&entry)?);
-        agent
-            .put(&path(&key), &[("flags", &entry.flags.to_string())], Some(value))
-            .map_err(|error| consul_error(format!("Failed writing data for key {key}: {error}")))?;
+        let write = to_write(entry)?;
+        let key = &write.key;
+        write.write(&agent).map_err(|error| {
+            consul_error(format!(
+                "Failed writing data for key {key}: {error}; {written} of {total} keys were \
+                 imported, run the import again"
+            ))
+        })?;
+        written += 1;
         progress.add(1);
         progress.suspend(|| out::line(format!("Imported: {key}")));
         Ok(())

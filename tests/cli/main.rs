@@ -8,6 +8,7 @@ mod config;
 mod docs;
 mod escapes;
 mod exec;
+mod input;
 mod kv;
 mod lease;
 mod lock;

@@ -4,7 +4,7 @@ use std::fs::{self, OpenOptions};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-use super::super::{Done, out};
+use super::super::{Done, input, out};
 
 /// Files that bash reads at its start. Only the first one that exists is changed.
 const BASH: [&str; 4] = [".bashrc", ".bash_profile", ".bash_login", ".profile"];
@@ -84,7 +84,7 @@ fn places(directories: &Directories) -> Vec<ShellFile> {
 impl ShellFile {
     /// Returns the content of the file; empty if it does not exist.
     fn text(&self) -> Result<String, String> {
-        match fs::read(&self.file) {
+        match input::file(&self.file, input::BYTES_MAX) {
             Ok(bytes) => String::from_utf8(bytes)
                 .map_err(|_| format!("{} is not UTF-8, so it is not changed", self.file.display())),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(String::new()),

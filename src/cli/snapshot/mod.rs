@@ -9,12 +9,12 @@ use std::io::{self, BufRead as _, Read, Write};
 use std::path::{Path, PathBuf};
 
 use reqwest::Method;
-use server::raft::archive::{self, Contents};
+use server::raft::archive::{self, ArchiveError, Contents};
 
 use super::client::Agent;
 use super::flags::{Flag, Given, Kind, flag};
 use super::identity::AgentIdentity;
-use super::{Command, Done, Failure, out};
+use super::{Command, Done, Failure, input, out};
 
 static SAVE: &[Flag] = &[flag(
     "append-filename",
@@ -95,18 +95,20 @@ fn contents(path: &Path) -> Result<Contents, Failure> {
     } else {
         archive::inspect(bytes)
     };
-    read.map_err(|error| {
-        format!("{} is damaged or is not a Muster snapshot: {error}", path.display()).into()
+    read.map_err(|error| unusable(path, &error))
+}
+
+fn unusable(path: &Path, error: &ArchiveError) -> Failure {
+    let path = path.display();
+    Failure::Message(match error {
+        ArchiveError::Consul => format!("{path}: {error}"),
+        _ => format!("{path} is damaged or is not a Muster snapshot: {error}"),
     })
 }
 
 /// Reads the metadata file that belongs to an unpacked `state.bin`, if there is one.
 fn description(path: &Path) -> Result<Option<Vec<u8>>, Failure> {
-    let read = |file: File| {
-        let mut bytes = Vec::new();
-        file.take(archive::SMALL_BYTES_MAX).read_to_end(&mut bytes).map(|_| Some(bytes))
-    };
-    match File::open(path).and_then(read) {
+    match input::file(path, archive::SMALL_BYTES_MAX).map(Some) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         read => read.map_err(|error| format!("cannot read {}: {error}", path.display()).into()),
     }
@@ -197,7 +199,10 @@ fn pass_on(agent: &Agent, into: Box<dyn Write>, path: &Path) -> Result<Contents,
     let mut tee = TeeReader::new(agent.open(ARCHIVE)?, into);
     let checked = archive::inspect(&mut tee);
     tee.finish(path)?;
-    checked.map_err(|error| format!("the snapshot was damaged in transit: {error}").into())
+    checked.map_err(|error| match error {
+        ArchiveError::Consul => error.to_string().into(),
+        _ => format!("the snapshot was damaged in transit: {error}").into(),
+    })
 }
 
 /// A reader that also writes everything it reads to `into`. It remembers whether reading or writing
@@ -287,9 +292,11 @@ fn renamed(path: &Path, parts: &[String]) -> PathBuf {
 
 fn restore(given: &Given) -> Done {
     let path = source(given)?;
-    let file = File::open(&path)
-        .map_err(|error| format!("cannot open snapshot {}: {error}", path.display()))?;
-    Agent::new(given)?.upload(Method::PUT, ARCHIVE, file)?;
+    let failed = |error: io::Error| format!("cannot open snapshot {}: {error}", path.display());
+    let file = File::open(&path).map_err(failed)?;
+    let beginning = input::beginning(&file, archive::BEGINNING_BYTES).map_err(failed)?;
+    archive::check_beginning(&beginning).map_err(|error| unusable(&path, &error))?;
+    Agent::new(given)?.upload(Method::PUT, ARCHIVE, beginning, file)?;
     out::line("Restored snapshot");
     Ok(())
 }
