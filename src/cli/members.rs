@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use regex::Regex;
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 
 use super::client::Agent;
 use super::flags::{Flag, Given, Kind, flag};
@@ -11,12 +12,17 @@ use super::{Command, Done, Failure, no_arguments, out};
 
 pub(super) const COMMAND: Command = Command {
     name: "members",
-    summary: "Lists the members of the cluster, servers first.",
+    summary: "Lists the members of the cluster, servers first.
+With ACLs, it shows only members for which your token has node:read.
+
+Exit code: 0; 1 after an error; 2 if there is no member to show.",
     arguments: "",
     flags: || FLAGS.to_vec(),
     client: true,
     run,
 };
+
+const MEMBERS: &str = "/v1/agent/members";
 
 static FLAGS: &[Flag] = &[
     flag("detailed", Kind::Bool, "Show all tags."),
@@ -139,14 +145,26 @@ pub(super) fn age(ms: u64) -> String {
     }
 }
 
-fn debug(given: &Given, wanted: Option<&Regex>) -> Done {
-    let seen: Inspection = Agent::new(given)?.get("/v1/agent/gossip", &[])?;
+/// Returns the failure for an empty list. Says why it is empty, unless a filter is the reason.
+fn nothing_to_show(agent: &Agent) -> Failure {
+    // An agent is always a member itself, so only access control can empty the whole list.
+    if agent.get::<Vec<IgnoredAny>>(MEMBERS, &[]).is_ok_and(|all| all.is_empty()) {
+        out::error(
+            "access control hides all members; give a token with node:read by -token or \
+             MUSTER_HTTP_TOKEN",
+        );
+    }
+    Failure::Code(2)
+}
+
+fn debug(agent: &Agent, wanted: Option<&Regex>) -> Done {
+    let seen: Inspection = agent.get("/v1/agent/gossip", &[])?;
     let names = ["Node", "Address", "Status", "For", "Heard", "RTT", "Run", "Why"];
     let mut rows = vec![names.map(str::to_owned).to_vec()];
     let wanted = |member: &&Inspected| wanted.is_none_or(|wanted| wanted.is_match(&member.status));
     rows.extend(seen.members.iter().filter(wanted).map(Inspected::row));
     if rows.len() == 1 {
-        return Err(Failure::Code(2));
+        return Err(nothing_to_show(agent));
     }
     out::lines(out::table(&rows));
     Ok(())
@@ -161,8 +179,9 @@ fn run(given: &Given) -> Done {
         let cause = error.lines().last().unwrap_or_default().trim_start_matches("error: ");
         format!("Failed to compile status regexp: {cause}")
     })?;
+    let agent = &Agent::new(given)?;
     if given.is("debug") {
-        return debug(given, wanted.as_ref());
+        return debug(agent, wanted.as_ref());
     }
     let mut query = Vec::new();
     if given.is("wan") {
@@ -171,13 +190,17 @@ fn run(given: &Given) -> Done {
     if let Some(filter) = given.get("filter") {
         query.push(("filter", filter));
     }
-    let members: Option<Vec<Member>> = Agent::new(given)?.get("/v1/agent/members", &query)?;
-    let mut members = members.unwrap_or_default();
+    let Some(mut members) = agent.get::<Option<Vec<Member>>>(MEMBERS, &query)? else {
+        if given.is("wan") {
+            out::error("only servers know the members of the WAN pool; ask one with -http-addr");
+        }
+        return Err(Failure::Code(2));
+    };
     if let Some(wanted) = wanted {
         members.retain(|member| wanted.is_match(member.status()));
     }
     if members.is_empty() {
-        return Err(Failure::Code(2));
+        return Err(nothing_to_show(agent));
     }
     members.sort_by(|a, b| (a.kind() != "server", &a.name).cmp(&(b.kind() != "server", &b.name)));
     let detailed = given.is("detailed");

@@ -57,6 +57,36 @@ fn object(dev: &Muster, words: &[&str], rest: &[&str]) -> Value {
     serde_json::from_str(&text).unwrap_or_else(|error| panic!("{error}: {text}"))
 }
 
+#[test]
+fn members_and_top_say_when_permissions_are_missing() {
+    let (_dir, dev) = with_root();
+    let (code, out, err) = run(&dev, &["members"], &[]);
+    assert!(code == 2 && out.is_empty() && err.contains("node:read"), "{code} {out}{err}");
+    let unmatched = run(&dev, &["members"], &["-token", ROOT, "-filter=Name == x"]);
+    assert_eq!(unmatched, (2, String::new(), String::new()));
+    for flag in ["-once", "-format=json"] {
+        let (code, out, err) = run(&dev, &["top"], &[flag]);
+        assert!(
+            code == 1 && out.contains("Datacenter") && err.contains("403"),
+            "{code} {out}{err}"
+        );
+    }
+}
+
+#[test]
+fn import_writes_nothing_if_a_key_is_forbidden() {
+    let (_dir, dev) = with_root();
+    let rules = "-rules=key_prefix \"a\" { policy = \"write\" }";
+    done(&dev, &["policy", "create"], &["-name=a", rules]);
+    let token = object(&dev, &["token", "create"], &["-policy-name=a"]);
+    let token = token["SecretID"].as_str().expect("a secret");
+    let import = |keys: &str| run(&dev, &["kv", "import"], &["-token", token, keys]);
+    let (code, _, err) = import(r#"[{"key": "a1", "value": "eA=="}, {"key": "b"}]"#);
+    assert!(code == 1 && err.contains("for key b: Permission denied"), "{err}");
+    assert_eq!(import(r#"[{"key": "a2"}]"#).0, 0);
+    assert_eq!(run(&dev, &["kv", "get"], &["-token", ROOT, "-keys"]).1, "a2\n");
+}
+
 /// Returns the value of a line such as `ID:     …`.
 #[track_caller]
 fn value<'a>(text: &'a str, name: &str) -> &'a str {

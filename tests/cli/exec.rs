@@ -23,7 +23,8 @@ fn program_runs_on_agents_that_allow_it() {
     assert_eq!((code, out.as_str(), error.as_str()), (2, wanted, ""));
     let (code, out, _) = exec(&dev, &["-shell=false", "-node=^n$", "echo", "$HOME"]);
     assert!(code == 0 && out.starts_with("    n: $HOME\n"), "{out}");
-    let (code, out, _) = run(&dev, &["exec"], &["-service=none", "-wait=500ms", "uptime"]);
+    let (code, out, error) = run(&dev, &["exec"], &["-service=none", "-wait=500ms", "uptime"]);
+    assert!(error.contains("match no node") && !error.contains("disable_remote_exec"), "{error}");
     assert_eq!((code, out.as_str()), (0, "0 / 0 node(s) completed / acknowledged\n"));
     assert_eq!(dev.get("/v1/kv/_rexec?keys").status, 404, "nothing is left");
     assert_eq!(dev.json("/v1/session/list"), json!([]));
@@ -36,7 +37,10 @@ fn agents_ignore_it_by_default() {
     let file = dir.path().join("ran");
     let (code, out, error) = run(&dev, &["exec"], &["touch", &file.display().to_string()]);
     assert_eq!((code, out.as_str()), (0, "0 / 0 node(s) completed / acknowledged\n"));
-    assert!(error.contains("disable_remote_exec = false"), "{error}");
+    assert!(
+        error.contains("disable_remote_exec = false") && error.contains("key:write"),
+        "{error}"
+    );
     eventually("the agent ignores the event", || {
         let log = std::fs::read_to_string(&dev.log).expect("the log");
         if log.contains("remote execution ignored: it is disabled") { Ok(()) } else { Err(log) }

@@ -6,6 +6,7 @@
 //! command works with Muster's agents.
 
 mod results;
+mod silence;
 
 use std::io::Read as _;
 use std::pin::pin;

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use super::super::client::{Agent, parse};
 use super::super::kv::path;
 use super::super::{Done, Failure, out};
-use super::{Options, REQUEST_MAX, verbatim};
+use super::{Options, REQUEST_MAX, silence, verbatim};
 
 /// Meaning of a key that an agent has written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -108,7 +108,7 @@ pub(super) async fn show(agent: &Agent, options: &Options, folder: &str) -> Done
     out::line(format!("{finished} / {acknowledged} node(s) completed / acknowledged"));
     options.say(format!("Completed in {:.2} seconds", started.elapsed().as_secs_f64()));
     if acknowledged == 0 {
-        out::error("no node has run the program; agents need disable_remote_exec = false");
+        out::error(silence::explain(agent, options).await);
     }
     if failed > 0 || finished < acknowledged { Err(Failure::Code(2)) } else { Ok(()) }
 }

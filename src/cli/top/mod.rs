@@ -36,7 +36,7 @@ use tokio::time::Instant;
 use super::client::Agent;
 use super::flags::{Flag, Given, Kind, flag};
 use super::session::wants_json;
-use super::{Command, Done, no_arguments, out};
+use super::{Command, Done, Failure, no_arguments, out};
 use facts::Facts;
 use summary::{Summary, problems};
 use tables::Tab;
@@ -59,7 +59,9 @@ locked keys, requests of the last 10 s, and what changed last. The numbers of re
 agent that responds. Press ? for a list of all keys, and q to quit.
 
     muster top
-    muster top -once | grep critical",
+    muster top -once | grep critical
+
+Exit code with -once: 1 if any part could not be read. The other parts are still printed.",
     arguments: "",
     flags: || FLAGS.to_vec(),
     client: true,
@@ -77,13 +79,15 @@ fn run(given: &Given) -> Done {
     agent.run(async {
         let facts = live::load(&agent, given.get("datacenter")).await?;
         if json {
-            print_json(&facts)
+            print_json(&facts)?;
         } else if given.is("once") || !terminal::is_usable() {
             print(&facts);
-            Ok(())
         } else {
-            live::run(&agent, facts, pause).await
+            return live::run(&agent, facts, pause).await;
         }
+        out::written()?;
+        out::errors(problems(&facts).iter().map(|problem| format!("cannot read {problem}")));
+        if facts.errors.is_empty() { Ok(()) } else { Err(Failure::Code(1)) }
     })
 }
 
@@ -94,9 +98,6 @@ fn print(facts: &Facts) {
         rows.push(vec![name.to_owned(), parts.join(", ")]);
     }
     out::lines(out::table(&rows));
-    for problem in problems(facts) {
-        out::error(format!("cannot read {problem}"));
-    }
     let now = Instant::now();
     for tab in Tab::ALL {
         let table = tab.table(facts, now);
