@@ -23,7 +23,7 @@ fn main() -> ExitCode {
     static_glibc::use_own_sources();
     // Ignore the result. The call fails only if another cryptography provider is already installed,
     // which is not possible at this point.
-    let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
+    let _ = tls::provider().install_default();
     let args: Vec<String> =
         std::env::args_os().skip(1).map(|arg| arg.to_string_lossy().into_owned()).collect();
     cli::run(&args)

@@ -295,7 +295,10 @@ fn is_loopback(url: &Url) -> bool {
 }
 
 /// Formats an error with all its causes.
-fn chain(error: &dyn std::error::Error) -> String {
+fn chain(error: &(dyn std::error::Error + 'static)) -> String {
+    if let Some(cause) = tls::explain_server(error) {
+        return format!("TLS with the server failed: {cause}");
+    }
     let mut text = error.to_string();
     let mut cause = error.source();
     while let Some(error) = cause {

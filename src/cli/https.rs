@@ -1,7 +1,6 @@
 //! TLS of the command line's HTTP client: flags, environment variables, and explanations of errors.
 
 use std::error::Error;
-use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -49,10 +48,21 @@ pub(super) async fn settings(given: &Given) -> Result<Arc<ClientConfig>, String>
 
 /// Explains why a connection with TLS failed, and what to do. Returns `None` for other errors.
 pub(super) fn explain(error: &(dyn Error + 'static)) -> Option<String> {
-    let error = tls_error(error)?;
+    let error = tls::find_error(error)?;
     let advice = match error {
-        rustls::Error::InvalidCertificate(certificate) => {
-            return Some(explain_invalid(certificate));
+        rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer) => {
+            "its certificate is signed by an unknown authority; name the authority with -ca-file"
+        }
+        rustls::Error::InvalidCertificate(CertificateError::NotValidForNameContext {
+            expected,
+            presented,
+        }) => {
+            return Some(format!(
+                "its certificate is not for {}, but for {}; name one of these with \
+                 -tls-server-name",
+                expected.to_str(),
+                presented.iter().map(|name| plain_name(name)).collect::<Vec<_>>().join(", ")
+            ));
         }
         rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType) => {
             "it does not use TLS on this port; use an http:// address"
@@ -67,33 +77,9 @@ pub(super) fn explain(error: &(dyn Error + 'static)) -> Option<String> {
             | AlertDescription::CertificateUnknown
             | AlertDescription::DecryptError,
         ) => return Some(format!("it rejects the certificate of -client-cert ({error})")),
-        _ => return Some(error.to_string()),
+        _ => return tls::explain_server(error),
     };
     Some(advice.to_owned())
-}
-
-fn explain_invalid(error: &CertificateError) -> String {
-    match error {
-        CertificateError::UnknownIssuer => {
-            "its certificate is signed by an unknown authority; name the authority with -ca-file"
-                .to_owned()
-        }
-        CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
-            "its certificate has expired".to_owned()
-        }
-        CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
-            "its certificate is not valid yet; compare the clocks of both machines".to_owned()
-        }
-        CertificateError::NotValidForNameContext { expected, presented } => {
-            format!(
-                "its certificate is not for {}, but for {}; name one of these with \
-                 -tls-server-name",
-                expected.to_str(),
-                presented.iter().map(|name| plain_name(name)).collect::<Vec<_>>().join(", ")
-            )
-        }
-        other => format!("its certificate is not valid: {other}"),
-    }
 }
 
 /// Returns the name in a text such as `DnsName("localhost")`, as the TLS library formats names.
@@ -102,21 +88,10 @@ fn plain_name(text: &str) -> &str {
     inner.unwrap_or(text).trim_matches('"')
 }
 
-/// Finds the error of the TLS library among the causes of an error. An [`io::Error`] can wrap
-/// another error: `get_ref` returns that error, but `source` does not.
-fn tls_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a rustls::Error> {
-    if let Some(found) = error.downcast_ref() {
-        return Some(found);
-    }
-    let inner = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
-    match inner {
-        Some(inner) => tls_error(inner),
-        None => tls_error(error.source()?),
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::io;
+
     use super::*;
 
     #[test]

@@ -6,23 +6,17 @@ use std::io::{self, Write as _};
 use std::net::{IpAddr, Ipv6Addr};
 use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
 use rcgen::string::Ia5String;
 use rcgen::{
-    BasicConstraints, Certificate, CertificateParams, CidrSubnet, DistinguishedName, DnType,
-    ExtendedKeyUsagePurpose, GeneralSubtree, IsCa, Issuer, KeyPair, KeyUsagePurpose,
-    NameConstraints, PKCS_ECDSA_P256_SHA256, PublicKeyData, SanType, SerialNumber,
-    SignatureAlgorithm, SigningKey, SubjectPublicKeyInfo,
+    BasicConstraints, CertificateParams, CidrSubnet, DistinguishedName, DnType,
+    ExtendedKeyUsagePurpose, GeneralSubtree, IsCa, KeyPair, KeyUsagePurpose, NameConstraints,
+    PKCS_ECDSA_P256_SHA256, SanType, SerialNumber,
 };
 use rt::{Clock, Rng};
-use rustls::SignatureScheme;
-use rustls::client::WebPkiServerVerifier;
-use rustls::client::danger::ServerCertVerifier as _;
-use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::{ServerName, UnixTime};
-use tls::{Credentials, Settings};
+use tls::CertificateIssuer;
 
 use super::flags::{Flag, Given, Kind, flag};
 use super::{Command, Done, Failure, no_arguments, out};
@@ -135,7 +129,7 @@ fn create_ca(given: &Given) -> Done {
     }
     let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(failed)?;
     let certificate = params.self_signed(&key).map_err(failed)?;
-    save(&file, &certificate, &key_file, &key)
+    save(&file, &certificate.pem(), &key_file, &key)
 }
 
 fn create_certificate(given: &Given) -> Done {
@@ -155,7 +149,6 @@ fn create_certificate(given: &Given) -> Done {
     params.subject_alt_names = names(given, role, &name)?;
     params.distinguished_name.push(DnType::CommonName, name.as_str());
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-    params.use_authority_key_identifier_extension = true;
     if role != "cli" {
         // Permit the use as a server and as a client, because an agent accepts connections and also
         // connects to servers.
@@ -166,7 +159,8 @@ fn create_certificate(given: &Given) -> Done {
         given.get(flag).map_or_else(|| format!("{domain}-{default}.pem"), str::to_owned)
     };
     let (ca_file, ca_key_file) = (file("ca", "agent-ca"), file("key", "agent-ca-key"));
-    let ca = CertificateAuthority::load(&ca_file, &ca_key_file)?;
+    let ca = CertificateIssuer::load(Path::new(&ca_file), Path::new(&ca_key_file));
+    let ca = ca.map_err(|error| error.to_string())?;
     if role == "server" {
         out::lines([
             "==> WARNING: The key of a server certificate gives full control of the cluster.",
@@ -175,7 +169,9 @@ fn create_certificate(given: &Given) -> Done {
     }
     out::line(format!("==> Using {ca_file} and {ca_key_file}"));
     let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(failed)?;
-    let certificate = ca.sign(&params, &key, &name)?;
+    let certificate = ca
+        .sign(params, &key, UnixTime::since_unix_epoch(Clock::system().wall()))
+        .map_err(|why| format!("the authority cannot sign this certificate: {why}"))?;
     let (file, key_file) = free_files(&format!("{dc}-{role}-{domain}"))?;
     save(&file, &certificate, &key_file, &key)
 }
@@ -248,10 +244,10 @@ fn free_files(prefix: &str) -> Result<(String, String), String> {
         .ok_or_else(|| format!("there are already {FILES_MAX} certificates {prefix}-….pem here"))
 }
 
-/// Writes a certificate and its key to new files.
-fn save(file: &str, certificate: &Certificate, key_file: &str, key: &KeyPair) -> Done {
+/// Writes a certificate in PEM format and its key to new files.
+fn save(file: &str, certificate: &str, key_file: &str, key: &KeyPair) -> Done {
     write_new(key_file, &key.serialize_pem(), 0o600)?;
-    if let Err(error) = write_new(file, &certificate.pem(), 0o644) {
+    if let Err(error) = write_new(file, certificate, 0o644) {
         // Remove the key, because it is useless without its certificate.
         let _ = std::fs::remove_file(key_file);
         return Err(error.into());
@@ -285,89 +281,4 @@ fn fill(file: &mut File, text: &str, mode: u32) -> io::Result<()> {
 
 fn failed(error: rcgen::Error) -> String {
     format!("cannot create the certificate: {error}")
-}
-
-/// A certificate authority that was read from files.
-struct CertificateAuthority {
-    issuer: Issuer<'static, CaKey>,
-    /// Credentials that trust only this authority.
-    trusted: Credentials,
-}
-
-impl CertificateAuthority {
-    fn load(file: &str, key_file: &str) -> Result<Self, String> {
-        let settings = Settings {
-            ca_file: Some(file.into()),
-            cert_file: Some(file.into()),
-            key_file: Some(key_file.into()),
-            ..Settings::default()
-        };
-        let trusted = Credentials::load(&settings).map_err(|error| error.to_string())?;
-        let pair = trusted.certificate().and_then(|pair| Some((pair.cert.first()?, &pair.key)));
-        let (certificate, key) = pair.ok_or("the authority has no certificate")?;
-        let wrong = |error| format!("{file} is not a certificate authority: {error}");
-        let issuer = Issuer::from_ca_cert_der(certificate, CaKey::new(Arc::clone(key))?);
-        Ok(Self { issuer: issuer.map_err(wrong)?, trusted })
-    }
-
-    /// Signs a certificate, and checks that agents will accept it under this name.
-    fn sign(
-        &self,
-        params: &CertificateParams,
-        key: &KeyPair,
-        name: &str,
-    ) -> Result<Certificate, String> {
-        let certificate = params.signed_by(key, &self.issuer).map_err(failed)?;
-        let authorities = Arc::clone(self.trusted.authorities());
-        let provider = Arc::new(aws_lc_rs::default_provider());
-        let verifier = WebPkiServerVerifier::builder_with_provider(authorities, provider).build();
-        let name = ServerName::try_from(name.to_owned()).map_err(|error| error.to_string())?;
-        let now = UnixTime::since_unix_epoch(Clock::system().wall());
-        verifier
-            .map_err(|error| error.to_string())?
-            .verify_server_cert(certificate.der(), &[], &name, &[], now)
-            .map_err(|error| format!("the authority cannot sign this certificate: {error}"))?;
-        Ok(certificate)
-    }
-}
-
-/// Private key of an authority, in any format that the TLS library reads.
-struct CaKey {
-    key: Arc<dyn rustls::sign::SigningKey>,
-    public: SubjectPublicKeyInfo,
-    scheme: SignatureScheme,
-}
-
-impl CaKey {
-    fn new(key: Arc<dyn rustls::sign::SigningKey>) -> Result<Self, String> {
-        let public = key.public_key().ok_or("the authority's key has no public key")?;
-        let public = SubjectPublicKeyInfo::from_der(&public).map_err(failed)?;
-        let schemes = [
-            (&PKCS_ECDSA_P256_SHA256, SignatureScheme::ECDSA_NISTP256_SHA256),
-            (&rcgen::PKCS_ECDSA_P384_SHA384, SignatureScheme::ECDSA_NISTP384_SHA384),
-            (&rcgen::PKCS_ED25519, SignatureScheme::ED25519),
-            (&rcgen::PKCS_RSA_SHA256, SignatureScheme::RSA_PKCS1_SHA256),
-        ];
-        let scheme = schemes.iter().find(|(algorithm, _)| *algorithm == public.algorithm());
-        let (_, scheme) = scheme.ok_or("the authority's key is of an unsupported type")?;
-        Ok(Self { key, public, scheme: *scheme })
-    }
-}
-
-impl PublicKeyData for CaKey {
-    fn der_bytes(&self) -> &[u8] {
-        self.public.der_bytes()
-    }
-
-    fn algorithm(&self) -> &'static SignatureAlgorithm {
-        self.public.algorithm()
-    }
-}
-
-impl SigningKey for CaKey {
-    fn sign(&self, message: &[u8]) -> Result<Vec<u8>, rcgen::Error> {
-        let signer = self.key.choose_scheme(&[self.scheme]);
-        let signed = signer.and_then(|signer| signer.sign(message).ok());
-        signed.ok_or(rcgen::Error::RemoteKeyError)
-    }
 }

@@ -11,13 +11,12 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::sign::CertifiedKey;
-use rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore,
-    SignatureScheme,
-};
+use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 
-use crate::credentials::{client_verifier, invalid};
+use crate::credentials::invalid;
 use crate::error::TlsError;
+use crate::trusted::TrustedCertificates;
+use crate::verifier::PeerVerifier;
 
 /// Returns the roots of the cluster's authority in PEM format.
 type Roots = dyn Fn() -> Vec<Name> + Send + Sync;
@@ -70,8 +69,7 @@ impl AutoEncrypt {
         // Leave out the cause, which could contain a part of the key.
         let key = PrivateKeyDer::from_pem_slice(key.as_bytes())
             .map_err(|_| invalid("the private key is damaged"))?;
-        let verifier = client_verifier(Arc::new(store(roots)?), provider)?;
-        verifier.verify_client_cert(&certificate, &[], UnixTime::now()).map_err(invalid)?;
+        verifier(roots)?.verify_client_cert(&certificate, &[], UnixTime::now()).map_err(invalid)?;
         let own = CertifiedKey::from_der(vec![certificate], key, provider).map_err(invalid)?;
         *self.lock() = Some(Arc::new(own));
         Ok(())
@@ -82,13 +80,14 @@ impl AutoEncrypt {
     }
 }
 
-fn store(roots: &[Name]) -> Result<RootCertStore, TlsError> {
-    let mut store = RootCertStore::empty();
+/// Returns a verifier that trusts these roots, which are in PEM format.
+fn verifier(roots: &[Name]) -> Result<PeerVerifier, TlsError> {
+    let mut trusted = TrustedCertificates::default();
     for root in roots {
         let root = CertificateDer::from_pem_slice(root.as_bytes()).map_err(invalid)?;
-        store.add(root).map_err(invalid)?;
+        trusted.add(root).map_err(invalid)?;
     }
-    Ok(store)
+    Ok(PeerVerifier::new(Arc::new(trusted)))
 }
 
 impl ResolvesClientCert for AutoEncrypt {
@@ -107,7 +106,6 @@ impl ResolvesClientCert for AutoEncrypt {
 pub(crate) struct AgentVerifier {
     pub(crate) configured: Arc<dyn ClientCertVerifier>,
     pub(crate) cluster: Arc<AutoEncrypt>,
-    pub(crate) provider: Arc<CryptoProvider>,
 }
 
 impl ClientCertVerifier for AgentVerifier {
@@ -126,11 +124,7 @@ impl ClientCertVerifier for AgentVerifier {
             verified => return verified,
         };
         let roots = self.cluster.roots.get().map(|roots| roots()).unwrap_or_default();
-        // If there are no roots, this verifier cannot be created. In this case, return the error of
-        // `configured`.
-        let verifier =
-            store(&roots).and_then(|roots| client_verifier(Arc::new(roots), &self.provider));
-        match verifier {
+        match verifier(&roots) {
             Ok(verifier) => verifier.verify_client_cert(end_entity, &[], now),
             Err(_) => Err(refusal),
         }

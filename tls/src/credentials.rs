@@ -3,19 +3,22 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use rustls::client::danger::ServerCertVerifier;
-use rustls::client::{Resumption, WebPkiServerVerifier};
-use rustls::crypto::{CryptoProvider, aws_lc_rs};
+use rustls::client::Resumption;
+use rustls::crypto::CryptoProvider;
+use rustls::server::NoServerSessionStorage;
 use rustls::server::danger::ClientCertVerifier;
-use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{ClientConfig, RootCertStore, ServerConfig, SupportedProtocolVersion};
+use rustls::{ClientConfig, ServerConfig, SupportedProtocolVersion};
 
 use crate::error::TlsError;
+use crate::expiry::Lifetime;
+use crate::explain::certificate_problem;
 use crate::files;
-use crate::names::NameVerifier;
+use crate::provider::with_suites;
 use crate::rpc::ServerNames;
 use crate::settings::{Settings, Version};
+use crate::trusted::TrustedCertificates;
+use crate::verifier::PeerVerifier;
 
 static TLS13_ONLY: &[&SupportedProtocolVersion] = &[&rustls::version::TLS13];
 
@@ -29,23 +32,31 @@ struct Inner {
     settings: Settings,
     provider: Arc<CryptoProvider>,
     versions: &'static [&'static SupportedProtocolVersion],
-    authorities: Arc<RootCertStore>,
+    authorities: Arc<TrustedCertificates>,
     own: Option<Arc<CertifiedKey>>,
+    lifetimes: Vec<Lifetime>,
 }
 
 impl Credentials {
     /// Reads the files that the settings name.
     pub fn load(settings: &Settings) -> Result<Self, TlsError> {
-        let provider = Arc::new(provider(&settings.cipher_suites)?);
+        let provider = Arc::new(with_suites(&settings.cipher_suites)?);
         let own = match (&settings.cert_file, &settings.key_file) {
-            (Some(certificate), Some(key)) => Some(Arc::new(pair(certificate, key, &provider)?)),
+            (Some(certificate), Some(key)) => Some(Arc::new(pair(certificate, key)?)),
             (None, None) => None,
             _ => return Err(TlsError::HalfPair),
         };
         if settings.verify_incoming && own.is_none() {
             return Err(TlsError::NoCertificate("verify_incoming"));
         }
-        let authorities = Arc::new(files::authorities(settings)?);
+        let listed = files::authorities(settings)?;
+        let mut authorities = TrustedCertificates::default();
+        for (certificate, path) in &listed {
+            authorities.add(certificate.clone()).map_err(|_| TlsError::Unusable {
+                path: path.clone(),
+                cause: "a certificate in it is damaged".to_owned(),
+            })?;
+        }
         if authorities.is_empty() {
             // Only these two settings need a trusted authority. Without them, the list may be
             // empty, and HTTP clients trust the authorities of the operating system.
@@ -60,12 +71,20 @@ impl Credentials {
             Version::Tls12 => rustls::ALL_VERSIONS,
             Version::Tls13 => TLS13_ONLY,
         };
+        let place = |path: &Path| format!("in {}", path.display());
+        let listed: Vec<_> = listed.iter().map(|(one, path)| (one, place(path))).collect();
+        let chain: Vec<_> = match own.as_ref().zip(settings.cert_file.as_ref()) {
+            Some((own, path)) => own.cert.iter().map(|one| (one, place(path))).collect(),
+            None => Vec::new(),
+        };
+        let lifetimes = Lifetime::all(&chain, &listed);
         Ok(Self(Arc::new(Inner {
             settings: settings.clone(),
             provider,
             versions,
-            authorities,
+            authorities: Arc::new(authorities),
             own,
+            lifetimes,
         })))
     }
 
@@ -75,13 +94,18 @@ impl Credentials {
     }
 
     /// Returns the authorities that are trusted. The list is empty if the settings name none.
-    pub fn authorities(&self) -> &Arc<RootCertStore> {
+    pub fn authorities(&self) -> &Arc<TrustedCertificates> {
         &self.0.authorities
     }
 
     /// Returns our certificate with its chain and its key, if the settings name one.
     pub fn certificate(&self) -> Option<&Arc<CertifiedKey>> {
         self.0.own.as_ref()
+    }
+
+    /// Returns the lifetimes of our certificate and of its authorities.
+    pub fn lifetimes(&self) -> &[Lifetime] {
+        &self.0.lifetimes
     }
 
     /// Whether there is a certificate. Without one, no connection can be accepted.
@@ -99,15 +123,14 @@ impl Credentials {
         &self,
         protocols: &[&[u8]],
     ) -> Result<Option<Arc<ServerConfig>>, TlsError> {
-        self.accepting(protocols, self.client_verifier()?)
+        self.accepting(protocols, self.client_verifier())
     }
 
     /// Returns the verifier for the certificates of clients. `None` if clients need no certificate.
-    pub(crate) fn client_verifier(&self) -> Result<Option<Arc<dyn ClientCertVerifier>>, TlsError> {
-        let Inner { settings, provider, authorities, .. } = &*self.0;
-        match settings.verify_incoming {
-            true => client_verifier(Arc::clone(authorities), provider).map(Some),
-            false => Ok(None),
+    pub(crate) fn client_verifier(&self) -> Option<Arc<dyn ClientCertVerifier>> {
+        match self.0.settings.verify_incoming {
+            true => Some(Arc::new(PeerVerifier::new(Arc::clone(&self.0.authorities)))),
+            false => None,
         }
     }
 
@@ -150,17 +173,12 @@ impl Credentials {
         if authorities.is_empty() {
             return Err(TlsError::NoAuthority("verify_outgoing"));
         }
-        let inner: Arc<dyn ServerCertVerifier> = WebPkiServerVerifier::builder_with_provider(
-            Arc::clone(authorities),
-            Arc::clone(provider),
-        )
-        .build()
-        .map_err(invalid)?;
+        let verifier = PeerVerifier::new(Arc::clone(authorities)).with_names(names);
         let builder = ClientConfig::builder_with_provider(Arc::clone(provider))
             .with_protocol_versions(versions)
             .map_err(invalid)?
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(NameVerifier { inner, names }));
+            .with_custom_certificate_verifier(Arc::new(verifier));
         let mut config = match own {
             Some(own) => {
                 builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(own))))
@@ -174,51 +192,18 @@ impl Credentials {
     }
 }
 
-/// Returns a verifier that accepts only clients with a certificate of these authorities.
-pub(crate) fn client_verifier(
-    authorities: Arc<RootCertStore>,
-    provider: &Arc<CryptoProvider>,
-) -> Result<Arc<dyn ClientCertVerifier>, TlsError> {
-    let verifier =
-        WebPkiClientVerifier::builder_with_provider(authorities, Arc::clone(provider)).build();
-    verifier.map_err(invalid)
-}
-
 pub(crate) fn invalid(cause: impl std::fmt::Display) -> TlsError {
     TlsError::Invalid(cause.to_string())
 }
 
-/// Returns the cryptographic algorithms of the TLS library. `names` restricts the cipher suites of
-/// TLS 1.2. All cipher suites of TLS 1.3 remain allowed.
-fn provider(names: &[String]) -> Result<CryptoProvider, TlsError> {
-    let mut provider = aws_lc_rs::default_provider();
-    if names.is_empty() {
-        return Ok(provider);
+fn pair(certificate: &Path, key: &Path) -> Result<CertifiedKey, TlsError> {
+    let pair = CertifiedKey::new(files::certificates(certificate)?, files::signing_key(key)?);
+    match pair.keys_match() {
+        Ok(()) => Ok(pair),
+        Err(rustls::Error::InvalidCertificate(error)) => Err(TlsError::Unusable {
+            path: certificate.to_owned(),
+            cause: format!("the certificate {}", certificate_problem(&error)),
+        }),
+        Err(_) => Err(TlsError::other_key(certificate, key)),
     }
-    // For the cipher suites of TLS 1.2, the library uses the same names as Consul's settings, such
-    // as `TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256`.
-    let name = |suite: &rustls::SupportedCipherSuite| format!("{:?}", suite.suite());
-    let old = |suite: &rustls::SupportedCipherSuite| suite.tls13().is_none();
-    let known: Vec<String> = provider.cipher_suites.iter().filter(|s| old(s)).map(name).collect();
-    if let Some(unknown) = names.iter().find(|name| !known.contains(name)) {
-        return Err(TlsError::Cipher(unknown.clone(), known.join(", ")));
-    }
-    provider.cipher_suites.retain(|suite| !old(suite) || names.contains(&name(suite)));
-    Ok(provider)
-}
-
-fn pair(
-    certificate: &Path,
-    key: &Path,
-    provider: &CryptoProvider,
-) -> Result<CertifiedKey, TlsError> {
-    let (chain, private) = (files::certificates(certificate)?, files::private_key(key)?);
-    CertifiedKey::from_der(chain, private, provider).map_err(|cause| TlsError::Pair {
-        certificate: certificate.to_owned(),
-        key: key.to_owned(),
-        cause: match cause {
-            rustls::Error::InconsistentKeys(_) => "it is the key of another certificate".to_owned(),
-            other => other.to_string(),
-        },
-    })
 }

@@ -1,7 +1,7 @@
 //! Errors in TLS settings and in the files that they name.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Errors in TLS settings. Each text is one line that names the file or setting.
 #[derive(Debug, thiserror::Error)]
@@ -30,7 +30,7 @@ pub enum TlsError {
         /// The problem, and what to do about it. Never contains a part of the file.
         cause: String,
     },
-    /// The key does not belong to the certificate, or is of an unsupported type.
+    /// The key does not belong to the certificate.
     #[error("cannot use {key} with {certificate}: {cause}", key = .key.display(),
         certificate = .certificate.display())]
     Pair {
@@ -50,10 +50,17 @@ pub enum TlsError {
     /// A setting that needs our own certificate is on, but no certificate is set.
     #[error("{0} needs a certificate: set cert_file and key_file")]
     NoCertificate(&'static str),
-    /// A cipher suite is unknown or insecure.
+    /// A cipher suite is unknown.
     #[error("tls_cipher_suites: {0} is not supported; supported are {1}")]
     Cipher(String, String),
     /// The TLS library rejects the settings.
     #[error("invalid TLS settings: {0}")]
     Invalid(String),
+}
+
+impl TlsError {
+    pub(crate) fn other_key(certificate: &Path, key: &Path) -> Self {
+        let cause = "it is the key of another certificate".to_owned();
+        Self::Pair { certificate: certificate.to_owned(), key: key.to_owned(), cause }
+    }
 }

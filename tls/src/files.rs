@@ -3,13 +3,15 @@
 use std::fs::{self, File};
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use model::encoding::decode;
-use rustls::RootCertStore;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::SigningKey;
 
 use crate::error::TlsError;
+use crate::provider::provider;
 use crate::settings::Settings;
 
 /// Largest file that is read, in bytes. All authorities of an operating system take about 250 KiB.
@@ -17,24 +19,21 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 /// Maximum number of files and folders in a directory of authorities.
 const FILES_MAX: usize = 1_000;
 
-/// Reads the authorities that the settings name. As in Consul, `ca_path` is only used without
-/// `ca_file`, and includes its sub-folders.
-pub(crate) fn authorities(settings: &Settings) -> Result<RootCertStore, TlsError> {
+/// Reads the authorities that the settings name, each with its file. As in Consul, `ca_path` is only
+/// used without `ca_file`, and includes its sub-folders.
+pub(crate) fn authorities(
+    settings: &Settings,
+) -> Result<Vec<(CertificateDer<'static>, PathBuf)>, TlsError> {
     let files = match (&settings.ca_file, &settings.ca_path) {
         (Some(file), _) => vec![file.clone()],
         (None, Some(directory)) => files_in(directory)?,
         (None, None) => Vec::new(),
     };
-    let mut store = RootCertStore::empty();
+    let mut found = Vec::new();
     for path in files {
-        for certificate in certificates(&path)? {
-            store.add(certificate).map_err(|cause| TlsError::Unusable {
-                path: path.clone(),
-                cause: format!("a certificate in it is damaged: {cause}"),
-            })?;
-        }
+        found.extend(certificates(&path)?.into_iter().map(|one| (one, path.clone())));
     }
-    Ok(store)
+    Ok(found)
 }
 
 /// Returns all files in a directory and its sub-folders. Fails if there is none.
@@ -75,7 +74,16 @@ pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, 
 }
 
 /// Reads the first private key of a file.
-pub(crate) fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
+pub(crate) fn signing_key(path: &Path) -> Result<Arc<dyn SigningKey>, TlsError> {
+    provider().key_provider.load_private_key(private_key(path)?).map_err(|_| TlsError::Unusable {
+        path: path.to_owned(),
+        cause: "the key is damaged or not supported; supported are RSA with 2048 to 8192 bits, \
+                ECDSA with P-256, P-384 or P-521, and Ed25519"
+            .to_owned(),
+    })
+}
+
+fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     let bytes = read(path)?;
     match PrivateKeyDer::from_pem_slice(&bytes) {
         Ok(key) => Ok(key),

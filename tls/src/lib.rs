@@ -1,10 +1,15 @@
-//! TLS for RPC and HTTPS: reads certificates from files, and decides which peers are trusted.
+//! TLS for all connections: reads certificates from files, and decides which peers are trusted.
 //!
 //! | module | purpose |
 //! |---|---|
 //! | [`Settings`] (`settings`) | the settings of one interface |
 //! | `files` | reads certificates and keys from PEM files |
 //! | [`Credentials`] (`credentials`) | certificates, key and authorities of one interface |
+//! | [`provider`](fn@provider) | algorithms and cipher suites |
+//! | [`TrustedCertificates`] (`trusted`) | which certificates are accepted |
+//! | [`PeerVerifier`] (`verifier`) | applies these rules in handshakes |
+//! | [`Lifetime`] (`expiry`) | when certificates expire |
+//! | [`CertificateIssuer`] (`issuer`) | signs certificates with an authority from files |
 //! | `names` | checks the names in the certificates of servers |
 //! | `auto_encrypt` | certificates that servers issue to agents |
 //! | [`RpcTls`] (`rpc`) | which RPC connections use TLS, and which certificates they need |
@@ -14,14 +19,24 @@
 mod auto_encrypt;
 mod credentials;
 mod error;
+mod expiry;
 mod explain;
 mod files;
+mod issuer;
 mod names;
+mod provider;
 mod rpc;
 mod settings;
+mod trusted;
+mod verifier;
 
 pub use credentials::Credentials;
 pub use error::TlsError;
-pub use explain::explain;
+pub use expiry::{CertificateRole, Lifetime};
+pub use explain::{explain, explain_server, find_error};
+pub use issuer::CertificateIssuer;
+pub use provider::{is_obsolete_suite, provider};
 pub use rpc::{RpcTls, RpcTlsSource, ServerNames, current};
 pub use settings::{Settings, Version};
+pub use trusted::TrustedCertificates;
+pub use verifier::PeerVerifier;

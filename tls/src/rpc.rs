@@ -13,6 +13,7 @@ use tokio::sync::watch;
 use crate::auto_encrypt::{AgentVerifier, AutoEncrypt};
 use crate::credentials::Credentials;
 use crate::error::TlsError;
+use crate::expiry::Lifetime;
 use crate::names::is_for_server;
 use crate::settings::Settings;
 
@@ -26,12 +27,14 @@ pub fn current(source: &RpcTlsSource) -> Arc<RpcTls> {
 }
 
 /// Names that the certificate of a server must have.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ServerNames {
     /// Any name.
     Any,
     /// The name with which the connection was requested.
     Requested,
+    /// This name, whichever was requested.
+    Fixed(ServerName<'static>),
 }
 
 /// Decides which RPC connections use TLS, and which certificates they need.
@@ -49,6 +52,7 @@ pub struct RpcTls {
     configured: Option<Arc<dyn ClientCertVerifier>>,
     auto_encrypt: Arc<AutoEncrypt>,
     provider: Option<Arc<CryptoProvider>>,
+    lifetimes: Vec<Lifetime>,
 }
 
 impl fmt::Debug for RpcTls {
@@ -89,7 +93,7 @@ impl RpcTls {
             connect = Some(Arc::new(config));
         }
         let (mut clients, mut configured, mut accept_newcomer) =
-            (credentials.client_verifier()?, None, None);
+            (credentials.client_verifier(), None, None);
         if settings.issues_certificates {
             if !credentials.can_accept() {
                 return Err(TlsError::NoCertificate("auto_encrypt.allow_tls"));
@@ -98,8 +102,7 @@ impl RpcTls {
             configured = clients.clone();
             clients = clients.map(|configured| {
                 let cluster = Arc::clone(&auto_encrypt);
-                let provider = Arc::clone(credentials.provider());
-                Arc::new(AgentVerifier { configured, cluster, provider }) as _
+                Arc::new(AgentVerifier { configured, cluster }) as _
             });
         }
         Ok(Self {
@@ -110,6 +113,7 @@ impl RpcTls {
             configured,
             auto_encrypt,
             provider: Some(Arc::clone(credentials.provider())),
+            lifetimes: credentials.lifetimes().to_vec(),
             settings: settings.clone(),
             domain,
         })
@@ -210,6 +214,17 @@ impl RpcTls {
     /// Whether this agent must get a certificate from a server before it can connect to others.
     pub fn lacks_certificate(&self) -> bool {
         self.settings.requests_certificate && self.auto_encrypt.certificate().is_none()
+    }
+
+    /// Returns the lifetimes of the certificates in the files, and of one that a server has issued.
+    pub fn lifetimes(&self) -> Vec<Lifetime> {
+        let mut lifetimes = self.lifetimes.clone();
+        if let Some(own) = self.auto_encrypt.certificate() {
+            let place = || "from the servers (auto_encrypt)".to_owned();
+            let chain: Vec<_> = own.cert.iter().map(|one| (one, place())).collect();
+            lifetimes.extend(Lifetime::all(&chain, &[]));
+        }
+        lifetimes
     }
 
     /// From now on, uses this certificate for new connections. A server has issued it. All

@@ -51,7 +51,11 @@ impl Tls<'_> {
             Arc::make_mut(&mut settings).alpn_protocols = protocols;
         }
         let connected = TlsConnector::from(settings).connect(name, connection).await;
-        Ok(Box::new(connected.map_err(|error| error.to_string())?))
+        let connected = connected.map_err(|error| {
+            let cause = tls::explain_server(&error).unwrap_or_else(|| error.to_string());
+            format!("TLS with the server failed: {cause}")
+        });
+        Ok(Box::new(connected?))
     }
 }
 

@@ -84,7 +84,7 @@ impl Acceptor {
         let secured = Box::pin(tokio::time::timeout(self.timeout, self.secure(connection))).await;
         let error = match secured {
             Ok(Ok(stream)) => return stream,
-            Ok(Err(error)) => error.to_string(),
+            Ok(Err(error)) => tls::explain(&error).unwrap_or_else(|| error.to_string()),
             Err(_) => "the client did not respond in time".to_owned(),
         };
         metrics::counter!("muster.http.tls_handshakes_failed").increment(1);

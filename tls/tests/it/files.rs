@@ -59,8 +59,8 @@ fn each_error_is_one_line_that_names_the_file_and_the_cause() {
             "verify_server_hostname needs a certificate authority",
         ),
         (
-            Settings { cipher_suites: vec!["TLS_RSA_WITH_RC4_128_SHA".into()], ..base() },
-            "TLS_RSA_WITH_RC4_128_SHA is not supported; supported are TLS_ECDHE_",
+            Settings { cipher_suites: vec!["TLS_ECDHE_RSA_WITH_AES".into()], ..base() },
+            "TLS_ECDHE_RSA_WITH_AES is not supported; supported are TLS_ECDHE_",
         ),
     ] {
         let error = Credentials::load(&settings).expect_err(wanted).to_string();

@@ -9,14 +9,14 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 use crate::certificates::{Authority, Issued};
 
 /// The result of a handshake on each side.
-struct Handshake {
-    server: Result<(), String>,
-    client: Result<(), String>,
+pub(crate) struct Handshake {
+    pub(crate) server: Result<(), String>,
+    pub(crate) client: Result<(), String>,
 }
 
 /// Connects a client and a server in memory, and sends a byte in both directions. The client
 /// expects a server of `datacenter`.
-async fn connect(server: &RpcTls, client: &RpcTls, datacenter: &str) -> Handshake {
+pub(crate) async fn connect(server: &RpcTls, client: &RpcTls, datacenter: &str) -> Handshake {
     let (near, far) = tokio::io::duplex(64 << 10);
     let acceptor = TlsAcceptor::from(Arc::clone(server.acceptor().expect("a certificate")));
     let (config, name) = client.connector(datacenter).expect("outgoing TLS");
@@ -47,7 +47,7 @@ fn settings(authority: &Authority, own: &Issued) -> Settings {
     }
 }
 
-fn load(settings: &Settings) -> RpcTls {
+pub(crate) fn load(settings: &Settings) -> RpcTls {
     RpcTls::load(settings, "consul").expect("valid")
 }
 
@@ -136,6 +136,11 @@ async fn versions_and_cipher_suites_are_restricted() {
     let newest = Settings { min_version: Version::Tls13, ..base.clone() };
     let suites = |name: &str| Settings { cipher_suites: vec![name.into()], ..base.clone() };
     let suite = suites("TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256");
+    let (short, old) =
+        (suites("TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305"), suites("TLS_RSA_WITH_RC4_128_SHA"));
+    let count =
+        |settings| load(settings).acceptor().expect("TLS").crypto_provider().cipher_suites.len();
+    assert_eq!([&base, &suite, &short, &old].map(count), [9, 4, 4, 9]);
     for (server, client) in [(&base, &newest), (&newest, &base), (&suite, &base), (&suite, &newest)]
     {
         let found = connect(&load(server), &load(client), "dc1").await;

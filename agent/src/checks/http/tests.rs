@@ -5,7 +5,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 
-use super::trust::TrustedCertificates;
+use super::trust::trusted_by_system;
 use super::*;
 use crate::checks::fake::LIMITS;
 
@@ -347,7 +347,8 @@ fn trusted_self_signed_certificate_is_accepted() {
     let now = UnixTime::since_unix_epoch(rt::Clock::system().wall());
     let (good, old, other) =
         (self_signed(2000..4000), self_signed(2000..2001), self_signed(2000..4000));
-    let trust = TrustedCertificates::new(vec![good.clone(), old.clone()]).expect("certificates");
+    let trust = trusted_by_system(vec![good.clone(), old.clone()]).expect("certificates");
+    let trust = tls::PeerVerifier::new(trust);
     let judge = |certificate: &CertificateDer<'_>, name: &'static str| {
         let name = ServerName::try_from(name).expect("a name");
         trust.verify_server_cert(certificate, &[], &name, &[], now)
@@ -360,6 +361,6 @@ fn trusted_self_signed_certificate_is_accepted() {
 
 #[test]
 fn without_certificates_https_fails_and_says_why() {
-    let error = TrustedCertificates::new(Vec::new()).expect_err("nothing to trust");
+    let error = trusted_by_system(Vec::new()).expect_err("nothing to trust");
     assert!(error.contains("no CA certificates"), "{error}");
 }

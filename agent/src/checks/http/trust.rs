@@ -3,16 +3,13 @@
 
 use std::sync::{Arc, OnceLock};
 
+use rustls::client::Resumption;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{Resumption, WebPkiServerVerifier, verify_server_name};
-use rustls::crypto::{CryptoProvider, aws_lc_rs};
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::server::ParsedCertificate;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
-};
-use tls::Credentials;
+use rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
+use tls::{Credentials, PeerVerifier, ServerNames, TrustedCertificates};
 use tokio::sync::OnceCell;
 
 /// TLS settings of the HTTP clients in checks, in the handlers of watches, and in the command line.
@@ -47,9 +44,7 @@ impl Trust {
 
     /// Returns TLS settings that accept every certificate.
     pub fn unverified(&self) -> Arc<ClientConfig> {
-        let settings = || {
-            settings(Arc::new(Anyone(Arc::new(aws_lc_rs::default_provider()))), self.certificate())
-        };
+        let settings = || settings(Arc::new(Anyone(Arc::new(tls::provider()))), self.certificate());
         Arc::clone(self.trusting.get_or_init(settings))
     }
 
@@ -59,11 +54,12 @@ impl Trust {
 
     async fn load(&self) -> Result<Arc<ClientConfig>, String> {
         let configured = self.credentials.as_ref().map(Credentials::authorities);
-        let mut verifier = match configured.filter(|authorities| !authorities.is_empty()) {
-            Some(authorities) => TrustedCertificates::of(Arc::clone(authorities))?,
-            None => TrustedCertificates::new(system_certificates().await?)?,
+        let trusted = match configured.filter(|authorities| !authorities.is_empty()) {
+            Some(authorities) => Arc::clone(authorities),
+            None => trusted_by_system(system_certificates().await?)?,
         };
-        verifier.name.clone_from(&self.server_name);
+        let names = self.server_name.clone().map_or(ServerNames::Requested, ServerNames::Fixed);
+        let verifier = PeerVerifier::new(trusted).with_names(names);
         Ok(settings(Arc::new(verifier), self.certificate()))
     }
 }
@@ -80,11 +76,24 @@ async fn system_certificates() -> Result<Vec<CertificateDer<'static>>, String> {
     Ok(found.certs)
 }
 
+/// Trusts the system's certificates. Fails if none of them can be used.
+pub(super) fn trusted_by_system(
+    certificates: Vec<CertificateDer<'static>>,
+) -> Result<Arc<TrustedCertificates>, String> {
+    let trusted = TrustedCertificates::of_readable(certificates);
+    if trusted.is_empty() {
+        return Err("tls: failed to verify certificate: this machine has no CA certificates; \
+                    install them, or set tls_skip_verify"
+            .to_owned());
+    }
+    Ok(Arc::new(trusted))
+}
+
 fn settings(
     verifier: Arc<dyn ServerCertVerifier>,
     certificate: Option<&Arc<CertifiedKey>>,
 ) -> Arc<ClientConfig> {
-    let provider = Arc::new(aws_lc_rs::default_provider());
+    let provider = Arc::new(tls::provider());
     let builder = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .expect("the provider supports TLS 1.2 and 1.3")
@@ -100,92 +109,6 @@ fn settings(
     // Do not resume TLS sessions: a resumed session would hide that the certificate has expired.
     settings.resumption = Resumption::disabled();
     Arc::new(settings)
-}
-
-/// Accepts a server's certificate if its chain ends at a trusted certificate, or if it is itself a
-/// trusted certificate.
-#[derive(Debug)]
-pub(super) struct TrustedCertificates {
-    chains: Arc<WebPkiServerVerifier>,
-    trusted: Arc<RootCertStore>,
-    /// Name that certificates must have. `None` for the name that the connection requests.
-    name: Option<ServerName<'static>>,
-}
-
-impl TrustedCertificates {
-    /// Trusts these certificates. Ignores those that cannot be parsed.
-    pub(super) fn new(trusted: Vec<CertificateDer<'static>>) -> Result<Self, String> {
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(trusted);
-        if roots.is_empty() {
-            return Err("tls: failed to verify certificate: this machine has no CA certificates; \
-                        install them, or set tls_skip_verify"
-                .to_owned());
-        }
-        Self::of(Arc::new(roots))
-    }
-
-    fn of(trusted: Arc<RootCertStore>) -> Result<Self, String> {
-        let provider = Arc::new(aws_lc_rs::default_provider());
-        let chains =
-            WebPkiServerVerifier::builder_with_provider(Arc::clone(&trusted), provider).build();
-        Ok(Self { chains: chains.map_err(|error| error.to_string())?, trusted, name: None })
-    }
-
-    /// Returns whether a certificate has the name and the key of a trusted one. The server has
-    /// proved that it has the key, so the certificate need not be compared byte by byte.
-    fn is_trusted(&self, certificate: &CertificateDer<'_>) -> bool {
-        let shown = webpki::anchor_from_trusted_cert(certificate);
-        shown.is_ok_and(|shown| self.trusted.roots.contains(&shown))
-    }
-}
-
-impl ServerCertVerifier for TrustedCertificates {
-    fn verify_server_cert(
-        &self,
-        end_entity: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        name: &ServerName<'_>,
-        ocsp: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        let name = self.name.as_ref().unwrap_or(name);
-        let verified = self.chains.verify_server_cert(end_entity, intermediates, name, ocsp, now);
-        // `openssl req -x509` creates a CA certificate. webpki does not accept a CA certificate as
-        // the certificate of a server. It checks the dates first, so a certificate with this error
-        // has not expired.
-        let Err(Error::InvalidCertificate(CertificateError::Other(cause))) = &verified else {
-            return verified;
-        };
-        let is_authority = cause.0.downcast_ref() == Some(&webpki::Error::CaUsedAsEndEntity);
-        if is_authority && self.is_trusted(end_entity) {
-            verify_server_name(&ParsedCertificate::try_from(end_entity)?, name)?;
-            return Ok(ServerCertVerified::assertion());
-        }
-        verified
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.chains.verify_tls12_signature(message, certificate, signature)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.chains.verify_tls13_signature(message, certificate, signature)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.chains.supported_verify_schemes()
-    }
 }
 
 /// Accepts every certificate, for `tls_skip_verify`.
