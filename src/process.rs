@@ -2,6 +2,7 @@
 //! requests, and stops everything in reverse order.
 
 mod announce;
+mod expiry;
 mod readiness;
 mod reload;
 mod signals;
@@ -23,15 +24,16 @@ use model::row::ConfigEntryV1;
 use model::{CONSUL_VERSION, MUSTER_VERSION, NodeId};
 use rt::{Clock, Rng, Tasks};
 use server::{ClientLimits, TokenSource};
-use tls::RpcTls;
+use tls::{Lifetime, RpcTls};
 use tokio::sync::{mpsc, watch};
 
 use self::announce::announce;
+use self::expiry::report_expiry;
 use self::readiness::{extend_start, own_token, ready, report_readiness};
 use self::reload::LiveSettings;
 use self::signals::{AgentSignal, AgentSignals};
 use crate::auto_encrypt::{self, Requester};
-use crate::config::{CertificateNames, Settings, Trigger};
+use crate::config::{CertificateNames, Settings, Trigger, listener_lifetimes};
 use crate::log::{Log, LogHandle};
 use crate::notify::ServiceManager;
 use crate::reload::Reloader;
@@ -146,6 +148,9 @@ async fn start(
     tasks.spawn_until_stop("metrics", Arc::clone(&metrics).run());
     push::start(&metrics, settings.metrics_destinations, &clock, tasks);
     let mut config = settings.agent;
+    let lifetimes = watch::Sender::new(listener_lifetimes(&config.reloadable));
+    let expiry = report_expiry(settings.rpc_tls.clone(), lifetimes.subscribe(), clock.clone());
+    tasks.spawn_until_stop("certificate expiry", expiry);
     let tokens = tokio::task::block_in_place(|| open_tokens(&config));
     let mut server = settings.server;
     if let Some(server) = &mut server {
@@ -224,6 +229,7 @@ async fn start(
         rng: rng.clone(),
         watches: Mutex::new(watches),
         rpc_tls: settings.rpc_tls_sender,
+        lifetimes,
         config_entries: settings.config_entries,
         client_limits: settings.client_limits,
         manager,
@@ -243,6 +249,8 @@ struct Running {
     rng: Rng,
     watches: Mutex<Watches>,
     rpc_tls: watch::Sender<Arc<RpcTls>>,
+    /// Lifetimes of the certificates of HTTPS and DNS.
+    lifetimes: watch::Sender<Vec<Lifetime>>,
     config_entries: watch::Sender<Vec<ConfigEntryV1>>,
     /// Limits for the clients of the server. `None` if this node runs no server.
     client_limits: Option<ClientLimits>,

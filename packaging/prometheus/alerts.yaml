@@ -88,6 +88,21 @@ groups:
           summary: '{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its open files.'
           description: New HTTP connections are refused at five eighths. Raise LimitNOFILE of the service.
 
+      - alert: MusterCertificateExpiresSoon
+        expr: muster_tls_certificates_expiring > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: A certificate of {{ $labels.instance }}, or its authority, must be replaced soon.
+          description: The log of this agent names the file and the date. Replace the file, and run "muster reload".
+
+      - alert: MusterCertificateExpired
+        expr: consul_agent_tls_cert_expiry <= 0 or muster_tls_authority_expiry_seconds <= 0
+        labels: {severity: critical}
+        annotations:
+          summary: A certificate of {{ $labels.instance }}, or its authority, has expired. New connections may fail.
+          description: The log of this agent names the file. Replace it, and run "muster reload".
+
       - alert: MusterDefect
         expr: increase(consul_http_panics[1h]) > 0 or increase(muster_rpc_connection_panics[1h]) > 0
         labels: {severity: warning}

@@ -33,7 +33,9 @@ pub(crate) mod text;
 mod tree;
 mod value;
 
-pub(crate) use build::{CertificateNames, Machine, Settings, Tunables, build, host_name};
+pub(crate) use build::{
+    CertificateNames, Machine, Settings, Tunables, build, host_name, listener_lifetimes,
+};
 pub(crate) use changes::{Effect, SettingChange, Trigger, compare};
 pub(crate) use definitions::all as definitions;
 pub(crate) use sources::{flags, load, services};

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::time::{Interval, MissedTickBehavior, interval};
 
 use super::{Running, one_line};
-use crate::config::{Settings, Trigger, Tunables};
+use crate::config::{Settings, Trigger, Tunables, listener_lifetimes};
 use crate::log::LogHandle;
 use crate::reload::Reloader;
 
@@ -93,6 +93,7 @@ impl Running {
             rpc_tls.inherit(current);
             *current = rpc_tls;
         });
+        self.lifetimes.send_replace(listener_lifetimes(&new.agent.reloadable));
         self.config_entries.send_replace(new.config_entries.borrow().clone());
         if let Some(limits) = &self.client_limits {
             limits.set(&new.client_limit_settings);

@@ -1,9 +1,12 @@
 //! Tests the command line against a real agent.
 
+#[path = "../support/openssl.rs"]
+mod openssl;
 #[path = "../support/mod.rs"]
 mod support;
 
 mod acl;
+mod certificates;
 mod config;
 mod docs;
 mod escapes;

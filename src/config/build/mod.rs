@@ -71,6 +71,7 @@ pub(crate) use self::auto_encrypt::CertificateNames;
 use self::config_entries::read as bootstrap_entries;
 use self::node::NodeSettings;
 use self::reload::watches;
+pub(crate) use self::tls::listener_lifetimes;
 pub(crate) use self::tunables::Tunables;
 use super::interface::{self, Interface};
 use super::tree::Tree;
@@ -180,6 +181,7 @@ pub(crate) fn build(
     addresses::check_collisions(&mut agent, server.as_ref(), &mut warnings)?;
     let auto_encrypt = auto_encrypt::read(tree, node.role.server, &mut warnings)?;
     let (rpc_tls_sender, rpc_tls) = watch::channel(Arc::new(tls::rpc(tree, &mut warnings)?));
+    tls::warn_of_expiry(&rpc_tls.borrow(), &agent.reloadable, &mut warnings);
     let (config_entries, entry_source) = watch::channel(bootstrap_entries(tree, &mut warnings)?);
     let log_outputs = logs::outputs(tree)?;
     let log_file = log_outputs.file.as_ref().map(FileSettings::file);

@@ -4,9 +4,9 @@
 use std::path::PathBuf;
 
 use agent::Trust;
-use agent::config::CheckTls;
+use agent::config::{CheckTls, Reloadable};
 use agent::http::HttpsTls;
-use tls::{Credentials, RpcTls, Settings, TlsError, Version};
+use tls::{Credentials, Lifetime, RpcTls, Settings, TlsError, Version};
 
 use super::{dns, host_name};
 use crate::config::tree::Tree;
@@ -64,6 +64,30 @@ pub(super) fn checks(tree: &Tree, warnings: &mut Vec<String>) -> Result<CheckTls
     })
 }
 
+/// Returns the lifetimes of the certificates of HTTPS and DNS.
+pub(crate) fn listener_lifetimes(settings: &Reloadable) -> Vec<Lifetime> {
+    let https = settings.https.as_ref().map(HttpsTls::credentials);
+    let all = https.into_iter().chain(&settings.dns.certificate);
+    all.flat_map(Credentials::lifetimes).cloned().collect()
+}
+
+/// Warns about certificates that have expired or will soon. They do not prevent the start, because
+/// the agent may still be useful on its other interfaces.
+pub(super) fn warn_of_expiry(rpc: &RpcTls, settings: &Reloadable, warnings: &mut Vec<String>) {
+    let now = rt::Clock::system().wall();
+    let lifetimes = rpc.lifetimes().into_iter().chain(listener_lifetimes(settings));
+    for text in lifetimes.filter_map(|lifetime| lifetime.warning(now)) {
+        warn_once(warnings, text);
+    }
+}
+
+/// Adds a warning unless it is known. Several interfaces can inherit the same setting.
+fn warn_once(warnings: &mut Vec<String>, text: String) {
+    if !warnings.contains(&text) {
+        warnings.push(text);
+    }
+}
+
 /// Refuses settings in blocks where they have no meaning, with Consul's texts.
 fn refuse_misplaced(tree: &Tree) -> Result<(), String> {
     let is_set = |path: &str| tree.bool(path).is_some();
@@ -119,7 +143,7 @@ impl<'a> TlsBlock<'a> {
             cert_file: file("cert_file"),
             key_file: file("key_file"),
             min_version,
-            cipher_suites: self.cipher_suites(min_version)?,
+            cipher_suites: self.cipher_suites(min_version, warnings)?,
             // An agent that requests its certificate from the servers accepts no RPC connections
             // itself.
             verify_incoming: self.is_on("verify_incoming") && !requests_certificate,
@@ -142,23 +166,30 @@ impl<'a> TlsBlock<'a> {
             "TLSv1_2" | "tls12" | "TLS_AUTO" => Ok(Version::Tls12),
             "TLSv1_3" | "tls13" => Ok(Version::Tls13),
             "TLSv1_0" | "TLSv1_1" | "tls10" | "tls11" => {
-                let text = format!("{path} {text} is changed to TLSv1_2, the minimum");
-                if !warnings.contains(&text) {
-                    warnings.push(text);
-                }
+                warn_once(warnings, format!("{path} {text} is changed to TLSv1_2, the minimum"));
                 Ok(Version::Tls12)
             }
             _ => Err(format!("{path} \"{text}\" is neither TLSv1_2 nor TLSv1_3")),
         }
     }
 
-    fn cipher_suites(self, min_version: Version) -> Result<Vec<String>, String> {
+    fn cipher_suites(
+        self,
+        min_version: Version,
+        warnings: &mut Vec<String>,
+    ) -> Result<Vec<String>, String> {
         let Some((path, text)) = self.text("tls_cipher_suites") else { return Ok(Vec::new()) };
         if min_version == Version::Tls13 {
             return Err(format!("{path} cannot be set if tls_min_version is TLSv1_3"));
         }
         let names = text.split(',').map(str::trim).filter(|name| !name.is_empty());
-        Ok(names.map(str::to_owned).collect())
+        let (old, names): (Vec<_>, Vec<_>) = names.partition(|name| tls::is_obsolete_suite(name));
+        if !old.is_empty() {
+            let (old, used) = (old.join(", "), if names.is_empty() { "all" } else { "the other" });
+            let text = format!("{path}: ignoring {old} as too weak; using {used} secure suites");
+            warn_once(warnings, text);
+        }
+        Ok(names.into_iter().map(str::to_owned).collect())
     }
 
     /// Formats an error with the setting that names the file, or with the name of this block.
