@@ -15,6 +15,7 @@ mod input;
 mod kv;
 mod lease;
 mod lock;
+mod login_proxy;
 mod logs;
 mod maintenance;
 mod output;

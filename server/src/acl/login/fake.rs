@@ -31,17 +31,21 @@ pub(super) struct FakeServer {
 
 impl FakeServer {
     /// Starts a server. `respond` gets the server's URL and a request, and returns a status and a
-    /// body.
+    /// body. The body of a redirect is also its target.
     pub(super) async fn start(
         respond: impl Fn(&str, &Received) -> (u16, Value) + Send + Sync + 'static,
     ) -> Self {
-        let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a key");
-        let key = PrivatePkcs8KeyDer::from(made.signing_key.serialize_der());
+        // The certificate is marked as an authority, like those of `openssl req -x509`.
+        let mut params = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).expect("a name");
+        params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+        let key = rcgen::KeyPair::generate().expect("a key");
+        let certificate = params.self_signed(&key).expect("signed");
+        let key = PrivatePkcs8KeyDer::from(key.serialize_der());
         let config = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
             .with_safe_default_protocol_versions()
             .expect("the provider supports TLS 1.2 and 1.3")
             .with_no_client_auth()
-            .with_single_cert(vec![made.cert.der().clone()], PrivateKeyDer::Pkcs8(key))
+            .with_single_cert(vec![certificate.der().clone()], PrivateKeyDer::Pkcs8(key))
             .expect("they belong together");
         let acceptor = TlsAcceptor::from(Arc::new(config));
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
@@ -56,9 +60,11 @@ impl FakeServer {
                 let Some(request) = read(&mut stream).await else { continue };
                 rt::lock(&seen).push(request.clone());
                 let (status, body) = respond(&own, &request);
+                let location = body.as_str().filter(|_| status / 100 == 3);
+                let location = location.unwrap_or("/elsewhere").to_owned();
                 let body = body.to_string();
                 let response = format!(
-                    "HTTP/1.1 {status} X\r\nLocation: /elsewhere\r\nContent-Length: {}\r\n\
+                    "HTTP/1.1 {status} X\r\nLocation: {location}\r\nContent-Length: {}\r\n\
                      Connection: close\r\n\r\n{body}",
                     body.len()
                 );
@@ -67,7 +73,7 @@ impl FakeServer {
                 let _ = stream.shutdown().await;
             }
         });
-        Self { url, authority: made.cert.pem(), received, tasks }
+        Self { url, authority: certificate.pem(), received, tasks }
     }
 
     /// Returns the requests since the last call.

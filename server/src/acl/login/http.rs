@@ -1,23 +1,24 @@
 //! Sends requests to the servers that the configuration of an auth method names, and to the
 //! endpoints that an OpenID Connect provider names.
 //!
-//! Redirects are not followed and proxies are not used, so a request reaches no other server.
+//! The proxies in the environment apply, except to loopback addresses. Only a GET to a provider
+//! follows redirects, because the bodies of other requests contain secrets.
 
 use std::error::Error;
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use reqwest::header::CONTENT_TYPE;
-use reqwest::{Client, RequestBuilder, Response, Url, redirect};
+use reqwest::header::{CONTENT_TYPE, LOCATION};
+use reqwest::{Client, RequestBuilder, Response, StatusCode, Url, redirect};
 use rt::SharedRequests;
-use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
-use rustls::{CertificateError, ClientConfig, RootCertStore};
+use rustls::{CertificateError, ClientConfig};
 use serde_json::Value;
+use tls::{PeerVerifier, TrustedCertificates};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
+use url::Host;
 use url::form_urlencoded::{Serializer, byte_serialize};
 
 /// Maximum time for a request, including the time for which it waits until fewer requests are
@@ -25,6 +26,8 @@ use url::form_urlencoded::{Serializer, byte_serialize};
 const REQUEST_MAX: Duration = Duration::from_secs(10);
 /// Maximum time for opening a connection.
 const CONNECT_MAX: Duration = Duration::from_secs(5);
+/// Maximum number of redirects that one request follows, as in Go.
+const REDIRECTS_MAX: usize = 10;
 /// Maximum size of a response, in bytes.
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 /// Maximum size of an error code, in bytes.
@@ -36,14 +39,15 @@ static RUNNING: Semaphore = Semaphore::const_new(32);
 
 /// Reads the operating system's certificates. Concurrent requests share one read, because each read
 /// needs a thread.
-static READING: SharedRequests<(), Result<Arc<RootCertStore>, String>> = SharedRequests::new(1);
+static READING: SharedRequests<(), Result<Arc<TrustedCertificates>, String>> =
+    SharedRequests::new(1);
 
 /// Parses a list of trusted certificates in PEM format.
-pub(super) fn authorities(pem: &str) -> Result<RootCertStore, String> {
-    let mut store = RootCertStore::empty();
+pub(super) fn authorities(pem: &str) -> Result<TrustedCertificates, String> {
+    let mut store = TrustedCertificates::default();
     for certificate in CertificateDer::pem_slice_iter(pem.as_bytes()) {
         let certificate = certificate.map_err(|error| format!("invalid PEM: {error}"))?;
-        store.add(certificate).map_err(|error| error.to_string())?;
+        store.add(certificate).map_err(|_| "a certificate in it is damaged")?;
     }
     if store.is_empty() {
         return Err("it contains no certificate in PEM format".to_owned());
@@ -60,6 +64,40 @@ pub(super) fn parse_url(text: &str) -> Result<Url, String> {
     }
 }
 
+/// Like [`HttpClient::get`], but follows redirects. They must not lead from HTTPS to HTTP, where
+/// keys could be forged. `bearer` goes only to the first server.
+pub(super) async fn get_with_redirects(
+    mut url: Url,
+    authority: &str,
+    bearer: &str,
+) -> Result<Value, String> {
+    let first = url.origin();
+    in_time(async move {
+        for _ in 0..=REDIRECTS_MAX {
+            let bearer = if url.origin() == first { bearer } else { "" };
+            let request = HttpClient::new(&url, authority).await?.0.get(url.clone());
+            let next = match send(authorized(request, bearer)).await? {
+                HttpOutcome::Json(value) => return Ok(value),
+                HttpOutcome::Redirect { location, .. } => url.join(&location).ok(),
+            };
+            let next =
+                next.filter(|next| next.scheme() == "https" || next.scheme() == url.scheme());
+            url = next.ok_or("the server redirects to an address without https://")?;
+        }
+        Err(format!("stopped after {REDIRECTS_MAX} redirects"))
+    })
+    .await
+}
+
+fn is_loopback(url: &Url) -> bool {
+    match url.host() {
+        Some(Host::Domain(name)) => name == "localhost" || name.ends_with(".localhost"),
+        Some(Host::Ipv4(address)) => address.is_loopback(),
+        Some(Host::Ipv6(address)) => address.to_canonical().is_loopback(),
+        None => false,
+    }
+}
+
 /// Sends requests to one server.
 pub(super) struct HttpClient(Client);
 
@@ -69,22 +107,22 @@ impl HttpClient {
     pub(super) async fn new(url: &Url, authority: &str) -> Result<Self, String> {
         let trusted = match authority {
             // Plain HTTP needs no certificates, and small containers have none.
-            "" if url.scheme() == "http" => Arc::new(RootCertStore::empty()),
+            "" if url.scheme() == "http" => Arc::new(TrustedCertificates::default()),
             "" => system_authorities().await?,
             pem => Arc::new(authorities(pem)?),
         };
-        let tls = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
+        let tls = ClientConfig::builder_with_provider(Arc::new(tls::provider()))
             .with_safe_default_protocol_versions()
             .map_err(|error| error.to_string())?
-            .with_root_certificates(trusted)
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(PeerVerifier::new(trusted)))
             .with_no_client_auth();
         let client = Client::builder()
             .tls_backend_preconfigured(tls)
-            .no_proxy()
             .redirect(redirect::Policy::none())
-            .connect_timeout(CONNECT_MAX)
-            .build();
-        client.map(Self).map_err(cause)
+            .connect_timeout(CONNECT_MAX);
+        let client = if is_loopback(url) { client.no_proxy() } else { client };
+        client.build().map(Self).map_err(cause)
     }
 
     /// Sends a GET and returns the JSON of the response. `bearer` is a token for the server; empty
@@ -118,15 +156,14 @@ impl HttpClient {
     }
 }
 
-async fn system_authorities() -> Result<Arc<RootCertStore>, String> {
+async fn system_authorities() -> Result<Arc<TrustedCertificates>, String> {
     let reading = READING.join((), || Box::pin(read_system_authorities()));
     reading.ok_or("too many logins at once")?.await
 }
 
-async fn read_system_authorities() -> Result<Arc<RootCertStore>, String> {
+async fn read_system_authorities() -> Result<Arc<TrustedCertificates>, String> {
     let found = rt::on_thread("certificates", rustls_native_certs::load_native_certs).await;
-    let mut store = RootCertStore::empty();
-    store.add_parsable_certificates(found.map_err(|error| error.to_string())?.certs);
+    let store = TrustedCertificates::of_readable(found.map_err(|error| error.to_string())?.certs);
     if store.is_empty() {
         return Err("this server has no CA certificates; install them, or configure one for the \
                     auth method"
@@ -139,20 +176,39 @@ fn authorized(request: RequestBuilder, bearer: &str) -> RequestBuilder {
     if bearer.is_empty() { request } else { request.bearer_auth(bearer) }
 }
 
+/// What a server has responded.
+enum HttpOutcome {
+    Json(Value),
+    Redirect { status: StatusCode, location: String },
+}
+
 async fn json(request: RequestBuilder) -> Result<Value, String> {
-    let request = async {
-        let _running = RUNNING.acquire().await.map_err(|error| error.to_string())?;
-        let response = request.send().await.map_err(cause)?;
-        let status = response.status();
-        let body = body(response).await;
-        if !status.is_success() {
-            let code = error_code(&body.unwrap_or_default());
-            let code = code.map_or(String::new(), |code| format!(": {code}"));
-            return Err(format!("unexpected status {status}{code}"));
-        }
-        serde_json::from_slice(&body?).map_err(|_| "the response is not JSON".to_owned())
-    };
+    match in_time(send(request)).await? {
+        HttpOutcome::Json(value) => Ok(value),
+        HttpOutcome::Redirect { status, .. } => Err(format!("unexpected status {status}")),
+    }
+}
+
+async fn in_time<T>(request: impl Future<Output = Result<T, String>>) -> Result<T, String> {
     timeout(REQUEST_MAX, request).await.unwrap_or_else(|_| Err("no response in time".to_owned()))
+}
+
+async fn send(request: RequestBuilder) -> Result<HttpOutcome, String> {
+    let _running = RUNNING.acquire().await.map_err(|error| error.to_string())?;
+    let response = request.send().await.map_err(cause)?;
+    let status = response.status();
+    let location = response.headers().get(LOCATION).and_then(|value| value.to_str().ok());
+    if let Some(location) = location.filter(|_| status.is_redirection()) {
+        return Ok(HttpOutcome::Redirect { status, location: location.to_owned() });
+    }
+    let body = body(response).await;
+    if !status.is_success() {
+        let code = error_code(&body.unwrap_or_default());
+        let code = code.map_or(String::new(), |code| format!(": {code}"));
+        return Err(format!("unexpected status {status}{code}"));
+    }
+    let value = serde_json::from_slice(&body?).map_err(|_| "the response is not JSON")?;
+    Ok(HttpOutcome::Json(value))
 }
 
 /// Returns the error code in the response of an OAuth server, such as `invalid_client` (RFC 6749,
@@ -179,27 +235,20 @@ async fn body(mut response: Response) -> Result<Vec<u8>, String> {
 /// contain the URL. Anyone who tries to log in sees the text, so it must not name any host.
 fn cause(error: reqwest::Error) -> String {
     let error = error.without_url();
+    if let Some(rustls::Error::InvalidCertificate(CertificateError::NotValidForNameContext {
+        ..
+    })) = tls::find_error(&error)
+    {
+        return "the server's certificate is for another name".to_owned();
+    }
+    if let Some(cause) = tls::explain_server(&error) {
+        return format!("TLS with the server failed: {cause}");
+    }
     let mut first: &(dyn Error + 'static) = &error;
     while let Some(source) = first.source() {
         first = source;
     }
-    match is_for_other_names(first) {
-        true => "the server's certificate is for another name".to_owned(),
-        false => first.to_string(),
-    }
-}
-
-/// Whether this error means that a server's certificate is for another name. The text of such an
-/// error lists the names in the certificate, so the caller must not show it.
-fn is_for_other_names(error: &(dyn Error + 'static)) -> bool {
-    if let Some(error) = error.downcast_ref::<io::Error>() {
-        // `source` skips the error that an `io::Error` contains, so check that error here.
-        return error.get_ref().is_some_and(|inner| is_for_other_names(inner));
-    }
-    matches!(
-        error.downcast_ref::<rustls::Error>(),
-        Some(rustls::Error::InvalidCertificate(CertificateError::NotValidForNameContext { .. }))
-    )
+    first.to_string()
 }
 
 #[cfg(test)]

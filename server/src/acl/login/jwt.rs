@@ -39,7 +39,7 @@ impl JwtMethod {
         };
         let published = provider("JWKSURL", "JWKSCACert", false)?;
         let discovered = provider("OIDCDiscoveryURL", "OIDCDiscoveryCACert", true)?;
-        let rules = TokenRules::parse(&mut settings, discovered.url.is_empty())?;
+        let rules = TokenRules::parse(&mut settings, !discovered.url.is_empty())?;
         settings.finish()?;
         Ok(Self { keys: key_source(&fixed, published, discovered)?, rules })
     }
@@ -60,10 +60,10 @@ impl JwtMethod {
         if token.is_empty() {
             return Err("missing jwt".to_owned());
         }
-        let header = self.rules.header(token)?;
+        let token = self.rules.token(token)?;
         let claims = match &self.keys {
-            KeySource::Fixed(keys) => keys.verify(token, &header).ok_or(UNKNOWN_KEY)?,
-            KeySource::Published(provider) => provider.verify(name, token, &header, now_ms).await?,
+            KeySource::Fixed(keys) => keys.verify(&token).ok_or(UNKNOWN_KEY)?,
+            KeySource::Published(provider) => provider.verify(name, &token, now_ms).await?,
         };
         self.rules.check(&claims, now_ms)?;
         self.rules.attributes(&claims)

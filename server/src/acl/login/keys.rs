@@ -2,10 +2,13 @@
 
 use std::sync::Arc;
 
-use jsonwebtoken::jwk::{AlgorithmParameters, Jwk, PublicKeyUse};
-use jsonwebtoken::{DecodingKey, Header, Validation, decode};
 use model::Name;
 use serde_json::Value;
+use x509_parser::oid_registry::OID_SIG_ED25519;
+use x509_parser::prelude::{FromDer as _, SubjectPublicKeyInfo};
+use x509_parser::public_key::{PublicKey as ParsedKey, RSAPublicKey};
+
+use super::signature::{PublicKey, SignedToken, decode};
 
 /// Maximum number of keys that are read from one server. Further keys are ignored, with a warning.
 const KEYS_MAX: usize = 100;
@@ -20,14 +23,14 @@ pub(super) struct Keys(Arc<[Key]>);
 struct Key {
     /// Id of the key. Tokens can name the key that signed them.
     id: Option<String>,
-    key: DecodingKey,
+    key: PublicKey,
 }
 
 impl Keys {
     /// Parses public keys or certificates in PEM format, from the setting `JWTValidationPubKeys`.
     pub(super) fn parse(texts: &[String]) -> Result<Self, String> {
         let keys = texts.iter().enumerate().map(|(i, text)| {
-            let key = public_key(text).ok_or_else(|| {
+            let key = pem_key(text).ok_or_else(|| {
                 format!(
                     "error parsing public key JWTValidationPubKeys[{i}]: data does not contain any \
                      valid RSA, ECDSA, or ED25519 public keys"
@@ -51,42 +54,54 @@ impl Keys {
                  are ignored, so logins with tokens that they have signed fail");
         }
         let usable = |value: &Value| {
-            let jwk: Jwk = serde_json::from_value(value.clone()).ok()?;
-            let is_symmetric = matches!(jwk.algorithm, AlgorithmParameters::OctetKey(_));
-            if is_symmetric || jwk.common.public_key_use == Some(PublicKeyUse::Encryption) {
-                return None;
-            }
-            Some(Key { key: DecodingKey::from_jwk(&jwk).ok()?, id: jwk.common.key_id })
+            let id = value["kid"].as_str().map(str::to_owned);
+            Some(Key { id, key: json_key(value).filter(|_| value["use"] != "enc")? })
         };
         Ok(Self(keys.iter().take(KEYS_MAX).filter_map(usable).collect()))
     }
 
     /// Verifies the signature of a token, and returns its content. Returns `None` if none of the
     /// keys has signed it.
-    pub(super) fn verify(&self, token: &str, header: &Header) -> Option<Value> {
-        // Only the signature is checked here. `ClaimRequirements` checks the rest, with Consul's
-        // rules.
-        let mut validation = Validation::new(header.alg);
-        validation.required_spec_claims.clear();
-        validation.validate_exp = false;
-        validation.validate_aud = false;
-        let may_fit = |key: &&Key| match (&header.kid, &key.id) {
+    pub(super) fn verify(&self, token: &SignedToken) -> Option<Value> {
+        let may_fit = |key: &&Key| match (&token.key_id, &key.id) {
             (Some(wanted), Some(id)) => wanted == id,
             _ => true,
         };
-        let verified = |key: &Key| decode::<Value>(token, &key.key, &validation).ok();
-        self.0.iter().filter(may_fit).find_map(verified).map(|token| token.claims)
+        self.0.iter().filter(may_fit).find_map(|key| token.verify(&key.key))
     }
 }
 
-fn public_key(pem: &str) -> Option<DecodingKey> {
-    if pem.contains("PRIVATE KEY") {
-        return None;
+/// Reads a JSON Web Key (RFC 7518 §6, RFC 8037 §2).
+fn json_key(key: &Value) -> Option<PublicKey> {
+    let bytes = |name: &str| decode(key[name].as_str()?);
+    match key["kty"].as_str()? {
+        "RSA" => Some(PublicKey::rsa(&bytes("n")?, &bytes("e")?)),
+        // The first byte marks an uncompressed point. Its length tells the curve.
+        "EC" => Some(PublicKey::Ecdsa([vec![4], bytes("x")?, bytes("y")?].concat())),
+        "OKP" if key["crv"] == "Ed25519" => Some(PublicKey::Ed25519(bytes("x")?)),
+        _ => None,
     }
-    let pem = pem.as_bytes();
-    let rsa = DecodingKey::from_rsa_pem(pem);
-    let key = rsa.or_else(|_| DecodingKey::from_ec_pem(pem));
-    key.or_else(|_| DecodingKey::from_ed_pem(pem)).ok()
+}
+
+/// Reads a public key, or the key of a certificate.
+fn pem_key(text: &str) -> Option<PublicKey> {
+    let block = pem::parse(text).ok().filter(|_| !text.contains("PRIVATE KEY"))?;
+    let der = block.contents();
+    if let Ok((_, key)) = RSAPublicKey::from_der(der) {
+        return Some(PublicKey::rsa(key.modulus, key.exponent));
+    }
+    let key = match x509_parser::parse_x509_certificate(der) {
+        Ok((_, certificate)) => certificate.tbs_certificate.subject_pki,
+        Err(_) => SubjectPublicKeyInfo::from_der(der).ok()?.1,
+    };
+    if key.algorithm.algorithm == OID_SIG_ED25519 {
+        return Some(PublicKey::Ed25519(key.subject_public_key.data.to_vec()));
+    }
+    match key.parsed().ok()? {
+        ParsedKey::RSA(key) => Some(PublicKey::rsa(key.modulus, key.exponent)),
+        ParsedKey::EC(point) => Some(PublicKey::Ecdsa(point.data().to_vec())),
+        _ => None,
+    }
 }
 
 #[cfg(test)]

@@ -39,6 +39,7 @@ impl KubernetesMethod {
         let mut settings = Settings::parse(config)?;
         let host = settings.text("Host")?;
         let (authority, token) = (settings.text("CACert")?, settings.text("ServiceAccountJWT")?);
+        let token = token.trim().to_owned();
         settings.finish()?;
         for (key, value) in [("Host", &host), ("CACert", &authority), ("ServiceAccountJWT", &token)]
         {

@@ -10,6 +10,7 @@
 //! | `settings` | reads the configuration of a method |
 //! | `jwt` | JSON Web Tokens |
 //! | `token_rules`, `claims` | which JSON Web Tokens are valid, and what they say about the caller |
+//! | `signature` | the parts of a JSON Web Token, and its signature |
 //! | `keys`, `provider` | public keys, and the servers that publish them |
 //! | `oidc` | users who log in at an OpenID Connect provider, with a browser |
 //! | `kubernetes` | service accounts of Kubernetes |
@@ -31,6 +32,7 @@ mod kubernetes;
 mod oidc;
 mod provider;
 mod settings;
+mod signature;
 #[cfg(test)]
 mod tests;
 mod token_rules;
@@ -136,6 +138,8 @@ pub(crate) async fn verify(
         let text = format!("bearer token of {} bytes exceeds {BEARER_BYTES_MAX}", bearer.len());
         return Err(rejected(text));
     }
+    // Tokens that are read from files often end with a line break.
+    let bearer = bearer.trim();
     let attributes = match Method::parse(method).map_err(rejected)? {
         Method::Jwt(jwt) => jwt.login(&method.name, bearer, now_ms).await,
         Method::Oidc(_) => {

@@ -8,23 +8,27 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use jsonwebtoken::Header;
 use model::Name;
 use model::duration::quote;
 use reqwest::Url;
 use rt::SharedRequests;
 use serde_json::Value;
 
-use super::http::{HttpClient, authorities, parse_url};
+use super::http::{HttpClient, authorities, get_with_redirects, parse_url};
 use super::keys::{Keys, UNKNOWN_KEY};
+use super::signature::SignedToken;
 
-/// Time for which published keys and endpoints are used before they are read again.
+/// Time for which published keys and endpoints are used before they are read again. If that fails,
+/// they remain in use, as in Consul.
 const AGE_MAX: Duration = Duration::from_secs(600);
 /// Minimum time between two reads of the same keys. If no known key fits a token, the keys are read
 /// again before [`AGE_MAX`], because the server may have published new ones.
 const READ_PAUSE: Duration = Duration::from_secs(10);
 /// Time after a failed read in which further logins get the same error, without a request.
 const FAILURE_PAUSE: Duration = Duration::from_secs(1);
+/// Time after a failed read in which old keys and endpoints are used without a request. So few
+/// logins wait for a provider that does not respond.
+const OUTAGE_PAUSE: Duration = Duration::from_secs(60);
 /// Maximum number of providers whose keys, endpoints or errors are kept.
 const PROVIDERS_MAX: usize = 64;
 /// Maximum number of servers that are asked at once.
@@ -99,17 +103,16 @@ impl Provider {
         Ok(())
     }
 
-    /// Verifies the signature of a token with the provider's keys, and the issuer if the provider
-    /// uses OpenID Connect. Returns the content of the token. `method` is the auth method of the
-    /// login, for the log. `now_ms` is Unix time in milliseconds.
+    /// Verifies the signature of a token with the provider's keys, and, if the provider uses OpenID
+    /// Connect, that it names this issuer and an expiry. Returns the content of the token. `method`
+    /// is the auth method of the login, for the log. `now_ms` is Unix time in milliseconds.
     pub(super) async fn verify(
         &self,
         method: &Name,
-        token: &str,
-        header: &Header,
+        token: &SignedToken,
         now_ms: u64,
     ) -> Result<Value, String> {
-        let verified = self.verify_signature(method, token, header, now_ms).await;
+        let verified = self.verify_signature(method, token, now_ms).await;
         let claims = verified.map_err(|why| format!("error verifying token: {why}"))?;
         let claims = claims.ok_or(UNKNOWN_KEY)?;
         let issuer = claims["iss"].as_str().unwrap_or_default();
@@ -121,6 +124,9 @@ impl Provider {
                 quote(issuer)
             ));
         }
+        if self.discovery && !claims["exp"].as_f64().is_some_and(|expiry| expiry >= 1.0) {
+            return Err("error validating signature: token is expired: it has no exp".to_owned());
+        }
         Ok(claims)
     }
 
@@ -130,17 +136,14 @@ impl Provider {
     async fn verify_signature(
         &self,
         method: &Name,
-        token: &str,
-        header: &Header,
+        token: &SignedToken,
         now_ms: u64,
     ) -> Result<Option<Value>, String> {
-        if let Some((age, ProviderMetadata { keys, .. })) = self.known(now_ms) {
-            let found = keys.verify(token, header).filter(|_| age < AGE_MAX);
-            if found.is_some() || age < READ_PAUSE {
-                return Ok(found);
-            }
+        let found = self.current(method, now_ms).await?.keys.verify(token);
+        if found.is_some() || self.known(now_ms).is_some_and(|(age, _)| age < READ_PAUSE) {
+            return Ok(found);
         }
-        Ok(self.read(method, now_ms).await?.keys.verify(token, header))
+        Ok(self.read(method, now_ms).await?.keys.verify(token))
     }
 
     /// Returns the provider's endpoints. Reads them if they are unknown or old. `method` is the auth
@@ -150,10 +153,21 @@ impl Provider {
         method: &Name,
         now_ms: u64,
     ) -> Result<Arc<Endpoints>, String> {
+        Ok(self.current(method, now_ms).await?.endpoints)
+    }
+
+    /// Returns what is known about the provider, after reading it again if it is old.
+    async fn current(&self, method: &Name, now_ms: u64) -> Result<ProviderMetadata, String> {
         match self.known(now_ms) {
-            Some((age, published)) if age < AGE_MAX => Ok(published.endpoints),
-            _ => Ok(self.read(method, now_ms).await?.endpoints),
+            Some((age, known)) if age < AGE_MAX || self.has_failed_lately(now_ms) => Ok(known),
+            Some((_, known)) => Ok(self.read(method, now_ms).await.unwrap_or(known)),
+            None => self.read(method, now_ms).await,
         }
+    }
+
+    fn has_failed_lately(&self, now_ms: u64) -> bool {
+        let failed_ms = rt::lock(&FAILED).get(self).map(|(at_ms, _)| *at_ms);
+        failed_ms.is_some_and(|at_ms| now_ms.abs_diff(at_ms) < rt::millis(OUTAGE_PAUSE))
     }
 
     /// Returns the result of the last successful read, and its age.
@@ -182,7 +196,14 @@ impl Provider {
         let read = self.request(method).await;
         match &read {
             Ok(published) => keep(&KNOWN, self, now_ms, published.clone()),
-            Err(why) => keep(&FAILED, self, now_ms, why.clone()),
+            Err(why) => {
+                if self.known(now_ms).is_some() && !self.has_failed_lately(now_ms) {
+                    tracing::warn!(auth_method = %method, %why,
+                        "cannot read the keys of this auth method's provider; logins use the keys \
+                         that it published last");
+                }
+                keep(&FAILED, self, now_ms, why.clone());
+            }
         }
         read
     }
@@ -224,7 +245,7 @@ impl Provider {
     /// Sends a GET to an endpoint and returns the JSON of the response. `bearer` is a token for the
     /// endpoint; empty if it needs none.
     pub(super) async fn get(&self, url: Url, bearer: &str) -> Result<Value, String> {
-        HttpClient::new(&url, &self.authority).await?.get(url, bearer).await
+        get_with_redirects(url, &self.authority, bearer).await
     }
 
     /// Sends a form to an endpoint and returns the JSON of the response. See

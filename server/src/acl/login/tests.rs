@@ -1,8 +1,10 @@
 //! Tests of whole logins. Keys are made in the tests, and servers listen on loopback.
 
+use aws_lc_rs::hmac;
+use aws_lc_rs::rand::SystemRandom;
+use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use jsonwebtoken::{Algorithm, EncodingKey, Header, encode};
 use model::LogIndex;
 use model::acl::is_identity_name;
 use model::row::{NameMap, SecretV1};
@@ -36,8 +38,15 @@ pub(super) fn key() -> KeyPair {
 
 /// Signs a token with ES256. `id` names the key.
 pub(super) fn signed(key: &KeyPair, id: Option<&str>, claims: &Value) -> String {
-    let header = Header { kid: id.map(str::to_owned), ..Header::new(Algorithm::ES256) };
-    encode(&header, claims, &EncodingKey::from_ec_der(&key.serialize_der())).expect("signed")
+    let signed = unsigned(&json!({"alg": "ES256", "kid": id}), claims);
+    let key = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &key.serialize_der());
+    let proof = key.expect("a key").sign(&SystemRandom::new(), signed.as_bytes()).expect("signed");
+    format!("{signed}.{}", URL_SAFE_NO_PAD.encode(proof))
+}
+
+/// Returns the first two parts of a token.
+fn unsigned(header: &Value, claims: &Value) -> String {
+    [header, claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".")
 }
 
 /// Returns a public key in the format of RFC 7517.
@@ -84,11 +93,12 @@ async fn tokens_are_verified_with_configured_keys() {
 
     let valid = signed(&key, None, &claims());
     let (content, signature) = valid.rsplit_once('.').expect("three parts");
-    let (_, payload) = content.split_once('.').expect("three parts");
-    let unsigned = format!("{}.{payload}.", URL_SAFE_NO_PAD.encode("{\"alg\":\"none\"}"));
     // An attacker knows the public key, and could use it as the secret of a symmetric algorithm.
-    let secret = EncodingKey::from_secret(key.public_key_pem().as_bytes()).expect("a secret");
-    let symmetric = encode(&Header::default(), &claims(), &secret).expect("signed");
+    let secret = hmac::Key::new(hmac::HMAC_SHA256, key.public_key_pem().as_bytes());
+    let symmetric = unsigned(&json!({"alg": "HS256"}), &claims());
+    let proof = URL_SAFE_NO_PAD.encode(hmac::sign(&secret, symmetric.as_bytes()));
+    let symmetric = format!("{symmetric}.{proof}");
+    let unsigned = format!("{}.", unsigned(&json!({"alg": "none"}), &claims()));
     let changed = with("app", "admin").to_string();
     let header = content.split_once('.').expect("three parts").0;
     let changed = format!("{header}.{}.{signature}", URL_SAFE_NO_PAD.encode(changed));
@@ -101,7 +111,8 @@ async fn tokens_are_verified_with_configured_keys() {
         (signed(&other, None, &claims()), wrong_key),
         (changed, wrong_key),
         (unsigned, "not a JWT with a supported signature algorithm"),
-        (symmetric, "signed with HS256, but JWTSupportedAlgs only allows ES256"),
+        (symmetric, "not a JWT with a supported signature algorithm"),
+        (RSA_TOKEN.to_owned(), "signed with RS256, but JWTSupportedAlgs only allows ES256"),
         (String::new(), "missing jwt"),
         ("x".repeat(BEARER_BYTES_MAX + 1), "exceeds"),
     ] {
@@ -130,14 +141,14 @@ xQIDAQAB
 ";
 
 #[tokio::test]
-async fn rs256_is_the_default_algorithm() {
+async fn keys_verify_only_tokens_of_their_own_type() {
     let config = json!({"JWTValidationPubKeys": [RSA_KEY], "ClaimMappings": {"sub": "name"}});
     let method = method("jwt", &config);
     let attributes = verify(&method, RSA_TOKEN, NOW_MS).await.expect("valid");
     assert_eq!(attributes.variable("value.name"), Some("web"));
     assert!(verify(&method, RSA_TOKEN, (NOW + 661) * 1_000).await.is_err());
     let found = error(&method, &signed(&key(), None, &claims())).await;
-    assert!(found.contains("signed with ES256, but JWTSupportedAlgs only allows RS256"), "{found}");
+    assert!(found.contains("no known key successfully validated"), "{found}");
 }
 
 #[tokio::test]
@@ -195,6 +206,58 @@ async fn a_failed_read_of_keys_is_not_repeated_at_once() {
 }
 
 #[tokio::test]
+async fn old_keys_are_used_while_the_provider_is_down() {
+    let key = key();
+    let response = std::sync::Arc::new(std::sync::Mutex::new((200, json!({}))));
+    let shown = std::sync::Arc::clone(&response);
+    let server = FakeServer::start(move |_, _| rt::lock(&shown).clone()).await;
+    let method = method("jwt", &json!({"JWKSURL": server.url, "JWKSCACert": server.authority}));
+    let token = signed(&key, None, &json!({"iat": NOW, "exp": NOW + 9_000}));
+    for (seconds, status, keys, accepted, requests) in [
+        (0, 200, vec![published(&key, "a")], true, 1),
+        (600, 503, vec![], true, 1),
+        (659, 503, vec![], true, 0),
+        (660, 503, vec![], true, 1),
+        // The provider is back, and has withdrawn the key.
+        (720, 200, vec![], false, 1),
+    ] {
+        *rt::lock(&response) = (status, json!({"keys": keys}));
+        let found = verify(&method, &token, NOW_MS + seconds * 1_000).await;
+        assert_eq!((found.is_ok(), server.lines().len()), (accepted, requests), "{seconds} s");
+    }
+}
+
+#[tokio::test]
+async fn redirects_are_followed_unless_they_leave_https() {
+    let key = key();
+    let keys = json!({"keys": [published(&key, "a")]});
+    let far = FakeServer::start(move |_, _| (200, keys.clone())).await;
+    let target = far.url.clone();
+    let server = FakeServer::start(move |url, request| match request.line.as_str() {
+        "GET /old" => (301, json!("/new")),
+        "GET /new" => (307, json!(target)),
+        "GET /plain" => (302, json!(url.replace("https:", "http:"))),
+        _ => (302, json!("/circle")),
+    })
+    .await;
+    let authority = format!("{}{}", server.authority, far.authority);
+    let at = |path: &str| format!("{}{path}", server.url);
+    let method = |path| method("jwt", &json!({"JWKSURL": at(path), "JWKSCACert": authority}));
+    let token = signed(&key, None, &json!({"iat": NOW}));
+    assert!(verify(&method("/old"), &token, NOW_MS).await.is_ok());
+    assert!(error(&method("/plain"), &token).await.ends_with("an address without https://"));
+    assert!(error(&method("/circle"), &token).await.ends_with("stopped after 10 redirects"));
+
+    // A token for one server does not reach another.
+    let _ = (server.received(), far.received());
+    let url = at("/old").parse().expect("a URL");
+    http::get_with_redirects(url, &authority, "secret").await.expect("keys");
+    let requests = [server.received(), far.received()].concat();
+    let tokens: Vec<_> = requests.iter().map(|request| &request.authorization).collect();
+    assert_eq!(tokens, ["Bearer secret", "Bearer secret", ""]);
+}
+
+#[tokio::test]
 async fn keys_are_found_through_the_issuer() {
     let key = key();
     let shown = published(&key, "a");
@@ -214,7 +277,6 @@ async fn keys_are_found_through_the_issuer() {
             let keys = format!("{}/keys", url.replace("https:", "http:"));
             (200, json!({"issuer": format!("{url}/plain"), "jwks_uri": keys}))
         }
-        "GET /moved/.well-known/openid-configuration" => (302, json!({})),
         _ => (404, json!({})),
     })
     .await;
@@ -233,18 +295,22 @@ async fn keys_are_found_through_the_issuer() {
     let found = error(&method(""), &signed(&key, None, &claims())).await;
     assert!(found.contains("issued by a different provider"), "{found}");
     assert_eq!(server.lines(), ["GET /.well-known/openid-configuration", "GET /keys"]);
+    // A token of a provider must say when it expires, and need not say more.
+    let endless = signed(&key, None, &json!({"iss": server.url, "iat": NOW}));
+    assert!(error(&method(""), &endless).await.ends_with("it has no exp"));
+    let lasting = signed(&key, None, &json!({"iss": server.url, "exp": NOW + 3_600}));
+    assert!(verify(&method(""), &lasting, NOW_MS).await.is_ok());
     // The keys can be on another host.
     let token_of_far = signed(&key, None, &with("iss", format!("{}/far", server.url)));
     assert!(verify(&method("/far"), &token_of_far, NOW_MS).await.is_ok());
     assert_eq!((server.lines().len(), elsewhere.lines()), (1, vec!["GET /keys".to_owned()]));
     for (path, why) in [
         ("/plain", "the provider's jwks_uri must begin with https://"),
-        ("/moved", "unexpected status 302"),
         ("/missing", "unexpected status 404"),
     ] {
         let found = error(&method(path), &token).await;
         assert!(found.contains(why), "{found}");
-        assert_eq!(server.lines().len(), 1, "redirects are not followed");
+        assert_eq!(server.lines().len(), 1);
     }
 }
 

@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jsonwebtoken::{Algorithm, Header, decode_header};
 use model::duration::quote;
 use model::filter::JWT_LOGIN;
 use serde_json::Value;
@@ -11,18 +10,15 @@ use serde_json::Value;
 use super::attributes::Attributes;
 use super::claims::{self, ClaimRequirements};
 use super::settings::Settings;
+use super::signature::{SignedToken, algorithm_names};
 
-/// Algorithms that can be configured. `ES512` is accepted because tools list all of Consul's
-/// algorithms, but tokens that are signed with it cannot be verified.
-const ALGORITHMS: [&str; 10] =
-    ["RS256", "RS384", "RS512", "ES256", "ES384", "ES512", "PS256", "PS384", "PS512", "EdDSA"];
 /// Default of `ExpirationLeeway` and `NotBeforeLeeway` in seconds.
 const LEEWAY: i64 = 150;
 /// Default of `ClockSkewLeeway` in seconds.
 const CLOCK_SKEW: i64 = 60;
 
 pub(super) struct TokenRules {
-    /// Algorithms with which tokens can be signed.
+    /// Algorithms with which tokens can be signed; empty for all that are supported.
     algorithms: Vec<String>,
     requirements: ClaimRequirements,
     /// Variables by claim, for claims with one value.
@@ -32,23 +28,25 @@ pub(super) struct TokenRules {
 }
 
 impl TokenRules {
-    /// Reads the settings. [`ClaimRequirements`] explains `strict_audience`.
-    pub(super) fn parse(settings: &mut Settings, strict_audience: bool) -> Result<Self, String> {
+    /// Reads the settings. `discovery` says whether the tokens are those of an OpenID Connect
+    /// provider.
+    pub(super) fn parse(settings: &mut Settings, discovery: bool) -> Result<Self, String> {
+        // As in Consul, such a token is valid from any time on if it has only `exp`.
+        let early = if discovery { i64::MAX } else { LEEWAY };
         let requirements = ClaimRequirements {
             issuer: settings.text("BoundIssuer")?,
             audiences: settings.texts("BoundAudiences")?,
-            strict_audience,
+            strict_audience: !discovery,
             expiration_leeway: claims::leeway(settings.duration("ExpirationLeeway")?, LEEWAY),
-            not_before_leeway: claims::leeway(settings.duration("NotBeforeLeeway")?, LEEWAY),
+            not_before_leeway: claims::leeway(settings.duration("NotBeforeLeeway")?, early),
             clock_skew: claims::leeway(settings.duration("ClockSkewLeeway")?, CLOCK_SKEW),
         };
-        let mut algorithms = settings.texts("JWTSupportedAlgs")?;
+        let algorithms = settings.texts("JWTSupportedAlgs")?;
         let (values, lists) = (settings.map("ClaimMappings")?, settings.map("ListClaimMappings")?);
-        if let Some(unknown) = algorithms.iter().find(|name| !ALGORITHMS.contains(&name.as_str())) {
+        if let Some(unknown) =
+            algorithms.iter().find(|name| algorithm_names().all(|known| known != name.as_str()))
+        {
             return Err(format!("Invalid supported algorithm: {unknown}"));
-        }
-        if algorithms.is_empty() {
-            algorithms.push("RS256".to_owned());
         }
         check_mappings("ClaimMappings", &values)?;
         check_mappings("ListClaimMappings", &lists)?;
@@ -65,21 +63,19 @@ impl TokenRules {
         Attributes::new(&JWT_LOGIN, variables)
     }
 
-    /// Decodes the header of a token, and checks its algorithm.
-    pub(super) fn header(&self, token: &str) -> Result<Header, String> {
+    /// Parses a token, and checks its algorithm.
+    pub(super) fn token(&self, text: &str) -> Result<SignedToken, String> {
         // Fails also for unsigned tokens, whose algorithm is `none`.
-        let header = decode_header(token).map_err(|_| {
-            "error parsing token: it is not a JWT with a supported signature algorithm".to_owned()
-        })?;
-        let allowed = |name: &String| name.parse::<Algorithm>().is_ok_and(|alg| alg == header.alg);
-        if !self.algorithms.iter().any(allowed) {
+        let token = SignedToken::parse(text)
+            .ok_or("error parsing token: it is not a JWT with a supported signature algorithm")?;
+        let name = token.algorithm_name;
+        if !self.algorithms.is_empty() && !self.algorithms.iter().any(|allowed| allowed == name) {
             return Err(format!(
-                "error verifying token: signed with {:?}, but JWTSupportedAlgs only allows {}",
-                header.alg,
+                "error verifying token: signed with {name}, but JWTSupportedAlgs only allows {}",
                 self.algorithms.join(", ")
             ));
         }
-        Ok(header)
+        Ok(token)
     }
 
     /// Checks issuer, times and audience of a verified token. `now_ms` is Unix time in milliseconds.

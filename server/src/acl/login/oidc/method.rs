@@ -51,7 +51,7 @@ impl OidcMethod {
                 authority: settings.text("OIDCDiscoveryCACert")?,
                 discovery: true,
             },
-            rules: TokenRules::parse(&mut settings, false)?,
+            rules: TokenRules::parse(&mut settings, true)?,
             client_id: settings.text("OIDCClientID")?,
             client_secret: settings.text("OIDCClientSecret")?,
             scopes: settings.texts("OIDCScopes")?,
@@ -185,8 +185,8 @@ impl OidcMethod {
         now_ms: u64,
     ) -> Result<Value, String> {
         let token = token.as_str().ok_or("No id_token found in response.")?;
-        let header = self.rules.header(token)?;
-        let claims = self.provider.verify(&login.method, token, &header, now_ms).await?;
+        let token = self.rules.token(token)?;
+        let claims = self.provider.verify(&login.method, &token, now_ms).await?;
         let audiences = claims::audiences(&claims["aud"]);
         if !audiences.contains(&self.client_id.as_str()) {
             let found: Vec<String> = audiences.into_iter().map(quote).collect();
