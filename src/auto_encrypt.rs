@@ -125,10 +125,14 @@ impl Requester {
             && self.gossip.members().alive().any(|member| member.is_server())
     }
 
-    /// Requests a certificate until a server has issued one, and uses it.
+    /// Requests a certificate until a server has issued one, and uses it. New tokens and reloads end
+    /// the pause between two attempts, because they may remove the cause of the failure.
     async fn renew(&self) -> StoredCertificate {
         let mut pause = PAUSE_MIN;
+        let (mut tokens, mut tls) = (self.tokens.subscribe(), self.tls.clone());
         loop {
+            tokens.mark_unchanged();
+            tls.mark_unchanged();
             match self.request().await.and_then(|new| new.apply(&self.tls).map(|()| new)) {
                 Ok(new) => {
                     self.store(&new);
@@ -140,8 +144,12 @@ impl Requester {
                         "cannot get a certificate for this agent from the servers; retrying");
                 }
             }
-            sleep(pause / 2 + self.rng.jitter(pause)).await;
-            pause = (pause * 2).min(PAUSE_MAX);
+            pause = tokio::select! {
+                biased;
+                Ok(()) = tokens.changed() => PAUSE_MIN,
+                Ok(()) = tls.changed() => PAUSE_MIN,
+                () = sleep(pause / 2 + self.rng.jitter(pause)) => (pause * 2).min(PAUSE_MAX),
+            };
         }
     }
 

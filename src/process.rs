@@ -172,6 +172,7 @@ async fn start(
         gossip.set_wan(Arc::clone(wan));
     }
     let boot_id = NodeId::from_random(rng.bytes16());
+    let mut certificate_pool = None;
     let backend: Arc<dyn Backend> = match server {
         Some(server) => server::start(
             server::Config { tls: settings.rpc_tls, ..server },
@@ -185,12 +186,24 @@ async fn start(
         .map_err(|error| one_line(&error))?,
         None => {
             let wanted = settings.auto_encrypt.map(|names| (names, Arc::clone(&tokens)));
-            client_backend(&config, settings.rpc_tls, wanted, &gossip, &clock, rng, server_tasks)
+            let requests_certificate = wanted.is_some();
+            let (backend, pool) = client_backend(
+                &config,
+                settings.rpc_tls,
+                wanted,
+                &gossip,
+                &clock,
+                rng,
+                server_tasks,
+            );
+            certificate_pool = Some(pool).filter(|_| requests_certificate);
+            backend
         }
     };
     let outside = Outside {
         gossip: Arc::clone(&gossip),
         backend: Arc::clone(&backend),
+        certificate_pool,
         tokens: Arc::clone(&tokens),
         control,
         metrics: Arc::clone(&metrics),
@@ -435,7 +448,8 @@ async fn start_wan(
 }
 
 /// Starts the connection to the servers. If the agent requests a certificate from them,
-/// `certificate` has the names for this certificate, and the agent's tokens.
+/// `certificate` has the names for this certificate, and the agent's tokens. Also returns the
+/// pool of the connections.
 fn client_backend(
     config: &Config,
     rpc_tls: tls::RpcTlsSource,
@@ -444,7 +458,7 @@ fn client_backend(
     clock: &Clock,
     rng: &Rng,
     tasks: &Tasks,
-) -> Arc<dyn Backend> {
+) -> (Arc<dyn Backend>, net::Pool) {
     let identity = net::Identity {
         node_id: config.node_id,
         role: net::Role::Client,
@@ -469,7 +483,7 @@ fn client_backend(
             data_dir,
             tokens,
             tls,
-            pool: shared,
+            pool: shared.clone(),
             gossip,
             clock: clock.clone(),
             rng: rng.clone(),
@@ -477,7 +491,7 @@ fn client_backend(
         let renewing = requester.run(restored, Arc::clone(&backend) as Arc<dyn Backend>);
         tasks.spawn_until_stop("certificate", renewing);
     }
-    backend
+    (backend, shared)
 }
 
 /// Reads the tokens of the agent. Blocks the thread.

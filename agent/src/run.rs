@@ -13,7 +13,7 @@ use model::protection::Threshold;
 use rt::{Clock, ConnectionLimit, Rng, Tasks};
 use tokio::sync::{mpsc, watch};
 
-use crate::acl::{Authorizer, TokenStore};
+use crate::acl::{Authorizer, TokenBackend, TokenStore};
 use crate::config::{Config, DnsSettings, Reloadable};
 use crate::events::Events;
 use crate::http::{ApiContext, Control, LogSource};
@@ -31,6 +31,8 @@ pub struct Outside {
     pub gossip: Arc<Gossip>,
     /// Sends requests to the servers.
     pub backend: Arc<dyn Backend>,
+    /// Connections to the servers, if this agent gets its certificate from them.
+    pub certificate_pool: Option<net::Pool>,
     /// Tokens that the agent uses.
     pub tokens: Arc<TokenStore>,
     /// Receives requests to reload or stop the process.
@@ -86,7 +88,8 @@ pub async fn start(
     outside: Outside,
     tasks: &Tasks,
 ) -> Result<Agent, StartError> {
-    let Outside { gossip, backend, tokens, control, metrics, log, clock, rng } = outside;
+    let Outside { gossip, backend, certificate_pool, tokens, control, metrics, log, clock, rng } =
+        outside;
     // These include the tokens that were set over HTTP in an earlier run.
     config.reloadable.tokens = tokens.current();
     let config = Arc::new(config);
@@ -115,13 +118,13 @@ pub async fn start(
     let limits = config.reloadable.rpc_limits;
     let servers = LimitedBackend::new(Arc::clone(&backend), limits, clock.clone());
     let for_clients = Arc::clone(&servers) as Arc<dyn Backend>;
-    let authorizer = Authorizer::new(
-        &config,
-        Arc::clone(&tokens),
-        Arc::clone(&for_clients),
-        clock.clone(),
-        tasks,
-    );
+    let mut for_tokens = Arc::clone(&for_clients);
+    if let Some(pool) = certificate_pool {
+        let (gossip, rng) = (Arc::clone(&gossip) as _, rng.clone());
+        for_tokens = Arc::new(TokenBackend { regular: for_tokens, pool, gossip, rng });
+    }
+    let authorizer =
+        Authorizer::new(&config, Arc::clone(&tokens), for_tokens, clock.clone(), tasks);
     let policy = OutagePolicy::start(
         &config,
         Arc::clone(&backend),

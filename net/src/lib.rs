@@ -80,7 +80,8 @@ pub enum Channel {
     RaftLog,
     /// Snapshots.
     Snapshot,
-    /// Requests of agents for a certificate. An agent can open this channel without a certificate.
+    /// Requests of agents for a certificate, and about tokens. An agent can open this channel
+    /// without a certificate.
     Certificate,
 }
 

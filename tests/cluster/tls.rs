@@ -13,7 +13,7 @@ use serde_json::json;
 use crate::certificates::{Authority, Issued};
 use crate::encryption::log_says;
 use crate::federation::Federation;
-use crate::support::process::{Cluster, PATIENT};
+use crate::support::process::{Cluster, PATIENT, cli};
 use crate::support::{Muster, Network, PATIENCE, eventually, http, thread};
 
 /// The TLS settings that are turned on in each round. In the first round, agents only get their
@@ -201,6 +201,61 @@ fn client_agents_get_their_certificates_from_the_servers() {
     let rejected = Muster::member(&dir, &network, 21, "without", &[&without]);
     log_says(&rejected, "it requires a certificate from us");
     assert_eq!(rejected.get("/v1/kv/a").status, 500);
+}
+
+#[test]
+fn an_agent_without_a_certificate_accepts_its_token_from_an_operator() {
+    const ROOT: &str = "5f3a1c9e-0b7d-4c52-9a61-2d8e4f7b6a10";
+    let dir = tempfile::tempdir().expect("a directory");
+    let (dir, network) = (dir.path(), Network::new());
+    let authority = Authority::new(dir, "ca");
+    let own = authority.issue("server.dc1.consul");
+    let write = |name: &str, auto_encrypt, rpc, tokens| {
+        let acl = json!({"enabled": true, "default_policy": "deny", "tokens": tokens});
+        let all = json!({"acl": acl, "auto_encrypt": auto_encrypt, "tls": {"internal_rpc": rpc}});
+        fs::write(dir.join(name), all.to_string()).expect("written");
+        flag(&dir.join(name))
+    };
+    let rpc = json!({"ca_file": authority.file, "cert_file": own.certificate, "key_file": own.key,
+        "verify_incoming": true, "verify_server_hostname": true});
+    let file =
+        write("s.json", json!({"allow_tls": true}), rpc, json!({"initial_management": ROOT}));
+    let server = Muster::member(dir, &network, 1, "s1", &["-server", "-bootstrap-expect=1", &file]);
+    let run = |agent: &Muster, words: &[&str], token: &str, rest: &[&str]| {
+        let flags = [format!("-http-addr={}", agent.address()), format!("-token={token}")];
+        let (code, _, err) = cli(&[words, &[&flags[0], &flags[1]], rest].concat());
+        if code == 0 { Ok(()) } else { Err(err) }
+    };
+    eventually("the token exists", || run(&server, &["kv", "put"], ROOT, &["a", "1"]));
+    let client = |name: &str, tokens| {
+        write(name, json!({"tls": true}), json!({"ca_file": authority.file}), tokens)
+    };
+    let agents = [(11, "c11"), (12, "c12")].map(|(n, name)| {
+        Muster::member(dir, &network, n, name, &[&client(&format!("{name}.json"), json!({}))])
+    });
+    // After this line, the next attempt is at least 4 s away.
+    for agent in &agents {
+        log_says(agent, "retry_in=8s");
+    }
+    for (token, said) in [("", "anonymous token lacks permission"), ("wrong", "ACL not found")] {
+        let error = run(&agents[0], &["reload"], token, &[]).expect_err("refused");
+        assert!(error.contains(said), "{error}");
+    }
+    // A new token starts an attempt at once, and makes the pauses short again.
+    let set = |token| run(&agents[0], &["acl", "set-agent-token"], ROOT, &["agent", token]);
+    assert_eq!(set("wrong"), Ok(()));
+    eventually("an attempt with the new token", || {
+        let log = fs::read_to_string(&agents[0].log).unwrap_or_default();
+        let mut attempts = log.lines().filter(|line| line.contains("cannot get a certificate"));
+        let found = attempts.any(|line| line.contains("not found") && line.contains("retry_in=1s"));
+        if found { Ok(()) } else { Err(log) }
+    });
+    assert_eq!(set(ROOT), Ok(()));
+    client("c12.json", json!({"agent": ROOT}));
+    assert_eq!(run(&agents[1], &["reload"], ROOT, &[]), Ok(()));
+    for agent in &agents {
+        eventually("the agent reaches the server", || run(agent, &["kv", "get"], ROOT, &["a"]));
+    }
 }
 
 #[test]

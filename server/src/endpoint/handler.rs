@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
-use model::NodeId;
+use model::acl::AclRead;
 use model::backend::{BoxFuture, ByteStream};
 use model::command::Rejection;
 use model::rpc::{Answer, Op, Request, RpcError};
+use model::{LogIndex, NodeId};
 use net::{
     Channel, Handler, MessageVersion, NetError, Peer, ReceivedRequest, Role, decode_request,
     encode_answer, method,
@@ -185,10 +186,13 @@ impl Shared {
 }
 
 /// Whether a request may arrive on this channel. A peer needs no certificate to open the channel
-/// for certificates. On this channel, it may only request a certificate from this server.
+/// for certificates. On this channel, it may only request a certificate from this server, and ask
+/// without blocking what its token may do. An agent needs the latter before it lets an operator set
+/// the token for its certificate.
 fn may_ask(channel: Channel, request: &Request) -> bool {
-    let is_certificate = matches!(request.op, Op::AgentCertificate(_)) && request.dc.is_empty();
-    channel != Channel::Certificate || is_certificate
+    let is_open = matches!(request.op, Op::AgentCertificate(_) | Op::AclRead(AclRead::Identity));
+    channel != Channel::Certificate
+        || is_open && request.dc.is_empty() && request.min_index == LogIndex::ZERO
 }
 
 /// The peer that sent a request.
@@ -435,6 +439,7 @@ mod tests {
             dns_names: vec![],
             addresses: vec![],
         }));
+        let identity = Op::AclRead(AclRead::Identity);
         let request = |dc: &str, op: &Op| Request { dc: dc.into(), ..Request::new(op.clone()) };
         for role in [Role::Client, Role::Server] {
             let peer = peer(9, role);
@@ -442,6 +447,10 @@ mod tests {
             for (request, refused) in [
                 (request("", &certificate), false),
                 (request("dc2", &certificate), true),
+                (request("", &identity), false),
+                (request("dc2", &identity), true),
+                (Request { min_index: LogIndex(1), ..request("", &identity) }, true),
+                (request("", &Op::AclRead(AclRead::Replication)), true),
                 (request("", &Op::StatusLeader), true),
                 (request("", &Op::Batch(vec![certificate.clone()])), true),
                 (request("", &Op::RemovePeer { id: peer.node_id }), true),
