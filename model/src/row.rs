@@ -180,6 +180,20 @@ pub struct ServiceV1 {
     pub modify_index: LogIndex,
 }
 
+impl ServiceV1 {
+    /// Returns the name of the service to which a proxy forwards; `None` if this is no proxy.
+    pub fn proxy_destination(&self) -> Option<String> {
+        #[derive(Deserialize)]
+        struct Destination {
+            #[serde(rename = "DestinationServiceName", default)]
+            name: String,
+        }
+        let json = self.proxy_json.as_deref().filter(|_| &*self.kind == "connect-proxy")?;
+        let Destination { name } = serde_json::from_str(json).ok()?;
+        (!name.is_empty()).then_some(name)
+    }
+}
+
 /// A health check of a node or of a service on it. Identified by node and id.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CheckV1 {

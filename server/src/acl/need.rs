@@ -70,6 +70,9 @@ pub(crate) enum Need<'a> {
         /// New name of the service; empty if it is not known or does not change.
         name: &'a str,
     },
+    /// Like [`Need::WriteInstance`], to store this instance. A proxy also needs `service:write` for
+    /// its destination.
+    StoreInstance(&'a ServiceV1),
 }
 
 impl Need<'_> {
@@ -120,6 +123,7 @@ impl Need<'_> {
             Need::Register(registration) => checker.register(registration),
             Need::Deregister { node, service, check } => checker.deregister(node, service, check),
             Need::WriteInstance { node, id, name } => checker.write_instance(node, id, name),
+            Need::StoreInstance(service) => checker.store_instance(&service.node, service),
         }
     }
 }
@@ -174,6 +178,13 @@ impl Checker<'_> {
             Some(known) if *known.name != *name => self.write_service(&known.name),
             _ => Ok(()),
         }
+    }
+
+    /// A proxy gets the requests for its destination, so it needs the permission for that service
+    /// too.
+    fn store_instance(&self, node: &str, service: &ServiceV1) -> Result<(), RpcError> {
+        self.write_instance(node, instance_id(service), &service.name)?;
+        service.proxy_destination().map_or(Ok(()), |name| self.write_service(&name))
     }
 
     /// Requires the token that created the lease, or `service:write` and `node:write` for
@@ -231,7 +242,7 @@ impl Checker<'_> {
             self.write_node(node)?;
         }
         for service in services {
-            self.write_instance(&node.name, instance_id(service), &service.name)?;
+            self.store_instance(&node.name, service)?;
         }
         for check in checks {
             let id = &check.service_id;

@@ -166,7 +166,8 @@ fn need(op: &TxnOpV1) -> Need<'_> {
         TxnOpV1::Node(CatalogVerbV1::Delete | CatalogVerbV1::DeleteCas, row) => {
             Need::WriteOnNode(Resource::Node, &row.name)
         }
-        TxnOpV1::Service(_, row) => {
+        TxnOpV1::Service(CatalogVerbV1::Set | CatalogVerbV1::Cas, row) => Need::StoreInstance(row),
+        TxnOpV1::Service(CatalogVerbV1::Delete | CatalogVerbV1::DeleteCas, row) => {
             Need::WriteInstance { node: &row.node, id: &row.id, name: &row.name }
         }
         TxnOpV1::Check(_, row) => Need::WriteCheck(row),

@@ -1,7 +1,7 @@
 //! Tests of the permissions for writes to the catalog. These permissions depend on what is stored
 //! there.
 
-use model::row::CheckV1;
+use model::row::{CheckV1, ServiceV1};
 use model::rpc::{Registration, TxnOp};
 use model::txn::{CatalogVerbV1, TxnOpV1};
 
@@ -96,6 +96,36 @@ async fn permissions_for_the_catalog_depend_on_what_is_overwritten() {
         grant(&stage, 9, "token", rules);
         let error = ask(&stage, "token", op.clone()).await.err().map(|error| error.to_string());
         assert_eq!(error, refusal, "{rules} {op:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_proxy_needs_the_permission_for_its_destination() {
+    let stage = full_stage();
+    grant(&stage, 9, "token", "service_prefix \"web\" { policy = \"write\" }");
+    for (destination, is_allowed) in [("web", true), ("db", false)] {
+        let proxy = ServiceV1 {
+            kind: "connect-proxy".into(),
+            port: 21_000,
+            proxy_json: Some(format!(r#"{{"DestinationServiceName":"{destination}"}}"#).into()),
+            ..rows::service("n1", "web-proxy", "web-proxy")
+        };
+        let register = Op::Register(Box::new(Registration {
+            node: rows::node("n1", 1),
+            skip_node_update: true,
+            services: vec![proxy.clone()],
+            checks: vec![],
+        }));
+        let txn = |verb| Op::Txn(vec![TxnOp::Do(TxnOpV1::Service(verb, proxy.clone()))]);
+        for op in [register, txn(CatalogVerbV1::Set), txn(CatalogVerbV1::Cas)] {
+            let error = match ask(&stage, "token", op.clone()).await.map(|reply| reply.body) {
+                Ok(Body::Txn(Err(errors))) => errors[0].what.clone(),
+                Ok(_) => String::new(),
+                Err(error) => error.to_string(),
+            };
+            assert_eq!(error.contains("Permission denied"), !is_allowed, "{op:?}: {error}");
+            assert_eq!(error.ends_with("'service:write' on \"db\""), !is_allowed, "{error}");
+        }
     }
 }
 

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 use model::row::ServiceV1;
 use model::{LogIndex, Name};
-use serde::Deserialize;
 
 use super::record::{Record, Rows, cap_both, map_bytes, on_node, reindex, reindex_key};
 use super::row_names::{ByNode, ByService, NodeAndId, RowNames, store};
@@ -36,18 +35,11 @@ pub(crate) struct Services {
     tags: TagIndex,
 }
 
-#[derive(Deserialize)]
-struct Destination {
-    #[serde(rename = "DestinationServiceName", default)]
-    name: String,
-}
-
 /// Returns the service that the instance serves in the mesh: the destination of a proxy, or its own
 /// service if it is Connect-native.
 pub(crate) fn connect_target(row: &ServiceV1) -> Option<Name> {
     if &*row.kind == "connect-proxy" {
-        let proxy: Destination = serde_json::from_str(row.proxy_json.as_deref()?).ok()?;
-        return (!proxy.name.is_empty()).then(|| fold_str(&proxy.name));
+        return row.proxy_destination().map(|name| fold_str(&name));
     }
     row.connect_native.then(|| fold(&row.name))
 }

@@ -32,17 +32,10 @@ pub(super) async fn to_register(
     if let Some(replaced) = local.service(&service.id) {
         write(&replaced.name)?;
     }
-    match destination(service) {
+    match service.proxy_destination() {
         Some(name) => write(&name),
         None => Ok(()),
     }
-}
-
-/// Returns the name of the service to which a proxy forwards; `None` if this is no proxy.
-fn destination(service: &ServiceV1) -> Option<String> {
-    let proxy = service.proxy_json.as_deref().filter(|_| &*service.kind == "connect-proxy")?;
-    let proxy: serde_json::Value = serde_json::from_str(proxy).ok()?;
-    proxy.get("DestinationServiceName")?.as_str().map(str::to_owned)
 }
 
 /// Requires the permission to change a registered service.
