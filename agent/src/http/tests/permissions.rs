@@ -128,6 +128,26 @@ async fn deleted_token_gets_no_cached_answer() {
 }
 
 #[tokio::test]
+async fn a_service_cannot_take_over_the_check_of_another_owner() {
+    let server = server("", &Arc::default()).await;
+    let path = "/v1/agent/service/register";
+    let db = r#"{"Name":"db","Check":{"TTL":"1h"}}"#;
+    assert_eq!(send(&server, "PUT", path, "writer", db).await.0, 200);
+    let mem = r#"{"Name":"mem","TTL":"1h"}"#;
+    assert_eq!(send(&server, "PUT", "/v1/agent/check/register", "writer", mem).await.0, 200);
+    for (id, status, said) in [
+        ("service:db", 403, "'service:write' on \"db\""),
+        ("mem", 403, "'node:write'"),
+        ("own", 200, ""),
+        ("own", 200, ""),
+    ] {
+        let web = format!(r#"{{"Name":"web","Check":{{"CheckID":"{id}","TTL":"1h"}}}}"#);
+        let found = send(&server, "PUT", path, "web", &web).await;
+        assert!(found.0 == status && found.1.contains(said), "{id}: {found:?}");
+    }
+}
+
+#[tokio::test]
 async fn each_endpoint_needs_its_permission() {
     let server = server("", &Arc::default()).await;
     let web = r#"{"Name":"web"}"#;

@@ -1,11 +1,12 @@
 //! Permissions for the services and checks of this node. Without ACLs, these functions do nothing.
 
 use model::acl::{Access, Resource};
-use model::row::{CheckV1, ServiceV1};
+use model::row::CheckV1;
 
 use crate::acl::Caller;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
+use crate::local::definition::ServiceDefinition;
 use crate::local::{Local, LocalError};
 
 /// Whether the caller may see a check. Checks of services need `service:read`, others `node:read`.
@@ -17,20 +18,25 @@ pub(super) fn sees_check(caller: &Caller, check: &CheckV1) -> bool {
 }
 
 /// Requires the permission to register a service: `service:write` for its name, for the name of a
-/// service that it replaces, and for the destination if it is a proxy.
+/// service that it replaces, and for the destination if it is a proxy. Also requires the permission
+/// to change the checks that its checks replace.
 pub(super) async fn to_register(
     local: &Local,
     call: &Call,
-    service: &ServiceV1,
+    definition: &ServiceDefinition,
 ) -> Result<(), ApiError> {
     if !call.context.config.acl.enabled {
         return Ok(());
     }
     let caller = call.caller().await?;
     let write = |name: &str| caller.require(Resource::Service, Access::Write, Some(name));
+    let service = &definition.service;
     write(&service.name)?;
     if let Some(replaced) = local.service(&service.id) {
         write(&replaced.name)?;
+    }
+    for replaced in definition.checks.iter().filter_map(|new| local.check(&new.check.id)) {
+        write_check(&caller, call, &replaced.service_name)?;
     }
     match service.proxy_destination() {
         Some(name) => write(&name),

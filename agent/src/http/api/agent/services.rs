@@ -91,7 +91,7 @@ async fn changes_before(changed: &mut tokio::sync::watch::Receiver<u64>, at: Ins
 async fn register(local: Arc<Local>, mut call: Call) -> Result<ApiResponse, ApiError> {
     open(&call)?;
     let mut definition = parse_api_service(&call.bytes()?)?;
-    permission::to_register(&local, &call, &definition.service).await?;
+    permission::to_register(&local, &call, &definition).await?;
     definition.token = call.sent_token().to_owned();
     for check in &mut definition.checks {
         check.token.clone_from(&definition.token);
