@@ -19,6 +19,26 @@ pub(super) enum Item {
 }
 
 impl Item {
+    /// Parses JSON. As in Consul, a comma may follow the last element of an object or a list.
+    pub(super) fn from_json(text: &str) -> Result<Self, serde_json::Error> {
+        let mut bytes = text.as_bytes().to_vec();
+        let (mut in_text, mut is_escaped, mut comma) = (false, false, None);
+        for (at, byte) in text.bytes().enumerate() {
+            if in_text {
+                in_text = is_escaped || byte != b'"';
+                is_escaped = !is_escaped && byte == b'\\';
+            } else if !byte.is_ascii_whitespace() {
+                if let (Some(comma), b'}' | b']') = (comma, byte) {
+                    // A space keeps the positions in error messages right.
+                    bytes[comma] = b' ';
+                }
+                comma = (byte == b',').then_some(at);
+                in_text = byte == b'"';
+            }
+        }
+        serde_json::from_slice(&bytes)
+    }
+
     /// Returns the text. `null` counts as an empty text.
     pub(super) fn text(&self) -> Option<&str> {
         match self {

@@ -101,7 +101,7 @@ impl RulesParser {
             return Err(RulesError::Syntax(text));
         }
         let root: Item = match text.trim_start().starts_with('{') {
-            true => serde_json::from_str(text).map_err(|cause| syntax(cause.to_string()))?,
+            true => Item::from_json(text).map_err(|cause| syntax(cause.to_string()))?,
             false => {
                 let document = hcl::parse(text).map_err(|cause| syntax(cause.to_string()))?;
                 if let Some((line, key)) = document.repeated.first().filter(|_| self.strict) {

@@ -44,6 +44,18 @@ fn equivalent_notations_give_equal_rules() {
 }
 
 #[test]
+fn json_may_have_trailing_commas() {
+    for (json, hcl) in [
+        (r#"{"key": {"a": {"policy": "read"}},}"#, r#"key "a" { policy = "read" }"#),
+        ("{\"key\": [{\"a\": {\"policy\": \"read\",\n}}, ]}", r#"key "a" { policy = "read" }"#),
+        (r#"{"key": {"\",}\\": {"policy": "deny",}}}"#, r#"key "\",}\\" { policy = "deny" }"#),
+    ] {
+        assert_eq!(rules(json), rules(hcl), "{json}");
+    }
+    assert!(Rules::parse(r#"{"acl": "read",,}"#).is_err());
+}
+
+#[test]
 fn empty_text_and_unknown_rules_are_no_rules() {
     for text in [
         "",
