@@ -114,6 +114,21 @@ fn first_token_is_created_once() {
 }
 
 #[test]
+fn a_mistyped_rule_is_accepted_with_a_warning() {
+    let (_dir, dev) = with_root();
+    let rules = "-rules=acl = \"read\"\nkey_prefx \"secret/\" { policy = \"deny\" }";
+    let warning = "line 2: the unknown rule \"key_prefx\" has no effect";
+    for verb in ["create", "update"] {
+        let (code, _, err) = acl(&dev, &["policy", verb], &["-name=app", rules]);
+        assert_eq!((code, err), (0, format!("Warning: {warning}\n")));
+    }
+    eventually("the warning in the log", || {
+        let log = dev.log();
+        if log.contains("key_prefx") { Ok(()) } else { Err(log) }
+    });
+}
+
+#[test]
 fn policies_are_managed() {
     let (dir, dev) = with_root();
     // Windows PowerShell writes files in UTF-16.

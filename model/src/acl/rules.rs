@@ -10,6 +10,10 @@ use crate::hcl;
 
 /// Maximum size of the rules of one policy, in bytes.
 pub(crate) const RULES_BYTES_MAX: usize = 512 << 10;
+/// Maximum number of unknown rules and settings that get a warning of their own.
+const WARNINGS_MAX: usize = 20;
+/// Maximum number of characters of a name in a warning.
+const SHOWN_CHARS_MAX: usize = 128;
 
 /// What a rule allows.
 ///
@@ -78,24 +82,37 @@ pub struct Rules(pub(super) BTreeMap<Label, Level>);
 impl Rules {
     /// Parses the rules of a new policy. A setting that is given twice is an error.
     pub fn parse(text: &str) -> Result<Self, RulesError> {
-        RulesParser { strict: true, rules: BTreeMap::new() }.read(text)
+        Self::parse_with_warnings(text).map(|(rules, _)| rules)
+    }
+
+    /// Like [`Rules::parse`]. Also returns warnings about unknown rules and settings, which have no
+    /// effect. The writer of a mistyped `deny` must learn that it protects nothing.
+    pub fn parse_with_warnings(text: &str) -> Result<(Self, Vec<String>), RulesError> {
+        RulesParser { strict: true, ..RulesParser::default() }.read(text)
     }
 
     /// Parses rules that are already stored. Of a setting that is given twice, the last value
     /// counts.
     pub fn parse_stored(text: &str) -> Result<Self, RulesError> {
-        RulesParser { strict: false, rules: BTreeMap::new() }.read(text)
+        RulesParser::default().read(text).map(|(rules, _)| rules)
     }
 }
 
+#[derive(Default)]
 struct RulesParser {
     /// Whether a setting that is given twice is an error.
     strict: bool,
     rules: BTreeMap<Label, Level>,
+    /// The line on which each name of a rule first occurs. Empty for JSON.
+    lines: BTreeMap<String, usize>,
+    /// Warnings about the first [`WARNINGS_MAX`] unknown rules and settings.
+    warnings: Vec<String>,
+    /// Number of unknown rules and settings.
+    unknown: usize,
 }
 
 impl RulesParser {
-    fn read(mut self, text: &str) -> Result<Rules, RulesError> {
+    fn read(mut self, text: &str) -> Result<(Rules, Vec<String>), RulesError> {
         if text.len() > RULES_BYTES_MAX {
             let text = format!("{} bytes exceed the limit of {RULES_BYTES_MAX}", text.len());
             return Err(RulesError::Syntax(text));
@@ -107,6 +124,9 @@ impl RulesParser {
                 if let Some((line, key)) = document.repeated.first().filter(|_| self.strict) {
                     return Err(repeated(&format!("line {line}: "), key));
                 }
+                if let hcl::Data::Object(members) = &document.root.data {
+                    self.lines.extend(members.iter().map(|(key, node)| (key.clone(), node.line)));
+                }
                 document.root.data.into()
             }
         };
@@ -114,14 +134,26 @@ impl RulesParser {
             return Err(syntax("the rules are not an object".to_owned()));
         };
         for (key, value) in &root {
-            self.add(&key.to_ascii_lowercase(), value)?;
+            self.add(key, value)?;
         }
-        Ok(Rules(self.rules))
+        if let more @ 1.. = self.unknown - self.warnings.len() {
+            self.warnings.push(format!("{more} more unknown rules or settings have no effect"));
+        }
+        Ok((Rules(self.rules), self.warnings))
     }
 
-    /// Adds the rules with this name. As in Consul, an unknown name is ignored, because it may
+    /// Records an unknown rule or setting. `what` says what it is and where.
+    fn warn(&mut self, what: impl FnOnce() -> String) {
+        self.unknown += 1;
+        if self.unknown <= WARNINGS_MAX {
+            self.warnings.push(format!("{} has no effect", what()));
+        }
+    }
+
+    /// Adds the rules with this name. As in Consul, an unknown name is no error, because it may
     /// belong to Consul Enterprise.
-    fn add(&mut self, rule: &str, value: &Item) -> Result<(), RulesError> {
+    fn add(&mut self, key: &str, value: &Item) -> Result<(), RulesError> {
+        let rule = &*key.to_ascii_lowercase();
         if let Some(resource) = Resource::without_names(rule) {
             return self.add_plain(rule, resource, value);
         }
@@ -129,7 +161,11 @@ impl RulesParser {
             Some(word) => (word, true),
             None => (rule, false),
         };
-        let Some(resource) = Resource::with_names(word) else { return Ok(()) };
+        let Some(resource) = Resource::with_names(word) else {
+            let line = self.lines.get(key).map(|line| format!("line {line}: ")).unwrap_or_default();
+            self.warn(|| format!("{line}the unknown rule {}", shortened(key)));
+            return Ok(());
+        };
         // Tools that generate JSON write `null` for a list without elements.
         if matches!(value, Item::Null) {
             return Ok(());
@@ -182,6 +218,14 @@ impl RulesParser {
                 self.put(Label { resource: Resource::Intention, ..label.clone() }, intentions);
             }
         }
+        let is_known = |key: &str| {
+            key.eq_ignore_ascii_case("policy")
+                || (label.resource == Resource::Service && key.eq_ignore_ascii_case("intentions"))
+        };
+        for (key, _) in body.iter().filter(|(key, _)| !is_known(key)) {
+            let (name, key) = (shortened(&label.name), shortened(key));
+            self.warn(|| format!("{rule} {name}: the unknown setting {key}"));
+        }
         self.put(label, policy);
         Ok(())
     }
@@ -210,6 +254,11 @@ impl RulesParser {
             Entry::Occupied(mut entry) => *entry.get_mut() = level.max(*entry.get()),
         }
     }
+}
+
+/// Quotes the beginning of a name for a warning.
+fn shortened(name: &str) -> String {
+    quote(&name.chars().take(SHOWN_CHARS_MAX).collect::<String>())
 }
 
 fn syntax(text: String) -> RulesError {

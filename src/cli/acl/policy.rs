@@ -1,10 +1,12 @@
 //! `acl policy create|read|update|delete|list`.
 
+use model::acl::Rules;
 use reqwest::Method;
 use serde_json::{Map, Value, json};
 
 use super::super::client::{Agent, parse};
 use super::super::flags::{Flag, Given, Kind, flag};
+use super::super::out;
 use super::object::POLICY;
 use super::{
     Command, Done, Failure, OUTPUT, OutputFormat, body, no_arguments, required, set_texts, show,
@@ -94,7 +96,18 @@ fn create(given: &Given) -> Done {
     let mut policy = Map::new();
     set(&mut policy, given)?;
     let answer = Agent::new(given)?.put(POLICY.one, &[], body(policy))?;
-    output.print(&answer, show::policy)
+    print_written(output, &answer)
+}
+
+/// Prints a policy that was written, and warns about the parts of its rules that have no effect.
+fn print_written(output: OutputFormat, answer: &[u8]) -> Done {
+    output.print(answer, show::policy)?;
+    let policy: Value = parse(answer)?;
+    let parsed = Rules::parse_with_warnings(policy["Rules"].as_str().unwrap_or_default());
+    for warning in parsed.map(|(_, warnings)| warnings).unwrap_or_default() {
+        out::error(format!("Warning: {warning}"));
+    }
+    Ok(())
 }
 
 fn read(given: &Given) -> Done {
@@ -107,7 +120,7 @@ fn update(given: &Given) -> Done {
     let agent = Agent::new(given)?;
     let mut policy = POLICY.base(given, parse(&POLICY.chosen(&agent, given)?)?)?;
     set(&mut policy, given)?;
-    output.print(&POLICY.write(&agent, policy)?, show::policy)
+    print_written(output, &POLICY.write(&agent, policy)?)
 }
 
 fn list(given: &Given) -> Done {

@@ -76,6 +76,25 @@ fn empty_text_and_unknown_rules_are_no_rules() {
 }
 
 #[test]
+fn unknown_rules_and_settings_give_warnings_that_name_the_place() {
+    let warnings = |text: &str| Rules::parse_with_warnings(text).expect("valid").1;
+    assert_eq!(
+        warnings("key_prefix \"\" { policy = \"read\" }\nkey_prefx \"a\" { policy = \"deny\" }"),
+        ["line 2: the unknown rule \"key_prefx\" has no effect"]
+    );
+    assert_eq!(
+        warnings(r#"{"service": {"a": {"policy": "read", "intention": "deny"}}, "x\n": 1}"#),
+        [
+            "service \"a\": the unknown setting \"intention\" has no effect",
+            "the unknown rule \"x\\n\" has no effect"
+        ]
+    );
+    assert!(warnings(r#"Service "a" { Policy = "read", Intentions = "deny" }"#).is_empty());
+    let many = warnings(&(0..1_000).map(|n| format!("x{n} = 1\n")).collect::<String>());
+    assert_eq!(many[20..], ["980 more unknown rules or settings have no effect"]);
+}
+
+#[test]
 fn invalid_rules_are_rejected_with_consuls_texts() {
     for (text, said) in [
         ("acl = \"x\"", "Invalid acl policy: \"x\""),

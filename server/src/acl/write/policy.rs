@@ -15,7 +15,7 @@ pub(super) fn create(
     context: &WriteContext<'_>,
 ) -> Result<Change, RpcError> {
     check_name(&input.name)?;
-    check_rules(&input.rules)?;
+    check_rules(input)?;
     Ok(Change::create(row(input, context.new_id)))
 }
 
@@ -39,7 +39,7 @@ pub(super) fn update(
             )));
         }
     }
-    check_rules(&input.rules)?;
+    check_rules(input)?;
     Ok(Change::update(row(input, id)))
 }
 
@@ -70,8 +70,14 @@ fn builtin_name(id: AclId) -> Option<Name> {
     builtin_policies().into_iter().find(|policy| policy.id == id).map(|policy| policy.name)
 }
 
-fn check_rules(text: &str) -> Result<(), RpcError> {
-    Rules::parse(text).map(drop).map_err(|error| rejected(error.to_string()))
+/// Fails if the rules are invalid, and logs the parts of them that have no effect.
+fn check_rules(input: &AclPolicyInput) -> Result<(), RpcError> {
+    let parsed = Rules::parse_with_warnings(&input.rules);
+    let (_, warnings) = parsed.map_err(|error| rejected(error.to_string()))?;
+    for warning in warnings {
+        tracing::warn!(policy = %input.name, "rules of a policy: {warning}");
+    }
+    Ok(())
 }
 
 fn check_name(name: &str) -> Result<(), RpcError> {
