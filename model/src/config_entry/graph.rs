@@ -14,6 +14,7 @@ use serde_json::Value;
 use super::schema::{list, object, text, texts};
 use super::{ConfigEntry, ConfigKind, InvalidEntry};
 use crate::duration::quote;
+use crate::id::Name;
 use crate::row::ConfigEntryV1;
 
 /// The kinds that change the chain of a service.
@@ -29,6 +30,26 @@ pub trait StoredEntries {
     fn get(&self, kind: ConfigKind, name: &str) -> Option<Arc<ConfigEntryV1>>;
     /// Returns all entries of a kind.
     fn of_kind(&self, kind: ConfigKind) -> Vec<Arc<ConfigEntryV1>>;
+    /// Returns the entries of a kind whose [`referenced_services`] include this service, without
+    /// regard to case. The cost must not depend on the number of other entries.
+    fn referring_to(&self, kind: ConfigKind, service: &str) -> Vec<Arc<ConfigEntryV1>>;
+}
+
+/// Returns the services whose changes can make a stored entry invalid.
+pub fn referenced_services(row: &ConfigEntryV1) -> Vec<Name> {
+    let has_references = |kind| kind == ConfigKind::IngressGateway || CHAIN_KINDS.contains(&kind);
+    if !ConfigKind::parse(&row.kind).is_ok_and(has_references) {
+        return Vec::new();
+    }
+    match ConfigEntry::stored(row) {
+        Some(gateway) if gateway.kind() == ConfigKind::IngressGateway => {
+            let listeners = list(gateway.fields(), "Listeners").iter();
+            let services = listeners.flat_map(|listener| list(listener, "Services"));
+            services.map(|service| text(service, "Name").into()).collect()
+        }
+        Some(entry) => entry.related_services(),
+        None => Vec::new(),
+    }
 }
 
 /// Checks a change of the entry with this kind and name. `new` is the entry after the change, or
@@ -116,12 +137,12 @@ impl Graph<'_> {
         entry
     }
 
-    fn of_kind(&self, kind: ConfigKind) -> Vec<Rc<ConfigEntry>> {
-        let mut rows = self.stored.of_kind(kind);
-        rows.retain(|row| kind != self.kind || !is_same_name(&row.name, self.name));
-        let new = self.new.filter(|_| kind == self.kind).map(ConfigEntry::name);
-        let names = rows.iter().map(|row| &*row.name).chain(new);
-        names.filter_map(|name| self.get(kind, name)).collect()
+    /// Returns the stored entries of a kind that the change can make invalid.
+    fn affected(&self, kind: ConfigKind) -> Vec<Arc<ConfigEntryV1>> {
+        match self.kind {
+            ConfigKind::ProxyDefaults => self.stored.of_kind(kind),
+            _ => self.stored.referring_to(kind, self.name),
+        }
     }
 
     /// Returns the protocol of a service.
@@ -137,28 +158,17 @@ impl Graph<'_> {
         if matches!(self.kind, ConfigKind::IngressGateway | ConfigKind::TerminatingGateway) {
             return self.new.map_or(Ok(()), |gateway| self.check_gateway(gateway));
         }
-        let affects_all = self.kind == ConfigKind::ProxyDefaults;
-        let mut chains = BTreeSet::new();
-        if !affects_all {
-            chains.insert(self.name.to_owned());
-        }
-        for entry in CHAIN_KINDS.into_iter().flat_map(|kind| self.of_kind(kind)) {
-            let mut services = entry.related_services().into_iter();
-            if affects_all || services.any(|service| is_same_name(&service, self.name)) {
-                chains.insert(entry.name().to_owned());
-            }
+        let entries = CHAIN_KINDS.into_iter().flat_map(|kind| self.affected(kind));
+        let mut chains: BTreeSet<Name> = entries.map(|row| Name::clone(&row.name)).collect();
+        if self.kind != ConfigKind::ProxyDefaults {
+            chains.insert(self.name.into());
         }
         for chain in chains {
             self.check_chain(&chain)?;
         }
-        for gateway in self.of_kind(ConfigKind::IngressGateway) {
-            let listeners = list(gateway.fields(), "Listeners").iter();
-            let mut services = listeners.flat_map(|listener| list(listener, "Services"));
-            if affects_all || services.any(|one| is_same_name(text(one, "Name"), self.name)) {
-                self.check_gateway(&gateway)?;
-            }
-        }
-        Ok(())
+        let gateways = self.affected(ConfigKind::IngressGateway);
+        let mut gateways = gateways.iter().filter_map(|row| ConfigEntry::stored(row));
+        gateways.try_for_each(|gateway| self.check_gateway(&gateway))
     }
 
     /// Checks that the services of an ingress gateway have the protocols of their listeners. Other

@@ -33,7 +33,7 @@ use std::fmt;
 use serde_json::Value;
 
 pub use self::decode::DecodeError;
-pub use self::graph::{StoredEntries, check_change};
+pub use self::graph::{StoredEntries, check_change, referenced_services};
 pub use self::kind::{ConfigKind, EntryPermission, KindError};
 pub use self::request::{ConfigEntryRead, ConfigEntryWrite};
 pub use self::text::{write_all, write_one};

@@ -106,4 +106,8 @@ impl StoredEntries for Tables<'_> {
     fn of_kind(&self, kind: ConfigKind) -> Vec<Arc<ConfigEntryV1>> {
         self.state.config_entries_of_kind(self.namespace, &kind.word().into())
     }
+
+    fn referring_to(&self, kind: ConfigKind, service: &str) -> Vec<Arc<ConfigEntryV1>> {
+        self.state.config_entries_referring_to(self.namespace, &kind.word().into(), service)
+    }
 }

@@ -15,6 +15,14 @@ impl StoredEntries for Stored {
     fn of_kind(&self, kind: ConfigKind) -> Vec<Arc<ConfigEntryV1>> {
         self.0.iter().filter(|row| &*row.kind == kind.word()).cloned().collect()
     }
+
+    fn referring_to(&self, kind: ConfigKind, service: &str) -> Vec<Arc<ConfigEntryV1>> {
+        let mut rows = self.of_kind(kind);
+        rows.retain(|row| {
+            referenced_services(row).iter().any(|to| to.eq_ignore_ascii_case(service))
+        });
+        rows
+    }
 }
 
 impl Stored {
@@ -177,7 +185,7 @@ fn a_tcp_listener_tolerates_later_changes_of_the_protocol() {
     assert!(error.contains("does not match defined listener protocol \"tcp\""), "{error}");
 }
 
-/// Stored entries, and the number of calls of `get`.
+/// Stored entries, and the number of entries that were asked for.
 struct Counted(Stored, std::cell::Cell<usize>);
 
 impl StoredEntries for Counted {
@@ -187,8 +195,28 @@ impl StoredEntries for Counted {
     }
 
     fn of_kind(&self, kind: ConfigKind) -> Vec<Arc<ConfigEntryV1>> {
-        self.0.of_kind(kind)
+        self.counted(self.0.of_kind(kind))
     }
+
+    fn referring_to(&self, kind: ConfigKind, service: &str) -> Vec<Arc<ConfigEntryV1>> {
+        self.counted(self.0.referring_to(kind, service))
+    }
+}
+
+impl Counted {
+    fn counted(&self, rows: Vec<Arc<ConfigEntryV1>>) -> Vec<Arc<ConfigEntryV1>> {
+        self.1.set(self.1.get() + rows.len());
+        rows
+    }
+}
+
+#[test]
+fn a_write_does_not_read_unrelated_entries() {
+    let entries: Vec<_> = (0..50).map(|n| resolver(&format!("s{n}"), json!({}))).collect();
+    let stored = Counted(Stored::with(&entries), std::cell::Cell::new(0));
+    let entry = ConfigEntry::decode(&entries[0]).expect("valid").checked().expect("valid");
+    assert_eq!(check_change(&stored, entry.kind(), entry.name(), Some(&entry)), Ok(()));
+    assert!(stored.1.get() < 20, "{}", stored.1.get());
 }
 
 #[test]

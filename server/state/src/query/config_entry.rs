@@ -10,6 +10,7 @@ use model::rpc::Body;
 
 use super::QueryResult;
 use crate::change::Table;
+use crate::fold::fold_str;
 use crate::state::{Space, State};
 
 pub(super) fn read(space: &Space, read: &ConfigEntryRead) -> QueryResult {
@@ -40,6 +41,18 @@ impl State {
     /// Returns the config entries of a kind, ordered by name.
     pub fn config_entries_of_kind(&self, namespace: &str, kind: &Name) -> Vec<Arc<ConfigEntryV1>> {
         self.space(namespace).config_entries.of_kind(kind).cloned().collect()
+    }
+
+    /// Returns the config entries of a kind that refer to a service, ordered by name. See
+    /// [`model::config_entry::referenced_services`].
+    pub fn config_entries_referring_to(
+        &self,
+        namespace: &str,
+        kind: &Name,
+        service: &str,
+    ) -> Vec<Arc<ConfigEntryV1>> {
+        let service = fold_str(service);
+        self.space(namespace).config_entries.referring_to(kind, &service).cloned().collect()
     }
 
     /// Returns all config entries, ordered by kind and name.

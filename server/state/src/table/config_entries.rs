@@ -1,8 +1,9 @@
-//! Config entries. They can be looked up by kind and name.
+//! Config entries. They can be looked up by kind and name, and by the services that they refer to.
 
 use std::sync::Arc;
 
-use imbl::OrdMap;
+use imbl::{OrdMap, OrdSet};
+use model::config_entry::referenced_services;
 use model::row::ConfigEntryV1;
 use model::{LogIndex, Name};
 
@@ -18,6 +19,16 @@ use crate::watch::{Touched, Watched};
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ConfigEntries {
     rows: OrdMap<(Name, Name), Arc<ConfigEntryV1>>,
+    references: OrdSet<ServiceReference>,
+}
+
+/// A service that an entry refers to, and the kind and name of the entry. Names are in lower case.
+type ServiceReference = (Name, Name, Name);
+
+fn references(row: &ConfigEntryV1) -> impl Iterator<Item = ServiceReference> {
+    let (kind, name) = (Name::clone(&row.kind), fold(&row.name));
+    let services = referenced_services(row).into_iter();
+    services.map(move |service| (fold(&service), Name::clone(&kind), Name::clone(&name)))
 }
 
 impl ConfigEntries {
@@ -28,11 +39,29 @@ impl ConfigEntries {
 
     /// Removes the entry with this name, without regard to case.
     pub(crate) fn remove(&mut self, kind: &Name, name: &Name) -> Option<Arc<ConfigEntryV1>> {
-        self.rows.remove(&(Name::clone(kind), fold(name)))
+        let row = self.rows.remove(&(Name::clone(kind), fold(name)))?;
+        references(&row).for_each(|reference| _ = self.references.remove(&reference));
+        Some(row)
     }
 
     pub(crate) fn put(&mut self, row: Arc<ConfigEntryV1>) -> Option<Arc<ConfigEntryV1>> {
-        self.rows.insert((Name::clone(&row.kind), fold(&row.name)), row)
+        let before = self.remove(&row.kind, &row.name);
+        self.references.extend(references(&row));
+        self.rows.insert((Name::clone(&row.kind), fold(&row.name)), row);
+        before
+    }
+
+    /// The entries of a kind that refer to a service, ordered by lower-case name. The name of the
+    /// service must be in lower case.
+    pub(crate) fn referring_to<'a>(
+        &'a self,
+        kind: &'a Name,
+        service: &'a Name,
+    ) -> impl Iterator<Item = &'a Arc<ConfigEntryV1>> {
+        self.references
+            .range((Name::clone(service), Name::clone(kind), empty())..)
+            .take_while(move |(to, of, _)| to == service && of == kind)
+            .filter_map(|(_, kind, name)| self.get(kind, name))
     }
 
     /// All rows, ordered by kind and lower-case name.
@@ -98,6 +127,11 @@ impl Record for Arc<ConfigEntryV1> {
                 return Err(format!("config entry {}/{} is stored as {name}", row.kind, row.name));
             }
             space.indexes.verify_row(Table::ConfigEntries, row.create_index, row.modify_index)?;
+        }
+        let rebuilt: OrdSet<ServiceReference> =
+            space.config_entries.iter().flat_map(|row| references(row)).collect();
+        if rebuilt != space.config_entries.references {
+            return Err("the references of config entries do not follow from their rows".into());
         }
         Ok(())
     }

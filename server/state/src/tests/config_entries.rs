@@ -163,6 +163,27 @@ fn an_entry_keeps_its_create_index_and_is_found_in_any_case() {
 }
 
 #[test]
+fn entries_are_found_by_the_services_that_they_refer_to() {
+    let mut machine = Machine::at(9);
+    let kind = Name::from("service-resolver");
+    let redirect = |name: &str, to: &str| {
+        let json = format!(r#"{{"Name":"{name}","Redirect":{{"Service":"{to}"}}}}"#);
+        ConfigEntryCommandV1::Put(entry(&kind, name, &json).into(), None)
+    };
+    let key = ConfigEntryKeyV1 { kind: Name::clone(&kind), name: "b".into() };
+    for (command, expected) in [
+        (redirect("a", "db"), &["a"][..]),
+        (redirect("B", "DB"), &["a", "B"]),
+        (redirect("a", "db2"), &["B"]),
+        (ConfigEntryCommandV1::Delete(key, None), &[]),
+    ] {
+        machine.run(Command::ConfigEntryV1(command));
+        let found = machine.state.config_entries_referring_to(NS, &kind, "Db");
+        assert_eq!(found.iter().map(|row| &*row.name).collect::<Vec<_>>(), expected);
+    }
+}
+
+#[test]
 fn the_size_of_an_entry_in_a_snapshot_is_not_underestimated() {
     let row = entry(&"k".repeat(300), &"n".repeat(300), &"j".repeat(100_000));
     let row = ConfigEntryV1 { create_index: LogIndex(u64::MAX), ..row };
