@@ -207,14 +207,15 @@ impl Authorizer {
     }
 
     /// Compiles the policies of a token. If they have not changed, reuses the earlier result.
-    fn compiled(&self, secret: &Name, identity: AclIdentity) -> Result<TokenState, ApiError> {
+    fn compiled(&self, secret: &Name, mut identity: AclIdentity) -> Result<TokenState, ApiError> {
         let before = rt::lock(&self.cache).get(secret, self.clock.now());
         match before {
             Some((TokenState::Known { identity: old, caller }, _)) if old == identity => {
-                Ok(TokenState::Known { identity, caller })
+                Ok(TokenState::Known { identity: old, caller })
             }
             _ => {
-                let caller = Arc::new(Caller::new(&identity)?);
+                let rules = rt::lock(&self.cache).rules();
+                let caller = Arc::new(Caller::sharing(&mut identity, &rules)?);
                 Ok(TokenState::Known { identity, caller })
             }
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::Name;
-use model::acl::AclIdentity;
+use model::acl::{AclIdentity, SharedRules};
 use model::rpc::RpcError;
 use tokio::time::Instant;
 
@@ -64,6 +64,8 @@ struct Entry {
 pub(super) struct TokenCache {
     ttl: Duration,
     entries: BTreeMap<Name, Entry>,
+    /// The policies of the tokens in `entries`.
+    rules: Arc<SharedRules>,
     /// Logical clock, which advances with each use.
     turn: u64,
 }
@@ -71,7 +73,12 @@ pub(super) struct TokenCache {
 impl TokenCache {
     /// Creates a cache whose entries stay fresh for `ttl`.
     pub(super) fn new(ttl: Duration) -> Self {
-        Self { ttl, entries: BTreeMap::new(), turn: 0 }
+        Self { ttl, entries: BTreeMap::new(), rules: Arc::default(), turn: 0 }
+    }
+
+    /// Returns the policies that tokens in this cache must share, so that their memory is limited.
+    pub(super) fn rules(&self) -> Arc<SharedRules> {
+        Arc::clone(&self.rules)
     }
 
     /// Returns what is known about a token, and whether it is fresh.
@@ -88,6 +95,9 @@ impl TokenCache {
             return;
         }
         if self.entries.len() >= ENTRIES_MAX && !self.entries.contains_key(secret) {
+            self.make_room();
+        }
+        while self.rules.is_full() && !self.entries.is_empty() {
             self.make_room();
         }
         self.turn += 1;
@@ -120,9 +130,14 @@ impl TokenCache {
         let rank = |entry: &Entry| (matches!(entry.state, TokenState::Known { .. }), entry.used);
         let mut ranks: Vec<_> = self.entries.values().map(rank).collect();
         ranks.sort_unstable();
-        if let Some(last) = ranks.get(ENTRIES_MAX / 8) {
+        if let Some(last) = ranks.get(ranks.len() / 8) {
             self.entries.retain(|_, entry| rank(entry) > *last);
         }
+    }
+
+    #[cfg(test)]
+    pub(super) fn with_rules(self, rules: SharedRules) -> Self {
+        Self { rules: Arc::new(rules), ..self }
     }
 
     #[cfg(test)]

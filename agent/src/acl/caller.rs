@@ -1,6 +1,8 @@
 //! What the token of a request may do.
 
-use model::acl::{ANONYMOUS_ACCESSOR, Access, AclIdentity, Authority, Resource, Rules, denied};
+use model::acl::{
+    ANONYMOUS_ACCESSOR, Access, AclIdentity, Authority, Resource, Rules, SharedRules, denied,
+};
 use model::id::AclId;
 use serde_json::json;
 
@@ -47,21 +49,24 @@ impl Caller {
         Self { authority, token: TokenName::Recovery }
     }
 
-    /// Compiles what a server said about a token.
+    /// Compiles what a server said about a token, for a single use.
     pub(crate) fn new(identity: &AclIdentity) -> Result<Self, ApiError> {
-        let mut policies = Vec::with_capacity(identity.policies.len());
-        for policy in &identity.policies {
-            // Do not leave out an unreadable policy: it may forbid something.
-            let rules = Rules::parse_stored(&policy.rules).map_err(|error| {
-                ApiError::Internal(format!("policy {:?}: {error}", &*policy.name))
-            })?;
-            policies.push((policy.name.clone(), rules));
-        }
+        Self::sharing(&mut identity.clone(), &SharedRules::default())
+    }
+
+    /// Compiles what a server said about a token. The caller and `identity` share their policies
+    /// with the other users of `rules`.
+    pub(super) fn sharing(
+        identity: &mut AclIdentity,
+        rules: &SharedRules,
+    ) -> Result<Self, ApiError> {
+        let authority =
+            rules.compile(identity).map_err(|error| ApiError::Internal(error.to_string()))?;
         let token = match identity.accessor {
             ANONYMOUS_ACCESSOR => TokenName::Anonymous,
             accessor => TokenName::Accessor(accessor),
         };
-        Ok(Self { authority: Authority::new(policies, identity.default_allow), token })
+        Ok(Self { authority, token })
     }
 
     /// Returns the permissions of the caller.

@@ -294,6 +294,23 @@ async fn expired_tokens_are_unknown_even_if_they_are_cached() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn tokens_share_equal_policies_and_the_others_have_a_limit() {
+    let now = tokio::time::Instant::now();
+    for (policies, kept) in [(1, 100..=100), (100, 5..=10)] {
+        let rules = model::acl::SharedRules::with_limit(1 << 20);
+        let mut cache = TokenCache::new(Duration::from_secs(30)).with_rules(rules);
+        for n in 0..100_u8 {
+            let mut identity = identity(AclId([n % policies; 16]), &"#".repeat(100_000));
+            let caller = super::Caller::sharing(&mut identity, &cache.rules());
+            let caller = Arc::new(caller.expect("valid rules"));
+            cache.put(&n.to_string().into(), TokenState::Known { identity, caller }, now);
+        }
+        assert!(kept.contains(&cache.len()), "{policies}: {}", cache.len());
+        assert!(cache.get("99", now).is_some());
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn random_secrets_do_not_displace_tokens_from_the_cache() {
     let now = tokio::time::Instant::now();
     let mut cache = TokenCache::new(Duration::from_secs(30));

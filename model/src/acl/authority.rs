@@ -1,10 +1,11 @@
 //! Combines the policies of a token and decides what they allow.
 
-use std::collections::BTreeMap;
 use std::fmt::Write as _;
+use std::sync::Arc;
 
-use super::rules::{Label, Level, Rules};
-use super::table::{FoundRule, MergedRule, RuleTable, RuleTableBuilder};
+use super::layer::{LayeredTable, RuleLayer};
+use super::rules::{Level, Rules};
+use super::table::FoundRule;
 use crate::duration::quote;
 use crate::id::{AclId, Name};
 
@@ -146,8 +147,7 @@ pub struct Decision {
 /// What a token may do.
 #[derive(Debug, Clone)]
 pub struct Authority {
-    /// The rules for each resource, in the order of [`Resource::ALL`].
-    tables: [RuleTable; Resource::ALL.len()],
+    layers: Vec<Arc<RuleLayer>>,
     default_allow: bool,
     /// Whether everything is allowed, because ACLs are disabled.
     unlimited: bool,
@@ -159,28 +159,16 @@ impl Authority {
     /// counts (`deny` is the strongest). `default_allow` says whether everything without a rule is
     /// allowed.
     pub fn new(policies: impl IntoIterator<Item = (Name, Rules)>, default_allow: bool) -> Self {
-        let mut merged: BTreeMap<Label, MergedRule> = BTreeMap::new();
-        for (policy, rules) in policies {
-            for (label, level) in rules.0 {
-                let new = MergedRule { level, derived_from: None, policy: Name::clone(&policy) };
-                match merged.get_mut(&label) {
-                    Some(old) if old.level >= level => {}
-                    Some(old) => *old = new,
-                    None => _ = merged.insert(label, new),
-                }
-            }
-        }
-        derive_intentions(&mut merged);
-        let mut builders: [RuleTableBuilder; Resource::ALL.len()] = Default::default();
-        for (label, entry) in merged {
-            builders[label.resource as usize].add(label.prefix, label.name, entry);
-        }
-        Self { tables: builders.map(RuleTableBuilder::build), default_allow, unlimited: false }
+        Self::of_layers(vec![Arc::new(RuleLayer::new(policies))], default_allow)
+    }
+
+    pub(super) fn of_layers(layers: Vec<Arc<RuleLayer>>, default_allow: bool) -> Self {
+        Self { layers, default_allow, unlimited: false }
     }
 
     /// Returns an authority that allows everything, for clusters without ACLs.
     pub fn unlimited() -> Self {
-        Self { tables: Default::default(), default_allow: true, unlimited: true }
+        Self { layers: Vec::new(), default_allow: true, unlimited: true }
     }
 
     /// Whether an access is allowed. Resources without names ignore `name`. The name `*` of an
@@ -252,8 +240,8 @@ impl Authority {
         }
     }
 
-    fn table(&self, resource: Resource) -> &RuleTable {
-        &self.tables[resource as usize]
+    fn table(&self, resource: Resource) -> LayeredTable<'_> {
+        LayeredTable::new(&self.layers, resource)
     }
 
     /// Returns the rule that decides about an access to an object.
@@ -294,25 +282,6 @@ impl Authority {
             .below(resource, prefix)
             .find(|rule| !access.is_allowed_by(rule.entry.level))
             .or_else(|| table.covering(resource, prefix))
-    }
-}
-
-/// Adds the missing rules for intentions. They follow from the rules for services: a token that may
-/// read a service may also read its intentions.
-fn derive_intentions(rules: &mut BTreeMap<Label, MergedRule>) {
-    let services = rules.iter().filter(|(label, _)| label.resource == Resource::Service);
-    let derived: Vec<(Label, MergedRule)> = services
-        .map(|(label, entry)| {
-            let level = match entry.level {
-                Level::Deny => Level::Deny,
-                _ => Level::Read,
-            };
-            let label = Label { resource: Resource::Intention, ..label.clone() };
-            (label, MergedRule { level, derived_from: Some(entry.level), ..entry.clone() })
-        })
-        .collect();
-    for (label, entry) in derived {
-        rules.entry(label).or_insert(entry);
     }
 }
 

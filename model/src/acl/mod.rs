@@ -5,6 +5,7 @@
 //! | `rules` | parses the rules of a policy |
 //! | `item` | values in rules, from HCL or JSON |
 //! | `authority` | combines policies and decides what they allow |
+//! | `layer`, `shared` | parsed policies, which tokens share |
 //! | `table` | finds the rule for a name |
 //! | `builtin` | policies and templates that every cluster has |
 //! | `tokens` | the tokens that an agent uses for its own requests |
@@ -13,8 +14,10 @@
 mod authority;
 mod builtin;
 mod item;
+mod layer;
 mod request;
 mod rules;
+mod shared;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -32,4 +35,5 @@ pub use request::{
     OidcStart, TokenFilter,
 };
 pub use rules::{Level, Rules, RulesError};
+pub use shared::{SharedRules, UnreadablePolicy};
 pub use tokens::AgentTokens;

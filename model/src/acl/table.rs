@@ -18,6 +18,14 @@ pub(super) struct MergedRule {
     pub(super) policy: Name,
 }
 
+impl MergedRule {
+    /// Orders the rules with the same label: the highest one counts. A rule that was written for
+    /// intentions counts before one that was derived.
+    fn strength(&self) -> (bool, Level) {
+        (self.derived_from.is_none(), self.derived_from.unwrap_or(self.level))
+    }
+}
+
 /// A rule that was found.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct FoundRule<'a> {
@@ -29,6 +37,11 @@ pub(super) struct FoundRule<'a> {
 }
 
 impl FoundRule<'_> {
+    /// Orders the rules that apply to the same name: the highest one decides.
+    pub(super) fn precedence(&self) -> impl Ord + use<> {
+        (!self.prefix, self.label.len(), self.entry.strength())
+    }
+
     /// Returns the rule as it would be written in HCL.
     pub(super) fn to_hcl(self) -> String {
         let (word, setting, level) = match (self.resource, self.entry.derived_from) {
@@ -159,6 +172,23 @@ impl RuleTable {
     /// Returns the prefix rule with the longest label that `name` begins with.
     pub(super) fn covering(&self, resource: Resource, name: &[u8]) -> Option<FoundRule<'_>> {
         self.search(name).1?.found(resource, true)
+    }
+
+    /// Whether this table has a stronger rule for the same objects as a rule of another table.
+    pub(super) fn overrules(&self, other: &FoundRule<'_>) -> bool {
+        let rules = self.search(other.label.as_bytes()).0;
+        let own = rules.and_then(|rules| rules.found(other.resource, other.prefix));
+        own.is_some_and(|own| own.entry.strength() > other.entry.strength())
+    }
+
+    /// Approximate memory that the table has allocated, in bytes.
+    pub(super) fn bytes(&self) -> usize {
+        let labels: usize = self.rules.iter().map(|rules| rules.label.len()).sum();
+        labels
+            + self.rules.capacity() * size_of::<LabelRules>()
+            + self.nodes.capacity() * size_of::<RadixNode>()
+            + self.first_bytes.capacity()
+            + self.texts.capacity()
     }
 
     /// Returns the rules whose label begins with `prefix`.

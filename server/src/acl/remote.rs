@@ -9,13 +9,13 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use model::Name;
-use model::acl::{AclIdentity, AclRead, AclReply, ExpandedToken};
+use model::acl::{AclIdentity, AclRead, AclReply, ExpandedToken, SharedRules};
 use model::rpc::{Body, Consistency, Op, Reply, Request, RpcError};
 use rt::{Clock, SharedRequests};
 use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;
 
-use super::{primary_datacenter, retain_valid, unexpected_response};
+use super::{Subject, primary_datacenter, retain_valid, unexpected_response};
 use crate::config::Config;
 use crate::endpoint::Datacenters;
 
@@ -48,7 +48,9 @@ struct Inner {
     datacenters: Arc<dyn Datacenters>,
     clock: Clock,
     memory: Mutex<Memory>,
-    requests: SharedRequests<SecretHash, Result<AclIdentity, RpcError>>,
+    /// The policies of the tokens in `memory`.
+    rules: SharedRules,
+    requests: SharedRequests<SecretHash, Result<Subject, RpcError>>,
 }
 
 impl RemoteTokens {
@@ -58,7 +60,8 @@ impl RemoteTokens {
         clock: Clock,
     ) -> Self {
         let (memory, requests) = (Mutex::default(), SharedRequests::new(REQUESTS_MAX));
-        Self(Arc::new(Inner { config, datacenters, clock, memory, requests }))
+        let rules = SharedRules::default();
+        Self(Arc::new(Inner { config, datacenters, clock, memory, rules, requests }))
     }
 
     /// Returns the remembered response for a token. `None` if there is none or it is outdated.
@@ -66,13 +69,13 @@ impl RemoteTokens {
         &self,
         secret: &str,
         now: Instant,
-    ) -> Option<Result<AclIdentity, RpcError>> {
+    ) -> Option<Result<Subject, RpcError>> {
         let found = rt::lock(&self.0.memory).fresh(&hash(secret), now)?;
-        Some(found.and_then(|identity| self.0.unexpired(identity)))
+        Some(found.and_then(|subject| self.0.unexpired(subject)))
     }
 
     /// Asks the primary datacenter about a token. Concurrent callers share one request.
-    pub(crate) async fn fetch(&self, secret: &str) -> Result<AclIdentity, RpcError> {
+    pub(crate) async fn fetch(&self, secret: &str) -> Result<Subject, RpcError> {
         let key = hash(secret);
         let (inner, secret) = (Arc::clone(&self.0), Name::from(secret));
         let ask = || async move { inner.ask(secret).await };
@@ -93,19 +96,22 @@ impl RemoteTokens {
             }
             answer => answer,
         };
-        found.and_then(|identity| self.0.unexpired(identity))
+        found.and_then(|subject| self.0.unexpired(subject))
     }
 }
 
 impl Inner {
-    async fn ask(&self, secret: Name) -> Result<AclIdentity, RpcError> {
+    async fn ask(&self, secret: Name) -> Result<Subject, RpcError> {
         let key = hash(&secret);
         let answer = self.request(secret).await;
         let ttl = self.config.acl.token_ttl;
         let now = self.clock.now();
         let mut memory = rt::lock(&self.memory);
         match &answer {
-            Ok(identity) => memory.put(key, identity.clone(), now + ttl),
+            Ok(subject) => {
+                memory.free_memory(&self.rules);
+                memory.put(key, subject.clone(), now + ttl);
+            }
             Err(error) if is_refusal(error) => {
                 memory.put_unknown(key, error.clone(), now + ttl.min(UNKNOWN_TTL_MAX));
             }
@@ -114,7 +120,7 @@ impl Inner {
         answer
     }
 
-    async fn request(&self, token: Name) -> Result<AclIdentity, RpcError> {
+    async fn request(&self, token: Name) -> Result<Subject, RpcError> {
         let primary = primary_datacenter(&self.config).ok_or(RpcError::AclNotFound)?;
         // Do not use `AclRead::Identity`: its response only has the policies that are valid in the
         // primary datacenter.
@@ -134,7 +140,7 @@ impl Inner {
         }
         match answer? {
             Reply { body: Body::Acl(reply), .. } => match *reply {
-                AclReply::ExpandedToken(found) => self.identity(*found),
+                AclReply::ExpandedToken(found) => self.subject(*found),
                 // The list is empty, because the server that answered has no such token.
                 AclReply::Tokens(..) => Err(missing),
                 _ => Err(unexpected_response()),
@@ -144,26 +150,26 @@ impl Inner {
     }
 
     /// Returns what a token of the primary datacenter may do in this datacenter.
-    fn identity(&self, found: ExpandedToken) -> Result<AclIdentity, RpcError> {
+    fn subject(&self, found: ExpandedToken) -> Result<Subject, RpcError> {
         let ExpandedToken { token, mut policies, .. } = found;
         if token.local {
             return Err(RpcError::AclNotFound);
         }
         retain_valid(&mut policies, &self.config.datacenter);
-        Ok(AclIdentity {
+        let identity = AclIdentity {
             accessor: token.accessor,
             policies,
             default_allow: self.config.acl.default_allow,
             expires_ms: token.expires_ms,
             local: false,
-        })
+        };
+        Subject::new(identity, &self.rules, self.config.acl.key_list_policy)
     }
 
-    fn unexpired(&self, identity: AclIdentity) -> Result<AclIdentity, RpcError> {
-        match identity.expires_ms {
-            0 => Ok(identity),
-            end if end > self.clock.wall_ms() => Ok(identity),
-            _ => Err(RpcError::AclNotFound),
+    fn unexpired(&self, subject: Subject) -> Result<Subject, RpcError> {
+        match subject.has_expired(|| self.clock.wall_ms()) {
+            true => Err(RpcError::AclNotFound),
+            false => Ok(subject),
         }
     }
 }
@@ -182,7 +188,7 @@ fn is_refusal(error: &RpcError) -> bool {
 #[derive(Default)]
 struct Memory {
     /// Also contains outdated entries, which are used during outages.
-    tokens: BTreeMap<SecretHash, RememberedResponse<AclIdentity>>,
+    tokens: BTreeMap<SecretHash, RememberedResponse<Subject>>,
     unknown: BTreeMap<SecretHash, RememberedResponse<RpcError>>,
 }
 
@@ -193,7 +199,7 @@ struct RememberedResponse<T> {
 }
 
 impl Memory {
-    fn fresh(&self, key: &SecretHash, now: Instant) -> Option<Result<AclIdentity, RpcError>> {
+    fn fresh(&self, key: &SecretHash, now: Instant) -> Option<Result<Subject, RpcError>> {
         if let Some(found) = self.tokens.get(key).filter(|entry| entry.until > now) {
             return Some(Ok(found.value.clone()));
         }
@@ -203,13 +209,25 @@ impl Memory {
 
     /// Returns the last response about a token, even if it is outdated, and marks it as valid until
     /// the given time.
-    fn extend(&mut self, key: &SecretHash, until: Instant) -> Option<AclIdentity> {
+    fn extend(&mut self, key: &SecretHash, until: Instant) -> Option<Subject> {
         let entry = self.tokens.get_mut(key)?;
         entry.until = entry.until.max(until);
         Some(entry.value.clone())
     }
 
-    fn put(&mut self, key: SecretHash, value: AclIdentity, until: Instant) {
+    /// Removes the most outdated tokens while their policies need too much memory.
+    fn free_memory(&mut self, rules: &SharedRules) {
+        if !rules.is_full() {
+            return;
+        }
+        let mut oldest: Vec<_> = self.tokens.iter().map(|(key, one)| (one.until, *key)).collect();
+        oldest.sort_unstable();
+        for (_, key) in oldest.into_iter().take_while(|_| rules.is_full()) {
+            self.tokens.remove(&key);
+        }
+    }
+
+    fn put(&mut self, key: SecretHash, value: Subject, until: Instant) {
         self.unknown.remove(&key);
         insert(&mut self.tokens, TOKENS_MAX, key, RememberedResponse { value, until });
     }

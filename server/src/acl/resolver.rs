@@ -5,7 +5,7 @@ use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::sync::{Arc, Mutex};
 
 use metrics::Histogram;
-use model::acl::{ANONYMOUS_ACCESSOR, ANONYMOUS_SECRET, AclIdentity};
+use model::acl::{ANONYMOUS_ACCESSOR, ANONYMOUS_SECRET, AclIdentity, SharedRules};
 use model::row::AclPolicyV1;
 use model::rpc::RpcError;
 use model::{LogIndex, Name};
@@ -20,8 +20,8 @@ use crate::config::Config;
 use crate::consensus::Consensus;
 use crate::endpoint::Datacenters;
 
-/// Maximum number of tokens in each half of the cache. The permissions of a token usually need a
-/// few KiB of memory.
+/// Maximum number of tokens in each half of the cache. [`SharedRules`] limits the memory of their
+/// policies.
 const HALF_MAX: usize = 4_096;
 /// Names of built-in tokens in old releases of Consul. They are not accepted as secrets.
 const ROOT_SECRETS: [&str; 3] = ["allow", "deny", "manage"];
@@ -43,6 +43,8 @@ struct Enabled {
     /// Tokens of the primary datacenter. `None` if this is the primary datacenter.
     remote: Option<RemoteTokens>,
     cache: Mutex<Cache>,
+    /// The policies of the tokens in `cache`.
+    rules: SharedRules,
     timer: Histogram,
 }
 
@@ -61,6 +63,7 @@ impl Resolver {
             clock: clock.clone(),
             remote: primary_datacenter(config).map(|_| remote()),
             cache: Mutex::default(),
+            rules: SharedRules::default(),
             timer: metrics::histogram!("acl.ResolveToken"),
         };
         Self(config.acl.enabled.then(|| Box::new(enabled())))
@@ -89,7 +92,8 @@ impl Enabled {
         let tables = self.consensus.state().acl();
         let index = tables.index();
         let cached = rt::lock(&self.cache).get(secret, index);
-        if let Some(subject) = cached.filter(|subject| !self.has_expired(subject)) {
+        let now_ms = || self.clock.wall_ms();
+        if let Some(subject) = cached.filter(|subject| !subject.has_expired(now_ms)) {
             return Some(Ok(subject));
         }
         if ROOT_SECRETS.contains(&secret) {
@@ -111,7 +115,7 @@ impl Enabled {
         match &self.remote {
             Some(remote) => {
                 let found = remote.known(secret, self.clock.now())?;
-                Some(self.adopt(secret, found))
+                Some(self.or_anonymous(secret, found))
             }
             None if secret == ANONYMOUS_SECRET => Some(self.anonymous(Some(index))),
             None => Some(Err(unknown(&tables))),
@@ -121,25 +125,18 @@ impl Enabled {
     async fn fetch(&self, secret: &str) -> Result<Subject, RpcError> {
         let Some(remote) = &self.remote else { return Err(RpcError::AclNotFound) };
         let found = remote.fetch(secret).await;
-        self.adopt(secret, found)
+        self.or_anonymous(secret, found)
     }
 
-    /// Returns the permissions that a token of the primary datacenter has in this datacenter.
-    fn adopt(
+    /// Requests without a token must work even if the primary datacenter cannot answer.
+    fn or_anonymous(
         &self,
         secret: &str,
-        found: Result<AclIdentity, RpcError>,
+        found: Result<Subject, RpcError>,
     ) -> Result<Subject, RpcError> {
         match found {
-            Ok(identity) if identity.local => Err(RpcError::AclNotFound),
-            Ok(identity) => {
-                let policies = self.valid_here(identity.policies);
-                let default_allow = self.config.acl.default_allow;
-                self.remember(secret, AclIdentity { policies, default_allow, ..identity }, None)
-            }
-            // Requests without a token must work even if the primary datacenter cannot be reached.
             Err(_) if secret == ANONYMOUS_SECRET => self.anonymous(None),
-            Err(error) => Err(error),
+            found => found,
         }
     }
 
@@ -175,15 +172,12 @@ impl Enabled {
             cached.index = index;
             return Ok(cached.subject.clone());
         }
-        let subject = Subject::new(identity, self.config.acl.key_list_policy)?;
+        let subject = Subject::new(identity, &self.rules, self.config.acl.key_list_policy)?;
         let cached = Cached { subject: subject.clone(), index };
-        rt::lock(&self.cache).put(secret.into(), cached);
+        let mut cache = rt::lock(&self.cache);
+        cache.free_memory(&self.rules);
+        cache.put(secret.into(), cached);
         Ok(subject)
-    }
-
-    fn has_expired(&self, subject: &Subject) -> bool {
-        let expires_ms = subject.identity().map_or(0, |identity| identity.expires_ms);
-        expires_ms > 0 && expires_ms <= self.clock.wall_ms()
     }
 }
 
@@ -210,7 +204,7 @@ type Half = HashMap<Name, Cached, BuildHasherDefault<DefaultHasher>>;
 struct Cached {
     subject: Subject,
     /// Index that the ACL tables had when these permissions were last known to be current. `None`
-    /// if the token is from the primary datacenter.
+    /// if the token stands in for one of the primary datacenter.
     index: Option<LogIndex>,
 }
 
@@ -228,6 +222,14 @@ impl Cache {
             self.put(secret, cached);
         }
         self.recent.get_mut(secret)
+    }
+
+    /// Drops the older half if the policies need too much memory, and the other half if they still
+    /// do.
+    fn free_memory(&mut self, rules: &SharedRules) {
+        while rules.is_full() && self.recent.len() + self.older.len() > 0 {
+            self.older = std::mem::take(&mut self.recent);
+        }
     }
 
     fn put(&mut self, secret: Name, cached: Cached) {
@@ -256,5 +258,26 @@ mod tests {
         assert!(cache.find("0").is_none());
         assert!(cache.get("used", index).is_some());
         assert!(cache.get("used", LogIndex(2)).is_none(), "the tables have changed");
+    }
+
+    #[test]
+    fn the_memory_of_cached_policies_has_a_limit() {
+        let (mut cache, rules) = (Cache::default(), SharedRules::with_limit(1 << 20));
+        for number in 0..100 {
+            let [mut policy, _] = model::acl::builtin_policies();
+            policy.description = "x".repeat(100_000 + number).into();
+            let identity = AclIdentity {
+                accessor: ANONYMOUS_ACCESSOR,
+                policies: vec![Arc::new(policy)],
+                default_allow: false,
+                expires_ms: 0,
+                local: false,
+            };
+            let subject = Subject::new(identity, &rules, false).expect("valid");
+            cache.free_memory(&rules);
+            cache.put(number.to_string().into(), Cached { subject, index: None });
+            assert!(!rules.is_full(), "{}", rules.bytes());
+        }
+        assert!(cache.find("99").is_some() && cache.find("0").is_none());
     }
 }

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use model::acl::{ANONYMOUS_ACCESSOR, Access, AclIdentity, Authority, Resource, Rules, denied};
+use model::acl::{
+    ANONYMOUS_ACCESSOR, Access, AclIdentity, Authority, Resource, SharedRules, denied,
+};
 use model::rpc::RpcError;
 
 use super::rejected;
@@ -35,14 +37,13 @@ impl Subject {
 
     /// Combines the policies of a token. Fails if the rules of a policy cannot be parsed: ignoring
     /// them could allow something that they deny.
-    pub(crate) fn new(identity: AclIdentity, key_list_policy: bool) -> Result<Self, RpcError> {
-        let mut policies = Vec::with_capacity(identity.policies.len());
-        for policy in &identity.policies {
-            let rules = Rules::parse_stored(&policy.rules)
-                .map_err(|error| rejected(format!("policy \"{}\": {error}", policy.name)))?;
-            policies.push((Arc::clone(&policy.name), rules));
-        }
-        let authority = Authority::new(policies, identity.default_allow);
+    pub(crate) fn new(
+        mut identity: AclIdentity,
+        rules: &SharedRules,
+        key_list_policy: bool,
+    ) -> Result<Self, RpcError> {
+        let authority =
+            rules.compile(&mut identity).map_err(|error| rejected(error.to_string()))?;
         let mut readable = LISTED.to_vec();
         readable.retain(|resource| authority.allows_read_all(*resource));
         Ok(Self(Some(Arc::new(Grant { identity, authority, readable, key_list_policy }))))
@@ -51,6 +52,12 @@ impl Subject {
     /// Returns the token's accessor id and policies. `None` if ACLs are disabled.
     pub(crate) fn identity(&self) -> Option<&AclIdentity> {
         self.0.as_deref().map(|grant| &grant.identity)
+    }
+
+    /// Whether the token has expired at this time, in Unix milliseconds. Only reads the clock for
+    /// tokens that expire.
+    pub(super) fn has_expired(&self, now_ms: impl FnOnce() -> u64) -> bool {
+        self.identity().is_some_and(|token| token.expires_ms > 0 && token.expires_ms <= now_ms())
     }
 
     /// Whether ACLs are disabled, so that everything is allowed.

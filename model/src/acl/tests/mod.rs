@@ -1,6 +1,7 @@
 //! Tests of the rule language and of decisions.
 
 mod properties;
+mod shared;
 
 use super::rules::RULES_BYTES_MAX;
 use super::*;

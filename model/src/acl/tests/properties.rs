@@ -3,8 +3,9 @@
 use proptest::prelude::*;
 use serde_json::{Map, Value, json};
 
+use super::shared::identity;
 use super::{LIST, READ, WRITE, rules};
-use crate::acl::{Access, Authority, Level, Resource, Rules};
+use crate::acl::{Access, Authority, Level, Resource, Rules, SharedRules};
 
 /// A rule as a naive evaluator sees it.
 #[derive(Debug, Clone)]
@@ -124,6 +125,36 @@ fn name() -> impl Strategy<Value = Vec<u8>> {
 }
 
 proptest! {
+    #[test]
+    fn separate_layers_decide_like_combined_policies(
+        policies in prop::collection::vec((naive_rules(), any::<bool>()), 0..4),
+        mut names in prop::collection::vec(name(), 1..8),
+        default in any::<bool>(),
+    ) {
+        // A long comment gives a policy a layer of its own.
+        let text = |(rules, is_large): &(Vec<NaiveRule>, bool)| {
+            let comment = format!("#{}\n", " ".repeat(if *is_large { 4 << 10 } else { 0 }));
+            comment + &rules.iter().map(NaiveRule::to_hcl).collect::<String>()
+        };
+        let texts: Vec<String> = policies.iter().map(text).collect();
+        let combined = Authority::new(texts.iter().map(|text| ("p".into(), rules(text))), default);
+        let layered = SharedRules::default().compile(&mut identity(&texts, default));
+        let layered = layered.expect("valid");
+        names.push(b"*".to_vec());
+        for resource in Resource::ALL {
+            let cases = names.iter().flat_map(|name| [(name, READ), (name, LIST), (name, WRITE)]);
+            for (name, access) in cases {
+                let decisions = |authority: &Authority| [
+                    authority.allows(resource, access, name),
+                    authority.allows_write_below(resource, name),
+                    authority.allows_some(resource, access),
+                    authority.allows_read_all(resource),
+                ];
+                prop_assert_eq!(decisions(&layered), decisions(&combined));
+            }
+        }
+    }
+
     #[test]
     fn decisions_are_those_of_a_naive_evaluator(
         policies in prop::collection::vec(naive_rules(), 0..4),

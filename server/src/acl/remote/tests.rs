@@ -128,7 +128,9 @@ impl RemoteTokens {
             Some(found) => found,
             None => self.fetch(secret).await,
         };
-        Ok(found?.policies.iter().map(|policy| policy.name.to_string()).collect())
+        let subject = found?;
+        let identity = subject.identity().expect("a token");
+        Ok(identity.policies.iter().map(|policy| policy.name.to_string()).collect())
     }
 }
 
@@ -193,18 +195,11 @@ async fn new_token_is_not_unknown_because_the_leader_is_not_ready() {
 async fn unknown_secrets_have_a_limit_and_displace_no_tokens() {
     let mut memory = Memory::default();
     let start = Instant::now();
-    let identity = AclIdentity {
-        accessor: AclId([1; 16]),
-        policies: Vec::new(),
-        default_allow: false,
-        expires_ms: 0,
-        local: false,
-    };
     let until = start + TTL;
-    memory.put(hash("good"), identity.clone(), until);
+    memory.put(hash("good"), Subject::unlimited(), until);
     for number in 0..UNKNOWN_MAX + 100 {
         memory.put_unknown(hash(&number.to_string()), RpcError::AclNotFound, until);
     }
     assert_eq!(memory.unknown.len(), UNKNOWN_MAX);
-    assert_eq!(memory.fresh(&hash("good"), start), Some(Ok(identity)));
+    assert!(matches!(memory.fresh(&hash("good"), start), Some(Ok(_))));
 }
