@@ -10,6 +10,7 @@ pub use gossip::Join;
 use gossip::{Security, Timing};
 use model::NodeId;
 use model::acl::AgentTokens;
+pub use model::acl::DownPolicy;
 use model::network::Network;
 use model::protection::Threshold;
 use tls::Credentials;
@@ -160,21 +161,6 @@ impl Default for AclSettings {
             persist_tokens: false,
         }
     }
-}
-
-/// How a client agent decides about tokens while no server responds.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum DownPolicy {
-    /// Allow everything except the management of ACLs.
-    Allow,
-    /// Refuse everything.
-    Deny,
-    /// Use what is known about the token, however old it is. The default policy applies to unknown
-    /// tokens.
-    ExtendCache,
-    /// Like `ExtendCache`. In addition, even if the servers are reachable, a request with a known
-    /// token uses the old result and does not wait for a new one.
-    AsyncCache,
 }
 
 /// Listeners that use TLS.

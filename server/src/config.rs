@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use model::NodeId;
+use model::acl::DownPolicy;
 use model::row::{AutopilotV1, SecretV1};
 use rt::Tunable;
 use tls::RpcTlsSource;
@@ -101,6 +102,8 @@ pub struct AclConfig {
     /// How long a secondary datacenter without replicated tokens uses what it knows about a token
     /// before it asks the primary datacenter again.
     pub token_ttl: Duration,
+    /// How such a datacenter decides about tokens while the primary one does not respond.
+    pub down_policy: DownPolicy,
     /// Tokens of the agent in this process. They can change at any time.
     pub tokens: TokenSource,
 }

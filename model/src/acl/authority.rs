@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 use std::sync::Arc;
 
+use super::builtin::UNCHECKED_ACCESSOR;
 use super::layer::{LayeredTable, RuleLayer};
 use super::rules::{Level, Rules};
 use super::table::FoundRule;
@@ -295,6 +296,7 @@ pub fn denied(
     name: Option<&[u8]>,
 ) -> String {
     let mut text = match accessor {
+        Some(UNCHECKED_ACCESSOR) => "token with AccessorID 'primary-dc-down'".to_owned(),
         Some(accessor) => format!("token with AccessorID '{accessor}'"),
         None => "anonymous token".to_owned(),
     };

@@ -10,6 +10,9 @@ use crate::row::{AclPolicyV1, NodeIdentityV1, ServiceIdentityV1, TemplatedPolicy
 pub const RESERVED_PREFIX: &str = "00000000-0000-0000-0000-0000000000";
 /// Accessor id of the token that is used for requests without a token.
 pub const ANONYMOUS_ACCESSOR: AclId = reserved(2);
+/// Stands for the accessor id of a token that a server could not check, because the primary
+/// datacenter did not respond. No token has this id.
+pub const UNCHECKED_ACCESSOR: AclId = reserved(0);
 /// Secret of the token that is used for requests without a token.
 pub const ANONYMOUS_SECRET: &str = "anonymous";
 /// Id of the policy that allows everything.

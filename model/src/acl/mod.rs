@@ -9,10 +9,12 @@
 //! | `table` | finds the rule for a name |
 //! | `builtin` | policies and templates that every cluster has |
 //! | `tokens` | the tokens that an agent uses for its own requests |
+//! | `down_policy` | the choices for tokens that cannot be checked |
 //! | `request` | requests and replies for tokens, policies and the other objects |
 
 mod authority;
 mod builtin;
+mod down_policy;
 mod item;
 mod layer;
 mod request;
@@ -26,9 +28,10 @@ mod tokens;
 pub use authority::{Access, Authority, Decision, Resource, denied};
 pub use builtin::{
     ANONYMOUS_ACCESSOR, ANONYMOUS_SECRET, GLOBAL_MANAGEMENT, GLOBAL_READ_ONLY, RESERVED_PREFIX,
-    Template, TemplateError, builtin_policies, is_identity_name, synthetic_policies, template,
+    Template, TemplateError, UNCHECKED_ACCESSOR, builtin_policies, is_identity_name, synthetic_policies, template,
     templates,
 };
+pub use down_policy::DownPolicy;
 pub use request::{
     AclIdentity, AclLink, AclNames, AclPolicyInput, AclRead, AclReplication, AclReply,
     AclRoleInput, AclTokenInput, AclWrite, BindingRuleInput, ExpandedToken, OidcCallback,

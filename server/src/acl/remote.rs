@@ -2,22 +2,25 @@
 //!
 //! A secondary datacenter without replicated tokens asks the primary one what a token may do, and
 //! remembers the response for a while (`token_ttl`). If the primary datacenter cannot be reached,
-//! the last response stays valid.
+//! `down_policy` decides.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use model::Name;
-use model::acl::{AclIdentity, AclRead, AclReply, ExpandedToken, SharedRules};
+use model::acl::{
+    AclIdentity, AclRead, AclReply, DownPolicy, ExpandedToken, SharedRules, UNCHECKED_ACCESSOR,
+};
 use model::rpc::{Body, Consistency, Op, Reply, Request, RpcError};
-use rt::{Clock, SharedRequests};
+use rt::{Clock, SharedRequest, SharedRequests, Tasks};
 use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;
 
 use super::{Subject, primary_datacenter, retain_valid, unexpected_response};
 use crate::config::Config;
-use crate::endpoint::Datacenters;
+use crate::endpoint::{Datacenters, is_outage};
 
 /// Maximum number of tokens that are remembered.
 const TOKENS_MAX: usize = 8_192;
@@ -47,6 +50,8 @@ struct Inner {
     config: Arc<Config>,
     datacenters: Arc<dyn Datacenters>,
     clock: Clock,
+    /// Runs the requests for which no client waits.
+    tasks: Tasks,
     memory: Mutex<Memory>,
     /// The policies of the tokens in `memory`.
     rules: SharedRules,
@@ -58,49 +63,89 @@ impl RemoteTokens {
         config: Arc<Config>,
         datacenters: Arc<dyn Datacenters>,
         clock: Clock,
+        tasks: &Tasks,
     ) -> Self {
         let (memory, requests) = (Mutex::default(), SharedRequests::new(REQUESTS_MAX));
-        let rules = SharedRules::default();
-        Self(Arc::new(Inner { config, datacenters, clock, memory, rules, requests }))
+        let (rules, tasks) = (SharedRules::default(), tasks.clone());
+        Self(Arc::new(Inner { config, datacenters, clock, tasks, memory, rules, requests }))
     }
 
-    /// Returns the remembered response for a token. `None` if there is none or it is outdated.
-    pub(crate) fn known(
-        &self,
-        secret: &str,
-        now: Instant,
-    ) -> Option<Result<Subject, RpcError>> {
-        let found = rt::lock(&self.0.memory).fresh(&hash(secret), now)?;
+    /// Returns the remembered response for a token. `None` if the primary datacenter must be asked
+    /// first.
+    pub(crate) fn known(&self, secret: &str, now: Instant) -> Option<Result<Subject, RpcError>> {
+        let key = hash(secret);
+        let fresh = rt::lock(&self.0.memory).fresh(&key, now);
+        let found = match fresh {
+            Some(found) => found,
+            None if self.0.config.acl.down_policy == DownPolicy::AsyncCache => {
+                let outdated = rt::lock(&self.0.memory).extend(&key, now + OUTAGE_PAUSE)?;
+                if let Some(request) = self.join_request(secret) {
+                    self.0.tasks.spawn_until_stop("acl-refresh", request.map(drop));
+                }
+                Ok(outdated)
+            }
+            None => return None,
+        };
         Some(found.and_then(|subject| self.0.unexpired(subject)))
     }
 
     /// Asks the primary datacenter about a token. Concurrent callers share one request.
     pub(crate) async fn fetch(&self, secret: &str) -> Result<Subject, RpcError> {
-        let key = hash(secret);
-        let (inner, secret) = (Arc::clone(&self.0), Name::from(secret));
-        let ask = || async move { inner.ask(secret).await };
-        let answer = match self.0.requests.join(key, || Box::pin(ask())) {
+        let answer = match self.join_request(secret) {
             Some(request) => request.await,
             None => Err(RpcError::Busy),
         };
         let found = match answer {
-            Err(error) if !is_refusal(&error) => {
-                let again = self.0.clock.now() + OUTAGE_PAUSE;
-                let known = rt::lock(&self.0.memory).extend(&key, again);
-                if known.is_some() {
-                    tracing::debug!(%error,
-                        "the primary datacenter does not respond; using its last response about a \
-                         token");
-                }
-                known.ok_or(error)
-            }
+            Err(error) if !is_refusal(&error) => self.0.without_answer(&hash(secret), error),
             answer => answer,
         };
         found.and_then(|subject| self.0.unexpired(subject))
     }
+
+    /// Returns the running request about a token, or starts one. `None` if too many are running.
+    fn join_request(&self, secret: &str) -> Option<SharedRequest<Result<Subject, RpcError>>> {
+        self.0.requests.join(hash(secret), || {
+            let (inner, secret) = (Arc::clone(&self.0), Name::from(secret));
+            Box::pin(async move { inner.ask(secret).await })
+        })
+    }
 }
 
 impl Inner {
+    /// Applies `down_policy` to a token about which the primary datacenter has not decided.
+    fn without_answer(&self, key: &SecretHash, error: RpcError) -> Result<Subject, RpcError> {
+        tracing::debug!(%error,
+            "cannot ask the primary datacenter about a token; applying acl.down_policy");
+        let acl = &self.config.acl;
+        let default_allow = match acl.down_policy {
+            DownPolicy::Allow => true,
+            DownPolicy::Deny => false,
+            DownPolicy::ExtendCache | DownPolicy::AsyncCache => {
+                let mut memory = rt::lock(&self.memory);
+                if let Some(known) = memory.extend(key, self.clock.now() + OUTAGE_PAUSE) {
+                    return Ok(known);
+                }
+                if let Some(refusal) = memory.unknown.get(key) {
+                    return Err(refusal.value.clone());
+                }
+                acl.default_allow
+            }
+        };
+        // Only an outage gives permissions to an unchecked token, because any client can make the
+        // primary datacenter busy. And if tokens are replicated, a missing one is hardly valid.
+        if !is_outage(&error) || acl.replicate_tokens {
+            return Err(error);
+        }
+        let identity = AclIdentity {
+            accessor: UNCHECKED_ACCESSOR,
+            policies: Vec::new(),
+            default_allow,
+            expires_ms: 0,
+            local: false,
+        };
+        Subject::new(identity, &self.rules, acl.key_list_policy)
+    }
+
     async fn ask(&self, secret: Name) -> Result<Subject, RpcError> {
         let key = hash(&secret);
         let answer = self.request(secret).await;

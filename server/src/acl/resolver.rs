@@ -9,7 +9,7 @@ use model::acl::{ANONYMOUS_ACCESSOR, ANONYMOUS_SECRET, AclIdentity, SharedRules}
 use model::row::AclPolicyV1;
 use model::rpc::RpcError;
 use model::{LogIndex, Name};
-use rt::Clock;
+use rt::{Clock, Tasks};
 use state::AclTables;
 
 use super::expansion::Expansion;
@@ -54,9 +54,10 @@ impl Resolver {
         consensus: &Arc<dyn Consensus>,
         datacenters: &Arc<dyn Datacenters>,
         clock: &Clock,
+        tasks: &Tasks,
     ) -> Self {
         let remote =
-            || RemoteTokens::new(Arc::clone(config), Arc::clone(datacenters), clock.clone());
+            || RemoteTokens::new(Arc::clone(config), Arc::clone(datacenters), clock.clone(), tasks);
         let enabled = || Enabled {
             config: Arc::clone(config),
             consensus: Arc::clone(consensus),

@@ -51,6 +51,14 @@ const TRY_PARTS: u32 = 3;
 /// servers of the other datacenter.
 const ANSWER_GRACE: Duration = Duration::from_secs(1);
 
+/// Whether an error of [`Datacenters::ask`] means that the other datacenter is down or cut off, and
+/// not that it has refused the request or is busy.
+pub(crate) fn is_outage(error: &RpcError) -> bool {
+    use RpcError::{Broken, Leaving, NoLeader, NoPathToDatacenter};
+    matches!(error, NoPathToDatacenter | NoLeader | Leaving | Broken(_))
+        || *error == rejected(UNREACHABLE)
+}
+
 /// Access to the other datacenters.
 pub(crate) trait Datacenters: Send + Sync {
     /// Names of the other known datacenters, nearest first.

@@ -84,7 +84,7 @@ use crate::query::Patterns;
 use crate::watched::Watched;
 
 pub(crate) use self::backend::LocalBackend;
-pub(crate) use self::datacenters::{Datacenters, Federation, OVERTIME};
+pub(crate) use self::datacenters::{Datacenters, Federation, OVERTIME, is_outage};
 pub(crate) use self::handler::RpcHandler;
 pub(crate) use self::peers::{Info, InfoQuestion, NetPeers, Peers};
 pub(crate) use self::route::Caller;
@@ -145,8 +145,8 @@ const NOT_COMMITTED: &str =
 impl Endpoint {
     pub(crate) fn new(parts: EndpointParts) -> Arc<Self> {
         let (started, leadership) = (parts.clock.now(), parts.consensus.leadership());
-        let resolver =
-            Resolver::new(&parts.config, &parts.consensus, &parts.datacenters, &parts.clock);
+        let EndpointParts { config, consensus, datacenters, clock, tasks, .. } = &parts;
+        let resolver = Resolver::new(config, consensus, datacenters, clock, tasks);
         let delays = parts.consensus.delays();
         Arc::new(Self {
             parts,

@@ -71,7 +71,7 @@ fn secret(tree: &Tree, name: &str) -> SecretV1 {
 
 /// Reads the settings of a server, except `tokens`, which the process sets when it starts.
 pub(super) fn server(tree: &Tree, node: &NodeSettings) -> Result<AclConfig, String> {
-    let AclSettings { enabled, default_allow, token_ttl, .. } = read(tree)?;
+    let AclSettings { enabled, default_allow, token_ttl, down_policy, .. } = read(tree)?;
     let primary = tree.text("primary_datacenter").unwrap_or_default().to_lowercase();
     Ok(AclConfig {
         enabled,
@@ -81,6 +81,7 @@ pub(super) fn server(tree: &Tree, node: &NodeSettings) -> Result<AclConfig, Stri
         primary_datacenter: if primary == node.datacenter { String::new() } else { primary },
         replicate_tokens: tree.is_on("acl.enable_token_replication"),
         token_ttl,
+        down_policy,
         tokens: TokenSource::default(),
     })
 }

@@ -1,7 +1,7 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use futures_util::future::join;
-use model::acl::AclNames;
+use model::acl::{Access, AclNames, Resource};
 use model::backend::BoxFuture;
 use model::row::{AclPolicyV1, AclTokenV1, SecretV1};
 use model::rpc::{Answer, Meta};
@@ -9,6 +9,7 @@ use model::{AclId, LogIndex};
 use tokio::time::{advance, sleep};
 
 use super::*;
+use crate::config::AclConfig;
 use crate::endpoint::fake;
 
 const TTL: Duration = Duration::from_secs(30);
@@ -112,12 +113,19 @@ fn reply(body: AclReply) -> Reply {
 /// Creates the `RemoteTokens` of a server in `dc2`. Also returns the fake primary datacenter, and
 /// the server's wall time in milliseconds.
 fn tokens() -> (Arc<Primary>, RemoteTokens, Arc<AtomicU64>) {
+    tokens_with(|_| ())
+}
+
+fn tokens_with(
+    change: impl FnOnce(&mut AclConfig),
+) -> (Arc<Primary>, RemoteTokens, Arc<AtomicU64>) {
     let mut config = Config { datacenter: "dc2".to_owned(), ..fake::config() };
     config.acl.primary_datacenter = "dc1".to_owned();
     config.acl.token_ttl = TTL;
+    change(&mut config.acl);
     let (primary, wall) = (Arc::new(Primary::default()), Arc::new(AtomicU64::new(1_000)));
     let clock = Clock::with_wall(Arc::clone(&wall));
-    let tokens = RemoteTokens::new(Arc::new(config), primary.clone(), clock);
+    let tokens = RemoteTokens::new(Arc::new(config), primary.clone(), clock, &Tasks::new());
     (primary, tokens, wall)
 }
 
@@ -171,11 +179,58 @@ async fn known_tokens_stay_valid_during_an_outage() {
         assert!(tokens.resolve("good").await.is_ok());
     }
     assert_eq!(primary.asked.load(Ordering::SeqCst), 2, "not asked at each request");
-    assert_eq!(tokens.resolve("local").await, Err(RpcError::NoPathToDatacenter));
     primary.is_down.store(false, Ordering::SeqCst);
     primary.is_deleted.store(true, Ordering::SeqCst);
     advance(OUTAGE_PAUSE).await;
     assert_eq!(tokens.resolve("good").await, Err(RpcError::AclNotFound));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_down_policy_decides_during_an_outage() {
+    use DownPolicy::{Allow, Deny, ExtendCache};
+    // The last column says whether a known and a new token may write a key.
+    for (down_policy, default_allow, expected) in [
+        (Allow, false, [true, true]),
+        (Deny, true, [false, false]),
+        (ExtendCache, false, [false, false]),
+        (ExtendCache, true, [true, true]),
+    ] {
+        let (primary, tokens, _) =
+            tokens_with(|acl| (acl.down_policy, acl.default_allow) = (down_policy, default_allow));
+        assert!(tokens.resolve("good").await.is_ok());
+        primary.is_down.store(true, Ordering::SeqCst);
+        advance(TTL).await;
+        for (secret, expected) in ["good", "new"].into_iter().zip(expected) {
+            let subject = tokens.fetch(secret).await.expect("decided");
+            let writes = subject.allows(Resource::Key, Access::Write, b"a");
+            assert_eq!((writes, subject.manages()), (expected, false), "{down_policy:?} {secret}");
+        }
+        primary.is_down.store(false, Ordering::SeqCst);
+        assert_eq!(tokens.resolve("new").await, Err(RpcError::AclNotFound));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn unchecked_tokens_get_nothing_without_an_outage_or_with_replicated_tokens() {
+    let (primary, tokens, _) = tokens_with(|acl| acl.down_policy = DownPolicy::Allow);
+    primary.is_not_ready.store(true, Ordering::SeqCst);
+    assert_eq!(tokens.resolve("guess").await, Err(RpcError::NotReady));
+    let (primary, tokens, _) =
+        tokens_with(|acl| (acl.down_policy, acl.replicate_tokens) = (DownPolicy::Allow, true));
+    primary.is_down.store(true, Ordering::SeqCst);
+    assert_eq!(tokens.resolve("guess").await, Err(RpcError::NoPathToDatacenter));
+}
+
+#[tokio::test(start_paused = true)]
+async fn async_cache_asks_in_the_background() {
+    let (primary, tokens, _) = tokens_with(|acl| acl.down_policy = DownPolicy::AsyncCache);
+    assert!(tokens.resolve("good").await.is_ok());
+    primary.is_deleted.store(true, Ordering::SeqCst);
+    advance(TTL).await;
+    assert!(tokens.resolve("good").await.is_ok());
+    sleep(Duration::from_secs(1)).await;
+    assert_eq!(tokens.resolve("good").await, Err(RpcError::AclNotFound));
+    assert_eq!(primary.asked.load(Ordering::SeqCst), 2);
 }
 
 #[tokio::test(start_paused = true)]
