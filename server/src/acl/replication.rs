@@ -31,7 +31,8 @@ use crate::leader::LeaderContext;
 
 /// Maximum wait of a blocking read.
 const WAIT: Duration = Duration::from_secs(60);
-/// Minimum time between two rounds. Changes in quick succession are copied together.
+/// Minimum time between two rounds, unless a forwarded write waits for one. Changes in quick
+/// succession are copied together.
 const ROUND_GAP: Duration = Duration::from_secs(1);
 /// Pause after the first error. Each further error doubles it.
 pub(crate) const PAUSE_MIN: Duration = Duration::from_secs(1);
@@ -97,7 +98,8 @@ pub(crate) async fn run(context: LeaderContext) {
             status.error_ms = context.clock.wall_ms();
             status.error = error.to_string().into();
         });
-        context.clock.sleep_until(context.clock.now() + pause).await;
+        let paused = context.clock.sleep_until(context.clock.now() + pause);
+        context.duties.acl_rounds.unless_requested(paused).await;
     }
 }
 
@@ -190,13 +192,21 @@ impl Replication<'_> {
             true => ObjectKind::Tokens,
             false => ObjectKind::Roles,
         };
-        self.copy(first, None).await?;
+        let rounds = &self.context.duties.acl_rounds;
+        rounds.serve(self.copy(first, None)).await?;
         *failures = 0;
         let reads = first.with_links().iter().map(|kind| self.next_change(*kind));
         let mut reads: FuturesUnordered<_> = reads.collect();
         loop {
-            self.context.clock.sleep_until(self.context.clock.now() + ROUND_GAP).await;
-            let Some((kind, list)) = reads.next().await else {
+            let change = async {
+                self.context.clock.sleep_until(self.context.clock.now() + ROUND_GAP).await;
+                reads.next().await
+            };
+            let Some(change) = rounds.unless_requested(change).await else {
+                rounds.serve(self.copy(first, None)).await?;
+                continue;
+            };
+            let Some((kind, list)) = change else {
                 return Err(RpcError::Broken("no reads are left".to_owned()));
             };
             let (list, known) = (list?, self.copied(kind));

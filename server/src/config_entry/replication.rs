@@ -9,7 +9,7 @@ use std::time::Duration;
 use model::command::{Command, ConfigEntryCommandV1, ConfigEntryKeyV1};
 use model::config_entry::ConfigEntryRead;
 use model::row::ConfigEntryV1;
-use model::rpc::{Body, Op, Request, RpcError};
+use model::rpc::{Answer, Body, Op, Request, RpcError};
 use model::{LogIndex, Name};
 
 use crate::acl::replication::{PAUSE_MIN, pause};
@@ -18,7 +18,8 @@ use crate::leader::{LeaderContext, NAMESPACE};
 
 /// Maximum wait of a blocking read.
 const WAIT: Duration = Duration::from_secs(60);
-/// Minimum time between two reads. Changes in quick succession are copied together.
+/// Minimum time between two reads, unless a forwarded write waits for one. Changes in quick
+/// succession are copied together.
 const ROUND_GAP: Duration = Duration::from_secs(1);
 /// Maximum time for proposing a command.
 const PROPOSE_MAX: Duration = Duration::from_secs(10);
@@ -46,7 +47,8 @@ pub(crate) async fn run(context: LeaderContext) {
             tracing::warn!(%primary, %error, retry_in = ?pause,
                 "cannot copy config entries from the primary datacenter; retrying");
         }
-        context.clock.sleep_until(context.clock.now() + pause).await;
+        let paused = context.clock.sleep_until(context.clock.now() + pause);
+        context.duties.config_rounds.unless_requested(paused).await;
     }
 }
 
@@ -57,30 +59,51 @@ async fn follow(
     primary: &Name,
     failures: &mut u32,
 ) -> Result<Infallible, RpcError> {
-    let mut copied = LogIndex::ZERO;
+    let rounds = &context.duties.config_rounds;
+    let mut changed = None;
     loop {
-        let request = Request {
-            token: context.config.acl.tokens.get().replication.0,
-            min_index: copied,
-            wait_ms: rt::millis(WAIT),
-            ..Request::new(Op::ConfigEntryRead(ConfigEntryRead::All))
+        let copied = match changed {
+            Some(answer) => store(context, answer).await?,
+            None => {
+                let round = async { store(context, read(context, primary, LogIndex::ZERO).await).await };
+                rounds.serve(round).await?
+            }
         };
-        let reply = context.datacenters.ask(primary, request).await?;
-        // A filtered list is incomplete. Using it would delete the missing entries in this
-        // datacenter.
-        if reply.meta.filtered {
-            return Err(rejected("the replication token may not read all config entries"));
-        }
-        let Body::ConfigEntries(theirs) = reply.body else { return Err(unexpected_response()) };
-        let ours = context.consensus.state().config_entries(NAMESPACE);
-        for command in changes(&ours, &theirs) {
-            let command = Command::ConfigEntryV1(command);
-            context.propose("config-replication", command, PROPOSE_MAX).await?;
-        }
-        copied = reply.meta.index;
         *failures = 0;
-        context.clock.sleep_until(context.clock.now() + ROUND_GAP).await;
+        let change = async {
+            context.clock.sleep_until(context.clock.now() + ROUND_GAP).await;
+            read(context, primary, copied).await
+        };
+        changed = rounds.unless_requested(change).await;
     }
+}
+
+/// Reads all entries. If `after` is not zero, first waits until one of them has changed after this
+/// index, but at most for [`WAIT`].
+async fn read(context: &LeaderContext, primary: &Name, after: LogIndex) -> Answer {
+    let request = Request {
+        token: context.config.acl.tokens.get().replication.0,
+        min_index: after,
+        wait_ms: rt::millis(WAIT),
+        ..Request::new(Op::ConfigEntryRead(ConfigEntryRead::All))
+    };
+    context.datacenters.ask(primary, request).await
+}
+
+/// Makes our entries equal to those in an answer of the primary datacenter. Returns its index.
+async fn store(context: &LeaderContext, answer: Answer) -> Result<LogIndex, RpcError> {
+    let reply = answer?;
+    // A filtered list is incomplete. Using it would delete the missing entries in this datacenter.
+    if reply.meta.filtered {
+        return Err(rejected("the replication token may not read all config entries"));
+    }
+    let Body::ConfigEntries(theirs) = reply.body else { return Err(unexpected_response()) };
+    let ours = context.consensus.state().config_entries(NAMESPACE);
+    for command in changes(&ours, &theirs) {
+        let command = Command::ConfigEntryV1(command);
+        context.propose("config-replication", command, PROPOSE_MAX).await?;
+    }
+    Ok(reply.meta.index)
 }
 
 /// Returns the commands that make our entries equal to those of the primary datacenter.

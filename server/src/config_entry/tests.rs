@@ -127,6 +127,21 @@ async fn a_secondary_datacenter_has_the_entries_of_the_primary() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_requested_round_begins_at_once() {
+    let primary = Primary::default();
+    let mut config = Config { datacenter: "dc2".to_owned(), ..fake::config() };
+    config.acl.primary_datacenter = "dc1".to_owned();
+    let (context, consensus) = context(config, &primary);
+    let (duties, tasks) = (Arc::clone(&context.duties), Tasks::new());
+    tasks.spawn_until_stop("replication", replication::run(context));
+    for name in ["a", "b", "c"] {
+        primary.change(|data| data.rows = vec![protocol(name, "http")]);
+        duties.config_rounds.catch_up(Duration::from_millis(500)).await;
+        assert_eq!(stored(&consensus), [protocol(name, "http")]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn configured_entries_are_created_once() {
     let split = json!({"Kind": "service-splitter", "Name": "a", "Splits": [{"Weight": 100}]});
     let split = row(&split);

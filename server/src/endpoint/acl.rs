@@ -7,12 +7,14 @@ use model::rpc::{Answer, Body, Op, Request, RpcError};
 use model::{AclId, LogIndex, Name};
 use tokio::time::Instant;
 
+use super::route::Time;
 use super::table::need;
 use super::write::Frame;
 use super::{Caller, Confirm, Endpoint, Entered, ReadProgress, rejected, session};
 use crate::acl::{
     self, Change, Credentials, LoginClient, LoginWay, Need, OwningDatacenter, Subject, WriteContext,
 };
+use crate::leader::CopyRounds;
 
 impl Endpoint {
     /// Checks the token of a request and the permission that its operation needs. Returns what the
@@ -171,8 +173,9 @@ impl Endpoint {
         let context = self.write_context(request);
         if let OwningDatacenter::Primary(primary) = acl::owner_of_write(write, &context)? {
             drop(context);
-            let reply = self.parts.datacenters.ask(&primary, request.clone()).await?;
-            return Ok((reply.meta.index, reply.body));
+            let is_copied = self.parts.config.acl.replicate_tokens || !changes_token(write);
+            let rounds = is_copied.then_some(&self.parts.duties.acl_rounds);
+            return self.write_in_primary(&primary, request, rounds).await;
         }
         let change = match write {
             AclWrite::Bootstrap { secret } => acl::bootstrap(secret, &context).await?,
@@ -232,6 +235,24 @@ impl Endpoint {
         }
     }
 
+    /// Has the primary datacenter carry out a write. If this datacenter has a copy of the object,
+    /// then waits for one of the `rounds`, so that the client's next read shows the write.
+    pub(super) async fn write_in_primary(
+        &self,
+        primary: &Name,
+        request: &Request,
+        rounds: Option<&CopyRounds>,
+    ) -> Result<(LogIndex, Body), RpcError> {
+        let time = Time::new(0, request.hold_ms, self.now());
+        let end = self.now() + time.hold;
+        let reply = self.parts.datacenters.ask(primary, request.clone()).await?;
+        if let Some(rounds) = rounds {
+            // Leave time for the reply, so that a slow round cannot turn it into an error.
+            rounds.catch_up(end.saturating_duration_since(self.now()) * 3 / 4).await;
+        }
+        Ok((reply.meta.index, reply.body))
+    }
+
     fn write_context<'a>(&'a self, request: &'a Request) -> WriteContext<'a> {
         WriteContext {
             config: &self.parts.config,
@@ -242,6 +263,17 @@ impl Endpoint {
             rng: &self.parts.rng,
         }
     }
+}
+
+fn changes_token(write: &AclWrite) -> bool {
+    matches!(
+        write,
+        AclWrite::TokenCreate(_)
+            | AclWrite::TokenUpdate(_)
+            | AclWrite::TokenClone { .. }
+            | AclWrite::TokenDelete { .. }
+            | AclWrite::Logout
+    )
 }
 
 fn deletes(write: &AclWrite) -> bool {

@@ -26,8 +26,8 @@ impl Endpoint {
             if !request.dc.is_empty() {
                 return Err(RpcError::NoPathToDatacenter);
             }
-            let reply = self.parts.datacenters.ask(&primary, request.clone()).await?;
-            return Ok((reply.meta.index, reply.body));
+            let rounds = &self.parts.duties.config_rounds;
+            return self.write_in_primary(&primary, request, Some(rounds)).await;
         }
         let change = EntryChange::new(subject, write)?;
         let _turn = self.parts.duties.config_changes.next().await?;

@@ -19,6 +19,7 @@
 //! | `coordinates` | writes network coordinates in batches |
 //! | [`crate::acl::replication`] | copies tokens and policies from the primary datacenter |
 //! | [`crate::config_entry`] | creates or copies config entries |
+//! | `copy_rounds` | lets forwarded writes wait until they are copied back |
 //! | `upkeep` | reaps tombstones and advances cluster time |
 
 mod absence;
@@ -27,6 +28,7 @@ mod autopilot;
 mod catalog;
 mod connect;
 mod coordinates;
+mod copy_rounds;
 mod expiry;
 mod failed_node;
 mod membership;
@@ -52,6 +54,7 @@ use tokio::time::{sleep, timeout};
 
 pub(crate) use self::autopilot::AutopilotView;
 pub(crate) use self::coordinates::Coordinates;
+pub(crate) use self::copy_rounds::CopyRounds;
 pub(crate) use self::servers::RecentlyRemoved;
 use self::timers::TtlTimers;
 use crate::acl::replication::{self, ReplicationStatus};
@@ -84,6 +87,10 @@ pub(crate) struct Duties {
     pub(crate) coordinates: Coordinates,
     /// State of the replication from the primary datacenter.
     pub(crate) replication: ReplicationStatus,
+    /// Rounds of the replication of policies, roles and tokens.
+    pub(crate) acl_rounds: CopyRounds,
+    /// Rounds of the replication of config entries.
+    pub(crate) config_rounds: CopyRounds,
     /// Lets only one config entry change at a time.
     pub(crate) config_changes: ChangeTurns,
 }

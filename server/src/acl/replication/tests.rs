@@ -290,6 +290,28 @@ async fn an_outage_changes_no_objects_and_lengthens_the_pauses() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_requested_round_begins_at_once_even_after_an_outage() {
+    let stage = Stage::new(filled());
+    stage.start().await;
+    let catch_up = || async {
+        let began = Instant::now();
+        stage.duties.acl_rounds.catch_up(Duration::from_secs(5)).await;
+        assert!(began.elapsed() < ROUND_GAP / 2);
+    };
+    for id in 1..10 {
+        stage.primary.change(|data| data.policies = vec![policy(id, "new")]);
+        catch_up().await;
+        assert_eq!(stage.policies(), owned(&[("new", id)]));
+    }
+    stage.primary.change(|data| data.is_down = true);
+    sleep(Duration::from_secs(100)).await;
+    catch_up().await;
+    stage.primary.change(|data| (data.is_down, data.tokens) = (false, Vec::new()));
+    catch_up().await;
+    assert!(stage.secrets().is_empty());
+}
+
+#[tokio::test(start_paused = true)]
 async fn hidden_secrets_are_an_error_and_never_stored() {
     let stage = Stage::new(filled());
     stage.primary.change(|data| data.hides = true);
