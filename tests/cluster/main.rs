@@ -36,6 +36,7 @@ mod peers;
 mod processor_waits;
 mod reads;
 mod refuse;
+mod secondary;
 mod snapshot;
 mod storm;
 mod survive;

@@ -24,7 +24,7 @@ use model::row::{AclPolicyV1, AclRoleV1, AclTokenV1};
 use model::rpc::{Answer, Body, Op, Request, RpcError};
 use model::{LogIndex, Name};
 
-use self::changes::{changes, replicated_tokens};
+use self::changes::{Replicated, changes, replicated_tokens, surplus};
 use super::{primary_datacenter, rejected, unexpected_response};
 use crate::config::Config;
 use crate::leader::LeaderContext;
@@ -40,6 +40,8 @@ pub(crate) const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 /// Maximum time for proposing a command.
 const PROPOSE_MAX: Duration = Duration::from_secs(10);
+/// Maximum number of deleted objects that one line of the log names.
+const LOGGED_MAX: usize = 20;
 
 /// State of the replication. Only the leader of the datacenter has current values.
 #[derive(Debug, Default)]
@@ -106,6 +108,36 @@ pub(crate) async fn run(context: LeaderContext) {
 /// Returns the pause after an error. `failures` is the number of earlier errors.
 pub(crate) fn pause(failures: u32) -> Duration {
     PAUSE_MIN.saturating_mul(2_u32.saturating_pow(failures)).min(PAUSE_MAX)
+}
+
+/// Logs the objects that a round deletes. In a leader's first round this is a warning: they may be
+/// this datacenter's own objects, from the time before it became a secondary one.
+pub(crate) fn log_deletions(kind: &str, mut names: Vec<String>, is_first: bool) {
+    let number = names.len();
+    names.truncate(LOGGED_MAX);
+    match (number, is_first) {
+        (0, _) => {}
+        (_, true) => tracing::warn!(
+            number,
+            ?names,
+            "deleting {kind} that the primary datacenter does not have; a secondary datacenter \
+             keeps only copies of the primary one's {kind}"
+        ),
+        (_, false) => tracing::info!(
+            number,
+            ?names,
+            "deleting {kind} that the primary datacenter no longer has"
+        ),
+    }
+}
+
+fn logged_changes<T: Replicated>(
+    ours: &[Arc<T>],
+    theirs: &[Arc<T>],
+    is_first: bool,
+) -> Vec<AclCommandV1> {
+    log_deletions(T::PLURAL, surplus(ours, theirs).map(|row| row.label()).collect(), is_first);
+    changes(ours, theirs)
 }
 
 /// A kind of objects.
@@ -264,7 +296,7 @@ impl Replication<'_> {
             lists.push((*kind, list));
         }
         for (kind, list) in lists.into_iter().rev() {
-            for command in self.commands(&list.rows)? {
+            for command in self.commands(&list.rows, self.copied(kind) == LogIndex::ZERO)? {
                 let command = Command::AclV1(command);
                 self.context.propose("acl-replication", command, PROPOSE_MAX).await?;
             }
@@ -278,17 +310,18 @@ impl Replication<'_> {
     }
 
     /// Returns the commands that make our objects equal to those of the primary datacenter.
-    fn commands(&self, rows: &Rows) -> Result<Vec<AclCommandV1>, RpcError> {
+    /// `is_first` says whether this leader copies objects of this kind for the first time.
+    fn commands(&self, rows: &Rows, is_first: bool) -> Result<Vec<AclCommandV1>, RpcError> {
         let ours = self.context.consensus.state().acl();
         Ok(match rows {
-            Rows::Policies(theirs) => changes(&ours.policies(), theirs),
-            Rows::Roles(theirs) => changes(&ours.roles(), theirs),
+            Rows::Policies(theirs) => logged_changes(&ours.policies(), theirs, is_first),
+            Rows::Roles(theirs) => logged_changes(&ours.roles(), theirs, is_first),
             Rows::Tokens(theirs) => {
                 let now_ms = self.context.clock.wall_ms();
                 let (local, global): (Vec<_>, Vec<_>) =
                     ours.tokens().into_iter().partition(|row| row.local);
                 let theirs = replicated_tokens(theirs, &local, now_ms).map_err(rejected)?;
-                changes(&global, &theirs)
+                logged_changes(&global, &theirs, is_first)
             }
         })
     }

@@ -12,7 +12,7 @@ use model::row::ConfigEntryV1;
 use model::rpc::{Answer, Body, Op, Request, RpcError};
 use model::{LogIndex, Name};
 
-use crate::acl::replication::{PAUSE_MIN, pause};
+use crate::acl::replication::{PAUSE_MIN, log_deletions, pause};
 use crate::acl::{primary_datacenter, rejected, unexpected_response};
 use crate::leader::{LeaderContext, NAMESPACE};
 
@@ -60,16 +60,18 @@ async fn follow(
     failures: &mut u32,
 ) -> Result<Infallible, RpcError> {
     let rounds = &context.duties.config_rounds;
-    let mut changed = None;
+    let (mut changed, mut is_first) = (None, true);
     loop {
         let copied = match changed {
-            Some(answer) => store(context, answer).await?,
+            Some(answer) => store(context, answer, false).await?,
             None => {
-                let round = async { store(context, read(context, primary, LogIndex::ZERO).await).await };
+                let round = async {
+                    store(context, read(context, primary, LogIndex::ZERO).await, is_first).await
+                };
                 rounds.serve(round).await?
             }
         };
-        *failures = 0;
+        (*failures, is_first) = (0, false);
         let change = async {
             context.clock.sleep_until(context.clock.now() + ROUND_GAP).await;
             read(context, primary, copied).await
@@ -91,7 +93,12 @@ async fn read(context: &LeaderContext, primary: &Name, after: LogIndex) -> Answe
 }
 
 /// Makes our entries equal to those in an answer of the primary datacenter. Returns its index.
-async fn store(context: &LeaderContext, answer: Answer) -> Result<LogIndex, RpcError> {
+/// `is_first` says whether this is the first round since the start or an error.
+async fn store(
+    context: &LeaderContext,
+    answer: Answer,
+    is_first: bool,
+) -> Result<LogIndex, RpcError> {
     let reply = answer?;
     // A filtered list is incomplete. Using it would delete the missing entries in this datacenter.
     if reply.meta.filtered {
@@ -100,6 +107,10 @@ async fn store(context: &LeaderContext, answer: Answer) -> Result<LogIndex, RpcE
     let Body::ConfigEntries(theirs) = reply.body else { return Err(unexpected_response()) };
     let ours = context.consensus.state().config_entries(NAMESPACE);
     for command in changes(&ours, &theirs) {
+        if let ConfigEntryCommandV1::Copy { deleted, .. } = &command {
+            let names = deleted.iter().map(|key| format!("{}/{}", key.kind, key.name));
+            log_deletions("config entries", names.collect(), is_first);
+        }
         let command = Command::ConfigEntryV1(command);
         context.propose("config-replication", command, PROPOSE_MAX).await?;
     }

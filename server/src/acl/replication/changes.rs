@@ -21,7 +21,12 @@ const DELETED_MAX: usize = 4_096;
 
 /// An object that is copied.
 pub(super) trait Replicated: Clone + PartialEq {
+    /// Name of this kind of objects in the log.
+    const PLURAL: &str;
+
     fn id(&self) -> AclId;
+    /// Identifies the object in the log. Never a secret.
+    fn label(&self) -> String;
     /// The text that no two objects of this kind can share: the name in lower case, or the secret
     /// of a token.
     fn unique(&self) -> String;
@@ -34,6 +39,12 @@ pub(super) trait Replicated: Clone + PartialEq {
 }
 
 impl Replicated for AclPolicyV1 {
+    const PLURAL: &str = "policies";
+
+    fn label(&self) -> String {
+        self.name.to_string()
+    }
+
     fn id(&self) -> AclId {
         self.id
     }
@@ -60,6 +71,12 @@ impl Replicated for AclPolicyV1 {
 }
 
 impl Replicated for AclRoleV1 {
+    const PLURAL: &str = "roles";
+
+    fn label(&self) -> String {
+        self.name.to_string()
+    }
+
     fn id(&self) -> AclId {
         self.id
     }
@@ -88,6 +105,12 @@ impl Replicated for AclRoleV1 {
 }
 
 impl Replicated for AclTokenV1 {
+    const PLURAL: &str = "tokens";
+
+    fn label(&self) -> String {
+        self.accessor.to_string()
+    }
+
     fn id(&self) -> AclId {
         self.accessor
     }
@@ -161,14 +184,21 @@ pub(super) fn replicated_tokens(
     Ok(theirs.iter().filter(is_copied).cloned().collect())
 }
 
+/// Returns our objects that must be deleted, because the primary datacenter does not have them.
+pub(super) fn surplus<'a, T: Replicated>(
+    ours: &'a [Arc<T>],
+    theirs: &[Arc<T>],
+) -> impl Iterator<Item = &'a Arc<T>> {
+    let wanted: BTreeSet<AclId> = theirs.iter().map(|row| row.id()).collect();
+    // Keep built-in objects, even if the primary datacenter runs an older release without them.
+    let is_builtin = |id: AclId| id.to_string().starts_with(RESERVED_PREFIX);
+    ours.iter().filter(move |row| !wanted.contains(&row.id()) && !is_builtin(row.id()))
+}
+
 /// Returns the commands that make our objects equal to theirs.
 pub(super) fn changes<T: Replicated>(ours: &[Arc<T>], theirs: &[Arc<T>]) -> Vec<AclCommandV1> {
     let known: BTreeMap<AclId, &Arc<T>> = ours.iter().map(|row| (row.id(), row)).collect();
-    let wanted: BTreeSet<AclId> = theirs.iter().map(|row| row.id()).collect();
-    // Keep built-in objects, even if the primary datacenter runs an older release without them.
-    let is_builtin = |id: &AclId| id.to_string().starts_with(RESERVED_PREFIX);
-    let gone: Vec<AclId> =
-        known.keys().filter(|id| !wanted.contains(id) && !is_builtin(id)).copied().collect();
+    let gone: Vec<AclId> = surplus(ours, theirs).map(|row| row.id()).collect();
     let deletions = gone
         .chunks(DELETED_MAX)
         .map(|ids| AclCommandV1::Delete(ids.iter().map(|id| T::key(*id)).collect()));

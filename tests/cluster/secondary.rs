@@ -1,0 +1,103 @@
+//! Access control and config entries in a secondary datacenter.
+
+use std::path::Path;
+
+use serde_json::json;
+
+use crate::support::process::cli;
+use crate::support::{Muster, Network, eventually};
+
+const ROOT: &str = "5f3a1c9e-0b7d-4c52-9a61-2d8e4f7b6a10";
+const OWN_PRIMARY: &str = r#"-hcl=primary_datacenter = "dc2""#;
+const PRIMARY: &str = r#"-hcl=primary_datacenter = "dc1""#;
+
+/// Starts the only server of a datacenter. `acl` contains further settings of access control.
+fn server(dir: &Path, network: &Network, datacenter: &str, acl: &str, args: &[&str]) -> Muster {
+    let dir = dir.join(datacenter);
+    std::fs::create_dir(&dir).expect("a directory");
+    let acl = format!(
+        r#"-hcl=acl {{ enabled = true, default_policy = "deny", {acl}
+        tokens {{ initial_management = "{ROOT}", replication = "{ROOT}" }} }}"#
+    );
+    let datacenter = format!("-datacenter={datacenter}");
+    let all = [&["-server", "-bootstrap-expect=1", &datacenter, &acl], args].concat();
+    Muster::member(&dir, network, 1, "s1", &all)
+}
+
+/// Starts `dc1` and `dc2`. `primary` is the argument that names the primary datacenter of `dc2`.
+fn both(dir: &Path, networks: &[Network; 2], acl: &str, primary: &str) -> (Muster, Muster) {
+    let near = server(dir, &networks[0], "dc1", "", &[PRIMARY]);
+    let join = format!("-retry-join-wan={}", networks[0].ip(1));
+    (near, server(dir, &networks[1], "dc2", acl, &[primary, &join]))
+}
+
+/// Runs a command with the token [`ROOT`], and returns its output.
+fn run(server: &Muster, command: &str) -> Result<String, String> {
+    let line = format!("{command} -http-addr={} -token={ROOT}", server.address());
+    let (code, out, err) = cli(&line.split(' ').collect::<Vec<_>>());
+    if code == 0 { Ok(out) } else { Err(err) }
+}
+
+fn wait_for_first_round(server: &Muster) {
+    eventually("the first round of the replication", || {
+        let answer = server.get("/v1/acl/replication");
+        let is_copied = answer.try_json()?["ReplicatedRoleIndex"].as_u64() > Some(0);
+        if is_copied { run(server, "acl token read -self") } else { Err(answer.text()) }
+    });
+}
+
+#[test]
+fn a_new_secondary_datacenter_logs_what_it_loses_and_shows_its_writes() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let networks = [Network::new(), Network::new()];
+    let (_near, mut far) =
+        both(dir.path(), &networks, "enable_token_replication = true", OWN_PRIMARY);
+    eventually("a policy of dc2", || run(&far, "acl policy create -name=only-in-dc2"));
+    far.kill();
+    far.replace_argument(OWN_PRIMARY, PRIMARY);
+    far.start();
+    eventually("the warning", || {
+        let log = far.tail();
+        let warns = |line: &str| line.contains("WARN") && line.contains("only-in-dc2");
+        if log.lines().any(warns) { Ok(()) } else { Err(log) }
+    });
+    wait_for_first_round(&far);
+
+    let id = "6a1253d2-1785-24fd-91c2-f8e78c745511";
+    run(&far, &format!("acl token create -accessor={id} -service-identity=web")).expect("created");
+    for n in 0..5 {
+        for command in [
+            format!("acl policy create -name=p{n}"),
+            format!("acl policy read -name=p{n}"),
+            format!("acl token update -accessor-id={id} -merge-policies -policy-name=p{n}"),
+            format!("acl role create -name=r{n} -policy-name=p{n}"),
+            format!("acl role read -name=r{n}"),
+        ] {
+            run(&far, &command).expect(&command);
+        }
+        let entry = json!({"Kind": "service-defaults", "Name": format!("s{n}")});
+        far.put(&format!("/v1/config?token={ROOT}"), entry.to_string());
+        far.json(&format!("/v1/config/service-defaults/s{n}?token={ROOT}"));
+    }
+    let shown = run(&far, &format!("acl token read -accessor-id={id}")).expect("read");
+    assert!((0..5).all(|n| shown.contains(&format!(" - p{n}"))), "{shown}");
+}
+
+#[test]
+fn the_down_policy_applies_while_the_primary_datacenter_is_down() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let networks = [Network::new(), Network::new()];
+    let acl = r#"down_policy = "deny", token_ttl = "0s""#;
+    let (mut near, far) = both(dir.path(), &networks, acl, PRIMARY);
+    let write = |status: u16, said: &str| {
+        eventually(said, || {
+            let answer = far.http("PUT", &format!("/v1/kv/a?token={ROOT}"), "1");
+            let is_expected = answer.status == status && answer.text().contains(said);
+            if is_expected { Ok(()) } else { Err(answer.text()) }
+        });
+    };
+    far.wait_for_leader();
+    write(200, "true");
+    near.kill();
+    write(403, "'primary-dc-down' lacks permission 'key:write'");
+}
