@@ -114,6 +114,25 @@ fn first_token_is_created_once() {
 }
 
 #[test]
+fn an_accessor_id_keeps_its_spelling_and_is_found_in_any_case() {
+    let (_dir, dev) = with_root();
+    let id = "A0000000-DEAD-beef-0000-00000000000F";
+    let created =
+        object(&dev, &["token", "create"], &[&format!("-accessor={id}"), "-service-identity=web"]);
+    assert_eq!((&created["AccessorID"], &created["Roles"]), (&json!(id), &Value::Null));
+    let path = |rest: &str| format!("/v1/acl/token/{}{rest}?token={ROOT}", id.to_lowercase());
+    assert_eq!(dev.json(&path("")), created);
+    assert_eq!(dev.http("PUT", &path(""), created.to_string()).json()["AccessorID"], id);
+    let clone = dev.http("PUT", &path("/clone"), "").json();
+    let other = clone["AccessorID"].as_str().expect("an id");
+    assert_eq!(other, other.to_lowercase());
+    // Everybody who may read tokens would see this secret.
+    let visible = json!({"SecretID": id}).to_string();
+    let refused = dev.http("PUT", &format!("/v1/acl/token?token={ROOT}"), &visible);
+    assert_eq!(refused.text(), "Invalid Token: SecretID is already in use");
+}
+
+#[test]
 fn a_mistyped_rule_is_accepted_with_a_warning() {
     let (_dir, dev) = with_root();
     let rules = "-rules=acl = \"read\"\nkey_prefx \"secret/\" { policy = \"deny\" }";
@@ -123,7 +142,7 @@ fn a_mistyped_rule_is_accepted_with_a_warning() {
         assert_eq!((code, err), (0, format!("Warning: {warning}\n")));
     }
     eventually("the warning in the log", || {
-        let log = dev.log();
+        let log = dev.tail();
         if log.contains("key_prefx") { Ok(()) } else { Err(log) }
     });
 }

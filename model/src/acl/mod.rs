@@ -8,6 +8,7 @@
 //! | `layer`, `shared` | parsed policies, which tokens share |
 //! | `table` | finds the rule for a name |
 //! | `builtin` | policies and templates that every cluster has |
+//! | `spelling` | upper-case letters in accessor ids |
 //! | `tokens` | the tokens that an agent uses for its own requests |
 //! | `down_policy` | the choices for tokens that cannot be checked |
 //! | `request` | requests and replies for tokens, policies and the other objects |
@@ -20,6 +21,7 @@ mod layer;
 mod request;
 mod rules;
 mod shared;
+mod spelling;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -28,8 +30,8 @@ mod tokens;
 pub use authority::{Access, Authority, Decision, Resource, denied};
 pub use builtin::{
     ANONYMOUS_ACCESSOR, ANONYMOUS_SECRET, GLOBAL_MANAGEMENT, GLOBAL_READ_ONLY, RESERVED_PREFIX,
-    Template, TemplateError, UNCHECKED_ACCESSOR, builtin_policies, is_identity_name, synthetic_policies, template,
-    templates,
+    Template, TemplateError, UNCHECKED_ACCESSOR, builtin_policies, is_identity_name,
+    synthetic_policies, template, templates,
 };
 pub use down_policy::DownPolicy;
 pub use request::{

@@ -20,7 +20,8 @@ pub struct AclTokenV1 {
     pub description: Name,
     /// Policies of the token.
     pub policies: Vec<AclId>,
-    /// Roles of the token. Their policies apply too.
+    /// Roles of the token. Their policies apply too. One link may instead hold the spelling of the
+    /// accessor id, see [`AclTokenV1::spelled`].
     pub roles: Vec<AclId>,
     /// Services that the token may register and discover.
     pub service_identities: Vec<ServiceIdentityV1>,

@@ -40,7 +40,7 @@ use model::rpc::RpcError;
 pub(crate) use self::filter::{filter, needs_whole_keys};
 pub(crate) use self::login::{LoginClient, OidcLogins, verify};
 pub(crate) use self::need::Need;
-pub(crate) use self::read::{look, owner_of_read, present};
+pub(crate) use self::read::{check_id, look, owner_of_read, present};
 pub(crate) use self::resolver::Resolver;
 pub(crate) use self::subject::Subject;
 pub(crate) use self::write::{

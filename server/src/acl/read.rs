@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use model::Name;
 use model::acl::{AclRead, AclReply, ExpandedToken, TokenFilter};
 use model::row::{AclTokenV1, SecretV1};
 use model::rpc::{Body, Op, RpcError};
+use model::{AclId, Name};
 use state::{QueryResult, State, query};
 
 use super::expansion::Expansion;
@@ -20,6 +20,26 @@ const NAMESPACE: &str = "default";
 /// Whether a token is no longer valid. `now_ms` is the time in Unix milliseconds.
 pub(super) fn is_expired(token: &AclTokenV1, now_ms: u64) -> bool {
     token.expires_ms > 0 && token.expires_ms <= now_ms
+}
+
+/// Parses the id by which a client asks for an object of this kind.
+pub(super) fn lookup_id(kind: &str, text: &str) -> Result<AclId, RpcError> {
+    text.parse().map_err(|_| {
+        let why = if text.len() == 36 { "Invalid UUID" } else { "UUID must be 36 characters" };
+        rejected(format!("failed acl {kind} lookup: index error: {why}"))
+    })
+}
+
+/// Fails if a read asks for an object by a malformed id.
+pub(crate) fn check_id(read: &AclRead) -> Result<(), RpcError> {
+    let (kind, id) = match read {
+        AclRead::Token { accessor, .. } => ("token", accessor),
+        AclRead::Policy { id } => ("policy", id),
+        AclRead::Role { id } => ("role", id),
+        AclRead::BindingRule { id } => ("binding rule", id),
+        _ => return Ok(()),
+    };
+    lookup_id(kind, id).map(drop)
 }
 
 /// Fails if a list of tokens is filtered by several properties.

@@ -146,6 +146,10 @@ impl Endpoint {
                     }
                     return self.parts.datacenters.ask(&primary, request.clone()).await;
                 }
+                if let Err(malformed) = acl::check_id(read) {
+                    self.confirm(confirm).await?;
+                    return self.authorize(request).await.and(Err(malformed));
+                }
                 return self.read(request, confirm, wait_end, progress, entered).await;
             }
         };

@@ -183,7 +183,7 @@ fn list<T>(rows: &[Arc<T>], mut fill: impl FnMut(&mut Fields<'_>, &T)) -> Vec<u8
 }
 
 fn token_fields(fields: &mut Fields<'_>, row: &AclTokenV1, names: &AclNames) {
-    fields.name("AccessorID").plain(row.accessor);
+    fields.text("AccessorID", &row.accessor_text());
     fields.text("SecretID", &row.secret.0);
     fields.text("Description", &row.description);
     links(fields, "Policies", &row.policies, &names.policies);

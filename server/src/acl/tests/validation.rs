@@ -17,6 +17,31 @@ async fn refusal(stage: &Stage, change: AclWrite) -> String {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn malformed_ids_are_errors_and_not_missing_objects() {
+    let stage = stage();
+    let id = || model::Name::from("unknown");
+    for (kind, read, change) in [
+        ("policy", AclRead::Policy { id: id() }, AclWrite::PolicyDelete { id: id() }),
+        ("role", AclRead::Role { id: id() }, AclWrite::RoleDelete { id: id() }),
+        (
+            "binding rule",
+            AclRead::BindingRule { id: id() },
+            AclWrite::BindingRuleDelete { id: id() },
+        ),
+        (
+            "token",
+            AclRead::Token { accessor: id(), expanded: false },
+            AclWrite::TokenClone { accessor: id(), description: "".into() },
+        ),
+    ] {
+        let text = format!("failed acl {kind} lookup: index error: UUID must be 36 characters");
+        let error = ask(&stage, READER, Op::AclRead(read)).await.expect_err("malformed");
+        assert_eq!(error.to_string(), text);
+        assert_eq!(refusal(&stage, change).await, text);
+    }
+}
+
 type Spoil<T> = fn(&mut T);
 
 fn service(name: &str, datacenters: &[&str]) -> ServiceIdentityV1 {

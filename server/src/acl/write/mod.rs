@@ -33,6 +33,7 @@ pub(crate) use self::bootstrap::bootstrap;
 pub(crate) use self::datacenter::{OwningDatacenter, owner_of_write};
 pub(crate) use self::login::{Credentials, LoginWay, log_in, log_out, method_of_login};
 pub(crate) use self::token::empty_token;
+use super::read::lookup_id;
 use super::rejected;
 use crate::config::Config;
 
@@ -103,7 +104,7 @@ pub(crate) fn plan(write: &AclWrite, context: &WriteContext<'_>) -> Result<Chang
         AclWrite::RoleCreate(input) => role::create(input, context),
         AclWrite::RoleUpdate(input) => role::update(input, context),
         AclWrite::RoleDelete { id } => {
-            let row = id.parse().ok().and_then(|id| context.tables.role(id));
+            let row = context.tables.role(lookup_id("role", id)?);
             Ok(Change::delete(row, |row| AclKeyV1::Role(row.id)))
         }
         AclWrite::AuthMethodPut(row) => method::put(row, context),
@@ -114,7 +115,7 @@ pub(crate) fn plan(write: &AclWrite, context: &WriteContext<'_>) -> Result<Chang
         AclWrite::BindingRuleCreate(input) => method::create_rule(input, context),
         AclWrite::BindingRuleUpdate(input) => method::update_rule(input, context),
         AclWrite::BindingRuleDelete { id } => {
-            let row = id.parse().ok().and_then(|id| context.tables.binding_rule(id));
+            let row = context.tables.binding_rule(lookup_id("binding rule", id)?);
             Ok(Change::delete(row, |row| AclKeyV1::BindingRule(row.id)))
         }
         AclWrite::Bootstrap { .. }

@@ -8,6 +8,7 @@ use model::{AclId, LogIndex, Name};
 
 use super::{Change, WriteContext};
 use crate::acl::names::{POLICY_BYTES_MAX, is_policy_name};
+use crate::acl::read::lookup_id;
 use crate::acl::rejected;
 
 pub(super) fn create(
@@ -44,12 +45,12 @@ pub(super) fn update(
 }
 
 pub(super) fn delete(id: &str, context: &WriteContext<'_>) -> Result<Change, RpcError> {
-    let id = id.parse().ok();
-    if let Some(name) = id.and_then(builtin_name) {
+    let id = lookup_id("policy", id)?;
+    if let Some(name) = builtin_name(id) {
         let text = format!("Delete operation not permitted on the builtin {name} policy");
         return Err(rejected(text));
     }
-    let stored = id.and_then(|id| context.tables.policy(id));
+    let stored = context.tables.policy(id);
     Ok(Change::delete(stored, |row| AclKeyV1::Policy(row.id)))
 }
 

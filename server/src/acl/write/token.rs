@@ -9,7 +9,7 @@ use model::{AclId, LogIndex, Name};
 
 use super::links::{self, Owner};
 use super::{Change, WriteContext, check_chosen, new_secret};
-use crate::acl::read::is_expired;
+use crate::acl::read::{is_expired, lookup_id};
 use crate::acl::rejected;
 
 /// Minimum lifetime of a token that expires, in milliseconds.
@@ -34,12 +34,22 @@ pub(super) fn create(
     if secret.eq_ignore_ascii_case(&accessor.to_string()) {
         return Err(rejected("Invalid Token: SecretID must be different from AccessorID"));
     }
+    // The state checks the same for accessor ids in lower case.
+    let has_upper_case = |text: &str| text.bytes().any(|c| c.is_ascii_uppercase());
+    let tables = &context.tables;
+    if has_upper_case(&input.accessor) && tables.token_by_secret(&input.accessor).is_some() {
+        return Err(rejected("Invalid Token: AccessorID is already in use"));
+    }
+    let other = secret.parse().ok().and_then(|id| tables.token(id));
+    if other.is_some_and(|other| other.accessor_text() == *secret) {
+        return Err(rejected("Invalid Token: SecretID is already in use"));
+    }
     let expires_ms = expiry(input, context.now_ms)?;
     if !input.auth_method.is_empty() {
         return Err(rejected("AuthMethod field is disallowed outside of login"));
     }
     let permissions = permissions(input, input.local, context)?;
-    Ok(Change::create(AclRowV1::Token(Box::new(AclTokenV1 {
+    let row = AclTokenV1 {
         accessor,
         secret: SecretV1(secret),
         description: Name::clone(&input.description),
@@ -47,7 +57,8 @@ pub(super) fn create(
         expires_ms,
         created_ms: context.now_ms,
         ..permissions
-    }))))
+    };
+    Ok(Change::create(AclRowV1::Token(Box::new(row.spelled(&input.accessor)))))
 }
 
 pub(super) fn update(
@@ -72,7 +83,7 @@ pub(super) fn update(
         return Err(rejected(format!("Cannot change expiration time of {}", input.accessor)));
     }
     let permissions = permissions(input, stored.local, context)?;
-    Ok(Change::update(AclRowV1::Token(Box::new(AclTokenV1 {
+    let row = AclTokenV1 {
         accessor,
         secret: stored.secret.clone(),
         description: Name::clone(&input.description),
@@ -81,7 +92,8 @@ pub(super) fn update(
         expires_ms: stored.expires_ms,
         created_ms: stored.created_ms,
         ..permissions
-    }))))
+    };
+    Ok(Change::update(AclRowV1::Token(Box::new(row.spelled(&stored.accessor_text())))))
 }
 
 /// Creates a token with the permissions of another one.
@@ -90,7 +102,7 @@ pub(super) fn copy(
     description: &Name,
     context: &WriteContext<'_>,
 ) -> Result<Change, RpcError> {
-    let stored = accessor.parse().ok().and_then(|id| context.tables.token(id));
+    let stored = context.tables.token(lookup_id("token", accessor)?);
     let stored = stored.filter(|row| !is_expired(row, context.now_ms));
     let unknown = || RpcError::Forbidden("token does not exist: ACL not found".to_owned());
     let stored = stored.ok_or_else(unknown)?;
@@ -98,7 +110,7 @@ pub(super) fn copy(
         return Err(rejected("Cannot clone a token created from an auth method"));
     }
     let description = if description.is_empty() { &stored.description } else { description };
-    Ok(Change::create(AclRowV1::Token(Box::new(AclTokenV1 {
+    let row = AclTokenV1 {
         accessor: context.new_id,
         secret: SecretV1(new_secret(context.rng)),
         description: Name::clone(description),
@@ -106,7 +118,8 @@ pub(super) fn copy(
         create_index: LogIndex::ZERO,
         modify_index: LogIndex::ZERO,
         ..(*stored).clone()
-    }))))
+    };
+    Ok(Change::create(AclRowV1::Token(Box::new(row.spelled("")))))
 }
 
 pub(super) fn delete(accessor: &str, context: &WriteContext<'_>) -> Result<Change, RpcError> {

@@ -26,11 +26,11 @@ mod token;
 use std::sync::Arc;
 
 use http::StatusCode;
-use model::Name;
 use model::acl::{AclRead, AclReply, AclWrite};
 use model::api::acl::encode;
 use model::api::input::{self, InputError};
 use model::rpc::{Body, Meta, Op};
+use model::{AclId, Name};
 use serde_json::Value;
 
 use crate::http::call::{Call, unexpected_reply};
@@ -137,7 +137,8 @@ fn optional_body<T>(
 /// the text `mismatch`.
 fn same_object(call: &Call, in_body: &Name, mismatch: &str) -> Result<Name, ApiError> {
     let in_path = call.rest_text();
-    if in_body.is_empty() || **in_body == *in_path {
+    let is_same_id = in_body.parse::<AclId>().is_ok_and(|id| in_path.parse() == Ok(id));
+    if in_body.is_empty() || **in_body == *in_path || is_same_id {
         return Ok(in_path.as_ref().into());
     }
     Err(ApiError::BadRequest(mismatch.to_owned()))
