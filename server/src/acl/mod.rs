@@ -44,8 +44,8 @@ pub(crate) use self::read::{check_id, look, owner_of_read, present};
 pub(crate) use self::resolver::Resolver;
 pub(crate) use self::subject::Subject;
 pub(crate) use self::write::{
-    Change, Credentials, LoginWay, OwningDatacenter, WriteContext, bootstrap, empty_token, log_in,
-    log_out, method_of_login, owner_of_write, plan,
+    Change, Credentials, LoginWay, OwningDatacenter, WriteContext, bootstrap, check_sizes,
+    empty_token, log_in, log_out, method_of_login, owner_of_write, plan,
 };
 use crate::config::Config;
 

@@ -167,6 +167,7 @@ impl Endpoint {
         if !self.parts.config.acl.enabled {
             return Err(rejected(acl::DISABLED));
         }
+        acl::check_sizes(write)?;
         let state = self.parts.consensus.state();
         let applied = state.applied();
         if deletes(write) && request.retry.is_some_and(|retry| state.was_applied(&retry)) {

@@ -16,6 +16,9 @@ use super::rejected;
 const TTL_MAX: Duration = Duration::from_secs(24 * 3_600);
 /// Maximum number of checks that a session may depend on.
 const CHECKS_MAX: usize = 64;
+/// Maximum size of the name of a session and of the text of its TTL, in bytes. Names can be long,
+/// because `muster lock` puts its command into them.
+const TEXT_BYTES_MAX: usize = 64 << 10;
 
 /// Chooses the id of a new session.
 ///
@@ -41,6 +44,11 @@ pub(super) fn check(
 ) -> Result<SessionV1, RpcError> {
     if new.node.is_empty() {
         return Err(rejected("Must provide Node"));
+    }
+    for (field, bytes) in [("Name", new.name.len()), ("TTL", new.ttl.len())] {
+        if bytes > TEXT_BYTES_MAX {
+            return Err(rejected(format!("{field} of {bytes} bytes exceeds {TEXT_BYTES_MAX}")));
+        }
     }
     let behavior = match &*new.behavior {
         "" | "release" => SessionBehavior::Release,
@@ -118,6 +126,16 @@ mod tests {
         }
         assert_eq!(check(&new("10500ms", ""), id, MIN).map(|row| row.ttl_ms), Ok(10_500));
         assert_eq!(check(&new("0s", ""), id, MIN).map(|row| row.ttl_ms), Ok(0));
+    }
+
+    #[test]
+    fn the_name_has_a_limit() {
+        let named = |bytes: usize| {
+            let session = NewSession { name: "x".repeat(bytes).into(), ..new("", "") };
+            check(&session, SessionId([1; 16]), MIN).map(drop).map_err(|error| error.to_string())
+        };
+        assert_eq!(named(TEXT_BYTES_MAX), Ok(()));
+        assert_eq!(named(TEXT_BYTES_MAX + 1), Err("Name of 65537 bytes exceeds 65536".to_owned()));
     }
 
     #[test]

@@ -28,6 +28,8 @@ use crate::duration::quote;
 /// The name that stands for all services or all hosts.
 const WILDCARD: &str = "*";
 
+/// Maximum length of the name of an entry, in bytes.
+const NAME_BYTES_MAX: usize = 4 << 10;
 const META_PAIRS_MAX: usize = 64;
 const META_KEY_BYTES_MAX: usize = 128;
 const META_VALUE_BYTES_MAX: usize = 512;
@@ -56,6 +58,9 @@ pub(super) fn complete(kind: ConfigKind, entry: &mut Value) {
 /// Checks the rules for an entry. `complete` must have filled in the defaults before.
 pub(super) fn check(kind: ConfigKind, entry: &Value) -> Checked {
     let name = text(entry, "Name");
+    ensure(name.len() <= NAME_BYTES_MAX, || {
+        format!("Name of {} bytes exceeds {NAME_BYTES_MAX}", name.len())
+    })?;
     kind.stored_name(name)?;
     ensure(kind == ConfigKind::Mesh || !name.is_empty(), || "Name is required".to_owned())?;
     check_meta(entry)?;

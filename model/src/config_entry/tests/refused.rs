@@ -371,3 +371,13 @@ fn rules_for_gateways_and_the_mesh() {
     );
     refused("inline-certificate", [(json!({"Certificate": "a"}), "PrivateKey is required")]);
 }
+
+#[test]
+fn the_name_has_a_limit() {
+    let named = |bytes: usize| {
+        let payload = json!({"Kind": "service-defaults", "Name": "x".repeat(bytes)});
+        ConfigEntry::decode(&payload).expect("valid").checked().map(drop)
+    };
+    assert_eq!(named(4_096), Ok(()));
+    assert_eq!(named(4_097), Err(InvalidEntry("Name of 4097 bytes exceeds 4096".to_owned())));
+}

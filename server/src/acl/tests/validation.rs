@@ -42,6 +42,31 @@ async fn malformed_ids_are_errors_and_not_missing_objects() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn free_texts_have_a_limit() {
+    let stage = stage();
+    let text = |bytes: usize| model::Name::from("x".repeat(bytes));
+    let long = || text(65_537);
+    let policy =
+        |description| AclPolicyInput { name: "p".into(), description, ..Default::default() };
+    let datacenters = vec![text(0); 65_537];
+    let role = AclRoleInput { name: "r".into(), description: long(), ..Default::default() };
+    let token = AclTokenInput { description: long(), ..Default::default() };
+    let rule = BindingRuleInput { selector: long(), ..Default::default() };
+    let meta = [(text(1), text(65_534))].into();
+    for (field, change) in [
+        ("Description", AclWrite::PolicyCreate(policy(long()))),
+        ("Datacenters", AclWrite::PolicyCreate(AclPolicyInput { datacenters, ..policy(text(0)) })),
+        ("Description", AclWrite::RoleCreate(role)),
+        ("Description", AclWrite::TokenCreate(token)),
+        ("Selector", AclWrite::BindingRuleCreate(rule)),
+        ("Meta", AclWrite::Login { auth_method: "m".into(), bearer: SecretV1::default(), meta }),
+    ] {
+        assert_eq!(refusal(&stage, change).await, format!("{field} of 65537 bytes exceeds 65536"));
+    }
+    assert!(write(&stage, AclWrite::PolicyCreate(policy(text(65_536)))).await.is_ok());
+}
+
 type Spoil<T> = fn(&mut T);
 
 fn service(name: &str, datacenters: &[&str]) -> ServiceIdentityV1 {

@@ -9,6 +9,7 @@
 //! | `datacenter` | which datacenter owns an object |
 //! | `token`, `policy`, `role`, `method` | changes of one kind of object |
 //! | `links` | policies, roles and identities that tokens and roles have |
+//! | `sizes` | limits on descriptions and other free texts |
 //! | `bootstrap` | the first token |
 //! | `login` | logging in and out |
 
@@ -19,6 +20,7 @@ mod login;
 mod method;
 mod policy;
 mod role;
+mod sizes;
 mod token;
 
 use model::acl::{AclRead, AclWrite, RESERVED_PREFIX};
@@ -32,6 +34,7 @@ use state::AclTables;
 pub(crate) use self::bootstrap::bootstrap;
 pub(crate) use self::datacenter::{OwningDatacenter, owner_of_write};
 pub(crate) use self::login::{Credentials, LoginWay, log_in, log_out, method_of_login};
+pub(crate) use self::sizes::check_sizes;
 pub(crate) use self::token::empty_token;
 use super::read::lookup_id;
 use super::rejected;
