@@ -7,6 +7,8 @@ mod scan;
 #[cfg(test)]
 mod tests;
 
+use std::borrow::Cow;
+
 use serde_json::{Map, Number, Value};
 
 use scan::{Scanner, Token, TokenKind};
@@ -86,16 +88,8 @@ pub struct Document {
 /// A block with labels, such as `service "web" { … }`, becomes nested objects. Blocks with the same
 /// key become a list of objects, and lists with the same key become one list.
 pub fn parse(text: &str) -> Result<Document, SyntaxError> {
-    // Windows editors end lines with \r\n. Heredocs must not contain the \r.
-    let unix;
-    let text = match text.contains('\r') {
-        true => {
-            unix = text.replace("\r\n", "\n");
-            unix.as_str()
-        }
-        false => text,
-    };
-    let mut parser = Parser { scanner: Scanner::new(text), next: None, repeated: Vec::new() };
+    let text = unix_line_ends(text);
+    let mut parser = Parser { scanner: Scanner::new(&text), next: None, repeated: Vec::new() };
     let members = parser.members(0)?;
     let end = parser.take()?;
     match end.kind {
@@ -104,6 +98,15 @@ pub fn parse(text: &str) -> Result<Document, SyntaxError> {
             Ok(Document { root, repeated: parser.repeated })
         }
         _ => Err(SyntaxError::new(end.line, "there is a closing } without an opening {")),
+    }
+}
+
+/// Converts the line ends of a text to `\n`, if they are `\r\n` or all of them are `\r`.
+pub fn unix_line_ends(text: &str) -> Cow<'_, str> {
+    match (text.contains('\r'), text.contains('\n')) {
+        (false, _) => Cow::Borrowed(text),
+        (true, true) => Cow::Owned(text.replace("\r\n", "\n")),
+        (true, false) => Cow::Owned(text.replace('\r', "\n")),
     }
 }
 

@@ -66,7 +66,8 @@ impl TokenKind {
     }
 }
 
-/// Reads tokens from a text whose lines end with `\n`.
+/// Reads tokens from a text whose lines end with `\n`. Outside of strings and heredocs, `\r` ends a
+/// line too.
 pub(super) struct Scanner<'a> {
     rest: Chars<'a>,
     line: usize,
@@ -96,7 +97,7 @@ impl<'a> Scanner<'a> {
         let text = self.rest.as_str();
         let end = text.find(|next| !wanted(next)).unwrap_or(text.len());
         let (taken, rest) = text.split_at(end);
-        self.line += taken.matches('\n').count();
+        self.line += taken.matches(['\n', '\r']).count();
         self.rest = rest.chars();
         taken
     }
@@ -135,12 +136,12 @@ impl<'a> Scanner<'a> {
             self.take_while(|next| matches!(next, ' ' | '\t' | '\r' | '\n'));
             let rest = self.rest.as_str();
             if rest.starts_with('#') || rest.starts_with("//") {
-                self.take_while(|next| next != '\n');
+                self.take_while(|next| !matches!(next, '\n' | '\r'));
             } else if let Some(comment) = rest.strip_prefix("/*") {
                 let Some((inside, after)) = comment.split_once("*/") else {
                     return Err(self.error("the comment that begins here has no closing */"));
                 };
-                self.line += inside.matches('\n').count();
+                self.line += inside.matches(['\n', '\r']).count();
                 self.rest = after.chars();
             } else {
                 return Ok(());

@@ -49,6 +49,18 @@ fn a_configuration_reads_as_users_write_it() {
 }
 
 #[test]
+fn carriage_return_ends_a_line() {
+    let text = "# first\ra = 1 // second\r/* third\r */ b = 2\r";
+    // Editors and `echo >>` append a line end of their own.
+    for text in [text.to_owned(), format!("{text}\n")] {
+        assert_eq!(read(&text), json!({"a": 1, "b": 2}));
+        assert_eq!(parse(&text.replace("b =", "b :")).expect_err("a colon").line, 4);
+    }
+    assert_eq!(read("a = <<END\rone\rEND\r"), json!({"a": "one\n"}));
+    assert_eq!(read("a = \"x\ry\"\n"), json!({"a": "x\ry"}));
+}
+
+#[test]
 fn labels_become_nested_objects_and_equal_blocks_a_list() {
     assert_eq!(
         read(
