@@ -42,6 +42,7 @@
 //! | [`encoding`] | text files in UTF-8 and UTF-16 |
 //! | [`regexp`] | compiles regular expressions of users |
 //! | [`strconv`] | parses numbers and booleans in Go's syntax |
+//! | [`suggest`] | finds the name that was meant by a mistyped one |
 //! | [`filter`] | the expression language of `filter=` |
 //! | [`hcl`] | HCL, the language of configuration files and policies |
 
@@ -70,6 +71,7 @@ pub mod regexp;
 pub mod row;
 pub mod rpc;
 pub mod strconv;
+pub mod suggest;
 pub mod tags;
 pub mod txn;
 pub mod wire;

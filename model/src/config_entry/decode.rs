@@ -14,6 +14,7 @@ use super::schema::{Field, Presence, Type, is_same_key};
 use crate::api::input::{self, kind as type_name};
 use crate::duration::{GoDuration, quote};
 use crate::strconv::{parse_bool, parse_int};
+use crate::suggest::nearest_key;
 
 /// Maximum number of values in an entry. This includes the default values that are added while the
 /// entry is read, so that a small request cannot create a very large entry.
@@ -45,9 +46,9 @@ pub enum DecodeError {
     /// The kind does not exist.
     #[error(transparent)]
     Kind(#[from] KindError),
-    /// The entry has keys that its kind does not define. Contains one sentence for each of them.
+    /// The entry has keys that its kind does not define.
     #[error("{}", error_list(.0))]
-    Keys(Vec<String>),
+    Keys(Vec<UnknownKey>),
     /// A value cannot be converted to the type of its field.
     #[error("'{field}' expected type '{wanted}', got unconvertible type '{found}'")]
     Type {
@@ -71,10 +72,21 @@ pub enum DecodeError {
     TooMany,
 }
 
+/// A key that the kind of an entry does not define.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UnknownKey {
+    /// Path of the key, such as `Routes[0].Mach`.
+    pub path: String,
+    /// The error, in Consul's words.
+    pub text: String,
+    /// The field with a similar name, if there is one.
+    pub meant: Option<&'static str>,
+}
+
 /// Formats a list of errors as Consul does.
-fn error_list(errors: &[String]) -> String {
+fn error_list(errors: &[UnknownKey]) -> String {
     let noun = if errors.len() == 1 { "error" } else { "errors" };
-    let lines: String = errors.iter().map(|error| format!("\n\t* {error}")).collect();
+    let lines: String = errors.iter().map(|error| format!("\n\t* {}", error.text)).collect();
     format!("{} {noun} occurred:{lines}\n\n", errors.len())
 }
 
@@ -107,8 +119,8 @@ impl fmt::Display for Path<'_> {
 struct Decoder {
     /// Number of values so far, including the default values that were added.
     values: usize,
-    /// Errors for keys that are not fields.
-    unknown: Vec<String>,
+    /// Keys that are not fields.
+    unknown: Vec<UnknownKey>,
 }
 
 impl Decoder {
@@ -163,16 +175,19 @@ impl Decoder {
             if is_known {
                 continue;
             }
-            let error = format!("invalid config key {}", quote(&Path::Key(&path, key).to_string()));
-            match ENTERPRISE.iter().find(|(name, _)| is_same_key(name, key)) {
+            let path = Path::Key(&path, key).to_string();
+            let error = format!("invalid config key {}", quote(&path));
+            let (text, meant) = match ENTERPRISE.iter().find(|(name, _)| is_same_key(name, key)) {
                 // Accept the default namespace and partition: some clients always send them.
-                Some(_) if matches!(value.as_str(), Some("" | "default")) || value.is_null() => {}
-                Some((_, feature)) => {
-                    self.unknown
-                        .push(format!("{error}, {feature} are a consul enterprise feature"));
+                Some(_) if matches!(value.as_str(), Some("" | "default")) || value.is_null() => {
+                    continue;
                 }
-                None => self.unknown.push(error),
-            }
+                Some((_, feature)) => {
+                    (format!("{error}, {feature} are a consul enterprise feature"), None)
+                }
+                None => (error, nearest_key(key, fields.iter().map(|field| field.name))),
+            };
+            self.unknown.push(UnknownKey { path, text, meant });
         }
     }
 

@@ -32,7 +32,7 @@ use std::fmt;
 
 use serde_json::Value;
 
-pub use self::decode::DecodeError;
+pub use self::decode::{DecodeError, UnknownKey};
 pub use self::graph::{StoredEntries, check_change, referenced_services};
 pub use self::kind::{ConfigKind, EntryPermission, KindError};
 pub use self::request::{ConfigEntryRead, ConfigEntryWrite};
