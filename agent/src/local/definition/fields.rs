@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use model::Name;
 use model::duration::{GoDuration, quote};
 use model::row::NameMap;
+use model::suggest::nearest_key;
 use serde_json::{Map, Value};
 
 use super::{DefinitionError, Remark};
@@ -95,6 +96,24 @@ impl<'a> LocatedValue<'a> {
             _ => self,
         }
     }
+
+    /// Returns the members of an object, or `None` if the value is no object. HCL joins repeated
+    /// blocks to a list, so in files, a list of objects under a key has the members of all of them.
+    fn members(&self, dialect: Dialect) -> Option<Vec<(&'a str, Self)>> {
+        let is_element =
+            || self.pointer.rsplit('/').next().is_some_and(|i| i.parse::<u32>().is_ok());
+        match self.value {
+            Value::Object(map) => Some(members(self, map)),
+            Value::Array(items) if dialect == Dialect::File && !is_element() => {
+                let mut all = Vec::new();
+                for (i, item) in items.iter().enumerate() {
+                    all.extend(members(&self.below(&i.to_string(), item), item.as_object()?));
+                }
+                Some(all)
+            }
+            _ => None,
+        }
+    }
 }
 
 /// The fields of one object.
@@ -119,10 +138,10 @@ impl<'a> Fields<'a> {
         let from = from.unwrapped(dialect);
         let mut fields =
             Self { dialect, object, pointer: from.pointer.clone(), values: BTreeMap::new() };
-        let map = match from.value {
-            Value::Null => return Ok(fields),
-            Value::Object(map) => map,
-            other => {
+        let members = match (from.members(dialect), from.value) {
+            (Some(members), _) => members,
+            (None, Value::Null) => return Ok(fields),
+            (None, other) => {
                 let text = match dialect {
                     Dialect::File => expected("an object", other),
                     Dialect::Api => format!(
@@ -134,8 +153,7 @@ impl<'a> Fields<'a> {
             }
         };
         let mut from_alias = BTreeMap::new();
-        for (key, value) in map {
-            let located = from.below(key, value);
+        for (key, located) in members {
             let Some((name, alias)) = find(table, dialect, key) else {
                 let text = match dialect {
                     Dialect::File => unknown_key(table, key),
@@ -143,7 +161,7 @@ impl<'a> Fields<'a> {
                 };
                 return Err(Fault::decode(&located.pointer, text));
             };
-            if value.is_null() {
+            if located.value.is_null() {
                 continue;
             }
             if alias {
@@ -301,10 +319,7 @@ impl<'a> Fields<'a> {
     ) -> Result<Vec<(&'a str, LocatedValue<'a>)>, Fault> {
         let Some(given) = self.get(name) else { return Ok(Vec::new()) };
         let given = given.unwrapped(self.dialect);
-        match given.value {
-            Value::Object(map) => Ok(members(&given, map)),
-            _ => Err(self.mistyped(name, &given, "map[string]string")),
-        }
+        given.members(self.dialect).ok_or_else(|| self.mistyped(name, &given, "map[string]string"))
     }
 
     /// Returns the elements of a list. In files, an object counts as a list of one.
@@ -391,7 +406,10 @@ fn unknown_key(table: &'static [Field], key: &str) -> String {
         None if key.eq_ignore_ascii_case("script") => {
             "unknown key; write \"args\", a list of the program and its arguments".to_owned()
         }
-        None => "unknown key".to_owned(),
+        None => match nearest_key(key, table.iter().flat_map(|field| field.1.first().copied())) {
+            Some(similar) => format!("unknown key; did you mean \"{similar}\"?"),
+            None => "unknown key".to_owned(),
+        },
     }
 }
 

@@ -361,7 +361,7 @@ fn check_in_a_file_needs_no_name_if_it_has_an_id() {
 #[test]
 fn mistakes_in_files_name_the_key_and_its_correction() {
     for (json, pointer, text) in [
-        (json!({"name": "web", "prot": 1}), "/prot", "unknown key"),
+        (json!({"name": "web", "prot": 1}), "/prot", "unknown key; did you mean \"port\"?"),
         (json!({"port": 1}), "", "Missing service name"),
         (
             json!({"name": "web", "Port": "80"}),
