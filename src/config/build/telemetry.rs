@@ -32,7 +32,10 @@ pub(super) fn destinations(tree: &Tree) -> Result<Vec<Destination>, String> {
         ("telemetry.dogstatsd_addr", Protocol::Dogstatsd(tags)),
     ] {
         if let Some(text) = tree.filled(key) {
-            let address = address(text).ok_or_else(|| {
+            let is_socket = matches!(protocol, Protocol::Dogstatsd(_))
+                && text.strip_prefix("unix://").is_some_and(|path| !path.is_empty());
+            let address = if is_socket { Some(text.to_owned()) } else { address(text) };
+            let address = address.ok_or_else(|| {
                 format!("{key} \"{text}\" is not an address such as 127.0.0.1:{PORT}")
             })?;
             found.push(Destination { protocol, address });

@@ -42,7 +42,7 @@ const VALUES_MAX: usize = 100;
 pub struct Destination {
     /// Protocol of the system.
     pub protocol: Protocol,
-    /// Address of the system: host and port.
+    /// Address of the system: host and port, or `unix://` and the path of a datagram socket.
     pub address: String,
 }
 
@@ -53,7 +53,7 @@ pub enum Protocol {
     Statsd,
     /// statsite, over TCP.
     Statsite,
-    /// The statsd server of Datadog, over UDP, with these tags for all metrics.
+    /// The statsd server of Datadog, over UDP or a Unix socket, with these tags for all metrics.
     Dogstatsd(Vec<String>),
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rt::Clock;
 use tokio::io::AsyncWriteExt as _;
-use tokio::net::{TcpStream, UdpSocket};
+use tokio::net::{TcpStream, UdpSocket, UnixDatagram};
 use tokio::time::{Instant, timeout};
 
 use super::{Destination, Protocol, line};
@@ -34,6 +34,7 @@ pub(super) struct PushConnection {
 
 enum Socket {
     Udp(UdpSocket),
+    Unix(UnixDatagram),
     Tcp(TcpStream),
 }
 
@@ -60,6 +61,11 @@ impl PushConnection {
                         socket.send(packet.as_bytes()).await?;
                     }
                 }
+                Socket::Unix(socket) => {
+                    for packet in &packets {
+                        socket.send(packet.as_bytes()).await?;
+                    }
+                }
                 Socket::Tcp(stream) => stream.write_all(packets.concat().as_bytes()).await?,
             }
             io::Result::Ok(())
@@ -79,6 +85,11 @@ impl PushConnection {
     }
 
     async fn try_connect(&self) -> io::Result<Socket> {
+        if let Some(path) = self.destination.address.strip_prefix("unix://") {
+            let socket = UnixDatagram::unbound()?;
+            socket.connect(path)?;
+            return Ok(Socket::Unix(socket));
+        }
         let name = self.destination.address.clone();
         // Wait for the lookup without a time limit. Otherwise, the next attempt would start another
         // lookup while this one still runs.
