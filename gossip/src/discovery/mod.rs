@@ -115,7 +115,9 @@ fn is_plain(text: &str) -> bool {
 fn parse(text: &str, default_port: u16, author: Author) -> Result<JoinEntry, String> {
     let text = text.trim();
     let fail = |why: &str| Err(format!("cannot join {}: {why}", label(text)));
-    let powerful = if text.starts_with("exec=") || text.starts_with("provider=") {
+    // The parameters of a provider may come in any order.
+    let has_provider = text.split_whitespace().any(|word| word.starts_with("provider="));
+    let powerful = if text.starts_with("exec=") || has_provider {
         Some(if text.starts_with("exec=") { "exec= works" } else { "provider= works" })
     } else {
         None
@@ -132,7 +134,7 @@ fn parse(text: &str, default_port: u16, author: Author) -> Result<JoinEntry, Str
             _ => fail("exec= needs the full path of a program"),
         };
     }
-    if text.starts_with("provider=") {
+    if has_provider {
         return provider(text).map(JoinEntry::Srv).or_else(|why| fail(&why));
     }
     // Accept the form `name/address`, in which Consul writes members.
@@ -214,6 +216,7 @@ mod tests {
             ("consul.example:99", host("consul.example", 99)),
             ("exec=/bin/where -all", Ok(JoinEntry::Program(program))),
             ("provider=srv name=_m._tcp.example", srv(None)),
+            ("name=_m._tcp.example provider=srv", srv(None)),
             ("provider=srv name=_m._tcp.example server=10.0.0.53", srv(Some("10.0.0.53:53"))),
             ("provider=srv server=[::1]:5353 name=_m._tcp.example", srv(Some("[::1]:5353"))),
         ] {
