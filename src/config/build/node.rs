@@ -89,7 +89,7 @@ fn check_protocols(tree: &Tree) -> Result<(), String> {
 }
 
 fn name(tree: &Tree, machine: &Machine, warnings: &mut Vec<String>) -> Result<String, String> {
-    let name = tree.text("node_name").unwrap_or(&machine.host_name).trim().to_owned();
+    let name = tree.filled("node_name").unwrap_or(&machine.host_name).trim().to_owned();
     if name.is_empty() {
         return Err("node_name cannot be empty; name the node with -node".to_owned());
     }

@@ -51,7 +51,8 @@ fn bootstrap(
 ) -> Result<Bootstrap, String> {
     let alone = tree.is_on("bootstrap");
     let expect = tree.int("bootstrap_expect").unwrap_or(0);
-    if dev && expect > 0 {
+    // `bootstrap_expect = 1` means the same as `bootstrap = true`, so they do not conflict.
+    if dev && expect > 1 {
         return Err("'bootstrap_expect' not allowed in dev mode".to_owned());
     }
     if expect < 0 {
@@ -59,7 +60,7 @@ fn bootstrap(
             "bootstrap_expect cannot be {expect}. Must be greater than or equal to zero"
         ));
     }
-    if expect > 0 && alone {
+    if expect > 1 && alone {
         return Err(
             "'bootstrap_expect > 0' and 'bootstrap = true' are mutually exclusive".to_owned()
         );
