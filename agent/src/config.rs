@@ -67,6 +67,8 @@ pub struct Config {
     pub grpc_port: Option<u16>,
     /// Ports for sidecar services that name none.
     pub sidecar_ports: SidecarPorts,
+    /// Whether `connect` is enabled in the settings of this node.
+    pub connect_enabled: bool,
     /// Data directory; `None` with `-dev`.
     pub data_dir: Option<PathBuf>,
     /// Whether to announce the gossip tag `bootstrap=1`.

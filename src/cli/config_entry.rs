@@ -1,7 +1,7 @@
 //! `config read|list|write|delete`: config entries.
 
 use model::Name;
-use model::config_entry::{ConfigEntry, ConfigKind};
+use model::config_entry::ConfigKind;
 use reqwest::Method;
 use serde_json::Value;
 
@@ -11,7 +11,7 @@ use super::flags::{Flag, Given, Kind, flag};
 use super::kv::verbatim;
 use super::session::indented;
 use super::{Command, Done, Failure, no_arguments, out};
-use crate::config::text;
+use crate::config::EntryFile;
 
 static KIND: Flag = flag("kind", Kind::Value, "Kind of the entry, such as service-defaults.");
 static NAME: Flag = flag("name", Kind::Value, "Name of the entry.");
@@ -109,20 +109,17 @@ fn list(given: &Given) -> Done {
     Ok(())
 }
 
-/// Reads an entry from a file or from stdin. Returns it as JSON, with its kind and name.
-fn from_file(file: &str) -> Result<(Value, ConfigKind, Name), Failure> {
-    let failed = |why: String| verbatim(format!("Failed to decode config entry input: {why}"));
-    let text = file_text(file)?;
-    let payload = match text.trim_start().starts_with('{') {
-        true => text::parse(&text).map_err(failed)?,
-        false => {
-            let document = model::hcl::parse(&text).map_err(|error| failed(error.to_string()))?;
-            document.root.to_json()
-        }
-    };
-    let entry = ConfigEntry::decode(&payload).map_err(|error| failed(error.to_string()))?;
-    let name = entry.kind().stored_name(entry.name()).unwrap_or_else(|_| entry.name().into());
-    Ok((payload, entry.kind(), name))
+/// Reads an entry from a file or from stdin, and prints the warnings about it. Also returns its
+/// kind and name.
+fn from_file(path: &str) -> Result<(EntryFile, ConfigKind, Name), Failure> {
+    let file = EntryFile::parse(if path == "-" { "stdin" } else { path }, &file_text(path)?)
+        .map_err(|why| verbatim(format!("Failed to decode config entry input: {why}")))?;
+    for warning in &file.warnings {
+        out::error(format!("warning: {warning}"));
+    }
+    let (kind, name) = (file.entry.kind(), file.entry.name());
+    let name = kind.stored_name(name).unwrap_or_else(|_| name.into());
+    Ok((file, kind, name))
 }
 
 /// Returns the value of the query parameter `cas`, or `None` if the request has no condition.
@@ -142,12 +139,19 @@ fn write(given: &Given) -> Done {
         return Err(verbatim(text));
     };
     let cas = cas(given)?;
-    let (payload, kind, name) = from_file(file)?;
+    let (file, kind, name) = from_file(file)?;
     let query = cas.as_deref().map(|index| ("cas", index));
-    let body = payload.to_string().into_bytes();
+    let body = file.block.value().to_string().into_bytes();
     let answer = Agent::new(given)?.put("/v1/config", query.as_slice(), Some(body));
-    let failed =
-        |error: String| verbatim(format!("Error writing config entry {kind}/{name}: {error}"));
+    let failed = |error: String| {
+        // The servers refuse an invalid entry with status 500 or 400.
+        let cause = ["500", "400"]
+            .iter()
+            .find_map(|code| error.strip_prefix("Unexpected response code: ")?.strip_prefix(code));
+        let place = cause.map(|cause| format!("; see {}", file.block.place_of(cause)));
+        let place = place.unwrap_or_default();
+        verbatim(format!("Error writing config entry {kind}/{name}: {error}{place}"))
+    };
     if !parse::<bool>(&answer.map_err(failed)?)? {
         return Err(verbatim(format!("Config entry not updated: {kind}/{name}")));
     }

@@ -1,6 +1,6 @@
 //! `services`: registers services with the agent and deregisters them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use agent::local::definition::{self, Remark, ServiceDefinition};
 use serde_json::{Map, Value, json};
@@ -52,6 +52,7 @@ pub(super) const COMMANDS: [Command; 2] = [
 ];
 
 fn register(given: &Given) -> Done {
+    let mut origins = BTreeMap::new();
     let services = if given.rest.is_empty() {
         let mut warnings = Vec::new();
         let read = definition::file_service(&from_flags(given)?, &mut warnings);
@@ -68,7 +69,7 @@ fn register(given: &Given) -> Done {
     } else if given.get("name").is_some() || given.get("id").is_some() {
         return Err("give services either as files or by flags".into());
     } else {
-        from_files(&given.rest)?
+        from_files(&given.rest, &mut origins)?
     };
     if let Some(ttl) = given.get("lease") {
         return lease::run(given, ttl, &services);
@@ -79,7 +80,12 @@ fn register(given: &Given) -> Done {
     let agent = Agent::new(given)?;
     for service in services {
         let body = service.to_api_body().to_string().into_bytes();
-        agent.put("/v1/agent/service/register", &[], Some(body))?;
+        agent.put("/v1/agent/service/register", &[], Some(body)).map_err(|error| match origins
+            .get(&*service.service.id)
+        {
+            Some(origin) => format!("{origin}: {error}"),
+            None => error,
+        })?;
         out::line(format!("Registered service: {}", service.service.name));
     }
     Ok(())
@@ -108,9 +114,16 @@ fn deregister(given: &Given) -> Done {
 }
 
 /// Reads services from files and directories in the same way as the agent. All files are read
-/// before the first service is registered.
-fn from_files(paths: &[String]) -> Result<Vec<ServiceDefinition>, String> {
+/// before the first service is registered. Adds the file and line of each service to `origins`, by
+/// its id.
+fn from_files(
+    paths: &[String],
+    origins: &mut BTreeMap<String, String>,
+) -> Result<Vec<ServiceDefinition>, String> {
     let mut tree = config::services(paths)?;
+    for block in tree.blocks("services") {
+        origins.insert(definition::file_service_id(block.value()), block.origin());
+    }
     let mut warnings = std::mem::take(&mut tree.warnings);
     let read = config::definitions(&tree, &mut warnings);
     warnings.into_iter().for_each(out::error);
@@ -169,7 +182,9 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("a.json");
         std::fs::write(&path, file).expect("written");
-        let read = |path: &std::path::Path| from_files(&[path.display().to_string()]);
+        let read = |path: &std::path::Path| {
+            from_files(&[path.display().to_string()], &mut BTreeMap::new())
+        };
         let bodies = |services: Vec<ServiceDefinition>| -> Vec<Value> {
             services.iter().map(ServiceDefinition::to_api_body).collect()
         };

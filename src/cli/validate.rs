@@ -59,7 +59,12 @@ fn check(given: &Given) -> Result<Settings, String> {
     let build = crate::process::build();
     let wan = settings.agent.wan_pool(&build).map(|(pool, _)| pool);
     for pool in [settings.agent.lan_pool(&build)].iter().chain(&wan) {
-        gossip::check(pool).map_err(|error| error.to_string())?;
+        gossip::check(pool).map_err(|error| match error {
+            gossip::GossipError::RecordTooLarge { .. } => {
+                tree.locate_at(&["node_name"], error.to_string())
+            }
+            _ => error.to_string(),
+        })?;
     }
     Ok(settings)
 }

@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use super::lines::LineNumbers;
 use super::text::{self, Format};
+use super::{LISTED_MAX, shortened};
 
 /// A file or flag that settings come from.
 #[derive(Debug)]
@@ -34,6 +35,7 @@ impl SettingsSource {
     ) -> Result<(Self, Value), String> {
         let (value, lines, repeated) = match format.of(text) {
             Format::Json => {
+                let text = &*hcl::unix_line_ends(text);
                 let value = text::parse(text)?;
                 let (lines, repeated) = LineNumbers::of_json(text);
                 (value, lines, repeated)
@@ -55,6 +57,27 @@ impl SettingsSource {
         self.lines.as_ref().map(|lines| lines.line(pointer))
     }
 
+    /// Returns the name of the source with the line of a value, such as `a.hcl: line 3`.
+    pub(super) fn place(&self, pointer: &str) -> String {
+        self.at_line(self.line(pointer))
+    }
+
+    fn at_line(&self, line: Option<usize>) -> String {
+        line.map_or_else(|| self.name.clone(), |line| format!("{}: line {line}", self.name))
+    }
+
+    /// Returns warnings about the first keys that occur twice in one object.
+    pub(super) fn repeated_key_warnings(&self) -> Vec<String> {
+        let warning = |(line, key): &(usize, String)| {
+            format!(
+                "{}: \"{}\" appears twice in one object, and only the last one counts",
+                self.at_line(Some(*line)),
+                shortened(key)
+            )
+        };
+        self.repeated.iter().take(LISTED_MAX).map(warning).collect()
+    }
+
     /// Returns the keys that occur twice in one object, each with its line. Only the last
     /// occurrence of a key has an effect.
     pub(super) fn repeated_keys(&self) -> &[(usize, String)] {
@@ -66,7 +89,7 @@ impl SettingsSource {
 #[derive(Debug, Clone)]
 pub(crate) struct Block {
     source: Arc<SettingsSource>,
-    /// Position in the file, such as `services[1]`.
+    /// Position in the file, such as `services[1]`. Empty if the block is the whole file.
     place: String,
     /// JSON pointer to the block in the file.
     pointer: String,
@@ -93,28 +116,56 @@ impl Block {
         values.into_iter().enumerate().map(block).collect()
     }
 
+    /// Returns the whole content of a file as a block.
+    pub(super) fn whole(source: Arc<SettingsSource>, value: Value) -> Self {
+        Self { source, place: String::new(), pointer: String::new(), value }
+    }
+
     pub(crate) fn value(&self) -> &Value {
         &self.value
     }
 
     /// Returns where the block begins, such as `a.json: line 3: service "web"`.
     pub(crate) fn origin(&self) -> String {
-        self.place("")
+        self.place("", "")
     }
 
     /// Formats a message about this block with its file, line and name. The message names the key
     /// as it is written in the file.
     pub(crate) fn describe(&self, remark: &Remark) -> String {
-        let place = self.place(&remark.pointer);
+        let place = self.place(&remark.pointer, &remark.text);
         match dotted(&remark.pointer).as_str() {
             "" => format!("{place}: {}", remark.text),
-            key => format!("{place}: {key}: {}", remark.text),
+            key => format!("{place}: {}: {}", shortened(key), remark.text),
         }
     }
 
-    fn place(&self, pointer: &str) -> String {
-        let line = self.source.line(&format!("{}{pointer}", self.pointer));
-        let line = line.map(|line| format!("line {line}: ")).unwrap_or_default();
+    /// Formats a message about this block with its file and name, and with the line of the key that
+    /// `about` names. `about` is a path such as `Routes[0].Match`, or a sentence.
+    pub(super) fn explain(&self, about: &str, text: &str) -> String {
+        format!("{}: {text}", self.place("", about))
+    }
+
+    /// Returns the file and the line of the key that a path or sentence names.
+    pub(crate) fn place_of(&self, about: &str) -> String {
+        self.place("", about)
+    }
+
+    /// Returns the line of the key that a path or sentence names.
+    pub(super) fn line(&self, about: &str) -> Option<usize> {
+        self.line_below("", about)
+    }
+
+    fn line_below(&self, pointer: &str, about: &str) -> Option<usize> {
+        let lines = self.source.lines.as_ref()?;
+        Some(lines.line_named_in(&format!("{}{pointer}", self.pointer), about))
+    }
+
+    fn place(&self, pointer: &str, about: &str) -> String {
+        let file = self.source.at_line(self.line_below(pointer, about));
+        if self.place.is_empty() {
+            return file;
+        }
         let text = |wanted: &str| {
             let mut members = self.value.as_object()?.iter();
             let found = members.rfind(|(key, _)| key.eq_ignore_ascii_case(wanted))?.1.as_str()?;
@@ -125,7 +176,7 @@ impl Block {
             (kind @ ("service" | "check"), Some(name)) => format!("{kind} {name:?}"),
             _ => self.place.clone(),
         };
-        format!("{}: {line}{block}", self.source.name)
+        format!("{file}: {block}")
     }
 }
 

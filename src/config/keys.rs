@@ -57,6 +57,11 @@ pub(crate) fn find(path: &str) -> Option<&'static Key> {
     KEYS.iter().find(|key| key.path == path)
 }
 
+/// Returns the paths of all settings, without deprecated names.
+pub(super) fn current_paths() -> impl Iterator<Item = &'static str> {
+    KEYS.iter().filter(|key| !matches!(key.support, Alias(_))).map(|key| key.path)
+}
+
 /// Some old settings of Consul also turn on a second setting. Returns the second setting for the
 /// path of an old one.
 pub(crate) fn also_enabled_by(path: &str) -> Option<&'static Key> {

@@ -2,6 +2,9 @@
 
 use model::hcl::{Data, Node};
 
+/// Number of words at the beginning of a message that may name keys.
+const WORDS_MAX: usize = 32;
+
 /// Line numbers of a value and of everything in it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct LineNumbers {
@@ -42,6 +45,43 @@ impl LineNumbers {
     /// returns the line of its nearest existing ancestor.
     pub(super) fn line(&self, pointer: &str) -> usize {
         self.walk(pointer).last().unwrap_or(self).line
+    }
+
+    /// Returns the line of the key that a message about the value at a JSON pointer names. If it
+    /// names none, returns the line of the value.
+    ///
+    /// Each word that is a key leads one step inwards, and so does an index after it. For example,
+    /// `Route[1] Header[0] has no name` leads to the first header of the second route.
+    pub(super) fn line_named_in(&self, pointer: &str, message: &str) -> usize {
+        let mut at = self.walk(pointer).last().unwrap_or(self);
+        let (mut is_inside, mut follows_key) = (false, false);
+        let words = message.split(|c: char| !c.is_alphanumeric() && !matches!(c, '_' | '-'));
+        for word in words.filter(|word| !word.is_empty()).take(WORDS_MAX) {
+            let element = if follows_key && at.is_list { at.part(word) } else { None };
+            // Messages leave out steps of a path, but only before the name of a field.
+            let may_skip = is_inside && word.starts_with(char::is_uppercase);
+            let found = element.or_else(|| at.member(word, may_skip));
+            follows_key = found.is_some();
+            is_inside |= follows_key;
+            at = found.unwrap_or(at);
+        }
+        at.line
+    }
+
+    /// Returns the member whose key is this word or its plural, without regard to case and
+    /// underscores. With `nested`, also searches the values of the members.
+    fn member(&self, word: &str, nested: bool) -> Option<&Self> {
+        fn letters(key: &str) -> impl Iterator<Item = u8> + '_ {
+            key.bytes().filter(|byte| *byte != b'_').map(|byte| byte.to_ascii_lowercase())
+        }
+        let with_ending = |ending: &str| {
+            let wanted = || letters(word).chain(ending.bytes());
+            self.parts.iter().rfind(|(key, _)| letters(key).eq(wanted())).map(|(_, lines)| lines)
+        };
+        with_ending("").or_else(|| with_ending("s")).or_else(|| {
+            let inner = if nested || self.is_list { self.parts.as_slice() } else { &[] };
+            inner.iter().find_map(|(_, lines)| lines.member(word, nested))
+        })
     }
 
     /// Returns whether there is a list at a JSON pointer.

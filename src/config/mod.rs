@@ -6,8 +6,11 @@
 //! | [`keys`] | all settings that Consul knows, their types, and how this release handles them |
 //! | [`block`] | services, checks and watches as read from files |
 //! | [`mod@definitions`] | service and check definitions in these blocks |
+//! | [`entry`] | config entries in these blocks, and in files of their own |
 //! | [`lines`] | line numbers of values in files |
 //! | [`tree`] | settings merged from several sources |
+//! | [`origins`] | where each setting was set; adds file and line to errors |
+//! | [`unknown`] | errors about keys that are no settings |
 //! | [`value`] | conversion of values to the types of their settings |
 //! | [`sources`] | flags and files, read in Consul's order |
 //! | [`text`] | decoding and parsing of files |
@@ -23,14 +26,19 @@ mod build;
 mod changes;
 pub(crate) mod data_dir;
 mod definitions;
+mod entry;
 mod interface;
 mod keys;
 mod lines;
+mod origins;
 mod sources;
 mod stamps;
 mod template;
+#[cfg(test)]
+mod tests;
 pub(crate) mod text;
 mod tree;
+mod unknown;
 mod value;
 
 pub(crate) use build::{
@@ -38,6 +46,21 @@ pub(crate) use build::{
 };
 pub(crate) use changes::{Effect, SettingChange, Trigger, compare};
 pub(crate) use definitions::all as definitions;
+pub(crate) use entry::EntryFile;
 pub(crate) use sources::{flags, load, services};
 pub(crate) use stamps::{Stamps, certificates};
 pub(crate) use tree::Tree;
+
+/// Maximum number of mistakes of one kind that are reported for a file.
+pub(crate) const LISTED_MAX: usize = 20;
+
+/// Maximum number of characters of a key that a message quotes.
+const QUOTED_CHARS_MAX: usize = 200;
+
+/// Shortens a text from a file for a message.
+pub(crate) fn shortened(text: &str) -> String {
+    match text.char_indices().nth(QUOTED_CHARS_MAX) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text.to_owned(),
+    }
+}

@@ -283,7 +283,7 @@ pub(crate) fn load(given: &Given) -> Result<Tree, String> {
 pub(crate) fn services(paths: &[String]) -> Result<Tree, String> {
     let mut tree = Tree::of_services();
     for path in paths {
-        let before = tree.blocks("services").len();
+        let (before, warned) = (tree.blocks("services").len(), tree.warnings.len());
         if path == "-" {
             merge_text(&mut tree, "stdin", std::io::stdin().lock(), Format::Hcl)?;
         } else {
@@ -292,7 +292,11 @@ pub(crate) fn services(paths: &[String]) -> Result<Tree, String> {
             merge_path(&mut tree, path, (!by_name).then_some(Format::Hcl))?;
         }
         if tree.blocks("services").len() == before {
-            return Err(format!("{path} contains no service"));
+            let why = tree.warnings.get(warned).map(|warning| format!("; {warning}"));
+            return Err(format!(
+                "{path} contains no service in a block \"service\" or \"services\"{}",
+                why.unwrap_or_default()
+            ));
         }
     }
     Ok(tree)

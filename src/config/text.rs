@@ -81,6 +81,9 @@ fn cause(text: &str, error: &serde_json::Error) -> String {
             "expected a string in quotes, a number, true, false, null, a list or an object"
                 .to_owned()
         }
+        _ if said == "recursion limit exceeded" => {
+            "objects and lists may be nested at most 127 deep".to_owned()
+        }
         _ if said == "trailing characters" => {
             "there is more after the end of the first value; a file may hold only one".to_owned()
         }
@@ -120,6 +123,8 @@ mod tests {
             ("{\"dir\": \"C:\\data\"}", 1, "written \\\\"),
             ("{\"a\": {\n", 2, "ends too early"),
             ("{}\n{}", 2, "more after the end"),
+            (&"[".repeat(128), 1, "nested at most 127 deep"),
+            (&"[".repeat(127), 1, "ends too early"),
         ] {
             let error = parse(text).expect_err(text);
             assert!(error.starts_with(&format!("line {line}: ")), "{text:?}: {error}");

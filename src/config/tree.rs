@@ -9,10 +9,12 @@ use agent::local::definition::expected;
 use model::duration::GoDuration;
 use serde_json::Value;
 
-use super::address;
 use super::block::{Block, SettingsSource, dotted};
 use super::keys::{self, Support, Type};
+use super::origins::{Origins, escaped};
+use super::unknown::{UnknownSetting, error_list};
 use super::value::{trim, typed};
+use super::{LISTED_MAX, address};
 
 /// Maximum nesting depth of a configuration file.
 const DEPTH_MAX: usize = 16;
@@ -28,6 +30,8 @@ pub(crate) struct Tree {
     values: BTreeMap<&'static str, Value>,
     /// Services, checks, watches and config entries, whose inner keys are read later.
     blocks: BTreeMap<&'static str, Vec<Block>>,
+    /// Where the settings in `values` were set.
+    origins: Origins,
     /// Whether only services are read from files. If so, everything else in the files is ignored.
     only_services: bool,
     /// Warnings for the operator, one line each.
@@ -54,44 +58,33 @@ impl Tree {
         let Value::Object(map) = object else {
             return Err(format!(
                 "failed to parse {}: a configuration is one JSON object: {}",
-                source.name(),
+                source.place(""),
                 expected("an object", object)
             ));
         };
-        for (line, key) in source.repeated_keys() {
-            self.warn(format!(
-                "{}: line {line}: \"{key}\" appears twice in one object, and only the last one counts",
-                source.name()
-            ));
+        for warning in source.repeated_key_warnings() {
+            self.warn(warning);
         }
         let mut found = Vec::new();
         let mut unknown = Vec::new();
         flatten(&SettingPath::default(), map, 0, &mut found, &mut unknown);
+        let name = source.name();
         if self.only_services {
             found.retain(|(place, _)| matches!(place.path.as_str(), "service" | "services"));
-            unknown.clear();
+            // An unknown key at the top level may be a mistyped `service`.
+            for key in unknown.iter().filter(|key| key.group.is_empty()).take(LISTED_MAX) {
+                self.warn(format!("{name}: ignored: {}", key.describe(source)));
+            }
+        } else if !unknown.is_empty() {
+            let errors = error_list(unknown.iter().map(|key| key.describe(source)));
+            return Err(format!("failed to parse {name}: {errors}"));
         }
-        if !unknown.is_empty() {
-            let lines: Vec<String> = unknown
-                .iter()
-                .map(|pointer| {
-                    let line = source.line(pointer).map(|line| format!(" (line {line})"));
-                    format!("* invalid config key {}{}", dotted(pointer), line.unwrap_or_default())
-                })
-                .collect();
-            let errors = if lines.len() == 1 { "error" } else { "errors" };
-            return Err(format!(
-                "failed to parse {}: {} {errors} occurred: {}",
-                source.name(),
-                lines.len(),
-                lines.join("; ")
-            ));
-        }
+        self.warn_of_replaced(source, &found);
         // Merge old names first, so that the current name takes precedence if a file has both.
         let is_old = |path: &str| {
             keys::find(path).is_some_and(|key| matches!(key.support, Support::Alias(_)))
         };
-        found.sort_by_key(|(place, _)| !is_old(&place.path));
+        found.sort_by_cached_key(|(place, _)| !is_old(&place.path));
         for (place, value) in found {
             self.put(source, &place, value.clone())?;
         }
@@ -113,17 +106,21 @@ impl Tree {
     ) -> Result<(), String> {
         let path = place.path.as_str();
         let name = source.name();
+        self.origins.add_source(source);
         let Some(mut key) = keys::find(path) else {
-            return Err(format!("failed to parse {name}: invalid config key {path}"));
+            let at = source.place(&place.pointer);
+            return Err(match keys::is_group(path) {
+                true => format!("failed to parse {at}: {path}: {}", expected("a block", &value)),
+                false => format!("failed to parse {at}: invalid config key {path}"),
+            });
         };
         if value.is_null() {
             return Ok(());
         }
         let mut value = typed(key.kind, value).map_err(|wrong| {
             let pointer = format!("{}{}", place.pointer, wrong.below);
-            let line = source.line(&pointer).map(|line| format!("line {line}: "));
-            let line = line.unwrap_or_default();
-            format!("failed to parse {name}: {line}{}: {}", dotted(&pointer), wrong.text)
+            let at = source.place(&pointer);
+            format!("failed to parse {at}: {}: {}", dotted(&pointer), wrong.text)
         })?;
         if !VERBATIM.contains(&path) {
             trim(&mut value);
@@ -143,8 +140,9 @@ impl Tree {
             }
             Support::Guard if turns_on(&value) => {
                 return Err(format!(
-                    "{name}: {path} would enable a protection that this release does not have \
-                     yet; remove it to start without that protection"
+                    "{}: {path} would enable a protection that this release does not have \
+                     yet; remove it to start without that protection",
+                    source.place(&place.pointer)
                 ));
             }
             Support::Guard | Support::Moot => return Ok(()),
@@ -172,9 +170,31 @@ impl Tree {
                 let blocks = Block::all(source, &place.pointer, values);
                 self.blocks.entry(kind).or_default().extend(blocks);
             }
-            (_, value) => self.unite(key, value),
+            (_, value) => {
+                self.origins.add(key, source, &place.pointer, &value);
+                self.unite(key, value);
+            }
         }
         Ok(())
+    }
+
+    /// Warns about values that a later one in the same file replaces, for example in a repeated
+    /// block.
+    fn warn_of_replaced(&mut self, source: &SettingsSource, found: &[(SettingPath, &Value)]) {
+        let mut last = BTreeMap::new();
+        let replaces = |(place, value): &&(SettingPath, &Value)| {
+            let is_merged =
+                |kind| matches!(kind, Type::Texts | Type::TextMap | Type::Object | Type::Objects);
+            !value.is_null()
+                && keys::find(&place.path).is_some_and(|key| !is_merged(key.kind))
+                && last
+                    .insert(place.path.clone(), (*value).clone())
+                    .is_some_and(|old| old != **value)
+        };
+        for (place, _) in found.iter().filter(replaces).take(LISTED_MAX) {
+            let at = source.place(&place.pointer);
+            self.warn(format!("{at}: {} is set twice, and only the last value counts", place.path));
+        }
     }
 
     fn warn(&mut self, text: String) {
@@ -188,11 +208,23 @@ impl Tree {
             (Type::Texts | Type::Objects, Some(Value::Array(old)), Value::Array(new)) => {
                 old.extend(new);
             }
-            (Type::TextMap, Some(Value::Object(old)), Value::Object(new)) => old.extend(new),
+            (Type::TextMap | Type::Object, Some(Value::Object(old)), Value::Object(new)) => {
+                old.extend(new);
+            }
             (_, _, value) => {
                 self.values.insert(key.path, value);
             }
         }
+    }
+
+    /// Adds the file and line of each setting that a message names by its full path.
+    pub(crate) fn locate(&self, message: String) -> String {
+        self.origins.locate(message)
+    }
+
+    /// Adds the file and line of these settings to a message, as far as they are set.
+    pub(crate) fn locate_at(&self, paths: &[&str], message: String) -> String {
+        self.origins.locate_at(paths, message)
     }
 
     /// Returns the value of any setting.
@@ -209,6 +241,7 @@ impl Tree {
 
     /// Copies a setting from another tree. If it is not set there, removes it here.
     pub(super) fn take_setting(&mut self, path: &'static str, other: &Self) {
+        self.origins.take_setting(path, &other.origins);
         match other.value(path) {
             Some(value) => self.values.insert(path, value.clone()),
             None => self.values.remove(path),
@@ -247,6 +280,11 @@ impl Tree {
         let Some(value) = self.int(path) else { return Ok(default) };
         let number = usize::try_from(value).ok().filter(|value| *value > 0);
         number.ok_or_else(|| format!("{path} {value} must be at least 1"))
+    }
+
+    /// Like [`Tree::positive`], for settings in which 0 means the default, as in Consul.
+    pub(crate) fn positive_or_default(&self, path: &str, default: usize) -> Result<usize, String> {
+        if self.int(path) == Some(0) { Ok(default) } else { self.positive(path, default) }
     }
 
     /// Returns a duration. A negative one becomes zero.
@@ -307,38 +345,39 @@ struct SettingPath {
     pointer: String,
 }
 
-/// Collects the settings below an object, and the pointers to unknown keys.
+/// Collects the settings below an object, and the unknown keys.
 fn flatten<'a>(
     at: &SettingPath,
     map: &'a serde_json::Map<String, Value>,
     depth: usize,
     found: &mut Vec<(SettingPath, &'a Value)>,
-    unknown: &mut Vec<String>,
+    unknown: &mut Vec<UnknownSetting<'a>>,
 ) {
     for (name, value) in map {
         let lower = name.to_lowercase();
         let path = if at.path.is_empty() { lower } else { format!("{}.{lower}", at.path) };
-        let escaped = name.replace('~', "~0").replace('/', "~1");
-        let mut place = SettingPath { path, pointer: format!("{}/{escaped}", at.pointer) };
-        if keys::find(&place.path).is_some() {
-            found.push((place, value));
-        } else if keys::is_group(&place.path) && depth < DEPTH_MAX {
-            // Replace a list that contains only one object by this object. Tools that convert HCL
-            // to JSON write objects this way.
-            let inner = match value {
-                Value::Array(list) if list.len() == 1 => {
-                    place.pointer.push_str("/0");
-                    list.first().unwrap_or(value)
-                }
-                value => value,
-            };
-            match inner {
-                Value::Object(map) => flatten(&place, map, depth + 1, found, unknown),
-                Value::Null => {}
-                _ => unknown.push(place.pointer),
+        let pointer = format!("{}/{}", at.pointer, escaped(name));
+        let key = keys::find(&path);
+        if key.is_none() && !(keys::is_group(&path) && depth < DEPTH_MAX) {
+            unknown.push(UnknownSetting { group: at.path.clone(), name, pointer });
+            continue;
+        }
+        // HCL joins repeated blocks to a list, and tools that convert HCL to JSON put even a single
+        // block into a list. Each of these blocks is merged.
+        let is_block = key.is_none_or(|key| matches!(key.kind, Type::TextMap | Type::Object));
+        let parts = match value {
+            Value::Array(list) if is_block => {
+                list.iter().enumerate().map(|(i, part)| (format!("{pointer}/{i}"), part)).collect()
             }
-        } else {
-            unknown.push(place.pointer);
+            _ => vec![(pointer, value)],
+        };
+        for (pointer, value) in parts {
+            let place = SettingPath { path: path.clone(), pointer };
+            match (key, value) {
+                (None, Value::Object(map)) => flatten(&place, map, depth + 1, found, unknown),
+                (None, Value::Null) => {}
+                _ => found.push((place, value)),
+            }
         }
     }
 }
@@ -401,7 +440,7 @@ mod tests {
         for (object, said) in [
             (json!({"foo": 1}), "1 error occurred: * invalid config key foo"),
             (json!({"ports": {"htp": 1}}), "* invalid config key ports.htp"),
-            (json!({"ports": 5}), "* invalid config key ports"),
+            (json!({"ports": 5}), "ports: expected a block, got a number"),
             (json!({"server": "yes"}), "server: expected true or false, got a string"),
             (json!({"retry_interval": "10"}), "time: missing unit in duration \"10\""),
             (json!({"retry_interval": 10}), "expected a duration such as \"10s\", got a number"),
@@ -433,7 +472,8 @@ mod tests {
         );
         assert_eq!(
             told("{\n\"Ports\": {\"htp\": 1}}").expect_err("unknown"),
-            "failed to parse a.json: 1 error occurred: * invalid config key Ports.htp (line 2)"
+            "failed to parse a.json: 1 error occurred: * invalid config key Ports.htp (line 2), did \
+             you mean \"http\"?"
         );
         assert_eq!(
             told("{\"check\": {},\n\"check\": {}}").expect("accepted"),

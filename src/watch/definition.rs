@@ -4,17 +4,19 @@ use std::time::Duration;
 
 use agent::local::definition::expected;
 use model::duration::GoDuration;
+use model::suggest::nearest_key;
 use reqwest::Url;
 use serde_json::Value;
 
 use super::spec::{Parameters, Spec, object, switch, text, texts};
+use crate::config::{LISTED_MAX, shortened};
 
 /// A watch that the agent itself runs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Definition {
     pub(crate) spec: Spec,
     pub(crate) datacenter: Option<String>,
-    /// ACL token for the watch's requests. By default, the agent's own token.
+    /// ACL token for the watch's requests. If it is `None`, the tokens of the agent are used.
     pub(crate) token: Option<String>,
     pub(crate) handler: Handler,
 }
@@ -43,6 +45,29 @@ pub(crate) struct Call {
 /// Default time limit of an HTTP handler.
 const CALL_MAX: Duration = Duration::from_secs(10);
 
+/// The keys of watches of all types.
+const KEYS: [&str; 16] = [
+    "type",
+    "datacenter",
+    "token",
+    "handler_type",
+    "handler",
+    "args",
+    "http_handler_config",
+    "key",
+    "prefix",
+    "service",
+    "tag",
+    "passingonly",
+    "state",
+    "name",
+    "filter",
+    "stale",
+];
+
+/// The keys of `http_handler_config`.
+const CALL_KEYS: [&str; 5] = ["path", "method", "header", "timeout", "tls_skip_verify"];
+
 impl Definition {
     /// Reads a watch from a configuration file. Unknown keys are errors.
     pub(crate) fn new(value: &Value) -> Result<Self, String> {
@@ -51,10 +76,26 @@ impl Definition {
         };
         let mut from = found.clone();
         from.retain(|_, value| !value.is_null());
+        let hint = suggestion(&from, &KEYS);
+        Self::read(from).map_err(|error| error + &hint)
+    }
+
+    fn read(mut from: Parameters) -> Result<Self, String> {
         let (datacenter, token) = (text(&mut from, "datacenter")?, text(&mut from, "token")?);
         let handler = handler(&mut from)?;
         Ok(Self { spec: Spec::new(from)?, datacenter, token, handler })
     }
+}
+
+/// Returns the end of an error that corrects the first mistyped key, or an empty text. A mistyped
+/// key often causes an error about a missing one.
+fn suggestion(given: &Parameters, known: &[&'static str]) -> String {
+    let mut unknown = given.keys().filter(|key| !known.contains(&key.as_str())).take(LISTED_MAX);
+    let meant = |key: &String| {
+        let meant = nearest_key(key, known.iter().copied())?;
+        Some(format!("; did you mean \"{meant}\" instead of {:?}?", shortened(key)))
+    };
+    unknown.find_map(meant).unwrap_or_default()
 }
 
 fn handler(from: &mut Parameters) -> Result<Handler, String> {
@@ -64,7 +105,10 @@ fn handler(from: &mut Parameters) -> Result<Handler, String> {
     let call = object(from, "http_handler_config")?;
     let many = "Only one watch handler allowed".to_owned();
     match (kind.as_str(), line, words.is_empty(), call) {
-        ("http", None, true, Some(call)) => Ok(Handler::Http(Call::new(call)?)),
+        ("http", None, true, Some(call)) => {
+            let hint = suggestion(&call, &CALL_KEYS);
+            Call::new(call).map(Handler::Http).map_err(|error| error + &hint)
+        }
         ("http", None, true, None) => {
             Err("Handler type 'http' requires 'http_handler_config' to be set".to_owned())
         }

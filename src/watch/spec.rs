@@ -6,6 +6,7 @@ use model::row::Status;
 use serde_json::{Map, Value, json};
 
 use crate::cli::client;
+use crate::config::LISTED_MAX;
 
 /// Parameters by name, from flags or files.
 pub(crate) type Parameters = Map<String, Value>;
@@ -109,13 +110,17 @@ impl Spec {
         if !parameters.is_empty() {
             let mut names: Vec<&str> = parameters.keys().map(String::as_str).collect();
             names.sort_unstable();
+            if names.len() > LISTED_MAX {
+                names.truncate(LISTED_MAX);
+                names.push("…");
+            }
             return Err(format!("Invalid parameters: [{}]", names.join(" ")));
         }
         Ok(Self { path, query, shape })
     }
 
     /// Returns whether this is a watch of user events.
-    pub(super) fn is_of_events(&self) -> bool {
+    pub(crate) fn is_of_events(&self) -> bool {
         self.shape == Shape::Events
     }
 
@@ -223,17 +228,23 @@ pub(super) fn texts(from: &mut Parameters, name: &str) -> Result<Vec<String>, St
     }
 }
 
-/// Removes an object and returns it. The object may be the only element of a list, because tools
-/// that convert HCL to JSON write objects this way.
+/// Removes an object and returns it. The objects of a list are merged, because HCL joins repeated
+/// blocks to a list, and tools that convert HCL to JSON put even a single block into a list.
 pub(super) fn object(from: &mut Parameters, name: &str) -> Result<Option<Parameters>, String> {
     let wrong = |other: &Value| Err(format!("{name}: {}", expected("an object", other)));
     match from.remove(name) {
         None => Ok(None),
         Some(Value::Object(found)) => Ok(Some(found)),
-        Some(Value::Array(mut list)) if list.len() == 1 => match list.remove(0) {
-            Value::Object(found) => Ok(Some(found)),
-            other => wrong(&other),
-        },
+        Some(Value::Array(list)) => {
+            let mut merged = Parameters::new();
+            for block in list {
+                match block {
+                    Value::Object(found) => merged.extend(found),
+                    other => return wrong(&other),
+                }
+            }
+            Ok(Some(merged))
+        }
         Some(other) => wrong(&other),
     }
 }

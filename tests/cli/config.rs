@@ -88,10 +88,11 @@ fn mistakes_are_explained() {
         run(&dev, &["config", "write"], &[path])
     };
     for (text, said) in [
-        ("kind = \"x\"", "Failed to decode config entry input: invalid config entry kind: x"),
+        ("kind = \"x\"", "entry: line 1: invalid config entry kind: x"),
         ("kind = ", "Failed to decode config entry input: "),
-        ("{\"kind\": \"mesh\",}", "Failed to decode config entry input: line 1: "),
-        ("kind = \"mesh\"\nfoo = 1", "invalid config key \"foo\""),
+        ("{\"kind\": \"mesh\",}", "entry: line 1: there is a comma"),
+        ("kind = \"mesh\"\nfoo = 1", "line 2: 1 error occurred: * invalid config key \"foo\""),
+        ("kind = \"service-splitter\"\nname = \"web\"\nsplits = []", "entry: line 3"),
         (
             "kind = \"service-splitter\"\nname = \"web\"",
             "Error writing config entry service-splitter/web: Unexpected response code: 500 (no \

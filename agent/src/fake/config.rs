@@ -34,6 +34,7 @@ pub(crate) fn config() -> Config {
         dns_https: Vec::new(),
         grpc_port: None,
         sidecar_ports: None,
+        connect_enabled: true,
         data_dir: None,
         bootstrap: true,
         bootstrap_expect: 0,

@@ -86,6 +86,15 @@ pub(super) fn server(tree: &Tree, node: &NodeSettings) -> Result<AclConfig, Stri
     })
 }
 
+/// Warns if `default_policy` denies requests, but nothing says whether access control is enabled.
+pub(super) fn warn_not_enabled(tree: &Tree, warnings: &mut Vec<String>) {
+    if tree.text("acl.default_policy") == Some("deny") && tree.bool("acl.enabled").is_none() {
+        let text = "acl.default_policy \"deny\" has no effect, and all requests are allowed; set \
+                    acl.enabled = true";
+        warnings.push(tree.locate(text.to_owned()));
+    }
+}
+
 /// Warns if other machines can use the HTTP API without a token.
 pub(super) fn warn_open(settings: &AclSettings, http: &[HttpListen], warnings: &mut Vec<String>) {
     let open = http.iter().find_map(|listen| match listen {

@@ -124,7 +124,8 @@ fn dns_listeners(addresses: &[String], port: Option<u16>) -> Result<Vec<SocketAd
         .map(|address| {
             if address.starts_with("unix://") {
                 return Err(format!(
-                    "addresses.dns: {address}: DNS cannot listen on a socket file"
+                    "addresses.dns: {address}: DNS cannot listen on a socket file; without \
+                     this setting, it uses client_addr"
                 ));
             }
             Ok(SocketAddr::new(ip(address)?, port))
@@ -141,6 +142,7 @@ fn ip(text: &str) -> Result<IpAddr, String> {
 /// Removes the WAN pool if another listener uses the pool's port and no setting asks for the pool.
 /// Earlier releases did not open that port, so it may be in use for another purpose.
 pub(super) fn check_collisions(
+    tree: &Tree,
     agent: &mut agent::Config,
     server: Option<&server::Config>,
     warnings: &mut Vec<String>,
@@ -176,11 +178,32 @@ pub(super) fn check_collisions(
     for (i, (first, one)) in listeners.iter().enumerate() {
         for (second, other) in listeners.iter().skip(i + 1) {
             if collide(*one, *other) {
-                return Err(format!("{second} address {other} already configured for {first}"));
+                let error = format!("{second} address {other} already configured for {first}");
+                return Err(tree.locate_at(&colliding_settings(tree, [*second, *first]), error));
             }
         }
     }
     Ok(())
+}
+
+/// Returns the settings that make two listeners collide: their ports, or the addresses of the
+/// listener if it collides with itself.
+fn colliding_settings(tree: &Tree, listeners: [&str; 2]) -> Vec<&'static str> {
+    let [(one, address), (other, _)] = listeners.map(|listener| match listener {
+        "HTTP" => ("ports.http", "addresses.http"),
+        "HTTPS" => ("ports.https", "addresses.https"),
+        "DNS" => ("ports.dns", "addresses.dns"),
+        "DNS over TLS" => ("ports.dns_tls", "addresses.dns"),
+        "DNS over HTTPS" => ("ports.dns_https", "addresses.dns"),
+        "RPC" => ("ports.server", "bind_addr"),
+        "Serf WAN" => ("ports.serf_wan", "serf_wan"),
+        _ => ("ports.serf_lan", "serf_lan"),
+    });
+    match (one == other, tree.filled(address)) {
+        (false, _) => vec![one, other],
+        (true, Some(_)) => vec![address],
+        (true, None) => vec!["client_addr"],
+    }
 }
 
 /// Returns whether two listeners cannot be open at the same time.

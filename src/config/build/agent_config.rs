@@ -8,10 +8,10 @@ use agent::config::{Join, Reloadable, TlsListeners};
 use server::Bootstrap;
 
 use super::node::{self, NodeSettings};
-use super::{Machine, access, acl, dns, gossip, reload, tls, ui, wan};
+use super::{Machine, access, acl, connect, dns, gossip, reload, tls, ui, wan};
 use crate::config::interface::Interface;
 use crate::config::tree::Tree;
-use crate::config::{address, definitions};
+use crate::config::{LISTED_MAX, address, definitions};
 
 /// Default size limit of the head of an HTTP request, in bytes.
 const HTTP_HEADER_BYTES: usize = 1 << 20;
@@ -42,6 +42,7 @@ pub(super) fn read(
     let scripts = Scripts::read(tree, warnings);
     check_definitions(tree, node, &reloadable, scripts, warnings)?;
     let acl = acl::read(tree)?;
+    acl::warn_not_enabled(tree, warnings);
     acl::warn_open(&acl, &addresses.http, warnings);
     Ok(agent::Config {
         node_id: node::UNKNOWN_ID,
@@ -66,6 +67,7 @@ pub(super) fn read(
         dns_https: addresses.dns_https.clone(),
         grpc_port: ports.grpc,
         sidecar_ports: ports.sidecars.clone(),
+        connect_enabled: connect::is_enabled(tree),
         data_dir: node.data_dir.clone(),
         bootstrap: role.bootstrap == Bootstrap::Alone,
         bootstrap_expect: match role.bootstrap {
@@ -86,7 +88,8 @@ pub(super) fn read(
         rpc_hold_timeout: limits.rpc_hold_timeout,
         kv_value_bytes_max: limits.kv_value_bytes,
         txn_body_bytes_max: limits.txn_body_bytes,
-        http_max_header_bytes: http_header_bytes(tree)?,
+        http_max_header_bytes: tree
+            .positive_or_default("http_config.max_header_bytes", HTTP_HEADER_BYTES)?,
         http_access: access::read(tree, machine.open_files)?,
         rpc_handshake_timeout: limits.rpc_handshake_timeout,
         discovery_max_stale: tree.seconds("discovery_max_stale", 0),
@@ -186,45 +189,60 @@ fn gossip_security(
 /// Reads the settings for joining a pool. Their names end with `suffix`, which is empty for the LAN
 /// pool and `_wan` for the WAN pool.
 ///
-/// An entry that can never be joined causes a warning. If all entries are like this, it is an
-/// error.
+/// An entry that can never be joined causes a warning. It is an error if this leaves nothing to
+/// join, neither in this pool nor in the LAN pool.
 pub(super) fn join(
     tree: &Tree,
     suffix: &str,
     interfaces: &[Interface],
     warnings: &mut Vec<String>,
 ) -> Result<Join, String> {
-    let (mut addresses, mut unusable) = (Vec::new(), Vec::new());
-    for path in ["retry_join", "start_join"].map(|path| format!("{path}{suffix}")) {
-        for entry in address::members(&path, &tree.texts(&path), interfaces)? {
-            match ::gossip::check_join_entry(&entry) {
-                Ok(()) => addresses.push(entry),
-                Err(why) => unusable.push(format!("{path}: {why}")),
-            }
-        }
-    }
+    let (addresses, mut unusable) = join_entries(tree, suffix, interfaces)?;
     if addresses.is_empty()
+        && join_entries(tree, "", interfaces)?.0.is_empty()
         && let Some(why) = unusable.pop()
     {
         return Err(why);
     }
-    warnings.extend(unusable.iter().map(|why| format!("{why}; this entry is ignored")));
+    let more = unusable.len().saturating_sub(LISTED_MAX);
+    for why in unusable.into_iter().take(LISTED_MAX) {
+        warnings.push(format!("{}; this entry is ignored", tree.locate(why)));
+    }
+    if more > 0 {
+        warnings.push(format!("{more} more entries of retry_join{suffix} are ignored"));
+    }
     let (interval, max) = (format!("retry_interval{suffix}"), format!("retry_max{suffix}"));
     Ok(Join {
         addresses,
         interval: at_least(tree, &interval, 30, RETRY_INTERVAL_MIN, warnings),
-        attempts_max: u32::try_from(tree.int(&max).unwrap_or(0))
-            .map_err(|_| format!("{max} must be 0 (no limit) or more"))?,
+        // As in Consul, a negative number means no limit, like 0.
+        attempts_max: u32::try_from(tree.int(&max).unwrap_or(0).max(0)).unwrap_or(u32::MAX),
     })
 }
 
-/// Reads the size limit of the head of an HTTP request. As in Consul, 0 means the default.
-fn http_header_bytes(tree: &Tree) -> Result<usize, String> {
-    const SETTING: &str = "http_config.max_header_bytes";
-    match tree.int(SETTING) {
-        Some(0) => Ok(HTTP_HEADER_BYTES),
-        _ => tree.positive(SETTING, HTTP_HEADER_BYTES),
+/// Returns the usable entries for joining a pool, and the errors of all others.
+fn join_entries(
+    tree: &Tree,
+    suffix: &str,
+    interfaces: &[Interface],
+) -> Result<(Vec<String>, Vec<String>), String> {
+    let (mut usable, mut errors) = (Vec::new(), Vec::new());
+    for path in ["retry_join", "start_join"].map(|path| format!("{path}{suffix}")) {
+        let mut texts = Vec::new();
+        for text in tree.texts(&path) {
+            // Separate a provider from the addresses that precede it in the same string.
+            let start = text.find("provider=").filter(|at| !text[..*at].contains(['=', '{']));
+            let (addresses, rest) = text.split_at(start.unwrap_or(0));
+            texts.extend([addresses, rest].map(str::to_owned));
+        }
+        for entry in address::members(&path, &texts, interfaces)? {
+            match ::gossip::check_join_entry(&entry) {
+                Ok(()) => usable.push(entry),
+                Err(why) => errors.push(format!("{path}: {why}")),
+            }
+        }
     }
+    Ok((usable, errors))
 }
 
 /// Reads a duration. If it is below the minimum, returns the minimum and adds a warning. `default`

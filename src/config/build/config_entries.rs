@@ -1,11 +1,10 @@
 //! `config_entries`: config entries that the leader of the primary datacenter creates.
 
-use std::fmt::Display;
-
-use model::config_entry::{ConfigEntry, ConfigKind};
+use model::config_entry::ConfigKind;
 use model::row::ConfigEntryV1;
 
 use crate::config::block::Block;
+use crate::config::entry::decode;
 use crate::config::tree::Tree;
 
 /// Reads and checks `config_entries.bootstrap`.
@@ -22,17 +21,12 @@ pub(crate) fn read(tree: &Tree, warnings: &mut Vec<String>) -> Result<Vec<Config
 }
 
 fn entry(block: &Block) -> Result<ConfigEntryV1, String> {
-    // Join the lines of the error, because errors about unknown keys have several.
-    let failed = |error: &dyn Display| {
-        let error = error.to_string();
-        let words: Vec<&str> = error.split_whitespace().collect();
-        format!("{}: {}", block.origin(), words.join(" "))
-    };
-    let entry = ConfigEntry::decode(block.value()).map_err(|error| failed(&error))?;
+    let entry = decode(block)?;
     if entry.kind() == ConfigKind::BoundApiGateway {
-        return Err(failed(&"this kind is only writeable by controller"));
+        return Err(block.explain("Kind", "this kind is only writeable by controller"));
     }
-    entry.checked().and_then(|entry| entry.to_row()).map_err(|error| failed(&error))
+    let row = entry.checked().and_then(|entry| entry.to_row());
+    row.map_err(|error| block.explain(&error.0, &error.0))
 }
 
 #[cfg(test)]

@@ -18,10 +18,13 @@ pub(crate) fn read(tree: &Tree, warnings: &mut Vec<String>) -> Result<Option<Con
                 .push(format!("connect.ca_config.{name} is not supported yet and has no effect"));
         }
     }
-    // As in Consul, `auto_encrypt.allow_tls` enables the authority too, because the authority signs
-    // the certificates of agents.
-    let enabled = tree.bool("connect.enabled").unwrap_or(true);
-    Ok((enabled || tree.is_on("auto_encrypt.allow_tls")).then_some(connect))
+    Ok(is_enabled(tree).then_some(connect))
+}
+
+/// Returns whether the authority is enabled. As in Consul, `auto_encrypt.allow_tls` enables it too,
+/// because the authority signs the certificates of agents.
+pub(super) fn is_enabled(tree: &Tree) -> bool {
+    tree.bool("connect.enabled").unwrap_or(true) || tree.is_on("auto_encrypt.allow_tls")
 }
 
 #[cfg(test)]

@@ -1,7 +1,8 @@
 //! DNS: domains, `dns_config`, recursors, and the certificate for DNS over TLS and HTTPS.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
+use std::io;
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
 use std::time::Duration;
 
 use agent::config::{DnsSettings, RecursorStrategy};
@@ -65,7 +66,7 @@ fn normalized(setting: &str, text: &str) -> Result<String, String> {
 }
 
 /// Reads the settings that can change while the agent runs.
-pub(super) fn read(tree: &Tree) -> Result<DnsSettings, String> {
+pub(super) fn read(tree: &Tree, warnings: &mut Vec<String>) -> Result<DnsSettings, String> {
     let default = DnsSettings::default();
     let bool = |path: &str, default: bool| tree.bool(path).unwrap_or(default);
     let duration = |path: &str, default: Duration| tree.duration(path).unwrap_or(default);
@@ -98,7 +99,7 @@ pub(super) fn read(tree: &Tree) -> Result<DnsSettings, String> {
             seconds("dns_config.soa.expire", default.soa.2)?,
             seconds("dns_config.soa.min_ttl", default.soa.3)?,
         ),
-        recursors: recursors(tree)?,
+        recursors: recursors(tree, look_up, warnings)?,
         recursor_strategy: match tree.filled("dns_config.recursor_strategy") {
             None | Some("sequential") => RecursorStrategy::Sequential,
             Some("random") => RecursorStrategy::Random,
@@ -116,8 +117,58 @@ pub(super) fn read(tree: &Tree) -> Result<DnsSettings, String> {
     })
 }
 
-/// Reads `recursors`: IP addresses, each with an optional port, and templates.
-fn recursors(tree: &Tree) -> Result<Vec<SocketAddr>, String> {
+/// An entry of `recursors`.
+#[derive(PartialEq)]
+enum Recursor {
+    Address(SocketAddr),
+    Host(String, u16),
+}
+
+/// Reads `recursors`: IP addresses and host names, each with an optional port, and templates.
+///
+/// A name that cannot be resolved is left out with a warning, so that an outage of DNS does not
+/// prevent the start.
+fn recursors(
+    tree: &Tree,
+    look_up: impl Fn(&str, u16) -> io::Result<Vec<SocketAddr>>,
+    warnings: &mut Vec<String>,
+) -> Result<Vec<SocketAddr>, String> {
+    let mut found = Vec::new();
+    for recursor in recursor_entries(tree)? {
+        let address = match recursor {
+            Recursor::Address(address) => address,
+            Recursor::Host(host, port) => {
+                // As in Consul, a name stands for one address, preferably of IPv4.
+                let first = look_up(&host, port).and_then(|all| {
+                    let usable = all.into_iter().filter(|one| !one.ip().is_unspecified());
+                    usable.min_by_key(SocketAddr::is_ipv6).ok_or(io::ErrorKind::NotFound.into())
+                });
+                match first {
+                    Ok(address) => address,
+                    Err(error) => {
+                        warnings.push(tree.locate(format!(
+                            "recursors: \"{host}\" is left out until the next reload, because it \
+                             cannot be resolved: {error}"
+                        )));
+                        continue;
+                    }
+                }
+            }
+        };
+        if !found.contains(&address) {
+            found.push(address);
+        }
+    }
+    Ok(found)
+}
+
+/// Resolves a host name with the resolver of the system. Blocks the thread.
+fn look_up(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+    (host, port).to_socket_addrs().map(Iterator::collect)
+}
+
+/// Returns the different entries of `recursors`.
+fn recursor_entries(tree: &Tree) -> Result<Vec<Recursor>, String> {
     let mut found = Vec::new();
     for text in tree.texts("recursors") {
         let expanded = if text.contains("{{") {
@@ -126,31 +177,41 @@ fn recursors(tree: &Tree) -> Result<Vec<SocketAddr>, String> {
         } else {
             text
         };
-        for recursor in address::words(&expanded) {
-            let recursor = recursor_address(&recursor)?;
-            if !found.contains(&recursor) {
-                found.push(recursor);
+        for word in address::words(&expanded) {
+            let recursor = parse_recursor(&word)?;
+            if found.contains(&recursor) {
+                continue;
             }
+            if found.len() == RECURSORS_MAX {
+                return Err(format!(
+                    "recursors: \"{word}\" is one too many; at most {RECURSORS_MAX} are allowed"
+                ));
+            }
+            found.push(recursor);
         }
-    }
-    if found.len() > RECURSORS_MAX {
-        return Err(format!("recursors: {} are more than {RECURSORS_MAX}", found.len()));
     }
     Ok(found)
 }
 
-fn recursor_address(text: &str) -> Result<SocketAddr, String> {
+fn parse_recursor(text: &str) -> Result<Recursor, String> {
     let bare = text.strip_prefix('[').and_then(|text| text.strip_suffix(']')).unwrap_or(text);
-    let address = match bare.parse::<IpAddr>() {
-        Ok(ip) => SocketAddr::new(ip, DNS_PORT),
-        Err(_) => text.parse().map_err(|_| {
-            format!("recursors: \"{text}\" is not an IP address, or one with a port")
-        })?,
-    };
-    if address.ip().is_unspecified() || address.port() == 0 {
-        return Err(format!("recursors: \"{text}\" is not the address of a DNS server"));
+    let address = bare.parse::<IpAddr>().map(|ip| SocketAddr::new(ip, DNS_PORT));
+    if let Ok(address) = address.or_else(|_| text.parse()) {
+        if address.ip().is_unspecified() || address.port() == 0 {
+            return Err(format!("recursors: \"{text}\" is not the address of a DNS server"));
+        }
+        return Ok(Recursor::Address(address));
     }
-    Ok(address)
+    let (host, port) = match text.split_once(':') {
+        Some((host, port)) => (host, port.parse().ok().filter(|port| *port > 0)),
+        None => (text, Some(DNS_PORT)),
+    };
+    // Without a letter, the text is a mistyped IP address.
+    let is_name = host.contains(|c: char| c.is_ascii_alphabetic())
+        && host.bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'_' | b'.'));
+    port.filter(|_| is_name).map(|port| Recursor::Host(host.to_owned(), port)).ok_or_else(|| {
+        format!("recursors: \"{text}\" is not an IP address or a host name, with an optional port")
+    })
 }
 
 /// Reads `tls.dns`. The certificate is required if a port for DNS over TLS or HTTPS is set.
@@ -191,7 +252,7 @@ mod tests {
     fn settings(object: &Value) -> Result<DnsSettings, String> {
         let mut tree = Tree::default();
         tree.merge_object("test", object)?;
-        read(&tree)
+        read(&tree, &mut Vec::new())
     }
 
     #[test]
@@ -225,14 +286,38 @@ mod tests {
             "[2001:db8::2]:53",
         ];
         assert_eq!(found, wanted);
-        for text in
-            ["192.0.2.1::53", "0.0.0.0", "[::]:53", "unix:///dns", "dns.example.com", "192.0.2.1:0"]
-        {
+        for text in [
+            "192.0.2.1::53",
+            "0.0.0.0",
+            "[::]:53",
+            "unix:///dns",
+            "192.0.2.999",
+            "192.0.2.1:0",
+            "a:0",
+        ] {
             let error = settings(&json!({"recursors": [text]})).expect_err("refused");
             assert!(error.contains(text), "{error}");
         }
         let many: Vec<String> = (0..17).map(|i| format!("192.0.2.{i}")).collect();
         assert!(settings(&json!({"recursors": many})).is_err());
+    }
+
+    #[test]
+    fn recursors_may_be_host_names() {
+        let mut tree = Tree::default();
+        let texts = json!({"recursors": ["a.example", "gone.example", "b.example:5353"]});
+        tree.merge_object("a.json", &texts).expect("valid");
+        let look_up = |host: &str, port: u16| match host {
+            "a.example" => Ok(vec![([1; 16], port).into(), ([192, 0, 2, 1], port).into()]),
+            "b.example" => Ok(vec![([192, 0, 2, 2], port).into()]),
+            _ => Err(io::ErrorKind::NotFound.into()),
+        };
+        let mut warnings = Vec::new();
+        let found = recursors(&tree, look_up, &mut warnings).expect("valid");
+        let found: Vec<String> = found.iter().map(ToString::to_string).collect();
+        assert_eq!(found, ["192.0.2.1:53", "192.0.2.2:5353"]);
+        let said = "a.json: recursors: \"gone.example\" is left out";
+        assert!(matches!(&warnings[..], [one] if one.starts_with(said)), "{warnings:?}");
     }
 
     #[test]

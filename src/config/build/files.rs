@@ -34,15 +34,21 @@ pub(super) fn check<'a>(
     }
     for listener in listeners {
         let HttpListen::Unix(path) = listener else { continue };
-        let shown = path.display();
+        let shown = path.display().to_string();
+        let located = |error: String| {
+            let mut settings = vec!["addresses.http", "addresses.https", "client_addr"];
+            settings.retain(|setting| tree.text(setting).is_some_and(|text| text.contains(&shown)));
+            tree.locate_at(&settings, error)
+        };
         if path.as_os_str().len() > SOCKET_PATH_MAX {
-            return Err(format!(
+            return Err(located(format!(
                 "the path of the socket unix://{shown} has more than {SOCKET_PATH_MAX} bytes"
-            ));
+            )));
         }
         if !is_in_new(path) {
-            in_directory(path)
-                .map_err(|why| format!("cannot create the socket unix://{shown}: {why}"))?;
+            in_directory(path).map_err(|why| {
+                located(format!("cannot create the socket unix://{shown}: {why}"))
+            })?;
         }
     }
     Ok(())

@@ -74,13 +74,19 @@ impl Limits {
 }
 
 /// Reads the limit of HTTP connections per client address.
-pub(super) fn http_conns_per_client(tree: &Tree) -> Result<usize, String> {
-    tree.positive("limits.http_max_conns_per_client", HTTP_CONNS_PER_CLIENT)
+pub(super) fn http_conns_per_client(tree: &Tree) -> usize {
+    connections(tree, "limits.http_max_conns_per_client", HTTP_CONNS_PER_CLIENT)
+}
+
+/// Reads a limit of connections. As in Consul, 0 and negative numbers mean that there is no limit.
+fn connections(tree: &Tree, path: &str, default: usize) -> usize {
+    let Some(given) = tree.int(path) else { return default };
+    usize::try_from(given).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX)
 }
 
 /// Reads the limits for the requests that the agent sends to servers for its clients.
 pub(super) fn rpc(tree: &Tree) -> Result<RpcLimits, String> {
-    let burst = tree.positive("limits.rpc_max_burst", 1_000)? as f64;
+    let burst = tree.positive_or_default("limits.rpc_max_burst", 1_000)? as f64;
     let rate = rate(tree, "limits.rpc_rate").map(|per_second| Rate { per_second, burst });
     Ok(RpcLimits { rate, timeout: tree.seconds("limits.rpc_client_timeout", 60) })
 }
@@ -104,7 +110,7 @@ fn clients(tree: &Tree) -> Result<ClientLimitSettings, String> {
         let burst = (per_second * REQUEST_BURST_SECONDS).max(per_second.min(1.0).ceil());
         Some(Rate { per_second, burst })
     };
-    let connections_per_address = tree.positive("limits.rpc_max_conns_per_client", 100)?;
+    let connections_per_address = connections(tree, "limits.rpc_max_conns_per_client", 100);
     Ok(ClientLimitSettings {
         mode,
         reads: limit("limits.request_limits.read_rate"),

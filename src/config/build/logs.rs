@@ -27,8 +27,9 @@ pub(super) fn outputs(tree: &Tree) -> Result<OutputSettings, String> {
         ..file
     });
     let name = tree.filled("syslog_facility").unwrap_or("LOCAL0");
-    let facility =
-        Facility::by_name(name).ok_or_else(|| format!("invalid syslog facility: {name}"))?;
+    let facility = Facility::by_name(name).ok_or_else(|| {
+        tree.locate_at(&["syslog_facility"], format!("invalid syslog facility: {name}"))
+    })?;
     Ok(OutputSettings { file, syslog: tree.is_on("enable_syslog").then_some(facility) })
 }
 
@@ -66,6 +67,6 @@ mod tests {
     #[test]
     fn unknown_facility_is_refused() {
         let error = read(&json!({"syslog_facility": "LOCAL9"})).expect_err("a mistake");
-        assert_eq!(error, "invalid syslog facility: LOCAL9");
+        assert_eq!(error, "a.json: invalid syslog facility: LOCAL9");
     }
 }

@@ -88,6 +88,12 @@ pub(crate) struct Machine {
 }
 
 impl Machine {
+    /// Returns a machine without network interfaces, whose name is `host`.
+    #[cfg(test)]
+    pub(super) fn fake() -> Self {
+        Self { host_name: "host".to_owned(), interfaces: Vec::new(), open_files: 1_000 }
+    }
+
     /// Reads the properties from the operating system.
     pub(crate) fn here() -> Result<Self, String> {
         Ok(Self {
@@ -163,7 +169,19 @@ impl Settings {
 /// Checks the settings and applies defaults. The function `node_id` receives the configured id, if
 /// there is one, and returns the node's id. It is called after all checks, because it locks the
 /// data directory and may write to it.
+///
+/// An error that names a setting by its full path gets the file and line of this setting here.
+/// Errors without such a name use [`Tree::locate_at`].
 pub(crate) fn build(
+    tree: &Tree,
+    dev: bool,
+    machine: &Machine,
+    node_id: impl FnOnce(Option<&str>) -> Result<NodeId, String>,
+) -> Result<Settings, String> {
+    read(tree, dev, machine, node_id).map_err(|error| tree.locate(error))
+}
+
+fn read(
     tree: &Tree,
     dev: bool,
     machine: &Machine,
@@ -174,11 +192,14 @@ pub(crate) fn build(
     let mut agent = agent_config::read(tree, &node, machine, &mut warnings)?;
     let mut server = server_config::read(tree, &node, &mut warnings)?;
     let watches = watches(tree)?;
-    if !watches.is_empty() && agent.http.is_empty() && agent.tls.https.is_empty() {
+    if let Some(first) = tree.blocks("watches").first()
+        && agent.http.is_empty()
+        && agent.tls.https.is_empty()
+    {
         let text = "watches need the agent's HTTP API; set ports.http or ports.https to a port";
-        return Err(text.to_owned());
+        return Err(format!("{}: {text}", first.origin()));
     }
-    addresses::check_collisions(&mut agent, server.as_ref(), &mut warnings)?;
+    addresses::check_collisions(tree, &mut agent, server.as_ref(), &mut warnings)?;
     let auto_encrypt = auto_encrypt::read(tree, node.role.server, &mut warnings)?;
     let (rpc_tls_sender, rpc_tls) = watch::channel(Arc::new(tls::rpc(tree, &mut warnings)?));
     tls::warn_of_expiry(&rpc_tls.borrow(), &agent.reloadable, &mut warnings);

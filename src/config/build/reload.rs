@@ -21,17 +21,18 @@ pub(super) fn reloadable(
     let (services, checks) = definitions::all(tree, warnings)?;
     let node_meta = tree.text_map("node_meta");
     let pairs = node_meta.iter().map(|(key, value)| (key.as_str(), value.as_str()));
-    metadata::validate(pairs, metadata::Reserved::Refused)?;
+    metadata::validate(pairs, metadata::Reserved::Refused)
+        .map_err(|error| tree.locate_at(&["node_meta"], error))?;
     Ok(Reloadable {
         log_level: log_level(tree)?,
         services,
         checks,
         node_meta,
         discard_check_output: tree.is_on("discard_check_output"),
-        dns: dns::read(tree)?,
+        dns: dns::read(tree, warnings)?,
         protection_threshold: node.tunables.protection_threshold(),
         http_response_headers: tree.text_map("http_config.response_headers"),
-        http_max_conns_per_client: limits::http_conns_per_client(tree)?,
+        http_max_conns_per_client: limits::http_conns_per_client(tree),
         rpc_limits: limits::rpc(tree)?,
         gossip_lan: pace::read(tree, "gossip_lan", Profile::Lan, warnings)?,
         gossip_wan: pace::read(tree, "gossip_wan", Profile::Wan, warnings)?,
@@ -45,7 +46,7 @@ pub(super) fn reloadable(
 }
 
 fn log_level(tree: &Tree) -> Result<String, String> {
-    let level = tree.text("log_level").unwrap_or("info").to_lowercase();
+    let level = tree.filled("log_level").unwrap_or("info").to_lowercase();
     match level.as_str() {
         "err" => Ok("error".to_owned()),
         "trace" | "debug" | "info" | "warn" | "error" => Ok(level),
@@ -58,7 +59,7 @@ fn log_level(tree: &Tree) -> Result<String, String> {
 /// Reads the watches that the agent itself runs. A reload replaces them too.
 pub(super) fn watches(tree: &Tree) -> Result<Vec<Definition>, String> {
     let parse = |block: &Block| {
-        Definition::new(block.value()).map_err(|error| format!("{}: {error}", block.origin()))
+        Definition::new(block.value()).map_err(|error| block.explain(&error, &error))
     };
     tree.blocks("watches").iter().map(parse).collect()
 }

@@ -17,8 +17,9 @@ pub(crate) struct Tunables {
 
 impl Tunables {
     pub(super) fn read(tree: &Tree) -> Result<Self, String> {
-        let number =
-            |path, default| Ok::<_, String>(Tunable::new(tree.positive(path, default)? as u64));
+        let number = |path, default| {
+            Ok::<_, String>(Tunable::new(tree.positive_or_default(path, default)? as u64))
+        };
         Ok(Self {
             raft_snapshot_threshold: number("raft_snapshot_threshold", 50_000)?,
             raft_trailing_logs: number("raft_trailing_logs", 20_000)?,

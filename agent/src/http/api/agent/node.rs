@@ -63,6 +63,14 @@ async fn myself(local: Arc<Local>, call: Call) -> Result<ApiResponse, ApiError> 
             fields.number("ServerPort", config.server_port);
             listeners(fields, "HTTP", &config.http);
             listeners(fields, "HTTPS", &config.tls.https);
+            fields.number("DNSPort", config.dns.first().map_or(-1, |dns| i32::from(dns.port())));
+            let dns = config.dns.iter();
+            let dns = dns.flat_map(|dns| [format!("tcp://{dns}"), format!("udp://{dns}")]);
+            fields.name("DNSAddrs").texts(dns);
+            // Nothing listens for gRPC, even if `ports.grpc` is set.
+            listeners(fields, "GRPC", &[]);
+            listeners(fields, "GRPCTLS", &[]);
+            fields.bool("ConnectEnabled", config.connect_enabled);
             fields.bool("EnableScriptChecks", config.enable_script_checks);
             // Consul's `debug` command needs the next two fields.
             fields.bool("EnableDebug", false);

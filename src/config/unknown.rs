@@ -1,0 +1,58 @@
+//! Describes the keys of a file that are no settings.
+
+use model::suggest::nearest_key;
+
+use super::block::{SettingsSource, dotted};
+use super::keys;
+use super::{LISTED_MAX, shortened};
+
+/// A key that is no setting.
+#[derive(Debug)]
+pub(super) struct UnknownSetting<'a> {
+    /// Dotted path of the block that contains the key. Empty at the top level.
+    pub(super) group: String,
+    /// The key as it is written.
+    pub(super) name: &'a str,
+    /// JSON pointer to the key.
+    pub(super) pointer: String,
+}
+
+impl UnknownSetting<'_> {
+    /// Returns the error for this key, with its line and the setting that was probably meant.
+    pub(super) fn describe(&self, source: &SettingsSource) -> String {
+        let line = source.line(&self.pointer).map(|line| format!(" (line {line})"));
+        let meant = self.meant().map(|meant| format!(", did you mean \"{meant}\"?"));
+        format!(
+            "invalid config key {}{}{}",
+            shortened(&dotted(&self.pointer)),
+            line.unwrap_or_default(),
+            meant.unwrap_or_default()
+        )
+    }
+
+    /// Returns a similar key of the same block. If there is none, the key may belong to another
+    /// block: returns the path of the only setting that has this name.
+    fn meant(&self) -> Option<&'static str> {
+        let siblings = keys::current_paths().filter_map(|path| match self.group.as_str() {
+            "" => path.split('.').next(),
+            group => path.strip_prefix(group)?.strip_prefix('.')?.split('.').next(),
+        });
+        nearest_key(self.name, siblings).or_else(|| {
+            let mut elsewhere = keys::current_paths().filter(|path| {
+                path.rsplit('.').next().is_some_and(|last| last.eq_ignore_ascii_case(self.name))
+            });
+            elsewhere.next().filter(|_| elsewhere.next().is_none())
+        })
+    }
+}
+
+/// Joins errors in Consul's form, on one line. Lists only the first [`LISTED_MAX`] of them.
+pub(super) fn error_list(errors: impl ExactSizeIterator<Item = String>) -> String {
+    let count = errors.len();
+    let mut listed: Vec<String> = errors.take(LISTED_MAX).map(|text| format!("* {text}")).collect();
+    if count > LISTED_MAX {
+        listed.push(format!("and {} more", count - LISTED_MAX));
+    }
+    let noun = if count == 1 { "error" } else { "errors" };
+    format!("{count} {noun} occurred: {}", listed.join("; "))
+}
