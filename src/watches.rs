@@ -30,6 +30,9 @@ const GRACE: Duration = Duration::from_secs(2);
 const OUTPUT_BYTES_MAX: usize = 4 << 10;
 /// Maximum size of a response, in bytes.
 const ANSWER_BYTES_MAX: usize = 256 << 20;
+/// Wait of a blocking query for events if the watch has two tokens. The query does not end for an
+/// event that only the second token may read, so it must end by itself.
+const EVENT_WAIT: Duration = Duration::from_secs(1);
 
 /// All watches of the current settings.
 pub(crate) struct Watches {
@@ -155,6 +158,16 @@ struct WatchTask {
     stop: Tasks,
 }
 
+/// The agent's response to a request of a watch.
+struct WatchResponse {
+    status: u16,
+    /// 0 if the response has no index.
+    index: u64,
+    /// Whether data is missing because the token may not read it.
+    is_filtered: bool,
+    body: Vec<u8>,
+}
+
 impl WatchTask {
     async fn run(&self) {
         let mut plan = Plan::new(&self.definition.spec);
@@ -204,11 +217,58 @@ impl WatchTask {
         }
     }
 
+    /// Returns the token for the watch's requests, and another one to use if it is refused.
+    fn tokens(&self) -> (Name, Option<Name>) {
+        if let Some(token) = &self.definition.token {
+            return (token.as_str().into(), None);
+        }
+        let tokens = self.agent.tokens.borrow();
+        let (default, agent) = (&tokens.default.0, &tokens.for_agent().0);
+        match default.is_empty() || default == agent {
+            true => (Name::clone(agent), None),
+            false => (Name::clone(default), Some(Name::clone(agent))),
+        }
+    }
+
+    /// Reads the data. With an index, waits until the data has another one.
+    ///
+    /// A token counts as refused after status 403, and if all of the data is hidden from it. Lists
+    /// are refused only in the second way.
     async fn look(&self, index: Option<u64>) -> Result<(u64, Value), WatchError> {
+        let spec = &self.definition.spec;
+        let data = |found: WatchResponse| spec.answered(found.status, found.index, &found.body);
+        let (token, fallback) = self.tokens();
+        let Some(fallback) = fallback else { return data(self.get(&token, index, WAIT).await?) };
+        let wait = if spec.is_of_events() { EVENT_WAIT } else { WAIT };
+        let response = self.get(&token, index, wait).await?;
+        if response.status == 403 {
+            return data(self.get(&fallback, index, WAIT).await?);
+        }
+        let is_filtered = response.is_filtered;
+        let (first_index, first) = data(response)?;
+        if !is_filtered || !is_empty(&first) {
+            return Ok((first_index, first));
+        }
+        let response = self.get(&fallback, None, WAIT).await?;
+        if response.status == 403 {
+            return Ok((first_index, first));
+        }
+        let (second_index, second) = data(response)?;
+        // Continue at the older index, so that a change between both requests is not missed. The
+        // indexes of events have no order.
+        Ok((if spec.is_of_events() { second_index } else { first_index }, second))
+    }
+
+    async fn get(
+        &self,
+        token: &str,
+        index: Option<u64>,
+        wait: Duration,
+    ) -> Result<WatchResponse, WatchError> {
         let spec = &self.definition.spec;
         let mut query = spec.query.clone();
         if let Some(index) = index {
-            query.extend([("index", index.to_string()), ("wait", format!("{}s", WAIT.as_secs()))]);
+            query.extend([("index", index.to_string()), ("wait", format!("{}s", wait.as_secs()))]);
         }
         query.extend(self.definition.datacenter.clone().map(|name| ("dc", name)));
         let query: Vec<String> =
@@ -216,8 +276,6 @@ impl WatchTask {
         let url = format!("{}{}?{}", self.agent.base, spec.path, query.join("&"));
         let client = rt::lock(&self.agent.client).clone();
         let mut request = client.get(url).timeout(ANSWER_MAX);
-        let own = Name::clone(&self.agent.tokens.borrow().for_agent().0);
-        let token = self.definition.token.as_deref().unwrap_or(&own);
         if !token.is_empty() {
             request = request.header("X-Consul-Token", token);
         }
@@ -226,6 +284,7 @@ impl WatchTask {
         let header = response.headers().get("X-Consul-Index");
         let index = header.and_then(|value| value.to_str().ok()?.parse().ok()).unwrap_or(0);
         let status = response.status().as_u16();
+        let is_filtered = response.headers().contains_key("X-Consul-Results-Filtered-By-ACLs");
         let mut body = Vec::new();
         while let Some(part) = response.chunk().await.map_err(for_now)? {
             if body.len() + part.len() > ANSWER_BYTES_MAX {
@@ -234,7 +293,16 @@ impl WatchTask {
             }
             body.extend_from_slice(&part);
         }
-        spec.answered(status, index, &body)
+        Ok(WatchResponse { status, index, is_filtered, body })
+    }
+}
+
+/// Returns whether the data of a watch contains nothing.
+fn is_empty(data: &Value) -> bool {
+    match data {
+        Value::Array(list) => list.is_empty(),
+        Value::Object(map) => map.is_empty(),
+        other => other.is_null(),
     }
 }
 

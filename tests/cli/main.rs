@@ -8,6 +8,7 @@ mod support;
 mod acl;
 mod certificates;
 mod config;
+mod config_files;
 mod docs;
 mod escapes;
 mod exec;
