@@ -100,11 +100,11 @@ impl<'a> LocatedValue<'a> {
     /// Returns the members of an object, or `None` if the value is no object. HCL joins repeated
     /// blocks to a list, so in files, a list of objects under a key has the members of all of them.
     fn members(&self, dialect: Dialect) -> Option<Vec<(&'a str, Self)>> {
-        let is_element =
-            || self.pointer.rsplit('/').next().is_some_and(|i| i.parse::<u32>().is_ok());
+        let has_key =
+            || self.pointer.rsplit_once('/').is_some_and(|(_, last)| last.parse::<u32>().is_err());
         match self.value {
             Value::Object(map) => Some(members(self, map)),
-            Value::Array(items) if dialect == Dialect::File && !is_element() => {
+            Value::Array(items) if dialect == Dialect::File && has_key() => {
                 let mut all = Vec::new();
                 for (i, item) in items.iter().enumerate() {
                     all.extend(members(&self.below(&i.to_string(), item), item.as_object()?));
