@@ -21,9 +21,7 @@ fn read(path: &Path) -> String {
 /// Returns all Rust source files of this repository.
 fn sources() -> Vec<PathBuf> {
     let mut found = Vec::new();
-    for folder in
-        ["src", "agent", "gossip", "server", "model", "net", "rt", "tls", "patches", "tests"]
-    {
+    for folder in ["src", "agent", "server", "lib", "tests"] {
         walk(&root().join(folder), &mut found);
     }
     found.retain(|path| path.extension().is_some_and(|extension| extension == "rs"));
@@ -78,7 +76,7 @@ fn every_file_is_reached_by_a_module() {
         let name = path.file_stem().and_then(|name| name.to_str()).expect("a name").to_owned();
         let dir = path.parent().expect("a folder");
         let root = matches!(name.as_str(), "main" | "lib" | "tidy" | "packets");
-        if root || dir.ends_with("bin") {
+        if root || dir.ends_with("bin") || dir.ends_with("fuzz_targets") {
             continue;
         }
         let (module, parent_dir) = if name == "mod" {
@@ -171,20 +169,20 @@ fn the_server_watches_without_borrowing() {
 fn dependencies_point_one_way() {
     let rules: [(&str, &[&str]); 7] = [
         (
-            "model",
+            "lib/model",
             &[
                 "tokio", "rt", "net", "state", "server", "agent", "gossip", "foca", "openraft",
                 "redb", "axum",
             ],
         ),
-        ("rt", &["model", "net", "state", "server", "agent", "gossip"]),
-        ("net", &["state", "server", "agent", "gossip", "openraft", "redb"]),
+        ("lib/rt", &["model", "net", "state", "server", "agent", "gossip"]),
+        ("lib/net", &["state", "server", "agent", "gossip", "openraft", "redb"]),
         (
             "server/state",
             &["tokio", "rt", "net", "server", "agent", "gossip", "openraft", "redb", "rand"],
         ),
         ("server", &["agent", "gossip", "axum", "hickory-proto"]),
-        ("gossip", &["net", "state", "server", "agent", "openraft", "redb", "axum"]),
+        ("agent/gossip", &["net", "state", "server", "agent", "openraft", "redb", "axum"]),
         ("agent", &["server", "state", "openraft", "foca"]),
     ];
     for (folder, banned) in rules {
@@ -210,7 +208,7 @@ fn dependencies_point_one_way() {
 #[test]
 fn the_binary_carries_no_simulator_and_no_planted_bug() {
     let text = "this build carries the simulator";
-    for file in ["server/src/start.rs", "gossip/src/config.rs"] {
+    for file in ["server/src/start.rs", "agent/gossip/src/config.rs"] {
         assert!(read(&root().join(file)).contains(text), "{file}: the text has changed");
     }
     for binary in [env!("CARGO_BIN_EXE_muster"), env!("CARGO_BIN_EXE_agent")] {
@@ -218,7 +216,7 @@ fn the_binary_carries_no_simulator_and_no_planted_bug() {
         let found = bytes.windows(text.len()).any(|part| part == text.as_bytes());
         assert!(!found, "{binary} contains the simulator: build without --workspace");
     }
-    for folder in [".", "model", "rt", "net", "server/state", "server", "gossip", "agent"] {
+    for folder in [".", "lib/model", "lib/rt", "lib/net", "server/state", "server", "agent/gossip", "agent"] {
         let manifest = read(&root().join(folder).join("Cargo.toml"));
         // Ignore `required-features`. Benchmarks use it to name the features that they need, but it
         // does not enable these features.

@@ -1,4 +1,4 @@
-//! Parsers of data from disk, for the fuzz targets in `fuzz/` and for tests. Not part of other
+//! Parsers of data from disk, for the fuzz targets in `tests/fuzz/` and for tests. Not part of other
 //! builds.
 
 /// Parses a record of the log file.

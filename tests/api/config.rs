@@ -1,5 +1,5 @@
 //! `/v1/config`: config entries. The rules of each kind have tests of their own in
-//! `model/src/config_entry`.
+//! `lib/model/src/config_entry`.
 
 use serde_json::{Value, json};
 

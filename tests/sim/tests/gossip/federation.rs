@@ -102,7 +102,7 @@ impl Federation {
         };
         let mut hosts: Vec<(usize, bool)> =
             sizes.iter().enumerate().flat_map(|(datacenter, size)| of(datacenter, *size)).collect();
-        // Node ids determine which members watch each other (`gossip/src/failure/watch.rs`). In
+        // Node ids determine which members watch each other (`agent/gossip/src/failure/watch.rs`). In
         // production, node ids are random, so mix the ids of the datacenters here too.
         Rng::from_seed(seed).shuffle(&mut hosts);
         let mut all = Self {

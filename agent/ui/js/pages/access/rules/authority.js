@@ -1,6 +1,6 @@
 /**
  * Combines the policies of a token and decides what they allow, as the servers do
- * (`model/src/acl/authority.rs`). The browser tests compare the decisions with those of an agent.
+ * (`lib/model/src/acl/authority.rs`). The browser tests compare the decisions with those of an agent.
  */
 
 import { LEVELS, PLAIN } from './parse.js';

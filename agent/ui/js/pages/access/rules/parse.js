@@ -1,6 +1,6 @@
 /**
  * Reads the rules of a policy, in HCL or as the equivalent JSON, as the servers do
- * (`model/src/acl/rules.rs`).
+ * (`lib/model/src/acl/rules.rs`).
  *
  * The API returns rules only as the text that a user has written. With this parser, pages can say in
  * words what a policy allows, and which rule decides.

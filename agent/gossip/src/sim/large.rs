@@ -1,5 +1,5 @@
 //! Simulates one member of a pool of thousands, with the packets that this member receives, for
-//! benches/gossip. The other members exist only as senders of packets.
+//! tests/benches/gossip. The other members exist only as senders of packets.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};

@@ -1,5 +1,5 @@
 //! Functions that pass arbitrary bytes to a member of a pool. They are compiled only for the fuzz
-//! targets in `fuzz/` and for tests.
+//! targets in `tests/fuzz/` and for tests.
 
 use crate::sim::Target;
 

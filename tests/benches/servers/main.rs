@@ -7,7 +7,7 @@ mod access;
 mod agents;
 mod bare;
 mod catalog;
-#[path = "../../tests/support/certificates.rs"]
+#[path = "../../support/certificates.rs"]
 mod certificates;
 mod change;
 mod checks;

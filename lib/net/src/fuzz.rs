@@ -1,5 +1,5 @@
 //! Passes arbitrary bytes to the parsers of network data. Compiled only for the fuzz targets in
-//! `fuzz/` and for tests.
+//! `tests/fuzz/` and for tests.
 
 use bytes::BytesMut;
 use model::NodeId;

@@ -1,7 +1,7 @@
 //! Tests what a peer without a certificate may do on a server that requires certificates and issues
 //! them.
 
-#[path = "../../../tests/support/certificates.rs"]
+#[path = "../../../../tests/support/certificates.rs"]
 mod certificates;
 
 use model::NodeId;
