@@ -11,7 +11,7 @@ use std::time::Duration;
 use agent::acl::TokenStore;
 use model::Name;
 use model::backend::Backend;
-use model::members::Membership;
+use model::gossip::members::Membership;
 use model::rpc::{AgentCertificate, Body, CertificateRequest, Op, Request};
 use net::{Channel, Pool, decode_answer, encode_request, method};
 use rcgen::{CertificateParams, KeyPair, PKCS_ECDSA_P256_SHA256};

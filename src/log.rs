@@ -110,7 +110,7 @@ fn filter(level: &str) -> EnvFilter {
 }
 
 fn timestamp() -> String {
-    model::date::rfc3339_millis(Clock::system().wall_ms())
+    model::text::date::rfc3339_millis(Clock::system().wall_ms())
 }
 
 /// Shortens a log target to its crate and first module: `gossip::io::driver` becomes

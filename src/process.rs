@@ -19,7 +19,7 @@ use agent::{Agent, Outside};
 use gossip::join::{self, JoinExhausted};
 use gossip::{Gossip, GossipError};
 use model::backend::Backend;
-use model::members::Membership;
+use model::gossip::members::Membership;
 use model::row::ConfigEntryV1;
 use model::{CONSUL_VERSION, MUSTER_VERSION, NodeId};
 use rt::{Clock, Rng, Tasks};

@@ -216,7 +216,9 @@ fn the_binary_carries_no_simulator_and_no_planted_bug() {
         let found = bytes.windows(text.len()).any(|part| part == text.as_bytes());
         assert!(!found, "{binary} contains the simulator: build without --workspace");
     }
-    for folder in [".", "lib/model", "lib/rt", "lib/net", "server/state", "server", "agent/gossip", "agent"] {
+    for folder in
+        [".", "lib/model", "lib/rt", "lib/net", "server/state", "server", "agent/gossip", "agent"]
+    {
         let manifest = read(&root().join(folder).join("Cargo.toml"));
         // Ignore `required-features`. Benchmarks use it to name the features that they need, but it
         // does not enable these features.

@@ -11,8 +11,8 @@ use gossip::{Security, Timing};
 use model::NodeId;
 use model::acl::AgentTokens;
 pub use model::acl::DownPolicy;
-use model::network::Network;
-use model::protection::Threshold;
+use model::catalog::protection::Threshold;
+use model::text::network::Network;
 use tls::Credentials;
 
 use crate::checks::Trust;

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use gossip::DeliveredEvent;
-use model::event::{Event, UserEvent};
+use model::gossip::event::{Event, UserEvent};
 use tokio::sync::broadcast::{self, error::RecvError};
 use tokio::sync::watch;
 

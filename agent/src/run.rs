@@ -8,8 +8,8 @@ use std::sync::Arc;
 use gossip::join::{self, JoinExhausted};
 use gossip::{Gossip, announce, upload};
 use model::backend::Backend;
-use model::members::Membership;
-use model::protection::Threshold;
+use model::catalog::protection::Threshold;
+use model::gossip::members::Membership;
 use rt::{Clock, ConnectionLimit, Rng, Tasks};
 use tokio::sync::{mpsc, watch};
 

@@ -55,7 +55,7 @@ pub struct Config {
     pub session_grace_period: Duration,
     /// Maximum size of a key's value in bytes.
     pub kv_value_bytes_max: usize,
-    /// Default of the protection threshold (see [`model::protection`]), in millionths. Prepared
+    /// Default of the protection threshold (see [`model::catalog::protection`]), in millionths. Prepared
     /// queries use it for services that set no threshold.
     pub protection_threshold: Tunable,
     /// How long a leaving server continues to answer requests.

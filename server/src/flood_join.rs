@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use model::NodeId;
-use model::members::{Members, Membership};
+use model::gossip::members::{Members, Membership};
 use tokio::time::timeout;
 
 use crate::config::Config;
@@ -95,7 +95,7 @@ impl FloodJoin {
 
 #[cfg(test)]
 mod tests {
-    use model::members::MemberState::{Alive, Failed};
+    use model::gossip::members::MemberState::{Alive, Failed};
 
     use super::*;
     use crate::endpoint::fake::{config, member};

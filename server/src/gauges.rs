@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use metrics::{Gauge, Histogram};
 use model::NodeId;
-use model::members::Membership;
+use model::gossip::members::Membership;
 use tokio::time::sleep;
 
 use crate::consensus::Consensus;

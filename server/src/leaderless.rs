@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use model::members::Membership;
+use model::gossip::members::Membership;
 use model::rpc::{RaftServer, RpcError};
 use model::{Name, NodeId};
 use rt::Clock;
@@ -272,7 +272,7 @@ mod tests {
     use metrics::{
         Counter, Gauge, Histogram, Key, KeyName, Metadata, Recorder, SharedString, Unit,
     };
-    use model::members::MemberState;
+    use model::gossip::members::MemberState;
 
     use super::*;
     use crate::endpoint::fake::{self, FakeConsensus, FakeGossip, FakePeers};

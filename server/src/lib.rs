@@ -2,7 +2,7 @@
 //! bootstrapping. The state machine is in the crate `state`.
 //!
 //! This crate does not depend on HTTP, DNS or the agent. It uses gossip through
-//! [`model::members::Membership`] and serves agents through [`model::backend::Backend`].
+//! [`model::gossip::members::Membership`] and serves agents through [`model::backend::Backend`].
 //!
 //! | module | purpose |
 //! |---|---|

@@ -17,7 +17,7 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use model::NodeId;
 use model::backend::Backend;
-use model::members::Membership;
+use model::gossip::members::Membership;
 use net::Handler;
 use openraft::storage::RaftLogReader as _;
 use openraft::{EntryPayload, ServerState};

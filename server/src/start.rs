@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use model::backend::Backend;
 use model::command::STATE_VERSION;
-use model::members::{Member, Membership};
+use model::gossip::members::{Member, Membership};
 use model::{Name, NodeId};
 use net::{Handler, Identity, Limits, Pool, Role};
 use rt::{Clock, Rng, Tasks};

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures_util::{StreamExt as _, stream};
-use model::encoding::decode;
+use model::text::encoding::decode;
 use reqwest::{Body, Client, Method, RequestBuilder, Response, StatusCode, header, redirect};
 use rustls::ClientConfig;
 use serde::de::DeserializeOwned;

@@ -1,6 +1,6 @@
 //! `event`: sends a user event to the agents of the datacenter.
 
-use model::event::{EventError, UserEvent};
+use model::gossip::event::{EventError, UserEvent};
 use model::{EventId, Name};
 use reqwest::Method;
 use serde::Deserialize;

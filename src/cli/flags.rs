@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use model::duration::GoDuration;
+use model::text::duration::GoDuration;
 
 use super::suggest;
 

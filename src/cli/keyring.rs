@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::keyring::GossipKey;
+use model::gossip::keyring::GossipKey;
 use reqwest::Method;
 use rt::Rng;
 use serde::Deserialize;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use agent::local::definition::ServiceDefinition;
 use model::api::catalog;
 use model::api::json::Json;
-use model::duration::GoDuration;
+use model::text::duration::GoDuration;
 use reqwest::{Method, StatusCode};
 use serde::Deserialize;
 use tokio::time::sleep;

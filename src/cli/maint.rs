@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::duration::quote;
+use model::text::duration::quote;
 use serde::Deserialize;
 
 use super::client::{self, Agent};

@@ -1,6 +1,6 @@
 //! `rtt`: estimates the round-trip time between two nodes.
 
-use model::coordinate::distance;
+use model::gossip::coordinate::distance;
 use model::row::{CoordinateV1, NodeCoordinateV1};
 use reqwest::{Method, StatusCode};
 use serde::Deserialize;

@@ -1,7 +1,7 @@
 //! `session create|list|node|info|renew|destroy`: manage sessions, which hold locks. Consul has no
 //! such commands.
 
-use model::duration::GoDuration;
+use model::text::duration::GoDuration;
 use reqwest::{Method, StatusCode};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};

@@ -1,6 +1,6 @@
 //! Suggestions for mistyped commands and flags.
 
-pub(super) use model::suggest::nearest;
+pub(super) use model::text::suggest::nearest;
 
 #[cfg(test)]
 mod tests {

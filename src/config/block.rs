@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use agent::local::definition::Remark;
-use model::hcl;
+use model::text::hcl;
 use serde_json::Value;
 
 use super::lines::LineNumbers;

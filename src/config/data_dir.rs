@@ -6,7 +6,7 @@ use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::Path;
 
 use model::NodeId;
-use model::encoding::decode;
+use model::text::encoding::decode;
 
 /// Name of the file that holds the node's id.
 const NODE_ID: &str = "node-id";

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use agent::local::definition::expected;
 use model::config_entry::{ConfigEntry, ConfigKind, DecodeError, KindError};
-use model::suggest::nearest_key;
+use model::text::suggest::nearest_key;
 use serde_json::Value;
 
 use super::block::{Block, SettingsSource};

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use model::network::Network;
+use model::text::network::Network;
 
 /// Flags of a network interface, with Linux's values.
 pub(super) mod flag {

@@ -1,6 +1,6 @@
 //! Finds the line numbers of values in a configuration file, so that messages can name them.
 
-use model::hcl::{Data, Node};
+use model::text::hcl::{Data, Node};
 
 /// Number of words at the beginning of a message that may name keys.
 const WORDS_MAX: usize = 32;
@@ -217,7 +217,7 @@ ports = {
     #[test]
     fn a_pointer_leads_to_its_line() {
         let json = LineNumbers::of_json(JSON).0;
-        let hcl = LineNumbers::of_hcl(&model::hcl::parse(HCL).expect("valid").root);
+        let hcl = LineNumbers::of_hcl(&model::text::hcl::parse(HCL).expect("valid").root);
         for (pointer, in_json, in_hcl) in [
             ("", 1, 1),
             ("/data_dir", 2, 2),

@@ -7,7 +7,7 @@
 use std::cmp::Ordering;
 use std::net::IpAddr;
 
-use model::network::Network;
+use model::text::network::Network;
 use regex::Regex;
 
 use super::interface::{Interface, flag};

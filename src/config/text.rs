@@ -1,6 +1,6 @@
 //! Parses configuration files in the encodings that editors write. Errors name the line.
 
-pub(crate) use model::encoding::decode;
+pub(crate) use model::text::encoding::decode;
 use serde_json::Value;
 
 /// The language of a configuration file.

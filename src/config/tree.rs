@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent::local::definition::expected;
-use model::duration::GoDuration;
+use model::text::duration::GoDuration;
 use serde_json::Value;
 
 use super::block::{Block, SettingsSource, dotted};

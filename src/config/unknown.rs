@@ -1,6 +1,6 @@
 //! Describes the keys of a file that are no settings.
 
-use model::suggest::nearest_key;
+use model::text::suggest::nearest_key;
 
 use super::block::{SettingsSource, dotted};
 use super::keys;

@@ -1,7 +1,7 @@
 //! Converts the value of a setting to the setting's type.
 
 use agent::local::definition::{expected, whole_number};
-use model::duration::GoDuration;
+use model::text::duration::GoDuration;
 use serde_json::Value;
 
 use super::keys::Type;

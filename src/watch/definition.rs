@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use agent::local::definition::expected;
-use model::duration::GoDuration;
-use model::suggest::nearest_key;
+use model::text::duration::GoDuration;
+use model::text::suggest::nearest_key;
 use reqwest::Url;
 use serde_json::Value;
 

@@ -24,7 +24,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use model::api::registration;
 use model::backend::{Backend as _, BoxFuture};
-use model::members::{Member, MemberState, Members, Membership, MembershipError};
+use model::gossip::members::{Member, MemberState, Members, Membership, MembershipError};
 use model::rpc::{Body, Consistency, Op, Request, RpcError};
 use model::{LogIndex, NodeId};
 use net::{Client, Identity, Limits, Pool, Role};

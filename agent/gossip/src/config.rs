@@ -6,8 +6,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use model::keyring::GossipKey;
-use model::network::Network;
+use model::gossip::keyring::GossipKey;
+use model::text::network::Network;
 use model::{Name, NodeId};
 
 use crate::io::keyfile;

@@ -12,8 +12,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::members::{Members, MembershipError};
-use model::tags::Tags;
+use model::gossip::members::{Members, MembershipError};
+use model::gossip::tags::Tags;
 use model::{Name, NodeId};
 use rt::Rng;
 

@@ -11,8 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::NodeId;
-use model::event::Event;
-use model::members::{MemberState, MembershipError};
+use model::gossip::event::Event;
+use model::gossip::members::{MemberState, MembershipError};
 use rt::Rng;
 
 use crate::config::GossipConfig;

@@ -6,10 +6,10 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use model::backend::BoxFuture;
-use model::event::Event;
-use model::inspect::Inspection;
-use model::keyring::{KeyringDatacenter, KeyringMember, KeyringOp};
-use model::members::{FailureKind, Member, Members, Membership, MembershipError};
+use model::gossip::event::Event;
+use model::gossip::inspect::Inspection;
+use model::gossip::keyring::{KeyringDatacenter, KeyringMember, KeyringOp};
+use model::gossip::members::{FailureKind, Member, Members, Membership, MembershipError};
 use model::row::CoordinateV1;
 use model::{Name, NodeId};
 use rt::Rng;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::inspect::{Inspected, Inspection};
-use model::members::{FailureKind, MemberState};
+use model::gossip::inspect::{Inspected, Inspection};
+use model::gossip::members::{FailureKind, MemberState};
 use model::{Name, NodeId};
 
 use crate::context::Context;

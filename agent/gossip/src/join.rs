@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt};
-use model::members::{Membership, MembershipError};
+use model::gossip::members::{Membership, MembershipError};
 use rt::{Clock, Rng};
 use tokio::time::timeout;
 

@@ -2,7 +2,7 @@
 //! state. Counters are not sampled, but updated when events happen. docs/metrics.md lists all
 //! metrics.
 
-use model::members::MemberState;
+use model::gossip::members::MemberState;
 
 use crate::core::Core;
 

@@ -7,8 +7,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use model::Name;
-use model::keyring::GossipKey;
-use model::members::Members;
+use model::gossip::keyring::GossipKey;
+use model::gossip::members::Members;
 use model::row::CoordinateV1;
 use rt::{Clock, Rng, Tasks, disk};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};

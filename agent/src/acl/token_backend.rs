@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use model::acl::AclRead;
 use model::backend::{Backend, BoxFuture, ByteStream, Link};
-use model::members::Membership;
+use model::gossip::members::Membership;
 use model::rpc::{Answer, Op, Reply, Request, RpcError};
 use net::{Channel, Pool, decode_answer, encode_request, method};
 use rt::Rng;

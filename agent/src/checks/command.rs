@@ -5,8 +5,8 @@ use std::os::fd::OwnedFd;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
-use model::duration::GoDuration;
 use model::row::Status;
+use model::text::duration::GoDuration;
 use rt::Group;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::unix::pipe;

@@ -23,8 +23,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper_util::client::proxy::matcher::Matcher;
-use model::duration::quote;
 use model::row::Status;
+use model::text::duration::quote;
 use tokio::time::{Instant, timeout_at};
 
 use self::request::Request;

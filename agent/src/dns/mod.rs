@@ -56,7 +56,7 @@ use std::sync::Arc;
 
 use model::Name;
 use model::acl::AgentTokens;
-use model::protection::Threshold;
+use model::catalog::protection::Threshold;
 use rt::{Clock, Rng, Tasks};
 use tokio::sync::watch;
 

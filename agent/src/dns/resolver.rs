@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use model::Name;
-use model::protection::{Protection, Threshold};
+use model::catalog::protection::{Protection, Threshold};
 use model::rpc::{AddressOwner, Body, Consistency, Instance, Op, RpcError};
 
 use crate::view::{Answer, Question, ViewError};

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use model::Name;
-use model::protection::Threshold;
+use model::catalog::protection::Threshold;
 
 use crate::config::DnsSettings;
 

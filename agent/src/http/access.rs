@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use model::network::Network;
+use model::text::network::Network;
 
 /// Limits the use of the HTTP API: blocked paths, clients that may write, and number of
 /// connections.

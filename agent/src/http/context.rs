@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use model::acl::{Access, Resource};
 use model::backend::{Backend, ByteStream};
-use model::members::Membership;
-use model::protection::Threshold;
+use model::catalog::protection::Threshold;
+use model::gossip::members::Membership;
 use rt::{Clock, Rng};
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::Level;

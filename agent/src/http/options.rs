@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use http::header::{AUTHORIZATION, HeaderMap, HeaderName};
-use model::duration::{GoDuration, quote};
 use model::rpc::{Consistency, Op, Request};
+use model::text::duration::{GoDuration, quote};
 use model::{LogIndex, Name};
 
 use super::error::ApiError;

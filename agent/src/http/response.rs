@@ -152,7 +152,7 @@ impl ApiResponse {
     }
 
     /// Adds the header that says that the answer contains unhealthy instances, because too few are
-    /// healthy (see [`model::protection`]).
+    /// healthy (see [`model::catalog::protection`]).
     #[must_use]
     pub(crate) fn protected(self) -> Self {
         const PROTECTION: HeaderName = HeaderName::from_static("x-muster-protection");

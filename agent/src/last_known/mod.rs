@@ -32,7 +32,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use model::backend::Backend;
-use model::members::Membership;
+use model::gossip::members::Membership;
 use model::rpc::{Answer, Body, Consistency, Meta, Op, Reply, RpcError};
 use model::{LogIndex, Name};
 use rt::{Clock, Tasks};

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 
-use model::members::Members;
+use model::gossip::members::Members;
 use model::row::{AGENT_ABSENT, CheckV1, SERF_HEALTH, Status};
 use model::rpc::Body;
 
@@ -40,7 +40,7 @@ pub(super) fn is_premature(body: &Body, known: usize, members: Option<&Members>)
 mod tests {
     use std::sync::Arc;
 
-    use model::members::MemberState;
+    use model::gossip::members::MemberState;
 
     use super::*;
     use crate::fake::member;

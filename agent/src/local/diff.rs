@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::Name;
-use model::compare::{Except, same_check, same_node, same_service};
+use model::catalog::compare::{Except, same_check, same_node, same_service};
 use model::row::{CheckV1, NodeV1, SERF_HEALTH, ServiceV1, Status};
 use model::rpc::{Op, Registration, RpcError};
 use model::wire;

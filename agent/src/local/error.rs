@@ -1,6 +1,6 @@
 //! Errors that can occur when this node's services and checks are changed.
 
-use model::duration::quote;
+use model::text::duration::quote;
 
 use super::definition::NoSidecarPort;
 use super::store::StoreError;

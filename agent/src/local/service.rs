@@ -7,7 +7,7 @@ use std::time::Duration;
 use model::Name;
 use model::acl::AgentTokens;
 use model::backend::Backend;
-use model::members::Membership;
+use model::gossip::members::Membership;
 use model::row::{CheckV1, NODE_MAINTENANCE, NodeV1, SERVICE_MAINTENANCE, ServiceV1, Status};
 use rt::{Clock, Rng, Tasks};
 use tokio::sync::{Notify, mpsc, oneshot, watch};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::backend::Backend;
-use model::members::{Members, Membership};
+use model::gossip::members::{Members, Membership};
 use model::rpc::{Body, Op, Reply, Request, RpcError};
 use model::{Name, NodeId};
 use rt::{Clock, Rng};

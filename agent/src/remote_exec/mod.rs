@@ -24,7 +24,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 
 use model::backend::Backend;
-use model::event::UserEvent;
+use model::gossip::event::UserEvent;
 use model::{EventId, Name, SessionId};
 use rt::Tasks;
 use tokio::sync::Semaphore;

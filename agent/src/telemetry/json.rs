@@ -1,7 +1,7 @@
 //! The metrics as Consul's JSON.
 
 use model::api::json::{Fields, Json};
-use model::date;
+use model::text::date;
 
 use super::distribution::Statistics;
 use super::store::{INTERVAL_MS, Interval, Telemetry, labels};

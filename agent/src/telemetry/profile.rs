@@ -6,7 +6,7 @@ use std::fs;
 use std::time::Duration;
 
 use model::api::json::{Json, indented};
-use model::duration::GoDuration;
+use model::text::duration::GoDuration;
 use rt::{TaskProfile, TaskTime};
 use tokio::time::{Instant, sleep_until};
 

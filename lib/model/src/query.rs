@@ -5,10 +5,10 @@ use std::hash::{Hash, Hasher};
 
 use serde::{Deserialize, Serialize};
 
-use crate::duration::GoDuration;
 use crate::id::{Name, QueryId};
 use crate::row::{PreparedQueryV1, QueryServiceV1};
 use crate::rpc::Instance;
+use crate::text::duration::GoDuration;
 
 /// Value of [`QueryServiceV1::near`] that stands for the node of the agent which received the
 /// request.
@@ -97,7 +97,7 @@ pub struct QueryOutcome {
     /// Number of other datacenters and peers that were tried, including those that failed.
     pub failovers: u32,
     /// Whether the instances include unhealthy ones, because too few are healthy (see
-    /// [`crate::protection`]). Like [`Meta::filtered`](crate::rpc::Meta::filtered), the field is
+    /// [`crate::catalog::protection`]). Like [`Meta::filtered`](crate::rpc::Meta::filtered), the field is
     /// not part of version 1 of the RPC protocol.
     #[serde(skip)]
     pub protected: bool,

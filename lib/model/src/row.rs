@@ -429,7 +429,7 @@ pub struct ConnectRootV1 {
 }
 
 /// Network coordinate of a node for estimating round-trip times (Vivaldi, with height and
-/// adjustment). All numbers except the error are in seconds. See [`crate::coordinate`] for
+/// adjustment). All numbers except the error are in seconds. See [`crate::gossip::coordinate`] for
 /// calculations.
 ///
 /// Invariant: all numbers are finite. Check received coordinates with [`CoordinateV1::is_finite`].

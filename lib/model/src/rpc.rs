@@ -19,7 +19,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use crate::acl::{AclRead, AclWrite};
 use crate::command::RetryV1;
 use crate::config_entry::{ConfigEntryRead, ConfigEntryWrite};
-use crate::event::UserEvent;
+use crate::gossip::event::UserEvent;
 use crate::id::{LeaseId, LogIndex, Name, NodeId, SessionId};
 use crate::query::{QueryExecution, QueryWrite, RemoteExecution};
 use crate::row::{

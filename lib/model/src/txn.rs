@@ -8,9 +8,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::duration::quote;
 use crate::id::{LogIndex, Name};
 use crate::row::{CheckV1, KvV1, NodeV1, ServiceV1};
+use crate::text::duration::quote;
 
 /// Maximum number of operations in a transaction. Consul accepts 128, although its documentation
 /// says 64.

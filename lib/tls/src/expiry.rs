@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use model::date::rfc3339;
+use model::text::date::rfc3339;
 use rustls::pki_types::CertificateDer;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::time::ASN1Time;

@@ -2,7 +2,7 @@
 
 use model::SessionId;
 use model::acl::{Access, Resource};
-use model::compare::same_node;
+use model::catalog::compare::same_node;
 use model::row::{CheckV1, NodeV1, ServiceV1};
 use model::rpc::{Registration, RpcError};
 use state::State;

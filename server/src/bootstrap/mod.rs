@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use model::Name;
-use model::members::Membership;
+use model::gossip::members::Membership;
 use rt::{Clock, Rng};
 use tokio::time::{sleep, timeout};
 

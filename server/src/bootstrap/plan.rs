@@ -8,7 +8,7 @@
 
 use std::net::SocketAddr;
 
-use model::members::{MemberState, Members};
+use model::gossip::members::{MemberState, Members};
 use model::rpc::RpcError;
 use model::{Name, NodeId};
 

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use futures_util::stream;
 use model::backend::{BoxFuture, ByteStream};
-use model::members::Membership;
+use model::gossip::members::Membership;
 use model::rpc::{ARCHIVE_TIME_MAX, Answer, Op, Request, RpcError};
 use model::{LogIndex, Name};
 use rt::Clock;

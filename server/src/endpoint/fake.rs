@@ -10,8 +10,10 @@ use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 use model::backend::{BoxFuture, ByteStream};
 use model::command::{Command, EnvelopeV1, Outcome};
-use model::event::Event;
-use model::members::{FailureKind, Member, MemberState, Members, Membership, MembershipError};
+use model::gossip::event::Event;
+use model::gossip::members::{
+    FailureKind, Member, MemberState, Members, Membership, MembershipError,
+};
 use model::row::{AutopilotV1, CoordinateV1};
 use model::rpc::{Answer, RaftServer, Reply, Request, RpcError};
 use model::{LogIndex, Name, NodeId};

@@ -1,7 +1,7 @@
 //! Catalog leases, and services that clients deregister everywhere.
 
 use model::command::{Command, DeregisterEverywhereV1, LeaseCommandV1};
-use model::event::Event;
+use model::gossip::event::Event;
 use model::row::{NodeV1, SERF_HEALTH};
 use model::rpc::{Body, Lease, NewLease, RpcError};
 use model::{LeaseId, LogIndex, Name};

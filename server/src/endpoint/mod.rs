@@ -61,7 +61,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use model::command::{Rejection, RetryV1};
-use model::members::Membership;
+use model::gossip::members::Membership;
 use model::rpc::{Answer, Body, Consistency, Meta, Op, Reply, Request, RpcError, datacenter_name};
 use model::{LogIndex, Name};
 use net::retry_pause;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::event::Event;
-use model::members::{Member, MemberState, MembershipError};
+use model::gossip::event::Event;
+use model::gossip::members::{Member, MemberState, MembershipError};
 use model::row::{CoordinateV1, NodeCoordinateV1};
 use model::rpc::{Answer, Body, CoordinateMap, Op, RpcError};
 use model::{LogIndex, Name, NodeId};

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use model::acl::{Access, Resource};
+use model::catalog::protection::Threshold;
 use model::command::{Command, PreparedQueryCommandV1, RetryV1};
-use model::protection::Threshold;
 use model::query::QueryWrite;
 use model::row::PreparedQueryV1;
 use model::rpc::{Answer, Meta, Reply, Request, RpcError};

@@ -16,7 +16,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use model::members::{Member, MemberState, Members};
+use model::gossip::members::{Member, MemberState, Members};
 use model::row::CoordinateV1;
 use model::{Name, NodeId};
 use tokio::time::Instant;

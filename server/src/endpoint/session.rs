@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use model::SessionId;
 use model::command::RetryV1;
-use model::duration::GoDuration;
 use model::row::{SessionBehavior, SessionV1};
 use model::rpc::{NewSession, RpcError};
+use model::text::duration::GoDuration;
 use rt::Rng;
 use sha2::{Digest, Sha256};
 

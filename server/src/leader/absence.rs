@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use model::NodeId;
-use model::members::{FailureKind, Member, MemberState, Members};
+use model::gossip::members::{FailureKind, Member, MemberState, Members};
 use tokio::time::Instant;
 
 /// How long the leader waits for an agent that has announced its restart. The upgrade of a package
@@ -151,7 +151,7 @@ fn failed(members: &Members) -> impl Iterator<Item = &Member> {
 
 #[cfg(test)]
 mod tests {
-    use model::members::RESTARTING_TAG;
+    use model::gossip::members::RESTARTING_TAG;
 
     use super::*;
     use crate::endpoint::fake::member;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::command::{CatalogWriteV1, Command, DeregisterV1, RegisterV1};
-use model::members::{Member, MemberState, Members};
+use model::gossip::members::{Member, MemberState, Members};
 use model::row::{NodeV1, SERF_HEALTH, ServiceV1, Status, WeightsV1};
 use model::txn::{CatalogVerbV1, TxnOpV1};
 use model::{CONSUL_VERSION, LogIndex, Name, NodeId};

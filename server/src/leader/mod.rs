@@ -45,8 +45,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::command::{Command, Outcome, Rejection};
-use model::event::Event;
-use model::members::Membership;
+use model::gossip::event::Event;
+use model::gossip::members::Membership;
 use model::rpc::RpcError;
 use model::{LeaseId, LogIndex, Name, SessionId};
 use rt::{Clock, Rng, Tasks};

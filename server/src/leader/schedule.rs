@@ -179,7 +179,7 @@ mod tests {
     use std::sync::Arc;
     use std::sync::atomic::{AtomicU64, Ordering};
 
-    use model::members::MemberState;
+    use model::gossip::members::MemberState;
     use rt::{Clock, Rng, Tasks};
 
     use super::*;

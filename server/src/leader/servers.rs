@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use model::members::{Member, MemberState, Members};
+use model::gossip::members::{Member, MemberState, Members};
 use model::rpc::RaftServer;
 use model::{Name, NodeId};
 use tokio::time::Instant;

@@ -3,7 +3,7 @@
 mod failures;
 
 use model::command::{DeregisterV1, LeaseCommandV1, RegisterV1};
-use model::members::{Member, MemberState};
+use model::gossip::members::{Member, MemberState};
 use model::row::{CoordinateV1, NodeCoordinateV1, SERF_HEALTH, SessionBehavior, SessionV1, Status};
 use model::rpc::{Body, Op, Registration, Reply, Request};
 use model::{LeaseId, NodeId, SessionId};

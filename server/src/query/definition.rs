@@ -2,8 +2,8 @@
 //! stored queries, such as unique names, are checked later, when the command is applied.
 
 use model::api::metadata::{self, Reserved};
-use model::duration::GoDuration;
 use model::row::PreparedQueryV1;
+use model::text::duration::GoDuration;
 use model::wire;
 
 use super::template::{self, Patterns, TemplateError};

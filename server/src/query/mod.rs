@@ -25,8 +25,8 @@ mod value;
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use model::catalog::protection::Threshold;
 use model::command::Rejection;
-use model::protection::Threshold;
 use model::query::{QueryExecution, QueryOutcome, RemoteExecution};
 use model::row::{PreparedQueryV1, QueryServiceV1};
 use model::rpc::{Body, Op, Request, RpcError};

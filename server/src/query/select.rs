@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use model::coordinate::distance;
-use model::protection::{Protection, Threshold};
+use model::catalog::protection::{Protection, Threshold};
+use model::gossip::coordinate::distance;
 use model::query::{NEAR_AGENT, NEAR_CLIENT, QueryExecution};
 use model::row::{CheckV1, NameMap, QueryServiceV1, Status};
 use model::rpc::{AddressOwner, Body, Instance, Op};

@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Mutex;
 
+use model::Name;
 use model::row::{
     NameMap, PreparedQueryV1, QueryFailoverV1, QueryServiceV1, QueryTargetV1, QueryTemplateV1,
 };
-use model::{Name, regexp};
+use model::text::regexp;
 use regex::Regex;
 
 use super::expression::{self, ExpressionError, Values};

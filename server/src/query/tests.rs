@@ -8,7 +8,7 @@ use std::time::Duration;
 use model::LogIndex;
 use model::backend::BoxFuture;
 use model::command::{Command, PreparedQueryCommandV1, RegisterV1};
-use model::members::MemberState;
+use model::gossip::members::MemberState;
 use model::query::QueryWrite;
 use model::row::{
     CoordinateV1, NodeCoordinateV1, QueryFailoverV1, QueryTargetV1, QueryTemplateV1, SecretV1,
@@ -398,7 +398,7 @@ async fn unhealthy_instances_are_found_if_too_few_are_healthy_in_all_datacenters
     let (dc1, dc2) = (Datacenter::new("dc1"), Datacenter::new("dc2"));
     let instance = |n, status| {
         dc1.instance_with(n, status, |register| {
-            let threshold = [(model::protection::METADATA_KEY.into(), "0.5".into())];
+            let threshold = [(model::catalog::protection::METADATA_KEY.into(), "0.5".into())];
             register.services[0].meta = Some(threshold.into());
         });
     };

@@ -5,8 +5,8 @@
 
 use std::borrow::Cow;
 
-use model::duration::quote;
-use model::strconv;
+use model::text::duration::quote;
+use model::text::strconv;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Value<'a> {

@@ -4,7 +4,7 @@
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use model::members::{Member, MemberState};
+use model::gossip::members::{Member, MemberState};
 use model::rpc::{Answer, Body, KvWrite, Op, Request};
 use tokio::time::{Instant, sleep};
 

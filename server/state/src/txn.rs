@@ -4,9 +4,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use model::duration::quote;
 use model::row::{KvV1, NodeV1};
 use model::rpc::TxnOp;
+use model::text::duration::quote;
 use model::txn::{
     CatalogVerbV1, KvTxnV1, KvVerbV1, TxnErrorV1, TxnOpV1, TxnOutcomeV1, TxnResultV1,
 };

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use model::acl::{Access, Authority, Decision, Resource, Rules, template};
-use model::duration::quote;
+use model::text::duration::quote;
 use reqwest::Method;
 use serde_json::{Value, json};
 

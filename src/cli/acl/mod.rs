@@ -27,7 +27,7 @@ mod templated_policy;
 mod templates;
 mod token;
 
-use model::encoding;
+use model::text::encoding;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use model::AclId;
-use model::duration::quote;
+use model::text::duration::quote;
 use reqwest::{Method, Url};
 use rt::Rng;
 use serde::Deserialize;

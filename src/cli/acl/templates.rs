@@ -1,6 +1,6 @@
 //! Flags for templated policies.
 
-use model::hcl;
+use model::text::hcl;
 use serde_json::{Map, Value, json};
 
 use super::super::Failure;

@@ -8,8 +8,8 @@ mod capture;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use model::date::rfc3339;
-use model::duration::GoDuration;
+use model::text::date::rfc3339;
+use model::text::duration::GoDuration;
 use rt::Clock;
 
 use self::bundle::Bundle;

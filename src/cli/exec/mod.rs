@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use model::event::UserEvent;
+use model::gossip::event::UserEvent;
 use model::{EventId, Name};
 use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};

@@ -1,6 +1,6 @@
 //! Explains why no node has responded to `exec`.
 
-use model::event::UserEvent;
+use model::gossip::event::UserEvent;
 use regex::Regex;
 use reqwest::Method;
 use serde::Deserialize;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use model::duration::GoDuration;
+use model::text::duration::GoDuration;
 
 use super::super::client::Agent;
 use super::super::flags::{Flag, Given, Kind, flag, parse_bool};

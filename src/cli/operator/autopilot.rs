@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use model::duration::GoDuration;
+use model::text::duration::GoDuration;
 use reqwest::Method;
 use serde::{Deserialize, Serialize};
 

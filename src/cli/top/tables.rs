@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::duration::GoDuration;
+use model::text::duration::GoDuration;
 use tokio::time::Instant;
 
 use super::facts::{Check, Facts, Member, Server, Values};

@@ -3,7 +3,7 @@
 
 use agent::FileShares;
 use agent::http::{HttpAccess, SocketFile};
-use model::network::Network;
+use model::text::network::Network;
 
 use crate::config::tree::Tree;
 

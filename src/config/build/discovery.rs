@@ -1,6 +1,6 @@
 //! `discovery`: decides which instances of a service are part of a response.
 
-use model::protection::Threshold;
+use model::catalog::protection::Threshold;
 
 use crate::config::tree::Tree;
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use agent::config::{DnsSettings, RecursorStrategy};
 use agent::dns::Zone;
-use model::duration::GoDuration;
+use model::text::duration::GoDuration;
 use tls::{Credentials, Settings};
 
 use crate::config::tree::Tree;

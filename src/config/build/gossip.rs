@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::path::Path;
 
 use gossip::{Security, keyring_path};
-use model::network::Network;
+use model::text::network::Network;
 
 use crate::config::tree::Tree;
 

@@ -1,6 +1,6 @@
 //! Numbers that a reload changes in the running process.
 
-use model::protection::Threshold;
+use model::catalog::protection::Threshold;
 use rt::Tunable;
 
 use super::discovery;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
 use agent::config::{Federation, WanPool};
-use model::network::Network;
+use model::text::network::Network;
 
 use super::agent_config::join;
 use super::limits::RECONNECT_TIMEOUT_MIN;

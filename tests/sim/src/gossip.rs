@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::backend::BoxFuture;
-use model::members::{Member, MemberState, Members, Membership, MembershipError};
+use model::gossip::members::{Member, MemberState, Members, Membership, MembershipError};
 use model::{Name, NodeId};
 use tokio::sync::watch;
 

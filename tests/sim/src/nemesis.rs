@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::NodeId;
-use model::members::MemberState;
+use model::gossip::members::MemberState;
 use model::rpc::{Op, Request};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;

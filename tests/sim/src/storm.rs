@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use model::backend::BoxFuture;
-use model::members::MemberState;
+use model::gossip::members::MemberState;
 use net::sim::Network;
 use net::{Handler, Identity, Limits, Role};
 use tokio::io::DuplexStream;

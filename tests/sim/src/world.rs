@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use model::NodeId;
 use model::backend::Backend;
-use model::members::MemberState;
+use model::gossip::members::MemberState;
 use rt::{Clock, Rng, Tasks};
 use server::planted::Bug;
 use server::sim::{Components, Host, Server, SimDisk};

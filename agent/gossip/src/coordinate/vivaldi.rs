@@ -2,7 +2,7 @@
 //! serf's `coordinate` package does. This module is pure: measurements and random numbers are
 //! arguments.
 
-use model::coordinate::{ERROR_MAX, HEIGHT_MIN};
+use model::gossip::coordinate::{ERROR_MAX, HEIGHT_MIN};
 use model::row::CoordinateV1;
 use rt::Rng;
 

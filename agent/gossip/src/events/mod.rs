@@ -17,8 +17,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use model::NodeId;
-use model::event::Event;
-use model::members::MembershipError;
+use model::gossip::event::Event;
+use model::gossip::members::MembershipError;
 
 use self::buffer::{EventBuffer, WAITING_MAX};
 use self::wire::{EventFrame, EventStamp};
@@ -244,7 +244,7 @@ impl Events {
         // A datagram can end with unused space that is too small for the next event. Subtract the
         // largest such space from each datagram, so that all events fit into `ANSWER_MAX`
         // datagrams.
-        let room = ANSWER_MAX * (EVENTS_SIZE_MAX - model::event::EVENT_BYTES_MAX);
+        let room = ANSWER_MAX * (EVENTS_SIZE_MAX - model::gossip::event::EVENT_BYTES_MAX);
         for frame in self.buffer.missing(ctx.now, &theirs, room) {
             let length = wire::HEADER + frame.body.len();
             match bodies.last_mut().filter(|body| body.len() + length <= EVENTS_SIZE_MAX) {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes};
-use model::event::{EVENT_BYTES_MAX, Event, UserEvent};
+use model::gossip::event::{EVENT_BYTES_MAX, Event, UserEvent};
 use model::{EventId, Name, NodeId};
 
 use crate::wire::{Malformed, Reader, put_block};

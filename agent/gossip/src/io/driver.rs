@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
-use model::members::{Members, MembershipError};
+use model::gossip::members::{Members, MembershipError};
 use model::row::CoordinateV1;
 use rt::{Clock, ConnectionLimit};
 use tokio::io::Interest;

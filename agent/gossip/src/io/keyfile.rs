@@ -5,8 +5,8 @@ use std::io::{self, Read as _, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
-use model::encoding::decode;
-use model::keyring::GossipKey;
+use model::gossip::keyring::GossipKey;
+use model::text::encoding::decode;
 use rt::disk;
 use serde_json::Value;
 

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use model::keyring::{GossipKey, KeyringMember};
+use model::gossip::keyring::{GossipKey, KeyringMember};
 use tokio::sync::oneshot;
 
 use crate::io::channel::{Channel, HandshakeParams};

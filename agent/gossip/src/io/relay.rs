@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use model::Name;
-use model::keyring::{KeyringAnswer, KeyringDatacenter, KeyringMember, KeyringOp};
-use model::members::{Member, MemberState, Membership as _, MembershipError};
+use model::gossip::keyring::{KeyringAnswer, KeyringDatacenter, KeyringMember, KeyringOp};
+use model::gossip::members::{Member, MemberState, Membership as _, MembershipError};
 use rt::ConnectionPermit;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
@@ -112,7 +112,7 @@ pub(crate) fn answer(
 }
 
 impl Gossip {
-    /// See [`Membership::keyring_everywhere`](model::members::Membership::keyring_everywhere).
+    /// See [`Membership::keyring_everywhere`](model::gossip::members::Membership::keyring_everywhere).
     pub(crate) async fn ask_everywhere(
         &self,
         op: KeyringOp,

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use model::members::{Members, Membership};
+use model::gossip::members::{Members, Membership};
 use rt::Rng;
 use tokio::time::{sleep, timeout};
 
@@ -116,8 +116,8 @@ mod tests {
     use std::sync::Arc;
 
     use model::NodeId;
-    use model::members::Member;
-    use model::members::MemberState::{Alive, Failed, Left};
+    use model::gossip::members::Member;
+    use model::gossip::members::MemberState::{Alive, Failed, Left};
 
     use super::*;
 

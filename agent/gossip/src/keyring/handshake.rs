@@ -211,7 +211,7 @@ impl Direction {
 
 #[cfg(test)]
 mod tests {
-    use model::keyring::GossipKey;
+    use model::gossip::keyring::GossipKey;
 
     use super::*;
 

@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::BufMut;
-use model::keyring::{GossipKey, KeyringAnswer, KeyringMember, KeyringOp};
+use model::gossip::keyring::{GossipKey, KeyringAnswer, KeyringMember, KeyringOp};
 use model::{Name, NodeId};
 
 use crate::context::{Context, Effect};

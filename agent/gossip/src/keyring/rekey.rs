@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use model::NodeId;
-use model::keyring::{GossipKey, KeyringMember};
+use model::gossip::keyring::{GossipKey, KeyringMember};
 
 use crate::context::{Context, Effect};
 use crate::keyring::Keyring;

@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 
 use bytes::BufMut;
-use model::keyring::{GossipKey, KeyringAnswer, KeyringDatacenter, KeyringMember};
+use model::gossip::keyring::{GossipKey, KeyringAnswer, KeyringDatacenter, KeyringMember};
 use model::{Name, NodeId};
 
 use crate::keyring::ring::{Change, KEYS_MAX, MISSING, PRIMARY, Print, Ring};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use aws_lc_rs::aead::{AES_256_GCM, LessSafeKey, UnboundKey};
 use aws_lc_rs::hkdf::{HKDF_SHA256, KeyType, Prk, Salt};
-use model::keyring::GossipKey;
+use model::gossip::keyring::GossipKey;
 
 /// Maximum number of keys. Replacing a key needs only two keys, and 32 keys fit into one answer.
 pub(crate) const KEYS_MAX: usize = 32;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use model::members::{MemberState, MembershipError};
+use model::gossip::members::{MemberState, MembershipError};
 
 use crate::context::{Context, Effect};
 use crate::lifecycle::Lifecycle;

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use model::Name;
-use model::duration::GoDuration;
-use model::members::{MemberState, RESTARTING_TAG};
-use model::tags::Tags;
+use model::gossip::members::{MemberState, RESTARTING_TAG};
+use model::gossip::tags::Tags;
+use model::text::duration::GoDuration;
 
 use crate::config::GossipConfig;
 use crate::context::Context;

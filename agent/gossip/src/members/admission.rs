@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use model::NodeId;
-use model::members::MemberState;
-use model::network::Network;
+use model::gossip::members::MemberState;
+use model::text::network::Network;
 
 use crate::members::entry::MemberEntry;
 use crate::members::recency::{GOODBYE, Recency};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::NodeId;
-use model::members::{Member, MemberState, Members, Membership};
+use model::gossip::members::{Member, MemberState, Members, Membership};
 
 /// How a member changed between two snapshots.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::Name;
-use model::members::{Member, MemberState};
-use model::tags::Tags;
+use model::gossip::members::{Member, MemberState};
+use model::gossip::tags::Tags;
 
 use crate::members::recency::{GOODBYE, Recency};
 use crate::wire::buckets::Summary;

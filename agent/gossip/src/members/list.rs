@@ -4,7 +4,7 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-use model::members::{Member, Members};
+use model::gossip::members::{Member, Members};
 
 use crate::members::entry::MemberEntry;
 use crate::members::table::MemberTable;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use model::NodeId;
-use model::members::MemberState;
+use model::gossip::members::MemberState;
 
 use crate::members::entry::MemberEntry;
 use crate::members::table::MemberTable;

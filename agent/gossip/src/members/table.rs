@@ -9,9 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::NodeId;
-use model::members::MemberState;
-use model::network::Network;
-use model::tags::TagSets;
+use model::gossip::members::MemberState;
+use model::gossip::tags::TagSets;
+use model::text::network::Network;
 
 use crate::members::admission::Admission;
 use crate::members::entry::{MemberEntry, PeerState};
@@ -341,7 +341,7 @@ impl MemberTable {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use model::tags::Tags;
+    use model::gossip::tags::Tags;
 
     use super::*;
 

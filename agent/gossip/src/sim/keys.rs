@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use model::keyring::GossipKey;
+use model::gossip::keyring::GossipKey;
 #[cfg(test)]
-use model::keyring::{KeyringMember, KeyringOp};
+use model::gossip::keyring::{KeyringMember, KeyringOp};
 
 use super::node::Delivery;
 use super::{Sim, config};

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::BufMut as _;
 use model::NodeId;
-use model::members::MemberState;
+use model::gossip::members::MemberState;
 use rt::Rng;
 
 use super::config;

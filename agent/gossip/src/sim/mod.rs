@@ -27,7 +27,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-use model::members::{MemberState, Members, MembershipError};
+use model::gossip::members::{MemberState, Members, MembershipError};
 use rt::Rng;
 
 pub use self::cuts::Cuts;

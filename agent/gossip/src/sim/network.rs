@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::NodeId;
-use model::members::Members;
+use model::gossip::members::Members;
 
 use super::Sim;
 use super::events::Rank;

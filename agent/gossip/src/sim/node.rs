@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::NodeId;
-use model::keyring::{GossipKey, KeyringMember};
-use model::members::{Members, MembershipError};
+use model::gossip::keyring::{GossipKey, KeyringMember};
+use model::gossip::members::{Members, MembershipError};
 
 use crate::core::Core;
 use crate::events::DeliveredEvent;

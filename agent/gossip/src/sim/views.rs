@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::NodeId;
-use model::members::{Member, MemberState, Members};
+use model::gossip::members::{Member, MemberState, Members};
 
 use crate::pool::Pool;
 

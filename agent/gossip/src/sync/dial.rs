@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use model::members::MembershipError;
+use model::gossip::members::MembershipError;
 use model::{Name, NodeId};
 
 use crate::context::{Context, Effect, Request};

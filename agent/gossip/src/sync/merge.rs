@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use model::NodeId;
-use model::members::MemberState;
+use model::gossip::members::MemberState;
 
 use crate::context::{Context, Request};
 use crate::lifecycle::reap::Retention;

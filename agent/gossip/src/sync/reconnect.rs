@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use model::NodeId;
-use model::members::MemberState;
+use model::gossip::members::MemberState;
 
 use crate::context::Context;
 use crate::planted::{Bug, planted};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use model::members::{MemberState, MembershipError};
+use model::gossip::members::{MemberState, MembershipError};
 
 use super::limits::counted;
 use super::sim::{Sim, config, node_id};

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use model::keyring::GossipKey;
+use model::gossip::keyring::GossipKey;
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::config::Security;

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use model::NodeId;
-use model::coordinate::distance;
+use model::gossip::coordinate::distance;
 use model::row::NodeCoordinateV1;
 use rt::Rng;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use model::members::MemberState;
+use model::gossip::members::MemberState;
 
 use super::sim::{Sim, node_id};
 use crate::members::codec::{self, kind};

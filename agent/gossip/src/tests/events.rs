@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use model::EventId;
-use model::event::{Event, UserEvent};
-use model::members::{MemberState, MembershipError};
+use model::gossip::event::{Event, UserEvent};
+use model::gossip::members::{MemberState, MembershipError};
 
 use super::sim::{Sim, node_id};
 

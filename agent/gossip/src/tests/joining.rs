@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use model::members::{FailureKind, MemberState, MembershipError};
+use model::gossip::members::{FailureKind, MemberState, MembershipError};
 
 use super::sim::{Sim, config, node_id};
 use crate::context::Effect;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use metrics_exporter_prometheus::PrometheusBuilder;
 use model::NodeId;
-use model::members::{MemberState, Members};
+use model::gossip::members::{MemberState, Members};
 use rt::{Clock, Rng};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;

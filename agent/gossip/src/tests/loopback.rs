@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::NodeId;
-use model::keyring::{GossipKey, KeyringAnswer, KeyringDatacenter, KeyringOp};
-use model::members::{Member, MemberState, Members, Membership as _};
-use model::tags::Tags;
+use model::gossip::keyring::{GossipKey, KeyringAnswer, KeyringDatacenter, KeyringOp};
+use model::gossip::members::{Member, MemberState, Members, Membership as _};
+use model::gossip::tags::Tags;
 use rt::{Clock, ConnectionLimit, Rng, Tasks};
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;

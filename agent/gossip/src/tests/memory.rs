@@ -5,7 +5,7 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use model::NodeId;
-use model::members::MemberState;
+use model::gossip::members::MemberState;
 use rt::Rng;
 
 use super::sim::config;

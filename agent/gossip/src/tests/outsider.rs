@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use model::keyring::KeyringOp;
-use model::members::MemberState;
+use model::gossip::keyring::KeyringOp;
+use model::gossip::members::MemberState;
 
 use super::sim::{Sim, config, config_with_keys, key, node_id};
 use crate::context::Effect;

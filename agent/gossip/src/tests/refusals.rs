@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::members::MemberState;
+use model::gossip::members::MemberState;
 use rt::Rng;
 
 use super::sim::{Sim, key, node_id};

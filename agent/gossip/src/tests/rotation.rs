@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use model::keyring::{KeyringAnswer, KeyringMember, KeyringOp};
+use model::gossip::keyring::{KeyringAnswer, KeyringMember, KeyringOp};
 
 use super::sim::{Sim, config_with_keys, key};
 

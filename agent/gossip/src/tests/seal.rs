@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use model::NodeId;
-use model::keyring::GossipKey;
+use model::gossip::keyring::GossipKey;
 use proptest::prelude::*;
 
 use crate::config::Security;

@@ -4,7 +4,7 @@
 
 use bytes::BufMut;
 use model::NodeId;
-use model::members::MemberState;
+use model::gossip::members::MemberState;
 
 use crate::wire::identity::{mix, words};
 use crate::wire::{Malformed, Reader};

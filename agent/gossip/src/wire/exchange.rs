@@ -3,7 +3,7 @@
 //! README.md describes the bytes. Each connection carries one exchange.
 
 use bytes::BufMut;
-use model::members::MemberState;
+use model::gossip::members::MemberState;
 
 use crate::wire::buckets::Buckets;
 use crate::wire::identity::{Id, Incarnation};

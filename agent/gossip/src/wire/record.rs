@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bytes::BufMut;
-use model::tags::Tags;
+use model::gossip::tags::Tags;
 use model::{Name, NodeId};
 
 use crate::wire::{Malformed, Reader, put_block};

@@ -3,7 +3,7 @@
 
 use bytes::BufMut;
 use model::NodeId;
-use model::tags::Tags;
+use model::gossip::tags::Tags;
 
 use crate::wire::buckets::Differing;
 use crate::wire::exchange::{STATE_MAX, SyncEntry, frame, state_from};
@@ -170,7 +170,7 @@ fn record(reader: &mut Reader<'_>, id: &Id, sets: &[Tags]) -> Result<Record, Mal
 
 #[cfg(test)]
 mod tests {
-    use model::members::MemberState;
+    use model::gossip::members::MemberState;
 
     use super::*;
     use crate::wire::buckets::Buckets;

@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use http::{HeaderName, HeaderValue, Method};
-use model::duration::quote;
+use model::text::duration::quote;
 use percent_encoding::percent_decode_str;
 use url::{ParseError, Position, Url};
 

@@ -79,7 +79,8 @@ impl Head {
     fn from_status_line(line: &[u8]) -> Result<Self, String> {
         let text = String::from_utf8_lossy(line);
         let text = text.trim_end_matches(['\r', '\n']);
-        let malformed = || format!("malformed HTTP response {}", model::duration::quote(text));
+        let malformed =
+            || format!("malformed HTTP response {}", model::text::duration::quote(text));
         let (version, status) = text.split_once(' ').ok_or_else(malformed)?;
         let status = status.trim_start();
         let code = status.split(' ').next().unwrap_or_default();

@@ -88,7 +88,7 @@ fn names_and_tags_match_in_any_case_and_tags_may_contain_dots() {
 #[test]
 fn unhealthy_instances_are_answered_if_too_few_are_healthy() {
     let catalog = |threshold: &str| {
-        let meta = Some(map([(model::protection::METADATA_KEY, threshold)]));
+        let meta = Some(map([(model::catalog::protection::METADATA_KEY, threshold)]));
         let web = |catalog: Catalog, address| catalog.service("web", 80).at(address);
         let catalog = web(Catalog::default().node("n", "10.0.0.9"), "10.0.0.1");
         let catalog = catalog.check(Status::Passing).with(|service| service.meta = meta);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::RecordType;
 use model::acl::AgentTokens;
-use model::protection::Threshold;
+use model::catalog::protection::Threshold;
 use model::row::{SecretV1, Status};
 use model::rpc::{Op, Request, RpcError};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

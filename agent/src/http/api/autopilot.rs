@@ -7,10 +7,10 @@ use http::StatusCode;
 use model::LogIndex;
 use model::api::input::{self, InputError, Object};
 use model::api::json::{Fields, Json};
-use model::date::rfc3339;
-use model::duration::GoDuration;
 use model::row::AutopilotV1;
 use model::rpc::{AutopilotServer, AutopilotState, AutopilotWrite, Body, Op};
+use model::text::date::rfc3339;
+use model::text::duration::GoDuration;
 use serde_json::Value;
 
 use crate::http::call::{Call, unexpected_reply};
@@ -65,7 +65,7 @@ async fn configure(call: Call) -> Result<ApiResponse, ApiError> {
     let cas = match &*text {
         "" => None,
         text => Some(options::parse_u64(text).map(LogIndex).ok_or_else(|| {
-            let text = model::duration::quote(text);
+            let text = model::text::duration::quote(text);
             let why = format!("strconv.ParseUint: parsing {text}: invalid syntax");
             ApiError::BadRequest(format!("Error parsing cas value: {why}"))
         })?),

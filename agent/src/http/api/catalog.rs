@@ -8,9 +8,11 @@ use model::api::input::{self, BodyValue};
 use model::api::json::Json;
 use model::api::registration::{self, RegistrationError};
 use model::api::{self};
-use model::filter::{NODE, NodeRecord, SERVICE, SERVICE_NODE, ServiceNodeRecord, ServiceRecord};
 use model::row::{NodeV1, ServiceV1};
 use model::rpc::{Body, Consistency, Instance, NewLease, Op};
+use model::text::filter::{
+    NODE, NodeRecord, SERVICE, SERVICE_NODE, ServiceNodeRecord, ServiceRecord,
+};
 
 use super::discovery::{elsewhere, filter, instances, near, node_meta, shown_dc, tags};
 use super::lease;

@@ -6,10 +6,10 @@ use model::api::input;
 use model::config_entry::{
     self, ConfigEntry, ConfigEntryRead, ConfigEntryWrite, ConfigKind, KindError,
 };
-use model::duration::quote;
-use model::filter::{Filter, SERVICE_DEFAULTS, ServiceDefaultsRecord};
 use model::row::SecretV1;
 use model::rpc::{Body, Op};
+use model::text::duration::quote;
+use model::text::filter::{Filter, SERVICE_DEFAULTS, ServiceDefaultsRecord};
 use model::{LogIndex, Name};
 
 use super::discovery;

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use model::Name;
-use model::filter::{Filter, Schema};
 use model::row::NameMap;
 use model::rpc::{self, Op};
+use model::text::filter::{Filter, Schema};
 
 use crate::http::call::Call;
 use crate::http::error::ApiError;

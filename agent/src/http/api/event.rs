@@ -9,7 +9,7 @@ use model::EventId;
 use model::acl::{Access, Resource};
 use model::api;
 use model::api::json::Json;
-use model::event::{EventError, UserEvent};
+use model::gossip::event::{EventError, UserEvent};
 use model::rpc::{Consistency, Op};
 
 use crate::events::{Events, StoredEvent};

@@ -5,10 +5,10 @@ mod popular_answers;
 use std::sync::Arc;
 
 use model::api::json::Json;
-use model::filter::{CHECK, CheckRecord, HEALTH, HealthRecord};
-use model::protection::Protection;
+use model::catalog::protection::Protection;
 use model::row::{NameMap, Status};
 use model::rpc::{Body, CheckStateFilter, Instance, Op};
+use model::text::filter::{CHECK, CheckRecord, HEALTH, HealthRecord};
 use model::{LogIndex, Name, api};
 
 use self::popular_answers::{EncodedAnswer, PopularAnswers, Question};
@@ -139,7 +139,7 @@ async fn service(
 }
 
 /// Reads all instances of a service, and decides whether the service is protected (see
-/// [`model::protection`]). If the instances cannot be read, the service is not protected.
+/// [`model::catalog::protection`]). If the instances cannot be read, the service is not protected.
 async fn whole_service(call: &Call, options: &Options, service: Name, connect: bool) -> Protection {
     let op = Op::HealthService { service, tags: Vec::new(), meta: NameMap::new(), connect };
     let options = Options { min_index: LogIndex::ZERO, ..options.clone() };

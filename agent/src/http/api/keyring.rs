@@ -7,8 +7,8 @@ use http::Method;
 use model::Name;
 use model::api::input::Object;
 use model::api::json::{Fields, Json};
-use model::keyring::{GossipKey, KeyringAnswer, KeyringDatacenter, KeyringOp};
-use model::members::MembershipError;
+use model::gossip::keyring::{GossipKey, KeyringAnswer, KeyringDatacenter, KeyringOp};
+use model::gossip::members::MembershipError;
 
 use crate::http::call::{Call, decode_failed};
 use crate::http::context::Permission;
@@ -121,7 +121,7 @@ fn local_only(call: &Call) -> Result<bool, ApiError> {
         "1" | "t" | "T" | "true" | "TRUE" | "True" => Ok(true),
         "" | "0" | "f" | "F" | "false" | "FALSE" | "False" => Ok(false),
         other => {
-            let other = model::duration::quote(other);
+            let other = model::text::duration::quote(other);
             let why = format!("strconv.ParseBool: parsing {other}: invalid syntax");
             Err(ApiError::BadRequest(format!("Error parsing local-only: {why}")))
         }
@@ -141,7 +141,7 @@ fn relay_factor(call: &Call) -> Result<(), ApiError> {
             "Invalid relay-factor: Relay factor must be in range: [0, 5]".to_owned(),
         )),
         Err(_) => {
-            let text = model::duration::quote(&text);
+            let text = model::text::duration::quote(&text);
             let why = format!("strconv.Atoi: parsing {text}: invalid syntax");
             Err(ApiError::BadRequest(format!("Error parsing relay factor: {why}")))
         }

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::Method;
 use http::header::{self, HeaderName, HeaderValue};
-use model::duration::quote;
 use model::row::KvV1;
 use model::rpc::{Body, KvWrite, Op};
+use model::text::duration::quote;
 use model::{LogIndex, api};
 
 use crate::http::call::{Call, unexpected_reply};

@@ -7,8 +7,8 @@ use futures_util::{StreamExt as _, stream};
 use http::StatusCode;
 use model::Name;
 use model::api::json::Json;
-use model::duration::GoDuration;
 use model::rpc::{Body, Lease, NewLease, Op, RpcError};
+use model::text::duration::GoDuration;
 
 use crate::http::call::{Call, unexpected_reply};
 use crate::http::error::ApiError;

@@ -11,7 +11,8 @@ use model::api::query::{self, DefinitionError};
 use model::query::{QueryExecution, QueryWrite};
 use model::row::PreparedQueryV1;
 use model::rpc::{Body, Op, Reply};
-use model::{LogIndex, Name, QueryId, strconv};
+use model::text::strconv;
+use model::{LogIndex, Name, QueryId};
 use serde_json::Value;
 
 use self::recent::{Freshness, RecentReplies};
@@ -207,7 +208,7 @@ fn limit(call: &Call) -> Result<u32, ApiError> {
     if text.is_empty() {
         return Ok(0);
     }
-    let quoted = model::duration::quote(&text);
+    let quoted = model::text::duration::quote(&text);
     let number: i64 = text.parse().map_err(|_| {
         ApiError::Internal(format!("Bad limit: strconv.Atoi: parsing {quoted}: invalid syntax"))
     })?;

@@ -65,7 +65,7 @@ fn check_sizes(ops: &[TxnOp], value_bytes_max: usize) -> Result<(), ApiError> {
         if let TxnOp::Do(TxnOpV1::Kv(op)) = op
             && op.value.len() > value_bytes_max
         {
-            let key = model::duration::quote(&String::from_utf8_lossy(&op.key));
+            let key = model::text::duration::quote(&String::from_utf8_lossy(&op.key));
             return Err(ApiError::TooMuch(format!(
                 "Value for key {key} is too large ({} > {value_bytes_max} bytes)",
                 op.value.len()

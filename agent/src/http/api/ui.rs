@@ -9,11 +9,11 @@ use model::Name;
 use model::acl::{Access, Resource};
 use model::api::json::Json;
 use model::api::ui::{self, ServiceOverview};
-use model::filter::{FULL_NODE, FullNodeRecord, HEALTH, HealthRecord};
-use model::members::Members;
-use model::overview::FullNode;
+use model::catalog::overview::FullNode;
+use model::gossip::members::Members;
 use model::row::NameMap;
 use model::rpc::{Body, Consistency, Instance, LockHolders, Meta, Op, Reply, RpcError};
+use model::text::filter::{FULL_NODE, FullNodeRecord, HEALTH, HealthRecord};
 
 use super::discovery::{elsewhere, filter, shown_dc};
 use crate::http::cached::CacheStatus;
@@ -158,7 +158,7 @@ async fn topology(call: Call) -> Result<ApiResponse, ApiError> {
     }
     let kind = call.params.text("kind");
     if !matches!(&*kind, "" | "ingress-gateway" | "api-gateway") {
-        let kind = model::duration::quote(&kind);
+        let kind = model::text::duration::quote(&kind);
         return Err(ApiError::BadRequest(format!("Unsupported service kind {kind}")));
     }
     call.caller().await?.require(Resource::Service, Access::Read, Some(&service))?;

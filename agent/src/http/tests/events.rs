@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::EventId;
-use model::event::UserEvent;
+use model::gossip::event::UserEvent;
 use model::rpc::{Body, Consistency, Op, RpcError};
 use serde_json::{Value, json};
 

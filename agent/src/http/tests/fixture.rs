@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use model::backend::BoxFuture;
-use model::keyring::{KeyringDatacenter, KeyringMember, KeyringOp};
-use model::members::{MemberState, Members, Membership, MembershipError};
+use model::gossip::keyring::{KeyringDatacenter, KeyringMember, KeyringOp};
+use model::gossip::members::{MemberState, Members, Membership, MembershipError};
 use model::rpc::{Answer as RpcAnswer, Body, Consistency, Meta, Reply, Request};
 use model::{LogIndex, NodeId};
 use rt::{Clock, Rng, Tasks};

@@ -1,6 +1,6 @@
 //! Tests of `/v1/operator/keyring`.
 
-use model::keyring::{KeyringAnswer, KeyringDatacenter, KeyringMember, KeyringOp};
+use model::gossip::keyring::{KeyringAnswer, KeyringDatacenter, KeyringMember, KeyringOp};
 use model::rpc::RpcError;
 
 use super::fixture::{TestServer, open};

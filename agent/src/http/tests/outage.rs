@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use model::overview::FullNode;
+use model::catalog::overview::FullNode;
 use model::query::QueryOutcome;
 use model::rpc::{Answer, Body, Consistency, Instance, Op, Request, RpcError};
 

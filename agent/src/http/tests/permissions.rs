@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use model::EventId;
 use model::acl::{ANONYMOUS_ACCESSOR, AclReply, AgentTokens};
-use model::event::UserEvent;
+use model::gossip::event::UserEvent;
 use model::id::AclId;
 use model::query::QueryOutcome;
 use model::row::SecretV1;

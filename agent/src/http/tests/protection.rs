@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use model::Name;
-use model::protection::{METADATA_KEY, Threshold};
+use model::catalog::protection::{METADATA_KEY, Threshold};
 use model::query::QueryOutcome;
 use model::row::{CheckV1, ServiceV1, Status};
 use model::rpc::{Answer, Body, Instance, Op, Request, RpcError};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use model::SessionId;
-use model::overview::{CatalogHealth, FullNode, StatusCounts};
+use model::catalog::overview::{CatalogHealth, FullNode, StatusCounts};
 use model::row::{CheckV1, NodeV1, ServiceV1, Status};
 use model::rpc::{Answer, Body, Consistency, LockHolders, LockedKey, Op, Request, RpcError};
 use serde_json::{Value, json};

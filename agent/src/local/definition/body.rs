@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use model::duration::GoDuration;
+use model::text::duration::GoDuration;
 use serde_json::{Map, Value, json};
 
 use super::{CheckDefinition, Database, Probe, ProbeTls, ServiceDefinition};

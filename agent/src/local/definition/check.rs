@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use model::Name;
 use model::api::{input, sizes};
-use model::duration::GoDuration;
 use model::row::{CheckV1, ServiceV1, Status};
+use model::text::duration::GoDuration;
 use serde_json::Value;
 
 use super::fields::{Dialect, Fault, Field, Fields, LocatedValue};

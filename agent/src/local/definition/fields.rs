@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use model::Name;
-use model::duration::{GoDuration, quote};
 use model::row::NameMap;
-use model::suggest::nearest_key;
+use model::text::duration::{GoDuration, quote};
+use model::text::suggest::nearest_key;
 use serde_json::{Map, Value};
 
 use super::{DefinitionError, Remark};

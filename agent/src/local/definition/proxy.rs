@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use model::Name;
 use model::api::input::InputError;
 use model::api::proxy;
-use model::duration::quote;
 use model::row::ServiceV1;
+use model::text::duration::quote;
 use serde_json::{Value, json};
 
 use super::kind::THIS_MACHINE;

@@ -6,8 +6,8 @@ use std::net::IpAddr;
 use model::Name;
 use model::api::input::{self, InputError};
 use model::api::{metadata, sizes};
-use model::duration::quote;
 use model::row::{LocalityV1, NameMap, ServiceAddressV1, ServiceV1, WeightsV1};
+use model::text::duration::quote;
 use serde_json::Value;
 
 use super::check::{Owner, RawCheck, status_of};

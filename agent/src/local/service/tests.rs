@@ -136,9 +136,11 @@ async fn new_server_or_leader_causes_a_comparison_within_seconds() {
             "leader" => fixture.local.on_new_leader(),
             _ => fixture.gossip.0.send_modify(|members| {
                 let mut list = members.list.clone();
-                list.push(fake::member("n2", 2, model::members::MemberState::Alive));
-                *members =
-                    Arc::new(model::members::Members { sequence: members.sequence + 1, list });
+                list.push(fake::member("n2", 2, model::gossip::members::MemberState::Alive));
+                *members = Arc::new(model::gossip::members::Members {
+                    sequence: members.sequence + 1,
+                    list,
+                });
             }),
         }
         fixture.servers.until("web again", |catalog| catalog.services.contains_key("web")).await;
@@ -540,8 +542,9 @@ async fn new_server_shortens_the_pause_after_a_failed_comparison() {
     let before = Instant::now();
     fixture.gossip.0.send_modify(|members| {
         let mut list = members.list.clone();
-        list.push(fake::member("n2", 2, model::members::MemberState::Alive));
-        *members = Arc::new(model::members::Members { sequence: members.sequence + 1, list });
+        list.push(fake::member("n2", 2, model::gossip::members::MemberState::Alive));
+        *members =
+            Arc::new(model::gossip::members::Members { sequence: members.sequence + 1, list });
     });
     fixture.servers.until("the node", |catalog| catalog.node.is_some()).await;
     assert!(before.elapsed() <= Duration::from_secs(4), "{:?}", before.elapsed());

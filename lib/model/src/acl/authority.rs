@@ -7,8 +7,8 @@ use super::builtin::UNCHECKED_ACCESSOR;
 use super::layer::{LayeredTable, RuleLayer};
 use super::rules::{Level, Rules};
 use super::table::FoundRule;
-use crate::duration::quote;
 use crate::id::{AclId, Name};
+use crate::text::duration::quote;
 
 /// The kind of object that a permission is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

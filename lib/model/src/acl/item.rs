@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 
-use crate::hcl::Data;
+use crate::text::hcl::Data;
 
 /// A value. Unlike `serde_json::Value`, an object keeps every value of a repeated key: the same
 /// rule may be given several times, and a `deny` must not get lost.

@@ -5,8 +5,8 @@ use std::collections::btree_map::Entry;
 
 use super::authority::Resource;
 use super::item::Item;
-use crate::duration::quote;
-use crate::hcl;
+use crate::text::duration::quote;
+use crate::text::hcl;
 
 /// Maximum size of the rules of one policy, in bytes.
 pub(crate) const RULES_BYTES_MAX: usize = 512 << 10;

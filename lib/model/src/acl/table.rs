@@ -5,8 +5,8 @@ use std::ops::Range;
 
 use super::authority::Resource;
 use super::rules::Level;
-use crate::duration::quote;
 use crate::id::Name;
+use crate::text::duration::quote;
 
 /// What a rule says, and where it comes from.
 #[derive(Debug, Clone)]

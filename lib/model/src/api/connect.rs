@@ -1,8 +1,8 @@
 //! Encodes the root certificates for `/v1/connect/ca`.
 
 use super::json::Json;
-use crate::date::rfc3339;
 use crate::rpc::ConnectRoots;
+use crate::text::date::rfc3339;
 
 /// Encodes the roots as JSON (Consul API docs, /v1/connect/ca/roots).
 pub fn roots(ca: &ConnectRoots) -> Vec<u8> {

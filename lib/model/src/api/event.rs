@@ -1,7 +1,7 @@
 //! Encodes user events (Consul API docs, /v1/event).
 
 use super::json::Json;
-use crate::event::UserEvent;
+use crate::gossip::event::UserEvent;
 
 /// Value of the field `Version` in every event.
 const VERSION: u8 = 1;

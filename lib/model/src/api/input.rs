@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde_json::{Number, Value};
 
 pub use self::value::{BodyValue, JsonValue, View};
-use crate::duration::{DurationError, GoDuration};
+use crate::text::duration::{DurationError, GoDuration};
 
 /// Reasons why a body is invalid. Clients match parts of the error texts.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -28,7 +28,7 @@ pub enum InputError {
     Syntax(String),
     /// The object has a field that its type does not define. This variant contains the field's name
     /// as the client wrote it.
-    #[error("json: unknown field {}", crate::duration::quote(.0))]
+    #[error("json: unknown field {}", crate::text::duration::quote(.0))]
     UnknownField(String),
     /// The type of a value does not match its field.
     #[error("json: cannot unmarshal {found} into Go struct field {field} of type {wanted}")]

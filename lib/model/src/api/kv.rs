@@ -7,9 +7,9 @@ use serde_json::Value;
 
 use super::input::{InputError, Object};
 use super::json::Json;
-use crate::duration::GoDuration;
 use crate::row::{KvV1, SERF_HEALTH, SessionBehavior, SessionV1};
 use crate::rpc::NewSession;
+use crate::text::duration::GoDuration;
 
 /// Default lock-delay: 15 s.
 const LOCK_DELAY_NS: i64 = 15_000_000_000;

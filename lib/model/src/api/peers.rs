@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::input::{self, Object};
 use crate::NodeId;
-use crate::encoding::decode;
+use crate::text::encoding::decode;
 
 /// A server in the file.
 #[derive(Debug, Clone, PartialEq, Eq)]

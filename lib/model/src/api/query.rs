@@ -27,7 +27,7 @@ pub enum DefinitionError {
     #[error("Invalid prepared query: {0}")]
     Invalid(String),
     /// The session cannot exist, because its id is not a UUID (status 500 in Consul).
-    #[error("raft apply failed: invalid session {}", crate::duration::quote(.0))]
+    #[error("raft apply failed: invalid session {}", crate::text::duration::quote(.0))]
     Session(String),
 }
 

@@ -81,7 +81,7 @@ pub fn register<V: JsonValue>(body: &V) -> Result<(Name, Registration), Registra
             return invalid(format!(
                 "failed inserting check on node {}: failed inserting check: object missing \
                  primary index",
-                crate::duration::quote(name)
+                crate::text::duration::quote(name)
             ));
         }
     }
@@ -287,7 +287,7 @@ pub(crate) fn read_check<V: JsonValue>(
                 None => {
                     return invalid(format!(
                         "Invalid check status {}: must be passing, warning or critical",
-                        crate::duration::quote(word)
+                        crate::text::duration::quote(word)
                     ));
                 }
             },

@@ -17,7 +17,7 @@ fn quote(byte: u8) -> String {
         b'\'' => r"'\''".to_owned(),
         b'"' => "'\"'".to_owned(),
         byte => {
-            let quoted = crate::duration::quote(&char::from(byte).to_string());
+            let quoted = crate::text::duration::quote(&char::from(byte).to_string());
             format!("'{}'", &quoted[1..quoted.len() - 1])
         }
     }

@@ -8,9 +8,9 @@ use serde::Deserialize;
 
 use super::catalog::{self, name_map_or_null, node_id};
 use super::json::{Fields, Json};
+use crate::catalog::overview::{CatalogHealth, FullNode, StatusCounts};
+use crate::catalog::protection::in_maintenance;
 use crate::id::Name;
-use crate::overview::{CatalogHealth, FullNode, StatusCounts};
-use crate::protection::in_maintenance;
 use crate::row::{ServiceV1, Status};
 use crate::rpc::{Instance, LockedKey};
 

@@ -12,9 +12,9 @@ use serde_json::{Map, Number, Value};
 use super::kind::KindError;
 use super::schema::{Field, Presence, Type, is_same_key};
 use crate::api::input::{self, kind as type_name};
-use crate::duration::{GoDuration, quote};
-use crate::strconv::{parse_bool, parse_int};
-use crate::suggest::nearest_key;
+use crate::text::duration::{GoDuration, quote};
+use crate::text::strconv::{parse_bool, parse_int};
+use crate::text::suggest::nearest_key;
 
 /// Maximum number of values in an entry. This includes the default values that are added while the
 /// entry is read, so that a small request cannot create a very large entry.

@@ -13,9 +13,9 @@ use serde_json::Value;
 
 use super::schema::{list, object, text, texts};
 use super::{ConfigEntry, ConfigKind, InvalidEntry};
-use crate::duration::quote;
 use crate::id::Name;
 use crate::row::ConfigEntryV1;
+use crate::text::duration::quote;
 
 /// The kinds that change the chain of a service.
 const CHAIN_KINDS: [ConfigKind; 3] =

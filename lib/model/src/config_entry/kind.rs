@@ -6,8 +6,8 @@ use super::InvalidEntry;
 use super::fields;
 use super::schema::Field;
 use crate::acl::Resource;
-use crate::duration::quote;
 use crate::id::Name;
+use crate::text::duration::quote;
 
 /// Name of the only entry of the kind `proxy-defaults`.
 const GLOBAL: &str = "global";

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::acl::AclReply;
+use crate::catalog::overview::{CatalogHealth, FullNode};
 use crate::id::{LogIndex, Name, NodeId, QueryId, SessionId};
-use crate::overview::{CatalogHealth, FullNode};
 use crate::query::QueryOutcome;
 use crate::row::{
     AutopilotV1, CheckV1, ConfigEntryV1, ConnectCaV1, ConnectRootV1, KvV1, NameMap,

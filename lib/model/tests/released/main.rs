@@ -9,12 +9,12 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::sync::Arc;
 
+use model::catalog::overview::{CatalogHealth, FullNode, StatusCounts};
 use model::command::{
     Command, DeregisterEverywhereV1, DeregisterV1, EnvelopeV1, KvCommandV1, KvPutV1,
     LeaseCommandV1, PreparedQueryCommandV1, RegisterV1, Rejection, RetryV1,
 };
-use model::event::UserEvent;
-use model::overview::{CatalogHealth, FullNode, StatusCounts};
+use model::gossip::event::UserEvent;
 use model::query::{QueryExecution, QueryOutcome, QueryWrite, RemoteExecution};
 use model::row::{
     AutopilotV1, CheckV1, CoordinateV1, KvV1, NameMap, NodeCoordinateV1, NodeV1, PreparedQueryV1,

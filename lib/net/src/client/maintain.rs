@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use model::backend::{BoxFuture, Link};
-use model::members::Members;
+use model::gossip::members::Members;
 use model::rpc::{Body, Consistency, Op, Request};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::time::{Instant, sleep_until};

@@ -13,7 +13,7 @@ use futures_util::stream;
 use metrics::Counter;
 use model::backend::{Backend, BoxFuture, ByteStream, Link};
 use model::command::Rejection;
-use model::members::Membership;
+use model::gossip::members::Membership;
 use model::rpc::{ARCHIVE_TIME_MAX, Answer, Consistency, Op, Reply, Request, RpcError};
 use model::{LogIndex, NodeId};
 use rt::{Clock, Rng, Tasks};

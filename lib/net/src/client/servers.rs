@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use model::NodeId;
-use model::members::Members;
+use model::gossip::members::Members;
 use rt::Rng;
 
 /// Number of servers to which a client agent keeps a connection.
@@ -176,7 +176,7 @@ impl Servers {
 mod tests {
     use std::sync::Arc;
 
-    use model::members::{Member, MemberState};
+    use model::gossip::members::{Member, MemberState};
 
     use super::*;
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use model::backend::{Backend, BoxFuture, ByteStream};
-use model::members::Membership;
+use model::gossip::members::Membership;
 use model::rpc::{Answer, Body, Consistency, KvWrite, Meta, Op, Reply, Request, RpcError};
 use model::{LogIndex, NodeId};
 use net::{

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use model::NodeId;
 use model::backend::{BoxFuture, ByteStream};
-use model::members::{Member, MemberState, Members, Membership, MembershipError};
+use model::gossip::members::{Member, MemberState, Members, Membership, MembershipError};
 use net::{Channel, Handler, Identity, Limits, NetError, Peer, Pool, Role};
 use rt::{Clock, Rng, Tasks};
 use tls::{RpcTls, RpcTlsSource};

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use model::Name;
-use model::filter::{Record, Schema, Value};
 use model::row::NameMap;
+use model::text::filter::{Record, Schema, Value};
 
 use crate::query::expression::Variables;
 

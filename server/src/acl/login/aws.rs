@@ -1,8 +1,8 @@
 //! The auth method `aws-iam`. Its configuration is checked and stored, so that tools can manage it,
 //! but logins are not supported.
 
-use model::duration::quote;
-use model::filter::AWS_LOGIN;
+use model::text::duration::quote;
+use model::text::filter::AWS_LOGIN;
 
 use super::attributes::Attributes;
 use super::settings::Settings;

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use model::Name;
 use model::acl::{is_identity_name, template};
-use model::duration::quote;
-use model::filter::Filter;
 use model::row::{AclBindingRuleV1, NodeIdentityV1, ServiceIdentityV1, TemplatedPolicyV1};
+use model::text::duration::quote;
+use model::text::filter::Filter;
 
 use super::attributes::Attributes;
 use crate::acl::names::{is_policy_name, is_role_name};
@@ -160,8 +160,8 @@ fn text(template: &str, attributes: &Attributes) -> Result<String, String> {
 mod tests {
     use std::collections::BTreeMap;
 
-    use model::filter::JWT_LOGIN;
     use model::row::NameMap;
+    use model::text::filter::JWT_LOGIN;
     use model::{AclId, LogIndex};
 
     use super::*;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use model::Name;
-use model::duration::{GoDuration, quote};
 use model::row::NameMap;
+use model::text::duration::{GoDuration, quote};
 use serde_json::Value;
 
 /// Requirements for the content of a token. All times are in seconds.

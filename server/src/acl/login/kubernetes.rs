@@ -1,8 +1,8 @@
 //! The auth method `kubernetes`: logins with the tokens of Kubernetes service accounts. The API
 //! server of Kubernetes verifies them.
 
-use model::filter::KUBERNETES_LOGIN;
 use model::row::NameMap;
+use model::text::filter::KUBERNETES_LOGIN;
 use reqwest::Url;
 use serde_json::{Value, json};
 

@@ -39,9 +39,9 @@ mod token_rules;
 
 use std::time::Duration;
 
-use model::duration::{GoDuration, quote};
 use model::row::{AclAuthMethodV1, AclBindingRuleV1};
 use model::rpc::RpcError;
+use model::text::duration::{GoDuration, quote};
 
 pub(crate) use self::attributes::Attributes;
 pub(crate) use self::binding::{Bindings, bind};

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use model::Name;
-use model::duration::quote;
+use model::text::duration::quote;
 use reqwest::Url;
 use rt::SharedRequests;
 use serde_json::Value;

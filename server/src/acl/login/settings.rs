@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use model::duration::{GoDuration, quote};
-use model::strconv::{parse_bool, parse_int};
+use model::text::duration::{GoDuration, quote};
+use model::text::strconv::{parse_bool, parse_int};
 use serde_json::Value;
 
 /// The settings that were not read yet, by lower-case key. Each value also contains the key as it

@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::duration::quote;
-use model::filter::JWT_LOGIN;
+use model::text::duration::quote;
+use model::text::filter::JWT_LOGIN;
 use serde_json::Value;
 
 use super::attributes::Attributes;

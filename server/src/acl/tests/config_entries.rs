@@ -1,7 +1,7 @@
 //! Tests of config entries: permissions, and which datacenter changes them.
 
 use model::config_entry::{ConfigEntryRead, ConfigEntryWrite};
-use model::members::MemberState;
+use model::gossip::members::MemberState;
 use model::rpc::{Consistency, Meta, Reply};
 use serde_json::{Value, json};
 

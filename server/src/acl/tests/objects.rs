@@ -2,7 +2,7 @@
 
 use model::acl::{AclLink, AclPolicyInput, AclRead, AclRoleInput, AclTokenInput};
 use model::command::RetryV1;
-use model::members::MemberState;
+use model::gossip::members::MemberState;
 use model::rpc::{Consistency, Meta, Reply};
 use model::{Name, NodeId};
 

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use futures_util::stream;
 use model::acl::{AclPolicyInput, AclRead};
 use model::config_entry::{ConfigEntryRead, ConfigEntryWrite};
-use model::event::UserEvent;
+use model::gossip::event::UserEvent;
 use model::query::{QueryExecution, QueryWrite, RemoteExecution};
 use model::row::{
     AutopilotV1, CoordinateV1, NodeCoordinateV1, PreparedQueryV1, QueryServiceV1, ServiceV1,

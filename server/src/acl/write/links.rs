@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use model::acl::{AclLink, is_identity_name, template};
-use model::duration::quote;
 use model::row::{NodeIdentityV1, ServiceIdentityV1, TemplatedPolicyV1};
 use model::rpc::RpcError;
+use model::text::duration::quote;
 use model::{AclId, Name};
 use state::AclTables;
 

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use model::command::{AclKeyV1, AclRowV1};
-use model::duration::quote;
 use model::row::{AclAuthMethodV1, AclTokenV1, NameMap, SecretV1};
 use model::rpc::RpcError;
+use model::text::duration::quote;
 use model::{AclId, Name};
 
 use super::{Change, WriteContext, empty_token, new_secret};

@@ -2,9 +2,9 @@
 
 use model::acl::BindingRuleInput;
 use model::command::{AclPutModeV1, AclRowV1};
-use model::duration::quote;
 use model::row::{AclAuthMethodV1, AclBindingRuleV1};
 use model::rpc::RpcError;
+use model::text::duration::quote;
 use model::{AclId, LogIndex, Name};
 
 use super::{Change, WriteContext};

@@ -25,8 +25,8 @@ mod token;
 
 use model::acl::{AclRead, AclWrite, RESERVED_PREFIX};
 use model::command::{AclCommandV1, AclKeyV1, AclPutModeV1, AclRowV1};
-use model::duration::quote;
 use model::rpc::RpcError;
+use model::text::duration::quote;
 use model::{AclId, Name};
 use rt::Rng;
 use state::AclTables;

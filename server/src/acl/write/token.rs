@@ -2,9 +2,9 @@
 
 use model::acl::{ANONYMOUS_ACCESSOR, AclTokenInput};
 use model::command::{AclKeyV1, AclRowV1};
-use model::duration::{GoDuration, quote};
 use model::row::{AclTokenV1, SecretV1};
 use model::rpc::RpcError;
+use model::text::duration::{GoDuration, quote};
 use model::{AclId, LogIndex, Name};
 
 use super::links::{self, Owner};

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use futures_util::{StreamExt as _, stream};
-use model::members::{Member, MemberState};
+use model::gossip::members::{Member, MemberState};
 use model::row::CoordinateV1;
 use model::rpc::KvWrite;
 

@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use model::EventId;
-use model::event::{Event, UserEvent};
+use model::gossip::event::{Event, UserEvent};
 
 use super::*;
 

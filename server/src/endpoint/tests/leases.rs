@@ -2,7 +2,7 @@
 
 use model::backend::Backend;
 use model::command::{LeaseCommandV1, RegisterV1};
-use model::event::Event;
+use model::gossip::event::Event;
 use model::row::NodeV1;
 use model::rpc::{Lease, NewLease, Registration};
 use model::{LeaseId, Name};

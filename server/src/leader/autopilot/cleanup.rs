@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::members::{Member, MemberState, Members};
+use model::gossip::members::{Member, MemberState, Members};
 use model::row::AutopilotV1;
 use model::rpc::RaftServer;
 use model::{Name, NodeId};

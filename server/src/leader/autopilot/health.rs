@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use model::NodeId;
-use model::members::{MemberState, Members};
+use model::gossip::members::{MemberState, Members};
 use model::row::{AutopilotV1, NameMap};
 use model::rpc::{AutopilotServer, AutopilotState, RaftServer};
 use tokio::time::Instant;

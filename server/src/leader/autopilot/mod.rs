@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use model::NodeId;
 use model::command::{AutopilotCommandV1, Command};
-use model::members::{MemberState, Members};
+use model::gossip::members::{MemberState, Members};
 use model::row::AutopilotV1;
 use model::rpc::{AutopilotState, RaftServer, RpcError};
 use tokio::time::{Instant, sleep, timeout};

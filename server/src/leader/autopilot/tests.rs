@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use model::command::RegisterV1;
-use model::members::MemberState;
+use model::gossip::members::MemberState;
 use model::row::{AutopilotV1, SERF_HEALTH, SessionV1};
 use model::{NodeId, SessionId};
 use rt::{Clock, Rng, Tasks};
@@ -46,7 +46,7 @@ struct Stage {
     _tasks: Tasks,
 }
 
-fn members(states: &[MemberState]) -> Vec<Arc<model::members::Member>> {
+fn members(states: &[MemberState]) -> Vec<Arc<model::gossip::members::Member>> {
     let numbered = states.iter().zip(1_u8..);
     numbered.map(|(state, n)| member(n, *state, true, &[])).collect()
 }

@@ -1,6 +1,6 @@
 //! Tests of when the services of a failed member go out of use, and when its sessions end.
 
-use model::members::{FailureKind, RESTARTING_TAG};
+use model::gossip::members::{FailureKind, RESTARTING_TAG};
 use model::row::AGENT_ABSENT;
 
 use super::*;

@@ -13,7 +13,7 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use model::NodeId;
-use model::encoding::decode;
+use model::text::encoding::decode;
 
 use crate::raft::fault::StartError;
 use crate::raft::storage::log::{self, OWNER};

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use model::command::{
     AclCommandV1, AclKeyV1, AclPutModeV1, AclRowV1, EnvelopeV1, Outcome, Rejection,
 };
-use model::duration::quote;
 use model::row::AclTokenV1;
+use model::text::duration::quote;
 use model::{AclId, LogIndex, Name};
 
 use super::Work;

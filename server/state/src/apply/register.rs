@@ -7,8 +7,8 @@
 use std::sync::Arc;
 
 use model::Name;
+use model::catalog::compare::{Except, same_check, same_node, same_service};
 use model::command::{CatalogWriteV1, NodeWriteV1, Outcome, RegisterV1, Rejection};
-use model::compare::{Except, same_check, same_node, same_service};
 use model::row::{CheckV1, NodeV1, SERF_HEALTH, ServiceV1, Status};
 
 use super::Work;

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use model::SessionId;
 use model::command::{Outcome, RegisterV1, Rejection};
-use model::duration::quote;
 use model::row::{CheckV1, NodeV1, ServiceV1};
+use model::text::duration::quote;
 use model::txn::{CatalogVerbV1, KvTxnV1, KvVerbV1, TxnErrorV1, TxnOpV1, TxnResultV1};
 
 use super::Work;

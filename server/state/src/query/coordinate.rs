@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use model::Name;
-use model::coordinate::distance;
+use model::gossip::coordinate::distance;
 use model::row::NodeCoordinateV1;
 use model::rpc::Body;
 

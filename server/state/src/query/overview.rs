@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::Name;
-use model::overview::{CatalogHealth, FullNode, StatusCounts};
+use model::catalog::overview::{CatalogHealth, FullNode, StatusCounts};
 use model::row::{CheckV1, NodeV1, Status};
 use model::rpc::Body;
 

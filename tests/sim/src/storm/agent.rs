@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::backend::Backend as _;
-use model::members::{Member, MemberState, Members, Membership};
+use model::gossip::members::{Member, MemberState, Members, Membership};
 use model::row::{CheckV1, NodeV1, ServiceV1, Status};
 use model::rpc::{Body, Consistency, Op, Registration, Request, RpcError};
 use model::{LogIndex, Name, NodeId};

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::ops::{Range, RangeInclusive};
 
 use gossip::sim::{Sim, StateChange};
-use model::members::MemberState;
+use model::gossip::members::MemberState;
 use rt::Rng;
 
 use crate::{SECOND, in_turns, say, seeds};

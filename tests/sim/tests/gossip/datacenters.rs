@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use gossip::sim::silence_allowed;
 use gossip::{Profile, Timing};
-use model::members::MemberState;
+use model::gossip::members::MemberState;
 use rt::Rng;
 
 use crate::federation::Federation;

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use gossip::sim::{Sim, StateChange};
-use model::members::MemberState;
+use model::gossip::members::MemberState;
 use rt::Rng;
 
 use crate::{SECOND, percentile, say, seeds, variable};

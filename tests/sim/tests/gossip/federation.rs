@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use gossip::sim::{Sim, StateChange, config};
 use gossip::{GossipConfig, Pool, Profile, Timing};
-use model::members::MemberState;
+use model::gossip::members::MemberState;
 use rt::Rng;
 use server::sim::FloodJoin;
 

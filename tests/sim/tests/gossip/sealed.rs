@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use gossip::sim::{Sim, config_with_keys};
-use model::members::MemberState;
+use model::gossip::members::MemberState;
 
 use crate::{SECOND, seeds};
 

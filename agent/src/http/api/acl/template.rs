@@ -4,7 +4,7 @@
 use http::Method;
 use model::acl::{Access, Resource, Template, template};
 use model::api::acl::{decode, encode};
-use model::duration::quote;
+use model::text::duration::quote;
 
 use super::optional_body;
 use crate::http::call::Call;

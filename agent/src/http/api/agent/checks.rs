@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use model::api::input::{self, Object};
 use model::api::json::Json;
-use model::filter::{self as filters, CheckRecord};
 use model::row::Status;
+use model::text::filter::{self as filters, CheckRecord};
 
 use super::{Permission, filter, json, keeps, open, permission, with};
 use crate::http::Route;

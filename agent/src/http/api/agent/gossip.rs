@@ -2,7 +2,7 @@
 //! such endpoint.
 
 use model::api::json::{Fields, Json};
-use model::inspect::Inspected;
+use model::gossip::inspect::Inspected;
 
 use super::open;
 use crate::http::Route;

@@ -3,8 +3,8 @@
 
 use model::acl::{Access, Resource};
 use model::api::json::Json;
-use model::filter::{self as filters, MemberRecord};
-use model::members::{Member, Members, MembershipError};
+use model::gossip::members::{Member, Members, MembershipError};
+use model::text::filter::{self as filters, MemberRecord};
 use tokio::sync::oneshot;
 
 use super::{filter, keeps, open};

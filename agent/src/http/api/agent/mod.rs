@@ -19,7 +19,7 @@ mod token;
 
 use std::sync::Arc;
 
-use model::filter::{Filter, Record, Schema};
+use model::text::filter::{Filter, Record, Schema};
 
 use crate::http::call::Call;
 use crate::http::context::Permission;
@@ -92,7 +92,7 @@ fn enable(call: &Call) -> Result<bool, ApiError> {
         "0" | "f" | "F" | "false" | "FALSE" | "False" => Ok(false),
         other => Err(ApiError::BadRequest(format!(
             "Invalid value for enable: {}",
-            model::duration::quote(other)
+            model::text::duration::quote(other)
         ))),
     }
 }

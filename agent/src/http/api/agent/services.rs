@@ -5,7 +5,7 @@ use std::sync::Arc;
 use http::header::{HeaderName, HeaderValue};
 use model::acl::{Access, Resource};
 use model::api::json::Json;
-use model::filter::{self as filters, ServiceRecord};
+use model::text::filter::{self as filters, ServiceRecord};
 use tokio::time::Instant;
 
 use super::{Permission, enable, filter, hash, json, keeps, open, permission, with};

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use model::api::input::{self, Object};
-use model::duration::quote;
 use model::row::SecretV1;
+use model::text::duration::quote;
 
 use super::open;
 use crate::acl::TokenKind;

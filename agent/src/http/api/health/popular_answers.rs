@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex, Weak};
 
 use bytes::Bytes;
 use model::Name;
-use model::protection::Threshold;
+use model::catalog::protection::Threshold;
 use model::rpc::Instance;
 
 use crate::http::response::ApiResponse;

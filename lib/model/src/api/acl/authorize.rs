@@ -6,7 +6,7 @@ use crate::acl::{Access, Authority, Resource};
 use crate::api::input::{self, InputError, Object};
 use crate::api::json::Json;
 use crate::api::registration::refuse_tenants;
-use crate::duration::quote;
+use crate::text::duration::quote;
 
 /// Maximum number of questions in one request.
 pub const QUESTIONS_MAX: usize = 64;

@@ -12,12 +12,12 @@ use crate::acl::{
 };
 use crate::api::input::{InputError, Object};
 use crate::api::registration::{names, refuse_tenants};
-use crate::date::{self, parse_rfc3339};
-use crate::duration::quote;
 use crate::id::{LogIndex, Name};
 use crate::row::{
     AclAuthMethodV1, NameMap, NodeIdentityV1, SecretV1, ServiceIdentityV1, TemplatedPolicyV1,
 };
+use crate::text::date::{self, parse_rfc3339};
+use crate::text::duration::quote;
 
 /// Parses a token.
 pub fn token(body: &Value) -> Result<AclTokenInput, InputError> {

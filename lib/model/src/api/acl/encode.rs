@@ -10,13 +10,13 @@ use super::hash;
 use crate::acl::{AclNames, AclReplication, ExpandedToken, Template, template, templates};
 use crate::api::input;
 use crate::api::json::{Fields, Json};
-use crate::date::rfc3339;
-use crate::duration::GoDuration;
 use crate::id::{AclId, LogIndex, Name};
 use crate::row::{
     AclAuthMethodV1, AclBindingRuleV1, AclPolicyV1, AclRoleV1, AclTokenV1, NodeIdentityV1,
     ServiceIdentityV1, TemplatedPolicyV1,
 };
+use crate::text::date::rfc3339;
+use crate::text::duration::GoDuration;
 
 /// Encodes a token.
 pub fn token(row: &AclTokenV1, names: &AclNames) -> Vec<u8> {

@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::super::schema::{int, list, object, set, text, texts};
 use super::gateway::is_domain_name;
 use super::{Checked, check_tls_versions, ensure};
-use crate::duration::quote;
+use crate::text::duration::quote;
 
 pub(super) fn complete_gateway(entry: &mut Value) {
     let listeners = entry.get_mut("Listeners").and_then(Value::as_array_mut);

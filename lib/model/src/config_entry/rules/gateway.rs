@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::super::schema::{flag, int, list, object, set, text, texts};
 use super::service::check_passive_health_check;
 use super::{Checked, WILDCARD, check_tls_versions, ensure};
-use crate::duration::quote;
+use crate::text::duration::quote;
 
 const TLS_VERSIONS: [&str; 2] = ["TLSMinVersion", "TLSMaxVersion"];
 

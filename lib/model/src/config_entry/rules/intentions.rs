@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::super::schema::{int, list, object, set, text};
 use super::routing::{check_headers, check_methods, check_paths};
 use super::{Checked, WILDCARD, ensure};
-use crate::duration::quote;
+use crate::text::duration::quote;
 
 const DESCRIPTION_BYTES_MAX: usize = 512;
 

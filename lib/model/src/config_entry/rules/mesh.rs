@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::super::schema::{int, list, object, text};
 use super::{Checked, check_tls_versions, ensure};
-use crate::duration::quote;
+use crate::text::duration::quote;
 
 pub(super) fn check_mesh(entry: &Value) -> Checked {
     let Some(tls) = object(entry, "TLS") else { return Ok(()) };

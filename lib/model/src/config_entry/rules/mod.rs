@@ -23,7 +23,7 @@ use serde_json::Value;
 use super::InvalidEntry;
 use super::kind::ConfigKind;
 use super::schema::{map, text};
-use crate::duration::quote;
+use crate::text::duration::quote;
 
 /// The name that stands for all services or all hosts.
 const WILDCARD: &str = "*";

@@ -6,8 +6,8 @@ use super::super::InvalidEntry;
 use super::super::schema::{flag, int, list, map, object, text, texts};
 use super::service::{check_failover_policy, check_locality};
 use super::{Checked, WILDCARD, ensure};
-use crate::duration::quote;
-use crate::filter;
+use crate::text::duration::quote;
+use crate::text::filter;
 
 /// Maximum length of a subset's name, which becomes a label in DNS names.
 const SUBSET_BYTES_MAX: usize = 63;

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::super::schema::{flag, list, object, text, texts};
 use super::{Checked, ensure};
-use crate::duration::quote;
+use crate::text::duration::quote;
 
 pub(super) fn complete_router(entry: &mut Value) {
     let routes = entry.get_mut("Routes").and_then(Value::as_array_mut);

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::super::schema::{int, list, object, set, text, texts};
 use super::{Checked, WILDCARD, ensure};
-use crate::duration::quote;
+use crate::text::duration::quote;
 
 /// Name of the only entry of the kind `proxy-defaults`.
 const GLOBAL: &str = "global";

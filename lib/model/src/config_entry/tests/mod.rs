@@ -8,7 +8,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::filter::{Filter, SERVICE_DEFAULTS, ServiceDefaultsRecord};
+use crate::text::filter::{Filter, SERVICE_DEFAULTS, ServiceDefaultsRecord};
 
 /// Reads and checks an entry, and returns its normal form.
 fn stored(payload: &Value) -> String {

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use model::duration::quote;
 use model::row::{AclAuthMethodV1, SecretV1};
+use model::text::duration::quote;
 use reqwest::Url;
 use serde_json::{Map, Value};
 use sha2::{Digest as _, Sha256};

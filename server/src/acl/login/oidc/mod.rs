@@ -23,9 +23,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use model::Name;
 use model::acl::{OidcCallback, OidcStart};
-use model::duration::quote;
 use model::row::{AclAuthMethodV1, NameMap, SecretV1};
 use model::rpc::RpcError;
+use model::text::duration::quote;
 use rt::{Clock, Rate, RateLimit, Rng};
 use tokio::time::timeout;
 

@@ -8,12 +8,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::backend::BoxFuture;
-use crate::event::Event;
+use crate::gossip::event::Event;
+use crate::gossip::inspect::Inspection;
+use crate::gossip::keyring::{KeyringDatacenter, KeyringMember, KeyringOp};
+use crate::gossip::tags::Tags;
 use crate::id::{Name, NodeId};
-use crate::inspect::Inspection;
-use crate::keyring::{KeyringDatacenter, KeyringMember, KeyringOp};
 use crate::row::CoordinateV1;
-use crate::tags::Tags;
 
 /// Name of the tag that a node has while its agent is restarting. The services on the node continue
 /// to run.

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::gossip::members::Member;
 use crate::id::Name;
-use crate::members::Member;
 
 /// The current state of a gossip pool as one node sees it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Inspection {
     /// Statistics about health, queues and clocks, as returned by
-    /// [`crate::members::Membership::stats`].
+    /// [`crate::gossip::members::Membership::stats`].
     pub facts: BTreeMap<String, String>,
     /// All known members, including those that the list of members omits.
     pub members: Vec<Inspected>,

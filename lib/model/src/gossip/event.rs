@@ -8,8 +8,8 @@ use regex::Regex;
 use serde::{Deserialize, Serialize};
 
 use crate::id::{EventId, Name};
-use crate::regexp;
 use crate::row::ServiceV1;
+use crate::text::regexp;
 
 /// Maximum size of an event in a datagram, including the event's header, in bytes. The same limit
 /// as in Consul.

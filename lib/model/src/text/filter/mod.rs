@@ -45,11 +45,11 @@ pub enum FilterError {
     #[error("expression is nested deeper than {DEPTH_MAX}")]
     TooDeep,
     /// The records have no such field.
-    #[error("Selector {} is not valid", crate::duration::quote(.0))]
+    #[error("Selector {} is not valid", crate::text::duration::quote(.0))]
     Selector(String),
     /// The field does not support the operator.
     #[error(
-        "Invalid match operator \"{operator}\" for selector {}", crate::duration::quote(.selector)
+        "Invalid match operator \"{operator}\" for selector {}", crate::text::duration::quote(.selector)
     )]
     Operator {
         /// Name of the operator.
@@ -60,8 +60,8 @@ pub enum FilterError {
     /// The value does not have the type of the field.
     #[error(
         "Failed to coerce value {} for selector {}: {why}",
-        crate::duration::quote(.value),
-        crate::duration::quote(.selector)
+        crate::text::duration::quote(.value),
+        crate::text::duration::quote(.selector)
     )]
     Coerce {
         /// The value in the expression.
@@ -72,7 +72,7 @@ pub enum FilterError {
         why: String,
     },
     /// A regular expression is invalid.
-    #[error("Failed to compile regular expression {}: {why}", crate::duration::quote(.expression))]
+    #[error("Failed to compile regular expression {}: {why}", crate::text::duration::quote(.expression))]
     Regex {
         /// The expression.
         expression: String,

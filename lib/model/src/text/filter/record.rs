@@ -6,14 +6,14 @@ use std::sync::Arc;
 
 use super::eval::of_json;
 use super::schema::SERVICE_DEFAULTS;
+use crate::catalog::overview::FullNode;
+use crate::gossip::members::Member;
+use crate::gossip::tags::Tags;
 use crate::id::Name;
-use crate::members::Member;
-use crate::overview::FullNode;
 use crate::row::{
     CheckV1, ConfigEntryV1, NameMap, NodeV1, ServiceAddressV1, ServiceV1, SortedMap, WeightsV1,
 };
 use crate::rpc::Instance;
-use crate::tags::Tags;
 
 /// Value of a field.
 pub enum Value<'a> {

@@ -6,8 +6,8 @@ use super::FilterError;
 use super::parse::{Operator, Parsed, parse};
 use super::record::{Address, Record, Value};
 use super::schema::{FieldType, Schema};
-use crate::regexp::{Matcher, RegexBudget};
-use crate::strconv::{parse_bool, parse_int};
+use crate::text::regexp::{Matcher, RegexBudget};
+use crate::text::strconv::{parse_bool, parse_int};
 
 /// A parsed expression that was checked against a type of records.
 #[derive(Debug)]

@@ -3,8 +3,8 @@ use std::sync::Arc;
 use proptest::prelude::*;
 
 use super::*;
+use crate::catalog::overview::FullNode;
 use crate::id::LogIndex;
-use crate::overview::FullNode;
 use crate::row::{CheckV1, NodeV1, ServiceV1, Status, WeightsV1};
 use crate::rpc::Instance;
 

@@ -1,7 +1,7 @@
 //! Parses numbers and booleans like Go's package `strconv`. The errors have the wording of that
 //! package.
 
-use crate::duration::quote;
+use crate::text::duration::quote;
 
 /// Parses a boolean like `strconv.ParseBool`.
 pub fn parse_bool(text: &str) -> Result<bool, String> {

@@ -391,7 +391,7 @@ impl<'a> Translator<'a> {
 mod tests {
     use proptest::prelude::*;
 
-    use crate::regexp::compile;
+    use crate::text::regexp::compile;
 
     /// Returns the groups of the first match, joined with `|`.
     fn groups(text: &str, name: &str) -> Option<String> {

@@ -1,0 +1,11 @@
+//! Rules about the nodes, services and checks of the catalog, which agents and servers share.
+//!
+//! | module | contents |
+//! |---|---|
+//! | [`compare`] | finds out whether a registration changes a row of the catalog |
+//! | [`protection`] | decides whether answers contain instances that are not healthy |
+//! | [`overview`] | nodes with everything on them, and numbers of healthy objects |
+
+pub mod compare;
+pub mod overview;
+pub mod protection;

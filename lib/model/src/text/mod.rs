@@ -1,0 +1,23 @@
+//! Parsers and formats of the text that users write.
+//!
+//! | module | contents |
+//! |---|---|
+//! | [`network`] | networks in CIDR notation |
+//! | [`duration`] | durations in Go's syntax, as clients write them |
+//! | [`date`] | wall-clock time as text |
+//! | [`encoding`] | text files in UTF-8 and UTF-16 |
+//! | [`regexp`] | compiles regular expressions of users |
+//! | [`strconv`] | parses numbers and booleans in Go's syntax |
+//! | [`suggest`] | finds the name that was meant by a mistyped one |
+//! | [`filter`] | the expression language of `filter=` |
+//! | [`hcl`] | HCL, the language of configuration files and policies |
+
+pub mod date;
+pub mod duration;
+pub mod encoding;
+pub mod filter;
+pub mod hcl;
+pub mod network;
+pub mod regexp;
+pub mod strconv;
+pub mod suggest;
