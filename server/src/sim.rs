@@ -6,12 +6,11 @@ mod hosted;
 mod runtime;
 mod steps;
 
-use std::fmt;
 use std::future::Future;
-use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
+use std::{fmt, io};
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;

@@ -12,17 +12,14 @@ use net::{Handler, Identity, Limits, Pool, Role};
 use rt::{Clock, Rng, Tasks};
 use tokio::net::TcpListener;
 
-use crate::bootstrap;
 use crate::config::Config;
 use crate::consensus::Consensus;
 use crate::endpoint::{
     Datacenters, Endpoint, EndpointParts, Federation, LocalBackend, NetPeers, RpcHandler,
 };
-use crate::flood_join;
-use crate::gauges;
 use crate::leader::{self, Duties};
-use crate::leaderless;
 use crate::raft::{self, Raft, RaftConfig, Transport};
+use crate::{bootstrap, flood_join, gauges, leaderless};
 
 /// Why a server does not start. Each text is one line with the problem, the cause and a remedy.
 #[derive(Debug, thiserror::Error)]

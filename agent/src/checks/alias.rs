@@ -16,9 +16,10 @@ use rt::{Clock, Rng};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, timeout_at};
 
-use crate::local::alias::{self, AliasHealth};
+use crate::local::Local;
 use crate::local::definition::{CheckDefinition, Probe};
-use crate::local::{Local, output};
+use crate::local::status::alias::{self, AliasHealth};
+use crate::local::status::output;
 use crate::view::is_outage;
 
 /// Pause between two updates of the alias checks whose targets are on this node. Changes in between

@@ -13,7 +13,7 @@ use tokio::net::unix::pipe;
 use tokio::process::Command;
 
 use super::ProbeResult;
-use crate::local::output::OutputTail;
+use crate::local::status::output::OutputTail;
 
 /// How long to keep reading output after the program has ended. If the program has left a child
 /// process running, the output pipe may stay open forever.

@@ -16,7 +16,7 @@ use super::dial::{self, Dialer};
 use super::http::response::{Head, read_body, read_head};
 use super::stream::Connection;
 use super::{ProbeResult, command};
-use crate::local::output::OutputTail;
+use crate::local::status::output::OutputTail;
 
 /// Socket of Docker, if `DOCKER_HOST` is not set.
 const SOCKET: &str = "/var/run/docker.sock";

@@ -8,10 +8,9 @@ use http::{HeaderMap, Request, StatusCode, Uri};
 use model::row::Status;
 use percent_encoding::percent_decode_str;
 
-use super::ProbeResult;
 use super::dial::Dialer;
-use super::http2;
 use super::stream::{self, Tls};
+use super::{ProbeResult, http2};
 use crate::config::CheckTls;
 
 /// Path of the method that returns the status of a service.

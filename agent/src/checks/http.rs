@@ -33,7 +33,7 @@ use super::ProbeResult;
 use super::dial::Dialer;
 use super::stream::Tls;
 use crate::config::CheckTls;
-use crate::local::output;
+use crate::local::status::output;
 
 /// Maximum number of redirects to follow, as in Go's client.
 const REDIRECTS_MAX: usize = 10;

@@ -42,7 +42,7 @@ pub(crate) use runner::run;
 use model::row::Status;
 use tokio::time::error::Elapsed;
 
-use crate::local::output;
+use crate::local::status::output;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ProbeResult {

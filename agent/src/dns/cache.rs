@@ -10,8 +10,8 @@ use tokio::time::Instant;
 
 use crate::view::EntryHandle;
 
-use super::query::{NAME_MAX, Query};
-use super::record::DnsResponse;
+use super::message::query::{NAME_MAX, Query};
+use super::message::record::DnsResponse;
 use super::settings::Settings;
 
 /// Maximum memory for cached responses, in bytes. A response with 10,000 instances takes 2 to 3 MB.
@@ -231,11 +231,11 @@ impl Key {
 mod tests {
     use std::net::Ipv4Addr;
 
-    use super::super::query::kind;
-    use super::super::record::{Data, DnsName, Record, RecordGroup};
     use super::super::tests::zone;
     use super::*;
     use crate::config::DnsSettings;
+    use crate::dns::message::query::kind;
+    use crate::dns::message::record::{Data, DnsName, Record, RecordGroup};
 
     fn settings() -> Arc<Settings> {
         Arc::new(Settings::new(&zone(), &DnsSettings::default()).expect("a good domain"))

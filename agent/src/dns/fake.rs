@@ -14,14 +14,14 @@ use model::rpc::{AddressOwner, Body, Consistency, Instance, Meta, Op, Reply, Rpc
 use crate::config::DnsSettings;
 use crate::view::{Answer, Question, ViewError};
 
-use super::order::Random;
-use super::query::{Screened, Transport, screen};
-use super::record::{Data, DnsName, Record, wire_name};
-use super::render::{Scratch, Sending, render};
-use super::resolver::resolve;
-use super::row_cache::{HostLookup, RowCache};
+use super::answer::order::Random;
+use super::answer::resolver::resolve;
+use super::answer::row_cache::{HostLookup, RowCache};
+use super::message::query::{Screened, Transport, screen};
+use super::message::record::{Data, DnsName, Record, wire_name};
+use super::message::render::{Scratch, Sending, render};
+use super::message::write;
 use super::settings::{Settings, Zone};
-use super::write;
 
 /// A client with this address, or with a subnet that begins with it, gets the instances of prepared
 /// queries in reverse order.

@@ -5,10 +5,10 @@ use std::sync::LazyLock;
 use hickory_proto::op::Message;
 use model::row::Status;
 
+use super::answer::lookup::{Lookup, address_label, parse};
 use super::fake::{Catalog, TestClient, map, tagged};
-use super::lookup::{Lookup, address_label, parse};
-use super::query::{HEADER, NAME_MAX, Screened, Transport, kind, reverse_address, screen};
-use super::record::{DnsName, labels, wire_name};
+use super::message::query::{HEADER, NAME_MAX, Screened, Transport, kind, reverse_address, screen};
+use super::message::record::{DnsName, labels, wire_name};
 
 /// The catalog that answers are built from. It contains services with many instances, host names
 /// that refer to each other, tagged addresses, and metadata.

@@ -1,14 +1,11 @@
 //! DNS server: resolves names of services and nodes with the same answers as Consul's port 8600.
 //!
-//! The core does no I/O. `query` validates and parses a packet, and `lookup` parses its name. Then
-//! `resolver`, `service`, `node` and `zone` build a `record::DnsResponse`: the part of an answer
-//! that is the same for every client. `render` encodes it for one query: record order, limits,
-//! spelling of names, message size.
+//! The core does no I/O: `message` parses a query, `answer` finds its records, and `message` encodes
+//! them.
 //!
-//! If the core needs catalog rows that have not been read yet, `row_cache` lists the missing rows.
-//! They are read through the [`crate::view::View`], and the core builds the response again from the
-//! start. Records of host names outside our domains are requested from the recursors in the same
-//! way.
+//! If the core needs catalog rows that have not been read yet, they are read through the
+//! [`crate::view::View`], and the core builds the response again from the start. Records of host names
+//! outside our domains are requested from the recursors in the same way.
 //!
 //! These modules surround the core:
 //!
@@ -16,41 +13,22 @@
 //! - `responder` answers packets from the cache or the view.
 //! - `address_index` finds the owners of addresses if the servers cannot.
 //! - `recursor` asks other servers about names outside our domains.
-//! - `udp` and `tcp` are the server loops.
-//! - `socket` sends each UDP response from the address that the query was sent to.
-//! - `encrypted` serves DNS over TLS and HTTPS.
+//! - `transport` has the sockets.
 
-mod address;
 mod address_index;
+mod answer;
 mod cache;
-mod encrypted;
 #[cfg(any(test, fuzzing))]
 mod fake;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
-mod listen;
-mod lookup;
-mod node;
-mod order;
-mod prepared;
-mod query;
-mod record;
+mod message;
 mod recursor;
-mod render;
-mod resolver;
 mod responder;
-mod row_cache;
-mod service;
 mod settings;
-mod socket;
-mod spelling;
-mod tcp;
 #[cfg(test)]
 mod tests;
-mod txt;
-mod udp;
-mod write;
-mod zone;
+mod transport;
 
 use std::sync::Arc;
 
@@ -60,21 +38,22 @@ use model::catalog::protection::Threshold;
 use rt::{Clock, Rng, Tasks};
 use tokio::sync::watch;
 
+use self::transport::{encrypted, tcp, udp};
 use crate::FileShares;
 use crate::config::DnsSettings;
 use crate::view::View;
 
+use self::message::query::Rcode;
+use self::message::record::DnsResponse;
 use address_index::AddressIndex;
 use cache::ResponseCache;
-use query::Rcode;
-use record::DnsResponse;
 use recursor::Recursors;
 use responder::Responder;
 use settings::Settings;
 
-pub use encrypted::Carrier;
-pub use listen::{BindError, Listeners};
-pub use query::Transport;
+pub use self::message::query::Transport;
+pub use self::transport::encrypted::Carrier;
+pub use self::transport::listen::{BindError, Listeners};
 pub use settings::{BadDomain, Zone};
 
 /// Everything the DNS server reads to answer queries.

@@ -15,16 +15,17 @@ use tokio::sync::{OwnedSemaphorePermit, watch};
 use crate::view::{ASK_HOLD, Answer, EntryHandle, Question, View, ViewError};
 
 use super::address_index::AddressIndex;
+use super::answer::order::Random;
+use super::answer::resolver::resolve;
+use super::answer::row_cache::{HostLookup, RowCache};
 use super::cache::{ResponseCache, RowVersions};
-use super::order::Random;
-use super::query::{DnsClient, Query, Screened, Transport, screen};
-use super::record::{DnsResponse, Record};
+use super::failure;
+use super::message::query::{DnsClient, Query, Screened, Transport, screen};
+use super::message::record::{DnsResponse, Record};
+use super::message::render::{Scratch, Sending, render};
+use super::message::write;
 use super::recursor::Recursors;
-use super::render::{Scratch, Sending, render};
-use super::resolver::resolve;
-use super::row_cache::{HostLookup, RowCache};
 use super::settings::Settings;
-use super::{failure, write};
 
 /// Time limit for an answer. After this time, resolvers have already tried another server.
 const ANSWER_TIME: Duration = Duration::from_secs(5);

@@ -8,7 +8,7 @@ use model::catalog::protection::Threshold;
 
 use crate::config::DnsSettings;
 
-use super::record::{labels, wire_name};
+use super::message::record::{labels, wire_name};
 
 /// Domains and datacenter that we answer for. Fixed for the life of the process.
 #[derive(Debug, Clone, PartialEq, Eq)]

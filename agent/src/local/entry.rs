@@ -6,7 +6,7 @@ use model::row::{CheckV1, ServiceV1, Status};
 use tokio::time::Instant;
 
 use super::definition::CheckDefinition;
-use super::ttl::TtlCheck;
+use super::status::ttl::TtlCheck;
 
 /// The origin of a definition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -21,7 +21,7 @@ use super::definition::{MAINTENANCE_TYPE, maintenance_check};
 use super::entry::Source;
 use super::state::LocalState;
 use super::store::Edit;
-use super::unsynced::SyncTarget;
+use super::sync::unsynced::SyncTarget;
 
 impl Local {
     /// Carries out requests in the catalog's `checks`, and removes them from this list. Does not

@@ -19,15 +19,16 @@ use model::acl::AgentTokens;
 use model::row::{NodeV1, Status};
 use tokio::time::Instant;
 
+use super::LocalError;
 use super::definition::{CheckDefinition, Probe, ServiceDefinition, sidecar_id};
 use super::entry::{CheckEntry, CheckJob, ServiceEntry, Source};
 use super::ids::{ById, fold};
-use super::new_check::{FIRST_RESULT_WAIT, RemovedResults, is_run};
-use super::node_checks::NodeChecks;
+use super::status::output;
+use super::status::ttl::{self, TtlCheck};
 use super::store::Edit;
-use super::ttl::{self, TtlCheck};
-use super::unsynced::{Removal, SyncTarget, Unsynced};
-use super::{LocalError, output};
+use super::sync::new_check::{FIRST_RESULT_WAIT, RemovedResults, is_run};
+use super::sync::node_checks::NodeChecks;
+use super::sync::unsynced::{Removal, SyncTarget, Unsynced};
 
 /// Maximum number of services on one agent, so that they cannot use too much memory. Real nodes
 /// have far fewer.

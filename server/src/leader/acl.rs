@@ -6,12 +6,11 @@
 
 use std::time::Duration;
 
-use model::AclId;
-use model::LogIndex;
 use model::acl::{ANONYMOUS_ACCESSOR, ANONYMOUS_SECRET, GLOBAL_MANAGEMENT, builtin_policies};
 use model::command::{AclCommandV1, AclKeyV1, AclPutModeV1, AclRowV1, Command};
 use model::row::{AclPolicyV1, AclTokenV1, SecretV1};
 use model::rpc::RpcError;
+use model::{AclId, LogIndex};
 use state::AclTables;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 

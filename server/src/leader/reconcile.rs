@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures_util::StreamExt;
-use futures_util::stream;
+use futures_util::{StreamExt, stream};
 use model::command::{CatalogWriteV1, Command, DeregisterV1, NodeWriteV1, RegisterV1};
 use model::rpc::{Op, RpcError};
 use model::txn::TxnOpV1;

@@ -1,12 +1,11 @@
 //! Starts the servers to measure, each in its own directory. The servers are killed when the
 //! cluster is dropped.
 
-use std::fs;
-use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
+use std::{fs, io};
 
 use serde_json::Value;
 

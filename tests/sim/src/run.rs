@@ -14,11 +14,10 @@ use tokio::time::{sleep, timeout};
 
 use crate::client::{Client, NODE, REGISTERS, WATCH_MAX, register_key};
 use crate::history::Counts;
-use crate::nemesis;
 use crate::net::node_id;
-use crate::restorer;
 use crate::scenario::Scenario;
 use crate::world::{Running, World};
+use crate::{nemesis, restorer};
 
 /// Maximum time until the servers have formed a cluster.
 const FORM_MAX: Duration = Duration::from_secs(30);

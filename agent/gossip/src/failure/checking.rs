@@ -25,9 +25,8 @@ use model::NodeId;
 
 use crate::context::{Context, Effect};
 use crate::failure::confirm::Finding;
-use crate::failure::reason;
 use crate::failure::refusal::Refusals;
-use crate::failure::{Failure, isolation, stream_ping};
+use crate::failure::{Failure, isolation, reason, stream_ping};
 use crate::members::entry::MemberEntry;
 use crate::members::swim::{State, Update};
 use crate::planted::{Bug, planted};

@@ -2,11 +2,10 @@
 //! from this timestamp. Otherwise, they would include the time that a datagram waits in the socket.
 //! This time may be as long as the time in the network.
 
-use std::io;
-use std::mem;
 use std::net::SocketAddr;
 use std::os::fd::{AsRawFd as _, BorrowedFd};
 use std::time::Duration;
+use std::{io, mem};
 
 use socket2::{SockAddr, SockAddrStorage};
 

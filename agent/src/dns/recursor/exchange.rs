@@ -7,8 +7,8 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
 
-use super::super::query::Transport;
 use super::message::{Outgoing, Verdict};
+use crate::dns::message::query::Transport;
 
 /// Largest datagram that can be received, in bytes.
 const PACKET_MAX: usize = 65_535;

@@ -6,9 +6,9 @@ use hickory_proto::op::Message;
 use hickory_proto::rr::{Name as HickoryName, RData, Record as HickoryRecord};
 use hickory_proto::serialize::binary::{BinEncodable, BinEncoder, NameEncoding};
 
-use super::super::query::{HEADER, Query, Rcode, Screened, Transport, kind, screen};
-use super::super::record::{Data, DnsName, Record, Tail};
-use super::super::row_cache::HostLookup;
+use crate::dns::answer::row_cache::HostLookup;
+use crate::dns::message::query::{HEADER, Query, Rcode, Screened, Transport, kind, screen};
+use crate::dns::message::record::{Data, DnsName, Record, Tail};
 
 /// Maximum size in bytes of UDP answers to the agent's own questions. Such an answer fits in one
 /// packet on practically every network (RFC 9715).

@@ -20,9 +20,9 @@ use tokio::time::timeout;
 
 use crate::config::{DnsSettings, RecursorStrategy};
 
-use super::query::{Query, Transport};
-use super::record::Record;
-use super::row_cache::HostLookup;
+use super::answer::row_cache::HostLookup;
+use super::message::query::{Query, Transport};
+use super::message::record::Record;
 
 use message::Outgoing;
 

@@ -4,11 +4,11 @@ use std::time::Duration;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
 
-use super::super::query::{Screened, kind, screen};
 use super::super::tests::recursors::{Recursor, failed, found};
 use super::super::tests::{question, with_edns};
 use super::message::Verdict;
 use super::*;
+use crate::dns::message::query::{Screened, kind, screen};
 
 fn outgoing(packet: &[u8]) -> Outgoing {
     let Screened::Query(query) = screen(packet) else { panic!("a query") };
@@ -105,7 +105,7 @@ async fn waiting_questions_and_their_size_are_limited() {
 
 #[test]
 fn host_names_are_asked_for_with_edns() {
-    let name = super::super::record::wire_name("db.example.com").expect("a name");
+    let name = crate::dns::message::record::wire_name("db.example.com").expect("a name");
     let host = HostLookup { name, kind: kind::AAAA };
     let packet = Outgoing::for_host(&host, Transport::Udp).expect("a question").with_id(7);
     let asked = hickory_proto::op::Message::from_vec(&packet).expect("readable");

@@ -8,7 +8,7 @@ use model::command::Rejection;
 use model::row::Status;
 use model::rpc::RpcError;
 
-use crate::dns::query::Transport;
+use crate::dns::message::query::Transport;
 
 use super::goldens::{NODATA, NXDOMAIN, check};
 use super::{Catalog, TestClient, lines, map, question, tagged, with_edns};

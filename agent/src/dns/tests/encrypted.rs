@@ -17,7 +17,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use crate::config::DnsSettings;
-use crate::dns::encrypted::IDLE_TIME;
+use crate::dns::transport::encrypted::IDLE_TIME;
 use crate::dns::{Carrier, Listeners};
 
 use super::fixture::{DnsFixture, LIMIT, Servers, fixture_with, framed, udp, web};

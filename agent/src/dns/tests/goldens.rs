@@ -9,7 +9,7 @@ use model::NodeId;
 use model::row::{Status, WeightsV1};
 use model::rpc::RpcError;
 
-use crate::dns::query::Transport;
+use crate::dns::message::query::Transport;
 
 use super::{Catalog, TestClient, lines, map, tagged};
 

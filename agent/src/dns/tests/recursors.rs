@@ -14,7 +14,7 @@ use tokio::net::{TcpListener, TcpStream, UdpSocket};
 
 use crate::config::DnsSettings;
 use crate::dns::Listeners;
-use crate::dns::query::Transport;
+use crate::dns::message::query::Transport;
 
 use super::fixture::{DnsFixture, LIMIT, Servers, fixture_with, framed, udp, until_answers, web};
 use super::goldens::check;

@@ -5,7 +5,7 @@ use hickory_proto::rr::RecordType;
 use hickory_proto::rr::rdata::opt::{ClientSubnet, EdnsCode, EdnsOption};
 use model::rpc::RpcError;
 
-use crate::dns::query::Transport;
+use crate::dns::message::query::Transport;
 
 use super::{Catalog, TestClient, ip, map, question, with_edns};
 

@@ -5,12 +5,11 @@ use std::sync::Arc;
 
 use http::HeaderValue;
 use http::header::HeaderName;
-use model::EventId;
 use model::acl::{Access, Resource};
-use model::api;
 use model::api::json::Json;
 use model::gossip::event::{EventError, UserEvent};
 use model::rpc::{Consistency, Op};
+use model::{EventId, api};
 
 use crate::events::{Events, StoredEvent};
 use crate::http::call::Call;

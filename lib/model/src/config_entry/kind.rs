@@ -2,9 +2,8 @@
 
 use std::fmt;
 
-use super::InvalidEntry;
-use super::fields;
 use super::schema::Field;
+use super::{InvalidEntry, fields};
 use crate::acl::Resource;
 use crate::id::Name;
 use crate::text::duration::quote;

@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use model::LogIndex;
 use model::rpc::{Answer, Body, Consistency, Meta, Op, Reply, Request};
-use net::{Channel, Limits, MessageVersion, Role};
-use net::{ReceivedRequest, decode_answer, decode_request, encode_answer, encode_request, method};
+use net::{
+    Channel, Limits, MessageVersion, ReceivedRequest, Role, decode_answer, decode_request,
+    encode_answer, encode_request, method,
+};
 use rt::Tasks;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};

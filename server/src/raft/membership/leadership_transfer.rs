@@ -12,10 +12,9 @@ use model::rpc::RpcError;
 use openraft::Instant as _;
 
 use super::rejected;
-use crate::raft::Node;
-use crate::raft::errors;
 use crate::raft::metrics::{Metrics, RaftMetrics};
 use crate::raft::types::{Moment, RaftId};
+use crate::raft::{Node, errors};
 
 /// Maximum time between the beginning of a transfer and the election of another server.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);

@@ -24,10 +24,9 @@ use model::rpc::{RaftServer, RpcError};
 use model::{Name, NodeId};
 use openraft::ChangeMembers;
 
-use super::Node;
-use super::errors;
 use super::metrics::{self, RaftMetrics};
 use super::types::{RaftId, RaftNode, StoredMembership};
+use super::{Node, errors};
 use crate::consensus::ServerStats;
 
 /// Maximum number of log entries that a learner may still lack at its promotion to voter.

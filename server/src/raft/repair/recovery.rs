@@ -13,9 +13,8 @@
 //! does not exist, `peers.json` may be outdated and is ignored.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use model::api::peers::{self, Peer};

@@ -26,12 +26,11 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 
 use crate::consensus::Proposal;
 use crate::raft::membership::rejected;
-use crate::raft::metrics;
 use crate::raft::replication::inbound::off;
 use crate::raft::storage::log::{Stepping, raft_directory};
 use crate::raft::storage::snapshot::archive::{self, ArchiveError, ArchiveMeta};
 use crate::raft::types::{SnapshotMeta, StoredMembership};
-use crate::raft::{Node, errors};
+use crate::raft::{Node, errors, metrics};
 
 /// Size in bytes of the messages in which an archive is sent to the client.
 const MESSAGE_BYTES: usize = 256 << 10;

@@ -12,11 +12,10 @@ use openraft::storage::Snapshot;
 
 use super::inbound::{Inbound, broken, convert, off};
 use crate::raft::encoding::{SnapshotAnswerV1, SnapshotOpenV1, message};
-use crate::raft::errors;
-use crate::raft::metrics;
 use crate::raft::storage::log::Stepping;
 use crate::raft::storage::snapshot::{Announced, Incoming, SnapshotStore};
 use crate::raft::types::{SnapshotMeta, TypeConfig, Vote};
+use crate::raft::{errors, metrics};
 
 /// Interval at which the data of interrupted transfers is checked. Data that already existed at the
 /// previous check is removed, so it is kept for one to two intervals. A server that is unreachable

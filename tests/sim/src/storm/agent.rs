@@ -21,7 +21,7 @@ use crate::gossip::{Gossip, View};
 use crate::world::World;
 
 #[allow(dead_code, reason = "the simulated agents use only a part of this module")]
-#[path = "../../../../agent/src/local/sync_schedule.rs"]
+#[path = "../../../../agent/src/local/sync/schedule.rs"]
 mod sync_schedule;
 
 /// Name of the service of which each agent has several instances.

@@ -1,10 +1,9 @@
 //! Opens the log's files: creates them if they are missing, checks them and rejects damaged ones.
 //! The README of folder `raft` describes their format.
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::{fs, io};
 
 use model::NodeId;
 use redb::backends::{FileBackend, InMemoryBackend};

@@ -12,11 +12,10 @@ use std::thread::JoinHandle;
 use bytes::Bytes;
 use redb::{Database, ReadableTable as _, Table};
 
-use super::Shared;
 use super::changes::ChangesV1;
 use super::file::{LOG, META, meta};
-use super::record;
 use super::writer::Failed;
+use super::{Shared, record};
 use crate::raft::fault::OnFault;
 
 /// Number of purged records that a transfer can delete in addition to the number that it adds. So

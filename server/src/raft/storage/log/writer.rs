@@ -12,15 +12,14 @@ use openraft::storage::IOFlushed;
 use redb::Database;
 use tokio::sync::{mpsc, oneshot};
 
-use super::Shared;
 use super::changes::ChangesV1;
 use super::disk::Pace;
 use super::file::{FILE, JOURNAL, META, WITNESS, meta};
 use super::journal::Journal;
-use super::record;
 use super::tail::Riders;
 use super::transfer::{Transfer, Transfers};
 use super::witness::{self, Witness};
+use super::{Shared, record};
 use crate::delays::DelayCause;
 use crate::planted::{Bug, planted};
 use crate::raft::encoding::VotePermissionV1;

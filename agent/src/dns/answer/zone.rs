@@ -2,22 +2,22 @@
 
 use super::lookup::LookupScope;
 use super::node;
-use super::query::kind;
-use super::record::{Data, DnsName, DnsResponse, Record, RecordGroup, Tail};
 use super::resolver::Resolver;
-use super::settings::Settings;
+use crate::dns::message::query::kind;
+use crate::dns::message::record::{Data, DnsName, DnsResponse, Record, RecordGroup, Tail};
+use crate::dns::settings::Settings;
 
 /// Maximum number of name servers in one answer (Consul's limit).
 const NAME_SERVERS_MAX: usize = 3;
 
 /// Returns the SOA record. Its fields are filled in from the settings during encoding.
-pub(super) fn soa_record(settings: &Settings) -> Record {
+pub(crate) fn soa_record(settings: &Settings) -> Record {
     let owner = DnsName { labels: [].into(), tail: Tail::ZoneLower };
     Record { owner, ttl: settings.dns.soa.3, data: Data::Soa }
 }
 
 /// Answers a query of type SOA for any name in our domain.
-pub(super) fn soa(resolver: &mut Resolver<'_>) -> DnsResponse {
+pub(crate) fn soa(resolver: &mut Resolver<'_>) -> DnsResponse {
     DnsResponse {
         answers: vec![soa_record(resolver.settings)],
         groups: name_servers(resolver).into(),
@@ -28,7 +28,7 @@ pub(super) fn soa(resolver: &mut Resolver<'_>) -> DnsResponse {
 }
 
 /// Answers a query of type NS for any name in our domain.
-pub(super) fn ns(resolver: &mut Resolver<'_>) -> DnsResponse {
+pub(crate) fn ns(resolver: &mut Resolver<'_>) -> DnsResponse {
     DnsResponse {
         groups: name_servers(resolver).into(),
         limit: NAME_SERVERS_MAX,

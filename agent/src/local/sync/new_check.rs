@@ -15,33 +15,33 @@ use std::time::Duration;
 use model::Name;
 use model::row::Status;
 
-use super::definition::{CheckDefinition, Probe};
-use super::entry::CheckEntry;
-use super::state::LocalState;
 use super::unsynced::SyncTarget;
+use crate::local::definition::{CheckDefinition, Probe};
+use crate::local::entry::CheckEntry;
+use crate::local::state::LocalState;
 
 /// Maximum time for which a new check without a result is withheld from the catalog.
-pub(super) const FIRST_RESULT_WAIT: Duration = Duration::from_secs(1);
+pub(crate) const FIRST_RESULT_WAIT: Duration = Duration::from_secs(1);
 
 /// The last results of the healthy checks that the current change has removed. The key is what the
 /// check probed.
 #[derive(Debug, Clone, Default)]
-pub(super) struct RemovedResults(BTreeMap<Probe, (Status, Name)>);
+pub(crate) struct RemovedResults(BTreeMap<Probe, (Status, Name)>);
 
 impl RemovedResults {
     /// Remembers the result of a removed check.
-    pub(super) fn add(&mut self, entry: &CheckEntry) {
+    pub(crate) fn add(&mut self, entry: &CheckEntry) {
         self.0.extend(healthy_result(entry).map(|found| (entry.definition.probe.clone(), found)));
     }
 
     /// Forgets all results. Called after each change.
-    pub(super) fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.0.clear();
     }
 }
 
 /// Returns whether the agent itself determines the status of a check with this probe.
-pub(super) fn is_run(probe: &Probe) -> bool {
+pub(crate) fn is_run(probe: &Probe) -> bool {
     !matches!(probe, Probe::Ttl(_) | Probe::Maintenance)
 }
 
@@ -54,7 +54,7 @@ fn healthy_result(entry: &CheckEntry) -> Option<(Status, Name)> {
 impl LocalState {
     /// Returns whether the catalog has this service. For an empty id, returns whether it has the
     /// node.
-    pub(super) fn is_listed(&self, service: &Name) -> bool {
+    pub(crate) fn is_listed(&self, service: &Name) -> bool {
         if service.is_empty() {
             return !self.unsynced.contains(&SyncTarget::Node);
         }
@@ -64,7 +64,7 @@ impl LocalState {
 
     /// Returns the status and output that a new check takes over from a healthy check with the same
     /// probe.
-    pub(super) fn known_result(&self, new: &CheckDefinition) -> Option<(Status, Name)> {
+    pub(crate) fn known_result(&self, new: &CheckDefinition) -> Option<(Status, Name)> {
         if let Some(found) = self.removed.0.get(&new.probe) {
             return Some(found.clone());
         }
@@ -88,8 +88,8 @@ mod tests {
     use super::*;
     use crate::local::Source;
     use crate::local::definition::parse_api_service;
-    use crate::local::diff::{CatalogCopy, PushOutcome};
     use crate::local::state::Rules;
+    use crate::local::sync::diff::{CatalogCopy, PushOutcome};
 
     fn state() -> LocalState {
         let node = NodeV1 { name: "n1".into(), address: "10.0.0.1".into(), ..NodeV1::default() };

@@ -13,15 +13,15 @@ use std::sync::Arc;
 use model::Name;
 use model::rpc::{Op, RpcError};
 
-use super::Local;
 use super::diff::Push;
-use super::store::Ticket;
 use super::unsynced::SyncTarget;
+use crate::local::Local;
+use crate::local::store::Ticket;
 
 /// Services that were removed because the catalog refuses them. The catalog does not know of the
 /// removals yet.
 #[derive(Default)]
-pub(super) struct RefusedServices {
+pub(crate) struct RefusedServices {
     /// Each service, with the version of the local state after its removal.
     removals: Vec<(SyncTarget, u64)>,
     /// Ticket of the latest removal. When this removal is on disk, the earlier ones are, too.
@@ -36,7 +36,7 @@ impl Local {
 
     /// Removes a service that the catalog has refused, and adds it to `refused`. If a client has
     /// registered the service again since, keeps it and returns false.
-    pub(super) fn remove_refused(&self, service: &Name, refused: &mut RefusedServices) -> bool {
+    pub(crate) fn remove_refused(&self, service: &Name, refused: &mut RefusedServices) -> bool {
         let (target, now) = (SyncTarget::service(service), self.clock().now());
         let mut is_claimed = false;
         let removed = self.change(|state| {
@@ -69,7 +69,7 @@ impl Local {
     ///
     /// If the disk does not work, the next push does not mention the removals, so the catalog
     /// continues to refuse the services.
-    pub(super) async fn save_refused(&self, refused: RefusedServices) {
+    pub(crate) async fn save_refused(&self, refused: RefusedServices) {
         let Err(error) = self.saved(refused.ticket).await else { return };
         tracing::warn!(%error,
             "cannot delete services from this agent's disk after a client has deregistered them \
@@ -83,7 +83,7 @@ impl Local {
 
 /// If the catalog has refused this registration because a client has deregistered the service
 /// everywhere, returns the id of the service.
-pub(super) fn refused_service(push: &Push, result: &Result<(), RpcError>) -> Option<Name> {
+pub(crate) fn refused_service(push: &Push, result: &Result<(), RpcError>) -> Option<Name> {
     match (&push.op, result) {
         (Op::Register(registration), Err(RpcError::Rejected(why)))
             if why.is_deregistered_everywhere() =>
@@ -96,7 +96,7 @@ pub(super) fn refused_service(push: &Push, result: &Result<(), RpcError>) -> Opt
 
 /// Returns the write that makes the catalog accept a service again. `refused` is the registration
 /// that the catalog has refused.
-pub(super) fn acceptance(refused: &Push, node: &Name, service: Name) -> Push {
+pub(crate) fn acceptance(refused: &Push, node: &Name, service: Name) -> Push {
     let op = Op::Deregister { node: Arc::clone(node), service_id: Some(service), check_id: None };
     Push { op, token: refused.token.clone(), covers: Vec::new() }
 }

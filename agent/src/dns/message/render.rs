@@ -9,12 +9,12 @@
 //! server does not support EDNS. From then on they would accept only 512 bytes over UDP, and see
 //! only three instances of each service.
 
-use super::order::{Marks, Order};
 use super::query::{HEADER, Query, Transport, kind};
 use super::record::{Data, DnsResponse, Record, RecordGroup};
-use super::settings::Settings;
 use super::spelling::Spelling;
 use super::write::{Counts, MessageWriter, Names, Soa, opt_len, plain_len};
+use crate::dns::answer::order::{Marks, Order};
+use crate::dns::settings::Settings;
 
 /// Datagram size in bytes that every client accepts (RFC 1035 §4.2.1).
 const UDP_SIZE: usize = 512;
@@ -43,27 +43,27 @@ const ANSWER_LEN_MIN: usize = 16;
 
 /// Maximum number of instances whose SRV records can fit in one message, over any transport. Each
 /// record takes at least 20 bytes.
-pub(super) const SRV_FIT_MAX: usize = TCP_SIZE / 20;
+pub(crate) const SRV_FIT_MAX: usize = TCP_SIZE / 20;
 
 /// Buffers that are reused for each message encoded by a thread.
 #[derive(Debug, Default)]
-pub(super) struct Scratch {
+pub(crate) struct Scratch {
     names: Names,
     order: Order,
     targets: Marks,
 }
 
 /// Inputs that differ each time a response is sent.
-pub(super) struct Sending<'a> {
-    pub(super) transport: Transport,
+pub(crate) struct Sending<'a> {
+    pub(crate) transport: Transport,
     /// Unix time in seconds. It is the serial number of SOA records.
-    pub(super) now_unix: u32,
+    pub(crate) now_unix: u32,
     /// Returns a random number below its argument. Decides the order of instances.
-    pub(super) below: &'a mut dyn FnMut(u32) -> u32,
+    pub(crate) below: &'a mut dyn FnMut(u32) -> u32,
 }
 
 /// Encodes the response to `query` into `out`.
-pub(super) fn render(
+pub(crate) fn render(
     response: &DnsResponse,
     query: &Query<'_>,
     settings: &Settings,

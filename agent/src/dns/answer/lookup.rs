@@ -3,7 +3,7 @@
 
 use std::net::IpAddr;
 
-use super::query::kind;
+use crate::dns::message::query::kind;
 
 /// What a name refers to. All strings are in lower case.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,14 +5,14 @@ use model::rpc::{Body, Op};
 
 use super::address::{Address, fits, select};
 use super::lookup::LookupScope;
-use super::query::kind;
-use super::record::{Data, DnsName, DnsResponse, Record};
 use super::resolver::Resolver;
 use super::txt;
+use crate::dns::message::query::kind;
+use crate::dns::message::record::{Data, DnsName, DnsResponse, Record};
 
 /// Answers `<node>.node`. If the question is for a record type that nodes never have, the answer is
 /// empty, even if the node does not exist. Consul does the same.
-pub(super) fn node(resolver: &mut Resolver<'_>, name: &str, scope: &LookupScope) -> DnsResponse {
+pub(crate) fn node(resolver: &mut Resolver<'_>, name: &str, scope: &LookupScope) -> DnsResponse {
     if !matches!(resolver.kind, kind::A | kind::AAAA | kind::ANY | kind::TXT) {
         return DnsResponse::empty();
     }
@@ -37,14 +37,14 @@ pub(super) fn node(resolver: &mut Resolver<'_>, name: &str, scope: &LookupScope)
 }
 
 /// Selects the address of a node for this question type. `wan` is explained at [`select`].
-pub(super) fn address(node: &NodeV1, wan: bool, question_kind: u16) -> &str {
+pub(crate) fn address(node: &NodeV1, wan: bool, question_kind: u16) -> &str {
     let tag = |tag: &str| Some(&**node.tagged_addresses.as_ref()?.get(tag)?);
     select(&node.address, tag, wan, question_kind)
 }
 
 /// Returns the address records of a node, with `owner` as their name. If the node's address is a
 /// host name, returns a CNAME record and the records of that host name.
-pub(super) fn addresses(
+pub(crate) fn addresses(
     resolver: &mut Resolver<'_>,
     node: &NodeV1,
     wan: bool,
@@ -65,7 +65,7 @@ pub(super) fn addresses(
 }
 
 /// Returns one TXT record for each entry of a node's metadata.
-pub(super) fn metadata<'a>(
+pub(crate) fn metadata<'a>(
     node: &'a NodeV1,
     owner: &'a DnsName,
     ttl: u32,

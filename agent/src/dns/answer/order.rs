@@ -1,19 +1,19 @@
 //! Selects the instances in an answer, and their order.
 
-use super::record::DnsResponse;
+use crate::dns::message::record::DnsResponse;
 
 /// A fast random number generator (splitmix64). The order of answers must be fair, but need not be
 /// unpredictable.
 #[derive(Debug, Clone)]
-pub(super) struct Random(u64);
+pub(crate) struct Random(u64);
 
 impl Random {
-    pub(super) fn new(seed: u64) -> Self {
+    pub(crate) fn new(seed: u64) -> Self {
         Self(seed)
     }
 
     /// Returns a uniform number in `0..limit`, or 0 if `limit` is 0.
-    pub(super) fn below(&mut self, limit: u32) -> u32 {
+    pub(crate) fn below(&mut self, limit: u32) -> u32 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut drawn = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         drawn = (drawn ^ (drawn >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -26,7 +26,7 @@ impl Random {
 /// Draws record groups of a [`DnsResponse`] in random order. Its buffers are reused, so the cost of
 /// an answer depends on the number of groups drawn, not on the size of the service.
 #[derive(Debug, Default)]
-pub(super) struct Order {
+pub(crate) struct Order {
     /// The instance numbers 0, 1, 2 and so on. A draw swaps some of them, and restores their order
     /// at its end.
     instances: Vec<u32>,
@@ -39,7 +39,7 @@ pub(super) struct Order {
 impl Order {
     /// Draws instances in random order until they belong to `count` different groups. Returns these
     /// groups. `below` returns a random number below its argument.
-    pub(super) fn draw(
+    pub(crate) fn draw(
         &mut self,
         response: &DnsResponse,
         count: usize,
@@ -81,14 +81,14 @@ impl Order {
 
 /// A set of small numbers that can be cleared without touching its memory.
 #[derive(Debug, Default)]
-pub(super) struct Marks {
+pub(crate) struct Marks {
     /// For each number, the round in which it was last inserted.
     rounds: Vec<u32>,
     round: u32,
 }
 
 impl Marks {
-    pub(super) fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.round = self.round.wrapping_add(1);
         if self.round == 0 {
             self.rounds.fill(0);
@@ -97,7 +97,7 @@ impl Marks {
     }
 
     /// Inserts a number. True if it is new. Call [`Marks::clear`] before the first insertion.
-    pub(super) fn insert(&mut self, number: u32) -> bool {
+    pub(crate) fn insert(&mut self, number: u32) -> bool {
         let at = number as usize;
         if self.rounds.len() <= at {
             self.rounds.resize(at + 1, 0);
@@ -111,8 +111,8 @@ impl Marks {
 mod tests {
     use std::collections::BTreeMap;
 
-    use super::super::record::RecordGroup;
     use super::*;
+    use crate::dns::message::record::RecordGroup;
 
     fn response(groups: usize, instances: Option<Vec<u32>>) -> DnsResponse {
         let groups = (0..groups).map(|_| RecordGroup::default()).collect();

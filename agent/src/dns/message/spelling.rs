@@ -2,11 +2,11 @@
 
 use super::query::NAME_MAX;
 use super::record::{Data, DnsName, Record, Tail};
-use super::settings::Settings;
+use crate::dns::settings::Settings;
 
 /// The possible tails of names in one answer. All tails are in wire format, with the final zero.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Spelling<'a> {
+pub(crate) struct Spelling<'a> {
     question: &'a [u8],
     zone: &'a [u8],
     zone_lower: &'a [u8],
@@ -15,19 +15,19 @@ pub(super) struct Spelling<'a> {
 
 /// A complete name in wire format, stored inline.
 #[derive(Clone, Copy)]
-pub(super) struct WireName {
+pub(crate) struct WireName {
     bytes: [u8; NAME_MAX],
     len: usize,
 }
 
 impl WireName {
-    pub(super) fn as_slice(&self) -> &[u8] {
+    pub(crate) fn as_slice(&self) -> &[u8] {
         self.bytes.get(..self.len).unwrap_or_default()
     }
 }
 
 impl<'a> Spelling<'a> {
-    pub(super) fn new(question: &'a [u8], settings: &'a Settings) -> Self {
+    pub(crate) fn new(question: &'a [u8], settings: &'a Settings) -> Self {
         let domain = settings.domain();
         let (zone, zone_lower) = match settings.zone(question) {
             Some(lower) => (question.get(question.len() - lower.len()..).unwrap_or(domain), lower),
@@ -37,7 +37,7 @@ impl<'a> Spelling<'a> {
     }
 
     /// Returns a tail in wire format.
-    pub(super) fn tail(&self, tail: Tail) -> &'a [u8] {
+    pub(crate) fn tail(&self, tail: Tail) -> &'a [u8] {
         match tail {
             Tail::Root => &[0],
             Tail::Question => self.question,
@@ -48,13 +48,13 @@ impl<'a> Spelling<'a> {
     }
 
     /// Returns the length of the name in bytes, uncompressed.
-    pub(super) fn name_len(&self, name: &DnsName) -> usize {
+    pub(crate) fn name_len(&self, name: &DnsName) -> usize {
         name.labels.len() + self.tail(name.tail).len()
     }
 
     /// Returns the name in wire format. The names in answers are short enough to fit with any tail.
     /// If a name is too long nevertheless, returns the root.
-    pub(super) fn wire(&self, name: &DnsName) -> WireName {
+    pub(crate) fn wire(&self, name: &DnsName) -> WireName {
         let (labels, tail) = (&*name.labels, self.tail(name.tail));
         let mut wire = WireName { bytes: [0; NAME_MAX], len: 1 };
         let len = labels.len() + tail.len();
@@ -69,7 +69,7 @@ impl<'a> Spelling<'a> {
     }
 
     /// Returns the record with complete names, for use in the answer to another question.
-    pub(super) fn absolute(&self, record: Record) -> Record {
+    pub(crate) fn absolute(&self, record: Record) -> Record {
         let complete = |name: DnsName| {
             let wire = self.wire(&name);
             let labels = wire.as_slice().split_last().map_or(&[][..], |(_, labels)| labels);

@@ -95,7 +95,7 @@ impl Listeners {
         &self.addresses
     }
 
-    pub(super) fn into_parts(self) -> ListenerParts {
+    pub(crate) fn into_parts(self) -> ListenerParts {
         (self.udp, self.tcp, self.encrypted)
     }
 }

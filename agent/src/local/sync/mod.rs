@@ -1,5 +1,23 @@
 //! The anti-entropy task: pushes changes to the catalog at once, and compares the whole local state
 //! with the catalog from time to time.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `unsynced` | services and checks whose catalog copy may be outdated (no I/O) |
+//! | `diff` | compares the local state with the catalog and builds the writes (no I/O) |
+//! | `new_check` | keeps healthy services in use while they get new checks (no I/O) |
+//! | `node_checks` | keeps a new service out of use while a check of its node fails (no I/O) |
+//! | `refused_checks` | reports failures of checks whose tokens the servers refuse (no I/O) |
+//! | `everywhere` | services that a client has deregistered everywhere |
+//! | `schedule` | schedule of full comparisons and retries (no I/O) |
+
+pub(super) mod diff;
+pub(super) mod everywhere;
+pub(super) mod new_check;
+pub(super) mod node_checks;
+pub(super) mod refused_checks;
+pub(super) mod schedule;
+pub(super) mod unsynced;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,12 +31,12 @@ use rt::{Clock, Rng};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
+use self::diff::{BATCH_OPS_MAX, CatalogCopy, Push, PushOutcome};
+use self::everywhere::{RefusedServices, acceptance, refused_service};
+use self::refused_checks::failing_checks;
+use self::schedule::SyncSchedule;
+use self::unsynced::SyncTarget;
 use super::Local;
-use super::diff::{BATCH_OPS_MAX, CatalogCopy, Push, PushOutcome};
-use super::everywhere::{RefusedServices, acceptance, refused_service};
-use super::refused_checks::failing_checks;
-use super::sync_schedule::SyncSchedule;
-use super::unsynced::SyncTarget;
 use crate::config::Config;
 
 /// How often the connection to the servers is checked.
@@ -222,7 +240,7 @@ impl Syncer {
         }
     }
 
-    /// Writes the failures of checks whose own tokens were refused, see [`super::refused_checks`].
+    /// Writes the failures of checks whose own tokens were refused, see [`self::refused_checks`].
     /// If this fails, the next full comparison finds these checks again.
     async fn report_failures(&self, refused: &BTreeSet<Name>) -> Result<(), RpcError> {
         if refused.is_empty() {

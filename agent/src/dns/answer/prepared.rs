@@ -5,14 +5,14 @@ use model::query::QueryExecution;
 use model::rpc::{Body, Instance, Op};
 
 use super::lookup::LookupScope;
-use super::record::DnsResponse;
 use super::resolver::Resolver;
 use super::service::{self, AnswerContext};
-use super::settings::seconds;
+use crate::dns::message::record::DnsResponse;
+use crate::dns::settings::seconds;
 
 /// Answers `<name>.query`. The servers find the instances, and return them in the order in which
 /// the client should use them.
-pub(super) fn prepared(
+pub(crate) fn prepared(
     resolver: &mut Resolver<'_>,
     name: &str,
     datacenter: Option<String>,
@@ -29,7 +29,9 @@ pub(super) fn prepared(
         Ok(answer) => answer,
         Err(response) => return response,
     };
-    let Body::PreparedQueryOutcome(outcome) = &answer.reply.body else { return super::failure() };
+    let Body::PreparedQueryOutcome(outcome) = &answer.reply.body else {
+        return crate::dns::failure();
+    };
     if outcome.instances.is_empty() {
         return resolver.no_such_name();
     }

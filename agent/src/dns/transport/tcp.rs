@@ -11,8 +11,8 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 
-use super::query::{DnsClient, Transport};
-use super::responder::{AnswerOutcome, Responder};
+use crate::dns::message::query::{DnsClient, Transport};
+use crate::dns::responder::{AnswerOutcome, Responder};
 
 /// Maximum number of queries on one connection (Consul's limit). After them, the connection is
 /// closed.
@@ -35,10 +35,10 @@ const PER_ADDRESS_MAX: usize = 256;
 const CONNECTIONS_MAX: usize = 4_096;
 
 /// Pause after a failed accept. The usual cause is that no file descriptors are left.
-pub(super) const ERROR_PAUSE: Duration = Duration::from_millis(50);
+pub(crate) const ERROR_PAUSE: Duration = Duration::from_millis(50);
 
 /// Accepts connections until the task is cancelled.
-pub(super) async fn serve(
+pub(crate) async fn serve(
     listener: TcpListener,
     responder: Responder,
     connections: ConnectionLimit,
@@ -147,7 +147,7 @@ async fn close(mut reader: OwnedReadHalf, mut writer: OwnedWriteHalf) -> io::Res
 
 /// Returns the limit of connections for all listeners. `most` is the number of connections for
 /// which this process may open files.
-pub(super) fn connection_limit(most: usize) -> ConnectionLimit {
+pub(crate) fn connection_limit(most: usize) -> ConnectionLimit {
     let total = most.clamp(2, CONNECTIONS_MAX);
     // One client address may use at most half of the total.
     ConnectionLimit::new(total, PER_ADDRESS_MAX.min(total / 2))

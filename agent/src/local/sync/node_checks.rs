@@ -13,12 +13,12 @@ use model::Name;
 use model::row::Status;
 use tokio::time::Instant;
 
-use super::entry::{CheckEntry, ServiceEntry};
 use super::new_check::FIRST_RESULT_WAIT;
+use crate::local::entry::{CheckEntry, ServiceEntry};
 
 /// An index of the checks that belong to the node itself.
 #[derive(Debug, Clone, Default)]
-pub(super) struct NodeChecks {
+pub(crate) struct NodeChecks {
     /// Checks that are neither passing nor withheld, with the worst one last.
     failing: BTreeSet<(Status, Name)>,
     /// Checks that are withheld from the catalog, by the time at which that ends.
@@ -28,7 +28,7 @@ pub(super) struct NodeChecks {
 impl NodeChecks {
     /// Records the state of any check whenever its next push is scheduled. `before` is the time
     /// for which the push was scheduled until now.
-    pub(super) fn update(&mut self, check: &CheckEntry, before: Option<Instant>) {
+    pub(crate) fn update(&mut self, check: &CheckEntry, before: Option<Instant>) {
         let id = || Name::clone(&check.row.id);
         self.remove(&check.row.id);
         if let Some(before) = before {
@@ -45,20 +45,20 @@ impl NodeChecks {
     }
 
     /// Forgets a check that has no scheduled push.
-    pub(super) fn remove(&mut self, id: &Name) {
+    pub(crate) fn remove(&mut self, id: &Name) {
         for status in [Status::Warning, Status::Critical] {
             self.failing.remove(&(status, Name::clone(id)));
         }
     }
 
     /// Returns the id of a check with the worst status, unless all are passing.
-    pub(super) fn worst(&self) -> Option<&Name> {
+    pub(crate) fn worst(&self) -> Option<&Name> {
         self.failing.last().map(|(_, id)| id)
     }
 
     /// Returns whether a service must wait for a check. Checks that are registered later than the
     /// service do not count, so it waits for at most [`FIRST_RESULT_WAIT`].
-    pub(super) fn delays(&self, service: &ServiceEntry) -> bool {
+    pub(crate) fn delays(&self, service: &ServiceEntry) -> bool {
         self.withheld.first().is_some_and(|(due, _)| *due <= service.added + FIRST_RESULT_WAIT)
     }
 }

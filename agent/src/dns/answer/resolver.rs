@@ -12,26 +12,29 @@ use crate::view::{Answer, Question, ViewError};
 
 use super::lookup::{Lookup, LookupScope, address_label, parent_scope, parse};
 use super::order::{Order, Random};
-use super::query::{Query, Rcode, is_reverse_parent, kind, reverse_address};
-use super::record::{Data, DnsName, DnsResponse, Record, RecordGroup, Tail, labels, name_text};
 use super::row_cache::{CachedRead, HostLookup, RowCache};
-use super::settings::Settings;
-use super::spelling::Spelling;
-use super::{failure, node, prepared, service, zone};
+use super::{node, prepared, service, zone};
+use crate::dns::failure;
+use crate::dns::message::query::{Query, Rcode, is_reverse_parent, kind, reverse_address};
+use crate::dns::message::record::{
+    Data, DnsName, DnsResponse, Record, RecordGroup, Tail, labels, name_text,
+};
+use crate::dns::message::spelling::Spelling;
+use crate::dns::settings::Settings;
 
 /// Maximum number of host names in our domain to follow in a chain, where each name leads to the
 /// next (Consul's limit). Ends loops between services whose addresses refer to each other.
 const CHASE_DEPTH: u8 = 3;
 
 /// Builds one answer. Contains the question and the catalog rows that have been read.
-pub(super) struct Resolver<'a> {
-    pub(super) settings: &'a Settings,
-    pub(super) row_cache: &'a mut RowCache,
+pub(crate) struct Resolver<'a> {
+    pub(crate) settings: &'a Settings,
+    pub(crate) row_cache: &'a mut RowCache,
     /// Question name in wire format, as the client spelled it.
-    pub(super) name: &'a [u8],
-    pub(super) kind: u16,
+    pub(crate) name: &'a [u8],
+    pub(crate) kind: u16,
     /// True if the client sent an OPT record.
-    pub(super) edns: bool,
+    pub(crate) edns: bool,
     /// Address of the client, or the subnet for which it asks.
     client: IpAddr,
     /// Type of records to look up for host names outside our domains: A or AAAA.
@@ -51,7 +54,7 @@ pub(super) struct Resolver<'a> {
 ///
 /// `seed` decides which records are chosen when a host name leads to many. An answer that depends
 /// on the seed is either not reused for other queries, or reused for only a second.
-pub(super) fn resolve(
+pub(crate) fn resolve(
     query: &Query<'_>,
     client: IpAddr,
     settings: &Settings,
@@ -79,7 +82,7 @@ pub(super) fn resolve(
 }
 
 /// Instances of a service, as read through the view.
-pub(super) struct Instances {
+pub(crate) struct Instances {
     answer: Arc<Answer>,
     only_passing: bool,
     protection_threshold: Threshold,
@@ -88,7 +91,7 @@ pub(super) struct Instances {
 impl Instances {
     /// Returns the instances that are healthy enough to be in an answer, in catalog order. If there
     /// are too few of them, also returns the others.
-    pub(super) fn usable(&self) -> impl Iterator<Item = &Instance> {
+    pub(crate) fn usable(&self) -> impl Iterator<Item = &Instance> {
         let all = match &self.answer.reply.body {
             Body::Instances(instances) => &**instances,
             _ => &[],
@@ -220,7 +223,7 @@ impl Resolver<'_> {
 
     /// Returns the catalog rows that `op` reads. `Err` holds the response to return instead: an
     /// error, or a placeholder while the rows have not been read yet.
-    pub(super) fn rows(&mut self, op: Op, scope: &LookupScope) -> Result<Arc<Answer>, DnsResponse> {
+    pub(crate) fn rows(&mut self, op: Op, scope: &LookupScope) -> Result<Arc<Answer>, DnsResponse> {
         match self.cached_read(op, scope)? {
             CachedRead::Known(answer) => Ok(answer),
             // Answer as if the name did not exist, so that clients do not learn of hidden objects.
@@ -255,7 +258,7 @@ impl Resolver<'_> {
     }
 
     /// Reads the instances of a service with their checks.
-    pub(super) fn instances(
+    pub(crate) fn instances(
         &mut self,
         service: &str,
         connect: bool,
@@ -279,7 +282,7 @@ impl Resolver<'_> {
     }
 
     /// Returns NXDOMAIN, with the SOA record that limits how long resolvers may cache it.
-    pub(super) fn no_such_name(&self) -> DnsResponse {
+    pub(crate) fn no_such_name(&self) -> DnsResponse {
         DnsResponse {
             rcode: Rcode::NxDomain,
             authority: vec![zone::soa_record(self.settings)],
@@ -288,14 +291,14 @@ impl Resolver<'_> {
     }
 
     /// Returns the response for a name that exists, but has no records of the requested type.
-    pub(super) fn no_records(&self) -> DnsResponse {
+    pub(crate) fn no_records(&self) -> DnsResponse {
         DnsResponse { rcode: Rcode::NoError, ..self.no_such_name() }
     }
 
     /// Returns the records of a host name. In our domain, these are the same as for a query of type
     /// ANY. For other domains, these are the addresses that the recursors return. Returns none on
     /// errors, and after [`CHASE_DEPTH`] host names.
-    pub(super) fn chase(&mut self, host: &DnsName) -> Vec<Record> {
+    pub(crate) fn chase(&mut self, host: &DnsName) -> Vec<Record> {
         let mut name = host.labels.to_vec();
         name.push(0);
         if self.settings.zone(&name).is_none() {
@@ -337,37 +340,37 @@ impl Resolver<'_> {
 
     /// Returns a random number generator for a choice. The response is then reused for only a
     /// second, so that later queries get another choice.
-    pub(super) fn vary(&mut self) -> Random {
+    pub(crate) fn vary(&mut self) -> Random {
         self.brief = true;
         Random::new(self.seed)
     }
 
     /// Whether clients need the WAN addresses to reach this datacenter.
-    pub(super) fn uses_wan(&self, datacenter: &str) -> bool {
+    pub(crate) fn uses_wan(&self, datacenter: &str) -> bool {
         self.settings.translate_wan_addrs && datacenter != &*self.settings.datacenter
     }
 
     /// Returns the complete name in wire format and lower case.
-    pub(super) fn lower_name(&self, name: &DnsName) -> Box<[u8]> {
+    pub(crate) fn lower_name(&self, name: &DnsName) -> Box<[u8]> {
         let spelling = Spelling::new(self.name, self.settings);
         spelling.wire(name).as_slice().to_ascii_lowercase().into()
     }
 
     /// Returns `<label>.addr.<datacenter>` under the domain that the client used.
-    pub(super) fn address_name(&self, address: IpAddr, datacenter: &str) -> Option<DnsName> {
+    pub(crate) fn address_name(&self, address: IpAddr, datacenter: &str) -> Option<DnsName> {
         let label = address_label(address);
         DnsName::new([&*label, "addr", datacenter], Tail::Zone, self.settings.zone_len_max())
     }
 
     /// Returns `<node>.node.<datacenter>` under the domain that the client used, with the node's
     /// name in its registered case.
-    pub(super) fn node_name(&self, node: &str, datacenter: &str) -> Option<DnsName> {
+    pub(crate) fn node_name(&self, node: &str, datacenter: &str) -> Option<DnsName> {
         let labels = node.split('.').chain(["node", datacenter]);
         DnsName::new(labels, Tail::Zone, self.settings.zone_len_max())
     }
 
     /// Returns the name of the datacenter to look in. Names in the answer contain it.
-    pub(super) fn datacenter(&self, scope: &LookupScope) -> String {
+    pub(crate) fn datacenter(&self, scope: &LookupScope) -> String {
         match scope {
             LookupScope::Datacenter(Some(name)) => name.clone(),
             LookupScope::Datacenter(None) | LookupScope::Peer => {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::view::{Answer, Question, ViewError};
 
-use super::record::Record;
+use crate::dns::message::record::Record;
 
 /// Maximum number of catalog reads for one answer, including those for host names in our domain.
 pub(crate) const READS_MAX: usize = 32;

@@ -24,7 +24,7 @@ const PACKET_MAX: usize = 65_535;
 
 /// A bound UDP socket.
 #[derive(Debug)]
-pub(super) struct DatagramSocket {
+pub(crate) struct DatagramSocket {
     /// Only reports when a datagram has arrived. After each response, the system would also report
     /// that the socket can be written. Tokio's own type for UDP sockets asks for these reports, so
     /// each response would wake a thread that finds nothing to do.
@@ -35,8 +35,8 @@ pub(super) struct DatagramSocket {
 
 /// Address of a client, and our own address that the response must come from.
 #[derive(Clone, Copy)]
-pub(super) struct Peer {
-    pub(super) address: SocketAddr,
+pub(crate) struct Peer {
+    pub(crate) address: SocketAddr,
     local: LocalAddress,
 }
 
@@ -50,19 +50,19 @@ enum LocalAddress {
 }
 
 /// Buffers for one datagram and its control messages.
-pub(super) struct Receiver {
+pub(crate) struct Receiver {
     datagram: Vec<u8>,
     control: Vec<u8>,
 }
 
 impl Receiver {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         // `in6_pktinfo` is the larger of the two structures; a socket receives only one of them.
         Self { datagram: vec![0; PACKET_MAX], control: nix::cmsg_space!(libc::in6_pktinfo) }
     }
 
     /// Returns the datagram received last, given its length.
-    pub(super) fn datagram(&self, length: usize) -> &[u8] {
+    pub(crate) fn datagram(&self, length: usize) -> &[u8] {
         self.datagram.get(..length).unwrap_or_default()
     }
 }
@@ -70,7 +70,7 @@ impl Receiver {
 impl DatagramSocket {
     /// Wraps a bound socket, which must be in non-blocking mode. Enables packet information if it is
     /// bound to the wildcard address. Must be called within a Tokio runtime.
-    pub(super) fn new(udp: UdpSocket) -> io::Result<Self> {
+    pub(crate) fn new(udp: UdpSocket) -> io::Result<Self> {
         let address = udp.local_addr()?;
         let any_address = address.ip().is_unspecified();
         match address {
@@ -83,13 +83,13 @@ impl DatagramSocket {
     }
 
     /// Waits for a datagram. Returns its length and its sender.
-    pub(super) async fn receive(&self, receiver: &mut Receiver) -> io::Result<(usize, Peer)> {
+    pub(crate) async fn receive(&self, receiver: &mut Receiver) -> io::Result<(usize, Peer)> {
         self.udp.async_io(Interest::READABLE, |udp| self.receive_from(udp, receiver)).await
     }
 
     /// Receives a datagram without waiting. Fails with [`io::ErrorKind::WouldBlock`] if there is
     /// none.
-    pub(super) fn try_receive(&self, receiver: &mut Receiver) -> io::Result<(usize, Peer)> {
+    pub(crate) fn try_receive(&self, receiver: &mut Receiver) -> io::Result<(usize, Peer)> {
         self.udp.try_io(Interest::READABLE, |udp| self.receive_from(udp, receiver))
     }
 
@@ -101,7 +101,7 @@ impl DatagramSocket {
     }
 
     /// Sends a response.
-    pub(super) async fn send(&self, answer: &[u8], to: Peer) -> io::Result<()> {
+    pub(crate) async fn send(&self, answer: &[u8], to: Peer) -> io::Result<()> {
         match send(self.udp.get_ref(), answer, &to) {
             // The send buffer is full, which is rare.
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {

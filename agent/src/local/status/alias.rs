@@ -7,10 +7,11 @@ use std::sync::Arc;
 use model::Name;
 use model::row::{CheckV1, Status};
 
-use super::definition::Probe;
-use super::entry::CheckEntry;
-use super::state::LocalState;
-use super::{Local, output};
+use super::output;
+use crate::local::Local;
+use crate::local::definition::Probe;
+use crate::local::entry::CheckEntry;
+use crate::local::state::LocalState;
 
 /// Status of a target, and the text that explains it.
 pub(crate) type AliasHealth = (Status, String);

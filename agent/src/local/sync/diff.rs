@@ -4,16 +4,15 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::Name;
 use model::catalog::compare::{Except, same_check, same_node, same_service};
 use model::row::{CheckV1, NodeV1, SERF_HEALTH, ServiceV1, Status};
 use model::rpc::{Op, Registration, RpcError};
-use model::wire;
+use model::{Name, wire};
 
-use super::entry::{CheckEntry, ServiceEntry, Source};
-use super::ids::fold;
-use super::state::LocalState;
 use super::unsynced::{Removal, SyncTarget, UnsyncedChange};
+use crate::local::entry::{CheckEntry, ServiceEntry, Source};
+use crate::local::ids::fold;
+use crate::local::state::LocalState;
 
 /// Service that the leader registers for each server.
 const SERVER_SERVICE: &str = "consul";
@@ -21,7 +20,7 @@ const SERVER_SERVICE: &str = "consul";
 const SERVER_ADDRESS_PREFIX: &str = "consul-";
 
 /// Maximum number of operations in one batch. Servers accept 1,024.
-pub(super) const BATCH_OPS_MAX: usize = 64;
+pub(crate) const BATCH_OPS_MAX: usize = 64;
 /// Maximum size of a batch, in bytes. A frame or a Raft log entry could hold up to 15 MiB, but a
 /// batch of 4 MiB is sent and stored in well under a second. A registration that is larger than
 /// this is sent alone.
@@ -384,7 +383,7 @@ impl LocalState {
         candidates.into_iter().find(|token| !token.is_empty()).unwrap_or_default()
     }
 
-    pub(super) fn check_token<'a>(&'a self, check: &'a CheckEntry) -> &'a str {
+    pub(crate) fn check_token<'a>(&'a self, check: &'a CheckEntry) -> &'a str {
         self.registration_token(&check.definition.token, check.source)
     }
 
@@ -402,7 +401,7 @@ impl LocalState {
         Some((target, version))
     }
 
-    pub(super) fn registration(
+    pub(crate) fn registration(
         &self,
         skip_node_update: bool,
         services: Vec<ServiceV1>,

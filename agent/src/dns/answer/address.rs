@@ -2,18 +2,18 @@
 
 use std::net::IpAddr;
 
-use super::query::kind;
+use crate::dns::message::query::kind;
 
 /// Address of an instance or node, as registered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Address<'a> {
+pub(crate) enum Address<'a> {
     Ip(IpAddr),
     Host(&'a str),
 }
 
 impl<'a> Address<'a> {
     /// Parses a registered address. `None` if it is empty.
-    pub(super) fn parse(text: &'a str) -> Option<Self> {
+    pub(crate) fn parse(text: &'a str) -> Option<Self> {
         if text.is_empty() {
             return None;
         }
@@ -31,7 +31,7 @@ impl<'a> Address<'a> {
 ///
 /// `tag` looks up a tagged address by the name of its tag. If `wan` is true, the client is in
 /// another datacenter, and addresses for the WAN take precedence over those for the LAN.
-pub(super) fn select<'a>(
+pub(crate) fn select<'a>(
     plain: &'a str,
     tag: impl Fn(&str) -> Option<&'a str>,
     wan: bool,
@@ -50,7 +50,7 @@ pub(super) fn select<'a>(
 
 /// True if the address suits the question type: IPv4 for A, IPv6 for AAAA, and both for ANY, SRV
 /// and TXT.
-pub(super) fn fits(address: IpAddr, question_kind: u16) -> bool {
+pub(crate) fn fits(address: IpAddr, question_kind: u16) -> bool {
     let family = if address.is_ipv4() { kind::A } else { kind::AAAA };
     question_kind == family || matches!(question_kind, kind::ANY | kind::SRV | kind::TXT)
 }

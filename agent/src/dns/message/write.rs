@@ -14,15 +14,15 @@ const POINTER_LEN: usize = 2;
 
 /// Field values of SOA records.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Soa {
+pub(crate) struct Soa {
     /// Unix time in seconds.
-    pub(super) serial: u32,
+    pub(crate) serial: u32,
     /// Refresh, retry, expire and minimum TTL, in seconds.
-    pub(super) timers: (u32, u32, u32, u32),
+    pub(crate) timers: (u32, u32, u32, u32),
 }
 
 /// Encodes one message into a reusable buffer.
-pub(super) struct MessageWriter<'a> {
+pub(crate) struct MessageWriter<'a> {
     out: &'a mut Vec<u8>,
     names: &'a mut Names,
     spelling: Spelling<'a>,
@@ -34,16 +34,16 @@ pub(super) struct MessageWriter<'a> {
 
 /// Record counts of the sections that follow the question.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Counts {
-    pub(super) answers: usize,
-    pub(super) authority: usize,
-    pub(super) additional: usize,
+pub(crate) struct Counts {
+    pub(crate) answers: usize,
+    pub(crate) authority: usize,
+    pub(crate) additional: usize,
 }
 
 impl<'a> MessageWriter<'a> {
     /// Starts a message: writes its id and question, and leaves the rest of the header to
     /// [`MessageWriter::finish`].
-    pub(super) fn start(
+    pub(crate) fn start(
         out: &'a mut Vec<u8>,
         names: &'a mut Names,
         query: &Query<'_>,
@@ -63,14 +63,14 @@ impl<'a> MessageWriter<'a> {
     }
 
     /// Returns the length of the message so far, in bytes.
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.out.len()
     }
 
     /// Returns how many bytes the additional records in `glue` will take. They must belong to the
     /// record written last, which ends with the name of its target. The result is exact unless
     /// there are CNAME records, which may take more.
-    pub(super) fn glue_len(&self, glue: &[Record]) -> usize {
+    pub(crate) fn glue_len(&self, glue: &[Record]) -> usize {
         if !self.compress {
             return glue.iter().map(|record| plain_len(record, &self.spelling)).sum();
         }
@@ -92,7 +92,7 @@ impl<'a> MessageWriter<'a> {
     }
 
     /// Fills in flags and counts once all sections are written.
-    pub(super) fn finish(self, flags: [u8; 2], counts: Counts) {
+    pub(crate) fn finish(self, flags: [u8; 2], counts: Counts) {
         let count = |n: usize| u16::try_from(n).unwrap_or(u16::MAX).to_be_bytes();
         let counts = [1, counts.answers, counts.authority, counts.additional].map(count);
         let header = flags.into_iter().chain(counts.into_iter().flatten());
@@ -125,7 +125,7 @@ impl<'a> MessageWriter<'a> {
         }
     }
 
-    pub(super) fn record(&mut self, record: &Record) {
+    pub(crate) fn record(&mut self, record: &Record) {
         if self.compress && record.owner.tail == Tail::Question {
             // The question's name directly follows the header.
             self.u16(0xc000 | HEADER as u16);
@@ -173,7 +173,7 @@ impl<'a> MessageWriter<'a> {
 
     /// Writes the OPT record. It repeats the client's message size and subnet. The subnet has scope
     /// 0 if the answer is valid for all subnets (RFC 6891 §6.1, RFC 7871 §7.2.1).
-    pub(super) fn opt(&mut self, edns: &Edns<'_>, per_subnet: bool) {
+    pub(crate) fn opt(&mut self, edns: &Edns<'_>, per_subnet: bool) {
         self.out.push(0);
         self.u16(super::query::kind::OPT);
         self.u16(edns.size);
@@ -196,12 +196,12 @@ fn opt_data_len(edns: &Edns<'_>) -> usize {
 }
 
 /// Returns the length of an OPT record, in bytes.
-pub(super) fn opt_len(edns: &Edns<'_>) -> usize {
+pub(crate) fn opt_len(edns: &Edns<'_>) -> usize {
     11 + opt_data_len(edns)
 }
 
 /// Returns the length of a record in bytes, with its names uncompressed.
-pub(super) fn plain_len(record: &Record, spelling: &Spelling<'_>) -> usize {
+pub(crate) fn plain_len(record: &Record, spelling: &Spelling<'_>) -> usize {
     let data = match &record.data {
         Data::Address(IpAddr::V4(_)) => 4,
         Data::Address(IpAddr::V6(_)) => 16,
@@ -217,7 +217,7 @@ pub(super) fn plain_len(record: &Record, spelling: &Spelling<'_>) -> usize {
 }
 
 /// Writes a response that is only a header, for a packet that was not parsed or not accepted.
-pub(super) fn header_only(out: &mut Vec<u8>, id: u16, flags: [u8; 2], rcode: Rcode) {
+pub(crate) fn header_only(out: &mut Vec<u8>, id: u16, flags: [u8; 2], rcode: Rcode) {
     // The response to a malformed message always has opcode QUERY, whatever opcode the message had.
     let opcode = if rcode == Rcode::NotImp { flags[0] & 0x78 } else { 0 };
     out.clear();
@@ -229,7 +229,7 @@ pub(super) fn header_only(out: &mut Vec<u8>, id: u16, flags: [u8; 2], rcode: Rco
 /// Offsets of all names in the current message and of their suffixes, for compression. The hash
 /// table is reused, so that encoding a message allocates nothing.
 #[derive(Debug)]
-pub(super) struct Names {
+pub(crate) struct Names {
     /// A hash table with open addressing. A slot is in use only if its stamp equals `stamp`, so
     /// increasing `stamp` clears the table.
     slots: Vec<NameSlot>,

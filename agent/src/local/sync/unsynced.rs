@@ -10,7 +10,7 @@ use std::time::Duration;
 use model::Name;
 use tokio::time::Instant;
 
-use super::ids::fold;
+use crate::local::ids::fold;
 
 /// The agent learns within this time that a service was deregistered everywhere, unless the event
 /// is lost. If a client registers the service again in this time, the agent cannot know which of

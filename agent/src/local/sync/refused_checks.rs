@@ -13,10 +13,10 @@ use model::row::{CheckV1, Status};
 use model::rpc::Op;
 
 use super::diff::Push;
-use super::state::LocalState;
+use crate::local::state::LocalState;
 
 /// Returns the ids of the checks in a write that are not passing.
-pub(super) fn failing_checks(push: &Push) -> impl Iterator<Item = Name> {
+pub(crate) fn failing_checks(push: &Push) -> impl Iterator<Item = Name> {
     let checks = match &push.op {
         Op::Register(registration) => registration.checks.as_slice(),
         _ => &[],
@@ -30,7 +30,7 @@ impl LocalState {
     ///
     /// A check that never reached the catalog is left out. It could never become passing there, and
     /// would take its service or node out of use for good.
-    pub(super) fn failure_reports(
+    pub(crate) fn failure_reports(
         &self,
         refused: &BTreeSet<Name>,
         catalog: &[Arc<CheckV1>],

@@ -11,9 +11,9 @@ use std::time::Duration;
 use rt::Tasks;
 use tokio::sync::Semaphore;
 
-use super::query::{DnsClient, Transport};
-use super::responder::{AnswerOutcome, Responder};
 use super::socket::{DatagramSocket, Peer, Receiver};
+use crate::dns::message::query::{DnsClient, Transport};
+use crate::dns::responder::{AnswerOutcome, Responder};
 
 /// Maximum number of queries that may wait for catalog rows, over all sockets. Further queries are
 /// answered with SERVFAIL, so that clients try another server immediately.
@@ -26,20 +26,20 @@ const BATCH_MAX: usize = 64;
 const ERROR_PAUSE: Duration = Duration::from_millis(10);
 
 /// State of one socket's receive loop.
-pub(super) struct UdpServer {
-    pub(super) socket: Arc<DatagramSocket>,
-    pub(super) responder: Responder,
-    pub(super) in_flight: Arc<Semaphore>,
-    pub(super) tasks: Tasks,
+pub(crate) struct UdpServer {
+    pub(crate) socket: Arc<DatagramSocket>,
+    pub(crate) responder: Responder,
+    pub(crate) in_flight: Arc<Semaphore>,
+    pub(crate) tasks: Tasks,
 }
 
 /// Creates the semaphore that limits waiting queries. All sockets share it.
-pub(super) fn in_flight() -> Arc<Semaphore> {
+pub(crate) fn in_flight() -> Arc<Semaphore> {
     Arc::new(Semaphore::new(IN_FLIGHT_MAX))
 }
 
 /// Receives and answers queries until the task is cancelled.
-pub(super) async fn serve(server: UdpServer) {
+pub(crate) async fn serve(server: UdpServer) {
     let mut receiver = Receiver::new();
     let mut out = Vec::with_capacity(1_024);
     let received = metrics::counter!("muster.dns.questions", "network" => "udp");

@@ -30,8 +30,8 @@ use tokio::sync::{mpsc, oneshot, watch};
 use crate::FileShares;
 use crate::config::DnsSettings;
 
-use super::query::{DnsClient, Transport};
-use super::responder::{AnswerOutcome, Responder};
+use crate::dns::message::query::{DnsClient, Transport};
+use crate::dns::responder::{AnswerOutcome, Responder};
 
 use certificate::CurrentCertificate;
 use front::{Clients, accept, client_limit};
@@ -39,7 +39,7 @@ use handler::QueryHandler;
 use https::HttpsServer;
 
 /// A connection without unanswered queries is closed if no byte arrives within this time.
-pub(super) const IDLE_TIME: Duration = Duration::from_secs(10);
+pub(crate) const IDLE_TIME: Duration = Duration::from_secs(10);
 
 /// hickory-server closes a connection if no new query arrives within this time, even if an answer
 /// is still to be sent. So this time is longer than any answer takes. [`front`] closes idle
@@ -85,7 +85,7 @@ impl Carrier {
 }
 
 /// Starts to serve these listeners, until `tasks` are stopped.
-pub(super) fn start(
+pub(crate) fn start(
     listeners: Vec<(Carrier, TcpListener)>,
     settings: watch::Receiver<Arc<DnsSettings>>,
     responder: Responder,

@@ -8,17 +8,17 @@ use model::rpc::Instance;
 
 use super::address::{Address, fits, select};
 use super::lookup::LookupScope;
-use super::query::kind;
-use super::record::{Data, DnsName, DnsResponse, Record, RecordGroup, wire_name};
-use super::render::SRV_FIT_MAX;
 use super::resolver::Resolver;
 use super::{node, zone};
+use crate::dns::message::query::kind;
+use crate::dns::message::record::{Data, DnsName, DnsResponse, Record, RecordGroup, wire_name};
+use crate::dns::message::render::SRV_FIT_MAX;
 
 /// Maximum number of addresses of one host name for a client without EDNS (Consul's limit).
 const CHASED_MAX: usize = 5;
 
 /// Answers `<service>.service` and `<service>.connect`.
-pub(super) fn service(
+pub(crate) fn service(
     resolver: &mut Resolver<'_>,
     name: &str,
     tag: Option<&str>,
@@ -49,7 +49,7 @@ pub(super) fn service(
 }
 
 /// Answers with the records of these instances.
-pub(super) fn answer(
+pub(crate) fn answer(
     resolver: &mut Resolver<'_>,
     instances: &[&Instance],
     context: &AnswerContext,
@@ -76,7 +76,7 @@ pub(super) fn answer(
 
 /// True if the instance is healthy enough to be in an answer: no check of it or its node is
 /// critical. With `only_passing`, all checks must be passing.
-pub(super) fn is_usable(instance: &Instance, only_passing: bool) -> bool {
+pub(crate) fn is_usable(instance: &Instance, only_passing: bool) -> bool {
     instance.checks.iter().all(|check| match check.status {
         Status::Passing => true,
         Status::Warning => !only_passing,
@@ -85,15 +85,15 @@ pub(super) fn is_usable(instance: &Instance, only_passing: bool) -> bool {
 }
 
 /// What the records of all instances in an answer have in common.
-pub(super) struct AnswerContext {
+pub(crate) struct AnswerContext {
     /// TTL in seconds.
-    pub(super) ttl: u32,
+    pub(crate) ttl: u32,
     /// Name of the instances' datacenter.
-    pub(super) datacenter: String,
+    pub(crate) datacenter: String,
     /// Whether to use the addresses for the WAN; see [`select`].
-    pub(super) wan: bool,
+    pub(crate) wan: bool,
     /// Whether the instances are in the order in which the client should use them.
-    pub(super) ordered: bool,
+    pub(crate) ordered: bool,
 }
 
 /// The address or host name that the records of an instance refer to.
