@@ -1,20 +1,15 @@
 //! The `muster` binary.
 
 mod allocator;
-mod auto_encrypt;
 mod child;
 mod cli;
 mod config;
 mod escape;
 mod log;
-mod metrics;
-mod notify;
 mod process;
-mod reload;
 #[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
 mod static_glibc;
 mod watch;
-mod watches;
 
 use std::process::ExitCode;
 

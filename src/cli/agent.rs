@@ -6,11 +6,12 @@ use std::path::{Path, PathBuf};
 use model::NodeId;
 use rt::{Rng, disk};
 
-use super::flags::{Given, parse_bool};
-use super::{Command, Done, Failure, no_arguments, out};
+use super::console::flags::{Given, parse_bool};
+use super::console::out;
+use super::{Command, Done, Failure, no_arguments};
+use crate::config::reloader::{Reloader, Started};
 use crate::config::{self, Machine, Settings, Stamps, data_dir};
-use crate::notify::ServiceManager;
-use crate::reload::{Reloader, Started};
+use crate::process::notify::ServiceManager;
 use crate::{log, process};
 
 pub(super) const COMMAND: Command = Command {

@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Deserialize;
 
 use super::client::{self, Agent};
-use super::flags::{Flag, Given, Kind, flag};
-use super::{Command, Done, no_arguments, out};
+use super::console::flags::{Flag, Given, Kind, flag};
+use super::console::out;
+use super::{Command, Done, no_arguments};
 
 static NODES: &[Flag] = &[
     flag("detailed", Kind::Bool, "Show tagged addresses and metadata too."),

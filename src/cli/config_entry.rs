@@ -7,10 +7,11 @@ use serde_json::Value;
 
 use super::acl::file_text;
 use super::client::{self, Agent, parse};
-use super::flags::{Flag, Given, Kind, flag};
+use super::console::flags::{Flag, Given, Kind, flag};
+use super::console::out;
 use super::kv::verbatim;
 use super::session::indented;
-use super::{Command, Done, Failure, no_arguments, out};
+use super::{Command, Done, Failure, no_arguments};
 use crate::config::EntryFile;
 
 static KIND: Flag = flag("kind", Kind::Value, "Kind of the entry, such as service-defaults.");

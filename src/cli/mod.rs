@@ -2,54 +2,34 @@
 //! agent. The command `agent` runs an agent.
 
 mod acl;
-mod address;
 pub(crate) mod agent;
 mod catalog;
 pub(crate) mod client;
-mod completion;
 mod config_entry;
+pub(crate) mod console;
+mod control;
 mod debug;
-mod event;
 mod exec;
-mod exports;
-pub(crate) mod flags;
-mod https;
-mod identity;
-mod import;
-mod info;
-mod input;
-mod keyring;
 mod kv;
-mod lease;
 mod lock;
-mod maint;
-mod man;
-mod members;
-mod membership;
-mod monitor;
+mod offline;
 mod operator;
-mod out;
-mod progress;
 mod query;
-mod raft_reset;
-mod rtt;
 mod services;
 mod session;
-mod signals;
 mod snapshot;
-mod suggest;
-mod tls;
 mod top;
-mod transfer;
-mod tree;
-mod validate;
-mod version;
 mod watch;
 
 use std::process::ExitCode;
 
-use flags::{Flag, Given};
-
+use self::console::flags::{Flag, Given};
+use self::console::{flags, out, suggest};
+use self::control::{event, info, keyring, maint, members, membership, monitor, rtt};
+use self::kv::transfer;
+use self::offline::{completion, man, tls, validate, version};
+use self::operator::raft_reset;
+use self::services::exports;
 use crate::log;
 
 #[derive(Debug)]

@@ -8,10 +8,11 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::client::{self, Agent, parse};
-use super::flags::{Flag, Given, Kind, flag};
+use super::console::flags::{Flag, Given, Kind, flag};
+use super::console::out;
 use super::kv::value_argument;
 use super::session::{FORMAT, indented, only, or_hyphen, wants_json};
-use super::{Command, Done, Failure, no_arguments, out};
+use super::{Command, Done, Failure, no_arguments};
 use crate::config;
 
 static PUT: &[Flag] = &[
@@ -403,7 +404,7 @@ mod tests {
 
     fn given(args: &[&str]) -> Given {
         let args: Vec<String> = args.iter().map(|arg| (*arg).to_owned()).collect();
-        super::super::flags::parse(&[PUT], &args).expect("flags")
+        crate::cli::console::flags::parse(&[PUT], &args).expect("flags")
     }
 
     #[test]

@@ -7,9 +7,10 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::client::{self, Agent, parse};
-use super::flags::{Flag, Given, Kind, flag};
+use super::console::flags::{Flag, Given, Kind, flag};
+use super::console::out;
 use super::kv::consul_error;
-use super::{Command, Done, Failure, no_arguments, out};
+use super::{Command, Done, Failure, no_arguments};
 
 pub(super) static FORMAT: Flag = flag("format", Kind::Value, "pretty or json. Default pretty.");
 static CREATE: &[Flag] = &[

@@ -9,9 +9,10 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::client::Agent;
-use super::flags::{Flag, Given, Kind, flag, parse_bool};
-use super::signals::{Signalled, Signals};
-use super::{Command, Done, Failure, out};
+use super::console::flags::{Flag, Given, Kind, flag, parse_bool};
+use super::console::out;
+use super::console::signals::{Signalled, Signals};
+use super::{Command, Done, Failure};
 use crate::child::{self, Child, Input, Tie};
 use crate::watch::{ANSWER_MAX, Parameters, Plan, Spec, WAIT, WatchError, encode};
 

@@ -17,6 +17,7 @@
 //! | [`address`] | addresses, templates, and the default address to advertise |
 //! | [`data_dir`] | the lock of the data directory and the node's id |
 //! | [`changes`] | differences between the running settings and those of a reload |
+//! | [`reloader`] | reads the files again while the agent runs |
 //! | [`stamps`] | changes of the files that the settings come from |
 //! | [`mod@build`] | checks, defaults, and the result: `agent::Config` and `server::Config` |
 
@@ -31,6 +32,7 @@ mod interface;
 mod keys;
 mod lines;
 mod origins;
+pub(super) mod reloader;
 mod sources;
 mod stamps;
 mod template;

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use super::block::SettingsSource;
 use super::text::{self, Format};
 use super::tree::Tree;
-use crate::cli::flags::{Flag, Given, Kind, flag};
+use crate::cli::console::flags::{Flag, Given, Kind, flag};
 
 /// Maximum size of a configuration file, in bytes.
 const FILE_BYTES_MAX: u64 = 16 << 20;
@@ -415,7 +415,7 @@ fn merge_text(tree: &mut Tree, shown: &str, file: impl Read, format: Format) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::flags;
+    use crate::cli::console::flags;
     use crate::config::keys;
 
     fn given(args: &[&str]) -> Given {

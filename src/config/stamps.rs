@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 use super::sources;
 use super::tree::Tree;
-use crate::cli::flags::Given;
+use crate::cli::console::flags::Given;
 
 /// Blocks below `tls` in which settings name certificates.
 const BLOCKS: [&str; 4] = ["defaults", "internal_rpc", "https", "dns"];
@@ -105,7 +105,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::cli::flags;
+    use crate::cli::console::flags;
 
     #[test]
     fn changes_of_files_that_count_are_noticed() {

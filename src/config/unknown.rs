@@ -3,8 +3,7 @@
 use model::text::suggest::nearest_key;
 
 use super::block::{SettingsSource, dotted};
-use super::keys;
-use super::{LISTED_MAX, shortened};
+use super::{LISTED_MAX, keys, shortened};
 
 /// A key that is no setting.
 #[derive(Debug)]

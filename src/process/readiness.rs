@@ -11,7 +11,7 @@ use model::Name;
 use model::backend::Backend;
 use model::rpc::{Body, Consistency, Instance, Op, Request, RpcError};
 
-use crate::notify::ServiceManager;
+use super::notify::ServiceManager;
 
 /// Longest time that an agent in `-dev` mode waits until its own service is in the catalog. After
 /// this time, the agent reports that it is running even if its service is still missing.

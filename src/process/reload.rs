@@ -7,9 +7,9 @@ use std::time::Duration;
 use tokio::time::{Interval, MissedTickBehavior, interval};
 
 use super::{Running, one_line};
+use crate::config::reloader::Reloader;
 use crate::config::{Settings, Trigger, Tunables, listener_lifetimes};
 use crate::log::LogHandle;
-use crate::reload::Reloader;
 
 /// With `auto_reload_config`, how often the agent checks whether its configuration files have
 /// changed.

@@ -1,9 +1,10 @@
 //! The logic of watches: which request to send, which responses count as changes, and when to send
-//! the next request. This module does no I/O. The command `watch` and the agent's setting `watches`
-//! both use it.
+//! the next request. The command `watch` and the agent's setting `watches` both use it. Only
+//! `runner`, which runs the watches of that setting, does I/O.
 
 mod definition;
 mod plan;
+pub(super) mod runner;
 mod spec;
 
 pub(crate) use definition::{Call, Definition, Handler};

@@ -255,7 +255,7 @@ pub(super) fn switch(from: &mut Parameters, name: &str) -> Result<bool, String> 
         None => Ok(false),
         Some(Value::Bool(on)) => Ok(on),
         Some(other) => {
-            let on = other.as_str().and_then(crate::cli::flags::parse_bool);
+            let on = other.as_str().and_then(crate::cli::console::flags::parse_bool);
             on.ok_or_else(|| format!("{name}: {}", expected("true or false", &other)))
         }
     }

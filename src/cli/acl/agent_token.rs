@@ -3,8 +3,8 @@
 use serde_json::{Map, json};
 
 use super::super::client::{self, Agent};
-use super::super::flags::Given;
 use super::{Command, Done, body, out, text_argument};
+use crate::cli::console::flags::Given;
 
 /// Types of tokens, each with its name in the URL of the agent's API.
 const KINDS: [(&str, &str); 6] = [

@@ -5,11 +5,11 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::super::client::{self, Agent, parse};
-use super::super::flags::{Flag, Given, Kind, flag};
 use super::{
     Command, Done, Failure, OUTPUT, OutputFormat, body, no_arguments, out, required, set_texts,
     show, text_argument,
 };
+use crate::cli::console::flags::{Flag, Given, Kind, flag};
 use crate::config;
 
 const ONE: &str = "/v1/acl/auth-method";

@@ -5,12 +5,12 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::super::client::{Agent, parse};
-use super::super::flags::{Flag, Given, Kind, flag};
 use super::object::BINDING_RULE;
 use super::{
     Command, Done, Failure, OUTPUT, OutputFormat, body, no_arguments, pair, required, set_texts,
     show,
 };
+use crate::cli::console::flags::{Flag, Given, Kind, flag};
 
 static ID: Flag = flag("id", Kind::Value, "Id of the binding rule, or the beginning of the id.");
 static METHOD: Flag = flag("method", Kind::Value, "Name of the auth method.");

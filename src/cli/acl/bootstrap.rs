@@ -3,8 +3,8 @@
 use serde_json::{Map, json};
 
 use super::super::client::Agent;
-use super::super::flags::Given;
 use super::{Command, Done, OUTPUT, OutputFormat, body, file_text, show};
+use crate::cli::console::flags::Given;
 
 pub(super) const COMMAND: Command = Command {
     name: "acl bootstrap",

@@ -9,11 +9,11 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::super::client::{Agent, parse};
-use super::super::flags::{Flag, Given, Kind, flag};
 use super::super::session::{indented, wants_json};
 use super::object::TOKEN;
 use super::show::{FieldLines, Permissions, Policy, Token};
 use super::{Command, Done, FORMAT, Failure, out};
+use crate::cli::console::flags::{Flag, Given, Kind, flag};
 
 static ACCESSOR: Flag = flag(
     "accessor-id",

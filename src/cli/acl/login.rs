@@ -10,9 +10,9 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::super::client::{Agent, parse};
-use super::super::flags::{Flag, Given, Kind, flag};
 use super::oidc::{LISTEN_DEFAULT, LoginPage};
 use super::{Command, Done, Failure, body, file_text, no_arguments, required};
+use crate::cli::console::flags::{Flag, Given, Kind, flag};
 
 static LOGIN: [Flag; 6] = [
     flag("method", Kind::Value, "Name of the auth method."),

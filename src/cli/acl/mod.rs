@@ -32,10 +32,11 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
 use super::client::parse;
-use super::flags::{Flag, Given, Kind, flag};
+use super::console::flags::{Flag, Given, Kind, flag};
+use super::console::out;
 use super::kv::value_argument;
 use super::session::{FORMAT, indented, wants_json};
-use super::{Command, Done, Failure, no_arguments, out};
+use super::{Command, Done, Failure, no_arguments};
 
 static META: Flag = flag("meta", Kind::Bool, "Also print the hash and the indexes.");
 /// Flags of all commands that print objects.

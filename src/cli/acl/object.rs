@@ -4,9 +4,10 @@ use reqwest::Method;
 use serde_json::{Map, Value};
 
 use super::super::client::{self, Agent, parse};
-use super::super::flags::Given;
-use super::super::{Done, Failure, out};
+use super::super::{Done, Failure};
 use super::{body, required};
+use crate::cli::console::flags::Given;
+use crate::cli::console::out;
 
 /// Length of a complete id.
 const ID_LENGTH: usize = 36;

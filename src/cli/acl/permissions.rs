@@ -4,9 +4,9 @@ use serde_json::{Map, Value, json};
 
 use super::super::Failure;
 use super::super::client::Agent;
-use super::super::flags::{Flag, Given, Kind, flag};
 use super::object::{ObjectKind, POLICY, ROLE};
 use super::templates;
+use crate::cli::console::flags::{Flag, Given, Kind, flag};
 
 /// Flags of tokens and roles.
 pub(super) static SHARED: [Flag; 7] = [

@@ -5,13 +5,13 @@ use reqwest::Method;
 use serde_json::{Map, Value, json};
 
 use super::super::client::{Agent, parse};
-use super::super::flags::{Flag, Given, Kind, flag};
-use super::super::out;
 use super::object::POLICY;
 use super::{
     Command, Done, Failure, OUTPUT, OutputFormat, body, no_arguments, required, set_texts, show,
     text_argument,
 };
+use crate::cli::console::flags::{Flag, Given, Kind, flag};
+use crate::cli::console::out;
 
 static ID: Flag = flag("id", Kind::Value, "Id of the policy, or the beginning of the id.");
 static NAME: Flag = flag("name", Kind::Value, "Name of the policy.");

@@ -4,10 +4,10 @@ use reqwest::Method;
 use serde_json::Map;
 
 use super::super::client::{Agent, parse};
-use super::super::flags::{Flag, Given, Kind, flag};
 use super::object::ROLE;
 use super::permissions::{self, SHARED, TEMPLATES_OF_UPDATE};
 use super::{Command, Done, OUTPUT, OutputFormat, body, no_arguments, required, set_texts, show};
+use crate::cli::console::flags::{Flag, Given, Kind, flag};
 
 static ID: Flag = flag("id", Kind::Value, "Id of the role, or the beginning of the id.");
 static NAME: Flag = flag("name", Kind::Value, "Name of the role.");

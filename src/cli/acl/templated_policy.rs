@@ -7,8 +7,8 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::super::client::{self, Agent};
-use super::super::flags::{Flag, Given, Kind, flag};
 use super::{Command, Done, FORMAT, OUTPUT, OutputFormat, show, templates};
+use crate::cli::console::flags::{Flag, Given, Kind, flag};
 
 static NAME: Flag = flag("name", Kind::Value, "Name of the template, such as builtin/service.");
 static PREVIEW: [Flag; 2] = [

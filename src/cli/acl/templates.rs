@@ -4,8 +4,8 @@ use model::text::hcl;
 use serde_json::{Map, Value, json};
 
 use super::super::Failure;
-use super::super::flags::Given;
 use super::{pair, text_argument};
+use crate::cli::console::flags::Given;
 use crate::config;
 
 /// Returns the templated policies that two flags describe. `flag` is the name of the flag for a

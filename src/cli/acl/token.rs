@@ -4,10 +4,10 @@ use reqwest::Method;
 use serde_json::{Map, Value};
 
 use super::super::client::{Agent, parse};
-use super::super::flags::{Flag, Given, Kind, flag};
 use super::object::TOKEN;
 use super::permissions::{self, OF_TOKENS, SHARED, TEMPLATES_OF_UPDATE};
 use super::{Command, Done, Failure, OUTPUT, OutputFormat, body, no_arguments, set_texts, show};
+use crate::cli::console::flags::{Flag, Given, Kind, flag};
 
 static ACCESSOR: [Flag; 2] = [
     flag(

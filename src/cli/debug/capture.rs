@@ -10,10 +10,10 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::super::client::{Agent, parse};
-use super::super::version::pretty_json;
-use super::super::{out, signals};
 use super::bundle::Bundle;
 use super::{Options, go};
+use crate::cli::console::{out, signals};
+use crate::cli::offline::version::pretty_json;
 
 /// Additional time for the last interval to end, as in Consul.
 const GRACE: Duration = Duration::from_secs(2);

@@ -14,9 +14,10 @@ use rt::Clock;
 
 use self::bundle::Bundle;
 use super::client::Agent;
-use super::flags::{Flag, Given, Kind, flag, parse_bool};
-use super::identity::AgentIdentity;
-use super::{Command, Done, Failure, no_arguments, out};
+use super::client::identity::AgentIdentity;
+use super::console::flags::{Flag, Given, Kind, flag, parse_bool};
+use super::console::out;
+use super::{Command, Done, Failure, no_arguments};
 
 static FLAGS: &[Flag] = &[
     flag(
@@ -141,7 +142,7 @@ mod tests {
 
     fn options(args: &[&str]) -> Result<Options, String> {
         let args: Vec<String> = args.iter().map(|arg| (*arg).to_owned()).collect();
-        Options::read(&super::super::flags::parse(&[FLAGS], &args)?, 1_740_045_600_000)
+        Options::read(&crate::cli::console::flags::parse(&[FLAGS], &args)?, 1_740_045_600_000)
     }
 
     #[test]

@@ -21,11 +21,12 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::client::Agent;
-use super::flags::{Flag, Given, Kind, flag, parse_bool};
-use super::identity::AgentIdentity;
+use super::client::identity::AgentIdentity;
+use super::console::flags::{Flag, Given, Kind, flag, parse_bool};
+use super::console::{out, signals};
 use super::kv::path;
 use super::lock::session::{Behavior, LockSession};
-use super::{Command, Done, Failure, out, signals};
+use super::{Command, Done, Failure};
 
 static FLAGS: &[Flag] = &[
     flag("node", Kind::Value, "Only on nodes whose name this regular expression matches."),

@@ -8,8 +8,9 @@ use tokio::time::Instant;
 
 use super::super::client::{Agent, parse};
 use super::super::kv::path;
-use super::super::{Done, Failure, out};
+use super::super::{Done, Failure};
 use super::{Options, REQUEST_MAX, silence, verbatim};
+use crate::cli::console::out;
 
 /// Meaning of a key that an agent has written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -24,9 +24,10 @@ use self::options::Options;
 use self::semaphore::Semaphore;
 use self::session::{Behavior, LockSession};
 use super::client::Agent;
-use super::flags::Given;
-use super::signals::{Signalled, Signals};
-use super::{Command, Done, Failure, out};
+use super::console::flags::Given;
+use super::console::out;
+use super::console::signals::{Signalled, Signals};
+use super::{Command, Done, Failure};
 
 pub(super) const COMMAND: Command = Command {
     name: "lock",

@@ -4,14 +4,15 @@ use std::time::Duration;
 
 use model::text::duration::GoDuration;
 
+use super::super::Failure;
 use super::super::client::Agent;
-use super::super::flags::{Flag, Given, Kind, flag, parse_bool};
-use super::super::{Failure, out};
 use super::exclusive::Exclusive;
 use super::kv_client::{KvClient, join};
 use super::semaphore::Semaphore;
 use super::{Held, Lock, verbatim};
 use crate::child::{self, Child, Input, Tie};
+use crate::cli::console::flags::{Flag, Given, Kind, flag, parse_bool};
+use crate::cli::console::out;
 
 pub(super) static FLAGS: &[Flag] = &[
     flag("child-exit-code", Kind::Bool, "Exit with 2 if the program failed. Default: exit with 0."),

@@ -8,8 +8,9 @@ use reqwest::Method;
 use serde::{Deserialize, Serialize};
 
 use super::super::client::{self, Agent};
-use super::super::flags::{Flag, Given, Kind, flag, parse_bool};
-use super::super::{Command, Done, Failure, no_arguments, out};
+use super::super::{Command, Done, Failure, no_arguments};
+use crate::cli::console::flags::{Flag, Given, Kind, flag, parse_bool};
+use crate::cli::console::out;
 
 const CONFIGURATION: &str = "/v1/operator/autopilot/configuration";
 

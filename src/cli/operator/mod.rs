@@ -2,4 +2,5 @@
 
 pub(super) mod autopilot;
 pub(super) mod raft;
+pub(super) mod raft_reset;
 pub(super) mod usage;

@@ -4,8 +4,9 @@ use reqwest::Method;
 use serde::Deserialize;
 
 use super::super::client::Agent;
-use super::super::flags::{Flag, Given, Kind, flag};
-use super::super::{Command, Done, Failure, no_arguments, out};
+use super::super::{Command, Done, Failure, no_arguments};
+use crate::cli::console::flags::{Flag, Given, Kind, flag};
+use crate::cli::console::out;
 
 static ID: Flag = flag("id", Kind::Value, "Id of the server.");
 static ADDRESS: Flag = flag("address", Kind::Value, "Address of the server, ip:port.");

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 
 use super::super::client::Agent;
-use super::super::flags::{Given, Kind, flag};
-use super::super::{Command, Done, Failure, no_arguments, out};
+use super::super::{Command, Done, Failure, no_arguments};
+use crate::cli::console::flags::{Given, Kind, flag};
+use crate::cli::console::out;
 
 /// Spaces between columns.
 const GAP: usize = 6;

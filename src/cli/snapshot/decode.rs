@@ -6,8 +6,9 @@ use model::row::NameMap;
 use model::rpc::{Body, Op};
 use server::raft::archive::Contents;
 
-use super::super::flags::Given;
-use super::super::{Done, out};
+use super::super::Done;
+use crate::cli::console::flags::Given;
+use crate::cli::console::out;
 
 /// Approximate number of bytes that are written at a time.
 const PORTION_BYTES: usize = 1 << 16;

@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use server::raft::archive::Contents;
 
-use super::super::flags::{Flag, Given, Kind, flag};
-use super::super::version::pretty_json;
-use super::super::{Done, out};
+use super::super::Done;
+use crate::cli::console::flags::{Flag, Given, Kind, flag};
+use crate::cli::console::out;
+use crate::cli::offline::version::pretty_json;
 
 pub(super) static FLAGS: &[Flag] = &[
     flag("format", Kind::Value, "pretty or json. Default pretty."),

@@ -12,9 +12,10 @@ use reqwest::Method;
 use server::raft::archive::{self, ArchiveError, Contents};
 
 use super::client::Agent;
-use super::flags::{Flag, Given, Kind, flag};
-use super::identity::AgentIdentity;
-use super::{Command, Done, Failure, input, out};
+use super::client::identity::AgentIdentity;
+use super::console::flags::{Flag, Given, Kind, flag};
+use super::console::{input, out};
+use super::{Command, Done, Failure};
 
 static SAVE: &[Flag] = &[flag(
     "append-filename",

@@ -10,12 +10,12 @@ use rustix::process::Signal;
 use tokio::time::{Instant, interval, sleep};
 
 use super::super::client::{Agent, AgentResponse};
-use super::super::signals::{Signalled, Signals};
 use super::super::{Done, Failure};
 use super::facts::{Facts, Source};
 use super::screen::draw;
 use super::terminal::Terminal;
 use super::view::{Extent, View};
+use crate::cli::console::signals::{Signalled, Signals};
 
 /// Time limit of a request that does not wait for a change.
 const REQUEST_MAX: Duration = Duration::from_secs(10);

@@ -34,9 +34,10 @@ use serde_json::{Map, Value};
 use tokio::time::Instant;
 
 use super::client::Agent;
-use super::flags::{Flag, Given, Kind, flag};
+use super::console::flags::{Flag, Given, Kind, flag};
+use super::console::out;
 use super::session::wants_json;
-use super::{Command, Done, Failure, no_arguments, out};
+use super::{Command, Done, Failure, no_arguments};
 use facts::Facts;
 use summary::{Summary, problems};
 use tables::Tab;

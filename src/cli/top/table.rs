@@ -4,8 +4,8 @@ use std::cmp::Ordering;
 
 use serde_json::{Map, Value, json};
 
-use super::super::members::age;
 use super::text::{Tone, clean};
+use crate::cli::control::members::age;
 
 /// A column of a table.
 pub(super) struct Column {

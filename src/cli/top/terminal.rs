@@ -11,9 +11,10 @@ use rustix::termios::{
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
-use super::super::{Done, out};
+use super::super::Done;
 use super::screen::Size;
 use super::view::{KeyPress, keys};
+use crate::cli::console::out;
 
 /// Sequences that switch to the terminal's second screen and back (XTerm Control Sequences). The
 /// second screen has no cursor, and does not break lines at its edge.

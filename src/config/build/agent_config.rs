@@ -8,7 +8,7 @@ use agent::config::{Join, Reloadable, TlsListeners};
 use server::Bootstrap;
 
 use super::node::{self, NodeSettings};
-use super::{Machine, access, acl, connect, dns, gossip, reload, tls, ui, wan};
+use super::{Machine, access, acl, connect, dns, gossip, reloadable as reload, tls, ui, wan};
 use crate::config::interface::Interface;
 use crate::config::tree::Tree;
 use crate::config::{LISTED_MAX, address, definitions};

@@ -11,7 +11,7 @@
 //! | [`limits`] | maximum sizes and times that the agent and the server share, and rate limits |
 //! | [`agent_config`] | all other settings of the agent |
 //! | [`server_config`] | all other settings of the server |
-//! | [`reload`] | settings that can change while the agent runs |
+//! | [`reloadable`] | settings that can change while the agent runs |
 //! | [`discovery`] | `discovery` |
 //! | [`dns`] | domains and `dns_config` |
 //! | [`gossip`] | encryption and other protection of gossip |
@@ -46,7 +46,7 @@ mod logs;
 mod node;
 mod pace;
 mod ports;
-mod reload;
+mod reloadable;
 mod role;
 mod schedule;
 mod server_config;
@@ -70,7 +70,7 @@ use tokio::sync::watch;
 pub(crate) use self::auto_encrypt::CertificateNames;
 use self::config_entries::read as bootstrap_entries;
 use self::node::NodeSettings;
-use self::reload::watches;
+use self::reloadable::watches;
 pub(crate) use self::tls::listener_lifetimes;
 pub(crate) use self::tunables::Tunables;
 use super::interface::{self, Interface};

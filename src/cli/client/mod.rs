@@ -1,0 +1,507 @@
+//! HTTP client for the commands, with Consul's flags and environment variables. A `MUSTER_…`
+//! variable takes precedence over the `CONSUL_…` one of the same name.
+
+pub(super) mod address;
+pub(super) mod https;
+pub(super) mod identity;
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use futures_util::{StreamExt as _, stream};
+use model::text::encoding::decode;
+use reqwest::{Body, Client, Method, RequestBuilder, Response, StatusCode, header, redirect};
+use rustls::ClientConfig;
+use serde::de::DeserializeOwned;
+use tokio::io::AsyncReadExt as _;
+
+use super::Failure;
+use super::console::flags::{Flag, Given, Kind, flag};
+use super::console::input;
+
+/// Flags of every command that talks to an agent.
+pub(super) static FLAGS: &[Flag] = &[
+    flag(
+        "http-addr",
+        Kind::Value,
+        "Address of the agent: host:port, http://…, https://… or unix://…. Default: MUSTER_HTTP_ADDR, else 127.0.0.1:8500.",
+    ),
+    flag("token", Kind::Value, "Token to send. Default: MUSTER_HTTP_TOKEN."),
+    flag("token-file", Kind::Value, "File that holds the token. Default: MUSTER_HTTP_TOKEN_FILE."),
+    flag(
+        "ca-file",
+        Kind::Value,
+        "File with the authorities that are trusted for HTTPS. Default: MUSTER_CACERT, else those of the system.",
+    ),
+    flag(
+        "ca-path",
+        Kind::Value,
+        "Directory with files like that of -ca-file. Default: MUSTER_CAPATH.",
+    ),
+    flag(
+        "client-cert",
+        Kind::Value,
+        "File with the certificate to show to the agent. Default: MUSTER_CLIENT_CERT.",
+    ),
+    flag(
+        "client-key",
+        Kind::Value,
+        "File with the key of that certificate. Default: MUSTER_CLIENT_KEY.",
+    ),
+    flag(
+        "tls-server-name",
+        Kind::Value,
+        "Name that the agent's certificate must have, if it is not the host in the address. Default: MUSTER_TLS_SERVER_NAME.",
+    ),
+    flag("datacenter", Kind::Value, "Datacenter to query."),
+    flag("stale", Kind::Bool, "Allow any server to answer, possibly with stale data."),
+    flag("namespace", Kind::Value, "Only the namespace default exists; others are rejected."),
+    flag("partition", Kind::Value, "Only the partition default exists; others are rejected."),
+];
+
+/// Largest response body accepted, in bytes.
+pub(super) const ANSWER_BYTES_MAX: usize = 1 << 30;
+/// Largest request body in bytes, except for uploads. No agent accepts more. It would close the
+/// connection while the body is sent, which looks as if it did not run.
+const REQUEST_BYTES_MAX: usize = 16 << 20;
+/// Maximum size of a file with a token, in bytes.
+const TOKEN_FILE_BYTES_MAX: u64 = 1 << 20;
+/// Bytes of a file that are read and sent at a time.
+const UPLOAD_PART_BYTES: usize = 256 << 10;
+
+/// HTTP client for the requests of one command.
+pub(super) struct Agent {
+    client: Client,
+    base: String,
+    token: Option<String>,
+    auth: Option<(String, Option<String>)>,
+    query: Vec<(String, String)>,
+    runtime: tokio::runtime::Runtime,
+}
+
+/// Response of the agent, with its whole body.
+pub(super) struct AgentResponse {
+    pub(super) status: StatusCode,
+    /// Value of `X-Consul-Index`, or 0 if the header is missing.
+    pub(super) index: u64,
+    pub(super) body: Vec<u8>,
+}
+
+impl Agent {
+    /// Creates a client from the flags and the environment.
+    pub(super) fn new(given: &Given) -> Result<Self, String> {
+        let address = given
+            .get("http-addr")
+            .map(str::to_owned)
+            .or_else(|| environment("HTTP_ADDR"))
+            .unwrap_or_else(|| "127.0.0.1:8500".to_owned());
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .map_err(|error| format!("cannot start: {error}"))?;
+        let builder = Client::builder().connect_timeout(Duration::from_secs(10));
+        let (builder, base) = match address.strip_prefix("unix://") {
+            Some(path) => (builder.unix_socket(path), "http://localhost".to_owned()),
+            None => (builder, address::base(&address, https::is_wanted())),
+        };
+        let builder = match base.starts_with("https://") {
+            true => {
+                let tls = runtime.block_on(https::settings(given))?;
+                builder.tls_backend_preconfigured(ClientConfig::clone(&tls))
+            }
+            // Plain HTTP needs no certificates, and small containers have none to load.
+            false => builder.tls_certs_only([]),
+        };
+        let client = builder
+            .no_proxy()
+            // Do not follow redirects, because a redirected request could write to a wrong key.
+            .redirect(redirect::Policy::none())
+            .build()
+            .map_err(|error| format!("cannot make an HTTP client: {error}"))?;
+        let mut query = Vec::new();
+        if let Some(dc) = given.get("datacenter") {
+            query.push(("dc".to_owned(), dc.to_owned()));
+        }
+        if given.is("stale") {
+            query.push(("stale".to_owned(), String::new()));
+        }
+        // Pass the values on unchecked: the agent rejects any namespace or partition other than
+        // `default`.
+        for (flag, variable, name) in
+            [("namespace", "NAMESPACE", "ns"), ("partition", "PARTITION", "partition")]
+        {
+            let value = given.get(flag).map(str::to_owned).or_else(|| environment(variable));
+            query.extend(value.map(|value| (name.to_owned(), value)));
+        }
+        let auth = environment("HTTP_AUTH").map(|text| match text.split_once(':') {
+            Some((user, password)) => (user.to_owned(), Some(password.to_owned())),
+            None => (text, None),
+        });
+        Ok(Self { client, base, token: token(given)?, auth, query, runtime })
+    }
+
+    /// Sends a request and waits for the response. `path` begins with `/v1/` and is already
+    /// escaped, see [`path`].
+    pub(super) fn call(
+        &self,
+        method: Method,
+        path: &str,
+        query: &[(&str, &str)],
+        body: Option<Vec<u8>>,
+    ) -> Result<AgentResponse, String> {
+        let request = self.request(method, path, query);
+        self.runtime.block_on(self.finish(request, body))
+    }
+
+    /// Checks that the agent responds. Used by commands that later tolerate failed requests.
+    pub(super) async fn greet(&self, limit: Duration) -> Result<(), Failure> {
+        let answer = self.send(Method::GET, "/v1/agent/self", &[], None, limit).await;
+        let refused = match answer {
+            Ok(answer) if answer.status == StatusCode::OK => return Ok(()),
+            Ok(answer) => answer.refusal(),
+            Err(error) => error,
+        };
+        Err(Failure::Verbatim(format!("Error querying Consul agent: {refused}")))
+    }
+
+    /// Runs a future to completion on the calling thread.
+    pub(super) fn run<T>(&self, work: impl Future<Output = T>) -> T {
+        self.runtime.block_on(work)
+    }
+
+    /// Like [`Agent::call`], for use inside [`Agent::run`]. Fails if there is no response within
+    /// `limit`. After an error, the request may or may not have taken effect.
+    pub(super) fn send<'a>(
+        &'a self,
+        method: Method,
+        path: &str,
+        query: &[(&str, &str)],
+        body: Option<Vec<u8>>,
+        limit: Duration,
+    ) -> impl Future<Output = Result<AgentResponse, String>> + use<'a> {
+        self.finish(self.request(method, path, query).timeout(limit), body)
+    }
+
+    /// Sends a GET without a time limit, for use inside [`Agent::run`]. A response with more than
+    /// `bytes_max` bytes is an error.
+    pub(super) async fn get_now(
+        &self,
+        path: &str,
+        query: &[(&str, &str)],
+        bytes_max: usize,
+    ) -> Result<AgentResponse, String> {
+        let response = self.request(Method::GET, path, query).send().await;
+        self.whole(response.map_err(|error| self.unreachable(&error))?, bytes_max).await
+    }
+
+    async fn finish(
+        &self,
+        mut request: RequestBuilder,
+        body: Option<Vec<u8>>,
+    ) -> Result<AgentResponse, String> {
+        if let Some(body) = body {
+            if body.len() > REQUEST_BYTES_MAX {
+                let length = body.len();
+                return Err(format!("the request is too large for an agent: {length} bytes"));
+            }
+            request = request.body(body);
+        }
+        let response = request.send().await.map_err(|error| self.unreachable(&error))?;
+        self.whole(response, ANSWER_BYTES_MAX).await
+    }
+
+    fn request(&self, method: Method, path: &str, query: &[(&str, &str)]) -> RequestBuilder {
+        let mut request = self.client.request(method, self.url(path, query));
+        if let Some(token) = &self.token {
+            request = request.header("X-Consul-Token", token);
+        }
+        if let Some((user, password)) = &self.auth {
+            request = request.basic_auth(user, password.as_ref());
+        }
+        request
+    }
+
+    /// Reads the whole response into memory, unless it has more than `bytes_max` bytes.
+    async fn whole(
+        &self,
+        mut response: Response,
+        bytes_max: usize,
+    ) -> Result<AgentResponse, String> {
+        let status = response.status();
+        if status.is_redirection() {
+            let to = response.headers().get(header::LOCATION);
+            let to =
+                to.map_or("an unknown URL".into(), |to| String::from_utf8_lossy(to.as_bytes()));
+            let body = format!("redirected to {to}, which is not followed").into_bytes();
+            return Ok(AgentResponse { status, index: 0, body });
+        }
+        let header = response.headers().get("X-Consul-Index");
+        let index = header.and_then(|value| value.to_str().ok()?.parse().ok()).unwrap_or(0);
+        let too_large = || Err(format!("the agent's response is over {bytes_max} bytes"));
+        if response.content_length().is_some_and(|length| length > bytes_max as u64) {
+            return too_large();
+        }
+        let mut body = Vec::new();
+        while let Some(part) = response.chunk().await.map_err(|error| self.unreachable(&error))? {
+            if body.len() + part.len() > bytes_max {
+                return too_large();
+            }
+            body.extend_from_slice(&part);
+        }
+        Ok(AgentResponse { status, index, body })
+    }
+
+    /// Sends a GET and returns the response body as a stream.
+    pub(super) fn open(&self, path: &str) -> Result<Incoming<'_>, String> {
+        let response = self.runtime.block_on(self.begin(path, &[]))?;
+        Ok(Incoming { runtime: &self.runtime, response, part: Bytes::new() })
+    }
+
+    /// Sends a GET and returns the response before its body has been received, for use inside
+    /// [`Agent::run`]. Any status other than 200 is an error.
+    pub(super) async fn begin(
+        &self,
+        path: &str,
+        query: &[(&str, &str)],
+    ) -> Result<Response, String> {
+        let request = self.request(Method::GET, path, query);
+        let response = request.send().await.map_err(|error| self.unreachable(&error))?;
+        match response.status() {
+            StatusCode::OK => Ok(response),
+            _ => Err(self.whole(response, ANSWER_BYTES_MAX).await?.refusal()),
+        }
+    }
+
+    /// Sends a request whose body is streamed from a file, whose `beginning` has been read already.
+    /// Any status other than 200 is an error.
+    pub(super) fn upload(
+        &self,
+        method: Method,
+        path: &str,
+        beginning: Vec<u8>,
+        file: File,
+    ) -> Result<(), String> {
+        let parts = stream::try_unfold(tokio::fs::File::from_std(file), |mut file| async move {
+            let mut part = BytesMut::with_capacity(UPLOAD_PART_BYTES);
+            let read = file.read_buf(&mut part).await?;
+            Ok::<_, io::Error>((read > 0).then(|| (part.freeze(), file)))
+        });
+        let parts = stream::iter([Ok(Bytes::from(beginning))]).chain(parts);
+        let request = self.request(method, path, &[]).body(Body::wrap_stream(parts));
+        self.runtime.block_on(async {
+            let response = request.send().await.map_err(|error| self.unreachable(&error))?;
+            let answer = self.whole(response, ANSWER_BYTES_MAX).await?;
+            if answer.status == StatusCode::OK { Ok(()) } else { Err(answer.refusal()) }
+        })
+    }
+
+    fn url(&self, path: &str, query: &[(&str, &str)]) -> String {
+        let own = self.query.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        let mut url = format!("{}{path}", self.base);
+        for (i, (name, value)) in own.chain(query.iter().copied()).enumerate() {
+            url.push(if i == 0 { '?' } else { '&' });
+            url.push_str(&escape(name));
+            if !value.is_empty() {
+                url.push('=');
+                url.push_str(&escape(value));
+            }
+        }
+        url
+    }
+
+    fn unreachable(&self, error: &reqwest::Error) -> String {
+        let address = address::without_login(&self.base);
+        if error.is_timeout() && !error.is_connect() {
+            return format!("the agent at {address} did not respond in time; is it overloaded?");
+        }
+        if error.is_builder() {
+            return format!("cannot make a request to {address}: {}", root(error));
+        }
+        match https::explain(error) {
+            Some(why) => format!("cannot use the agent at {address}: {why}"),
+            None => format!("cannot reach the agent at {address}: {}; is it running?", root(error)),
+        }
+    }
+
+    /// Like [`Agent::call`], but any status other than 200 is an error with the agent's text.
+    pub(super) fn ok(
+        &self,
+        method: Method,
+        path: &str,
+        query: &[(&str, &str)],
+        body: Option<Vec<u8>>,
+    ) -> Result<Vec<u8>, String> {
+        let answer = self.call(method, path, query, body)?;
+        if answer.status == StatusCode::OK {
+            return Ok(answer.body);
+        }
+        Err(answer.refusal())
+    }
+
+    /// Sends a GET and parses the JSON response.
+    pub(super) fn get<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        query: &[(&str, &str)],
+    ) -> Result<T, String> {
+        parse(&self.ok(Method::GET, path, query, None)?)
+    }
+
+    /// Sends a PUT. Any status other than 200 is an error.
+    pub(super) fn put(
+        &self,
+        path: &str,
+        query: &[(&str, &str)],
+        body: Option<Vec<u8>>,
+    ) -> Result<Vec<u8>, String> {
+        self.ok(Method::PUT, path, query, Some(body.unwrap_or_default()))
+    }
+}
+
+/// A response body that is still being received, as a reader.
+pub(super) struct Incoming<'a> {
+    runtime: &'a tokio::runtime::Runtime,
+    response: Response,
+    /// Received bytes that have not been read yet.
+    part: Bytes,
+}
+
+impl Read for Incoming<'_> {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        while self.part.is_empty() {
+            let part = self.runtime.block_on(self.response.chunk());
+            match part.map_err(|error| io::Error::other(broke_off(&error)))? {
+                Some(part) => self.part = part,
+                None => return Ok(0),
+            }
+        }
+        let length = into.len().min(self.part.len());
+        into[..length].copy_from_slice(&self.part.split_to(length));
+        Ok(length)
+    }
+}
+
+fn broke_off(error: &reqwest::Error) -> String {
+    format!("the agent's response was cut off: {}; try again", root(error))
+}
+
+fn root(error: &reqwest::Error) -> &dyn std::error::Error {
+    let mut cause: &dyn std::error::Error = error;
+    while let Some(next) = cause.source() {
+        cause = next;
+    }
+    cause
+}
+
+impl AgentResponse {
+    /// Returns the agent's error text in the wording of Consul's Go client.
+    pub(super) fn refusal(&self) -> String {
+        // A list of errors has a line for each, but a command prints its error as one line.
+        let text = String::from_utf8_lossy(&self.body).replace("\n\t* ", " * ");
+        format!("Unexpected response code: {} ({})", self.status.as_u16(), text.trim())
+    }
+}
+
+/// Parses JSON from the agent.
+pub(super) fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, String> {
+    serde_json::from_slice(body)
+        .map_err(|error| format!("cannot parse the agent's response: {error}"))
+}
+
+/// Returns the escaped URL path of a name below a folder such as `/v1/kv`.
+///
+/// A segment of the path that is empty, `.` or `..` needs special care: agents redirect such
+/// requests, and URLs cannot contain `.` and `..` as segments at all. If the name has such a
+/// segment, all its slashes are written as `%2F`, which makes the name one segment. If the name is
+/// only `.` or `..`, the slash before it is escaped too.
+pub(crate) fn path(folder: &str, name: &str) -> String {
+    let escaped = escape(name);
+    let inner = name.strip_suffix('/').unwrap_or(name);
+    let odd = |segment: &str| matches!(segment, "" | "." | "..");
+    match name {
+        "" => format!("{folder}/"),
+        "." | ".." => format!("{folder}%2F{escaped}"),
+        _ if inner.split('/').any(odd) => format!("{folder}/{escaped}"),
+        _ => format!("{folder}/{}", escaped.replace("%2F", "/")),
+    }
+}
+
+/// Percent-encodes a query parameter or a path segment.
+pub(crate) fn escape(text: &str) -> String {
+    let mut out = String::with_capacity(text.len());
+    for byte in text.bytes() {
+        match byte {
+            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'~' => {
+                out.push(char::from(byte));
+            }
+            byte => out.push_str(&format!("%{byte:02X}")),
+        }
+    }
+    out
+}
+
+fn token(given: &Given) -> Result<Option<String>, String> {
+    let read = |path: &str| {
+        let fail = |why: String| format!("cannot read token file {path}: {why}");
+        let bytes =
+            input::file(path, TOKEN_FILE_BYTES_MAX).map_err(|error| fail(error.to_string()))?;
+        Ok::<_, String>(decode(&bytes).map_err(fail)?.trim().to_owned())
+    };
+    let token = match (given.get("token-file"), given.get("token")) {
+        (Some(path), _) => Some(read(path)?),
+        (None, Some(token)) => Some(token.to_owned()),
+        (None, None) => match environment("HTTP_TOKEN_FILE") {
+            Some(path) => Some(read(&path)?),
+            None => environment("HTTP_TOKEN"),
+        },
+    };
+    if token.as_deref().is_some_and(|token| header::HeaderValue::from_str(token).is_err()) {
+        return Err("the token contains a line break or another control character".to_owned());
+    }
+    Ok(token.filter(|token| !token.is_empty()))
+}
+
+/// Returns the variable `MUSTER_<name>`, or `CONSUL_<name>` if the first one is not set. An empty
+/// variable counts as not set.
+#[expect(clippy::disallowed_methods, reason = "the environment of the command line is read here")]
+pub(super) fn environment(name: &str) -> Option<String> {
+    ["MUSTER_", "CONSUL_"]
+        .iter()
+        .filter_map(|prefix| std::env::var(format!("{prefix}{name}")).ok())
+        .find(|value| !value.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{escape, path};
+
+    #[test]
+    fn special_characters_are_escaped() {
+        assert_eq!(escape("\u{e9}/ a.b"), "%C3%A9%2F%20a.b");
+    }
+
+    #[test]
+    fn each_key_has_a_path_of_its_own() {
+        for (name, wanted) in [
+            ("", "/v1/kv/"),
+            ("a/b c?", "/v1/kv/a/b%20c%3F"),
+            ("a/b/", "/v1/kv/a/b/"),
+            ("a%2Fb/..c", "/v1/kv/a%252Fb/..c"),
+            ("a//b", "/v1/kv/a%2F%2Fb"),
+            ("a//", "/v1/kv/a%2F%2F"),
+            ("/", "/v1/kv/%2F"),
+            ("/a", "/v1/kv/%2Fa"),
+            ("a/../", "/v1/kv/a%2F..%2F"),
+            ("./a", "/v1/kv/.%2Fa"),
+            ("./", "/v1/kv/.%2F"),
+            (".", "/v1/kv%2F."),
+            ("..", "/v1/kv%2F.."),
+        ] {
+            assert_eq!(path("/v1/kv", name), wanted, "{name}");
+            let url = reqwest::Url::parse(&format!("http://a{wanted}")).expect("a URL");
+            assert_eq!(url.path(), wanted, "URLs leave it as it is");
+        }
+    }
+}

@@ -1,0 +1,45 @@
+//! Reads files and the standard input, up to a limit. A wrong path can name a disk image, or a
+//! device that never ends.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
+
+/// Maximum size in bytes of a file that a command reads into memory. This is more than the largest
+/// value in base64, and more than any request that an agent accepts.
+pub(crate) const BYTES_MAX: u64 = 16 << 20;
+
+/// Reads all of `source`. Fails as soon as it has more than `bytes_max` bytes.
+pub(crate) fn read(source: impl Read, bytes_max: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    source.take(bytes_max + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > bytes_max {
+        let text = format!("it is too large: the limit is {bytes_max} bytes");
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, text));
+    }
+    Ok(bytes)
+}
+
+/// Like [`read`], for the file at `path`.
+pub(crate) fn file(path: impl AsRef<Path>, bytes_max: u64) -> io::Result<Vec<u8>> {
+    read(File::open(path)?, bytes_max)
+}
+
+/// Reads the first `length` bytes of `source`, or fewer if it ends before.
+pub(crate) fn beginning(source: impl Read, length: usize) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    source.take(length as u64).read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn endless_input_is_refused_at_the_limit() {
+        assert_eq!(read(&b"abc"[..], 3).expect("it fits"), b"abc");
+        let error = read(io::repeat(0), 3).expect_err("endless");
+        assert_eq!(error.to_string(), "it is too large: the limit is 3 bytes");
+    }
+}

@@ -1,0 +1,8 @@
+//! What all commands need from their terminal: flags, input, output and signals.
+
+pub(crate) mod flags;
+pub(super) mod input;
+pub(super) mod out;
+pub(super) mod progress;
+pub(super) mod signals;
+pub(super) mod suggest;

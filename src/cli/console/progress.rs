@@ -1,0 +1,44 @@
+//! Progress bar on stderr, shown only on a terminal.
+
+use std::time::Duration;
+
+use indicatif::{ProgressBar, ProgressStyle};
+
+/// Progress bar that is erased when dropped.
+pub(crate) struct Progress {
+    bar: ProgressBar,
+}
+
+impl Progress {
+    /// Creates a progress bar for `total` items.
+    pub(crate) fn count(what: &'static str, total: u64) -> Self {
+        let template = "{msg} {bar:30} {pos}/{len}, {eta} left";
+        Self::new(ProgressBar::new(total), what, template)
+    }
+
+    fn new(bar: ProgressBar, what: &'static str, template: &str) -> Self {
+        if let Ok(style) = ProgressStyle::with_template(template) {
+            bar.set_style(style);
+        }
+        bar.set_message(what);
+        if !bar.is_hidden() {
+            bar.enable_steady_tick(Duration::from_millis(200));
+        }
+        Self { bar }
+    }
+
+    pub(crate) fn add(&self, more: u64) {
+        self.bar.inc(more);
+    }
+
+    /// Hides the bar while `print` writes to the terminal.
+    pub(crate) fn suspend<T>(&self, print: impl FnOnce() -> T) -> T {
+        self.bar.suspend(print)
+    }
+}
+
+impl Drop for Progress {
+    fn drop(&mut self) {
+        self.bar.finish_and_clear();
+    }
+}

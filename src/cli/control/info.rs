@@ -1,0 +1,37 @@
+//! `info`: shows status and statistics of the agent.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+
+use crate::cli::client::Agent;
+use crate::cli::console::flags::Given;
+use crate::cli::console::out;
+use crate::cli::{Command, Done, no_arguments};
+
+pub(crate) const COMMAND: Command = Command {
+    name: "info",
+    summary: "Shows status and statistics of the agent.",
+    arguments: "",
+    flags: Vec::new,
+    client: true,
+    run,
+};
+
+#[derive(Deserialize)]
+struct Myself {
+    #[serde(rename = "Stats")]
+    stats: BTreeMap<String, BTreeMap<String, String>>,
+}
+
+fn run(given: &Given) -> Done {
+    no_arguments(given)?;
+    let myself: Myself = Agent::new(given)?.get("/v1/agent/self", &[])?;
+    for (group, facts) in &myself.stats {
+        out::line(format!("{group}:"));
+        for (name, value) in facts {
+            out::line(format!("\t{name} = {value}"));
+        }
+    }
+    Ok(())
+}

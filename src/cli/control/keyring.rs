@@ -1,0 +1,137 @@
+//! `keygen` and `keyring`: generate and manage the gossip encryption keys.
+
+use std::collections::BTreeMap;
+
+use model::gossip::keyring::GossipKey;
+use reqwest::Method;
+use rt::Rng;
+use serde::Deserialize;
+
+use crate::cli::client::Agent;
+use crate::cli::console::flags::{Flag, Given, Kind, flag};
+use crate::cli::console::out;
+use crate::cli::{Command, Done, Failure, no_arguments};
+
+const PATH: &str = "/v1/operator/keyring";
+
+static KEYRING: &[Flag] = &[
+    flag(
+        "install",
+        Kind::Value,
+        "Install this key on all members, without encrypting with it yet.",
+    ),
+    flag("use", Kind::Value, "Encrypt with this key on all members. It must be installed on all."),
+    flag(
+        "remove",
+        Kind::Value,
+        "Remove this key from all members. None of them may encrypt with it.",
+    ),
+    flag("list", Kind::Bool, "List all keys, and how many members have each."),
+    flag("list-primary", Kind::Bool, "List the keys that members encrypt with."),
+    flag(
+        "relay-factor",
+        Kind::Value,
+        "0 to 5. Has no effect, because members that do not respond are always asked again.",
+    ),
+    flag("local-only", Kind::Bool, "With -list: leave out the WAN pool."),
+];
+
+pub(crate) const COMMANDS: [Command; 2] = [
+    Command {
+        name: "keygen",
+        summary: "Generates a gossip encryption key, for -encrypt.",
+        arguments: "",
+        flags: Vec::new,
+        client: false,
+        run: keygen,
+    },
+    Command {
+        name: "keyring",
+        summary: "Lists or changes the gossip encryption keys of all members.\n\nTo replace a key: \
+                  -install the new one, -use it, -remove the old one.",
+        arguments: "",
+        flags: || KEYRING.to_vec(),
+        client: true,
+        run: keyring,
+    },
+];
+
+fn keygen(given: &Given) -> Done {
+    no_arguments(given)?;
+    let rng = Rng::from_os();
+    let key = GossipKey::new(&[rng.bytes16(), rng.bytes16()].concat());
+    out::line(key.map_err(|error| error.to_string())?.to_base64());
+    Ok(())
+}
+
+/// Keys of one gossip pool, as `/v1/operator/keyring` returns them.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Pool {
+    #[serde(rename = "WAN")]
+    wan: bool,
+    datacenter: String,
+    #[serde(default)]
+    messages: BTreeMap<String, String>,
+    keys: BTreeMap<String, usize>,
+    primary_keys: BTreeMap<String, usize>,
+    num_nodes: usize,
+    /// Error message that says why there are no keys, or how many members have failed to respond.
+    #[serde(default)]
+    error: String,
+}
+
+fn keyring(given: &Given) -> Done {
+    no_arguments(given)?;
+    let changes = [
+        ("install", Method::POST, "Installing new gossip encryption key..."),
+        ("use", Method::PUT, "Changing primary gossip encryption key..."),
+        ("remove", Method::DELETE, "Removing gossip encryption key..."),
+    ];
+    let lists = [
+        ("list", "Gathering installed encryption keys..."),
+        ("list-primary", "Gathering installed primary encryption keys..."),
+    ];
+    let wanted = changes.iter().filter(|(flag, ..)| given.get(flag).is_some()).count()
+        + lists.iter().filter(|(flag, _)| given.is(flag)).count();
+    match wanted {
+        0 => return Err("give -install, -use, -remove, -list or -list-primary".into()),
+        1 => {}
+        _ => return Err(Failure::Verbatim("Only a single action is allowed".to_owned())),
+    }
+    let mut query = Vec::new();
+    if let Some(factor) = given.get("relay-factor") {
+        query.push(("relay-factor", factor));
+    }
+    if given.is("local-only") {
+        query.push(("local-only", "true"));
+    }
+    let agent = Agent::new(given)?;
+    if let Some((flag, doing)) = lists.iter().find(|(flag, _)| given.is(flag)) {
+        out::line(format!("==> {doing}"));
+        let pools: Vec<Pool> = agent.get(PATH, &query)?;
+        pools.iter().for_each(|pool| show(pool, *flag == "list-primary"));
+    }
+    for (flag, method, doing) in changes {
+        let Some(key) = given.get(flag) else { continue };
+        out::line(format!("==> {doing}"));
+        let body = serde_json::json!({ "Key": key }).to_string().into_bytes();
+        agent.ok(method, PATH, &query, Some(body))?;
+    }
+    Ok(())
+}
+
+fn show(pool: &Pool, primary: bool) {
+    out::line("");
+    let name = if pool.wan { "WAN".to_owned() } else { format!("{} (LAN)", pool.datacenter) };
+    out::line(format!("{name}:"));
+    if pool.num_nodes == 0 {
+        out::line(format!("  ===> {}", pool.error));
+    }
+    for (node, text) in &pool.messages {
+        out::line(format!("  ===> {node}: {text}"));
+    }
+    for (key, count) in if primary { &pool.primary_keys } else { &pool.keys } {
+        out::line(format!("  {key} [{count}/{}]", pool.num_nodes));
+    }
+}

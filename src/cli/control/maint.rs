@@ -1,0 +1,103 @@
+//! `maint`: begins and ends the maintenance of the node, or of one of its services.
+
+use std::collections::BTreeMap;
+
+use model::text::duration::quote;
+use serde::Deserialize;
+
+use crate::cli::client::{self, Agent};
+use crate::cli::console::flags::{Flag, Given, Kind, flag};
+use crate::cli::console::out;
+use crate::cli::{Command, Done, Failure, no_arguments};
+
+static FLAGS: &[Flag] = &[
+    flag("enable", Kind::Bool, "Begin the maintenance."),
+    flag("disable", Kind::Bool, "End the maintenance."),
+    flag("reason", Kind::Value, "Reason for the maintenance, shown in the notes of the check."),
+    flag("service", Kind::Value, "Id of a service of this node. Default: the whole node."),
+];
+
+pub(crate) const COMMAND: Command = Command {
+    name: "maint",
+    summary: "Takes the node or a service out of use for maintenance.
+During maintenance, the node or service has an additional critical check. So DNS and queries for
+healthy services leave it out. The maintenance continues after a restart of the agent, until it is
+disabled.
+
+Without flags, shows what is under maintenance.
+
+    muster maint -enable -reason='new disk'
+    muster maint -disable -service=web-1",
+    arguments: "",
+    flags: || FLAGS.to_vec(),
+    client: true,
+    run,
+};
+
+fn run(given: &Given) -> Done {
+    no_arguments(given)?;
+    let (enable, disable) = (given.is("enable"), given.is("disable"));
+    let (reason, service) = (given.get("reason"), given.get("service"));
+    let wrong = |text: &str| Err(Failure::Verbatim(text.to_owned()));
+    if enable && disable {
+        return wrong("Only one of -enable or -disable may be provided");
+    }
+    if !enable && reason.is_some() {
+        return wrong("Reason may only be provided with -enable");
+    }
+    if !enable && !disable && service.is_some() {
+        return wrong("Service requires either -enable or -disable");
+    }
+    let agent = Agent::new(given)?;
+    match enable || disable {
+        true => set(&agent, enable, service, reason.unwrap_or_default()),
+        false => list(&agent),
+    }
+}
+
+fn set(agent: &Agent, enable: bool, service: Option<&str>, reason: &str) -> Done {
+    let path = match service {
+        Some(id) => client::path("/v1/agent/service/maintenance", id),
+        None => "/v1/agent/maintenance".to_owned(),
+    };
+    let what = if service.is_some() { "service" } else { "node" };
+    let query = [("enable", if enable { "true" } else { "false" }), ("reason", reason)];
+    let query = if reason.is_empty() { &query[..1] } else { &query[..] };
+    agent.put(&path, query, None).map_err(|error| {
+        let doing = if enable { "enabling" } else { "disabling" };
+        Failure::Verbatim(format!("Error {doing} {what} maintenance: {error}"))
+    })?;
+    let state = if enable { "enabled" } else { "disabled" };
+    out::line(match service {
+        Some(id) => format!("Service maintenance is now {state} for {}", quote(id)),
+        None => format!("Node maintenance is now {state}"),
+    });
+    Ok(())
+}
+
+/// A check as `/v1/agent/checks` returns it.
+#[derive(Deserialize)]
+struct Check {
+    #[serde(rename = "Node")]
+    node: String,
+    #[serde(rename = "Notes")]
+    notes: String,
+    #[serde(rename = "ServiceID")]
+    service_id: String,
+}
+
+/// Shows what is under maintenance. As in Consul, a check with a certain id marks a maintenance.
+fn list(agent: &Agent) -> Done {
+    let checks: BTreeMap<String, Check> = agent
+        .get("/v1/agent/checks", &[])
+        .map_err(|error| Failure::Verbatim(format!("Error getting checks: {error}")))?;
+    for (id, Check { node, notes, service_id }) in checks {
+        let reason = format!("  Reason: {notes}");
+        if id == "_node_maintenance" {
+            out::lines(["Node:", &format!("  Name:   {node}"), &reason, ""]);
+        } else if id.starts_with("_service_maintenance:") {
+            out::lines(["Service:", &format!("  ID:     {service_id}"), &reason, ""]);
+        }
+    }
+    Ok(())
+}

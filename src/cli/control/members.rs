@@ -1,0 +1,244 @@
+//! `members`: lists the members of the cluster as this agent sees them.
+
+use std::collections::BTreeMap;
+
+use regex::Regex;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+
+use crate::cli::client::Agent;
+use crate::cli::console::flags::{Flag, Given, Kind, flag};
+use crate::cli::console::out;
+use crate::cli::{Command, Done, Failure, no_arguments};
+
+pub(crate) const COMMAND: Command = Command {
+    name: "members",
+    summary: "Lists the members of the cluster, servers first.
+With ACLs, it shows only members for which your token has node:read.
+
+Exit code: 0; 1 after an error; 2 if there is no member to show.",
+    arguments: "",
+    flags: || FLAGS.to_vec(),
+    client: true,
+    run,
+};
+
+const MEMBERS: &str = "/v1/agent/members";
+
+static FLAGS: &[Flag] = &[
+    flag("detailed", Kind::Bool, "Show all tags."),
+    flag("wan", Kind::Bool, "Show the servers of all datacenters."),
+    flag(
+        "status",
+        Kind::Value,
+        "Show only members whose status (alive, leaving, left, failed) matches this regular expression.",
+    ),
+    flag(
+        "debug",
+        Kind::Bool,
+        "Show the gossip state of each member, and why the agent considers it alive or failed.",
+    ),
+    flag("segment", Kind::Value, "Accepted and ignored."),
+    flag("filter", Kind::Value, "Filter expression over members."),
+];
+
+#[derive(Deserialize)]
+struct Member {
+    #[serde(rename = "Name")]
+    name: String,
+    #[serde(rename = "Addr")]
+    address: String,
+    #[serde(rename = "Port")]
+    port: u16,
+    #[serde(rename = "Tags")]
+    tags: BTreeMap<String, String>,
+    #[serde(rename = "Status")]
+    status: u8,
+}
+
+impl Member {
+    fn tag(&self, name: &str) -> &str {
+        self.tags.get(name).map_or("", String::as_str)
+    }
+
+    fn status(&self) -> &'static str {
+        match self.status {
+            1 => "alive",
+            2 => "leaving",
+            3 => "left",
+            4 => "failed",
+            _ => "none",
+        }
+    }
+
+    fn kind(&self) -> &'static str {
+        match self.tag("role") {
+            "consul" => "server",
+            "node" => "client",
+            _ => "unknown",
+        }
+    }
+
+    fn place(&self) -> String {
+        match self.address.parse() {
+            Ok(ip) => std::net::SocketAddr::new(ip, self.port).to_string(),
+            Err(_) => format!("{}:{}", self.address, self.port),
+        }
+    }
+}
+
+/// A member as `/v1/agent/gossip` returns it.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Inspected {
+    name: String,
+    #[serde(rename = "ID")]
+    id: String,
+    address: String,
+    status: String,
+    since_ms: u64,
+    generation: u64,
+    incarnation: u64,
+    heard_ms: Option<u64>,
+    #[serde(rename = "RTTMicroseconds")]
+    rtt_us: Option<u64>,
+    suspected_ms: Option<u64>,
+    suspected_by: Vec<String>,
+    why: String,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Inspection {
+    members: Vec<Inspected>,
+}
+
+impl Inspected {
+    fn row(&self) -> Vec<String> {
+        let ago = |ms: Option<u64>| ms.map_or("-".to_owned(), age);
+        let rtt = self.rtt_us.map_or("-".to_owned(), |us| format!("{:.2}ms", us as f64 / 1_000.0));
+        let why = match self.suspected_ms {
+            Some(ms) => format!("suspected for {} by {}", age(ms), self.suspected_by.join(", ")),
+            None => self.why.clone(),
+        };
+        let name = if self.name.is_empty() { &self.id } else { &self.name };
+        vec![
+            name.clone(),
+            self.address.clone(),
+            self.status.clone(),
+            age(self.since_ms),
+            ago(self.heard_ms),
+            rtt,
+            format!("{}/{}", self.generation, self.incarnation),
+            why,
+        ]
+    }
+}
+
+/// Formats a duration in its largest suitable unit, rounded down.
+pub(crate) fn age(ms: u64) -> String {
+    match ms / 1_000 {
+        0 => format!("{ms}ms"),
+        seconds @ 1..120 => format!("{seconds}s"),
+        seconds @ 120..7_200 => format!("{}m", seconds / 60),
+        seconds @ 7_200..172_800 => format!("{}h", seconds / 3_600),
+        seconds => format!("{}d", seconds / 86_400),
+    }
+}
+
+/// Returns the failure for an empty list. Says why it is empty, unless a filter is the reason.
+fn nothing_to_show(agent: &Agent) -> Failure {
+    // An agent is always a member itself, so only access control can empty the whole list.
+    if agent.get::<Vec<IgnoredAny>>(MEMBERS, &[]).is_ok_and(|all| all.is_empty()) {
+        out::error(
+            "access control hides all members; give a token with node:read by -token or \
+             MUSTER_HTTP_TOKEN",
+        );
+    }
+    Failure::Code(2)
+}
+
+fn debug(agent: &Agent, wanted: Option<&Regex>) -> Done {
+    let seen: Inspection = agent.get("/v1/agent/gossip", &[])?;
+    let names = ["Node", "Address", "Status", "For", "Heard", "RTT", "Run", "Why"];
+    let mut rows = vec![names.map(str::to_owned).to_vec()];
+    let wanted = |member: &&Inspected| wanted.is_none_or(|wanted| wanted.is_match(&member.status));
+    rows.extend(seen.members.iter().filter(wanted).map(Inspected::row));
+    if rows.len() == 1 {
+        return Err(nothing_to_show(agent));
+    }
+    out::lines(out::table(&rows));
+    Ok(())
+}
+
+fn run(given: &Given) -> Done {
+    no_arguments(given)?;
+    let wanted = given.get("status").map(Regex::new).transpose();
+    let wanted = wanted.map_err(|error| {
+        // The last line of the error has the cause. The others repeat the expression.
+        let error = error.to_string();
+        let cause = error.lines().last().unwrap_or_default().trim_start_matches("error: ");
+        format!("Failed to compile status regexp: {cause}")
+    })?;
+    let agent = &Agent::new(given)?;
+    if given.is("debug") {
+        return debug(agent, wanted.as_ref());
+    }
+    let mut query = Vec::new();
+    if given.is("wan") {
+        query.push(("wan", "1"));
+    }
+    if let Some(filter) = given.get("filter") {
+        query.push(("filter", filter));
+    }
+    let Some(mut members) = agent.get::<Option<Vec<Member>>>(MEMBERS, &query)? else {
+        if given.is("wan") {
+            out::error("only servers know the members of the WAN pool; ask one with -http-addr");
+        }
+        return Err(Failure::Code(2));
+    };
+    if let Some(wanted) = wanted {
+        members.retain(|member| wanted.is_match(member.status()));
+    }
+    if members.is_empty() {
+        return Err(nothing_to_show(agent));
+    }
+    members.sort_by(|a, b| (a.kind() != "server", &a.name).cmp(&(b.kind() != "server", &b.name)));
+    let detailed = given.is("detailed");
+    let mut rows = vec![header(detailed)];
+    rows.extend(members.iter().map(|member| row(member, detailed)));
+    out::lines(out::table(&rows));
+    Ok(())
+}
+
+fn header(detailed: bool) -> Vec<String> {
+    let names: &[&str] = if detailed {
+        &["Node", "Address", "Status", "Tags"]
+    } else {
+        &["Node", "Address", "Status", "Type", "Build", "Protocol", "DC", "Partition", "Segment"]
+    };
+    names.iter().map(|name| (*name).to_owned()).collect()
+}
+
+fn row(member: &Member, detailed: bool) -> Vec<String> {
+    let mut row = vec![member.name.clone(), member.place(), member.status().to_owned()];
+    if detailed {
+        let tags: Vec<String> =
+            member.tags.iter().map(|(name, value)| format!("{name}={value}")).collect();
+        row.push(tags.join(","));
+        return row;
+    }
+    let build = member.tag("build").split(':').next().unwrap_or("");
+    let segment = if member.kind() == "server" { "<all>" } else { "<default>" };
+    for cell in [
+        member.kind(),
+        if build.is_empty() { "< 0.3" } else { build },
+        member.tag("vsn"),
+        member.tag("dc"),
+        "default",
+        segment,
+    ] {
+        row.push(cell.to_owned());
+    }
+    row
+}

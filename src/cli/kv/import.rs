@@ -1,0 +1,178 @@
+//! The requests of `kv import`: writes keys, and finds out beforehand whether they can be written.
+//!
+//! An import can be far larger than a transaction, so it writes one key after the other. Only the
+//! agent and the servers know their limits and the token's permissions. So the import first sends
+//! trial writes. These are checked like real ones, but depend on an index that no key has.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use model::api::json::is_printable;
+use reqwest::{Method, StatusCode};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::{consul_error, path};
+use crate::cli::client::{Agent, AgentResponse, parse};
+use crate::cli::{Done, Failure};
+
+/// A `ModifyIndex` that no key has.
+const IMPOSSIBLE_INDEX: u64 = u64::MAX;
+/// Maximum length in bytes of a key's path. A URL can have 65,534 bytes with its parameters.
+const PATH_BYTES_MAX: usize = 65_000;
+/// Maximum number of keys in a trial transaction, which has one more operation. Every release of
+/// Consul accepts 64.
+const TRIAL_KEYS_MAX: usize = 63;
+/// Total length of keys, in bytes, at which a trial transaction is sent although it has fewer keys.
+const TRIAL_BYTES: usize = 16 << 10;
+
+/// A key to import.
+pub(crate) struct KeyWrite {
+    pub(crate) key: String,
+    pub(crate) flags: u64,
+    pub(crate) value: Vec<u8>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum WriteMode {
+    Real,
+    Trial,
+}
+
+impl KeyWrite {
+    /// Writes the key.
+    pub(crate) fn write(&self, agent: &Agent) -> Result<(), String> {
+        self.send(agent, WriteMode::Real)
+    }
+
+    /// Returns whether every agent accepts the key in a URL.
+    fn fits_url(&self) -> bool {
+        self.key.chars().all(is_printable) && path(&self.key).len() <= PATH_BYTES_MAX
+    }
+
+    /// Sends the key in the URL. If the agent does not accept it there, uses a transaction, which
+    /// allows any key, but only a smaller value.
+    fn send(&self, agent: &Agent, mode: WriteMode) -> Result<(), String> {
+        let path = path(&self.key);
+        if path.len() <= PATH_BYTES_MAX {
+            let (flags, index) = (self.flags.to_string(), IMPOSSIBLE_INDEX.to_string());
+            let mut query = vec![("flags", flags.as_str())];
+            query.extend((mode == WriteMode::Trial).then_some(("cas", index.as_str())));
+            let answer = agent.call(Method::PUT, &path, &query, Some(self.value.clone()))?;
+            match answer.status {
+                StatusCode::OK => return Ok(()),
+                StatusCode::BAD_REQUEST if !self.fits_url() => {}
+                _ => return Err(answer.refusal()),
+            }
+        }
+        let operation = operation(&self.key, self.flags, &self.value, mode);
+        let answer = transaction(agent, vec![operation], mode)?;
+        first_error(&answer, 1).map_err(|error| error.what)
+    }
+}
+
+/// Finds out whether the agent would refuse any key of an import. Changes no key.
+pub(crate) struct ImportTrial<'a> {
+    agent: &'a Agent,
+    /// Keys whose permissions have not been tried yet.
+    keys: Vec<String>,
+    /// The largest value so far. If the agent accepts it, it accepts all others.
+    largest: Option<KeyWrite>,
+}
+
+impl<'a> ImportTrial<'a> {
+    pub(crate) fn new(agent: &'a Agent) -> Self {
+        Self { agent, keys: Vec::new(), largest: None }
+    }
+
+    /// Adds a key. Fails if this key or an earlier one would be refused.
+    pub(crate) fn add(&mut self, write: KeyWrite) -> Done {
+        if !write.fits_url() {
+            return self.try_write(&write);
+        }
+        self.keys.push(write.key.clone());
+        if self.largest.as_ref().is_none_or(|largest| largest.value.len() < write.value.len()) {
+            self.largest = Some(write);
+        }
+        let bytes: usize = self.keys.iter().map(String::len).sum();
+        if self.keys.len() >= TRIAL_KEYS_MAX || bytes >= TRIAL_BYTES {
+            self.try_permissions()?;
+        }
+        Ok(())
+    }
+
+    /// Tries everything that has not been tried yet.
+    pub(crate) fn finish(mut self) -> Done {
+        self.try_permissions()?;
+        self.largest.iter().try_for_each(|largest| self.try_write(largest))
+    }
+
+    fn try_write(&self, write: &KeyWrite) -> Done {
+        write.send(self.agent, WriteMode::Trial).map_err(|error| refused(&write.key, &error))
+    }
+
+    fn try_permissions(&mut self) -> Done {
+        let keys = std::mem::take(&mut self.keys);
+        let Some(first) = keys.first() else { return Ok(()) };
+        let operations = keys.iter().map(|key| operation(key, 0, b"", WriteMode::Trial));
+        let answer = transaction(self.agent, operations.collect(), WriteMode::Trial)
+            .map_err(|error| refused(first, &error))?;
+        // An agent that allows only tiny transactions can still accept each key by itself.
+        if answer.status == StatusCode::PAYLOAD_TOO_LARGE {
+            return Ok(());
+        }
+        first_error(&answer, keys.len())
+            .map_err(|error| refused(keys.get(error.op_index).unwrap_or(first), &error.what))
+    }
+}
+
+fn refused(key: &str, error: &str) -> Failure {
+    consul_error(format!("Failed writing data for key {key}: {error}; nothing was imported"))
+}
+
+fn operation(key: &str, flags: u64, value: &[u8], mode: WriteMode) -> Value {
+    let (verb, index) = match mode {
+        WriteMode::Real => ("set", 0),
+        WriteMode::Trial => ("cas", IMPOSSIBLE_INDEX),
+    };
+    let value = STANDARD.encode(value);
+    json!({"KV": {"Verb": verb, "Key": key, "Flags": flags, "Value": value, "Index": index}})
+}
+
+/// Sends a transaction. A trial ends with an invalid operation. The server then reports which
+/// operations it refuses, without comparing indexes and without writing to its log.
+fn transaction(
+    agent: &Agent,
+    mut operations: Vec<Value>,
+    mode: WriteMode,
+) -> Result<AgentResponse, String> {
+    operations.extend((mode == WriteMode::Trial).then(|| operation("", 0, b"", mode)));
+    let body = Value::Array(operations).to_string().into_bytes();
+    agent.call(Method::PUT, "/v1/txn", &[], Some(body))
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct FailedTransaction {
+    errors: Vec<OperationError>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct OperationError {
+    op_index: usize,
+    what: String,
+}
+
+/// Fails if one of the first `count` operations of a transaction has failed. An error of the whole
+/// request counts as one of the first operation.
+fn first_error(answer: &AgentResponse, count: usize) -> Result<(), OperationError> {
+    let whole = |what| OperationError { op_index: 0, what };
+    match answer.status {
+        StatusCode::OK => Ok(()),
+        StatusCode::CONFLICT => {
+            let FailedTransaction { errors } = parse(&answer.body).map_err(whole)?;
+            errors.into_iter().find(|error| error.op_index < count).map_or(Ok(()), Err)
+        }
+        _ => Err(whole(answer.refusal())),
+    }
+}

@@ -1,0 +1,395 @@
+//! `kv export` and `kv import`: keys as JSON, in the format of Consul's commands.
+
+use std::cell::Cell;
+use std::collections::BTreeSet;
+use std::fmt;
+use std::fs::File;
+use std::io::{self, BufReader, BufWriter, Read, Seek as _, SeekFrom, Write};
+use std::os::fd::AsFd as _;
+
+use model::api::input::{InputError, Object};
+use serde::de::{Deserializer as _, SeqAccess, Visitor};
+use serde::ser::{SerializeSeq as _, Serializer as _};
+use serde::{Serialize, de};
+use serde_json::Value;
+
+use super::import::{ImportTrial, KeyWrite};
+use super::{Entry, at_most_one, consul_error, decode_base64, key, tree, verbatim};
+use crate::cli::client::Agent;
+use crate::cli::console::flags::{Flag, Given, Kind, flag};
+use crate::cli::console::progress::Progress;
+use crate::cli::console::{input, out};
+use crate::cli::{Command, Done, Failure};
+use crate::config::text;
+use crate::escape;
+
+/// Bytes that are read or written at a time.
+const PORTION_BYTES: usize = 64 << 10;
+/// Maximum size in bytes of an import that is held in memory. A file in UTF-8 can have any size.
+const IN_MEMORY_BYTES_MAX: u64 = 1 << 30;
+
+static IMPORT: &[Flag] =
+    &[flag("prefix", Kind::Value, "Prefix to put before the keys, joined with a slash.")];
+
+pub(crate) const COMMANDS: [Command; 2] = [
+    Command {
+        name: "kv export",
+        summary: "Prints all keys with a prefix as JSON, for kv import.",
+        arguments: "[<prefix>]",
+        flags: Vec::new,
+        client: true,
+        run: export,
+    },
+    Command {
+        name: "kv import",
+        summary: "Writes the keys that kv export printed, given as text, @file, or - for stdin.",
+        arguments: "<JSON | @file | ->",
+        flags: || IMPORT.to_vec(),
+        client: true,
+        run: import,
+    },
+];
+
+/// An exported key. The value is in base64.
+#[derive(Debug, PartialEq, Eq, Serialize)]
+struct ExportedKey {
+    key: String,
+    flags: u64,
+    value: String,
+}
+
+fn export(given: &Given) -> Done {
+    at_most_one(given)?;
+    let (agent, prefix) = (Agent::new(given)?, key(given));
+    let keys = tree::keys(&agent, prefix)?;
+    let progress = Progress::count("exporting", keys.len() as u64);
+    // If writing to stdout has failed, `out::written` returns the cause.
+    let failed = |error: &dyn fmt::Display| match out::written() {
+        Ok(()) => Failure::Message(format!("cannot write JSON: {error}")),
+        Err(failure) => failure,
+    };
+    let mut text = BufWriter::with_capacity(PORTION_BYTES, Printer(&progress));
+    let format = serde_json::ser::PrettyFormatter::with_indent(b"\t");
+    let mut json = serde_json::Serializer::with_formatter(&mut text, format);
+    let mut list = json.serialize_seq(None).map_err(|error| failed(&error))?;
+    tree::read(&agent, prefix, keys, |entry| {
+        progress.add(1);
+        list.serialize_element(&ExportedKey::from(entry)).map_err(|error| failed(&error))
+    })?;
+    list.end().map_err(|error| failed(&error))?;
+    text.write_all(b"\n").and_then(|()| text.flush()).map_err(|error| failed(&error))
+}
+
+/// Writes JSON to stdout, and hides the progress bar while it writes.
+struct Printer<'a>(&'a Progress);
+
+impl Write for Printer<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        // The JSON serializer never splits a character between two writes.
+        let text = String::from_utf8_lossy(bytes);
+        self.0.suspend(|| out::Stdout.write_all(escape::json(&text).as_bytes()))?;
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl From<Entry> for ExportedKey {
+    fn from(entry: Entry) -> Self {
+        Self { key: entry.key, flags: entry.flags, value: entry.value.unwrap_or_default() }
+    }
+}
+
+/// The JSON text to import, from `kv export` or the HTTP API. The text is read twice, because all
+/// entries are checked before the first key is written. It is held in memory only if its source
+/// cannot be read again.
+enum ImportText {
+    Text(Vec<u8>),
+    /// A file in UTF-8, and the position at which the JSON text begins.
+    File(File, u64),
+}
+
+impl ImportText {
+    /// Opens an argument: the text itself, `@file`, or `-` for stdin.
+    fn open(argument: &str) -> Result<Self, Failure> {
+        let (opened, what) = match argument.strip_prefix('@') {
+            Some(file) => (File::open(file), format!("file: {file}")),
+            None if argument == "-" => {
+                let stdin = io::stdin().as_fd().try_clone_to_owned();
+                (stdin.map(File::from), "stdin".to_owned())
+            }
+            None => return Ok(Self::Text(argument.as_bytes().to_vec())),
+        };
+        let failed = |error| consul_error(format!("Failed to read {what}: {error}"));
+        let mut file = opened.map_err(failed)?;
+        let start = file.stream_position();
+        let beginning = input::beginning(&file, PORTION_BYTES).map_err(failed)?;
+        if let Ok(start) = start
+            && is_utf8(&beginning)
+        {
+            return Ok(Self::File(file, start));
+        }
+        if beginning.len() == PORTION_BYTES && !begins_list(&beginning) {
+            return Err(not_understood(&"it is not a list of keys, as kv export writes it"));
+        }
+        let all = beginning.as_slice().chain(file);
+        let mut text = input::read(all, IN_MEMORY_BYTES_MAX).map_err(failed)?;
+        if !is_utf8(&text) {
+            let decoded = text::decode(&text).map_err(|error| not_understood(&error))?;
+            text = decoded.into_owned().into_bytes();
+        }
+        Ok(Self::Text(text))
+    }
+
+    /// Passes the entries to `each`, one by one.
+    fn each(&mut self, each: impl FnMut(ExportedKey) -> Done) -> Done {
+        match self {
+            Self::Text(text) => read(&text[..], each),
+            Self::File(file, start) => {
+                file.seek(SeekFrom::Start(*start)).map_err(|error| {
+                    consul_error(format!("Failed to read the file again: {error}"))
+                })?;
+                read(file, each)
+            }
+        }
+    }
+}
+
+/// Checks whether JSON text that begins with these bytes is UTF-8 without a byte order mark.
+/// PowerShell's `>` and some editors write other encodings.
+fn is_utf8(text: &[u8]) -> bool {
+    text.iter().take(2).all(|byte| (1..0x80).contains(byte))
+}
+
+/// Checks whether text in any of these encodings begins with a JSON list.
+fn begins_list(text: &[u8]) -> bool {
+    // Byte order marks consist of bytes outside of ASCII.
+    text.iter().find(|byte| byte.is_ascii_graphic()) == Some(&b'[')
+}
+
+/// A reader that fails when one entry of the list has become too large.
+struct EntryLimit<'a, R> {
+    text: R,
+    /// Bytes that were read since the last entry ended.
+    entry_bytes: &'a Cell<u64>,
+}
+
+impl<R: Read> Read for EntryLimit<'_, R> {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        if self.entry_bytes.get() > input::BYTES_MAX {
+            let text = format!("an entry is too large: the limit is {} bytes", input::BYTES_MAX);
+            return Err(io::Error::other(text));
+        }
+        let length = self.text.read(into)?;
+        self.entry_bytes.set(self.entry_bytes.get() + length as u64);
+        Ok(length)
+    }
+}
+
+/// Reads a JSON list of entries, and passes each to `each`. Field names may have any case, `null`
+/// means an empty value, and unknown fields are ignored. Stops when `each` first fails.
+fn read(text: impl Read, mut each: impl FnMut(ExportedKey) -> Done) -> Done {
+    let entry_bytes = Cell::new(0);
+    let text = EntryLimit { text, entry_bytes: &entry_bytes };
+    let each = |entry: ExportedKey| {
+        entry_bytes.set(0);
+        each(entry)
+    };
+    let text = BufReader::with_capacity(PORTION_BYTES, text);
+    let mut json = serde_json::Deserializer::from_reader(text);
+    let mut stopped = None;
+    let list = json.deserialize_seq(List { each, stopped: &mut stopped });
+    match (list.and_then(|()| json.end()), stopped) {
+        (_, Some(failure)) => Err(failure),
+        (Err(error), None) => Err(not_understood(&error)),
+        (Ok(()), None) => Ok(()),
+    }
+}
+
+fn not_understood(error: &dyn fmt::Display) -> Failure {
+    verbatim(format!("Cannot unmarshal data: {error}"))
+}
+
+/// Visitor that passes on each entry as it is parsed, without building a list.
+struct List<'a, F> {
+    each: F,
+    /// The failure that ended the parsing: an invalid entry, or an error of `each`.
+    stopped: &'a mut Option<Failure>,
+}
+
+impl<'de, F: FnMut(ExportedKey) -> Done> Visitor<'de> for List<'_, F> {
+    type Value = ();
+
+    fn expecting(&self, text: &mut fmt::Formatter<'_>) -> fmt::Result {
+        text.write_str("a list of keys, as kv export writes it")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(mut self, mut list: A) -> Result<(), A::Error> {
+        let mut number = 0;
+        while let Some(value) = list.next_element::<Value>()? {
+            number += 1;
+            let moved = entry(&value)
+                .map_err(|why| not_understood(&format!("entry {number} of the list: {why}")));
+            if let Err(failure) = moved.and_then(&mut self.each) {
+                *self.stopped = Some(failure);
+                return Err(de::Error::custom("stopped"));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn entry(value: &Value) -> Result<ExportedKey, String> {
+    let read = || -> Result<ExportedKey, InputError> {
+        let mut fields = Object::new(value, "Entry")?;
+        let key = fields.text(&["key"])?.to_owned();
+        let flags = fields.u64(&["flags"])?;
+        Ok(ExportedKey { key, flags, value: fields.base64(&["value"])?.to_owned() })
+    };
+    let entry = read().map_err(|error| error.to_string())?;
+    if matches!(entry.key.as_str(), "" | "/") {
+        return Err("it has no key".to_owned());
+    }
+    Ok(entry)
+}
+
+fn import(given: &Given) -> Done {
+    let [data] = &given.rest[..] else {
+        return Err(consul_error(match given.rest.len() {
+            0 => "Missing DATA argument".to_owned(),
+            count => format!("Too many arguments (expected 1, got {count})"),
+        }));
+    };
+    if data.is_empty() {
+        return Err(consul_error("Empty DATA argument"));
+    }
+    let prefix = given.get("prefix").unwrap_or("");
+    let to_write = |ExportedKey { key, flags, value }| match decode_base64(&value) {
+        Ok(value) => Ok(KeyWrite { key: below(prefix, &key), flags, value }),
+        Err(error) => Err(verbatim(format!("Error base 64 decoding value for key {key}: {error}"))),
+    };
+    let mut source = ImportText::open(data)?;
+    let agent = Agent::new(given)?;
+    // Check all entries before writing the first, so that none of them can end the import half way.
+    let (mut total, mut names, mut trial) = (0, Names::default(), ImportTrial::new(&agent));
+    source.each(|entry| {
+        total += 1;
+        names.add(&entry.key)?;
+        trial.add(to_write(entry)?)
+    })?;
+    trial.finish()?;
+    let (mut written, progress) = (0_u64, Progress::count("importing", total));
+    source.each(|entry| {
+        let write = to_write(entry)?;
+        let key = &write.key;
+        write.write(&agent).map_err(|error| {
+            consul_error(format!(
+                "Failed writing data for key {key}: {error}; {written} of {total} keys were \
+                 imported, run the import again"
+            ))
+        })?;
+        written += 1;
+        progress.add(1);
+        progress.suspend(|| out::line(format!("Imported: {key}")));
+        Ok(())
+    })
+}
+
+/// Finds keys that would overwrite each other. This can happen, because the import removes a
+/// leading slash from keys.
+#[derive(Default)]
+struct Names {
+    plain: BTreeSet<String>,
+    /// Keys that had a leading slash, stored without the slash.
+    slashed: BTreeSet<String>,
+}
+
+impl Names {
+    fn add(&mut self, key: &str) -> Done {
+        let (key, own, other) = match key.strip_prefix('/') {
+            Some(key) => (key, &mut self.slashed, &self.plain),
+            None => (key, &mut self.plain, &self.slashed),
+        };
+        if other.contains(key) {
+            let why = format!("/{key} and {key} are both in the list, but would be the same key");
+            return Err(not_understood(&why));
+        }
+        own.insert(key.to_owned());
+        Ok(())
+    }
+}
+
+/// Returns the key to write. One leading slash is removed, as from the arguments of `kv get`. If
+/// the slash remained, no command would find the key.
+fn below(prefix: &str, key: &str) -> String {
+    let key = key.strip_prefix('/').unwrap_or(key);
+    match prefix.trim_matches('/') {
+        "" => key.to_owned(),
+        prefix => format!("{prefix}/{key}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn entries(text: &str) -> Result<Vec<ExportedKey>, Failure> {
+        let mut entries = Vec::new();
+        read(text.as_bytes(), |entry| {
+            entries.push(entry);
+            Ok(())
+        })?;
+        Ok(entries)
+    }
+
+    #[test]
+    fn responses_of_an_agent_can_be_imported() {
+        let answered = r#"[{"LockIndex": 0, "Key": "/a", "Flags": 7, "Value": "eA==", "CreateIndex": 9},
+            {"KEY": "b", "flags": null, "value": null}, {"key": "c"}]"#;
+        let entry = |key: &str, flags, value: &str| ExportedKey {
+            key: key.to_owned(),
+            flags,
+            value: value.to_owned(),
+        };
+        let wanted = vec![entry("/a", 7, "eA=="), entry("b", 0, ""), entry("c", 0, "")];
+        assert_eq!(entries(answered).expect("valid"), wanted);
+        for (text, said) in [
+            (
+                "null",
+                "invalid type: null, expected a list of keys, as kv export writes it at line 1 \
+                 column 4",
+            ),
+            ("[] []", "trailing characters at line 1 column 4"),
+            (r#"[{"key": "a"}, {"value": ""}]"#, "entry 2 of the list: it has no key"),
+            (r#"[{"key": "/"}]"#, "entry 1 of the list: it has no key"),
+            (
+                r#"[{"key": 1}]"#,
+                "entry 1 of the list: json: cannot unmarshal number into Go struct field \
+                 Entry.key of type string",
+            ),
+        ] {
+            let Err(Failure::Verbatim(error)) = entries(text) else { panic!("{text} is taken") };
+            assert_eq!(error, format!("Cannot unmarshal data: {said}"));
+        }
+    }
+
+    #[test]
+    fn imported_keys_lose_a_leading_slash_and_stay_apart() {
+        for (prefix, key, wanted) in [
+            ("", "/app/limit", "app/limit"),
+            ("/", "a//", "a//"),
+            ("/copy/", "a", "copy/a"),
+            ("copy", "/a", "copy/a"),
+        ] {
+            assert_eq!(below(prefix, key), wanted);
+        }
+        let add = |keys: [&str; 2]| {
+            let mut names = Names::default();
+            keys.into_iter().try_for_each(|key| names.add(key)).is_ok()
+        };
+        assert!(add(["a", "a"]) && add(["/a", "b"]));
+        assert!(!add(["a", "/a"]) && !add(["/a", "a"]));
+    }
+}

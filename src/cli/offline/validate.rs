@@ -1,0 +1,71 @@
+//! `validate`: reads configuration as the agent would, without starting it.
+
+use std::path::Path;
+
+use model::NodeId;
+
+use crate::cli::console::flags::{Flag, Given, Kind, flag, parse};
+use crate::cli::console::out;
+use crate::cli::{Command, Done};
+use crate::config::{self, Machine, Settings, data_dir};
+
+pub(crate) const COMMAND: Command = Command {
+    name: "validate",
+    summary: "Checks configuration files and directories without starting an agent.",
+    arguments: "<file or directory>…",
+    flags: || FLAGS.to_vec(),
+    client: false,
+    run,
+};
+
+static FLAGS: &[Flag] = &[
+    flag("config-format", Kind::Value, "hcl or json: format of all files, whatever their names."),
+    flag("quiet", Kind::Bool, "Print nothing if the configuration is valid."),
+];
+
+fn run(given: &Given) -> Done {
+    if given.rest.is_empty() {
+        return Err("Must specify at least one config file or directory".into());
+    }
+    let mut args: Vec<String> =
+        given.rest.iter().map(|path| format!("-config-file={path}")).collect();
+    args.extend(given.get("config-format").map(|format| format!("-config-format={format}")));
+    let agent_flags = parse(&[&config::flags()], &args)?;
+    match check(&agent_flags) {
+        Ok(settings) => {
+            for warning in settings.warnings {
+                out::error(warning);
+            }
+            if !given.is("quiet") {
+                out::line("Configuration is valid!");
+            }
+            Ok(())
+        }
+        Err(error) => Err(format!("Config validation failed: {error}").into()),
+    }
+}
+
+/// Builds the settings as the agent does at its start, but does not write to the data directory.
+fn check(given: &Given) -> Result<Settings, String> {
+    let tree = config::load(given)?;
+    let mut warning = None;
+    let identity = |configured: Option<&str>| {
+        if let Some(dir) = tree.filled("data_dir") {
+            warning = data_dir::check(Path::new(dir), configured)?;
+        }
+        Ok::<_, String>(NodeId([0; 16]))
+    };
+    let mut settings = config::build(&tree, false, &Machine::here()?, identity)?;
+    settings.warnings.extend(warning);
+    let build = crate::process::build();
+    let wan = settings.agent.wan_pool(&build).map(|(pool, _)| pool);
+    for pool in [settings.agent.lan_pool(&build)].iter().chain(&wan) {
+        gossip::check(pool).map_err(|error| match error {
+            gossip::GossipError::RecordTooLarge { .. } => {
+                tree.locate_at(&["node_name"], error.to_string())
+            }
+            _ => error.to_string(),
+        })?;
+    }
+    Ok(settings)
+}

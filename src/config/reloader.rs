@@ -1,0 +1,193 @@
+//! Reads the configuration again while the agent runs, and reports what has changed.
+//!
+//! The whole new configuration is checked, as if the agent were started with it. After that,
+//! settings that need a restart keep their current values, and all others are applied.
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use model::NodeId;
+use rt::Clock;
+use tokio::time::Instant;
+
+use crate::cli::console::flags::Given;
+use crate::config::{
+    self, Effect, Machine, SettingChange, Settings, Stamps, Tree, Trigger, certificates,
+};
+
+/// How long to wait for further changes after the first changed file, as in Consul. Many programs
+/// write several files one after the other, such as a certificate and its key.
+const COLLECT: Duration = Duration::from_secs(1);
+
+/// Reads the configuration again.
+pub(crate) struct Reloader {
+    given: Given,
+    /// Properties of this machine when the agent started. Network interfaces that are added later
+    /// do not change the agent's addresses.
+    machine: Machine,
+    node_id: NodeId,
+    running: Mutex<CurrentConfig>,
+}
+
+/// The configuration that the process uses.
+struct CurrentConfig {
+    tree: Tree,
+    /// Warnings that were already logged.
+    warnings: Vec<String>,
+    files: Files,
+}
+
+/// The state of the configuration files when they were last read.
+#[derive(Default)]
+struct Files {
+    certificates: Vec<std::path::PathBuf>,
+    stamps: Stamps,
+    /// When the first difference from `stamps` was noticed.
+    changed: Option<Instant>,
+}
+
+/// A new configuration that is valid, but not applied yet.
+pub(crate) struct Reloaded {
+    pub(crate) settings: Settings,
+    tree: Tree,
+    changes: Vec<SettingChange>,
+    /// Paths of the certificate files whose content has changed.
+    certificates: Vec<String>,
+    warnings: Vec<String>,
+}
+
+/// What the agent was started with. A reload reads the same sources again, and compares the
+/// settings.
+pub(crate) struct Started {
+    pub(crate) given: Given,
+    pub(crate) machine: Machine,
+    pub(crate) tree: Tree,
+    /// The state of the configuration files just before they were read.
+    pub(crate) files: Stamps,
+}
+
+impl Reloader {
+    pub(crate) fn new(started: Started, settings: &Settings) -> Self {
+        let Started { given, machine, tree, files: stamps } = started;
+        let certificates = certificates(&tree);
+        let files = Files { certificates, stamps, changed: None };
+        let warnings = settings.warnings.clone();
+        let running = Mutex::new(CurrentConfig { tree, warnings, files });
+        Self { given, machine, node_id: settings.agent.node_id, running }
+    }
+
+    /// Reads and checks the configuration. Blocks the thread.
+    pub(crate) fn read(&self, trigger: Trigger) -> Result<Reloaded, String> {
+        // Record the state of the files before they are read. Otherwise, a change while they are
+        // read would never be noticed.
+        let mut stamps = Stamps::of_sources(&self.given);
+        let loaded = config::load(&self.given);
+        let mut running = rt::lock(&self.running);
+        if let Ok(tree) = &loaded {
+            running.files.certificates = certificates(tree);
+        }
+        stamps.add_certificates(&running.files.certificates);
+        let renewed = stamps.changed(&running.files.stamps, &running.files.certificates);
+        let renewed = renewed.iter().map(|path| path.display().to_string()).collect();
+        running.files.stamps = stamps;
+        running.files.changed = None;
+        let build = |tree: &Tree| {
+            config::build(tree, self.given.is("dev"), &self.machine, |_| Ok(self.node_id))
+        };
+        let new = loaded?;
+        let mut settings = build(&new)?;
+        let warnings = settings.warnings.clone();
+        let (tree, changes) = config::compare(&running.tree, new, trigger);
+        if changes.iter().any(|change| change.effect != Effect::Applied) {
+            settings = build(&tree)?;
+        }
+        Ok(Reloaded { settings, tree, changes, certificates: renewed, warnings })
+    }
+
+    /// Records that a new configuration was applied, and logs the differences.
+    pub(crate) fn applied(&self, reloaded: Reloaded) {
+        let Reloaded { tree, changes, certificates, warnings, .. } = reloaded;
+        let mut running = rt::lock(&self.running);
+        for warning in warnings.iter().filter(|text| !running.warnings.contains(text)) {
+            tracing::warn!("{warning}");
+        }
+        (running.tree, running.warnings) = (tree, warnings);
+        drop(running);
+        for path in certificates {
+            tracing::info!(path, "certificate file read again, because it has changed");
+        }
+        for SettingChange { path, before, after, effect } in changes {
+            match effect {
+                Effect::Applied => tracing::info!(setting = path, before, after, "setting changed"),
+                Effect::NeedsRestart => tracing::warn!(
+                    setting = path,
+                    before,
+                    after,
+                    "setting changed in the configuration; restart the agent to apply the new value"
+                ),
+                Effect::NeedsRequest => tracing::warn!(
+                    setting = path,
+                    before,
+                    after,
+                    "setting changed in the configuration; run `muster reload` to apply the new \
+                     value"
+                ),
+            }
+        }
+    }
+
+    /// Looks at the files of the configuration. Returns whether they have changed and should be
+    /// read again now. Blocks the thread.
+    pub(crate) fn files_have_changed(&self, clock: &Clock) -> bool {
+        let mut stamps = Stamps::of_sources(&self.given);
+        let mut running = rt::lock(&self.running);
+        stamps.add_certificates(&running.files.certificates);
+        running.files.look(&stamps, clock.now())
+    }
+}
+
+impl Files {
+    /// Compares the files with those that were read last. Returns true if the first difference was
+    /// noticed at least [`COLLECT`] ago.
+    fn look(&mut self, stamps: &Stamps, now: Instant) -> bool {
+        if *stamps == self.stamps {
+            self.changed = None;
+            return false;
+        }
+        let since = *self.changed.get_or_insert(now);
+        now.saturating_duration_since(since) >= COLLECT
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn changes_within_a_second_are_taken_together() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let file = dir.path().join("a.pem");
+        let look = || {
+            let mut stamps = Stamps::default();
+            stamps.add_certificates(std::slice::from_ref(&file));
+            stamps
+        };
+        let (start, mut files) = (Instant::now(), Files::default());
+        let at = |ms| start + Duration::from_millis(ms);
+        assert!(!files.look(&look(), at(0)));
+        std::fs::write(&file, "1").expect("written");
+        assert!(!files.look(&look(), at(500)));
+        std::fs::write(&file, "12").expect("written");
+        assert!(!files.look(&look(), at(1_000)));
+        assert!(files.look(&look(), at(1_500)));
+        // The files were read, and have not changed since.
+        (files.stamps, files.changed) = (look(), None);
+        assert!(!files.look(&look(), at(9_000)));
+        // The old file still exists, so that the new one cannot get its inode.
+        std::fs::rename(&file, dir.path().join("old.pem")).expect("renamed");
+        assert!(!files.look(&look(), at(9_500)));
+        std::fs::write(&file, "12").expect("written");
+        assert!(!files.look(&look(), at(10_000)), "a new file with the same text");
+        assert!(files.look(&look(), at(10_500)));
+    }
+}
