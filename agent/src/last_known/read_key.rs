@@ -28,7 +28,7 @@ impl ReadKey {
     /// Returns the key of a read. `None` if its answers are not stored. `dc` is empty for our
     /// datacenter. Without access control (`acl`), the token makes no difference.
     pub(super) fn new(op: &Op, dc: &str, token: &Name, acl: bool) -> Option<Self> {
-        if !is_discovery(op) {
+        if !op.properties().is_discovery {
             return None;
         }
         let hash: [u8; 32] = if acl { Sha256::digest(token.as_bytes()).into() } else { [0; 32] };
@@ -44,26 +44,6 @@ impl ReadKey {
     pub(super) fn token_part(&self) -> &[u8] {
         self.bytes.get(..TOKEN_PART).unwrap_or(&self.bytes)
     }
-}
-
-/// Whether an operation finds services or nodes.
-fn is_discovery(op: &Op) -> bool {
-    matches!(
-        op.unordered(),
-        Op::Nodes { .. }
-            | Op::Services { .. }
-            | Op::AllInstances { .. }
-            | Op::ServiceNodes { .. }
-            | Op::NodeServices { .. }
-            | Op::HealthService { .. }
-            | Op::HealthNode { .. }
-            | Op::HealthChecks { .. }
-            | Op::HealthState { .. }
-            | Op::FullNodes { .. }
-            | Op::Datacenters
-            | Op::AddressOwner { .. }
-            | Op::PreparedQueryExecute(_)
-    )
 }
 
 #[cfg(test)]

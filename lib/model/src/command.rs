@@ -5,11 +5,13 @@
 //! never change; new variants are only appended.
 
 mod outcome;
+mod properties;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 pub use self::outcome::{Outcome, Rejection};
+pub use self::properties::{CommandProperties, DataGrowth};
 use crate::id::{AclId, LeaseId, LogIndex, Name, NodeId, QueryId, SessionId};
 use crate::row::{
     AclAuthMethodV1, AclBindingRuleV1, AclPolicyV1, AclRoleV1, AclTokenV1, AutopilotV1, CheckV1,
@@ -150,65 +152,6 @@ impl RestoreCommitV1 {
 
 /// Highest version of the replicated state's format that this release supports.
 pub const STATE_VERSION: u32 = 8;
-
-impl Command {
-    /// Returns the lowest state version at which the log may contain this command. All servers must
-    /// support that version, because a server that reads an unknown command has to stop.
-    pub fn needs(&self) -> u32 {
-        match self {
-            Command::RegisterV1(_)
-            | Command::DeregisterV1(_)
-            | Command::KvV1(_)
-            | Command::SessionCreateV1(_)
-            | Command::SessionDestroyV1(_)
-            | Command::TombstoneReapV1(_)
-            | Command::TickV1 => 1,
-            // The command `StateVersionV1` itself was introduced with version 2. It is proposed
-            // only when all servers support the target version.
-            Command::StateVersionV1(to) => (*to).max(2),
-            Command::AutopilotV1(_)
-            | Command::RestoreChunkV1(_)
-            | Command::RestoreCommitV1(_)
-            | Command::RestoreAbortV1(_)
-            | Command::TxnV1(_) => 2,
-            Command::ConnectCaSeedV1(_) => 3,
-            Command::CoordinatesV1(_) => 4,
-            Command::NodeWriteV1(_) => NodeWriteV1::STATE_VERSION,
-            Command::PreparedQueryV1(_) => 6,
-            Command::AclV1(_) => 7,
-            Command::ConfigEntryV1(_)
-            | Command::LeaseV1(_)
-            | Command::DeregisterEverywhereV1(_) => 8,
-        }
-    }
-
-    /// Name of the command for logs and diagnostic output.
-    pub fn kind(&self) -> &'static str {
-        match self {
-            Command::RegisterV1(_) => "register",
-            Command::DeregisterV1(_) => "deregister",
-            Command::KvV1(_) => "kv",
-            Command::SessionCreateV1(_) => "session create",
-            Command::SessionDestroyV1(_) => "session destroy",
-            Command::TombstoneReapV1(_) => "tombstone reap",
-            Command::TickV1 => "tick",
-            Command::StateVersionV1(_) => "state version",
-            Command::AutopilotV1(_) => "autopilot configuration",
-            Command::RestoreChunkV1(_) => "restore chunk",
-            Command::RestoreCommitV1(_) => "restore commit",
-            Command::RestoreAbortV1(_) => "restore abort",
-            Command::TxnV1(_) => "transaction",
-            Command::ConnectCaSeedV1(_) => "certificate authority",
-            Command::CoordinatesV1(_) => "coordinates",
-            Command::NodeWriteV1(_) => "write for a node",
-            Command::PreparedQueryV1(_) => "prepared query",
-            Command::AclV1(_) => "access control",
-            Command::ConfigEntryV1(_) => "config entry",
-            Command::LeaseV1(_) => "catalog lease",
-            Command::DeregisterEverywhereV1(_) => "deregister everywhere",
-        }
-    }
-}
 
 /// Body of [`Command::AutopilotV1`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,6 +5,7 @@
 //! handlers then encode the rows for their clients.
 
 mod error;
+mod properties;
 mod reply;
 
 use std::cell::Cell;
@@ -29,6 +30,7 @@ use crate::row::{
 use crate::txn::TxnOpV1;
 
 pub use self::error::RpcError;
+pub use self::properties::OpProperties;
 pub use self::reply::{
     AddressOwner, Answer, AutopilotServer, AutopilotState, Body, ConnectRoot, ConnectRoots,
     CoordinateMap, Instance, LockedKey, Meta, RaftServer, Reply, Usage,
@@ -363,36 +365,6 @@ impl std::hash::Hash for AutopilotWrite {
 }
 
 impl Op {
-    /// Whether the operation changes something. Such an operation must reach the leader and be
-    /// applied only once.
-    pub fn is_write(&self) -> bool {
-        matches!(
-            self,
-            Op::Txn(ops) if ops.iter().any(TxnOp::is_write)
-        ) || matches!(
-            self,
-            Op::Register(_)
-                | Op::Deregister { .. }
-                | Op::Kv(_)
-                | Op::SessionCreate(_)
-                | Op::SessionDestroy { .. }
-                | Op::SessionRenew { .. }
-                | Op::TransferLeader { .. }
-                | Op::RemovePeer { .. }
-                | Op::Batch(_)
-                | Op::AgentWrites { .. }
-                | Op::AutopilotConfigure { .. }
-                | Op::CoordinateUpdate(_)
-                | Op::PreparedQueryWrite(_)
-                | Op::AclWrite(_)
-                | Op::ConfigEntryWrite(_)
-                | Op::LeaseCreate(_)
-                | Op::LeaseRenew { .. }
-                | Op::LeaseRevoke { .. }
-                | Op::DeregisterEverywhere { .. }
-        )
-    }
-
     /// Returns the inner operation of `Op::Nearest`, and any other operation unchanged.
     pub fn unordered(&self) -> &Op {
         match self {

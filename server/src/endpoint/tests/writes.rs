@@ -236,7 +236,8 @@ async fn a_node_writes_only_while_its_name_is_its_own() {
         assert_eq!(status(), None);
         assert_eq!(write(1, &registration("n1", 1)).await, Ok(Body::Done));
         let kinds = stage.consensus.proposals.lock().expect("no panic");
-        let guarded = kinds.iter().filter(|one| one.command.kind() == "write for a node").count();
+        let guarded =
+            kinds.iter().filter(|one| one.command.properties().name == "write for a node").count();
         assert_eq!(guarded > 0, version == 5);
     }
     let other = Op::AgentWrites { id: NodeId([1; 16]), ops: vec![acquire("x")] };

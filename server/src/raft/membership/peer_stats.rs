@@ -3,7 +3,7 @@
 //!
 //! The reports determine the cluster's state version: the version of the replicated state's format.
 //! It determines which commands the log may contain. The leader raises the version once all voters
-//! support a newer one. Each command names the lowest version that allows it ([`Command::needs`]).
+//! support a newer one. Each command names the lowest version that allows it ([`Command::properties`]).
 //!
 //! [`Gate`] keeps commands of a newer version out of the log, because a voter that does not support
 //! a command would stop. No command bypasses the gate: only the proposer writes commands to the
@@ -275,7 +275,8 @@ impl Gate {
         if matches!(command, Command::StateVersionV1(_)) {
             return Ok(());
         }
-        self.require(command.needs(), command.kind())
+        let properties = command.properties();
+        self.require(properties.state_version, properties.name)
     }
 
     /// Fails if the cluster has not reached the state version `needed`. `kind` names the command or

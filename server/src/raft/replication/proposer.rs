@@ -10,12 +10,8 @@ use std::time::Duration;
 
 use metrics::{Counter, Histogram};
 use model::LogIndex;
-use model::command::{
-    CatalogWriteV1, Command, ConfigEntryCommandV1, EnvelopeV1, KvCommandV1, LeaseCommandV1,
-    NodeWriteV1, Outcome, RegisterV1, Rejection,
-};
+use model::command::{Command, EnvelopeV1, Outcome, Rejection};
 use model::rpc::RpcError;
-use model::txn::TxnOpV1;
 use model::wire::{self, Kind};
 use openraft::raft::ClientWriteResult;
 use rt::Clock;
@@ -48,10 +44,6 @@ const BYTES_RESERVED: usize = 8 << 20;
 
 /// Maximum number of proposals that are passed to openraft together.
 const BATCH_MAX: usize = 1_024;
-
-/// Estimated size in bytes of the small fields of a command. The same estimate is used for each
-/// operation, service or check in the command.
-const COMMAND_BYTES: usize = 256;
 
 /// Counts the bytes of commands in flight.
 #[derive(Debug, Clone, Default)]
@@ -154,7 +146,8 @@ impl Proposer {
         if !is_urgent && self.queue.capacity() <= QUEUE_RESERVED {
             return Err(RpcError::Busy);
         }
-        let admitted = self.in_flight.admit(bytes_of(&command), is_urgent).ok_or(RpcError::Busy)?;
+        let admitted =
+            self.in_flight.admit(command.properties().bytes, is_urgent).ok_or(RpcError::Busy)?;
         let (cluster_time_ms, wall_ms) = (0, 0);
         let envelope =
             EnvelopeV1 { namespace, retry, actor, reason, cluster_time_ms, wall_ms, command };
@@ -178,50 +171,6 @@ fn is_urgent(command: &Command, is_stamped: bool) -> bool {
         Command::NodeWriteV1(_) | Command::RestoreChunkV1(_) => false,
         _ => !is_stamped,
     }
-}
-
-/// Estimates the size of a command in bytes: its keys, values and check outputs, plus
-/// [`COMMAND_BYTES`] for the small fields.
-fn bytes_of(command: &Command) -> usize {
-    let carried = match command {
-        Command::KvV1(kv) => match kv {
-            KvCommandV1::Set(put)
-            | KvCommandV1::Cas(put, _)
-            | KvCommandV1::Acquire(put, _)
-            | KvCommandV1::Release(put, _) => put.key.len() + put.value.len(),
-            KvCommandV1::Delete(key)
-            | KvCommandV1::DeleteCas(key, _)
-            | KvCommandV1::DeleteTree(key) => key.len(),
-        },
-        Command::RegisterV1(register)
-        | Command::NodeWriteV1(NodeWriteV1 { write: CatalogWriteV1::Register(register), .. }) => {
-            bytes_of_registration(register)
-        }
-        Command::LeaseV1(LeaseCommandV1::Create { register, .. }) => {
-            bytes_of_registration(register)
-        }
-        Command::ConfigEntryV1(ConfigEntryCommandV1::Put(row, _)) => row.json.0.len(),
-        Command::ConfigEntryV1(ConfigEntryCommandV1::Copy { stored, .. }) => {
-            stored.iter().map(|row| COMMAND_BYTES + row.json.0.len()).sum()
-        }
-        Command::RestoreChunkV1(chunk) => chunk.bytes.len(),
-        Command::TxnV1(ops) => {
-            let carried = |op: &TxnOpV1| match op {
-                TxnOpV1::Kv(op) => op.key.len() + op.value.len(),
-                TxnOpV1::Check(_, row) => row.output.len(),
-                TxnOpV1::Node(..) | TxnOpV1::Service(..) => 0,
-            };
-            ops.iter().map(|op| COMMAND_BYTES + carried(op)).sum()
-        }
-        _ => 0,
-    };
-    COMMAND_BYTES + carried
-}
-
-fn bytes_of_registration(register: &RegisterV1) -> usize {
-    let checks = &register.checks;
-    let outputs: usize = checks.iter().map(|check| check.output.len()).sum();
-    outputs + (register.services.len() + checks.len()) * COMMAND_BYTES
 }
 
 /// Computes cluster time within one term. The result is the state's cluster time when the term's
@@ -325,6 +274,8 @@ impl Stamping {
 
 #[cfg(test)]
 mod tests {
+    use model::command::KvCommandV1;
+
     use super::*;
 
     #[test]

@@ -5,12 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::time::Duration;
 
-use model::command::{
-    CatalogWriteV1, Command, ConfigEntryCommandV1, KvCommandV1, LeaseCommandV1,
-    PreparedQueryCommandV1, Rejection,
-};
+use model::command::{Command, DataGrowth, Rejection};
 use model::rpc::RpcError;
-use model::txn::{CatalogVerbV1, KvVerbV1, TxnOpV1};
 use rt::Tasks;
 
 use crate::consensus::DiskStats;
@@ -177,34 +173,10 @@ const FEW: u8 = 1;
 const VERY_FEW: u8 = 2;
 
 fn refuses(level: SpaceLevel, command: &Command) -> bool {
-    level != SpaceLevel::Enough && adds(command, level == SpaceLevel::VeryLow)
-}
-
-fn adds(command: &Command, very_low: bool) -> bool {
-    match command {
-        Command::KvV1(kv) => !matches!(
-            kv,
-            KvCommandV1::Delete(_)
-                | KvCommandV1::DeleteCas(..)
-                | KvCommandV1::DeleteTree(_)
-                | KvCommandV1::Release(..)
-        ),
-        Command::SessionCreateV1(_) | Command::RestoreChunkV1(_) => true,
-        Command::PreparedQueryV1(query) => !matches!(query, PreparedQueryCommandV1::Delete(_)),
-        Command::ConfigEntryV1(entry) => !matches!(entry, ConfigEntryCommandV1::Delete(..)),
-        Command::RegisterV1(_) | Command::LeaseV1(LeaseCommandV1::Create { .. }) => very_low,
-        Command::NodeWriteV1(write) => {
-            very_low && matches!(write.write, CatalogWriteV1::Register(_))
-        }
-        Command::TxnV1(ops) => ops.iter().any(|op| match op {
-            TxnOpV1::Kv(op) => {
-                matches!(op.verb, KvVerbV1::Set | KvVerbV1::Cas | KvVerbV1::Lock)
-            }
-            TxnOpV1::Node(verb, _) | TxnOpV1::Service(verb, _) | TxnOpV1::Check(verb, _) => {
-                very_low && matches!(verb, CatalogVerbV1::Set | CatalogVerbV1::Cas)
-            }
-        }),
-        _ => false,
+    match level {
+        SpaceLevel::Enough => false,
+        SpaceLevel::Low => command.properties().growth == DataGrowth::ClientData,
+        SpaceLevel::VeryLow => command.properties().growth != DataGrowth::Negligible,
     }
 }
 
@@ -216,6 +188,9 @@ fn free_bytes(directory: &Path) -> std::io::Result<u64> {
 
 #[cfg(test)]
 mod tests {
+    use model::command::KvCommandV1;
+    use model::txn::{KvVerbV1, TxnOpV1};
+
     use super::*;
 
     fn set() -> Command {

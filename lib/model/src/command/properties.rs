@@ -1,0 +1,147 @@
+//! What the leader must know about a command before it proposes it. The matches have no wildcards,
+//! so a new command does not compile until it states its properties.
+#![deny(clippy::wildcard_enum_match_arm)]
+
+use super::{
+    CatalogWriteV1, Command, ConfigEntryCommandV1, KvCommandV1, LeaseCommandV1, NodeWriteV1,
+    PreparedQueryCommandV1, RegisterV1,
+};
+use crate::txn::{CatalogVerbV1, KvVerbV1, TxnOpV1};
+
+/// Estimated size in bytes of the small fields of a command. The same estimate is used for each
+/// operation, service or check in the command.
+const SMALL_FIELDS_BYTES: usize = 256;
+
+/// The properties of a [`Command`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CommandProperties {
+    /// Name of the command for logs and diagnostic output.
+    pub name: &'static str,
+    /// Lowest state version at which the log may contain the command. All servers must support that
+    /// version, because a server that reads an unknown command has to stop.
+    pub state_version: u32,
+    /// Estimated size in bytes: keys, values and check outputs, and a fixed amount for the rest.
+    pub bytes: usize,
+    /// Decides whether a server with little disk space accepts the command.
+    pub growth: DataGrowth,
+}
+
+/// How a command makes the state grow. Servers that run out of disk space refuse the highest first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum DataGrowth {
+    /// The command removes data, or operators and the cluster itself depend on it. Never refused.
+    Negligible,
+    /// The command adds to the catalog, which discovery depends on.
+    Catalog,
+    /// The command adds other data of clients.
+    ClientData,
+}
+
+/// The bytes that a command carries in addition to its small fields, and what it adds to the state.
+type Payload = (usize, DataGrowth);
+
+const NO_PAYLOAD: Payload = (0, DataGrowth::Negligible);
+
+impl Command {
+    /// Returns the properties of this command.
+    pub fn properties(&self) -> CommandProperties {
+        use DataGrowth::{ClientData, Negligible};
+        let (name, state_version, (carried, growth)) = match self {
+            Command::RegisterV1(register) => ("register", 1, register.payload()),
+            Command::DeregisterV1(_) => ("deregister", 1, NO_PAYLOAD),
+            Command::KvV1(write) => ("kv", 1, write.payload()),
+            Command::SessionCreateV1(_) => ("session create", 1, (0, ClientData)),
+            Command::SessionDestroyV1(_) => ("session destroy", 1, NO_PAYLOAD),
+            Command::TombstoneReapV1(_) => ("tombstone reap", 1, NO_PAYLOAD),
+            Command::TickV1 => ("tick", 1, NO_PAYLOAD),
+            // This command was itself introduced with version 2. It is proposed only when all
+            // servers support the target version.
+            Command::StateVersionV1(to) => ("state version", (*to).max(2), NO_PAYLOAD),
+            Command::AutopilotV1(_) => ("autopilot configuration", 2, NO_PAYLOAD),
+            Command::RestoreChunkV1(chunk) => ("restore chunk", 2, (chunk.bytes.len(), ClientData)),
+            Command::RestoreCommitV1(_) => ("restore commit", 2, NO_PAYLOAD),
+            Command::RestoreAbortV1(_) => ("restore abort", 2, NO_PAYLOAD),
+            Command::TxnV1(ops) => {
+                let total = ops.iter().map(txn_payload).fold(NO_PAYLOAD, |sum, (bytes, growth)| {
+                    (sum.0 + SMALL_FIELDS_BYTES + bytes, sum.1.max(growth))
+                });
+                ("transaction", 2, total)
+            }
+            Command::ConnectCaSeedV1(_) => ("certificate authority", 3, NO_PAYLOAD),
+            Command::CoordinatesV1(_) => ("coordinates", 4, NO_PAYLOAD),
+            Command::NodeWriteV1(NodeWriteV1 { write, .. }) => {
+                let payload = match write {
+                    CatalogWriteV1::Register(register) => register.payload(),
+                    CatalogWriteV1::Deregister(_) => NO_PAYLOAD,
+                };
+                ("write for a node", NodeWriteV1::STATE_VERSION, payload)
+            }
+            Command::PreparedQueryV1(write) => {
+                let is_deletion = matches!(write, PreparedQueryCommandV1::Delete(_));
+                ("prepared query", 6, (0, if is_deletion { Negligible } else { ClientData }))
+            }
+            Command::AclV1(_) => ("access control", 7, NO_PAYLOAD),
+            Command::ConfigEntryV1(write) => ("config entry", 8, write.payload()),
+            Command::LeaseV1(write) => {
+                let payload = match write {
+                    LeaseCommandV1::Create { register, .. } => register.payload(),
+                    LeaseCommandV1::End(_) => NO_PAYLOAD,
+                };
+                ("catalog lease", 8, payload)
+            }
+            Command::DeregisterEverywhereV1(_) => ("deregister everywhere", 8, NO_PAYLOAD),
+        };
+        CommandProperties { name, state_version, bytes: SMALL_FIELDS_BYTES + carried, growth }
+    }
+}
+
+impl RegisterV1 {
+    fn payload(&self) -> Payload {
+        let outputs: usize = self.checks.iter().map(|check| check.output.len()).sum();
+        let rows = self.services.len() + self.checks.len();
+        (outputs + rows * SMALL_FIELDS_BYTES, DataGrowth::Catalog)
+    }
+}
+
+impl KvCommandV1 {
+    fn payload(&self) -> Payload {
+        match self {
+            Self::Set(put) | Self::Cas(put, _) | Self::Acquire(put, _) => {
+                (put.key.len() + put.value.len(), DataGrowth::ClientData)
+            }
+            Self::Release(put, _) => (put.key.len() + put.value.len(), DataGrowth::Negligible),
+            Self::Delete(key) | Self::DeleteCas(key, _) | Self::DeleteTree(key) => {
+                (key.len(), DataGrowth::Negligible)
+            }
+        }
+    }
+}
+
+impl ConfigEntryCommandV1 {
+    fn payload(&self) -> Payload {
+        match self {
+            Self::Put(row, _) => (row.json.0.len(), DataGrowth::ClientData),
+            Self::Delete(..) => NO_PAYLOAD,
+            Self::Copy { stored, .. } => {
+                let bytes = stored.iter().map(|row| SMALL_FIELDS_BYTES + row.json.0.len()).sum();
+                (bytes, DataGrowth::ClientData)
+            }
+        }
+    }
+}
+
+fn txn_payload(op: &TxnOpV1) -> Payload {
+    let in_catalog = |verb: &CatalogVerbV1| {
+        let stores = matches!(verb, CatalogVerbV1::Set | CatalogVerbV1::Cas);
+        if stores { DataGrowth::Catalog } else { DataGrowth::Negligible }
+    };
+    match op {
+        TxnOpV1::Kv(op) => {
+            let stores = matches!(op.verb, KvVerbV1::Set | KvVerbV1::Cas | KvVerbV1::Lock);
+            let growth = if stores { DataGrowth::ClientData } else { DataGrowth::Negligible };
+            (op.key.len() + op.value.len(), growth)
+        }
+        TxnOpV1::Check(verb, row) => (row.output.len(), in_catalog(verb)),
+        TxnOpV1::Node(verb, _) | TxnOpV1::Service(verb, _) => (0, in_catalog(verb)),
+    }
+}

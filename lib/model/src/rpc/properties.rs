@@ -1,0 +1,97 @@
+//! What agents and servers must know about an operation without running it.
+
+use super::{Op, TxnOp};
+
+/// The properties of an [`Op`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct OpProperties {
+    /// Whether the operation changes something. Such an operation must reach the leader and be
+    /// applied only once.
+    pub is_write: bool,
+    /// Whether the operation finds services or nodes. Agents keep the last answers to these, for
+    /// times in which no server can be reached.
+    pub is_discovery: bool,
+}
+
+const DISCOVERY: OpProperties = OpProperties { is_write: false, is_discovery: true };
+const WRITE: OpProperties = OpProperties { is_write: true, is_discovery: false };
+const OTHER: OpProperties = OpProperties { is_write: false, is_discovery: false };
+
+impl Op {
+    /// Returns the properties of this operation. The match has no wildcard, so a new operation does
+    /// not compile until it states them.
+    #[deny(clippy::wildcard_enum_match_arm)]
+    pub fn properties(&self) -> OpProperties {
+        match self {
+            Op::Nodes { .. }
+            | Op::Services { .. }
+            | Op::AllInstances { .. }
+            | Op::ServiceNodes { .. }
+            | Op::NodeServices { .. }
+            | Op::HealthService { .. }
+            | Op::HealthNode { .. }
+            | Op::HealthChecks { .. }
+            | Op::HealthState { .. }
+            | Op::FullNodes { .. }
+            | Op::Datacenters
+            | Op::AddressOwner { .. }
+            | Op::PreparedQueryExecute(_) => DISCOVERY,
+            // Servers refuse anything but a read inside this operation.
+            Op::Nearest { op, .. } => OpProperties { is_write: false, ..op.properties() },
+            Op::Txn(ops) if ops.iter().any(TxnOp::is_write) => WRITE,
+            Op::Register(_)
+            | Op::Deregister { .. }
+            | Op::Kv(_)
+            | Op::SessionCreate(_)
+            | Op::SessionDestroy { .. }
+            | Op::SessionRenew { .. }
+            | Op::TransferLeader { .. }
+            | Op::RemovePeer { .. }
+            | Op::Batch(_)
+            | Op::AgentWrites { .. }
+            | Op::AutopilotConfigure { .. }
+            | Op::CoordinateUpdate(_)
+            | Op::PreparedQueryWrite(_)
+            | Op::AclWrite(_)
+            | Op::ConfigEntryWrite(_)
+            | Op::LeaseCreate(_)
+            | Op::LeaseRenew { .. }
+            | Op::LeaseRevoke { .. }
+            | Op::DeregisterEverywhere { .. } => WRITE,
+            // Neither can be retried, so they need nothing that a write gets.
+            Op::SnapshotRestore | Op::EventFire(_) => OTHER,
+            Op::KvGet { .. }
+            | Op::KvList { .. }
+            | Op::KvKeys { .. }
+            | Op::LockedKeys { .. }
+            | Op::SessionGet { .. }
+            | Op::SessionList
+            | Op::SessionsOfNode { .. }
+            | Op::StatusLeader
+            | Op::StatusPeers
+            | Op::RaftConfiguration
+            | Op::AutopilotConfiguration
+            | Op::AutopilotState
+            | Op::SnapshotSave
+            | Op::Txn(_)
+            | Op::ConnectRoots
+            | Op::Coordinates
+            | Op::CoordinatesOfNode { .. }
+            | Op::CoordinateMaps
+            | Op::Usage
+            | Op::PreparedQueries
+            | Op::PreparedQuery { .. }
+            | Op::PreparedQueryExplain { .. }
+            | Op::PreparedQueryRemote(_)
+            | Op::AclRead(_)
+            | Op::AgentCertificate(_)
+            | Op::ConfigEntryRead(_)
+            | Op::CatalogHealth => OTHER,
+        }
+    }
+
+    /// Short for [`OpProperties::is_write`].
+    pub fn is_write(&self) -> bool {
+        self.properties().is_write
+    }
+}
