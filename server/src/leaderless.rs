@@ -17,8 +17,8 @@ use tokio::time::{Instant, sleep};
 use crate::config::{Bootstrap, Config};
 use crate::consensus::{Consensus, Leadership};
 use crate::delays::DelayCause;
-use crate::endpoint::{Info, InfoQuestion, Peers};
 use crate::leader::Duties;
+use crate::peers::{Info, InfoQuestion, Peers};
 
 /// Time without a leader before the first warning, in addition to [`ELECTION_MAX`]. By then, a
 /// normal start or election is over.

@@ -13,6 +13,8 @@
 //! | `bootstrap` | creates the first Raft configuration |
 //! | `client_limits` | rates of requests and number of connections, which a reload can change |
 //! | `endpoint` | handles requests |
+//! | `peers` | requests to other servers, apart from Raft messages |
+//! | `datacenters` | the interface for requests to other datacenters |
 //! | [`delays`] | what made requests slow |
 //! | `flood_join` | brings all servers of this datacenter into the WAN pool |
 //! | `gauges` | metrics that are measured at regular intervals |
@@ -31,6 +33,7 @@ mod client_limits;
 pub mod config;
 mod config_entry;
 pub mod consensus;
+mod datacenters;
 pub mod delays;
 mod endpoint;
 mod flood_join;
@@ -39,6 +42,7 @@ pub mod fuzz;
 mod gauges;
 mod leader;
 mod leaderless;
+mod peers;
 pub mod planted;
 mod query;
 pub mod raft;

@@ -14,10 +14,10 @@ use tokio::net::TcpListener;
 
 use crate::config::Config;
 use crate::consensus::Consensus;
-use crate::endpoint::{
-    Datacenters, Endpoint, EndpointParts, Federation, LocalBackend, NetPeers, RpcHandler,
-};
+use crate::datacenters::Datacenters;
+use crate::endpoint::{Endpoint, EndpointParts, Federation, LocalBackend, RpcHandler};
 use crate::leader::{self, Duties};
+use crate::peers::NetPeers;
 use crate::raft::{self, Raft, RaftConfig, Transport};
 use crate::{bootstrap, flood_join, gauges, leaderless};
 

@@ -20,7 +20,7 @@ use tokio::time::Instant;
 
 use super::{Subject, primary_datacenter, retain_valid, unexpected_response};
 use crate::config::Config;
-use crate::endpoint::{Datacenters, is_outage};
+use crate::datacenters::{Datacenters, is_outage};
 
 /// Maximum number of tokens that are remembered.
 const TOKENS_MAX: usize = 8_192;

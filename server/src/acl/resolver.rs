@@ -18,7 +18,7 @@ use super::remote::RemoteTokens;
 use super::{Subject, primary_datacenter, rejected, retain_valid};
 use crate::config::Config;
 use crate::consensus::Consensus;
-use crate::endpoint::Datacenters;
+use crate::datacenters::Datacenters;
 
 /// Maximum number of tokens in each half of the cache. [`SharedRules`] limits the memory of their
 /// policies.

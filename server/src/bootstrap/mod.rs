@@ -17,7 +17,7 @@ use tokio::time::{sleep, timeout};
 use self::plan::{Candidate, Decision, GossipView, decide, view};
 use crate::config::{Bootstrap, Config};
 use crate::consensus::Consensus;
-use crate::endpoint::{InfoQuestion, Peers};
+use crate::peers::{InfoQuestion, Peers};
 
 /// Maximum pause before this server checks again whether it can create the cluster. A change in
 /// gossip ends the pause early. But gossip does not report when another server becomes ready to

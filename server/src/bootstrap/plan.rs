@@ -12,7 +12,7 @@ use model::gossip::members::{MemberState, Members};
 use model::rpc::RpcError;
 use model::{Name, NodeId};
 
-use crate::endpoint::Info;
+use crate::peers::Info;
 
 /// A server that may become a voter of the first configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep};
 use super::{bootstrap, replication};
 use crate::config::Config;
 use crate::consensus::Consensus as _;
-use crate::endpoint::Datacenters;
+use crate::datacenters::Datacenters;
 use crate::endpoint::fake::{self, FakeConsensus, FakeGossip};
 use crate::leader::{Duties, LeaderContext};
 use crate::watched::Changing;

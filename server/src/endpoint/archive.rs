@@ -17,9 +17,7 @@ use super::admission::Entered;
 use super::route::{Caller, Route, Time, may_retry};
 use super::table::{Again, Rule, Target, rule};
 use super::{ANSWER_GRACE, Confirm, Endpoint, rejected};
-
-/// A reply with a body.
-pub(crate) type Exchange = Result<(Reply, ByteStream), RpcError>;
+use crate::datacenters::Exchange;
 
 impl Endpoint {
     /// Handles a request that has a body or whose reply has one.

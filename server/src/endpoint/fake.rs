@@ -21,10 +21,12 @@ use rt::{Clock, Rng, Tasks};
 use state::{Registry, State};
 use tokio_util::sync::CancellationToken;
 
-use super::{Datacenters, Endpoint, EndpointParts, Federation, Info, InfoQuestion, Peers};
+use super::{Endpoint, EndpointParts, Federation};
 use crate::config::{Bootstrap, Config};
 use crate::consensus::{Consensus, Leadership, PeerStats, Proposal};
+use crate::datacenters::Datacenters;
 use crate::leader::Duties;
+use crate::peers::{Info, InfoQuestion, Peers};
 use crate::watched::{Changing, Watched};
 
 pub(crate) const US: NodeId = NodeId([1; 16]);

@@ -18,9 +18,9 @@ use rt::{Rate, RateLimit};
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 
-use super::peers::{message, read_message};
-use super::{Caller, Endpoint, Info, InfoQuestion};
+use super::{Caller, Endpoint};
 use crate::config::Bootstrap;
+use crate::peers::{Info, InfoQuestion, message, read_message};
 
 /// Time for which a bootstrap promise is valid. During this time, a server gives no other server
 /// the same promise.

@@ -16,11 +16,11 @@
 //! | `newcomer` | requests for nodes that the catalog does not know yet |
 //! | `query` | prepared queries, see [`crate::query`] |
 //! | `archive` | operations with bodies: saving and restoring the state |
-//! | `datacenters`, `router` | requests to other datacenters; choice of the server there (no I/O) |
+//! | `federation/` | requests to other datacenters, and the choice of the server there |
 //! | `certificate` | certificates for agents (`auto_encrypt`) |
 //! | `meters` | metrics of requests; slow requests in the log |
 //! | `operator` | status, Raft configuration, peers, events |
-//! | `peers`, `rounds` | requests between servers; shared read indexes |
+//! | `rounds` | shared read indexes |
 //! | `backend`, `handler` | access for the local agent and from the network |
 
 mod acl;
@@ -29,20 +29,18 @@ mod archive;
 mod backend;
 mod certificate;
 mod config_entry;
-mod datacenters;
+mod federation;
 mod handler;
 mod key;
 mod lease;
 mod meters;
 mod newcomer;
 mod operator;
-mod peers;
 mod query;
 mod read;
 mod register;
 mod rounds;
 mod route;
-mod router;
 mod session;
 mod table;
 mod txn;
@@ -78,15 +76,16 @@ use self::wakes::WakeCounters;
 use crate::acl::{OidcLogins, Resolver};
 use crate::config::Config;
 use crate::consensus::{Consensus, Leadership};
+use crate::datacenters::Datacenters;
 use crate::delays::Delays;
 use crate::leader::Duties;
+use crate::peers::Peers;
 use crate::query::Patterns;
 use crate::watched::Watched;
 
 pub(crate) use self::backend::LocalBackend;
-pub(crate) use self::datacenters::{Datacenters, Federation, OVERTIME, is_outage};
+pub(crate) use self::federation::Federation;
 pub(crate) use self::handler::RpcHandler;
-pub(crate) use self::peers::{Info, InfoQuestion, NetPeers, Peers};
 pub(crate) use self::route::Caller;
 
 /// Extra time for the network when a request is forwarded to the leader. A client agent waits for

@@ -61,7 +61,7 @@ use crate::acl::replication::{self, ReplicationStatus};
 use crate::config::Config;
 use crate::config_entry::{self, ChangeTurns};
 use crate::consensus::{Consensus, Proposal};
-use crate::endpoint::Datacenters;
+use crate::datacenters::Datacenters;
 
 /// Pause before a new leader tries again to confirm its leadership.
 const BARRIER_PAUSE: Duration = Duration::from_millis(50);

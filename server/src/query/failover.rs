@@ -11,7 +11,7 @@ use rt::Clock;
 use tokio::time::Instant;
 
 use super::select;
-use crate::endpoint::{Datacenters, OVERTIME};
+use crate::datacenters::{Datacenters, OVERTIME};
 
 /// An attempt may take this much longer than the hold time of its request. Responses may arrive up
 /// to [`OVERTIME`] after the hold time. An attempt waits a little longer than that, so a server

@@ -36,7 +36,7 @@ use state::State;
 use tokio::time::Instant;
 
 use crate::acl::{Resolver, Subject, filter};
-use crate::endpoint::Datacenters;
+use crate::datacenters::Datacenters;
 
 pub(crate) use self::definition::check;
 pub(crate) use self::template::Patterns;

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 use super::*;
 use crate::acl::HIDDEN;
 use crate::consensus::{Consensus as _, Proposal};
-use crate::endpoint::Datacenters;
+use crate::datacenters::Datacenters;
 use crate::endpoint::fake::{self, FakeConsensus, FakeGossip};
 use crate::leader::Duties;
 

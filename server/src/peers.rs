@@ -86,12 +86,12 @@ pub(crate) struct Info {
 }
 
 /// Encodes a message between servers.
-pub(super) fn message<T: Serialize>(value: &T) -> Bytes {
+pub(crate) fn message<T: Serialize>(value: &T) -> Bytes {
     wire::encode(Kind::ServerMessage, value).into()
 }
 
 /// Decodes a message between servers.
-pub(super) fn read_message<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, RpcError> {
+pub(crate) fn read_message<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, RpcError> {
     wire::decode(Kind::ServerMessage, bytes, MESSAGE_BYTES_MAX)
         .map_err(|error| RpcError::Protocol(error.to_string()))
 }

@@ -7,6 +7,8 @@
 //!
 //! The hold time of a request is the time for which the request may wait for a leader.
 
+pub(super) mod router;
+
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -19,18 +21,14 @@ use model::{LogIndex, Name};
 use rt::Clock;
 use tokio::time::Instant;
 
-use super::archive::Exchange;
+use self::router::{Failures, RemoteServer, WanView};
+use super::rejected;
 use super::route::{Time, may_retry};
-use super::router::{Failures, RemoteServer, WanView};
 use super::table::{Again, rule};
-use super::{Peers, rejected};
 use crate::config::Config;
+use crate::datacenters::{Datacenters, Exchange, OVERTIME, UNREACHABLE};
+use crate::peers::Peers;
 
-/// Consul's error text if no server of a known datacenter can be reached.
-const UNREACHABLE: &str = "Remote DC has no server currently reachable";
-/// Maximum time between the end of a request's hold time and the response. The callers of this
-/// server wait for 500 ms longer than the hold time, so the response still reaches them.
-pub(crate) const OVERTIME: Duration = Duration::from_millis(400);
 /// Maximum time for connecting to one server.
 const CONNECT_MAX: Duration = Duration::from_secs(2);
 /// Maximum time for connecting to a server that did not respond to the last attempt, for example
@@ -50,34 +48,6 @@ const TRY_PARTS: u32 = 3;
 /// remote server gets. It covers the delay of the network between the datacenters, and between the
 /// servers of the other datacenter.
 const ANSWER_GRACE: Duration = Duration::from_secs(1);
-
-/// Whether an error of [`Datacenters::ask`] means that the other datacenter is down or cut off, and
-/// not that it has refused the request or is busy.
-pub(crate) fn is_outage(error: &RpcError) -> bool {
-    use RpcError::{Broken, Leaving, NoLeader, NoPathToDatacenter};
-    matches!(error, NoPathToDatacenter | NoLeader | Leaving | Broken(_))
-        || *error == rejected(UNREACHABLE)
-}
-
-/// Access to the other datacenters.
-pub(crate) trait Datacenters: Send + Sync {
-    /// Names of the other known datacenters, nearest first.
-    fn nearest_first(&self) -> Vec<Name>;
-
-    /// Sends a request to a server of the datacenter `dc`. The response comes at most [`OVERTIME`]
-    /// after the end of the request's hold time.
-    fn ask(&self, dc: &Name, request: Request) -> BoxFuture<'static, Answer>;
-
-    /// Like [`Datacenters::ask`], for operations whose request or reply has a body.
-    fn exchange(
-        &self,
-        _dc: &Name,
-        _request: Request,
-        _body: ByteStream,
-    ) -> BoxFuture<'static, Exchange> {
-        Box::pin(std::future::ready(Err(RpcError::NoPathToDatacenter)))
-    }
-}
 
 /// The other datacenters, reached over the network.
 pub(crate) struct Federation(Arc<Inner>);

@@ -171,8 +171,8 @@ impl Failures {
 mod tests {
     use std::sync::Arc;
 
-    use super::super::fake::{US, address, member};
     use super::*;
+    use crate::endpoint::fake::{US, address, member};
 
     fn id(n: u8) -> NodeId {
         NodeId([n; 16])

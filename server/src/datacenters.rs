@@ -1,0 +1,48 @@
+//! The interface for requests to other datacenters. The endpoint implements it, because the rules
+//! of an operation decide whether it may be retried at another server.
+//!
+//! The hold time of a request is the time for which the request may wait for a leader.
+
+use std::time::Duration;
+
+use model::Name;
+use model::backend::{BoxFuture, ByteStream};
+use model::command::Rejection;
+use model::rpc::{Answer, Reply, Request, RpcError};
+
+/// Consul's error text if no server of a known datacenter can be reached.
+pub(crate) const UNREACHABLE: &str = "Remote DC has no server currently reachable";
+/// Maximum time between the end of a request's hold time and the response. The callers of this
+/// server wait for 500 ms longer than the hold time, so the response still reaches them.
+pub(crate) const OVERTIME: Duration = Duration::from_millis(400);
+
+/// A reply with a body.
+pub(crate) type Exchange = Result<(Reply, ByteStream), RpcError>;
+
+/// Whether an error of [`Datacenters::ask`] means that the other datacenter is down or cut off, and
+/// not that it has refused the request or is busy.
+pub(crate) fn is_outage(error: &RpcError) -> bool {
+    use RpcError::{Broken, Leaving, NoLeader, NoPathToDatacenter};
+    matches!(error, NoPathToDatacenter | NoLeader | Leaving | Broken(_))
+        || *error == RpcError::Rejected(Rejection::Other(UNREACHABLE.to_owned()))
+}
+
+/// Access to the other datacenters.
+pub(crate) trait Datacenters: Send + Sync {
+    /// Names of the other known datacenters, nearest first.
+    fn nearest_first(&self) -> Vec<Name>;
+
+    /// Sends a request to a server of the datacenter `dc`. The response comes at most [`OVERTIME`]
+    /// after the end of the request's hold time.
+    fn ask(&self, dc: &Name, request: Request) -> BoxFuture<'static, Answer>;
+
+    /// Like [`Datacenters::ask`], for operations whose request or reply has a body.
+    fn exchange(
+        &self,
+        _dc: &Name,
+        _request: Request,
+        _body: ByteStream,
+    ) -> BoxFuture<'static, Exchange> {
+        Box::pin(std::future::ready(Err(RpcError::NoPathToDatacenter)))
+    }
+}
