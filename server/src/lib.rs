@@ -8,7 +8,7 @@
 //! |---|---|
 //! | [`start`](start()) | starts a server with all its parts |
 //! | [`config`] | settings |
-//! | `config_entry` | config entries: permissions, checks, copies in other datacenters |
+//! | `config_entry` | checks changes of config entries |
 //! | `acl` | access control |
 //! | `bootstrap` | creates the first Raft configuration |
 //! | `client_limits` | rates of requests and number of connections, which a reload can change |

@@ -12,8 +12,7 @@ use model::row::{CheckV1, PreparedQueryV1, SecretV1};
 use model::rpc::{AddressOwner, Body, Instance, Op, RpcError};
 use model::txn::TxnResultV1;
 
-use super::{HIDDEN, PERMISSION_DENIED, Subject};
-use crate::config_entry;
+use super::{HIDDEN, PERMISSION_DENIED, Subject, config_entry};
 use crate::query::has_acl_prefix;
 
 /// Whether [`filter()`] needs complete keys for this operation. In a response to a request with a

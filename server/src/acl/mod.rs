@@ -6,16 +6,17 @@
 //! | `subject` | a token with its permissions |
 //! | `resolver`, `expansion` | finds the token of a request, and everything that gives it permissions |
 //! | `need` | the permissions that operations need |
+//! | `config_entry` | who may read and write a config entry |
 //! | `names` | valid names of roles, policies and auth methods |
 //! | `filter` | removes from responses what the token may not read |
 //! | `read`, `write` | reads and changes of tokens, policies, roles, auth methods and binding rules |
 //! | `login` | exchanges credentials of other systems for tokens |
-//! | `replication` | copies policies, roles and tokens from the primary datacenter |
 //! | `remote` | asks the primary datacenter about tokens that are not replicated |
 //!
-//! [`crate::endpoint`] calls all of this, and the tasks in [`crate::leader`] create the built-in
-//! objects and delete expired tokens.
+//! [`crate::endpoint`] calls all of this. The tasks in [`crate::leader`] create the built-in objects,
+//! delete expired tokens, and copy objects from the primary datacenter.
 
+pub(crate) mod config_entry;
 mod expansion;
 mod filter;
 pub(crate) mod login;
@@ -23,7 +24,6 @@ mod names;
 mod need;
 mod read;
 pub(crate) mod remote;
-pub(crate) mod replication;
 mod resolver;
 mod subject;
 #[cfg(test)]
@@ -40,7 +40,7 @@ use model::rpc::RpcError;
 pub(crate) use self::filter::{filter, needs_whole_keys};
 pub(crate) use self::login::{LoginClient, OidcLogins, verify};
 pub(crate) use self::need::Need;
-pub(crate) use self::read::{check_id, look, owner_of_read, present};
+pub(crate) use self::read::{check_id, is_expired, look, owner_of_read, present};
 pub(crate) use self::resolver::Resolver;
 pub(crate) use self::subject::Subject;
 pub(crate) use self::write::{
@@ -56,7 +56,7 @@ const NEEDS_REPLICATION: &str = "Token replication is required for auth methods 
 /// Consul's error text in the cases in which Consul does not name the missing permission.
 const PERMISSION_DENIED: &str = "Permission denied";
 /// Shown instead of a secret that the reader may not see.
-const HIDDEN: &str = "<hidden>";
+pub(crate) const HIDDEN: &str = "<hidden>";
 
 /// Returns the primary datacenter, which owns policies, roles and global tokens. Returns `None` if
 /// this datacenter is the primary one.

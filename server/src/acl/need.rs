@@ -7,8 +7,7 @@ use model::row::{CheckV1, NodeV1, ServiceV1};
 use model::rpc::{Registration, RpcError};
 use state::State;
 
-use super::{PERMISSION_DENIED, Subject, rejected};
-use crate::config_entry;
+use super::{PERMISSION_DENIED, Subject, config_entry, rejected};
 
 /// Permission that an operation needs. Borrows the names from the operation, so that creating a
 /// value is cheap.

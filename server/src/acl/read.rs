@@ -18,7 +18,7 @@ use crate::config::Config;
 const NAMESPACE: &str = "default";
 
 /// Whether a token is no longer valid. `now_ms` is the time in Unix milliseconds.
-pub(super) fn is_expired(token: &AclTokenV1, now_ms: u64) -> bool {
+pub(crate) fn is_expired(token: &AclTokenV1, now_ms: u64) -> bool {
     token.expires_ms > 0 && token.expires_ms <= now_ms
 }
 

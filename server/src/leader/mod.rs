@@ -15,10 +15,9 @@
 //! | `autopilot/` | health of the servers, promotion, removal of dead servers |
 //! | `schedule` | scheduled snapshots |
 //! | `connect` | creates the root of the certificate authority |
-//! | `acl` | creates the built-in policies and tokens, and deletes expired tokens |
 //! | `coordinates` | writes network coordinates in batches |
-//! | [`crate::acl::replication`] | copies tokens and policies from the primary datacenter |
-//! | [`crate::config_entry`] | creates or copies config entries |
+//! | `acl/` | creates the built-in policies and tokens, deletes expired tokens, copies from the primary datacenter |
+//! | `config_entry/` | creates or copies config entries |
 //! | `copy_rounds` | lets forwarded writes wait until they are copied back |
 //! | `upkeep` | reaps tombstones and advances cluster time |
 
@@ -26,6 +25,7 @@ mod absence;
 mod acl;
 mod autopilot;
 mod catalog;
+mod config_entry;
 mod connect;
 mod coordinates;
 mod copy_rounds;
@@ -57,11 +57,11 @@ pub(crate) use self::coordinates::Coordinates;
 pub(crate) use self::copy_rounds::CopyRounds;
 pub(crate) use self::servers::RecentlyRemoved;
 use self::timers::TtlTimers;
-use crate::acl::replication::{self, ReplicationStatus};
 use crate::config::Config;
-use crate::config_entry::{self, ChangeTurns};
+use crate::config_entry::ChangeTurns;
 use crate::consensus::{Consensus, Proposal};
 use crate::datacenters::Datacenters;
+use crate::leader::acl::replication::{self, ReplicationStatus};
 
 /// Pause before a new leader tries again to confirm its leadership.
 const BARRIER_PAUSE: Duration = Duration::from_millis(50);

@@ -37,7 +37,7 @@ pub(crate) fn reads(subject: &Subject, row: &ConfigEntryV1) -> bool {
 
 /// Fails unless the subject may write an entry of this kind. `related` contains the services to
 /// which the entry sends requests. The subject must have the permission to read them.
-pub(super) fn check_write(
+pub(crate) fn check_write(
     subject: &Subject,
     kind: ConfigKind,
     name: &str,

@@ -1,4 +1,7 @@
 //! Checks a change of a config entry before it is proposed.
+//!
+//! The primary datacenter owns config entries, and the others have copies. [`crate::endpoint`]
+//! handles the requests, and [`model::config_entry`] defines the kinds of entries.
 
 use std::sync::Arc;
 
@@ -10,7 +13,7 @@ use model::rpc::RpcError;
 use state::State;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-use super::permission::check_write;
+use crate::acl::config_entry::check_write;
 use crate::acl::{Subject, rejected};
 
 /// Lets the leader check and store one change at a time. Otherwise, two changes could both agree

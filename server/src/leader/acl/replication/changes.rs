@@ -11,8 +11,7 @@ use model::row::{
 };
 use model::{AclId, LogIndex, Name};
 
-use crate::acl::HIDDEN;
-use crate::acl::read::is_expired;
+use crate::acl::{HIDDEN, is_expired};
 
 /// Target size of a command in bytes.
 const COMMAND_BYTES_MAX: usize = 256 << 10;

@@ -12,8 +12,8 @@ use model::row::ConfigEntryV1;
 use model::rpc::{Answer, Body, Op, Request, RpcError};
 use model::{LogIndex, Name};
 
-use crate::acl::replication::{PAUSE_MIN, log_deletions, pause};
 use crate::acl::{primary_datacenter, rejected, unexpected_response};
+use crate::leader::acl::replication::{PAUSE_MIN, log_deletions, pause};
 use crate::leader::{LeaderContext, NAMESPACE};
 
 /// Maximum wait of a blocking read.

@@ -10,8 +10,8 @@ use model::row::ConfigEntryV1;
 use model::rpc::RpcError;
 use tokio::time::sleep;
 
-use super::check_references;
 use crate::acl::{primary_datacenter, rejected};
+use crate::config_entry::check_references;
 use crate::leader::{LeaderContext, NAMESPACE};
 
 /// Maximum time for proposing a command.

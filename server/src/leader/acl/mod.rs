@@ -4,6 +4,8 @@
 //! When tokens expire, each datacenter deletes its local tokens, and the primary one also deletes
 //! the global tokens.
 
+pub(super) mod replication;
+
 use std::time::Duration;
 
 use model::acl::{ANONYMOUS_ACCESSOR, ANONYMOUS_SECRET, GLOBAL_MANAGEMENT, builtin_policies};

@@ -25,7 +25,7 @@ use model::rpc::{Answer, Body, Op, Request, RpcError};
 use model::{LogIndex, Name};
 
 use self::changes::{Replicated, changes, replicated_tokens, surplus};
-use super::{primary_datacenter, rejected, unexpected_response};
+use crate::acl::{primary_datacenter, rejected, unexpected_response};
 use crate::config::Config;
 use crate::leader::LeaderContext;
 
