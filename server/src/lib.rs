@@ -23,6 +23,7 @@
 //! | [`consensus`] | the interface to Raft |
 //! | [`raft`] | Raft |
 //! | `query` | prepared queries: templates, selection of instances, failover |
+//! | `expression` | the expressions in templates of prepared queries and in binding rules |
 //! | `watched` | values whose changes can be watched without holding a lock |
 //! | [`planted`] | deliberate bugs that the simulator must find (feature `planted`) |
 //! | `sim` | interfaces for the simulator in `tests/sim` (feature `sim`) |
@@ -36,6 +37,7 @@ pub mod consensus;
 mod datacenters;
 pub mod delays;
 mod endpoint;
+mod expression;
 mod flood_join;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;

@@ -13,7 +13,13 @@ use model::rpc::{AddressOwner, Body, Instance, Op, RpcError};
 use model::txn::TxnResultV1;
 
 use super::{HIDDEN, PERMISSION_DENIED, Subject, config_entry};
-use crate::query::has_acl_prefix;
+
+/// Returns whether the ACL rules for prepared queries apply to a query. They apply if the query has
+/// a name or is a template. All other queries are protected only by their id, which cannot be
+/// guessed.
+pub(crate) fn has_acl_prefix(query: &PreparedQueryV1) -> bool {
+    !query.name.is_empty() || query.is_template()
+}
 
 /// Whether [`filter()`] needs complete keys for this operation. In a response to a request with a
 /// separator, the keys end at the separator. Such short keys do not show which complete keys the

@@ -37,7 +37,7 @@ use model::command::Rejection;
 use model::row::AclPolicyV1;
 use model::rpc::RpcError;
 
-pub(crate) use self::filter::{filter, needs_whole_keys};
+pub(crate) use self::filter::{filter, has_acl_prefix, needs_whole_keys};
 pub(crate) use self::login::{LoginClient, OidcLogins, verify};
 pub(crate) use self::need::Need;
 pub(crate) use self::read::{check_id, is_expired, look, owner_of_read, present};

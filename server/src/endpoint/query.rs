@@ -12,7 +12,7 @@ use model::{LogIndex, QueryId};
 use tokio::time::Instant;
 
 use super::{Endpoint, rejected, session};
-use crate::acl::{Need, Subject};
+use crate::acl::{Need, Subject, has_acl_prefix};
 use crate::query::{self, QueryRunner};
 
 /// Returns the permission that is needed to write the new definition of a prepared query.
@@ -24,7 +24,7 @@ pub(super) fn need(write: &QueryWrite) -> Need<'_> {
 }
 
 fn need_to_write(row: &PreparedQueryV1) -> Need<'_> {
-    match query::has_acl_prefix(row) {
+    match has_acl_prefix(row) {
         true => Need::Permission(Resource::Query, Access::Write, row.name.as_bytes()),
         false => Need::ValidToken,
     }

@@ -9,18 +9,16 @@
 //! | module | purpose |
 //! |---|---|
 //! | `definition` | checks definitions |
-//! | `template`, `expression`, `value` | render templates |
+//! | `template` | renders templates, with [`crate::expression`] |
 //! | `select` | finds, filters and sorts instances (pure) |
 //! | `failover` | asks other datacenters |
 
 mod definition;
-pub(crate) mod expression;
 mod failover;
 mod select;
 mod template;
 #[cfg(test)]
 mod tests;
-mod value;
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -181,13 +179,6 @@ impl QueryRunner<'_> {
         };
         Ok((outcome, filtered))
     }
-}
-
-/// Returns whether the ACL rules for prepared queries apply to a query. They apply if the query has
-/// a name or is a template. All other queries are protected only by their id, which cannot be
-/// guessed.
-pub(crate) fn has_acl_prefix(query: &PreparedQueryV1) -> bool {
-    !query.name.is_empty() || query.is_template()
 }
 
 /// Converts a request's limit for the number of results. In the request, 0 means "no limit".

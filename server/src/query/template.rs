@@ -12,7 +12,7 @@ use model::row::{
 use model::text::regexp;
 use regex::Regex;
 
-use super::expression::{self, ExpressionError, Values};
+use crate::expression::{self, ExpressionError, Values};
 
 /// The only supported type of templates.
 const NAME_PREFIX_MATCH: &str = "name_prefix_match";

@@ -6,7 +6,7 @@ use model::Name;
 use model::row::NameMap;
 use model::text::filter::{Record, Schema, Value};
 
-use crate::query::expression::Variables;
+use crate::expression::Variables;
 
 /// New binding rules are checked with an imaginary login. All its variables have this value.
 const SAMPLE: &str = "fake";

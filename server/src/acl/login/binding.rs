@@ -10,7 +10,7 @@ use model::text::filter::Filter;
 
 use super::attributes::Attributes;
 use crate::acl::names::{is_policy_name, is_role_name};
-use crate::query::expression;
+use crate::expression;
 
 /// Maximum size of a rendered name in bytes. Every valid name is shorter.
 const RENDERED_BYTES_MAX: usize = 4 << 10;

@@ -8,7 +8,9 @@
 //!
 //! A text is evaluated while it is parsed, in one pass.
 
-use super::value::{Operator, Value};
+pub(super) mod value;
+
+use crate::expression::value::{Operator, Value};
 
 /// Maximum nesting depth of parentheses, quoted texts, conditions and signs.
 const DEPTH_MAX: usize = 16;
@@ -19,7 +21,7 @@ const DEPTH_MAX: usize = 16;
 pub(crate) struct ExpressionError {
     /// True if the text has a syntax error. False if the text was parsed but could not be
     /// evaluated.
-    pub(super) malformed: bool,
+    pub(crate) malformed: bool,
     /// Position of the error in its line, in characters. The first character has number 1.
     column: usize,
     line: usize,
@@ -39,14 +41,14 @@ pub(crate) trait Variables {
 
 /// The values that the expressions of a template can refer to.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Values<'a> {
+pub(crate) struct Values<'a> {
     /// The name that was looked up.
-    pub(super) full: &'a str,
+    pub(crate) full: &'a str,
     /// Name of the template.
-    pub(super) prefix: &'a str,
+    pub(crate) prefix: &'a str,
     /// The parts of the looked-up name that the groups of the template's regular expression
     /// matched. The first one is the whole match. Empty if the name does not match.
-    pub(super) groups: Vec<&'a str>,
+    pub(crate) groups: Vec<&'a str>,
 }
 
 impl Variables for Values<'_> {
