@@ -3,8 +3,6 @@
 //! in the caller's runtime. A process built with this feature refuses to serve.
 
 mod hosted;
-mod runtime;
-mod steps;
 
 use std::future::Future;
 use std::ops::Range;
@@ -31,15 +29,9 @@ use crate::raft::sim::{
 use crate::raft::{Raft, RaftConfig};
 use crate::start::{ServerComponents, StartError, assemble, raft_config};
 
-pub use self::steps::step;
-pub(crate) use self::{runtime::Drifting, steps::stepped};
 pub use crate::flood_join::FloodJoin;
-pub use crate::raft::sim::{Files, Readable, Transport, Writable};
+pub use crate::raft::sim::{Files, Readable, Transport, Writable, step};
 pub use rt::host::Host;
-
-/// Whether this build refuses to serve real clients. It must refuse, because Raft's elections take
-/// their random seed from [`run`] and would panic outside of a simulation.
-pub(crate) const REFUSES_TO_SERVE: bool = true;
 
 /// Function that is called before each write to the witness file, which stores the number of the
 /// last commit. The argument is the new content of the file. If the function returns an error, the

@@ -45,6 +45,11 @@ pub enum StartError {
     Simulator,
 }
 
+/// Whether this build refuses to serve real clients. It must refuse, because Raft's elections take
+/// their random seed from `sim::run` and would panic outside of a simulation.
+#[cfg(feature = "sim")]
+const REFUSES_TO_SERVE: bool = true;
+
 /// Starts a server: opens its port, loads its data, serves RPC and joins or creates a cluster as
 /// configured. `boot_id` must be new at each start of the process.
 ///
@@ -61,7 +66,7 @@ pub async fn start(
     // This build contains the simulator. Outside of a simulation, Raft's elections would have no
     // random seed.
     #[cfg(feature = "sim")]
-    if crate::sim::REFUSES_TO_SERVE {
+    if REFUSES_TO_SERVE {
         return Err(StartError::Simulator);
     }
     let config = Arc::new(config);

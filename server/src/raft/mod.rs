@@ -11,6 +11,7 @@
 //! | `consensus` | implements the interface to the rest of the server |
 //! | `metrics` | reads openraft's metrics without holding their lock |
 //! | `runtime` | the thread reserved for Raft, and a second one during long work |
+//! | `sim/` | the runtime and the threads in a simulation (feature `sim`) |
 //! | `timing` | timeouts (no I/O) |
 //!
 //! `storage`:
@@ -69,6 +70,8 @@ mod metrics;
 mod repair;
 mod replication;
 mod runtime;
+#[cfg(feature = "sim")]
+pub(crate) mod sim;
 mod start;
 mod storage;
 mod timing;
@@ -215,35 +218,6 @@ impl Node {
                 && metrics.membership_config.nodes().next().is_none()
         };
         self.began_empty && metrics::look(&self.core, empty)
-    }
-}
-
-/// The parts of this module that the module `sim` needs.
-#[cfg(feature = "sim")]
-pub(crate) mod sim {
-    use std::sync::Arc;
-    use std::time::Duration;
-
-    pub(crate) use super::Parts;
-    pub(crate) use super::fault::OnFault;
-    pub(crate) use super::metrics::{RaftMetrics, look};
-    pub use super::replication::transport::Transport;
-    use super::storage::log::{Disk, Pace, Stepping};
-    pub(crate) use super::storage::log::{SharedBackend, WitnessMemory};
-    pub use super::storage::snapshot::files::{Files, Readable, Writable};
-    pub(crate) use super::types::{LogId, Runtime};
-
-    /// Runs everything on the caller's async runtime, without extra threads.
-    pub(crate) const INLINE: Stepping = Stepping::Inline;
-
-    /// Returns a simulated disk.
-    pub(crate) fn disk(
-        [backend, journal]: [SharedBackend; 2],
-        witness: WitnessMemory,
-        pace: Arc<dyn Fn() -> Duration + Send + Sync>,
-        files: Arc<dyn Files>,
-    ) -> Disk {
-        Disk::Simulated { backend, journal, witness, pace: Pace(Some(pace)), files }
     }
 }
 

@@ -333,7 +333,7 @@ pub(in crate::raft) async fn off<T: Send + 'static>(
 ) -> Result<T, RpcError> {
     match stepping {
         #[cfg(feature = "sim")]
-        Stepping::Inline => Ok(crate::sim::stepped(work).await),
+        Stepping::Inline => Ok(crate::raft::sim::stepped(work).await),
         #[cfg(not(feature = "sim"))]
         Stepping::Inline => Ok(work()),
         Stepping::Threads => tokio::task::spawn_blocking(work).await.map_err(broken),

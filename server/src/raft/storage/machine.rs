@@ -303,7 +303,7 @@ pub(crate) async fn off_runtime<T: Send + 'static>(
 ) -> io::Result<T> {
     if stepping == Stepping::Inline {
         #[cfg(feature = "sim")]
-        return Ok(crate::sim::stepped(work).await);
+        return Ok(crate::raft::sim::stepped(work).await);
         #[cfg(not(feature = "sim"))]
         return Ok(work());
     }

@@ -1,0 +1,32 @@
+//! Raft's side of a simulation: its runtime, its threads, and the parts that [`crate::sim`] needs.
+
+mod runtime;
+mod steps;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+pub(super) use self::runtime::Drifting;
+pub use self::steps::step;
+pub(super) use self::steps::stepped;
+pub(crate) use super::Parts;
+pub(crate) use super::fault::OnFault;
+pub(crate) use super::metrics::{RaftMetrics, look};
+pub use super::replication::transport::Transport;
+use super::storage::log::{Disk, Pace, Stepping};
+pub(crate) use super::storage::log::{SharedBackend, WitnessMemory};
+pub use super::storage::snapshot::files::{Files, Readable, Writable};
+pub(crate) use super::types::{LogId, Runtime};
+
+/// Runs everything on the caller's async runtime, without extra threads.
+pub(crate) const INLINE: Stepping = Stepping::Inline;
+
+/// Returns a simulated disk.
+pub(crate) fn disk(
+    [backend, journal]: [SharedBackend; 2],
+    witness: WitnessMemory,
+    pace: Arc<dyn Fn() -> Duration + Send + Sync>,
+    files: Arc<dyn Files>,
+) -> Disk {
+    Disk::Simulated { backend, journal, witness, pace: Pace(Some(pace)), files }
+}
