@@ -31,11 +31,6 @@ impl Endpoint {
         if rule.target != Target::Archive {
             return Err(rejected("this operation does not support a body"));
         }
-        if !rule.callers.admit(caller) {
-            return Err(RpcError::PermissionDenied(
-                "operation not allowed for this caller".to_owned(),
-            ));
-        }
         let elsewhere = self.other_datacenter(&request, caller)?;
         if request.op == Op::SnapshotRestore && request.consistency == Consistency::Stale {
             return Err(rejected("stale not allowed for restore"));

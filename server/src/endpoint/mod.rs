@@ -181,11 +181,6 @@ impl Endpoint {
     ) -> Answer {
         let request: &mut Request = request.borrow_mut();
         let rule = rule(&request.op);
-        if !rule.callers.admit(caller) {
-            return Err(RpcError::PermissionDenied(
-                "operation not allowed for this caller".to_owned(),
-            ));
-        }
         self.meters.received(&request.op);
         let admitted = self.admit(request, &rule, caller);
         let (elsewhere, class, mut entered) = admitted.inspect_err(|_| self.meters.failed())?;

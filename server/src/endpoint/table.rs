@@ -1,6 +1,6 @@
-//! Rules for each operation: who may call it, which permission it needs, where it runs, how
-//! important it is, and which rate limit applies to it. The matches are exhaustive, so a new
-//! operation without a rule or without a permission does not compile.
+//! Rules for each operation: which permission it needs, where it runs, how important it is, and
+//! which rate limit applies to it. The matches are exhaustive, so a new operation without a rule or
+//! without a permission does not compile.
 
 use model::acl::{Access, AclRead, AclWrite, Resource};
 use model::config_entry::ConfigEntryRead;
@@ -8,7 +8,6 @@ use model::rpc::{KvWrite, LockHolders, Op};
 
 use super::admission::Class;
 use super::query;
-use super::route::Caller;
 use crate::acl::Need;
 use crate::client_limits::RequestKind;
 
@@ -32,21 +31,6 @@ pub(crate) enum Target {
     Archive,
 }
 
-/// The callers that may use an operation.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Callers {
-    /// Agents and servers may use the operation.
-    Anyone,
-}
-
-impl Callers {
-    pub(crate) fn admit(self, caller: Caller) -> bool {
-        match (self, caller) {
-            (Callers::Anyone, _) => true,
-        }
-    }
-}
-
 /// Whether a request may be retried if its reply was lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Again {
@@ -64,7 +48,6 @@ pub(crate) enum Again {
 /// How the endpoint handles an operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Rule {
-    pub(crate) callers: Callers,
     pub(crate) target: Target,
     pub(crate) class: Class,
     pub(crate) again: Again,
@@ -75,7 +58,6 @@ pub(crate) struct Rule {
 impl Rule {
     fn read() -> Self {
         Self {
-            callers: Callers::Anyone,
             target: Target::Tables,
             class: Class::Read,
             again: Again::Harmless,
@@ -97,7 +79,6 @@ impl Rule {
 
     fn write() -> Self {
         Self {
-            callers: Callers::Anyone,
             target: Target::Leader,
             class: Class::Write,
             again: Again::Stamped,
