@@ -7,44 +7,23 @@
 //! |---|---|
 //! | `table` | rules for each operation |
 //! | `route` | where a request is handled, its time limits, and when to retry it (no I/O) |
-//! | `acl` | permissions, tokens and policies, see [`crate::acl`] |
-//! | `config_entry` | changes of config entries, see [`crate::config_entry`] |
 //! | `admission` | limits on concurrent requests, by their importance |
-//! | `read`, `wakes` | reads of tables, including blocking ones; statistics of wake-ups |
-//! | `write`, `register`, `session`, `key`, `txn` | writes: validation, defaults, proposals |
-//! | `lease` | catalog leases; deregistration everywhere |
-//! | `newcomer` | requests for nodes that the catalog does not know yet |
-//! | `query` | prepared queries, see [`crate::query`] |
-//! | `archive` | operations with bodies: saving and restoring the state |
+//! | `read/` | reads of tables, including blocking ones |
+//! | `write/` | writes: validation, defaults, proposals |
+//! | `family/` | operations with steps of their own: ACLs, prepared queries, archives, certificates, status |
 //! | `federation/` | requests to other datacenters, and the choice of the server there |
-//! | `certificate` | certificates for agents (`auto_encrypt`) |
 //! | `meters` | metrics of requests; slow requests in the log |
-//! | `operator` | status, Raft configuration, peers, events |
-//! | `rounds` | shared read indexes |
 //! | `backend`, `handler` | access for the local agent and from the network |
 
-mod acl;
 mod admission;
-mod archive;
 mod backend;
-mod certificate;
-mod config_entry;
+mod family;
 mod federation;
 mod handler;
-mod key;
-mod lease;
 mod meters;
-mod newcomer;
-mod operator;
-mod query;
 mod read;
-mod register;
-mod rounds;
 mod route;
-mod session;
 mod table;
-mod txn;
-mod wakes;
 mod write;
 
 #[cfg(test)]
@@ -69,10 +48,10 @@ use tokio_util::sync::CancellationToken;
 
 use self::admission::{Admission, Class, Entered};
 use self::meters::Meters;
-use self::rounds::Rounds;
+use self::read::rounds::Rounds;
+use self::read::wakes::WakeCounters;
 use self::route::{Confirm, Route, ServerStatus, Time, is_for_others, may_retry, route};
 use self::table::{Again, Rule, rule};
-use self::wakes::WakeCounters;
 use crate::acl::{OidcLogins, Resolver};
 use crate::config::Config;
 use crate::consensus::{Consensus, Leadership};

@@ -7,7 +7,7 @@ use model::config_entry::ConfigEntryRead;
 use model::rpc::{KvWrite, LockHolders, Op};
 
 use super::admission::Class;
-use super::query;
+use super::family::query;
 use crate::acl::Need;
 use crate::client_limits::RequestKind;
 
@@ -27,7 +27,8 @@ pub(crate) enum Target {
     Leader,
     /// The server that receives the request passes the operation to gossip.
     Gossip,
-    /// Like [`Target::LeaderUnlessStale`], for operations with a body; see [`super::archive`].
+    /// Like [`Target::LeaderUnlessStale`], for operations with a body; see
+    /// [`super::family::archive`].
     Archive,
 }
 

@@ -8,9 +8,9 @@
 //!
 //! A text is evaluated while it is parsed, in one pass.
 
-pub(super) mod value;
+mod value;
 
-use crate::expression::value::{Operator, Value};
+use self::value::{Operator, Value};
 
 /// Maximum nesting depth of parentheses, quoted texts, conditions and signs.
 const DEPTH_MAX: usize = 16;

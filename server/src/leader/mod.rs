@@ -52,6 +52,7 @@ use model::{LeaseId, LogIndex, Name, SessionId};
 use rt::{Clock, Rng, Tasks};
 use tokio::time::{sleep, timeout};
 
+use self::acl::replication::{self, ReplicationStatus};
 pub(crate) use self::autopilot::AutopilotView;
 pub(crate) use self::coordinates::Coordinates;
 pub(crate) use self::copy_rounds::CopyRounds;
@@ -61,7 +62,6 @@ use crate::config::Config;
 use crate::config_entry::ChangeTurns;
 use crate::consensus::{Consensus, Proposal};
 use crate::datacenters::Datacenters;
-use crate::leader::acl::replication::{self, ReplicationStatus};
 
 /// Pause before a new leader tries again to confirm its leadership.
 const BARRIER_PAUSE: Duration = Duration::from_millis(50);

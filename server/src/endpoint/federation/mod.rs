@@ -7,7 +7,7 @@
 //!
 //! The hold time of a request is the time for which the request may wait for a leader.
 
-pub(super) mod router;
+mod router;
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};

@@ -13,6 +13,7 @@ use super::super::fake::rows;
 use super::*;
 use crate::acl::Need;
 use crate::consensus::Proposal;
+use crate::endpoint::write::txn;
 
 fn new_session(ttl: &str) -> Op {
     Op::SessionCreate(NewSession {

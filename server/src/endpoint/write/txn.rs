@@ -8,13 +8,14 @@ use model::rpc::{Op, Request, RpcError, TxnOp};
 use model::txn::{CatalogVerbV1, KvTxnV1, KvVerbV1, OPERATIONS_MAX, TxnErrorV1, TxnOpV1};
 
 use super::key::KEY_BYTES_MAX;
-use super::{Caller, Confirm, Endpoint, register, rejected};
+use super::register;
 use crate::acl::Need;
+use crate::endpoint::{Caller, Confirm, Endpoint, rejected};
 
 impl Endpoint {
     /// Checks a transaction before it runs. Fills in defaults and returns the errors of its
     /// operations.
-    pub(super) async fn check_txn(
+    pub(in crate::endpoint) async fn check_txn(
         &self,
         request: &mut Request,
         confirm: Confirm,
@@ -42,7 +43,7 @@ impl Endpoint {
 /// `permit` fails if the caller lacks a permission. `delayed` returns whether a lock-delay is
 /// active for a key. Lock-delay errors are only returned together with other errors. If there are
 /// no other errors, the lock-delay is detected when the transaction is applied.
-pub(super) fn check(
+pub(in crate::endpoint) fn check(
     ops: &mut [TxnOp],
     value_bytes_max: usize,
     permit: impl Fn(&Need<'_>) -> Result<(), RpcError>,

@@ -11,7 +11,7 @@ use model::rpc::{Op, Registration, RpcError};
 use state::{State, watch_keys};
 use tokio::time::timeout;
 
-use super::{Endpoint, rejected};
+use crate::endpoint::{Endpoint, rejected};
 
 /// Maximum number of services in one registration. The same limit applies to the checks. Consul has
 /// no such limit. Agents send dozens of services and checks at most.
@@ -214,8 +214,8 @@ fn unspecified(address: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::super::fake::rows;
     use super::*;
+    use crate::endpoint::fake::rows;
 
     fn asked() -> Registration {
         Registration {

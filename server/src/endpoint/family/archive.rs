@@ -13,11 +13,11 @@ use model::rpc::{ARCHIVE_TIME_MAX, Body, Consistency, Op, Reply, Request, RpcErr
 use net::retry_pause;
 use tokio::time::Instant;
 
-use super::admission::Entered;
-use super::route::{Caller, Route, Time, may_retry};
-use super::table::{Again, Rule, Target, rule};
-use super::{ANSWER_GRACE, Confirm, Endpoint, rejected};
 use crate::datacenters::Exchange;
+use crate::endpoint::admission::Entered;
+use crate::endpoint::route::{Caller, Route, Time, may_retry};
+use crate::endpoint::table::{Again, Rule, Target, rule};
+use crate::endpoint::{ANSWER_GRACE, Confirm, Endpoint, rejected};
 
 impl Endpoint {
     /// Handles a request that has a body or whose reply has one.

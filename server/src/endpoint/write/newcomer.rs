@@ -16,7 +16,7 @@ use model::rpc::Op;
 use state::{State, watch_keys};
 use tokio::time::timeout;
 
-use super::Endpoint;
+use crate::endpoint::Endpoint;
 
 /// Maximum time to wait for the leader to register a member. On an idle machine, registering takes
 /// tens of milliseconds.

@@ -5,10 +5,10 @@ use model::command::Command;
 use model::config_entry::ConfigEntryWrite;
 use model::rpc::{Body, Request, RpcError};
 
-use super::Endpoint;
-use super::write::Frame;
+use super::Frame;
 use crate::acl::{Subject, primary_datacenter};
 use crate::config_entry::EntryChange;
+use crate::endpoint::Endpoint;
 
 impl Endpoint {
     /// Checks and stores a change, or has the primary datacenter do it.

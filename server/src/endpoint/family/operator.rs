@@ -10,7 +10,7 @@ use model::rpc::{Answer, Body, CoordinateMap, Op, RpcError};
 use model::{LogIndex, Name, NodeId};
 use tokio::time::sleep;
 
-use super::{Endpoint, rejected};
+use crate::endpoint::{Endpoint, rejected};
 
 /// Namespace of the catalog's nodes.
 const NAMESPACE: &str = "default";
@@ -20,7 +20,7 @@ const BUSY_PAUSE: Duration = Duration::from_millis(100);
 
 impl Endpoint {
     /// Handles operations that this server can answer immediately.
-    pub(super) fn status(&self, op: &Op) -> Answer {
+    pub(in crate::endpoint) fn status(&self, op: &Op) -> Answer {
         let consensus = &self.parts.consensus;
         let body = match op {
             Op::StatusLeader => {
@@ -53,7 +53,7 @@ impl Endpoint {
 
     /// Passes a user event to gossip. If gossip has too many events, waits for up to `hold`, then
     /// rejects the event.
-    pub(super) async fn fire_event(&self, op: &Op, hold: Duration) -> Answer {
+    pub(in crate::endpoint) async fn fire_event(&self, op: &Op, hold: Duration) -> Answer {
         let Op::EventFire(event) = op else {
             return Err(rejected("this operation is not an event"));
         };
@@ -71,7 +71,7 @@ impl Endpoint {
     }
 
     /// Returns the names of all datacenters: this one first, then the others, nearest first.
-    pub(super) fn datacenters(&self) -> Vec<Name> {
+    pub(in crate::endpoint) fn datacenters(&self) -> Vec<Name> {
         let ours: Name = self.parts.config.datacenter.as_str().into();
         std::iter::once(ours).chain(self.parts.datacenters.nearest_first()).collect()
     }
@@ -120,7 +120,10 @@ impl Endpoint {
         }
     }
 
-    pub(super) async fn transfer(&self, to: Option<NodeId>) -> Result<(LogIndex, Body), RpcError> {
+    pub(in crate::endpoint) async fn transfer(
+        &self,
+        to: Option<NodeId>,
+    ) -> Result<(LogIndex, Body), RpcError> {
         let done = self.parts.consensus.transfer(to).await;
         match done {
             Ok(()) => Ok((LogIndex::ZERO, Body::Done)),
@@ -131,7 +134,10 @@ impl Endpoint {
         }
     }
 
-    pub(super) async fn remove_peer(&self, id: NodeId) -> Result<(LogIndex, Body), RpcError> {
+    pub(in crate::endpoint) async fn remove_peer(
+        &self,
+        id: NodeId,
+    ) -> Result<(LogIndex, Body), RpcError> {
         let consensus = &self.parts.consensus;
         let (_, servers) = consensus.configuration();
         if servers.iter().all(|server| server.id != id) {

@@ -10,7 +10,7 @@ use model::text::duration::GoDuration;
 use rt::Rng;
 use sha2::{Digest, Sha256};
 
-use super::rejected;
+use crate::endpoint::rejected;
 
 /// Maximum TTL; 24 h as in Consul.
 const TTL_MAX: Duration = Duration::from_secs(24 * 3_600);
@@ -25,7 +25,7 @@ const TEXT_BYTES_MAX: usize = 64 << 10;
 /// A retry must return the id that the first attempt created. The id is therefore derived from the
 /// retry stamp, which identifies the write in all attempts. The id is a hash, so that clients
 /// cannot learn the stamp from it.
-pub(super) fn id(retry: Option<RetryV1>, rng: &Rng) -> SessionId {
+pub(in crate::endpoint) fn id(retry: Option<RetryV1>, rng: &Rng) -> SessionId {
     let Some(retry) = retry else { return SessionId::from_random(rng.bytes16()) };
     let mut hash = Sha256::new();
     hash.update(b"muster session id 1");

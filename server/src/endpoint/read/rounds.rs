@@ -12,11 +12,11 @@ use rt::Tasks;
 use tokio::sync::oneshot;
 use tokio::task::yield_now;
 
-use super::EndpointParts;
+use crate::endpoint::EndpointParts;
 
 /// The shared confirmations. There is one queue for each kind of confirmation.
 #[derive(Default)]
-pub(super) struct Rounds {
+pub(in crate::endpoint) struct Rounds {
     lease: RoundQueue<()>,
     read_index: RoundQueue<LogIndex>,
     leader: RoundQueue<LogIndex>,
@@ -24,19 +24,25 @@ pub(super) struct Rounds {
 
 impl Rounds {
     /// Confirms that this server still holds the leader's lease.
-    pub(super) async fn lease(&self, parts: &EndpointParts) -> Result<(), RpcError> {
+    pub(in crate::endpoint) async fn lease(&self, parts: &EndpointParts) -> Result<(), RpcError> {
         let consensus = Arc::clone(&parts.consensus);
         self.lease.join(&parts.tasks, move || consensus.confirm_lease()).await
     }
 
     /// Returns a read index of this server, which must be the leader.
-    pub(super) async fn read_index(&self, parts: &EndpointParts) -> Result<LogIndex, RpcError> {
+    pub(in crate::endpoint) async fn read_index(
+        &self,
+        parts: &EndpointParts,
+    ) -> Result<LogIndex, RpcError> {
         let consensus = Arc::clone(&parts.consensus);
         self.read_index.join(&parts.tasks, move || consensus.read_index()).await
     }
 
     /// Requests a read index from the current leader, for a follower.
-    pub(super) async fn ask_leader(&self, parts: &EndpointParts) -> Result<LogIndex, RpcError> {
+    pub(in crate::endpoint) async fn ask_leader(
+        &self,
+        parts: &EndpointParts,
+    ) -> Result<LogIndex, RpcError> {
         let leadership = parts.consensus.leadership();
         let peers = Arc::clone(&parts.peers);
         let ask = move || {

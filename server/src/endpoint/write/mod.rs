@@ -1,5 +1,20 @@
 //! Handles writes on the leader: validates them, fills in defaults, proposes them and waits until
 //! they are applied.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `register`, `session`, `key`, `txn` | validation and defaults |
+//! | `lease` | catalog leases; deregistration everywhere |
+//! | `config_entry` | changes of config entries, see [`crate::config_entry`] |
+//! | `newcomer` | requests for nodes that the catalog does not know yet |
+
+mod config_entry;
+mod key;
+mod lease;
+mod newcomer;
+mod register;
+pub(super) mod session;
+pub(super) mod txn;
 
 use futures_util::future::join_all;
 use model::acl::Resource;
@@ -10,9 +25,9 @@ use model::command::{
 use model::rpc::{Answer, Body, CoordinateUpdate, Op, Request, RpcError};
 use model::{LogIndex, Name, NodeId, SessionId};
 
-use super::acl::actor;
+use super::family::acl::actor;
 use super::table::{may_be_batched, need};
-use super::{Caller, Endpoint, key, register, rejected, session, txn};
+use super::{Caller, Endpoint, rejected};
 use crate::acl::{self, Need, Subject};
 use crate::consensus::Proposal;
 

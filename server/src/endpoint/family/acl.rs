@@ -7,19 +7,22 @@ use model::rpc::{Answer, Body, Op, Request, RpcError};
 use model::{AclId, LogIndex, Name};
 use tokio::time::Instant;
 
-use super::route::Time;
-use super::table::need;
-use super::write::Frame;
-use super::{Caller, Confirm, Endpoint, Entered, ReadProgress, rejected, session};
 use crate::acl::{
     self, Change, Credentials, LoginClient, LoginWay, Need, OwningDatacenter, Subject, WriteContext,
 };
+use crate::endpoint::route::Time;
+use crate::endpoint::table::need;
+use crate::endpoint::write::{Frame, session};
+use crate::endpoint::{Caller, Confirm, Endpoint, Entered, ReadProgress, rejected};
 use crate::leader::CopyRounds;
 
 impl Endpoint {
     /// Checks the token of a request and the permission that its operation needs. Returns what the
     /// token may do.
-    pub(super) async fn authorize(&self, request: &Request) -> Result<Subject, RpcError> {
+    pub(in crate::endpoint) async fn authorize(
+        &self,
+        request: &Request,
+    ) -> Result<Subject, RpcError> {
         if !self.parts.config.acl.enabled {
             return Ok(Subject::unlimited());
         }
@@ -86,7 +89,7 @@ impl Endpoint {
     /// The leader removes every server that asks for its own removal, without checking a token. If
     /// a client asks for the removal of this server, the forwarded request looks the same to the
     /// leader. So this server checks the client's token before it forwards the request.
-    pub(super) async fn authorize_forward(
+    pub(in crate::endpoint) async fn authorize_forward(
         &self,
         request: &Request,
         caller: Caller,
@@ -100,7 +103,7 @@ impl Endpoint {
 
     /// Like [`Endpoint::authorize`], for a write on the leader. A new leader first applies all
     /// earlier log entries, because the permission can depend on what they have written.
-    pub(super) async fn authorize_write(
+    pub(in crate::endpoint) async fn authorize_write(
         &self,
         request: &Request,
         caller: Caller,
@@ -113,7 +116,7 @@ impl Endpoint {
     }
 
     /// Handles a read of tokens, policies or another object of access control.
-    pub(super) async fn read_acl(
+    pub(in crate::endpoint) async fn read_acl(
         &self,
         request: &mut Request,
         confirm: Confirm,
@@ -158,7 +161,7 @@ impl Endpoint {
     }
 
     /// Carries out a change of access control, or has the primary datacenter do it.
-    pub(super) async fn write_acl(
+    pub(in crate::endpoint) async fn write_acl(
         &self,
         frame: &Frame<'_>,
         request: &Request,
@@ -242,7 +245,7 @@ impl Endpoint {
 
     /// Has the primary datacenter carry out a write. If this datacenter has a copy of the object,
     /// then waits for one of the `rounds`, so that the client's next read shows the write.
-    pub(super) async fn write_in_primary(
+    pub(in crate::endpoint) async fn write_in_primary(
         &self,
         primary: &Name,
         request: &Request,
@@ -299,7 +302,7 @@ fn deleted(existed: bool) -> Body {
 
 /// Returns the issuer of a command for the log: the accessor id of the token, or an empty name if
 /// the request has no token.
-pub(super) fn actor(subject: &Subject) -> Name {
+pub(in crate::endpoint) fn actor(subject: &Subject) -> Name {
     match subject.identity().filter(|_| !subject.is_anonymous()) {
         Some(identity) => identity.accessor.to_string().into(),
         None => Name::default(),

@@ -4,7 +4,7 @@ use model::SessionId;
 use model::command::{KvCommandV1, KvPutV1, Rejection};
 use model::rpc::{KvWrite, RpcError};
 
-use super::rejected;
+use crate::endpoint::rejected;
 
 /// Maximum length of a key in bytes. Consul has no such limit, but keys are held in memory and in
 /// indexes.

@@ -6,8 +6,8 @@ use model::row::{NodeV1, SERF_HEALTH};
 use model::rpc::{Body, Lease, NewLease, RpcError};
 use model::{LeaseId, LogIndex, Name};
 
-use super::write::Frame;
-use super::{Endpoint, register, rejected, session};
+use super::{Frame, register, session};
+use crate::endpoint::{Endpoint, rejected};
 
 impl Endpoint {
     /// Registers services and checks with a new lease, which belongs to the token of the request.
@@ -47,7 +47,7 @@ impl Endpoint {
     }
 
     /// Restarts the TTL of a lease. See [`Endpoint::renew`] for the order of the steps.
-    pub(super) async fn renew_lease(
+    pub(in crate::endpoint) async fn renew_lease(
         &self,
         namespace: &str,
         text: &Name,

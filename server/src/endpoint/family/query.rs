@@ -11,12 +11,13 @@ use model::rpc::{Answer, Meta, Reply, Request, RpcError};
 use model::{LogIndex, QueryId};
 use tokio::time::Instant;
 
-use super::{Endpoint, rejected, session};
 use crate::acl::{Need, Subject, has_acl_prefix};
+use crate::endpoint::write::session;
+use crate::endpoint::{Endpoint, rejected};
 use crate::query::{self, QueryRunner};
 
 /// Returns the permission that is needed to write the new definition of a prepared query.
-pub(super) fn need(write: &QueryWrite) -> Need<'_> {
+pub(in crate::endpoint) fn need(write: &QueryWrite) -> Need<'_> {
     match write {
         QueryWrite::Create(row) | QueryWrite::Update(row) => need_to_write(row),
         QueryWrite::Delete(_) => Need::ValidToken,
@@ -33,7 +34,7 @@ fn need_to_write(row: &PreparedQueryV1) -> Need<'_> {
 impl Endpoint {
     /// Runs or explains a prepared query. `end` is the end of the request's hold time, which is the
     /// time for finding a leader.
-    pub(super) async fn run_query(&self, request: &Request, end: Instant) -> Answer {
+    pub(in crate::endpoint) async fn run_query(&self, request: &Request, end: Instant) -> Answer {
         let parts = &self.parts;
         let subject = self.authorize(request).await?;
         let runner = QueryRunner {
@@ -58,7 +59,7 @@ impl Endpoint {
 
     /// Checks a change of the prepared queries. Returns the id of the query and the command to
     /// propose.
-    pub(super) async fn check_query(
+    pub(in crate::endpoint) async fn check_query(
         &self,
         namespace: &str,
         subject: &Subject,

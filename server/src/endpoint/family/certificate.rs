@@ -13,7 +13,7 @@ use rcgen::{
     ExtendedKeyUsagePurpose, Issuer, KeyPair, KeyUsagePurpose, SanType, SerialNumber,
 };
 
-use super::{Endpoint, rejected};
+use crate::endpoint::{Endpoint, rejected};
 
 /// Consul's error text if `auto_encrypt.allow_tls` is off.
 const NOT_ALLOWED: &str = "AutoEncrypt.AllowTLS must be enabled in order to use this endpoint";

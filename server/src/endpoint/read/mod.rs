@@ -1,5 +1,13 @@
 //! Reads of tables. Blocking reads wait on this server until something that they depend on changes
 //! (Consul API docs, "Blocking Queries").
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `rounds` | confirmations and read indexes that concurrent reads share |
+//! | `wakes` | statistics of wake-ups |
+
+pub(super) mod rounds;
+pub(super) mod wakes;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
