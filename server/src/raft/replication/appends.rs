@@ -176,31 +176,15 @@ async fn next_request<'a, S: Stream<Item = Request> + Unpin>(
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+mod tests {
     use std::time::Duration;
 
     use futures_util::stream::BoxStream;
-    use openraft::EntryPayload;
     use openraft::raft::StreamAppendError;
 
     use super::*;
-    use crate::raft::replication::pacing::tests::Leader;
-    use crate::raft::types::{Entry, Vote, log_id};
-
-    fn vote() -> Vote {
-        Vote::new_committed(1, 1.into())
-    }
-
-    /// Creates a request with this many entries, the last of which has index `last`.
-    pub(in crate::raft::replication) fn request(entries: u64, last: u64) -> Request {
-        let entry = |index| Entry { log_id: log_id(1, index), payload: EntryPayload::Blank };
-        Request {
-            vote: vote(),
-            prev_log_id: Some(log_id(1, last - entries)),
-            entries: (last - entries + 1..=last).map(entry).collect(),
-            leader_commit: None,
-        }
-    }
+    use crate::raft::replication::fake::{Leader, request, vote};
+    use crate::raft::types::log_id;
 
     fn covers(last: u64) -> Answer {
         Ok(Ok(Some(log_id(1, last))))

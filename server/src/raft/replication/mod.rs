@@ -2,6 +2,8 @@
 
 pub(super) mod appends;
 pub(super) mod connections;
+#[cfg(test)]
+mod fake;
 pub(super) mod inbound;
 pub(super) mod lag;
 pub(super) mod network;

@@ -103,29 +103,12 @@ impl Pacing {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+mod tests {
     use super::*;
-    use crate::raft::replication::appends::tests::request;
+    use crate::raft::replication::fake::{Leader, request};
     use crate::raft::types::log_id;
-    use crate::watched::Changing;
-
-    /// A leader with one follower.
-    #[derive(Default)]
-    pub(in crate::raft::replication) struct Leader {
-        pub(in crate::raft::replication) appended: Changing<u64>,
-        committed: Arc<AtomicU64>,
-        read_index: Changing<u64>,
-    }
 
     impl Leader {
-        pub(in crate::raft::replication) fn pacing(&self) -> Pacing {
-            Pacing::new(Progress {
-                appended: self.appended.watch(),
-                committed: Arc::clone(&self.committed),
-                read_index: self.read_index.watch(),
-            })
-        }
-
         /// Sends the entry with this index, which the follower acknowledges after it is committed.
         /// Returns the milliseconds that the entry had to wait.
         async fn send(&self, pacing: &mut Pacing, index: u64) -> u128 {
