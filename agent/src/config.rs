@@ -6,6 +6,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use cluster::AclSettings;
+use cluster::{ClusterSettings, RpcLimits};
 pub use gossip::Join;
 use gossip::{Security, Timing};
 use model::NodeId;
@@ -18,7 +20,6 @@ use tls::Credentials;
 use crate::checks::Trust;
 use crate::http::{HttpAccess, HttpsTls, UiSettings};
 use crate::local::definition::{CheckDefinition, ServiceDefinition, SidecarPorts};
-use crate::rpc_limits::RpcLimits;
 
 /// Settings that cannot change while the process runs.
 #[derive(Debug, Clone)]
@@ -137,30 +138,15 @@ pub struct Config {
     pub reloadable: Reloadable,
 }
 
-/// Settings of access control that concern all agents.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct AclSettings {
-    /// Whether requests need permissions.
-    pub enabled: bool,
-    /// Whether everything without a rule is allowed (`default_policy`). Client agents apply this
-    /// themselves only while no server responds. All agents report it to clients.
-    pub default_allow: bool,
-    /// How a client agent decides about tokens while no server responds.
-    pub down_policy: DownPolicy,
-    /// How long a client agent uses what it knows about a token before it asks the servers again.
-    pub token_ttl: Duration,
-    /// Whether tokens that were set over HTTP are stored on disk.
-    pub persist_tokens: bool,
-}
-
-impl Default for AclSettings {
-    fn default() -> Self {
-        Self {
-            enabled: false,
-            default_allow: true,
-            down_policy: DownPolicy::ExtendCache,
-            token_ttl: Duration::from_secs(30),
-            persist_tokens: false,
+impl Config {
+    /// Returns the settings that the crate `cluster` needs.
+    pub(crate) fn cluster(&self) -> ClusterSettings {
+        ClusterSettings {
+            node_name: self.node_name.clone(),
+            server: self.server,
+            data_dir: self.data_dir.clone(),
+            last_known_good_max_age: self.last_known_good_max_age,
+            acl: self.acl,
         }
     }
 }

@@ -4,7 +4,6 @@
 //! It does not depend on the `server` crate; it sends requests to servers through
 //! [`model::backend::Backend`].
 
-pub mod acl;
 mod checks;
 pub mod config;
 pub mod dns;
@@ -16,18 +15,14 @@ mod file_shares;
 pub mod fuzz;
 pub mod http;
 mod lan_pool;
-pub mod last_known;
 pub mod local;
 mod remote_exec;
-mod rpc_limits;
 mod run;
 pub mod telemetry;
-pub mod view;
+mod token_backend;
 mod wan_pool;
 
 pub use checks::Trust;
 pub use config::Config;
 pub use file_shares::FileShares;
-pub use rpc_limits::RpcLimits;
-use rt::disk;
 pub use run::{Agent, Outside, StartError, start};

@@ -5,6 +5,10 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use cluster::LimitedBackend;
+use cluster::acl::{Authorizer, TokenStore};
+use cluster::last_known::{LastKnown, OutagePolicy};
+use cluster::view::{PermissionWatch, View};
 use gossip::join::{self, JoinExhausted};
 use gossip::{Gossip, announce, upload};
 use model::backend::Backend;
@@ -13,16 +17,13 @@ use model::gossip::members::Membership;
 use rt::{Clock, ConnectionLimit, Rng, Tasks};
 use tokio::sync::{mpsc, watch};
 
-use crate::acl::{Authorizer, TokenBackend, TokenStore};
 use crate::config::{Config, DnsSettings, Reloadable};
 use crate::events::Events;
 use crate::http::{ApiContext, Control, LogSource};
-use crate::last_known::{LastKnown, OutagePolicy};
 use crate::local::{self, Local, LocalError};
 use crate::remote_exec::RemoteExec;
-use crate::rpc_limits::LimitedBackend;
 use crate::telemetry::Telemetry;
-use crate::view::{PermissionWatch, View};
+use crate::token_backend::TokenBackend;
 use crate::{checks, dns, http};
 
 /// What the binary creates for an agent before it starts the agent.
@@ -124,9 +125,9 @@ pub async fn start(
         for_tokens = Arc::new(TokenBackend { regular: for_tokens, pool, gossip, rng });
     }
     let authorizer =
-        Authorizer::new(&config, Arc::clone(&tokens), for_tokens, clock.clone(), tasks);
+        Authorizer::new(&config.cluster(), Arc::clone(&tokens), for_tokens, clock.clone(), tasks);
     let policy = OutagePolicy::start(
-        &config,
+        &config.cluster(),
         Arc::clone(&backend),
         Arc::clone(&membership),
         Arc::clone(&authorizer),
@@ -134,7 +135,7 @@ pub async fn start(
         tasks,
     );
     let asked = Arc::clone(&for_clients);
-    let permissions = PermissionWatch::new(&config, Arc::clone(&backend), tasks);
+    let permissions = PermissionWatch::new(&config.cluster(), Arc::clone(&backend), tasks);
     let view = View::with_policy(policy, permissions, asked, clock.clone(), rng.clone(), tasks);
     let last_known = view.last_known().map(Arc::clone);
     let (dns, dns_settings) = watch::channel(Arc::new(config.reloadable.dns.clone()));

@@ -34,8 +34,8 @@ pub(crate) use self::syslog::Facility;
 use crate::escape;
 
 /// Our own crates, whose events are logged in more detail than those of libraries.
-const CRATES: [&str; 9] =
-    ["muster", "agent", "gossip", "server", "state", "net", "model", "rt", "tls"];
+const CRATES: [&str; 10] =
+    ["muster", "agent", "cluster", "gossip", "server", "state", "net", "model", "rt", "tls"];
 
 /// The log of the running process. Dropping it writes the lines that are still in the queues.
 pub(crate) struct LogHandle {
@@ -114,9 +114,14 @@ fn timestamp() -> String {
 }
 
 /// Shortens a log target to its crate and first module: `gossip::io::driver` becomes
-/// `gossip.io`.
+/// `gossip.io`. Crates that are parts of the agent appear under its name, because users search and
+/// filter the log by these names.
 fn module_of(target: &str) -> String {
-    target.split("::").take(2).collect::<Vec<_>>().join(".")
+    let parts: Vec<_> = target.split("::").take(2).collect();
+    match parts[..] {
+        ["cluster", module] => format!("agent.{module}"),
+        _ => parts.join("."),
+    }
 }
 
 /// Fields of a log line: the message, then `key=value`.
@@ -293,6 +298,17 @@ mod tests {
     use tracing_subscriber::fmt::MakeWriter;
 
     use super::*;
+
+    #[test]
+    fn parts_of_the_agent_are_logged_under_its_name() {
+        for (target, module) in [
+            ("gossip::io::driver", "gossip.io"),
+            ("cluster::last_known::file", "agent.last_known"),
+            ("listener::accept", "agent.http"),
+        ] {
+            assert_eq!(module_of(target), module);
+        }
+    }
 
     /// A writer that keeps the log output in memory.
     #[derive(Clone, Default)]

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent::acl::TokenStore;
+use cluster::acl::TokenStore;
 use model::Name;
 use model::backend::Backend;
 use model::gossip::members::Membership;

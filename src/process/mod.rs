@@ -14,11 +14,11 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use agent::acl::TokenStore;
 use agent::config::Config;
 use agent::http::Control;
 use agent::telemetry::{Telemetry, push};
 use agent::{Agent, Outside};
+use cluster::acl::TokenStore;
 use gossip::join::{self, JoinExhausted};
 use gossip::{Gossip, GossipError};
 use model::backend::Backend;

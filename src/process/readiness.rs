@@ -4,9 +4,9 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use agent::acl::TokenStore;
 use agent::config::Config;
-use agent::last_known::LastKnown;
+use cluster::acl::TokenStore;
+use cluster::last_known::LastKnown;
 use model::Name;
 use model::backend::Backend;
 use model::rpc::{Body, Consistency, Instance, Op, Request, RpcError};

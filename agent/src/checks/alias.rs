@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use cluster::view::is_outage;
 use futures_util::future::{AbortHandle, Abortable, BoxFuture};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
@@ -20,7 +21,6 @@ use crate::local::Local;
 use crate::local::definition::{CheckDefinition, Probe};
 use crate::local::status::alias::{self, AliasHealth};
 use crate::local::status::output;
-use crate::view::is_outage;
 
 /// Pause between two updates of the alias checks whose targets are on this node. Changes in between
 /// take effect together.

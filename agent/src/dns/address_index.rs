@@ -8,13 +8,12 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use cluster::view::{Answer, Question, View, ViewError};
 use model::Name;
 use model::rpc::{AddressOwner, Body, Consistency, Meta, Op, Reply};
 use rt::Clock;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
-
-use crate::view::{Answer, Question, View, ViewError};
 
 /// Maximum age of an index. The next question after that reads the catalog again.
 const AGE_MAX: Duration = Duration::from_secs(10);

@@ -5,10 +5,9 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use cluster::view::EntryHandle;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
-
-use crate::view::EntryHandle;
 
 use super::message::query::{NAME_MAX, Query};
 use super::message::record::DnsResponse;

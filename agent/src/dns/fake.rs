@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
+use cluster::view::{Answer, Question, ViewError};
 use model::id::LogIndex;
 use model::query::QueryOutcome;
 use model::row::{CheckV1, NameMap, NodeV1, ServiceAddressV1, ServiceV1, Status};
 use model::rpc::{AddressOwner, Body, Consistency, Instance, Meta, Op, Reply, RpcError};
 
 use crate::config::DnsSettings;
-use crate::view::{Answer, Question, ViewError};
 
 use super::answer::order::Random;
 use super::answer::resolver::resolve;

@@ -4,7 +4,7 @@
 //! them.
 //!
 //! If the core needs catalog rows that have not been read yet, they are read through the
-//! [`crate::view::View`], and the core builds the response again from the start. Records of host names
+//! [`View`], and the core builds the response again from the start. Records of host names
 //! outside our domains are requested from the recursors in the same way.
 //!
 //! These modules surround the core:
@@ -32,6 +32,7 @@ mod transport;
 
 use std::sync::Arc;
 
+use cluster::view::View;
 use model::Name;
 use model::acl::AgentTokens;
 use model::catalog::protection::Threshold;
@@ -41,7 +42,6 @@ use tokio::sync::watch;
 use self::transport::{encrypted, tcp, udp};
 use crate::FileShares;
 use crate::config::DnsSettings;
-use crate::view::View;
 
 use self::message::query::Rcode;
 use self::message::record::DnsResponse;

@@ -7,12 +7,11 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cluster::view::{ASK_HOLD, Answer, EntryHandle, Question, View, ViewError};
 use futures_util::future::join_all;
 use model::rpc::{Body, Consistency, Op};
 use rt::{Clock, Rng};
 use tokio::sync::{OwnedSemaphorePermit, watch};
-
-use crate::view::{ASK_HOLD, Answer, EntryHandle, Question, View, ViewError};
 
 use super::address_index::AddressIndex;
 use super::answer::order::Random;

@@ -3,11 +3,8 @@
 mod catalog;
 mod config;
 mod log;
-mod membership;
-mod servers;
 
 pub(crate) use catalog::{Catalog, CatalogServers};
+pub(crate) use cluster::fake::{FakeMembership, FakeServers, member};
 pub(crate) use config::{config, reloadable};
 pub(crate) use log::FakeLog;
-pub(crate) use membership::{FakeMembership, member};
-pub(crate) use servers::FakeServers;

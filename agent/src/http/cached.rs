@@ -4,6 +4,8 @@
 use std::future::Future;
 use std::time::Duration;
 
+use cluster::last_known::{AnswerFrom, LastKnown, ReadBounds, ReadKey};
+use cluster::view::{EntryHandle, Question, ViewError, is_outage};
 use http::header::{self, HeaderName, HeaderValue};
 use model::LogIndex;
 use model::backend::BoxFuture;
@@ -13,8 +15,6 @@ use super::call::Call;
 use super::error::ApiError;
 use super::options::{self, Options};
 use super::response::ApiResponse;
-use crate::last_known::{AnswerFrom, LastKnown, ReadBounds, ReadKey};
-use crate::view::{EntryHandle, Question, ViewError, is_outage};
 
 /// Time without a leader after which reads of services no longer wait for an election. A normal
 /// election takes less than a second.

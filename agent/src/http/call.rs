@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use cluster::acl::{Caller, TokenStore};
 use http::{HeaderMap, Method};
 use model::acl::ANONYMOUS_SECRET;
 use model::api::input;
@@ -23,7 +24,6 @@ use super::response::ApiResponse;
 use super::shared_reads::SharedReads;
 use super::wan_address;
 use super::watch_groups::WatchGroupRef;
-use crate::acl::{Caller, TokenStore};
 
 /// While a read that limits the age of its answer is blocked, the agent checks repeatedly whether
 /// there is a leader. This is the minimum time between two checks.
@@ -130,7 +130,7 @@ impl Call {
     /// unknown token is an error. Without ACLs, the caller may do everything, and this function
     /// neither waits nor allocates.
     pub async fn caller(&self) -> Result<Arc<Caller>, ApiError> {
-        self.context.authorizer.resolve(&self.token.secret).await
+        Ok(self.context.authorizer.resolve(&self.token.secret).await?)
     }
 
     /// If results are `hidden` from the client, adds the header that says so. Anonymous clients

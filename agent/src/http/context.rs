@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use cluster::acl::Authorizer;
+use cluster::view::View;
 use model::acl::{Access, Resource};
 use model::backend::{Backend, ByteStream};
 use model::catalog::protection::Threshold;
@@ -10,10 +12,8 @@ use rt::{Clock, Rng};
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::Level;
 
-use crate::acl::Authorizer;
 use crate::config::{Config, Reloadable};
 use crate::telemetry::Telemetry;
-use crate::view::View;
 
 /// Dependencies of all handlers. A handler is a closure, so it can capture anything else that it
 /// needs, such as this node's services. Routes with such handlers are passed to [`super::start`].

@@ -1,5 +1,6 @@
 //! Errors of HTTP requests, and the only place that chooses their status codes.
 
+use cluster::acl::AclError;
 use http::StatusCode;
 use model::command::Rejection;
 use model::rpc::RpcError;
@@ -93,6 +94,16 @@ impl ApiError {
             "{text} (the request had no token; the agent used its default token, \
              acl.tokens.default)"
         ))
+    }
+}
+
+impl From<AclError> for ApiError {
+    fn from(error: AclError) -> Self {
+        match error {
+            AclError::Forbidden(text) => ApiError::Forbidden(text),
+            AclError::Rpc(error) => ApiError::Rpc(error),
+            AclError::Internal(text) => ApiError::Internal(text),
+        }
     }
 }
 
@@ -194,6 +205,20 @@ mod tests {
                 "rpc error making call: malformed: not a value of this kind; if a server runs an \
                  older release, upgrade it",
             ),
+        ] {
+            let error = ApiError::from(error);
+            assert_eq!(error.status().as_u16(), status, "{text}");
+            assert_eq!(error.to_string(), text);
+        }
+    }
+
+    #[test]
+    fn every_acl_error_has_consuls_status_and_text() {
+        for (error, status, text) in [
+            (AclError::Forbidden("Permission denied: x".into()), 403, "Permission denied: x"),
+            (AclError::Rpc(RpcError::AclNotFound), 403, "ACL not found"),
+            (AclError::Rpc(RpcError::agent_limited()), 429, "RPC rate limit exceeded"),
+            (AclError::Internal("Cannot resolve root ACL".into()), 500, "Cannot resolve root ACL"),
         ] {
             let error = ApiError::from(error);
             assert_eq!(error.status().as_u16(), status, "{text}");

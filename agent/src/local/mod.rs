@@ -39,4 +39,3 @@ pub use store::StoreError;
 
 pub(crate) use entry::CheckJob;
 pub(crate) use service::load;
-pub(crate) use store::{RECORD_BYTES_MAX, decode as decode_record, encode as encode_record};

@@ -2,24 +2,25 @@
 //! each check, in the file `local.redb`.
 //!
 //! The table `meta` holds the magic bytes and the version of the file. The tables `services`,
-//! `checks` and `ttl` (the statuses) map ids to records (see [`record`]). The table `sidecars`
-//! holds only ids.
+//! `checks` and `ttl` (the statuses) map ids to records (see [`cluster::record`]). The table
+//! `sidecars` holds only ids.
 //!
 //! Only one task writes, and it puts all queued changes into one commit. Queueing never waits:
 //! while the disk hangs or is full, the latest change of each row is kept in memory.
 
 mod changes;
 mod error;
-mod record;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use cluster::record::{decode, encode};
 use model::Name;
 use model::row::Status;
 use redb::{Database, ReadableDatabase, ReadableTable, Table, TableDefinition};
+use rt::disk;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
@@ -27,9 +28,7 @@ use tokio_util::sync::CancellationToken;
 pub(crate) use self::changes::Edit;
 use self::changes::{Changes, StoreTable};
 pub use self::error::StoreError;
-pub(crate) use self::record::{RECORD_BYTES_MAX, decode, encode};
 use super::definition::{CheckDefinition, ServiceDefinition};
-use crate::disk;
 
 const META: TableDefinition<&str, &[u8]> = TableDefinition::new("meta");
 const SERVICES: TableDefinition<&str, &[u8]> = TableDefinition::new("services");

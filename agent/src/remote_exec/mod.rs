@@ -23,6 +23,7 @@ mod program;
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 
+use cluster::acl::TokenStore;
 use model::backend::Backend;
 use model::gossip::event::UserEvent;
 use model::{EventId, Name, SessionId};
@@ -31,7 +32,6 @@ use tokio::sync::Semaphore;
 
 use self::job::{Job, JobPlace};
 use self::keys::JobKeys;
-use crate::acl::TokenStore;
 
 /// Name of the events that announce a job.
 const EVENT: &str = "_rexec";

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use agent::RpcLimits;
+use cluster::RpcLimits;
 use rt::Rate;
 use server::{ClientLimitSettings, LimitMode};
 

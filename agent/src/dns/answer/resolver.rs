@@ -4,11 +4,10 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use cluster::view::{Answer, Question, ViewError};
 use model::Name;
 use model::catalog::protection::{Protection, Threshold};
 use model::rpc::{AddressOwner, Body, Consistency, Instance, Op, RpcError};
-
-use crate::view::{Answer, Question, ViewError};
 
 use super::lookup::{Lookup, LookupScope, address_label, parent_scope, parse};
 use super::order::{Order, Random};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::view::{Answer, Question, ViewError};
+use cluster::view::{Answer, Question, ViewError};
 
 use crate::dns::message::record::Record;
 

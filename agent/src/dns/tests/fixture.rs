@@ -5,6 +5,8 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use cluster::last_known::OutagePolicy;
+use cluster::view::{Question, View};
 use hickory_proto::op::Message;
 use model::acl::AgentTokens;
 use model::backend::Backend;
@@ -20,8 +22,6 @@ use tokio::sync::watch;
 use crate::config::DnsSettings;
 use crate::dns::{Listeners, Sources, start};
 use crate::fake::FakeServers;
-use crate::last_known::OutagePolicy;
-use crate::view::{Question, View};
 
 use super::{Catalog, zone};
 

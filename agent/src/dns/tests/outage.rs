@@ -3,16 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cluster::ClusterSettings;
+use cluster::fake::{self, policy, until_closed};
+use cluster::last_known::OutagePolicy;
 use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::RecordType;
 use model::backend::Backend;
 use rt::Tasks;
 
-use crate::config::{Config, DnsSettings};
+use crate::config::DnsSettings;
 use crate::dns::Listeners;
-use crate::fake;
-use crate::last_known::OutagePolicy;
-use crate::last_known::tests::{policy, until_closed};
 
 use super::fixture::{DnsFixture, LIMIT, Servers, fixture_with_policy, udp, until_answers, web};
 use super::{Catalog, question};
@@ -42,7 +42,7 @@ fn code(answer: &Message) -> ResponseCode {
 async fn a_restarted_agent_answers_earlier_questions_without_servers() {
     let folder = tempfile::tempdir().expect("a folder");
     let data_dir = Some(folder.path().to_owned());
-    let config = Config { server: false, data_dir, ..fake::config() };
+    let config = ClusterSettings { server: false, data_dir, ..fake::settings() };
     let catalog = Catalog { queries: [("web", ["web", "", "dc1"])].into(), ..web(2) };
     let asked = ["web.service.consul", "web.query.consul", "foo.node.consul"]
         .map(|name| question(name, RecordType::A));

@@ -5,6 +5,7 @@ mod recent;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use cluster::view::is_outage;
 use http::{HeaderMap, Method, StatusCode};
 use model::api::json::Json;
 use model::api::query::{self, DefinitionError};
@@ -23,7 +24,6 @@ use crate::http::error::ApiError;
 use crate::http::options::{self, Options};
 use crate::http::response::ApiResponse;
 use crate::http::route::{JSON_BODY_MAX, Route};
-use crate::view::is_outage;
 
 pub(crate) fn routes() -> Vec<Route> {
     let recent = Arc::new(RecentReplies::default());

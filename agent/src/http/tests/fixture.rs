@@ -4,6 +4,9 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use cluster::acl::{Authorizer, TokenStore};
+use cluster::last_known::OutagePolicy;
+use cluster::view::{PermissionWatch, View};
 use model::backend::BoxFuture;
 use model::gossip::keyring::{KeyringDatacenter, KeyringMember, KeyringOp};
 use model::gossip::members::{MemberState, Members, Membership, MembershipError};
@@ -14,13 +17,10 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, watch};
 
-use crate::acl::{Authorizer, TokenStore};
 use crate::config::{Config, HttpListen, Reloadable};
 use crate::fake::{self, FakeServers};
 use crate::http::{ApiContext, Listener, Route, SocketFile, start};
-use crate::last_known::OutagePolicy;
 use crate::telemetry::Telemetry;
-use crate::view::{PermissionWatch, View};
 
 struct NoMembership;
 
@@ -137,16 +137,17 @@ pub(super) fn open_on(
     let backend = servers.backend();
     let (clock, rng) = (Clock::system(), Rng::from_seed(1));
     let tokens = Arc::new(TokenStore::open(config.reloadable.tokens.clone(), None));
-    let authorizer = Authorizer::new(&config, tokens, Arc::clone(&backend), clock.clone(), &tasks);
+    let authorizer =
+        Authorizer::new(&config.cluster(), tokens, Arc::clone(&backend), clock.clone(), &tasks);
     let policy = OutagePolicy::start(
-        &config,
+        &config.cluster(),
         Arc::clone(&backend),
         Arc::new(NoMembership),
         Arc::clone(&authorizer),
         clock.clone(),
         &tasks,
     );
-    let permissions = PermissionWatch::new(&config, Arc::clone(&backend), &tasks);
+    let permissions = PermissionWatch::new(&config.cluster(), Arc::clone(&backend), &tasks);
     let view = View::with_policy(
         policy,
         permissions,

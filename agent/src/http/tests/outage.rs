@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use cluster::fake::until_closed;
 use model::catalog::overview::FullNode;
 use model::query::QueryOutcome;
 use model::rpc::{Answer, Body, Consistency, Instance, Op, Request, RpcError};
@@ -12,7 +13,6 @@ use model::rpc::{Answer, Body, Consistency, Instance, Op, Request, RpcError};
 use super::families::{node, service};
 use super::fixture::{RawResponse, TestServer, config, open_with, reply};
 use crate::config::Config;
-use crate::last_known::tests::until_closed;
 
 /// One request for each kind of data about services and nodes.
 const DISCOVERY: [&str; 16] = [

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use cluster::fake::identity;
 use model::EventId;
 use model::acl::{ANONYMOUS_ACCESSOR, AclReply, AgentTokens};
 use model::gossip::event::UserEvent;
@@ -13,7 +14,6 @@ use model::rpc::{Answer, Body, Meta, Op, Reply, Request, RpcError};
 use rt::{Clock, Rng, Tasks};
 
 use super::fixture::{TestServer, config, meta, open_with, reply};
-use crate::acl::tests::identity;
 use crate::config::{AclSettings, Config, Reloadable};
 use crate::events::{Events, StoredEvent};
 use crate::fake::{CatalogServers, FakeMembership};

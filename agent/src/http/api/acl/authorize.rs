@@ -1,13 +1,13 @@
 //! `/v1/internal/acl/authorize`: answers questions about the permissions of the request's token.
 //! Consul's web interface uses this endpoint to hide forbidden actions.
 
+use cluster::acl::Caller;
 use http::Method;
 use model::acl::{AclRead, AclReply, Authority};
 use model::api::acl::authorize::{QUESTIONS_MAX, Question, answers, questions};
 use model::api::input;
 use model::rpc::{Body, Op};
 
-use crate::acl::Caller;
 use crate::http::call::{Call, unexpected_reply};
 use crate::http::context::Permission;
 use crate::http::error::ApiError;

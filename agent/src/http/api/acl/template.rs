@@ -56,5 +56,5 @@ fn named(call: &Call, unknown: impl FnOnce(&str) -> String) -> Result<&'static T
 async fn check(call: &Call) -> Result<(), ApiError> {
     // Call this to reject namespaces and partitions, as all other endpoints do.
     call.own_options()?;
-    call.caller().await?.require(Resource::Acl, Access::Read, None)
+    Ok(call.caller().await?.require(Resource::Acl, Access::Read, None)?)
 }

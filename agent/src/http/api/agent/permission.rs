@@ -1,9 +1,9 @@
 //! Permissions for the services and checks of this node. Without ACLs, these functions do nothing.
 
+use cluster::acl::Caller;
 use model::acl::{Access, Resource};
 use model::row::CheckV1;
 
-use crate::acl::Caller;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::local::definition::ServiceDefinition;
@@ -39,7 +39,7 @@ pub(super) async fn to_register(
         write_check(&caller, call, &replaced.service_name)?;
     }
     match service.proxy_destination() {
-        Some(name) => write(&name),
+        Some(name) => Ok(write(&name)?),
         None => Ok(()),
     }
 }
@@ -55,7 +55,7 @@ pub(super) async fn to_change_service(
     }
     let caller = call.caller().await?;
     let service = local.service(id).ok_or_else(|| LocalError::UnknownService(id.to_owned()))?;
-    caller.require(Resource::Service, Access::Write, Some(&service.name))
+    Ok(caller.require(Resource::Service, Access::Write, Some(&service.name))?)
 }
 
 /// Requires the permission to register a check, and to change the check that it replaces.
@@ -98,8 +98,8 @@ fn write_check(caller: &Caller, call: &Call, service: &str) -> Result<(), ApiErr
     match service {
         "" => {
             let node = &call.context.config.node_name;
-            caller.require(Resource::Node, Access::Write, Some(node))
+            Ok(caller.require(Resource::Node, Access::Write, Some(node))?)
         }
-        service => caller.require(Resource::Service, Access::Write, Some(service)),
+        service => Ok(caller.require(Resource::Service, Access::Write, Some(service))?),
     }
 }

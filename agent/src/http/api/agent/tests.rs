@@ -1,12 +1,12 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use cluster::acl::{Authorizer, TokenStore};
 use model::row::Status;
 use serde_json::{Value, json};
 use tokio::sync::{mpsc, watch};
 
 use super::*;
-use crate::acl::{Authorizer, TokenStore};
 use crate::config::{Config, HttpListen};
 use crate::fake::{self, CatalogServers, FakeMembership};
 use crate::http::{ApiContext, Control, Listener};
@@ -72,13 +72,14 @@ impl TestAgent {
         let (orders, control) = mpsc::channel(4);
         let (_, reloadable) = watch::channel(Arc::new(config.reloadable.clone()));
         let tokens = Arc::new(TokenStore::open(config.reloadable.tokens.clone(), None));
-        let authorizer = Authorizer::new(&config, tokens, servers.clone(), clock.clone(), &tasks);
+        let authorizer =
+            Authorizer::new(&config.cluster(), tokens, servers.clone(), clock.clone(), &tasks);
         let metrics_time = Arc::new(AtomicU64::new(1_740_045_610_000));
         let metrics = Telemetry::new(rt::Clock::with_wall(Arc::clone(&metrics_time)));
         let context = ApiContext {
             config: Arc::new(config),
             reloadable,
-            view: crate::view::View::new(servers.clone(), clock.clone(), rng.clone(), &tasks),
+            view: cluster::view::View::new(servers.clone(), clock.clone(), rng.clone(), &tasks),
             backend: servers.clone(),
             gossip,
             control: orders,

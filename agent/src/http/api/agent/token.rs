@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use cluster::acl::TokenKind;
 use model::api::input::{self, Object};
 use model::row::SecretV1;
 use model::text::duration::quote;
 
 use super::open;
-use crate::acl::TokenKind;
 use crate::http::Route;
 use crate::http::call::{Call, decode_failed};
 use crate::http::context::Permission;

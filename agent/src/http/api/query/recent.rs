@@ -10,13 +10,12 @@ use std::net::IpAddr;
 use std::sync::{Mutex, Weak};
 use std::time::Duration;
 
+use cluster::acl::Caller;
 use http::HeaderMap;
 use http::header::CACHE_CONTROL;
 use model::Name;
 use model::rpc::{Body, Op, Reply};
 use tokio::time::Instant;
-
-use crate::acl::Caller;
 
 /// Maximum number of results.
 const REPLIES_MAX: usize = 256;

@@ -6,10 +6,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 /// Maximum size of a record that is read: far above any definition that HTTP accepts.
-pub(crate) const RECORD_BYTES_MAX: usize = 16 << 20;
+pub const RECORD_BYTES_MAX: usize = 16 << 20;
 
 /// Encodes a record with its checksum.
-pub(crate) fn encode<T: Serialize>(record: &T) -> Vec<u8> {
+pub fn encode<T: Serialize>(record: &T) -> Vec<u8> {
     let body = wire::encode(Kind::AgentRecord, record);
     let mut bytes = crc32fast::hash(&body).to_le_bytes().to_vec();
     bytes.extend_from_slice(&body);
@@ -17,7 +17,7 @@ pub(crate) fn encode<T: Serialize>(record: &T) -> Vec<u8> {
 }
 
 /// Decodes a record. Returns an error text if it is damaged.
-pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     let (sum, body) = bytes.split_first_chunk::<4>().ok_or("shorter than its checksum")?;
     let (expected, found) = (u32::from_le_bytes(*sum), crc32fast::hash(body));
     if expected != found {

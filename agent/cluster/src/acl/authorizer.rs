@@ -4,15 +4,14 @@ use std::sync::{Arc, Mutex};
 
 use futures_util::FutureExt as _;
 use model::Name;
-use model::acl::{AclIdentity, AclRead, AclReply};
+use model::acl::{AclIdentity, AclRead, AclReply, DownPolicy};
 use model::backend::Backend;
 use model::rpc::{Body, Consistency, Op, Request, RpcError};
 use rt::{Clock, SharedRequest, SharedRequests, Tasks};
 
 use super::cache::{ENTRIES_MAX, SECRET_BYTES_MAX, TokenCache, TokenState};
-use super::{Caller, TokenStore};
-use crate::config::{AclSettings, Config, DownPolicy};
-use crate::http::ApiError;
+use super::{AclError, Caller, TokenStore};
+use crate::settings::{AclSettings, ClusterSettings};
 
 /// How long a request about a token may wait for a server, in milliseconds.
 const HOLD_MS: u64 = 3_000;
@@ -21,7 +20,7 @@ const HOLD_MS: u64 = 3_000;
 /// tokens. `acl.down_policy` then decides.
 const OUTAGE_AFTER_MS: u64 = 1_000;
 
-type Resolved = Result<Arc<Caller>, ApiError>;
+type Resolved = Result<Arc<Caller>, AclError>;
 
 /// Resolves the tokens of requests that the agent answers itself.
 ///
@@ -46,7 +45,7 @@ pub struct Authorizer {
 impl Authorizer {
     /// Creates an authorizer. Its background requests are cancelled when `tasks` is stopped.
     pub fn new(
-        config: &Config,
+        config: &ClusterSettings,
         tokens: Arc<TokenStore>,
         backend: Arc<dyn Backend>,
         clock: Clock,
@@ -67,13 +66,14 @@ impl Authorizer {
     }
 
     /// Returns the tokens of the agent itself.
-    pub(crate) fn tokens(&self) -> &Arc<TokenStore> {
+    #[inline]
+    pub fn tokens(&self) -> &Arc<TokenStore> {
         &self.tokens
     }
 
     /// Returns what a token may do. An unknown token is an error. If ACLs are disabled, this
     /// function neither waits nor allocates.
-    pub(crate) async fn resolve(self: &Arc<Self>, secret: &Name) -> Resolved {
+    pub async fn resolve(self: &Arc<Self>, secret: &Name) -> Resolved {
         match self.known(secret) {
             Some(resolved) => resolved,
             // Do not put a long secret into the list of running requests: it could stay there after
@@ -96,7 +96,7 @@ impl Authorizer {
     pub(crate) async fn expiry(self: &Arc<Self>, secret: &Name) -> Result<Option<u64>, RpcError> {
         match self.resolve(secret).await {
             Ok(_) => {}
-            Err(ApiError::Rpc(error)) if is_undecided(&error) => return Err(error),
+            Err(AclError::Rpc(error)) if is_undecided(&error) => return Err(error),
             Err(_) => return Ok(None),
         }
         let known = rt::lock(&self.cache).get(secret, self.clock.now());
@@ -119,7 +119,7 @@ impl Authorizer {
         }
         if matches!(&**secret, "allow" | "deny" | "manage") {
             // Old releases of Consul had built-in tokens with these names.
-            return Some(Err(ApiError::Internal("Cannot resolve root ACL".to_owned())));
+            return Some(Err(AclError::Internal("Cannot resolve root ACL".to_owned())));
         }
         if self.tokens.is_recovery(secret) {
             return Some(Ok(Arc::clone(&self.recovery)));
@@ -207,7 +207,7 @@ impl Authorizer {
     }
 
     /// Compiles the policies of a token. If they have not changed, reuses the earlier result.
-    fn compiled(&self, secret: &Name, mut identity: AclIdentity) -> Result<TokenState, ApiError> {
+    fn compiled(&self, secret: &Name, mut identity: AclIdentity) -> Result<TokenState, AclError> {
         let before = rt::lock(&self.cache).get(secret, self.clock.now());
         match before {
             Some((TokenState::Known { identity: old, caller }, _)) if old == identity => {

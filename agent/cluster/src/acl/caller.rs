@@ -6,7 +6,7 @@ use model::acl::{
 use model::id::AclId;
 use serde_json::json;
 
-use crate::http::ApiError;
+use super::AclError;
 
 /// The sender of a request, with the permissions of its token.
 #[derive(Debug)]
@@ -50,7 +50,7 @@ impl Caller {
     }
 
     /// Compiles what a server said about a token, for a single use.
-    pub(crate) fn new(identity: &AclIdentity) -> Result<Self, ApiError> {
+    pub fn new(identity: &AclIdentity) -> Result<Self, AclError> {
         Self::sharing(&mut identity.clone(), &SharedRules::default())
     }
 
@@ -59,9 +59,9 @@ impl Caller {
     pub(super) fn sharing(
         identity: &mut AclIdentity,
         rules: &SharedRules,
-    ) -> Result<Self, ApiError> {
+    ) -> Result<Self, AclError> {
         let authority =
-            rules.compile(identity).map_err(|error| ApiError::Internal(error.to_string()))?;
+            rules.compile(identity).map_err(|error| AclError::Internal(error.to_string()))?;
         let token = match identity.accessor {
             ANONYMOUS_ACCESSOR => TokenName::Anonymous,
             accessor => TokenName::Accessor(accessor),
@@ -70,11 +70,13 @@ impl Caller {
     }
 
     /// Returns the permissions of the caller.
+    #[inline]
     pub fn authority(&self) -> &Authority {
         &self.authority
     }
 
     /// Whether an access is allowed. `name` is empty for resources without names.
+    #[inline]
     pub fn allows(&self, resource: Resource, access: Access, name: &str) -> bool {
         self.authority.allows(resource, access, name.as_bytes())
     }
@@ -85,7 +87,7 @@ impl Caller {
         resource: Resource,
         access: Access,
         name: Option<&str>,
-    ) -> Result<(), ApiError> {
+    ) -> Result<(), AclError> {
         if self.allows(resource, access, name.unwrap_or_default()) {
             return Ok(());
         }
@@ -103,6 +105,6 @@ impl Caller {
                  '{resource_word}:{access_word}'{on}"
             ),
         };
-        Err(ApiError::Forbidden(format!("Permission denied: {text}")))
+        Err(AclError::Forbidden(format!("Permission denied: {text}")))
     }
 }

@@ -135,6 +135,7 @@ impl CacheEntry {
         }
     }
 
+    #[inline]
     pub(super) fn touch(&self, now_ms: u64) {
         // Write only values that change. Several worker threads may use the entry at the same time,
         // and each write slows down the others.
@@ -253,6 +254,7 @@ impl EntryHandle {
 
     /// Returns a number that grows whenever the rows change. `None` if the rows are no longer
     /// updated. In that case, the caller must ask the question again.
+    #[inline]
     pub fn version(&self) -> Option<u64> {
         let version = self.entry.version.load(Ordering::Acquire);
         (version != ENDED && !self.table.is_withheld()).then_some(version)
@@ -269,6 +271,7 @@ impl EntryHandle {
     }
 
     /// Records that the answer was used, which keeps it in the cache.
+    #[inline]
     pub fn touch(&self) {
         self.entry.touch(self.table.now_ms());
     }
@@ -299,7 +302,7 @@ impl EntryHandle {
     }
 
     /// Whether the last attempt to update the rows found no server that could answer.
-    pub(crate) fn is_broken(&self) -> bool {
+    pub fn is_broken(&self) -> bool {
         self.entry.is_broken()
     }
 

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::file::FileChanges;
 use super::{LastKnown, ReadKey};
-use crate::local::{RECORD_BYTES_MAX, encode_record};
+use crate::record::{self, RECORD_BYTES_MAX};
 
 /// Shortest pause before a write. All answers that arrive in this time are written together.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -165,7 +165,7 @@ impl LastKnown {
     /// Blocks the thread. Returns the number of bytes written, or `None` if this failed.
     fn write(&self, unsaved: &[UnsavedAnswer], with_infos: bool) -> Option<usize> {
         let encode = |answer: &UnsavedAnswer| {
-            let record = encode_record(&*answer.body);
+            let record = record::encode(&*answer.body);
             let size = u32::try_from(record.len()).unwrap_or(u32::MAX);
             let checksum = checksum(&answer.body, &record);
             (record, (size, checksum))

@@ -8,7 +8,7 @@ use model::rpc::Body;
 use redb::{Database, ReadableDatabase as _, ReadableTable as _, TableDefinition};
 
 use super::stored_answers::AnswerInfo;
-use crate::local::{decode_record, encode_record};
+use crate::record::{decode, encode};
 
 const META: TableDefinition<&str, &[u8]> = TableDefinition::new("meta");
 const ANSWERS: TableDefinition<&[u8], &[u8]> = TableDefinition::new("answers");
@@ -84,7 +84,7 @@ impl AnswerFile {
                 let infos = read.open_table(INFOS)?;
                 let decoded = infos.iter()?.map(|row| {
                     let (key, info) = row?;
-                    let info = decode_record(info.value()).map_err(redb::Error::Corrupted)?;
+                    let info = decode(info.value()).map_err(redb::Error::Corrupted)?;
                     Ok((Arc::<[u8]>::from(key.value()), info))
                 });
                 decoded.collect::<Result<_, redb::Error>>()?
@@ -136,7 +136,7 @@ impl AnswerFile {
         let read = || -> Result<Option<Body>, redb::Error> {
             let answers = database.begin_read()?.open_table(ANSWERS)?;
             let found = answers.get(key)?;
-            let found = found.map(|found| decode_record(found.value()));
+            let found = found.map(|found| decode(found.value()));
             found.transpose().map_err(redb::Error::Corrupted)
         };
         let found = rt::panic_as_error(read);
@@ -170,7 +170,7 @@ fn put(database: &Database, changes: &FileChanges) -> Result<(), redb::Error> {
             answers.insert(&**key, record.as_slice())?;
         }
         for (key, info) in &changes.infos {
-            infos.insert(&**key, encode_record(info).as_slice())?;
+            infos.insert(&**key, encode(info).as_slice())?;
         }
         for key in &changes.removed {
             answers.remove(&**key)?;
@@ -213,7 +213,7 @@ mod tests {
         let info = AnswerInfo { index: LogIndex(7), ..AnswerInfo::default() };
         FileChanges {
             removed: Vec::new(),
-            answers: vec![(key.into(), encode_record(body))],
+            answers: vec![(key.into(), encode(body))],
             infos: vec![(key.into(), info)],
         }
     }

@@ -187,7 +187,8 @@ impl TokenStore {
 
     /// Returns the default token, which applies to requests without a token. `None` if it is not
     /// set.
-    pub(crate) fn default_token(&self) -> Option<Name> {
+    #[inline]
+    pub fn default_token(&self) -> Option<Name> {
         if !self.has_default.load(Ordering::Acquire) {
             return None;
         }

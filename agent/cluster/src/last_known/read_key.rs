@@ -16,7 +16,7 @@ const TOKEN_PART: usize = 2 + 32;
 
 /// A read and its token. Equal reads have equal keys, also in later runs and releases.
 #[derive(Debug, Clone)]
-pub(crate) struct ReadKey {
+pub struct ReadKey {
     pub(super) bytes: Arc<[u8]>,
     /// Secret of the token. The key has only its hash, because keys are stored on disk.
     pub(super) token: Name,

@@ -3,16 +3,14 @@
 use std::path::Path;
 use std::sync::atomic::AtomicU64;
 
-use model::acl::{AclReply, AgentTokens};
+use model::acl::AclReply;
 use model::id::AclId;
 use model::rpc::{Answer, Request};
 use tokio::time::{sleep, timeout};
 
 use super::*;
-use crate::acl::TokenStore;
-use crate::acl::tests::identity;
-use crate::config::AclSettings;
-use crate::fake::{self, FakeMembership, FakeServers};
+use crate::fake::{self, FakeServers, identity, policy};
+use crate::settings::AclSettings;
 
 /// Time after which a request that gets no answer is given up in these tests.
 const LIMIT: Duration = Duration::from_secs(30);
@@ -80,24 +78,9 @@ struct Fixture {
     tasks: Tasks,
 }
 
-fn config(folder: &Path) -> Config {
+fn config(folder: &Path) -> ClusterSettings {
     let acl = AclSettings { enabled: true, ..AclSettings::default() };
-    Config { server: false, data_dir: Some(folder.to_owned()), acl, ..fake::config() }
-}
-
-/// Returns the policy of an agent with these settings.
-pub(crate) fn policy(backend: Arc<dyn Backend>, config: &Config, tasks: &Tasks) -> OutagePolicy {
-    let clock = Clock::system();
-    let tokens = Arc::new(TokenStore::open(AgentTokens::default(), None));
-    let authorizer = Authorizer::new(config, tokens, Arc::clone(&backend), clock.clone(), tasks);
-    OutagePolicy::start(config, backend, FakeMembership::alone(), authorizer, clock, tasks)
-}
-
-/// Waits until an agent that is stopping has closed its file in this folder.
-pub(crate) async fn until_closed(folder: &Path) {
-    while redb::Database::open(folder.join(FILE)).is_err() {
-        sleep(Duration::from_millis(2)).await;
-    }
+    ClusterSettings { server: false, data_dir: Some(folder.to_owned()), acl, ..fake::settings() }
 }
 
 fn start(servers: &Servers, folder: &Path) -> Fixture {
@@ -360,7 +343,7 @@ async fn answers_are_kept_while_the_servers_are_too_busy_to_check_the_token() {
 async fn settings_decide_whether_answers_are_stored() {
     let deny =
         AclSettings { enabled: true, down_policy: DownPolicy::Deny, ..AclSettings::default() };
-    type Case = (&'static str, fn(&mut Config), bool);
+    type Case = (&'static str, fn(&mut ClusterSettings), bool);
     let cases: [Case; 3] = [
         ("default", |_| {}, true),
         ("off", |config| config.last_known_good_max_age = Duration::ZERO, false),
@@ -378,7 +361,7 @@ async fn settings_decide_whether_answers_are_stored() {
         assert_eq!(stores, what == "default");
         tasks.stop_and_wait(Duration::from_secs(10)).await;
         assert_eq!(path.exists(), kept, "{what}");
-        let config = Config { acl: deny, ..config };
+        let config = ClusterSettings { acl: deny, ..config };
         let nothing = matches!(policy(backend(), &config, &tasks), OutagePolicy::Nothing);
         assert_eq!(nothing, what != "server");
     }

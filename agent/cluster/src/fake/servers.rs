@@ -17,7 +17,7 @@ use tokio::time::Instant;
 /// Like real servers, they hold a blocking read while the index of the answer equals that of the
 /// request, but no longer than the request allows.
 #[derive(Clone)]
-pub(crate) struct FakeServers(Arc<Shared>);
+pub struct FakeServers(Arc<Shared>);
 
 /// Returns a future that each request awaits before its answer is computed.
 type Delay = dyn Fn(&Request) -> BoxFuture<'static, ()> + Send + Sync;
@@ -45,12 +45,12 @@ struct LinkState {
 
 impl FakeServers {
     /// Creates servers that compute their answers with this function.
-    pub(crate) fn new(answer: impl Fn(&Request) -> Answer + Send + Sync + 'static) -> Self {
+    pub fn new(answer: impl Fn(&Request) -> Answer + Send + Sync + 'static) -> Self {
         Self::delayed(|_| std::future::ready(()), answer)
     }
 
     /// Like [`FakeServers::new`], but each request first waits for the future that `delay` returns.
-    pub(crate) fn delayed<F: Future<Output = ()> + Send + 'static>(
+    pub fn delayed<F: Future<Output = ()> + Send + 'static>(
         delay: impl Fn(&Request) -> F + Send + Sync + 'static,
         answer: impl Fn(&Request) -> Answer + Send + Sync + 'static,
     ) -> Self {
@@ -67,47 +67,49 @@ impl FakeServers {
     }
 
     /// Returns these servers as the backend of an agent.
-    pub(crate) fn backend(&self) -> Arc<dyn Backend> {
+    pub fn backend(&self) -> Arc<dyn Backend> {
         Arc::new(self.clone())
     }
 
     /// Makes blocking reads compute their answers again. Call it after each change of what the
     /// answers depend on.
-    pub(crate) fn notify(&self) {
+    pub fn notify(&self) {
         self.0.changes.send_replace(());
     }
 
     /// Changes the state of the connection to the servers.
-    pub(crate) fn set_link(&self, connected: bool, leader_known: bool) {
+    pub fn set_link(&self, connected: bool, leader_known: bool) {
         let since = Some(Instant::now());
         *rt::lock(&self.0.link) = LinkState { connected, leader_known, since };
     }
 
-    pub(crate) fn request_count(&self) -> usize {
+    /// Returns the number of requests so far.
+    pub fn request_count(&self) -> usize {
         rt::lock(&self.0.requests).len()
     }
 
     /// Returns all requests so far, with the oldest first.
-    pub(crate) fn requests(&self) -> Vec<Request> {
+    pub fn requests(&self) -> Vec<Request> {
         rt::lock(&self.0.requests).clone()
     }
 
-    pub(crate) fn last_request(&self) -> Request {
+    /// Returns the latest request. Panics if there is none.
+    pub fn last_request(&self) -> Request {
         rt::lock(&self.0.requests).last().cloned().expect("a request")
     }
 
     /// Returns the body of the latest request with a stream.
-    pub(crate) fn uploaded(&self) -> Vec<u8> {
+    pub fn uploaded(&self) -> Vec<u8> {
         rt::lock(&self.0.uploaded).clone()
     }
 
     /// Returns the number of blocking reads that wait for a change.
-    pub(crate) fn waiting(&self) -> watch::Receiver<usize> {
+    pub fn waiting(&self) -> watch::Receiver<usize> {
         self.0.waiting.subscribe()
     }
 
     /// Returns the number of blocking reads that were dropped before they were answered.
-    pub(crate) fn cancelled(&self) -> watch::Receiver<usize> {
+    pub fn cancelled(&self) -> watch::Receiver<usize> {
         self.0.cancelled.subscribe()
     }
 }

@@ -5,8 +5,8 @@ use model::id::AclId;
 use tokio::time::sleep;
 
 use super::*;
-use crate::acl::tests::identity;
-use crate::config::{AclSettings, Config};
+use crate::fake::identity;
+use crate::settings::{AclSettings, ClusterSettings};
 
 const TOKEN_TTL: Duration = Duration::from_secs(30);
 
@@ -51,7 +51,8 @@ impl AclFixture {
             Ok(Reply { meta, body })
         });
         let acl = AclSettings { enabled, token_ttl: TOKEN_TTL, ..AclSettings::default() };
-        let (config, tasks) = (Config { server, acl, ..crate::fake::config() }, Tasks::new());
+        let (config, tasks) =
+            (ClusterSettings { server, acl, ..crate::fake::settings() }, Tasks::new());
         let permissions = PermissionWatch::new(&config, servers.backend(), &tasks);
         let (policy, clock, rng) = (OutagePolicy::Memory, Clock::system(), Rng::from_seed(7));
         let view = View::with_policy(policy, permissions, servers.backend(), clock, rng, &tasks);

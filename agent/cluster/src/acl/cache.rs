@@ -9,8 +9,7 @@ use model::acl::{AclIdentity, SharedRules};
 use model::rpc::RpcError;
 use tokio::time::Instant;
 
-use super::Caller;
-use crate::http::ApiError;
+use super::{AclError, Caller};
 
 /// Maximum number of tokens in the cache, including unknown ones.
 pub(super) const ENTRIES_MAX: usize = 4_096;
@@ -37,7 +36,7 @@ pub(super) enum TokenState {
 
 impl TokenState {
     /// Returns the caller. A token that has expired since the servers were asked counts as unknown.
-    pub(super) fn caller(&self, now_ms: u64) -> Result<Arc<Caller>, ApiError> {
+    pub(super) fn caller(&self, now_ms: u64) -> Result<Arc<Caller>, AclError> {
         match self {
             TokenState::Known { identity, caller }
                 if identity.expires_ms == 0 || now_ms < identity.expires_ms =>

@@ -22,7 +22,7 @@ pub struct RpcLimits {
 }
 
 /// Passes requests on to the servers, as far as [`RpcLimits`] allow.
-pub(crate) struct LimitedBackend {
+pub struct LimitedBackend {
     servers: Arc<dyn Backend>,
     rate: RateLimit,
     timeout_ms: AtomicU64,
@@ -30,7 +30,8 @@ pub(crate) struct LimitedBackend {
 }
 
 impl LimitedBackend {
-    pub(crate) fn new(servers: Arc<dyn Backend>, limits: RpcLimits, clock: Clock) -> Arc<Self> {
+    /// Applies `limits` to the requests that are passed on to `servers`.
+    pub fn new(servers: Arc<dyn Backend>, limits: RpcLimits, clock: Clock) -> Arc<Self> {
         let (rate, timeout_ms) = (RateLimit::default(), AtomicU64::new(0));
         let limited = Self { servers, rate, timeout_ms, clock };
         limited.set(limits);
@@ -38,7 +39,7 @@ impl LimitedBackend {
     }
 
     /// Changes the limits. Requests that have already been sent keep their time limit.
-    pub(crate) fn set(&self, limits: RpcLimits) {
+    pub fn set(&self, limits: RpcLimits) {
         let timeout_ms = match limits.timeout {
             Duration::ZERO => u64::MAX,
             timeout => rt::millis(timeout),

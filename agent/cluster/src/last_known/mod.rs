@@ -23,7 +23,7 @@ mod read_key;
 mod row_names;
 mod stored_answers;
 #[cfg(test)]
-pub(crate) mod tests;
+mod tests;
 mod writer;
 
 use std::future::Future;
@@ -31,6 +31,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use model::acl::DownPolicy;
 use model::backend::Backend;
 use model::gossip::members::Membership;
 use model::rpc::{Answer, Body, Consistency, Meta, Op, Reply, RpcError};
@@ -42,14 +43,14 @@ use tokio::time::Instant;
 use self::contact::ServerContact;
 use self::file::AnswerFile;
 use self::premature::is_premature;
-pub(crate) use self::read_key::ReadKey;
+pub use self::read_key::ReadKey;
 pub(crate) use self::row_names::names_hash;
 use self::stored_answers::{AnswerInfo, StoredAnswers};
 use crate::acl::Authorizer;
-use crate::config::{Config, DownPolicy};
+use crate::settings::ClusterSettings;
 
 /// Name of the file in the data directory.
-const FILE: &str = "last-known.redb";
+pub(crate) const FILE: &str = "last-known.redb";
 
 /// While a request waits for the servers, the agent checks its connection to them repeatedly. This
 /// is the minimum pause between two checks.
@@ -78,7 +79,8 @@ pub enum OutagePolicy {
 
 /// An answer with its origin.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum AnswerFrom<T> {
+pub enum AnswerFrom<T> {
+    /// The servers.
     Servers(T),
     /// The agent itself. No server can be reached.
     LastKnown(Reply),
@@ -86,16 +88,16 @@ pub(crate) enum AnswerFrom<T> {
 
 /// What a read expects of a last known answer.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct ReadBounds {
+pub struct ReadBounds {
     /// For a blocking read: an answer with an index above this one is returned at once.
-    pub(crate) after: LogIndex,
+    pub after: LogIndex,
     /// For a blocking read: how long it waits for such an answer.
-    pub(crate) wait: Duration,
+    pub wait: Duration,
     /// Maximum age of the answer; `None` if there is no limit.
-    pub(crate) age_max: Option<Duration>,
+    pub age_max: Option<Duration>,
     /// How long the read waits for a server that is connected but does not respond. After that, a
     /// recent answer is returned. `None` if the read waits as long as necessary.
-    pub(crate) patience: Option<Duration>,
+    pub patience: Option<Duration>,
 }
 
 /// The last known answers of the servers.
@@ -126,8 +128,8 @@ impl OutagePolicy {
     /// are needed.
     ///
     /// An agent in a server process stores no answers, because the server has all data itself.
-    pub(crate) fn start(
-        config: &Config,
+    pub fn start(
+        config: &ClusterSettings,
         backend: Arc<dyn Backend>,
         gossip: Arc<dyn Membership>,
         authorizer: Arc<Authorizer>,
@@ -172,13 +174,13 @@ impl OutagePolicy {
 impl LastKnown {
     /// Returns the key of a read. `None` if its answers are not stored. `dc` is empty for our
     /// datacenter.
-    pub(crate) fn key(&self, op: &Op, dc: &str, token: &Name) -> Option<ReadKey> {
+    pub fn key(&self, op: &Op, dc: &str, token: &Name) -> Option<ReadKey> {
         ReadKey::new(op, dc, token, self.acl)
     }
 
     /// Stores the answer that the servers gave to a read, and returns it. If the last known answer
     /// is better, returns an error instead, so that the caller uses the last known answer.
-    pub(crate) fn checked(&self, read: &ReadKey, answer: Answer) -> Answer {
+    pub fn checked(&self, read: &ReadKey, answer: Answer) -> Answer {
         match &answer {
             Ok(reply) if self.is_worse(read, reply) => return Err(RpcError::NotReady),
             Ok(reply) => self.store(read, reply),
@@ -257,7 +259,7 @@ impl LastKnown {
     /// known answer instead. If there is none, continues to wait for the servers.
     ///
     /// `is_outage` says whether an error of `asking` may be replaced by the last known answer.
-    pub(crate) async fn or_last_known<T, E>(
+    pub async fn or_last_known<T, E>(
         &self,
         read: &ReadKey,
         bounds: ReadBounds,
@@ -332,7 +334,7 @@ impl LastKnown {
 
     /// Whether the agent has lost all servers, and has not yet found a server again that knows a
     /// leader. `waited` is the time for which the caller has waited for them.
-    pub(crate) fn servers_lost(&self, waited: Duration) -> bool {
+    pub fn servers_lost(&self, waited: Duration) -> bool {
         self.look(waited) == ServerContact::Lost
     }
 

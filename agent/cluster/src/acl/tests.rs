@@ -5,38 +5,22 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use model::acl::{
-    ANONYMOUS_ACCESSOR, Access, AclIdentity, AclRead, AclReply, AgentTokens, Resource,
+    ANONYMOUS_ACCESSOR, Access, AclIdentity, AclRead, AclReply, AgentTokens, DownPolicy, Resource,
 };
 use model::id::{AclId, LogIndex, Name};
-use model::row::{AclPolicyV1, SecretV1};
+use model::row::SecretV1;
 use model::rpc::{Answer, Body, Consistency, Meta, Op, Reply, Request, RpcError};
 use rt::{Clock, Tasks};
 
 use super::cache::{ENTRIES_MAX, TokenCache, TokenState};
-use super::{Authorizer, TokenKind, TokenStore};
-use crate::config::{AclSettings, Config, DownPolicy};
-use crate::fake::{self, FakeServers};
-use crate::http::ApiError;
+use super::{AclError, Authorizer, TokenKind, TokenStore};
+use crate::fake::{self, FakeServers, identity};
+use crate::settings::{AclSettings, ClusterSettings};
 
 const READER: AclId = AclId([7; 16]);
 
-/// Returns what a server says about a token with these rules.
-pub(crate) fn identity(accessor: AclId, rules: &str) -> AclIdentity {
-    let policy = AclPolicyV1 {
-        id: accessor,
-        name: "p".into(),
-        description: "".into(),
-        rules: rules.into(),
-        datacenters: Vec::new(),
-        create_index: LogIndex(1),
-        modify_index: LogIndex(1),
-    };
-    let policies = vec![Arc::new(policy)];
-    AclIdentity { accessor, policies, default_allow: false, expires_ms: 0, local: false }
-}
-
 /// Answers a request about a token. Only the tokens `reader` and `writer` exist.
-pub(crate) fn answer(request: &Request) -> Answer {
+fn answer(request: &Request) -> Answer {
     assert_eq!(request.op, Op::AclRead(AclRead::Identity));
     let identity = match &*request.token {
         "" | "anonymous" => identity(ANONYMOUS_ACCESSOR, ""),
@@ -87,7 +71,7 @@ fn fixture_of(
     answer: impl Fn(&Request, bool) -> Answer + Send + Sync + 'static,
 ) -> Fixture {
     let acl = AclSettings { enabled: true, down_policy, default_allow, ..AclSettings::default() };
-    let config = Config { server, acl, ..fake::config() };
+    let config = ClusterSettings { server, acl, ..fake::settings() };
     let up = Arc::new(AtomicBool::new(true));
     let responding = Arc::clone(&up);
     let servers = FakeServers::delayed(
@@ -109,7 +93,7 @@ impl Fixture {
         resource: Resource,
         access: Access,
         name: Option<&str>,
-    ) -> Result<(), ApiError> {
+    ) -> Result<(), AclError> {
         self.authorizer.resolve(&secret.into()).await?.require(resource, access, name)
     }
 
@@ -117,7 +101,9 @@ impl Fixture {
     async fn write(&self, secret: &str) -> String {
         match self.require(secret, Resource::Agent, Access::Write, Some("n1")).await {
             Ok(()) => "ok".to_owned(),
-            Err(error) => format!("{} {error}", error.status().as_u16()),
+            Err(AclError::Forbidden(text)) => format!("forbidden: {text}"),
+            Err(AclError::Internal(text)) => format!("internal: {text}"),
+            Err(AclError::Rpc(error)) => error.to_string(),
         }
     }
 }
@@ -131,16 +117,17 @@ async fn permissions_and_errors_are_those_of_consul() {
             ("recovery", "ok"),
             (
                 "reader",
-                "403 Permission denied: token with AccessorID \
+                "forbidden: Permission denied: token with AccessorID \
                  '07070707-0707-0707-0707-070707070707' lacks permission 'agent:write' on \"n1\"",
             ),
             (
                 "",
-                "403 Permission denied: anonymous token lacks permission 'agent:write' on \"n1\". \
-                 The anonymous token is used implicitly when a request does not specify a token.",
+                "forbidden: Permission denied: anonymous token lacks permission 'agent:write' on \
+                 \"n1\". The anonymous token is used implicitly when a request does not specify a \
+                 token.",
             ),
-            ("other", "403 ACL not found"),
-            ("manage", "500 Cannot resolve root ACL"),
+            ("other", "ACL not found"),
+            ("manage", "internal: Cannot resolve root ACL"),
         ] {
             assert_eq!(fixture.write(secret).await, result, "{secret}");
         }
@@ -182,9 +169,9 @@ async fn client_agents_ask_once_for_all_callers_until_the_answer_is_too_old() {
 
 #[tokio::test(start_paused = true)]
 async fn down_policy_decides_while_no_server_responds() {
-    let denied = "403 Permission denied: no server responds to check the token, and \
+    let denied = "forbidden: Permission denied: no server responds to check the token, and \
                   acl.down_policy does not allow 'agent:write' on \"n1\"";
-    let not_found = "403 ACL not found";
+    let not_found = "ACL not found";
     for (policy, default_allow, known, unknown, never_seen) in [
         (DownPolicy::Allow, false, "ok", "ok", "ok"),
         (DownPolicy::Deny, true, denied, denied, denied),
@@ -208,7 +195,7 @@ async fn down_policy_decides_while_no_server_responds() {
 #[tokio::test(start_paused = true)]
 async fn known_tokens_remain_valid_while_there_are_too_many_requests() {
     for failure in [RpcError::Busy, RpcError::agent_limited()] {
-        let refused = format!("429 {failure}");
+        let refused = failure.to_string();
         for (policy, known) in [
             (DownPolicy::ExtendCache, "ok"),
             (DownPolicy::AsyncCache, "ok"),
@@ -228,10 +215,10 @@ async fn known_tokens_remain_valid_while_there_are_too_many_requests() {
 async fn token_is_not_unknown_because_the_leader_is_busy() {
     // Columns: error of the leader, and the result for a token that only the leader has.
     for (error, refused) in [
-        (RpcError::Busy, format!("429 {}", RpcError::Busy)),
-        (RpcError::agent_limited(), format!("429 {}", RpcError::agent_limited())),
-        (RpcError::NotReady, format!("500 {}", RpcError::NotReady)),
-        (RpcError::NoLeader, "403 ACL not found".to_owned()),
+        (RpcError::Busy, RpcError::Busy.to_string()),
+        (RpcError::agent_limited(), RpcError::agent_limited().to_string()),
+        (RpcError::NotReady, RpcError::NotReady.to_string()),
+        (RpcError::NoLeader, "ACL not found".to_owned()),
     ] {
         let client = fixture_of(false, DownPolicy::ExtendCache, true, move |request, up| {
             match request.consistency {
@@ -243,7 +230,7 @@ async fn token_is_not_unknown_because_the_leader_is_busy() {
         client.up.store(false, Ordering::SeqCst);
         assert_eq!(client.write("writer").await, refused);
         client.up.store(true, Ordering::SeqCst);
-        let is_remembered = refused.starts_with("403");
+        let is_remembered = refused == "ACL not found";
         let expected = if is_remembered { refused.as_str() } else { "ok" };
         assert_eq!(client.write("writer").await, expected);
         // The token could have been deleted by now. So it must not stay valid if the leader cannot
@@ -281,7 +268,7 @@ async fn async_cache_forgets_a_deleted_token_although_the_leader_is_busy() {
     assert_eq!(client.write("writer").await, "ok", "the old result");
     // Wait until the request in the background has ended.
     tokio::time::sleep(Duration::from_secs(1)).await;
-    assert_eq!(client.write("writer").await, format!("429 {}", RpcError::Busy));
+    assert_eq!(client.write("writer").await, RpcError::Busy.to_string());
 }
 
 #[tokio::test(start_paused = true)]

@@ -43,7 +43,7 @@ use table::EntryTable;
 use crate::last_known::{AnswerFrom, LastKnown, OutagePolicy};
 
 pub use entry::EntryHandle;
-pub(crate) use follow::is_outage;
+pub use follow::is_outage;
 pub use permissions::PermissionWatch;
 
 /// Maximum number of questions in the cache. For each of them, a blocking read waits at a server.
@@ -96,6 +96,7 @@ impl Question {
     /// because the whole list would be sent again after every change in the catalog. Results of
     /// prepared queries are not cached either: they have no index, so a blocking read cannot wait
     /// for changes.
+    #[inline]
     pub fn is_held(&self) -> bool {
         self.consistency == Consistency::Stale
             && !self.op.is_write()
@@ -164,7 +165,8 @@ impl View {
     }
 
     /// Returns the last known answers, if the agent stores them.
-    pub(crate) fn last_known(&self) -> Option<&Arc<LastKnown>> {
+    #[inline]
+    pub fn last_known(&self) -> Option<&Arc<LastKnown>> {
         self.table.last_known()
     }
 
@@ -251,13 +253,15 @@ impl View {
 
     /// Whether the agent has not reached any server for at least a second. During such an outage,
     /// known answers are still returned, and other questions fail at once.
+    #[inline]
     pub fn outage(&self) -> bool {
         self.table.outage()
     }
 
     /// Returns for how long the servers that we can reach have had no leader; zero if they have
     /// one.
-    pub(crate) fn leaderless(&self) -> Duration {
+    #[inline]
+    pub fn leaderless(&self) -> Duration {
         Duration::from_millis(self.table.leaderless_ms())
     }
 

@@ -17,8 +17,8 @@ use rt::Tasks;
 use tokio::sync::watch;
 
 use super::{ASK_HOLD, Question, is_outage};
-use crate::config::Config;
 use crate::last_known::names_hash;
+use crate::settings::ClusterSettings;
 
 /// Time between two checks of a token on a server, where a check needs no network.
 const SERVER_INTERVAL: Duration = Duration::from_secs(1);
@@ -41,8 +41,8 @@ pub struct PermissionWatch {
 
 impl PermissionWatch {
     /// Creates the watch; `None` if access control is disabled. Its tasks end with `tasks`.
-    pub(crate) fn new(
-        config: &Config,
+    pub fn new(
+        config: &ClusterSettings,
         backend: Arc<dyn Backend>,
         tasks: &Tasks,
     ) -> Option<Arc<Self>> {

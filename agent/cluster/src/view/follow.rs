@@ -179,6 +179,6 @@ fn longer(pause: Duration) -> Duration {
 
 /// Returns true if the servers could not answer, and false if they refused the request. A rate
 /// limit does not count as a refusal, because it says nothing about the data.
-pub(crate) fn is_outage(error: &RpcError) -> bool {
+pub fn is_outage(error: &RpcError) -> bool {
     error.may_retry() || error.is_limited() || matches!(error, RpcError::NoServers)
 }

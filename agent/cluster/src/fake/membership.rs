@@ -11,17 +11,18 @@ use tokio::sync::watch;
 
 /// A fake membership that tests set themselves.
 #[derive(Debug)]
-pub(crate) struct FakeMembership(pub(crate) watch::Sender<Arc<Members>>);
+pub struct FakeMembership(pub watch::Sender<Arc<Members>>);
 
 impl FakeMembership {
-    pub(crate) fn alone() -> Arc<Self> {
+    /// Returns a membership whose only member is the server `n1`.
+    pub fn alone() -> Arc<Self> {
         let member = member("n1", 1, MemberState::Alive);
         Arc::new(Self(watch::Sender::new(Arc::new(Members { sequence: 1, list: vec![member] }))))
     }
 }
 
 /// Returns a server with this name.
-pub(crate) fn member(name: &str, id: u8, state: MemberState) -> Arc<Member> {
+pub fn member(name: &str, id: u8, state: MemberState) -> Arc<Member> {
     let tags = [("role", "consul"), ("dc", "dc1"), ("port", "8300")];
     Arc::new(Member {
         id: NodeId([id; 16]),

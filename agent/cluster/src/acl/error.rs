@@ -1,0 +1,18 @@
+//! Errors of access control on the agent.
+
+use model::rpc::RpcError;
+
+/// Why a token was refused, or could not be checked. The texts are Consul's: clients match on them.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum AclError {
+    /// The token lacks the permission.
+    #[error("{0}")]
+    Forbidden(String),
+    /// The token does not exist ([`RpcError::AclNotFound`]), or no server could say whether it
+    /// does.
+    #[error("{0}")]
+    Rpc(#[from] RpcError),
+    /// The token has a reserved name, or its policies cannot be compiled.
+    #[error("{0}")]
+    Internal(String),
+}

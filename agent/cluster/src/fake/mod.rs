@@ -1,0 +1,9 @@
+//! Fakes for the tests of this crate, and of the crates that use it.
+
+mod membership;
+mod servers;
+mod setup;
+
+pub use membership::{FakeMembership, member};
+pub use servers::FakeServers;
+pub use setup::{identity, policy, settings, until_closed};

@@ -1,0 +1,58 @@
+//! Settings, tokens and outage policies for tests.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::acl::{AclIdentity, AgentTokens};
+use model::backend::Backend;
+use model::id::{AclId, LogIndex};
+use model::row::AclPolicyV1;
+use rt::{Clock, Tasks};
+use tokio::time::sleep;
+
+use super::FakeMembership;
+use crate::acl::{Authorizer, TokenStore};
+use crate::last_known::{FILE, OutagePolicy};
+use crate::settings::{AclSettings, ClusterSettings};
+
+/// Returns the settings of the server `n1`.
+pub fn settings() -> ClusterSettings {
+    ClusterSettings {
+        node_name: "n1".into(),
+        server: true,
+        data_dir: None,
+        last_known_good_max_age: Duration::from_secs(72 * 3600),
+        acl: AclSettings::default(),
+    }
+}
+
+/// Returns what a server says about a token with these rules.
+pub fn identity(accessor: AclId, rules: &str) -> AclIdentity {
+    let policy = AclPolicyV1 {
+        id: accessor,
+        name: "p".into(),
+        description: "".into(),
+        rules: rules.into(),
+        datacenters: Vec::new(),
+        create_index: LogIndex(1),
+        modify_index: LogIndex(1),
+    };
+    let policies = vec![Arc::new(policy)];
+    AclIdentity { accessor, policies, default_allow: false, expires_ms: 0, local: false }
+}
+
+/// Returns the policy of an agent with these settings.
+pub fn policy(backend: Arc<dyn Backend>, config: &ClusterSettings, tasks: &Tasks) -> OutagePolicy {
+    let clock = Clock::system();
+    let tokens = Arc::new(TokenStore::open(AgentTokens::default(), None));
+    let authorizer = Authorizer::new(config, tokens, Arc::clone(&backend), clock.clone(), tasks);
+    OutagePolicy::start(config, backend, FakeMembership::alone(), authorizer, clock, tasks)
+}
+
+/// Waits until an agent that is stopping has closed its file in this folder.
+pub async fn until_closed(folder: &Path) {
+    while redb::Database::open(folder.join(FILE)).is_err() {
+        sleep(Duration::from_millis(2)).await;
+    }
+}

@@ -1,0 +1,27 @@
+//! An agent's access to the servers, whichever protocol its clients use: permissions, cached reads,
+//! answers during an outage, and limits.
+//!
+//! This crate reaches the servers only through [`model::backend::Backend`], and knows no wire
+//! format of clients.
+//!
+//! | module | contents |
+//! |---|---|
+//! | [`view`] | a cache of reads that follows changes; equal reads share one entry |
+//! | [`last_known`] | the last answers of the servers, for the time in which none can be reached |
+//! | [`acl`] | what the token of a request may do, and the tokens of the agent itself |
+//! | `rpc_limits` | limits the requests that clients cause at the servers |
+//! | [`record`] | encodes the records in the agent's files |
+//! | `settings` | the settings that these modules need |
+//! | `fake` | fake servers and members for tests; other crates need the feature `fake` |
+
+pub mod acl;
+#[cfg(any(test, feature = "fake"))]
+pub mod fake;
+pub mod last_known;
+pub mod record;
+mod rpc_limits;
+mod settings;
+pub mod view;
+
+pub use rpc_limits::{LimitedBackend, RpcLimits};
+pub use settings::{AclSettings, ClusterSettings};

@@ -1,0 +1,51 @@
+//! The settings of an agent that concern its access to the servers.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use model::acl::DownPolicy;
+
+/// Settings for permissions and for answers during an outage. They cannot change while the process
+/// runs.
+#[derive(Debug, Clone)]
+pub struct ClusterSettings {
+    /// Name of the node.
+    pub node_name: String,
+    /// Whether this process also runs a server.
+    pub server: bool,
+    /// Data directory; `None` if the agent stores nothing on disk.
+    pub data_dir: Option<PathBuf>,
+    /// Maximum age of the stored answers that a client agent returns while no server can be
+    /// reached. 0 if the agent stores none.
+    pub last_known_good_max_age: Duration,
+    /// Settings of access control.
+    pub acl: AclSettings,
+}
+
+/// Settings of access control that concern all agents.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct AclSettings {
+    /// Whether requests need permissions.
+    pub enabled: bool,
+    /// Whether everything without a rule is allowed (`default_policy`). Client agents apply this
+    /// themselves only while no server responds. All agents report it to clients.
+    pub default_allow: bool,
+    /// How a client agent decides about tokens while no server responds.
+    pub down_policy: DownPolicy,
+    /// How long a client agent uses what it knows about a token before it asks the servers again.
+    pub token_ttl: Duration,
+    /// Whether tokens that were set over HTTP are stored on disk.
+    pub persist_tokens: bool,
+}
+
+impl Default for AclSettings {
+    fn default() -> Self {
+        Self {
+            enabled: false,
+            default_allow: true,
+            down_policy: DownPolicy::ExtendCache,
+            token_ttl: Duration::from_secs(30),
+            persist_tokens: false,
+        }
+    }
+}
