@@ -10,6 +10,8 @@ pub use cluster::AclSettings;
 use cluster::{ClusterSettings, RpcLimits};
 pub use gossip::Join;
 use gossip::{Security, Timing};
+pub use listener::HttpListen;
+use listener::HttpsTls;
 use model::NodeId;
 use model::acl::AgentTokens;
 pub use model::acl::DownPolicy;
@@ -18,7 +20,7 @@ use model::text::network::Network;
 use tls::Credentials;
 
 use crate::checks::Trust;
-use crate::http::{HttpAccess, HttpsTls, UiSettings};
+use crate::http::{HttpAccess, UiSettings};
 use crate::local::definition::{CheckDefinition, ServiceDefinition, SidecarPorts};
 
 /// Settings that cannot change while the process runs.
@@ -265,15 +267,6 @@ pub struct CheckTls {
 /// configuration is invalid, returns an error text for the operator, and the old settings remain in
 /// effect.
 pub type ReloadFn = Box<dyn Fn() -> Result<Reloadable, String> + Send + Sync>;
-
-/// The address of an HTTP listener.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum HttpListen {
-    /// A TCP address.
-    Tcp(SocketAddr),
-    /// Path of a Unix socket.
-    Unix(PathBuf),
-}
 
 /// Settings of DNS responses.
 #[derive(Debug, Clone)]

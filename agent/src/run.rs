@@ -11,6 +11,7 @@ use cluster::last_known::{LastKnown, OutagePolicy};
 use cluster::view::{PermissionWatch, View};
 use gossip::join::{self, JoinExhausted};
 use gossip::{Gossip, announce, upload};
+use listener::Listener;
 use model::backend::Backend;
 use model::catalog::protection::Threshold;
 use model::gossip::members::Membership;
@@ -56,7 +57,7 @@ pub enum StartError {
     Local(#[from] LocalError),
     /// An HTTP listener could not be bound.
     #[error(transparent)]
-    Http(#[from] http::BindError),
+    Http(#[from] listener::BindError),
     /// A DNS listener could not be bound.
     #[error(transparent)]
     Dns(#[from] dns::BindError),
@@ -99,10 +100,10 @@ pub async fn start(
     // is already in use prevents the start.
     let mut http_listeners = Vec::new();
     for listen in &config.http {
-        http_listeners.push(http::Listener::bind(listen, config.http_access.socket).await?);
+        http_listeners.push(Listener::bind(listen, config.http_access.socket).await?);
     }
     for listen in &config.tls.https {
-        http_listeners.push(http::Listener::bind_https(listen, config.http_access.socket).await?);
+        http_listeners.push(Listener::bind_https(listen, config.http_access.socket).await?);
     }
     let mut dns_listeners = dns::Listeners::bind(&config.dns)?;
     dns_listeners.bind_encrypted(dns::Carrier::Tls, &config.dns_tls)?;

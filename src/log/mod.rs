@@ -34,8 +34,10 @@ pub(crate) use self::syslog::Facility;
 use crate::escape;
 
 /// Our own crates, whose events are logged in more detail than those of libraries.
-const CRATES: [&str; 10] =
-    ["muster", "agent", "cluster", "gossip", "server", "state", "net", "model", "rt", "tls"];
+const CRATES: [&str; 11] = [
+    "muster", "agent", "cluster", "listener", "gossip", "server", "state", "net", "model", "rt",
+    "tls",
+];
 
 /// The log of the running process. Dropping it writes the lines that are still in the queues.
 pub(crate) struct LogHandle {
@@ -120,6 +122,7 @@ fn module_of(target: &str) -> String {
     let parts: Vec<_> = target.split("::").take(2).collect();
     match parts[..] {
         ["cluster", module] => format!("agent.{module}"),
+        ["listener", ..] => "agent.http".to_owned(),
         _ => parts.join("."),
     }
 }

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use agent::Trust;
 use agent::config::{Config, HttpListen};
-use agent::http::HttpsTls;
 use bytes::Bytes;
+use listener::HttpsTls;
 use model::Name;
 use model::acl::AgentTokens;
 use reqwest::{Client, Method, Url};

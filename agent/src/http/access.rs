@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use listener::SocketFile;
 use model::text::network::Network;
 
 /// Limits the use of the HTTP API: blocked paths, clients that may write, and number of
@@ -17,17 +18,6 @@ pub struct HttpAccess {
     pub socket: SocketFile,
     /// Maximum number of connections, of all clients together.
     pub connections_max: usize,
-}
-
-/// Owner and permissions of socket files. A value of `None` is left to the operating system.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct SocketFile {
-    /// Id of the owner.
-    pub user: Option<u32>,
-    /// Id of the group.
-    pub group: Option<u32>,
-    /// Permission bits.
-    pub mode: Option<u32>,
 }
 
 impl Default for HttpAccess {

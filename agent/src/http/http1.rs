@@ -32,14 +32,15 @@ use hyper::body::{Body as _, Incoming};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use listener::Guarded;
 use rt::Clock;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio_util::sync::CancellationToken;
 
 use super::finish::{self, EndlessBody};
 use super::framing::RequestPart;
-use super::guard::Guarded;
 use super::hyper_stream::{HyperStream, LentStream};
+use super::path;
 use super::server::STOP_GRACE;
 use super::small_messages::{self, COPIED_MAX};
 
@@ -111,7 +112,7 @@ where
             return Ok(());
         }
         let small = small_messages::parse(stream.received()).or_else(|| {
-            stream.escape_first_line();
+            stream.rewrite_received(path::escape_first_line);
             small_messages::parse(stream.received())
         });
         let answering = small.map(|(request, length)| {

@@ -9,10 +9,11 @@ use std::pin::Pin;
 use std::sync::Mutex;
 use std::task::{Context, Poll, ready};
 
+use listener::Guarded;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::framing::RequestPart;
-use super::guard::Guarded;
+use super::path;
 
 /// Maximum number of bytes of a body that are read at once. The buffer must be zeroed first.
 const READ_MAX: usize = 128 << 10;
@@ -53,7 +54,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for HyperStream<'_, S> {
         let mut length = 0;
         while length == 0 && buf.remaining() > 0 {
             if *part == RequestPart::FirstLine {
-                stream.escape_first_line();
+                stream.rewrite_received(path::escape_first_line);
             }
             let received = stream.received();
             length = part.advance(received.get(..buf.remaining()).unwrap_or(received));

@@ -1,10 +1,10 @@
 //! The HTTP server: Consul's API under `/v1`.
 //!
-//! `listener` binds the ports, `server` accepts connections, `https` adds TLS to them, and `guard`
-//! closes slow or idle ones. `http1` reads the requests: most of them with `small_messages`, and all
-//! others with hyper, through `hyper_stream` and `framing`. hyper also serves HTTP/2. `dispatcher`
-//! handles each request: it finds the route, checks the method and the permission, reads the body,
-//! runs the handler and completes the response.
+//! The crate `listener` accepts connections, and `server` serves them. `http1` reads the requests:
+//! most of them with `small_messages`, and all others with hyper, through `hyper_stream` and
+//! `framing`. hyper also serves HTTP/2. `dispatcher` handles each request: it finds the route,
+//! checks the method and the permission, reads the body, runs the handler and completes the
+//! response.
 //!
 //! A handler turns a [`Call`] into an operation for the servers, and their reply into an
 //! [`ApiResponse`]. Only [`ApiError`] chooses the status codes of errors.
@@ -29,11 +29,8 @@ mod finish;
 mod framing;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
-mod guard;
 mod http1;
-mod https;
 mod hyper_stream;
-mod listener;
 mod options;
 mod params;
 mod parts;
@@ -49,19 +46,19 @@ mod watch_groups;
 
 use std::sync::Arc;
 
+use listener::{Acceptor, Listener};
 use rt::{ConnectionLimit, Tasks};
 
 use self::dispatcher::Dispatcher;
+use self::server::ApiServer;
 
-pub use access::{HttpAccess, SocketFile};
+pub use access::HttpAccess;
 pub(crate) use api::node_routes;
 pub use api::{agent, event};
 pub use call::Call;
 pub use context::{ApiContext, Control, LogSource, Permission};
 pub use dispatcher::ContextRef;
 pub use error::ApiError;
-pub use https::HttpsTls;
-pub use listener::{BindError, Listener};
 pub use options::Options;
 pub use params::Params;
 pub use response::ApiResponse;
@@ -81,20 +78,25 @@ pub fn start(
     routes.extend(ui::routes(&context.config));
     routes.extend(more);
     let config = Arc::clone(&context.config);
-    let tls = https::Acceptor::new(context.reloadable.clone(), config.tls.handshake_timeout);
+    let reloadable = context.reloadable.clone();
+    let tls =
+        Acceptor::new(move || reloadable.borrow().https.clone(), config.tls.handshake_timeout);
     let connections = ConnectionLimit::new(
         config.http_access.connections_max,
         config.reloadable.http_max_conns_per_client,
     );
     let dispatcher = Arc::new(Dispatcher::new(context, routes, tasks.token()));
+    let server = ApiServer {
+        dispatcher,
+        head_bytes_max: config.http_max_header_bytes,
+        tasks: tasks.clone(),
+    };
     for listener in listeners {
-        let tls = listener.https.then(|| tls.clone());
-        let accept = server::accept(
+        let accept = listener::accept(
             listener,
-            tls,
-            Arc::clone(&dispatcher),
+            tls.clone(),
+            server.clone(),
             connections.clone(),
-            config.http_max_header_bytes,
             tasks.clone(),
         );
         tasks.spawn("http.accept", accept);

@@ -1,4 +1,4 @@
-//! Serves HTTP connections: enforces their limits, detects HTTP/2, and shuts them down gracefully.
+//! Serves HTTP connections: adds their timeouts, detects HTTP/2, and shuts them down gracefully.
 //!
 //! An agent may have tens of thousands of waiting blocking reads. So each of them may take only a
 //! few KiB of memory, including its connection. For this reason, a waiting read keeps no headers
@@ -6,6 +6,7 @@
 
 use std::convert::Infallible;
 use std::io;
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,29 +20,16 @@ use hyper::body::Incoming;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use rt::{ConnectionLimit, ConnectionPermit, Tasks, TooManyConnections};
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+use listener::{Activity, ConnectionServer, Guarded, HEAD};
+use rt::{ConnectionPermit, Tasks};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite};
 use tokio_util::sync::CancellationToken;
 
 use super::dispatcher::{ConnectionHandler, Dispatcher};
-use super::guard::{Activity, Guarded, HEAD};
-use super::https::Acceptor;
-use super::listener::{Accepted, Listener};
 use super::{finish, http1};
-
-/// Pause after a failed accept. The usual cause is a lack of file descriptors.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// When the agent stops, requests that are still running get this much time to finish.
 pub(super) const STOP_GRACE: Duration = Duration::from_secs(5);
-
-/// Maximum number of connections that are refused with a response at the same time. The response
-/// gives the reason. Each of these connections takes a file descriptor for up to a second. All
-/// other refused connections are closed without a response.
-const REFUSALS_MAX: usize = 256;
-
-/// Maximum time to send a response without handling the request, and also to close a connection.
-const RESPOND_MAX: Duration = Duration::from_secs(1);
 
 /// Maximum number of concurrent streams of an HTTP/2 connection.
 const STREAMS_MAX: u32 = 1_024;
@@ -75,152 +63,27 @@ impl Drop for ConnectionGauge {
     }
 }
 
-/// Accepts connections until the tasks are stopped. All listeners share the limit `connections`.
-/// `tls` is `None` for plain HTTP.
-pub(crate) async fn accept(
-    listener: Listener,
-    tls: Option<Acceptor>,
-    dispatcher: Arc<Dispatcher>,
-    connections: ConnectionLimit,
-    head_bytes_max: usize,
-    tasks: Tasks,
-) {
-    let stop = tasks.token();
-    let refusals = ConnectionLimit::new(REFUSALS_MAX, REFUSALS_MAX);
-    loop {
-        let accepted = tokio::select! {
-            biased;
-            () = stop.cancelled() => return,
-            accepted = listener.accept() => accepted,
-        };
-        let accepted = match accepted {
-            Ok(accepted) => accepted,
-            Err(error) => {
-                tracing::warn!(%error, "cannot accept an HTTP connection; retrying");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
-                continue;
-            }
-        };
-        let client = accepted.client();
-        let Some(ip) = client else {
-            // If the limit is reached, close the connection without a response. An explanation is
-            // not necessary, because only users with access to the socket file can connect.
-            if let Ok(permit) = connections.admit_local() {
-                begin(accepted, tls.as_ref(), &dispatcher, head_bytes_max, &tasks, permit);
-            }
-            continue;
-        };
-        match connections.admit(ip) {
-            Ok(permit) => {
-                begin(accepted, tls.as_ref(), &dispatcher, head_bytes_max, &tasks, permit)
-            }
-            Err(reached) => {
-                metrics::counter!("http.connections_refused").increment(1);
-                if let Ok(permit) = refusals.admit(ip) {
-                    let refusal = refuse(accepted, tls.clone(), reached, permit);
-                    tasks.spawn_until_stop("http.refuse", refusal);
-                }
-            }
-        }
+/// Serves Consul's API on the connections that the listeners accept.
+#[derive(Clone)]
+pub(super) struct ApiServer {
+    pub(super) dispatcher: Arc<Dispatcher>,
+    /// Maximum size of the head of a request, in bytes.
+    pub(super) head_bytes_max: usize,
+    pub(super) tasks: Tasks,
+}
+
+impl ConnectionServer for ApiServer {
+    fn serve<S>(
+        self,
+        stream: S,
+        client: Option<IpAddr>,
+        permit: ConnectionPermit,
+    ) -> impl Future<Output = ()> + Send + 'static
+    where
+        S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    {
+        serve(stream, self.dispatcher.connection(client), self.head_bytes_max, self.tasks, permit)
     }
-}
-
-/// Starts a task that serves the connection. A TLS handshake is part of this task, so a slow client
-/// never delays others.
-fn begin(
-    accepted: Accepted,
-    tls: Option<&Acceptor>,
-    dispatcher: &Dispatcher,
-    head_bytes_max: usize,
-    tasks: &Tasks,
-    permit: ConnectionPermit,
-) {
-    let (handler, tasks_of_it) = (dispatcher.connection(accepted.client()), tasks.clone());
-    if let Accepted::Tcp(stream, _) = &accepted {
-        let _ = stream.set_nodelay(true);
-    }
-    match (accepted, tls) {
-        (Accepted::Tcp(stream, _), None) => {
-            let work = serve(stream, handler, head_bytes_max, tasks_of_it, permit);
-            tasks.spawn("http.connection", work);
-        }
-        (Accepted::Unix(stream), None) => {
-            let work = serve(stream, handler, head_bytes_max, tasks_of_it, permit);
-            tasks.spawn("http.connection", work);
-        }
-        (accepted, Some(tls)) => {
-            let (tls, stop) = (tls.clone(), tasks.token());
-            tasks.spawn("https.connection", async move {
-                let secured = tokio::select! {
-                    biased;
-                    () = stop.cancelled() => return,
-                    secured = tls.accept(accepted) => secured,
-                };
-                if let Some(stream) = secured {
-                    serve(stream, handler, head_bytes_max, tasks_of_it, permit).await;
-                }
-            });
-        }
-    }
-}
-
-/// Sends a client the reason why it is not served, and closes the connection.
-async fn refuse(
-    accepted: Accepted,
-    tls: Option<Acceptor>,
-    reached: TooManyConnections,
-    _permit: ConnectionPermit,
-) {
-    let text = match reached {
-        TooManyConnections::FromAddress => {
-            "Your IP is issuing too many concurrent connections, please rate limit your calls\n"
-        }
-        TooManyConnections::InTotal => {
-            "This agent has reached its limit of connections, please try again later\n"
-        }
-    };
-    let response = format!(
-        "HTTP/1.1 429 Too Many Requests\r\nContent-Type: text/plain\r\nRetry-After: 1\r\n\
-         Connection: close\r\nContent-Length: {}\r\n\r\n{text}",
-        text.len()
-    );
-    let work = async {
-        match (accepted, tls) {
-            (accepted, Some(tls)) => {
-                if let Some(stream) = tls.refusing().accept(accepted).await {
-                    respond(stream, &response).await;
-                }
-            }
-            (Accepted::Tcp(stream, _), None) => respond(stream, &response).await,
-            (Accepted::Unix(stream), None) => respond(stream, &response).await,
-        }
-    };
-    let _ = tokio::time::timeout(RESPOND_MAX, work).await;
-}
-
-/// Sends a response without handling the request, and closes the connection.
-pub(super) async fn respond<S: AsyncRead + AsyncWrite + Unpin>(mut stream: S, response: &str) {
-    let work = async {
-        // Read the request first: closing with unread bytes would reset the connection before the
-        // client has read the response.
-        let mut scratch = [0; 4096];
-        let _ = stream.read(&mut scratch).await;
-        let _ = stream.write_all(response.as_bytes()).await;
-        let _ = stream.shutdown().await;
-    };
-    let _ = tokio::time::timeout(RESPOND_MAX, work).await;
-}
-
-/// Closes our side of a connection, and waits until the client has closed its side, but no longer
-/// than [`RESPOND_MAX`]. Otherwise, unread bytes would reset the connection before the client has
-/// read everything.
-pub(super) async fn close<S: AsyncRead + AsyncWrite + Unpin>(mut stream: S) {
-    let work = async {
-        let _ = stream.shutdown().await;
-        let mut scratch = [0; 4096];
-        while stream.read(&mut scratch).await.is_ok_and(|length| length > 0) {}
-    };
-    let _ = tokio::time::timeout(RESPOND_MAX, work).await;
 }
 
 /// Serves one connection until it ends. Boxes large values as soon as they exist, because there may

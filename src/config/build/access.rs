@@ -2,7 +2,8 @@
 //! accepts.
 
 use agent::FileShares;
-use agent::http::{HttpAccess, SocketFile};
+use agent::http::HttpAccess;
+use listener::SocketFile;
 use model::text::network::Network;
 
 use crate::config::tree::Tree;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use agent::Trust;
 use agent::config::{CheckTls, Reloadable};
-use agent::http::HttpsTls;
+use listener::HttpsTls;
 use tls::{Credentials, Lifetime, RpcTls, Settings, TlsError, Version};
 
 use super::{dns, host_name};

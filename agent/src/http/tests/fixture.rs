@@ -7,6 +7,7 @@ use std::sync::Arc;
 use cluster::acl::{Authorizer, TokenStore};
 use cluster::last_known::OutagePolicy;
 use cluster::view::{PermissionWatch, View};
+use listener::{Listener, SocketFile};
 use model::backend::BoxFuture;
 use model::gossip::keyring::{KeyringDatacenter, KeyringMember, KeyringOp};
 use model::gossip::members::{MemberState, Members, Membership, MembershipError};
@@ -19,7 +20,7 @@ use tokio::sync::{mpsc, watch};
 
 use crate::config::{Config, HttpListen, Reloadable};
 use crate::fake::{self, FakeServers};
-use crate::http::{ApiContext, Listener, Route, SocketFile, start};
+use crate::http::{ApiContext, Route, start};
 use crate::telemetry::Telemetry;
 
 struct NoMembership;

@@ -3,6 +3,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http::Version;
+use listener::{HttpsTls, Listener, SocketFile};
 use model::rpc::Body;
 use reqwest::{Certificate, Client, ClientBuilder, Identity};
 use tls::{Credentials, Settings};
@@ -12,7 +13,7 @@ use tokio::time::Instant;
 
 use super::fixture::{TestServer, config, open_on, reply};
 use crate::config::{Config, HttpListen, Reloadable, TlsListeners};
-use crate::http::{HttpAccess, HttpsTls, Listener, SocketFile};
+use crate::http::HttpAccess;
 
 /// A self-signed certificate for 127.0.0.1 with its key, in PEM format.
 struct Pair {

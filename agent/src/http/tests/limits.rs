@@ -1,5 +1,6 @@
 use std::time::Duration;
 
+use listener::{Listener, SocketFile};
 use model::rpc::{Body, Consistency, Op};
 use proptest::prelude::*;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -7,7 +8,6 @@ use tokio::net::TcpStream;
 
 use super::fixture::{config, open, open_on, open_with, reply};
 use crate::config::{Config, HttpListen};
-use crate::http::{Listener, SocketFile};
 
 #[tokio::test]
 async fn bodies_above_the_limit_are_rejected() {

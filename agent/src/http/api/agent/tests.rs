@@ -2,6 +2,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use cluster::acl::{Authorizer, TokenStore};
+use listener::Listener;
 use model::row::Status;
 use serde_json::{Value, json};
 use tokio::sync::{mpsc, watch};
@@ -9,7 +10,7 @@ use tokio::sync::{mpsc, watch};
 use super::*;
 use crate::config::{Config, HttpListen};
 use crate::fake::{self, CatalogServers, FakeMembership};
-use crate::http::{ApiContext, Control, Listener};
+use crate::http::{ApiContext, Control};
 use crate::telemetry::Telemetry;
 
 /// An agent whose HTTP server has a port of its own.
@@ -67,7 +68,7 @@ impl TestAgent {
         .expect("it starts");
         let any = HttpListen::Tcp(([127, 0, 0, 1], 0).into());
         let listener =
-            Listener::bind(&any, crate::http::SocketFile::default()).await.expect("a free port");
+            Listener::bind(&any, listener::SocketFile::default()).await.expect("a free port");
         let base = format!("http://{}", listener.tcp_address().expect("TCP"));
         let (orders, control) = mpsc::channel(4);
         let (_, reloadable) = watch::channel(Arc::new(config.reloadable.clone()));

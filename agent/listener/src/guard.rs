@@ -17,10 +17,8 @@ use hyper::body::Body as _;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep, sleep_until};
 
-use super::path;
-
 /// Longest time for a request's head, from its first byte.
-pub(crate) const HEAD: Duration = Duration::from_secs(10);
+pub const HEAD: Duration = Duration::from_secs(10);
 
 /// Maximum idle time between requests. The connection pools of clients close idle connections
 /// earlier than this. Consul has no such limit.
@@ -39,7 +37,7 @@ const PEEK_BYTES: usize = 4_096;
 
 /// What a connection is doing.
 #[derive(Debug, Default)]
-pub(crate) struct Activity {
+pub struct Activity {
     /// Number of requests that are being answered.
     busy: AtomicUsize,
     /// Number of all requests since the connection was opened.
@@ -50,33 +48,38 @@ pub(crate) struct Activity {
 
 impl Activity {
     /// Counts a request as being answered until the returned guard is dropped.
-    pub(crate) fn begin(self: &Arc<Self>) -> Busy {
+    #[inline]
+    pub fn begin(self: &Arc<Self>) -> Busy {
         self.busy.fetch_add(1, Ordering::Relaxed);
         self.begun.fetch_add(1, Ordering::Relaxed);
         Busy(Arc::clone(self))
     }
 
+    #[inline]
     fn busy(&self) -> bool {
         self.busy.load(Ordering::Relaxed) > 0
     }
 
+    #[inline]
     fn begun(&self) -> usize {
         self.begun.load(Ordering::Relaxed)
     }
 
     /// Whether hyper may still have bytes to write. It flushes the stream when it has none left.
-    pub(crate) fn is_writing(&self) -> bool {
+    #[inline]
+    pub fn is_writing(&self) -> bool {
         self.writing.load(Ordering::Relaxed)
     }
 }
 
 /// Counts a request as being answered until this guard is dropped.
-pub(crate) struct Busy(Arc<Activity>);
+pub struct Busy(Arc<Activity>);
 
 impl Busy {
     /// Counts the request as being answered until its response has been sent. Otherwise, a
     /// connection would seem idle while the client waits for the next part of a stream.
-    pub(crate) fn until_sent(self, body: Body) -> Body {
+    #[inline]
+    pub fn until_sent(self, body: Body) -> Body {
         if body.size_hint().exact().is_some() {
             return body;
         }
@@ -88,6 +91,7 @@ impl Busy {
 }
 
 impl Drop for Busy {
+    #[inline]
     fn drop(&mut self) {
         self.0.busy.fetch_sub(1, Ordering::Relaxed);
     }
@@ -95,7 +99,7 @@ impl Drop for Busy {
 
 /// A stream with timeouts. `front` holds bytes that were already read from `inner`. Reads return
 /// these bytes first.
-pub(crate) struct Guarded<S> {
+pub struct Guarded<S> {
     inner: S,
     front: Bytes,
     activity: Arc<Activity>,
@@ -118,6 +122,7 @@ struct StallTimer {
 
 impl StallTimer {
     /// Returns true once `limit` has passed since the first poll after [`StallTimer::stop`].
+    #[inline]
     fn poll(&mut self, cx: &mut Context<'_>, limit: Duration) -> bool {
         let deadline = *self.deadline.get_or_insert_with(|| Instant::now() + limit);
         let sleep = self.sleep.get_or_insert_with(|| Box::pin(sleep_until(deadline)));
@@ -133,6 +138,7 @@ impl StallTimer {
         false
     }
 
+    #[inline]
     fn stop(&mut self) {
         self.deadline = None;
     }
@@ -140,7 +146,7 @@ impl StallTimer {
 
 impl<S> Guarded<S> {
     /// Adds timeouts to `inner`. `front` holds the bytes that were already read from `inner`.
-    pub(crate) fn new(inner: S, front: Bytes, activity: Arc<Activity>) -> Self {
+    pub fn new(inner: S, front: Bytes, activity: Arc<Activity>) -> Self {
         Self {
             inner,
             front,
@@ -152,35 +158,35 @@ impl<S> Guarded<S> {
         }
     }
 
-    pub(crate) fn activity(&self) -> Arc<Activity> {
+    /// Returns what the connection is doing.
+    pub fn activity(&self) -> Arc<Activity> {
         Arc::clone(&self.activity)
     }
 
     /// Puts back bytes that were read too early. The next reads return them again.
-    pub(crate) fn put_back(&mut self, unread: &[u8]) {
+    pub fn put_back(&mut self, unread: &[u8]) {
         if !unread.is_empty() {
             self.front = [unread, &self.front[..]].concat().into();
         }
     }
 
     /// Returns the bytes that were received but not read yet.
-    pub(crate) fn received(&self) -> &Bytes {
+    pub fn received(&self) -> &Bytes {
         &self.front
     }
 
-    /// Escapes characters in the first line of [`Guarded::received`], which must belong to the
-    /// first line of a request.
-    pub(crate) fn escape_first_line(&mut self) {
-        self.front = path::escape_first_line(std::mem::take(&mut self.front));
+    /// Replaces [`Guarded::received`] by what `rewrite` makes of it.
+    pub fn rewrite_received(&mut self, rewrite: impl FnOnce(Bytes) -> Bytes) {
+        self.front = rewrite(std::mem::take(&mut self.front));
     }
 
     /// Removes the first bytes of [`Guarded::received`].
-    pub(crate) fn skip(&mut self, length: usize) {
+    pub fn skip(&mut self, length: usize) {
         drop(self.front.split_to(length));
     }
 
     /// Moves the first bytes of [`Guarded::received`] to `buf`, which must have room for them.
-    pub(crate) fn read_received(&mut self, length: usize, buf: &mut ReadBuf<'_>) {
+    pub fn read_received(&mut self, length: usize, buf: &mut ReadBuf<'_>) {
         buf.put_slice(&self.front.split_to(length));
         // While a request is being answered, these bytes are its body.
         if !self.activity.busy() {
@@ -202,7 +208,7 @@ impl<S> Guarded<S> {
 impl<S: AsyncRead + Unpin> Guarded<S> {
     /// Waits until there are bytes to read, and leaves them for the next reads. Keeps no buffer in
     /// memory while it waits. Returns false if the connection has ended.
-    pub(crate) fn poll_peek(&mut self, cx: &mut Context<'_>) -> Poll<bool> {
+    pub fn poll_peek(&mut self, cx: &mut Context<'_>) -> Poll<bool> {
         if !self.front.is_empty() {
             return Poll::Ready(true);
         }
@@ -213,9 +219,9 @@ impl<S: AsyncRead + Unpin> Guarded<S> {
         Poll::Ready(read.is_ok() && !buf.filled().is_empty())
     }
 
-    /// Waits until the client has closed at least its sending side, and [`CLOSED_GRACE`] has passed.
+    /// Waits until the client has closed at least its sending side, and `CLOSED_GRACE` has passed.
     /// Never ends if the client has sent another request.
-    pub(crate) fn poll_abandoned(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+    pub fn poll_abandoned(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         if self.closed.is_none() && ready!(self.poll_peek(cx)) {
             return Poll::Pending;
         }

@@ -8,9 +8,6 @@ use std::time::Duration;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 
-use super::access::SocketFile;
-use crate::config::HttpListen;
-
 /// Idle time after which the operating system sends TCP keepalive probes.
 ///
 /// A blocking query may send nothing for up to ten minutes, but firewalls and address translators
@@ -21,6 +18,26 @@ const KEEPALIVE: Duration = Duration::from_secs(60);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
 /// Number of unanswered keepalive probes after which the connection is closed.
 const KEEPALIVE_RETRIES: u32 = 4;
+
+/// The address of an HTTP listener.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum HttpListen {
+    /// A TCP address.
+    Tcp(SocketAddr),
+    /// Path of a Unix socket.
+    Unix(PathBuf),
+}
+
+/// Owner and permissions of socket files. A value of `None` is left to the operating system.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct SocketFile {
+    /// Id of the owner.
+    pub user: Option<u32>,
+    /// Id of the group.
+    pub group: Option<u32>,
+    /// Permission bits.
+    pub mode: Option<u32>,
+}
 
 /// Listening for HTTP failed.
 #[derive(Debug, thiserror::Error)]
@@ -56,7 +73,7 @@ pub enum BindError {
 pub struct Listener {
     socket: ListeningSocket,
     /// Whether clients use HTTPS.
-    pub(super) https: bool,
+    pub(crate) https: bool,
 }
 
 #[derive(Debug)]
@@ -89,7 +106,7 @@ impl Listener {
     }
 
     /// Waits for the next connection.
-    pub(super) async fn accept(&self) -> io::Result<Accepted> {
+    pub(crate) async fn accept(&self) -> io::Result<Accepted> {
         match &self.socket {
             ListeningSocket::Tcp(listener) => {
                 listener.accept().await.map(|(stream, peer)| Accepted::Tcp(stream, peer))
@@ -163,7 +180,7 @@ async fn bind_path(path: &Path) -> io::Result<UnixListener> {
 }
 
 /// A connection that a client has opened.
-pub(super) enum Accepted {
+pub(crate) enum Accepted {
     /// A TCP connection, with the address of the client.
     Tcp(TcpStream, SocketAddr),
     Unix(UnixStream),
@@ -171,7 +188,7 @@ pub(super) enum Accepted {
 
 impl Accepted {
     /// Returns the client's address; `None` if it uses a Unix socket.
-    pub(super) fn client(&self) -> Option<IpAddr> {
+    pub(crate) fn client(&self) -> Option<IpAddr> {
         match self {
             Accepted::Tcp(_, peer) => Some(peer.ip().to_canonical()),
             Accepted::Unix(_) => None,

@@ -6,15 +6,13 @@ use std::time::Duration;
 
 use rustls::ServerConfig;
 use tls::{Credentials, TlsError};
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
-use tokio::sync::watch;
+use tokio::net::{TcpStream, UnixStream};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
+use tokio_util::either::Either;
 
-use super::listener::Accepted;
-use super::server::{close, respond};
-use crate::config::Reloadable;
+use crate::closing::{close, respond};
+use crate::listener::Accepted;
 
 /// Protocols that are offered to clients, in the order of preference.
 const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
@@ -49,37 +47,36 @@ impl HttpsTls {
     }
 }
 
-/// A TCP or Unix connection that carries TLS.
-pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
-
 /// An HTTPS connection. It is boxed, because the state of TLS takes more than a KiB.
-pub(super) type HttpsStream = Box<TlsStream<Box<dyn Stream>>>;
+pub(crate) type HttpsStream = Box<TlsStream<Either<TcpStream, UnixStream>>>;
 
 /// Performs the TLS handshake of new connections with the newest certificate.
 #[derive(Clone)]
-pub(super) struct Acceptor {
-    settings: watch::Receiver<Arc<Reloadable>>,
+pub struct Acceptor {
+    current: Arc<dyn Fn() -> Option<HttpsTls> + Send + Sync>,
     timeout: Duration,
     /// Whether all clients of this acceptor are refused with a fixed response.
     refuses: bool,
 }
 
 impl Acceptor {
-    /// Creates an acceptor. A handshake must be complete within `timeout`.
-    pub(super) fn new(settings: watch::Receiver<Arc<Reloadable>>, timeout: Duration) -> Self {
-        Self { settings, timeout, refuses: false }
+    /// Creates an acceptor. It calls `current` for each handshake, because a reload can change the
+    /// certificate. A handshake must be complete within `timeout`.
+    pub fn new(
+        current: impl Fn() -> Option<HttpsTls> + Send + Sync + 'static,
+        timeout: Duration,
+    ) -> Self {
+        Self { current: Arc::new(current), timeout, refuses: false }
     }
 
     /// Returns an acceptor for clients that are refused with a fixed response. It offers only
     /// HTTP/1.1, because the response is not encoded for HTTP/2.
-    pub(super) fn refusing(self) -> Self {
+    pub(crate) fn refusing(self) -> Self {
         Self { refuses: true, ..self }
     }
 
     /// Performs the handshake. Returns `None` if it fails. The connection is then closed.
-    pub(super) async fn accept(&self, connection: Accepted) -> Option<HttpsStream> {
+    pub(crate) async fn accept(&self, connection: Accepted) -> Option<HttpsStream> {
         let peer = connection.client();
         let secured = Box::pin(tokio::time::timeout(self.timeout, self.secure(connection))).await;
         let error = match secured {
@@ -93,17 +90,17 @@ impl Acceptor {
     }
 
     async fn secure(&self, connection: Accepted) -> io::Result<Option<HttpsStream>> {
-        let stream: Box<dyn Stream> = match connection {
+        let stream = match connection {
             Accepted::Tcp(stream, _) if is_plain_http(&stream).await? => {
                 respond(stream, PLAIN_HTTP).await;
                 return Ok(None);
             }
-            Accepted::Tcp(stream, _) => Box::new(stream),
-            Accepted::Unix(stream) => Box::new(stream),
+            Accepted::Tcp(stream, _) => Either::Left(stream),
+            Accepted::Unix(stream) => Either::Right(stream),
         };
-        let server = self.settings.borrow().https.as_ref().map(|tls| match self.refuses {
-            true => Arc::clone(&tls.refusing),
-            false => Arc::clone(&tls.server),
+        let server = (self.current)().map(|tls| match self.refuses {
+            true => tls.refusing,
+            false => tls.server,
         });
         let Some(server) = server else {
             return Err(io::Error::other("this agent has no certificate"));

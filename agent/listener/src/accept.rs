@@ -1,0 +1,151 @@
+//! The accept loop: applies the limit of connections, and starts a task for each connection.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use rt::{ConnectionLimit, ConnectionPermit, Tasks, TooManyConnections};
+use tokio::io::{AsyncRead, AsyncWrite};
+
+use crate::closing::{RESPOND_MAX, respond};
+use crate::https::Acceptor;
+use crate::listener::{Accepted, Listener};
+
+/// Pause after a failed accept. The usual cause is a lack of file descriptors.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// Maximum number of connections that are refused with a response at the same time. The response
+/// gives the reason. Each of these connections takes a file descriptor for up to a second. All
+/// other refused connections are closed without a response.
+const REFUSALS_MAX: usize = 256;
+
+/// Serves the connections of one protocol. It is cloned for each connection.
+pub trait ConnectionServer: Clone + Send + 'static {
+    /// Serves one connection until it ends, or until the agent stops. `client` is `None` for a Unix
+    /// socket. The connection counts against the limit until `permit` is dropped.
+    fn serve<S>(
+        self,
+        stream: S,
+        client: Option<IpAddr>,
+        permit: ConnectionPermit,
+    ) -> impl Future<Output = ()> + Send + 'static
+    where
+        S: AsyncRead + AsyncWrite + Unpin + Send + 'static;
+}
+
+/// Accepts connections until the tasks are stopped. All listeners share the limit `connections`.
+/// `tls` is used only if the listener was bound for HTTPS.
+pub async fn accept<P: ConnectionServer>(
+    listener: Listener,
+    tls: Acceptor,
+    server: P,
+    connections: ConnectionLimit,
+    tasks: Tasks,
+) {
+    let tls = listener.https.then_some(tls);
+    let stop = tasks.token();
+    let refusals = ConnectionLimit::new(REFUSALS_MAX, REFUSALS_MAX);
+    loop {
+        let accepted = tokio::select! {
+            biased;
+            () = stop.cancelled() => return,
+            accepted = listener.accept() => accepted,
+        };
+        let accepted = match accepted {
+            Ok(accepted) => accepted,
+            Err(error) => {
+                tracing::warn!(%error, "cannot accept an HTTP connection; retrying");
+                tokio::time::sleep(ACCEPT_PAUSE).await;
+                continue;
+            }
+        };
+        let client = accepted.client();
+        let Some(ip) = client else {
+            // If the limit is reached, close the connection without a response. An explanation is
+            // not necessary, because only users with access to the socket file can connect.
+            if let Ok(permit) = connections.admit_local() {
+                begin(accepted, tls.as_ref(), server.clone(), &tasks, permit);
+            }
+            continue;
+        };
+        match connections.admit(ip) {
+            Ok(permit) => begin(accepted, tls.as_ref(), server.clone(), &tasks, permit),
+            Err(reached) => {
+                metrics::counter!("http.connections_refused").increment(1);
+                if let Ok(permit) = refusals.admit(ip) {
+                    let refusal = refuse(accepted, tls.clone(), reached, permit);
+                    tasks.spawn_until_stop("http.refuse", refusal);
+                }
+            }
+        }
+    }
+}
+
+/// Starts a task that serves the connection. A TLS handshake is part of this task, so a slow client
+/// never delays others.
+fn begin<P: ConnectionServer>(
+    accepted: Accepted,
+    tls: Option<&Acceptor>,
+    server: P,
+    tasks: &Tasks,
+    permit: ConnectionPermit,
+) {
+    let client = accepted.client();
+    if let Accepted::Tcp(stream, _) = &accepted {
+        let _ = stream.set_nodelay(true);
+    }
+    match (accepted, tls) {
+        (Accepted::Tcp(stream, _), None) => {
+            tasks.spawn("http.connection", server.serve(stream, client, permit));
+        }
+        (Accepted::Unix(stream), None) => {
+            tasks.spawn("http.connection", server.serve(stream, client, permit));
+        }
+        (accepted, Some(tls)) => {
+            let (tls, stop) = (tls.clone(), tasks.token());
+            tasks.spawn("https.connection", async move {
+                let secured = tokio::select! {
+                    biased;
+                    () = stop.cancelled() => return,
+                    secured = tls.accept(accepted) => secured,
+                };
+                if let Some(stream) = secured {
+                    server.serve(stream, client, permit).await;
+                }
+            });
+        }
+    }
+}
+
+/// Sends a client the reason why it is not served, and closes the connection.
+async fn refuse(
+    accepted: Accepted,
+    tls: Option<Acceptor>,
+    reached: TooManyConnections,
+    _permit: ConnectionPermit,
+) {
+    let text = match reached {
+        TooManyConnections::FromAddress => {
+            "Your IP is issuing too many concurrent connections, please rate limit your calls\n"
+        }
+        TooManyConnections::InTotal => {
+            "This agent has reached its limit of connections, please try again later\n"
+        }
+    };
+    let response = format!(
+        "HTTP/1.1 429 Too Many Requests\r\nContent-Type: text/plain\r\nRetry-After: 1\r\n\
+         Connection: close\r\nContent-Length: {}\r\n\r\n{text}",
+        text.len()
+    );
+    let work = async {
+        match (accepted, tls) {
+            (accepted, Some(tls)) => {
+                if let Some(stream) = tls.refusing().accept(accepted).await {
+                    respond(stream, &response).await;
+                }
+            }
+            (Accepted::Tcp(stream, _), None) => respond(stream, &response).await,
+            (Accepted::Unix(stream), None) => respond(stream, &response).await,
+        }
+    };
+    let _ = tokio::time::timeout(RESPOND_MAX, work).await;
+}

@@ -1,0 +1,24 @@
+//! Accepts the connections of clients, and protects the agent from too many or too slow ones.
+//!
+//! A protocol binds its [`Listener`]s, implements [`ConnectionServer`], and runs [`accept()`] for
+//! each listener. It wraps each connection in [`Guarded`], and reports its requests to
+//! [`Activity`].
+//!
+//! | module | contents |
+//! |---|---|
+//! | `listener` | binds TCP ports and Unix sockets |
+//! | `accept` | the accept loop: applies the limit of connections, and starts a task for each |
+//! | `https` | the TLS handshake |
+//! | `guard` | closes slow or idle connections |
+//! | `closing` | closes connections that are not served, so that the client can read why |
+
+mod accept;
+mod closing;
+mod guard;
+mod https;
+mod listener;
+
+pub use self::accept::{ConnectionServer, accept};
+pub use self::guard::{Activity, Busy, Guarded, HEAD};
+pub use self::https::{Acceptor, HttpsTls};
+pub use self::listener::{BindError, HttpListen, Listener, SocketFile};
