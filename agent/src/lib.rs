@@ -2,10 +2,31 @@
 //! servers.
 //!
 //! It does not depend on the `server` crate; it sends requests to servers through
-//! [`model::backend::Backend`].
+//! [`model::backend::Backend`]. The parts that other protocols can use, too, are in the crates
+//! `cluster` and `listener`.
+//!
+//! A module imports only modules that are listed below it.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `run` | starts the other modules and connects them |
+//! | [`http`] | Consul's HTTP API and the web UI |
+//! | [`dns`] | the DNS server |
+//! | [`events`] | user events that this node has received |
+//! | `remote_exec` | runs programs for `muster exec` |
+//! | `checks` | runs health checks |
+//! | [`local`] | services and checks of this node, and anti-entropy |
+//! | `lan_pool`, `wan_pool` | the configurations of the gossip pools |
+//! | [`config`] | the settings |
+//! | [`definition`] | definitions of services and checks, as files and clients write them |
+//! | `trust` | verifies the certificates of the servers that checks and watches connect to |
+//! | [`telemetry`] | metrics and profiles of the process |
+//! | `token_backend` | asks the servers about tokens before the agent has a certificate |
+//! | `file_shares` | divides the open files among the parts of the agent |
 
 mod checks;
 pub mod config;
+pub mod definition;
 pub mod dns;
 pub mod events;
 #[cfg(test)]
@@ -20,9 +41,10 @@ mod remote_exec;
 mod run;
 pub mod telemetry;
 mod token_backend;
+mod trust;
 mod wan_pool;
 
-pub use checks::Trust;
 pub use config::Config;
 pub use file_shares::FileShares;
 pub use run::{Agent, Outside, StartError, start};
+pub use trust::Trust;

@@ -206,7 +206,7 @@ pub(crate) async fn start_local(
     let servers = Arc::clone(&backend);
     let loaded = local::load(config, backend, gossip, clock.clone(), rng.clone(), tasks).await?;
     let (local, anti_entropy) = loaded;
-    let files = crate::FileShares::of_process().checks;
+    let files = crate::file_shares::FileShares::of_process().checks;
     let checks = checks::run(Arc::clone(&local), servers, &config.docker_host, files, clock, rng);
     tasks.spawn_until_stop("checks", checks);
     tasks.spawn_until_stop("anti-entropy", anti_entropy.run());

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use agent::local::definition::Remark;
+use agent::definition::Remark;
 use model::text::hcl;
 use serde_json::Value;
 

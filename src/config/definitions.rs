@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use agent::local::definition::{self, CheckDefinition, Remark, ServiceDefinition, SidecarPorts};
+use agent::definition::{self, CheckDefinition, Remark, ServiceDefinition, SidecarPorts};
 use agent::local::{CHECKS_MAX, SERVICES_MAX};
 
 use super::block::Block;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use agent::local::definition::expected;
+use agent::definition::expected;
 use model::config_entry::{ConfigEntry, ConfigKind, DecodeError, KindError};
 use model::text::suggest::nearest_key;
 use serde_json::Value;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent::local::definition::expected;
+use agent::definition::expected;
 use model::text::duration::GoDuration;
 use serde_json::Value;
 

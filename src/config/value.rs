@@ -1,6 +1,6 @@
 //! Converts the value of a setting to the setting's type.
 
-use agent::local::definition::{expected, whole_number};
+use agent::definition::{expected, whole_number};
 use model::text::duration::GoDuration;
 use serde_json::Value;
 

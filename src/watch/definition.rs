@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use agent::local::definition::expected;
+use agent::definition::expected;
 use model::text::duration::GoDuration;
 use model::text::suggest::nearest_key;
 use reqwest::Url;

@@ -1,7 +1,7 @@
 //! The data that can be watched. Converts a watch's parameters to an HTTP request, and the response
 //! to the data for the handler.
 
-use agent::local::definition::expected;
+use agent::definition::expected;
 use model::row::Status;
 use serde_json::{Map, Value, json};
 

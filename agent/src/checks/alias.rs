@@ -17,8 +17,8 @@ use rt::{Clock, Rng};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, timeout_at};
 
+use crate::definition::{CheckDefinition, Probe};
 use crate::local::Local;
-use crate::local::definition::{CheckDefinition, Probe};
 use crate::local::status::alias::{self, AliasHealth};
 use crate::local::status::output;
 

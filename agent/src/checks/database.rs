@@ -24,7 +24,7 @@ use super::dial::{self, Dialer};
 use super::stream::Connection;
 use super::{ProbeResult, late};
 use crate::config::CheckTls;
-use crate::local::definition::Database;
+use crate::definition::Database;
 
 /// User name that checks send when they try to log in. No such user needs to exist.
 const USER: &str = "muster";

@@ -9,8 +9,8 @@ use tokio::task::JoinHandle;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-use super::Trust;
 use crate::config::CheckTls;
+use crate::trust::Trust;
 
 /// Time limits, with their texts, for a test in which something must happen before a time limit. If
 /// the machine was too slow for one of them, the test tries the next one.

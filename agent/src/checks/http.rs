@@ -9,14 +9,12 @@
 //! | `request` | builds requests, including those that follow a redirect (no I/O) |
 //! | `response` | reads the head of a response, and part of its body |
 //! | `connection` | connects to the server, through TLS and a proxy where needed |
-//! | `trust` | verifies certificates |
 
 mod connection;
 mod request;
 pub(super) mod response;
 #[cfg(test)]
 mod tests;
-mod trust;
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -28,7 +26,6 @@ use model::text::duration::quote;
 use tokio::time::{Instant, timeout_at};
 
 use self::request::Request;
-pub use self::trust::Trust;
 use super::ProbeResult;
 use super::dial::Dialer;
 use super::stream::Tls;

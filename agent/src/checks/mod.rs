@@ -35,7 +35,6 @@ mod tcp;
 mod threshold;
 mod udp;
 
-pub use self::http::Trust;
 pub(crate) use command::start_aside;
 pub(crate) use runner::run;
 

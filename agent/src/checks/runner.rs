@@ -24,7 +24,7 @@ use super::schedule::Schedule;
 use super::stream::Tls;
 use super::threshold::Threshold;
 use super::{ProbeResult, command, grpc, http, http2, os_service, tcp, udp};
-use crate::local::definition::{CheckDefinition, Probe};
+use crate::definition::{CheckDefinition, Probe};
 use crate::local::{CheckJob, Local, Paused};
 
 /// Time between two searches for services that have been critical for too long, as in Consul.

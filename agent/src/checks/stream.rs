@@ -8,7 +8,7 @@ use tokio_rustls::TlsConnector;
 
 use super::dial::{self, Dialer};
 use crate::config::CheckTls;
-use crate::local::definition::ProbeTls;
+use crate::definition::ProbeTls;
 
 /// A TCP connection, with or without TLS.
 pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}

@@ -40,8 +40,8 @@ use rt::{Clock, Rng, Tasks};
 use tokio::sync::watch;
 
 use self::transport::{encrypted, tcp, udp};
-use crate::FileShares;
 use crate::config::DnsSettings;
+use crate::file_shares::FileShares;
 
 use self::message::query::Rcode;
 use self::message::record::DnsResponse;

@@ -53,7 +53,7 @@ pub(crate) fn config() -> Config {
         kv_value_bytes_max: 512 << 10,
         txn_body_bytes_max: 512 << 10,
         http_max_header_bytes: 1 << 20,
-        http_access: crate::http::HttpAccess::default(),
+        http_access: crate::config::HttpAccess::default(),
         rpc_handshake_timeout: Duration::from_secs(5),
         discovery_max_stale: Duration::ZERO,
         last_known_good_max_age: Duration::from_secs(72 * 3600),

@@ -17,7 +17,6 @@
 //! Other modules add endpoints by passing their [`Route`]s to [`start`]. A handler is a closure
 //! `Fn(Call) -> Future<Output = Result<ApiResponse, ApiError>>` and may capture whatever it needs.
 
-mod access;
 mod api;
 mod body;
 mod cached;
@@ -52,7 +51,6 @@ use rt::{ConnectionLimit, Tasks};
 use self::dispatcher::Dispatcher;
 use self::server::ApiServer;
 
-pub use access::HttpAccess;
 pub(crate) use api::node_routes;
 pub use api::{agent, event};
 pub use call::Call;
@@ -63,7 +61,6 @@ pub use options::Options;
 pub use params::Params;
 pub use response::ApiResponse;
 pub use route::Route;
-pub use ui::UiSettings;
 
 /// Serves the API on these listeners, with the routes of this module and `more`. Returns at once;
 /// the server runs until `tasks` are stopped. The returned limit applies to the connections of all

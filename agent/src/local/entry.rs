@@ -5,8 +5,8 @@ use std::sync::Arc;
 use model::row::{CheckV1, ServiceV1, Status};
 use tokio::time::Instant;
 
-use super::definition::CheckDefinition;
 use super::status::ttl::TtlCheck;
+use crate::definition::CheckDefinition;
 
 /// The origin of a definition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

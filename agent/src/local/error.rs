@@ -2,8 +2,8 @@
 
 use model::text::duration::quote;
 
-use super::definition::NoSidecarPort;
 use super::store::StoreError;
+use crate::definition::NoSidecarPort;
 
 /// Why a change to this node's services and checks was refused. If Consul has the same error, the
 /// text is Consul's.

@@ -17,11 +17,11 @@ use model::row::{CheckV1, NODE_MAINTENANCE, SERVICE_MAINTENANCE, Status};
 use tokio::time::Instant;
 
 use super::Local;
-use super::definition::{MAINTENANCE_TYPE, maintenance_check};
 use super::entry::Source;
 use super::state::LocalState;
 use super::store::Edit;
 use super::sync::unsynced::SyncTarget;
+use crate::definition::{MAINTENANCE_TYPE, maintenance_check};
 
 impl Local {
     /// Carries out requests in the catalog's `checks`, and removes them from this list. Does not

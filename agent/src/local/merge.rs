@@ -10,12 +10,12 @@ use model::Name;
 use model::row::{ServiceV1, Status};
 use tokio::time::Instant;
 
-use super::definition::{CheckDefinition, ServiceDefinition, SidecarPorts, with_sidecars};
 use super::ids::fold;
 use super::state::LocalState;
 use super::store::Edit;
 use super::{LocalError, Source};
 use crate::config::Reloadable;
+use crate::definition::{CheckDefinition, ServiceDefinition, SidecarPorts, with_sidecars};
 
 /// Returns the settings with each sidecar as a service of its own. `registered` are the services
 /// that the agent has now, each with whether a client has registered it.

@@ -3,7 +3,6 @@
 //!
 //! | module | what |
 //! |---|---|
-//! | [`definition`] | definitions of services and checks, as files and clients write them |
 //! | `state` | in-memory state: services and checks of this node (no I/O) |
 //! | `entry` | a registered service, and a registered check |
 //! | `merge` | adds definitions from configuration files and from disk to the state |
@@ -16,7 +15,6 @@
 //! | `sync` | anti-entropy: copies services and checks to the catalog |
 //! | [`Local`] | the interface that HTTP endpoints, checks and reload use |
 
-pub mod definition;
 mod entry;
 mod error;
 mod ids;

@@ -13,9 +13,6 @@ use rt::{Clock, Rng, Tasks};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::Instant;
 
-use super::definition::{
-    CheckDefinition, Probe, ServiceDefinition, SidecarPorts, maintenance_check, with_sidecars,
-};
 use super::merge::{
     add_file_checks, add_file_services, add_stored_checks, add_stored_services,
     remove_absent_file_entries, with_file_sidecars,
@@ -27,6 +24,9 @@ use super::store::{self, Edit, Loaded, StatusRecord, Store, Ticket};
 use super::sync::Syncer;
 use super::{CheckJob, LocalError, Source};
 use crate::config::{CheckTls, Config, Reloadable};
+use crate::definition::{
+    CheckDefinition, Probe, ServiceDefinition, SidecarPorts, maintenance_check, with_sidecars,
+};
 
 /// Maximum number of clients that wait for one push. Further clients get their response without
 /// waiting.

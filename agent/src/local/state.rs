@@ -20,7 +20,6 @@ use model::row::{NodeV1, Status};
 use tokio::time::Instant;
 
 use super::LocalError;
-use super::definition::{CheckDefinition, Probe, ServiceDefinition, sidecar_id};
 use super::entry::{CheckEntry, CheckJob, ServiceEntry, Source};
 use super::ids::{ById, fold};
 use super::status::output;
@@ -29,6 +28,7 @@ use super::store::Edit;
 use super::sync::new_check::{FIRST_RESULT_WAIT, RemovedResults, is_run};
 use super::sync::node_checks::NodeChecks;
 use super::sync::unsynced::{Removal, SyncTarget, Unsynced};
+use crate::definition::{CheckDefinition, Probe, ServiceDefinition, sidecar_id};
 
 /// Maximum number of services on one agent, so that they cannot use too much memory. Real nodes
 /// have far fewer.

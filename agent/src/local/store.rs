@@ -28,7 +28,7 @@ use tokio_util::sync::CancellationToken;
 pub(crate) use self::changes::Edit;
 use self::changes::{Changes, StoreTable};
 pub use self::error::StoreError;
-use super::definition::{CheckDefinition, ServiceDefinition};
+use crate::definition::{CheckDefinition, ServiceDefinition};
 
 const META: TableDefinition<&str, &[u8]> = TableDefinition::new("meta");
 const SERVICES: TableDefinition<&str, &[u8]> = TableDefinition::new("services");

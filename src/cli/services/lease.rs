@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use agent::local::definition::ServiceDefinition;
+use agent::definition::ServiceDefinition;
 use model::api::catalog;
 use model::api::json::Json;
 use model::text::duration::GoDuration;
@@ -191,7 +191,7 @@ async fn revoke(agent: &Agent, lease: &Lease) -> Done {
 
 #[cfg(test)]
 mod tests {
-    use agent::local::definition::file_service;
+    use agent::definition::file_service;
     use serde_json::{Value, json};
 
     use super::*;

@@ -5,7 +5,7 @@ mod lease;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use agent::local::definition::{self, Remark, ServiceDefinition};
+use agent::definition::{self, Remark, ServiceDefinition};
 use serde_json::{Map, Value, json};
 
 use super::client::{self, Agent};

@@ -2,7 +2,7 @@
 //! accepts.
 
 use agent::FileShares;
-use agent::http::HttpAccess;
+use agent::config::HttpAccess;
 use listener::SocketFile;
 use model::text::network::Network;
 

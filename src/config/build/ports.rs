@@ -1,6 +1,6 @@
 //! `ports`: the ports on which the node listens.
 
-use agent::local::definition::SidecarPorts;
+use agent::definition::SidecarPorts;
 
 use crate::config::tree::Tree;
 

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use agent::http::UiSettings;
+use agent::config::UiSettings;
 
 use crate::config::tree::Tree;
 

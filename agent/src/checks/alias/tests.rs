@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::config::Config;
+use crate::definition::parse_file_check;
 use crate::fake::{self, FakeMembership, FakeServers};
-use crate::local::definition::parse_file_check;
 
 /// Starts an agent with these checks in its configuration.
 async fn agent(servers: &FakeServers, checks: &[Value], tasks: &rt::Tasks) -> Arc<Local> {

@@ -5,9 +5,9 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 
-use super::trust::trusted_by_system;
 use super::*;
 use crate::checks::fake::LIMITS;
+use crate::trust::trusted_by_system;
 
 /// Runs the server of a test.
 #[expect(clippy::disallowed_methods, reason = "a test's server, awaited by the test")]

@@ -5,8 +5,8 @@ use tokio::net::TcpListener;
 
 use super::*;
 use crate::config::Config;
+use crate::definition::parse_file_check;
 use crate::fake::{self, CatalogServers, FakeMembership};
-use crate::local::definition::parse_file_check;
 
 /// Starts an agent with these checks in its configuration, and the servers that it pushes to.
 async fn agent(checks: Vec<Value>, tasks: &rt::Tasks) -> (Arc<CatalogServers>, Arc<Local>) {

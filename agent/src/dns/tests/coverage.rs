@@ -215,7 +215,7 @@ fn every_test_in_the_list_exists() {
     let mut text =
         std::fs::read_to_string(root.join("../src/config/build/dns.rs")).expect("a file");
     read(&root.join("src/dns"), &mut text);
-    read(&root.join("src/local/definition"), &mut text);
+    read(&root.join("src/definition"), &mut text);
     for (test, rules) in COVERED {
         assert!(text.contains(&format!("fn {test}(")), "{test} covers {rules:?}, but is missing");
     }

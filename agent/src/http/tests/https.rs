@@ -12,8 +12,7 @@ use tokio::net::TcpStream;
 use tokio::time::Instant;
 
 use super::fixture::{TestServer, config, open_on, reply};
-use crate::config::{Config, HttpListen, Reloadable, TlsListeners};
-use crate::http::HttpAccess;
+use crate::config::{Config, HttpAccess, HttpListen, Reloadable, TlsListeners};
 
 /// A self-signed certificate for 127.0.0.1 with its key, in PEM format.
 struct Pair {

@@ -5,8 +5,7 @@ use std::path::PathBuf;
 use model::rpc::Body;
 
 use super::fixture::{TestServer, config, open_with, reply};
-use crate::config::{AclSettings, Config};
-use crate::http::UiSettings;
+use crate::config::{AclSettings, Config, UiSettings};
 
 async fn serve(path: &str, dir: Option<PathBuf>) -> TestServer {
     let ui = Some(UiSettings { path: path.to_owned(), dir });

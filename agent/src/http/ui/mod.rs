@@ -34,7 +34,7 @@ use super::error::ApiError;
 use super::response::ApiResponse;
 use super::route::Route;
 use super::watch_groups::FormattedBodies;
-use crate::config::{Config, DownPolicy};
+use crate::config::{Config, DownPolicy, UiSettings};
 
 /// The page that is returned for every path that is not a file.
 const INDEX: &str = "index.html";
@@ -52,15 +52,6 @@ const SECURITY_HEADERS: [(HeaderName, &str); 3] = [
     (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
     (header::REFERRER_POLICY, "no-referrer"),
 ];
-
-/// Settings of the web UI.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct UiSettings {
-    /// Path of the UI, with a slash at both ends.
-    pub path: String,
-    /// Folder whose files are served instead of those in the program.
-    pub dir: Option<PathBuf>,
-}
 
 /// Returns the routes of the web UI; none if it is disabled.
 pub(super) fn routes(config: &Config) -> Vec<Route> {

@@ -5,10 +5,8 @@ use futures_util::FutureExt as _;
 use serde_json::json;
 
 use super::*;
+use crate::definition::{parse_api_check, parse_api_service, parse_file_check, parse_file_service};
 use crate::fake::{self, CatalogServers, FakeMembership};
-use crate::local::definition::{
-    parse_api_check, parse_api_service, parse_file_check, parse_file_service,
-};
 
 struct LocalFixture {
     local: Arc<Local>,

@@ -8,8 +8,8 @@ use model::Name;
 use model::row::{CheckV1, Status};
 
 use super::output;
+use crate::definition::Probe;
 use crate::local::Local;
-use crate::local::definition::Probe;
 use crate::local::entry::CheckEntry;
 use crate::local::state::LocalState;
 

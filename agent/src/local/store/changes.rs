@@ -6,7 +6,7 @@ use std::sync::Arc;
 use model::Name;
 
 use super::StatusRecord;
-use crate::local::definition::{CheckDefinition, ServiceDefinition};
+use crate::definition::{CheckDefinition, ServiceDefinition};
 use crate::local::state::{CHECKS_MAX, SERVICES_MAX};
 
 /// Maximum number of rows kept while the disk accepts no writes. This is twice the number of rows

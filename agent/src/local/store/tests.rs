@@ -1,7 +1,7 @@
 use futures_util::FutureExt as _;
 
 use super::*;
-use crate::local::definition::parse_api_check;
+use crate::definition::parse_api_check;
 
 async fn opened(path: &Path) -> Result<Loaded, StoreError> {
     open(path.to_owned()).await.map(|(_, loaded)| loaded)

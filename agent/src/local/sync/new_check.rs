@@ -16,7 +16,7 @@ use model::Name;
 use model::row::Status;
 
 use super::unsynced::SyncTarget;
-use crate::local::definition::{CheckDefinition, Probe};
+use crate::definition::{CheckDefinition, Probe};
 use crate::local::entry::CheckEntry;
 use crate::local::state::LocalState;
 
@@ -86,8 +86,8 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
+    use crate::definition::parse_api_service;
     use crate::local::Source;
-    use crate::local::definition::parse_api_service;
     use crate::local::state::Rules;
     use crate::local::sync::diff::{CatalogCopy, PushOutcome};
 

@@ -27,8 +27,8 @@ use rt::{ConnectionLimit, Tasks};
 use socket2::SockRef;
 use tokio::sync::{mpsc, oneshot, watch};
 
-use crate::FileShares;
 use crate::config::DnsSettings;
+use crate::file_shares::FileShares;
 
 use crate::dns::message::query::{DnsClient, Transport};
 use crate::dns::responder::{AnswerOutcome, Responder};

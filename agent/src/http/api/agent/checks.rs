@@ -8,11 +8,11 @@ use model::row::Status;
 use model::text::filter::{self as filters, CheckRecord};
 
 use super::{Permission, filter, json, keeps, open, permission, with};
+use crate::definition::parse_api_check;
 use crate::http::Route;
 use crate::http::call::{Call, decode_failed};
 use crate::http::error::ApiError;
 use crate::http::response::ApiResponse;
-use crate::local::definition::parse_api_check;
 use crate::local::{Local, Source};
 
 pub(super) fn routes(local: &Arc<Local>) -> Vec<Route> {

@@ -85,7 +85,7 @@ fn structure(name: &str, fields: &[(&str, u64)]) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::local::definition::parse_api_service;
+    use crate::definition::parse_api_service;
 
     #[test]
     fn the_parts_have_gos_values() {

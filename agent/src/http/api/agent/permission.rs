@@ -4,9 +4,9 @@ use cluster::acl::Caller;
 use model::acl::{Access, Resource};
 use model::row::CheckV1;
 
+use crate::definition::ServiceDefinition;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
-use crate::local::definition::ServiceDefinition;
 use crate::local::{Local, LocalError};
 
 /// Whether the caller may see a check. Checks of services need `service:read`, others `node:read`.

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::*;
+use crate::definition::{parse_api_check, parse_api_service};
 use crate::local::Source;
-use crate::local::definition::{parse_api_check, parse_api_service};
 use crate::local::state::Rules;
 
 /// Returns the state of node `n1` with the services `web`, `db` and `shop`, and with these checks.

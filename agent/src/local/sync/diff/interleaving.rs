@@ -7,9 +7,9 @@ use serde_json::json;
 
 use super::tests::{now, state};
 use super::*;
+use crate::definition::{parse_api_check, parse_api_service};
 use crate::fake;
 use crate::local::Source;
-use crate::local::definition::{parse_api_check, parse_api_service};
 
 /// Ids of services. `web` and `Web` differ only in case.
 const SERVICES: [&str; 4] = ["api", "db", "web", "Web"];

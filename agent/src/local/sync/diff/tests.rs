@@ -6,8 +6,8 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use super::*;
+use crate::definition::{parse_api_check, parse_api_service};
 use crate::local::Source;
-use crate::local::definition::{parse_api_check, parse_api_service};
 use crate::local::state::Rules;
 
 const SECOND: Duration = Duration::from_secs(1);

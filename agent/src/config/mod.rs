@@ -1,4 +1,8 @@
 //! Settings of an agent. The binary has already parsed and checked them and filled in defaults.
+//!
+//! Nearly all modules import this one, so it imports only modules that import no others.
+
+mod http_access;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -19,9 +23,9 @@ use model::catalog::protection::Threshold;
 use model::text::network::Network;
 use tls::Credentials;
 
-use crate::checks::Trust;
-use crate::http::{HttpAccess, UiSettings};
-use crate::local::definition::{CheckDefinition, ServiceDefinition, SidecarPorts};
+pub use self::http_access::HttpAccess;
+use crate::definition::{CheckDefinition, ServiceDefinition, SidecarPorts};
+use crate::trust::Trust;
 
 /// Settings that cannot change while the process runs.
 #[derive(Debug, Clone)]
@@ -151,6 +155,15 @@ impl Config {
             acl: self.acl,
         }
     }
+}
+
+/// Settings of the web UI.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UiSettings {
+    /// Path of the UI, with a slash at both ends.
+    pub path: String,
+    /// Folder whose files are served instead of those in the program.
+    pub dir: Option<PathBuf>,
 }
 
 /// Listeners that use TLS.

@@ -1,7 +1,7 @@
 use serde_json::json;
 
 use super::*;
-use crate::local::definition::{Probe, parse_api_service, parse_file_service};
+use crate::definition::{Probe, parse_api_service, parse_file_service};
 
 /// Returns a service with this definition of a sidecar.
 fn meshed(name: &str, sidecar: &Value) -> ServiceDefinition {

@@ -162,7 +162,8 @@ pub fn parse_api_check(body: &[u8]) -> Result<CheckDefinition, DefinitionError> 
     let warnings = std::mem::take(&mut raw.warnings);
     let definition = raw.build(None).map_err(Fault::in_check)?;
     for Remark { pointer, text } in warnings {
-        tracing::warn!(check = %definition.check.name, "check definition: {pointer}: {text}");
+        tracing::warn!(target: "agent::local", check = %definition.check.name,
+            "check definition: {pointer}: {text}");
     }
     Ok(definition)
 }

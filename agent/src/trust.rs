@@ -69,7 +69,7 @@ async fn system_certificates() -> Result<Vec<CertificateDer<'static>>, String> {
     let found = rt::on_thread("certificates", rustls_native_certs::load_native_certs).await;
     let found = found.map_err(|error| error.to_string())?;
     for error in &found.errors {
-        tracing::warn!(%error,
+        tracing::warn!(target: "agent::checks", %error,
             "cannot load a CA certificate of this machine; HTTPS checks and watch handlers do not \
              trust it");
     }
@@ -77,7 +77,7 @@ async fn system_certificates() -> Result<Vec<CertificateDer<'static>>, String> {
 }
 
 /// Trusts the system's certificates. Fails if none of them can be used.
-pub(super) fn trusted_by_system(
+pub(crate) fn trusted_by_system(
     certificates: Vec<CertificateDer<'static>>,
 ) -> Result<Arc<TrustedCertificates>, String> {
     let trusted = TrustedCertificates::of_readable(certificates);

@@ -76,7 +76,8 @@ pub fn parse_api_service(body: &[u8]) -> Result<ServiceDefinition, DefinitionErr
     let raw = RawService::read(LocatedValue::whole(&value), Dialect::Api, false, &mut warnings)?;
     let definition = raw.build(Dialect::Api)?;
     for Remark { pointer, text } in warnings.iter().take(WARNINGS_LOGGED_MAX) {
-        tracing::warn!(service = %definition.service.name, "service definition: {pointer}: {text}");
+        tracing::warn!(target: "agent::local", service = %definition.service.name,
+            "service definition: {pointer}: {text}");
     }
     Ok(definition)
 }
