@@ -18,12 +18,12 @@ use serde_json::Value;
 use super::context::ApiContext;
 use super::dispatcher::ContextRef;
 use super::error::ApiError;
-use super::options::{self, Options};
-use super::params::Params;
+use super::reads::shared_reads::SharedReads;
+use super::reads::wan_address;
+use super::reads::watch_groups::WatchGroupRef;
+use super::request::options::{self, Options};
+use super::request::params::Params;
 use super::response::ApiResponse;
-use super::shared_reads::SharedReads;
-use super::wan_address;
-use super::watch_groups::WatchGroupRef;
 
 /// While a read that limits the age of its answer is blocked, the agent checks repeatedly whether
 /// there is a leader. This is the minimum time between two checks.

@@ -29,12 +29,12 @@ use tracing::Level;
 use super::call::{Call, CallToken};
 use super::context::{ApiContext, Permission};
 use super::error::ApiError;
-use super::finish::{self, BodyFormat};
-use super::params::Params;
+use super::reads::watch_groups::WatchGroups;
+use super::request::params::Params;
+use super::request::{body, path};
 use super::response::ApiResponse;
+use super::response::finish::{self, BodyFormat};
 use super::route::{Route, RouteMatch, RouteTable};
-use super::watch_groups::WatchGroups;
-use super::{body, path};
 
 /// A request that takes longer than this is counted as slow, unless it waited for a change. If the
 /// request cannot block, it is also logged.

@@ -5,8 +5,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::HeaderMap;
 
-use super::params::Params;
-use super::{options, path, small_messages};
+use super::connection::small_messages;
+use super::request::params::Params;
+use super::request::{options, path};
 
 /// Checks the functions that decode and clean a raw path.
 pub fn path(bytes: &[u8]) {

@@ -1,64 +1,53 @@
 //! The HTTP server: Consul's API under `/v1`.
 //!
-//! The crate `listener` accepts connections, and `server` serves them. `http1` reads the requests:
-//! most of them with `small_messages`, and all others with hyper, through `hyper_stream` and
-//! `framing`. hyper also serves HTTP/2. `dispatcher` handles each request: it finds the route,
-//! checks the method and the permission, reads the body, runs the handler and completes the
-//! response.
+//! | module | contents |
+//! |---|---|
+//! | `connection` | serves HTTP/1 and HTTP/2 on the connections that the crate `listener` accepts |
+//! | `dispatcher` | handles a request: finds the route, checks method and permission, runs the handler |
+//! | `route` | the route table |
+//! | `request` | reads the path, the parameters and the body |
+//! | `call`, `context` | a request as its handler sees it, and the dependencies of handlers |
+//! | `reads` | caches reads, and shares them between requests that wait for the same data |
+//! | `response`, `error` | results of handlers, and their encoding |
+//! | `api` | the endpoints, one file per family |
+//! | `ui` | serves the files of the web UI |
 //!
 //! A handler turns a [`Call`] into an operation for the servers, and their reply into an
 //! [`ApiResponse`]. Only [`ApiError`] chooses the status codes of errors.
-//!
-//! Requests that wait for a change of the same data share one read from the servers
-//! (`shared_reads`) and one encoded response (`watch_groups`).
-//!
-//! The endpoints are in `api`, one file per family. `ui` serves the files of the web UI.
 //!
 //! Other modules add endpoints by passing their [`Route`]s to [`start`]. A handler is a closure
 //! `Fn(Call) -> Future<Output = Result<ApiResponse, ApiError>>` and may capture whatever it needs.
 
 mod api;
-mod body;
-mod cached;
 mod call;
+mod connection;
 mod context;
 mod dispatcher;
 mod error;
-mod finish;
-mod framing;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
-mod http1;
-mod hyper_stream;
-mod options;
-mod params;
-mod parts;
-mod path;
+mod reads;
+mod request;
 mod response;
 mod route;
-mod server;
-mod shared_reads;
-mod small_messages;
 mod ui;
-mod wan_address;
-mod watch_groups;
 
 use std::sync::Arc;
 
 use listener::{Acceptor, Listener};
 use rt::{ConnectionLimit, Tasks};
 
+use self::connection::server::ApiServer;
 use self::dispatcher::Dispatcher;
-use self::server::ApiServer;
 
+pub use self::request::options::Options;
+pub use self::request::params::Params;
 pub(crate) use api::node_routes;
 pub use api::{agent, event};
 pub use call::Call;
 pub use context::{ApiContext, Control, LogSource, Permission};
 pub use dispatcher::ContextRef;
 pub use error::ApiError;
-pub use options::Options;
-pub use params::Params;
 pub use response::ApiResponse;
 pub use route::Route;
 

@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use crate::http::call::{Call, unexpected_reply};
 use crate::http::error::ApiError;
-use crate::http::options;
+use crate::http::request::options;
 use crate::http::response::ApiResponse;
 use crate::http::route::Route;
 

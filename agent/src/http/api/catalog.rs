@@ -18,7 +18,7 @@ use super::discovery::{elsewhere, filter, instances, near, node_meta, shown_dc, 
 use super::lease;
 use crate::http::call::{Call, decode_failed, unexpected_reply};
 use crate::http::error::ApiError;
-use crate::http::options::Options;
+use crate::http::request::options::Options;
 use crate::http::response::ApiResponse;
 use crate::http::route::Route;
 

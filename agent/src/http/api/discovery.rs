@@ -9,7 +9,7 @@ use model::text::filter::{Filter, Schema};
 
 use crate::http::call::Call;
 use crate::http::error::ApiError;
-use crate::http::options::Options;
+use crate::http::request::options::Options;
 
 /// Parses `node-meta=key:value`. All given pairs must match; without a colon, the value is empty.
 pub(crate) fn node_meta(call: &Call) -> NameMap {

@@ -15,7 +15,7 @@ use crate::events::{Events, StoredEvent};
 use crate::http::call::Call;
 use crate::http::context::Permission;
 use crate::http::error::ApiError;
-use crate::http::options::{self, name};
+use crate::http::request::options::{self, name};
 use crate::http::response::ApiResponse;
 use crate::http::route::Route;
 

@@ -13,10 +13,10 @@ use model::{LogIndex, Name, api};
 
 use self::popular_answers::{EncodedAnswer, PopularAnswers, Question};
 use super::discovery::{elsewhere, filter, instances, near, node_meta, shown_dc, tags};
-use crate::http::cached::CacheStatus;
 use crate::http::call::{Call, unexpected_reply};
 use crate::http::error::ApiError;
-use crate::http::options::Options;
+use crate::http::reads::cached::CacheStatus;
+use crate::http::request::options::Options;
 use crate::http::response::ApiResponse;
 use crate::http::route::Route;
 

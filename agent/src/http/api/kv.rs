@@ -12,9 +12,9 @@ use model::{LogIndex, api};
 
 use crate::http::call::{Call, unexpected_reply};
 use crate::http::error::ApiError;
-use crate::http::options::{Options, name, parse_u64};
-use crate::http::parts::PART_BYTES;
+use crate::http::request::options::{Options, name, parse_u64};
 use crate::http::response::ApiResponse;
+use crate::http::response::parts::PART_BYTES;
 use crate::http::route::Route;
 
 pub(crate) fn routes(value_bytes_max: usize) -> Vec<Route> {

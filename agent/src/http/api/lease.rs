@@ -12,7 +12,7 @@ use model::text::duration::GoDuration;
 
 use crate::http::call::{Call, unexpected_reply};
 use crate::http::error::ApiError;
-use crate::http::options::Options;
+use crate::http::request::options::Options;
 use crate::http::response::ApiResponse;
 use crate::http::route::Route;
 

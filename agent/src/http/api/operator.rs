@@ -12,7 +12,7 @@ use model::{LogIndex, Name, NodeId};
 use super::discovery::shown_dc;
 use crate::http::call::{Call, unexpected_reply};
 use crate::http::error::ApiError;
-use crate::http::options::Options;
+use crate::http::request::options::Options;
 use crate::http::response::ApiResponse;
 use crate::http::route::Route;
 

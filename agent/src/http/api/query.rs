@@ -18,10 +18,10 @@ use serde_json::Value;
 
 use self::recent::{Freshness, RecentReplies};
 use crate::config::DownPolicy;
-use crate::http::cached::CacheStatus;
 use crate::http::call::{Call, unexpected_reply};
 use crate::http::error::ApiError;
-use crate::http::options::{self, Options};
+use crate::http::reads::cached::CacheStatus;
+use crate::http::request::options::{self, Options};
 use crate::http::response::ApiResponse;
 use crate::http::route::{JSON_BODY_MAX, Route};
 

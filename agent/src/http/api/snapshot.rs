@@ -7,7 +7,7 @@ use model::rpc::{Consistency, Op};
 
 use crate::http::call::Call;
 use crate::http::error::ApiError;
-use crate::http::options::Options;
+use crate::http::request::options::Options;
 use crate::http::response::ApiResponse;
 use crate::http::route::Route;
 

@@ -16,11 +16,11 @@ use model::rpc::{Body, Consistency, Instance, LockHolders, Meta, Op, Reply, RpcE
 use model::text::filter::{FULL_NODE, FullNodeRecord, HEALTH, HealthRecord};
 
 use super::discovery::{elsewhere, filter, shown_dc};
-use crate::http::cached::CacheStatus;
 use crate::http::call::{Call, unexpected_reply};
 use crate::http::context::Permission;
 use crate::http::error::ApiError;
-use crate::http::options::Options;
+use crate::http::reads::cached::CacheStatus;
+use crate::http::request::options::Options;
 use crate::http::response::ApiResponse;
 use crate::http::route::Route;
 

@@ -31,9 +31,9 @@ use self::assets::ASSETS;
 use super::call::Call;
 use super::context::Permission;
 use super::error::ApiError;
+use super::reads::watch_groups::FormattedBodies;
 use super::response::ApiResponse;
 use super::route::Route;
-use super::watch_groups::FormattedBodies;
 use crate::config::{Config, DownPolicy, UiSettings};
 
 /// The page that is returned for every path that is not a file.

@@ -8,7 +8,7 @@ use model::api::acl::{decode, encode};
 use super::{body, optional_body, write};
 use crate::http::call::{Call, unexpected_reply};
 use crate::http::error::ApiError;
-use crate::http::options::{Options, empty_name};
+use crate::http::request::options::{Options, empty_name};
 use crate::http::response::ApiResponse;
 use crate::http::route::{JSON_BODY_MAX, Route};
 

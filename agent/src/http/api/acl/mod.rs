@@ -35,7 +35,7 @@ use serde_json::Value;
 
 use crate::http::call::{Call, unexpected_reply};
 use crate::http::error::ApiError;
-use crate::http::options::Options;
+use crate::http::request::options::Options;
 use crate::http::response::ApiResponse;
 use crate::http::route::Route;
 

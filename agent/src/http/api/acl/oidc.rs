@@ -11,7 +11,7 @@ use super::login::without_token;
 use super::{body, read, write};
 use crate::http::call::{Call, unexpected_reply};
 use crate::http::error::ApiError;
-use crate::http::options::Options;
+use crate::http::request::options::Options;
 use crate::http::response::ApiResponse;
 use crate::http::route::{JSON_BODY_MAX, Route};
 

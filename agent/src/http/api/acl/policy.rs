@@ -8,7 +8,7 @@ use model::api::acl::{decode, encode};
 use super::{body, delete, missing, read, same_object, write};
 use crate::http::call::{Call, unexpected_reply};
 use crate::http::error::ApiError;
-use crate::http::path::unescape;
+use crate::http::request::path::unescape;
 use crate::http::response::ApiResponse;
 use crate::http::route::Route;
 

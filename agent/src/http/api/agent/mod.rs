@@ -22,10 +22,11 @@ use std::sync::Arc;
 use model::text::filter::{Filter, Record, Schema};
 
 use crate::definition::DefinitionError;
+use crate::http::Route;
 use crate::http::call::Call;
 use crate::http::context::Permission;
 use crate::http::error::ApiError;
-use crate::http::{Route, options};
+use crate::http::request::options;
 use crate::local::{Local, LocalError};
 
 pub(crate) use token::routes as token_routes;

@@ -10,10 +10,11 @@ use tokio::time::Instant;
 
 use super::{Permission, enable, filter, hash, json, keeps, open, permission, with};
 use crate::definition::{parse_api_service, tag_warning};
+use crate::http::Route;
 use crate::http::call::{Call, CallToken};
 use crate::http::error::ApiError;
+use crate::http::request::options;
 use crate::http::response::ApiResponse;
-use crate::http::{Route, options};
 use crate::local::{Local, Source};
 
 const CONTENT_HASH: HeaderName = HeaderName::from_static("x-consul-contenthash");

@@ -18,8 +18,8 @@ use model::Name;
 use model::catalog::protection::Threshold;
 use model::rpc::Instance;
 
+use crate::http::reads::watch_groups::FormattedBodies;
 use crate::http::response::ApiResponse;
-use crate::http::watch_groups::FormattedBodies;
 
 /// Maximum size of all answers and their lists together, in bytes. This is enough for the answers
 /// about 10,000 services of 10 instances each. The answers take up to about three times as much

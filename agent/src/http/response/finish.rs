@@ -15,9 +15,9 @@ use hyper::body::Body as _;
 use model::api::json;
 use model::backend::ByteStream;
 
-use super::error::ApiError;
 use super::parts::{self, BodyParts};
-use super::response::{ApiResponse, Content};
+use super::{ApiResponse, Content};
+use crate::http::error::ApiError;
 
 /// Shortest body that is compressed, in bytes.
 const COMPRESS_FROM: usize = 1_400;

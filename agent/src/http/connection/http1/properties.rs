@@ -10,7 +10,7 @@ use proptest::prelude::*;
 use tokio::io::AsyncReadExt as _;
 
 use super::*;
-use crate::http::path;
+use crate::http::request::path;
 
 /// The meaning of a request: method, decoded target, values of the header `X-A`, and body.
 type Meaning = (String, String, Vec<String>, String);

@@ -11,7 +11,7 @@ use hyper::body::Body as _;
 use model::backend::ByteStream;
 use model::rpc::RpcError;
 
-use super::error::ApiError;
+use crate::http::error::ApiError;
 
 /// Longest pause between two parts of a body.
 const STALL: Duration = Duration::from_secs(10);

@@ -21,7 +21,7 @@ use http::header::{self, HeaderMap, HeaderName, HeaderValue};
 use http::{Method, StatusCode, Uri};
 use hyper::body::Body as _;
 
-use super::options::parse_u64;
+use crate::http::request::options::parse_u64;
 
 /// Maximum number of headers in a small request.
 const HEADERS_MAX: usize = 32;
@@ -31,7 +31,7 @@ const HEAD_BYTES: usize = 512;
 
 /// Longest body that is copied behind the head of its response, in bytes. Sending both at once is
 /// worth the copy.
-pub(super) const COPIED_MAX: usize = 16 << 10;
+pub(crate) const COPIED_MAX: usize = 16 << 10;
 
 thread_local! {
     /// A second of Unix time, and the same time as text for the header `Date`.
@@ -39,7 +39,7 @@ thread_local! {
 }
 
 /// Parses the request at the beginning of `received`. Returns the request, and its length in bytes.
-pub(super) fn parse(received: &Bytes) -> Option<(Request, usize)> {
+pub(crate) fn parse(received: &Bytes) -> Option<(Request, usize)> {
     let mut space = [MaybeUninit::<httparse::Header<'_>>::uninit(); HEADERS_MAX];
     let mut head = httparse::Request::new(&mut []);
     let parsed = head.parse_with_uninit_headers(received, &mut space);
@@ -90,7 +90,7 @@ pub(super) fn parse(received: &Bytes) -> Option<(Request, usize)> {
 
 /// Encodes the head of the response to a request that [`parse`] has returned. `now` is the Unix
 /// time. There is room for a body of up to [`COPIED_MAX`] bytes in the returned buffer.
-pub(super) fn encode_head(response: &Response, now: Duration) -> Option<Vec<u8>> {
+pub(crate) fn encode_head(response: &Response, now: Duration) -> Option<Vec<u8>> {
     let length = response.body().size_hint().exact()?;
     let status = response.status();
     if status.is_informational()

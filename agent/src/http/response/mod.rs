@@ -1,4 +1,8 @@
-//! Successful responses of handlers.
+//! Successful responses of handlers. `finish` turns them, and errors, into HTTP responses. `parts`
+//! produces large bodies while they are sent.
+
+pub(super) mod finish;
+pub(super) mod parts;
 
 use std::sync::Arc;
 
@@ -10,8 +14,8 @@ use model::backend::ByteStream;
 use model::rpc::Meta;
 use tokio_util::sync::CancellationToken;
 
-use super::parts::BodyParts;
-use super::watch_groups::FormattedBodies;
+use self::parts::BodyParts;
+use super::reads::watch_groups::FormattedBodies;
 
 /// Number of headers for which a response has space from the start. Most responses have fewer.
 const HEADERS: usize = 12;

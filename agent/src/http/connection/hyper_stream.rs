@@ -13,7 +13,7 @@ use listener::Guarded;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::framing::RequestPart;
-use super::path;
+use crate::http::request::path;
 
 /// Maximum number of bytes of a body that are read at once. The buffer must be zeroed first.
 const READ_MAX: usize = 128 << 10;

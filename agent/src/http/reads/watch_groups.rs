@@ -14,11 +14,11 @@ use bytes::Bytes;
 use http::{HeaderMap, StatusCode};
 use model::rpc::Body;
 
-use super::error::ApiError;
-use super::finish::{BodyFormat, FormattedBody};
-use super::parts::{BodyParts, SharedBodyParts};
-use super::response::{ApiResponse, Content};
 use super::shared_reads::SharedReads;
+use crate::http::error::ApiError;
+use crate::http::response::finish::{BodyFormat, FormattedBody};
+use crate::http::response::parts::{BodyParts, SharedBodyParts};
+use crate::http::response::{ApiResponse, Content};
 
 /// Maximum size of all shared answers together, in bytes. At this limit, further answers are not
 /// shared, and each request encodes its own.

@@ -37,12 +37,12 @@ use rt::Clock;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio_util::sync::CancellationToken;
 
-use super::finish::{self, EndlessBody};
 use super::framing::RequestPart;
 use super::hyper_stream::{HyperStream, LentStream};
-use super::path;
 use super::server::STOP_GRACE;
 use super::small_messages::{self, COPIED_MAX};
+use crate::http::request::path;
+use crate::http::response::finish::{self, EndlessBody};
 
 /// The request that hyper reads before it sends a response that already exists. hyper only sends
 /// responses to requests that it has read.

@@ -11,10 +11,10 @@ use model::LogIndex;
 use model::backend::BoxFuture;
 use model::rpc::{Answer, Consistency, Op, Reply, RpcError};
 
-use super::call::Call;
-use super::error::ApiError;
-use super::options::{self, Options};
-use super::response::ApiResponse;
+use crate::http::call::Call;
+use crate::http::error::ApiError;
+use crate::http::request::options::{self, Options};
+use crate::http::response::ApiResponse;
 
 /// Time without a leader after which reads of services no longer wait for an election. A normal
 /// election takes less than a second.

@@ -25,11 +25,12 @@ use rt::{ConnectionPermit, Tasks};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite};
 use tokio_util::sync::CancellationToken;
 
-use super::dispatcher::{ConnectionHandler, Dispatcher};
-use super::{finish, http1};
+use super::http1;
+use crate::http::dispatcher::{ConnectionHandler, Dispatcher};
+use crate::http::response::finish;
 
 /// When the agent stops, requests that are still running get this much time to finish.
-pub(super) const STOP_GRACE: Duration = Duration::from_secs(5);
+pub(crate) const STOP_GRACE: Duration = Duration::from_secs(5);
 
 /// Maximum number of concurrent streams of an HTTP/2 connection.
 const STREAMS_MAX: u32 = 1_024;
@@ -65,11 +66,11 @@ impl Drop for ConnectionGauge {
 
 /// Serves Consul's API on the connections that the listeners accept.
 #[derive(Clone)]
-pub(super) struct ApiServer {
-    pub(super) dispatcher: Arc<Dispatcher>,
+pub(crate) struct ApiServer {
+    pub(crate) dispatcher: Arc<Dispatcher>,
     /// Maximum size of the head of a request, in bytes.
-    pub(super) head_bytes_max: usize,
-    pub(super) tasks: Tasks,
+    pub(crate) head_bytes_max: usize,
+    pub(crate) tasks: Tasks,
 }
 
 impl ConnectionServer for ApiServer {

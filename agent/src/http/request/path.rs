@@ -21,7 +21,7 @@ pub(crate) fn unescape(raw: &[u8], plus: bool) -> Option<Vec<u8>> {
 }
 
 /// Like [`unescape`], but appends the decoded bytes to `out` and returns their number.
-pub(super) fn unescape_into(out: &mut Vec<u8>, raw: &[u8], plus: bool) -> Option<usize> {
+pub(crate) fn unescape_into(out: &mut Vec<u8>, raw: &[u8], plus: bool) -> Option<usize> {
     let (before, mut rest) = (out.len(), raw.iter());
     while let Some(byte) = rest.next() {
         match byte {

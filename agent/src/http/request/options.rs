@@ -8,8 +8,8 @@ use model::rpc::{Consistency, Op, Request};
 use model::text::duration::{GoDuration, quote};
 use model::{LogIndex, Name};
 
-use super::error::ApiError;
 use super::params::Params;
+use crate::http::error::ApiError;
 
 /// A blocking read waits up to a sixteenth longer than the client asked for. So reads that began
 /// together do not end together (Consul API docs, "Blocking Queries").
