@@ -9,7 +9,7 @@
 //! [`Watched::get`] takes no lock at all. Every request calls it several times, and a lock that all
 //! requests share would slow them down.
 //!
-//! Only this module and `raft::metrics` may use watch channels. `tests/tidy.rs` checks this.
+//! Only this module and `raft::metrics` may use watch channels. `tests/tidy/` checks this.
 
 use std::fmt;
 use std::sync::Arc;

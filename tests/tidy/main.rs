@@ -3,12 +3,25 @@
 //! allowed direction, and the released binary must not contain the simulator.
 //!
 //! One test only prints a table of file sizes.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `crates` | which crate may use which |
+//! | `circles` | the modules of a crate import each other in no circle |
+//! | `imports` | finds the imports between the modules of a crate |
+
+mod circles;
+mod crates;
+mod imports;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use regex::Regex;
+
+/// The folders at the top level that contain Rust code.
+const CODE_FOLDERS: [&str; 5] = ["src", "agent", "server", "lib", "tests"];
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -18,13 +31,27 @@ fn read(path: &Path) -> String {
     fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// Returns all Rust source files of this repository.
-fn sources() -> Vec<PathBuf> {
+/// Returns all files in the folders with code.
+fn files() -> Vec<PathBuf> {
     let mut found = Vec::new();
-    for folder in ["src", "agent", "server", "lib", "tests"] {
+    for folder in CODE_FOLDERS {
         walk(&root().join(folder), &mut found);
     }
+    found
+}
+
+/// Returns all Rust source files of this repository.
+fn sources() -> Vec<PathBuf> {
+    let mut found = files();
     found.retain(|path| path.extension().is_some_and(|extension| extension == "rs"));
+    found
+}
+
+/// Returns the manifests of all crates of this repository.
+fn manifests() -> Vec<PathBuf> {
+    let mut found = files();
+    found.retain(|path| path.ends_with("Cargo.toml"));
+    found.push(root().join("Cargo.toml"));
     found
 }
 
@@ -39,6 +66,19 @@ fn walk(dir: &Path, found: &mut Vec<PathBuf>) {
             found.push(path);
         }
     }
+}
+
+#[test]
+fn the_top_level_has_eight_folders() {
+    let found: BTreeSet<String> = fs::read_dir(root())
+        .expect("a folder")
+        .map(|entry| entry.expect("an entry"))
+        .filter(|entry| entry.path().is_dir())
+        .map(|entry| entry.file_name().to_string_lossy().into_owned())
+        .filter(|name| !name.starts_with('.') && name != "target")
+        .collect();
+    let expected = CODE_FOLDERS.into_iter().chain(["scripts", "docs", "packaging"]);
+    assert_eq!(found, expected.map(str::to_owned).collect::<BTreeSet<_>>());
 }
 
 #[test]
@@ -75,7 +115,7 @@ fn every_file_is_reached_by_a_module() {
     for path in sources() {
         let name = path.file_stem().and_then(|name| name.to_str()).expect("a name").to_owned();
         let dir = path.parent().expect("a folder");
-        let root = matches!(name.as_str(), "main" | "lib" | "tidy" | "packets");
+        let root = matches!(name.as_str(), "main" | "lib" | "packets");
         if root || dir.ends_with("bin") || dir.ends_with("fuzz_targets") {
             continue;
         }
@@ -164,45 +204,6 @@ fn the_server_watches_without_borrowing() {
     assert_eq!(watching, 2, "only the two named files use watch channels");
 }
 
-/// Each crate may use only certain other crates (docs/ARCHITECTURE.md).
-#[test]
-fn dependencies_point_one_way() {
-    let rules: [(&str, &[&str]); 7] = [
-        (
-            "lib/model",
-            &[
-                "tokio", "rt", "net", "state", "server", "agent", "gossip", "foca", "openraft",
-                "redb", "axum",
-            ],
-        ),
-        ("lib/rt", &["model", "net", "state", "server", "agent", "gossip"]),
-        ("lib/net", &["state", "server", "agent", "gossip", "openraft", "redb"]),
-        (
-            "server/state",
-            &["tokio", "rt", "net", "server", "agent", "gossip", "openraft", "redb", "rand"],
-        ),
-        ("server", &["agent", "gossip", "axum", "hickory-proto"]),
-        ("agent/gossip", &["net", "state", "server", "agent", "openraft", "redb", "axum"]),
-        ("agent", &["server", "state", "openraft", "foca"]),
-    ];
-    for (folder, banned) in rules {
-        let manifest = read(&root().join(folder).join("Cargo.toml"));
-        let used: Vec<&str> = manifest
-            .split("[dependencies]")
-            .nth(1)
-            .expect("dependencies")
-            .split("\n[")
-            .next()
-            .expect("a section")
-            .lines()
-            .filter_map(|line| line.split(['.', ' ', '=']).next())
-            .collect();
-        for name in banned {
-            assert!(!used.contains(name), "{folder} must not use {name}");
-        }
-    }
-}
-
 /// Only tests/sim may enable the simulator. A binary with the simulator refuses to serve and prints
 /// a message. This test searches the released binary for the text of this message.
 #[test]
@@ -216,18 +217,16 @@ fn the_binary_carries_no_simulator_and_no_planted_bug() {
         let found = bytes.windows(text.len()).any(|part| part == text.as_bytes());
         assert!(!found, "{binary} contains the simulator: build without --workspace");
     }
-    for folder in
-        [".", "lib/model", "lib/rt", "lib/net", "server/state", "server", "agent/gossip", "agent"]
-    {
-        let manifest = read(&root().join(folder).join("Cargo.toml"));
+    for path in manifests().iter().filter(|path| !path.starts_with(root().join("tests"))) {
+        let manifest = read(path);
         // Ignore `required-features`. Benchmarks use it to name the features that they need, but it
         // does not enable these features.
         let asking = |line: &&str| line.contains("features = [") && !line.starts_with("required-");
         for line in manifest.lines().filter(asking) {
             let asks = line.contains("\"sim\"") || line.contains("\"planted\"");
-            assert!(!asks, "{folder}/Cargo.toml: {line}");
+            assert!(!asks, "{}: {line}", path.display());
         }
-        assert!(!manifest.contains("default = ["), "{folder} has default features");
+        assert!(!manifest.contains("default = ["), "{} has default features", path.display());
     }
 }
 

@@ -1,0 +1,74 @@
+//! Checks that each crate uses only certain other crates (docs/ARCHITECTURE.md). Dependencies that
+//! only tests need are not restricted.
+
+use std::collections::BTreeMap;
+
+use crate::{manifests, read};
+
+/// For each crate: its name, the crates of this repository that it may use, and the libraries that
+/// it must not use.
+const RULES: &[(&str, &[&str], &[&str])] = &[
+    ("model", &[], &["tokio", "foca", "openraft", "redb", "axum"]),
+    ("rt", &[], &[]),
+    ("tls", &["model"], &[]),
+    ("net", &["model", "rt", "tls"], &["openraft", "redb"]),
+    ("state", &["model"], &["tokio", "openraft", "redb", "rand"]),
+    ("server", &["model", "rt", "tls", "net", "state"], &["axum", "hickory-proto"]),
+    ("gossip", &["model", "rt"], &["openraft", "redb", "axum"]),
+    ("cluster", &["model", "rt", "tls"], &["openraft", "foca", "axum"]),
+    ("listener", &["model", "rt", "tls"], &["openraft", "foca"]),
+    (
+        "agent",
+        &["model", "rt", "tls", "net", "gossip", "cluster", "listener"],
+        &["openraft", "foca"],
+    ),
+    (
+        "muster",
+        &["model", "rt", "tls", "net", "gossip", "cluster", "listener", "agent", "server"],
+        &[],
+    ),
+    ("sim", &["model", "rt", "tls", "net", "gossip", "state", "server"], &[]),
+    ("fuzz", &["net", "gossip", "cluster", "listener", "agent", "server"], &[]),
+    ("base2histogram", &[], &[]),
+];
+
+#[test]
+fn dependencies_point_one_way() {
+    let texts: Vec<String> = manifests().iter().map(|path| read(path)).collect();
+    let crates: BTreeMap<&str, Vec<&str>> =
+        texts.iter().map(|text| (package_name(text), dependencies(text))).collect();
+    assert!(crates["server"].contains(&"state"), "the manifests were not understood");
+    for (name, used) in &crates {
+        let Some((_, allowed, banned)) = RULES.iter().find(|rule| rule.0 == *name) else {
+            panic!("add the crate {name} to RULES in {}", file!());
+        };
+        for other in used {
+            let may_use = match crates.contains_key(other) {
+                true => allowed.contains(other),
+                false => !banned.contains(other),
+            };
+            assert!(may_use, "{name} must not use {other}");
+        }
+    }
+}
+
+fn package_name(manifest: &str) -> &str {
+    let (_, rest) = manifest.split_once("[package]\nname = \"").expect("a package with a name");
+    rest.split('"').next().unwrap_or_default()
+}
+
+/// Returns the names of the dependencies, including those for build scripts and single platforms.
+fn dependencies(manifest: &str) -> Vec<&str> {
+    let mut names = Vec::new();
+    let mut is_in_list = false;
+    for line in manifest.lines() {
+        if line.starts_with('[') {
+            is_in_list = line.ends_with("dependencies]")
+                && !line.ends_with("dev-dependencies]")
+                && !line.starts_with("[workspace");
+        } else if is_in_list {
+            names.extend(line.split(['.', ' ', '=']).next());
+        }
+    }
+    names
+}
