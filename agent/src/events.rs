@@ -9,7 +9,7 @@ use model::gossip::event::{Event, UserEvent};
 use tokio::sync::broadcast::{self, error::RecvError};
 use tokio::sync::watch;
 
-use crate::local::Local;
+use crate::local::LocalRegistry;
 use crate::remote_exec::RemoteExec;
 
 /// Maximum number of events kept, as in Consul.
@@ -78,7 +78,7 @@ impl Events {
         self: Arc<Self>,
         mut gossip: broadcast::Receiver<DeliveredEvent>,
         node: String,
-        local: Arc<Local>,
+        local: Arc<LocalRegistry>,
         exec: Option<RemoteExec>,
     ) {
         loop {
@@ -100,7 +100,7 @@ impl Events {
         &self,
         heard: DeliveredEvent,
         node: &str,
-        local: &Local,
+        local: &LocalRegistry,
         exec: Option<&RemoteExec>,
     ) {
         let event = match heard.event {

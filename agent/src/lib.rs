@@ -46,5 +46,5 @@ mod wan_pool;
 
 pub use config::Config;
 pub use file_shares::FileShares;
-pub use run::{Agent, Outside, StartError, start};
-pub use trust::Trust;
+pub use run::{Agent, AgentDependencies, StartError, start};
+pub use trust::ClientTls;

@@ -18,17 +18,17 @@ use model::gossip::members::Membership;
 use rt::{Clock, ConnectionLimit, Rng, Tasks};
 use tokio::sync::{mpsc, watch};
 
-use crate::config::{Config, DnsSettings, Reloadable};
+use crate::config::{Config, DnsSettings, ReloadableSettings};
 use crate::events::Events;
 use crate::http::{ApiContext, Control, LogSource};
-use crate::local::{self, Local, LocalError};
+use crate::local::{self, LocalError, LocalRegistry};
 use crate::remote_exec::RemoteExec;
 use crate::telemetry::Telemetry;
 use crate::token_backend::TokenBackend;
 use crate::{checks, dns, http};
 
 /// What the binary creates for an agent before it starts the agent.
-pub struct Outside {
+pub struct AgentDependencies {
     /// The gossip pool. Its sockets are bound, but it does not answer yet.
     pub gossip: Arc<Gossip>,
     /// Sends requests to the servers.
@@ -69,9 +69,9 @@ pub enum StartError {
 /// A running agent.
 pub struct Agent {
     config: Arc<Config>,
-    local: Arc<Local>,
+    local: Arc<LocalRegistry>,
     last_known: Option<Arc<LastKnown>>,
-    reloadable: watch::Sender<Arc<Reloadable>>,
+    reloadable: watch::Sender<Arc<ReloadableSettings>>,
     dns: watch::Sender<Arc<DnsSettings>>,
     protection_threshold: watch::Sender<Threshold>,
     tokens: Arc<TokenStore>,
@@ -87,11 +87,20 @@ pub struct Agent {
 /// until `tasks` stop.
 pub async fn start(
     mut config: Config,
-    outside: Outside,
+    outside: AgentDependencies,
     tasks: &Tasks,
 ) -> Result<Agent, StartError> {
-    let Outside { gossip, backend, certificate_pool, tokens, control, metrics, log, clock, rng } =
-        outside;
+    let AgentDependencies {
+        gossip,
+        backend,
+        certificate_pool,
+        tokens,
+        control,
+        metrics,
+        log,
+        clock,
+        rng,
+    } = outside;
     // These include the tokens that were set over HTTP in an earlier run.
     config.reloadable.tokens = tokens.current();
     let config = Arc::new(config);
@@ -106,8 +115,8 @@ pub async fn start(
         http_listeners.push(Listener::bind_https(listen, config.http_access.socket).await?);
     }
     let mut dns_listeners = dns::Listeners::bind(&config.dns)?;
-    dns_listeners.bind_encrypted(dns::Carrier::Tls, &config.dns_tls)?;
-    dns_listeners.bind_encrypted(dns::Carrier::Https, &config.dns_https)?;
+    dns_listeners.bind_encrypted(dns::EncryptedProtocol::Tls, &config.dns_tls)?;
+    dns_listeners.bind_encrypted(dns::EncryptedProtocol::Https, &config.dns_https)?;
     let local = start_local(
         &config,
         Arc::clone(&backend),
@@ -202,7 +211,7 @@ pub(crate) async fn start_local(
     clock: Clock,
     rng: Rng,
     tasks: &Tasks,
-) -> Result<Arc<Local>, LocalError> {
+) -> Result<Arc<LocalRegistry>, LocalError> {
     let servers = Arc::clone(&backend);
     let loaded = local::load(config, backend, gossip, clock.clone(), rng.clone(), tasks).await?;
     let (local, anti_entropy) = loaded;
@@ -278,7 +287,7 @@ impl Agent {
     }
 
     /// Applies new settings. If this fails, the old settings remain in effect.
-    pub async fn reload(&self, mut new: Reloadable) -> Result<(), LocalError> {
+    pub async fn reload(&self, mut new: ReloadableSettings) -> Result<(), LocalError> {
         self.local.reload(&new).await?;
         new.keep_certificate(&self.reloadable.borrow());
         self.tokens.configure(new.tokens.clone());

@@ -11,7 +11,7 @@ use std::time::Duration;
 use model::acl::AclRead;
 use model::backend::{Backend, BoxFuture, ByteStream, Link};
 use model::gossip::members::Membership;
-use model::rpc::{Answer, Op, Reply, Request, RpcError};
+use model::rpc::{Op, Reply, Request, RpcError, RpcResult};
 use net::{Channel, Pool, decode_answer, encode_request, method};
 use rt::Rng;
 
@@ -31,7 +31,7 @@ impl TokenBackend {
 }
 
 impl Backend for TokenBackend {
-    fn ask(&self, mut request: Request) -> BoxFuture<'static, Answer> {
+    fn ask(&self, mut request: Request) -> BoxFuture<'static, RpcResult> {
         if request.op != Op::AclRead(AclRead::Identity) || self.regular.link().connected {
             return self.regular.ask(request);
         }

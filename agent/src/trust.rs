@@ -15,7 +15,7 @@ use tokio::sync::OnceCell;
 /// TLS settings of the HTTP clients in checks, in the handlers of watches, and in the command line.
 /// They are created when they are first needed, because plain HTTP needs no certificates.
 #[derive(Debug, Default)]
-pub struct Trust {
+pub struct ClientTls {
     /// The certificate to show to servers, and the authorities to trust. If this contains no
     /// authorities, those of the system are trusted.
     credentials: Option<Credentials>,
@@ -25,7 +25,7 @@ pub struct Trust {
     trusting: OnceLock<Arc<ClientConfig>>,
 }
 
-impl Trust {
+impl ClientTls {
     /// Creates settings with the authorities and the certificate of `credentials`. If there are no
     /// authorities, those of the system are trusted. `server_name` is the name that certificates
     /// must have, if it is not the one in the URL.
@@ -44,7 +44,8 @@ impl Trust {
 
     /// Returns TLS settings that accept every certificate.
     pub fn unverified(&self) -> Arc<ClientConfig> {
-        let settings = || settings(Arc::new(Anyone(Arc::new(tls::provider()))), self.certificate());
+        let settings =
+            || settings(Arc::new(AcceptAllVerifier(Arc::new(tls::provider()))), self.certificate());
         Arc::clone(self.trusting.get_or_init(settings))
     }
 
@@ -113,9 +114,9 @@ fn settings(
 
 /// Accepts every certificate, for `tls_skip_verify`.
 #[derive(Debug)]
-struct Anyone(Arc<CryptoProvider>);
+struct AcceptAllVerifier(Arc<CryptoProvider>);
 
-impl ServerCertVerifier for Anyone {
+impl ServerCertVerifier for AcceptAllVerifier {
     fn verify_server_cert(
         &self,
         _end_entity: &CertificateDer<'_>,

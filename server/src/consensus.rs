@@ -12,7 +12,7 @@ use model::{LogIndex, Name, NodeId};
 use state::{Registry, State};
 
 use crate::delays::Delays;
-use crate::watched::Watched;
+use crate::watched::ValueReceiver;
 
 /// Raft as the rest of the server uses it.
 pub trait Consensus: Send + Sync + 'static {
@@ -30,7 +30,7 @@ pub trait Consensus: Send + Sync + 'static {
     fn registry(&self) -> &Arc<Registry>;
 
     /// Watches which server leads, as far as this server knows.
-    fn leadership(&self) -> Watched<Leadership>;
+    fn leadership(&self) -> ValueReceiver<Leadership>;
 
     /// Returns the milliseconds since this server last heard from the leader. Returns `None` if
     /// this server never heard from one. The leader returns 0 while it has contact with a quorum,
@@ -78,7 +78,7 @@ pub trait Consensus: Send + Sync + 'static {
 
     /// Watches the status reports of the cluster's servers. They are updated every 2 s while this
     /// server leads.
-    fn peer_stats(&self) -> Watched<Arc<PeerStats>>;
+    fn peer_stats(&self) -> ValueReceiver<Arc<PeerStats>>;
 
     /// On the leader, adds a server as a learner, or updates the address of a known server. First
     /// asks the server at that address for its id.
@@ -113,7 +113,7 @@ pub trait Consensus: Send + Sync + 'static {
     ) -> BoxFuture<'static, Result<(), RpcError>>;
 
     /// Watches a counter that increases with each restore of an archive.
-    fn epoch(&self) -> Watched<u64>;
+    fn epoch(&self) -> ValueReceiver<u64>;
 
     /// Returns an archive of the current state, and the index of the last log entry in it. The
     /// archive is created while it is read.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use model::Name;
 use model::backend::{BoxFuture, ByteStream};
 use model::command::Rejection;
-use model::rpc::{Answer, Reply, Request, RpcError};
+use model::rpc::{Reply, Request, RpcError, RpcResult};
 
 /// Consul's error text if no server of a known datacenter can be reached.
 pub(crate) const UNREACHABLE: &str = "Remote DC has no server currently reachable";
@@ -17,7 +17,7 @@ pub(crate) const UNREACHABLE: &str = "Remote DC has no server currently reachabl
 pub(crate) const OVERTIME: Duration = Duration::from_millis(400);
 
 /// A reply with a body.
-pub(crate) type Exchange = Result<(Reply, ByteStream), RpcError>;
+pub(crate) type ReplyWithBody = Result<(Reply, ByteStream), RpcError>;
 
 /// Whether an error of [`Datacenters::ask`] means that the other datacenter is down or cut off, and
 /// not that it has refused the request or is busy.
@@ -34,7 +34,7 @@ pub(crate) trait Datacenters: Send + Sync {
 
     /// Sends a request to a server of the datacenter `dc`. The response comes at most [`OVERTIME`]
     /// after the end of the request's hold time.
-    fn ask(&self, dc: &Name, request: Request) -> BoxFuture<'static, Answer>;
+    fn ask(&self, dc: &Name, request: Request) -> BoxFuture<'static, RpcResult>;
 
     /// Like [`Datacenters::ask`], for operations whose request or reply has a body.
     fn exchange(
@@ -42,7 +42,7 @@ pub(crate) trait Datacenters: Send + Sync {
         _dc: &Name,
         _request: Request,
         _body: ByteStream,
-    ) -> BoxFuture<'static, Exchange> {
+    ) -> BoxFuture<'static, ReplyWithBody> {
         Box::pin(std::future::ready(Err(RpcError::NoPathToDatacenter)))
     }
 }

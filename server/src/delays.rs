@@ -41,7 +41,7 @@ struct History {
 
 /// How long a request has waited for each cause. The times can overlap.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Waited {
+pub struct WaitTimes {
     /// Time for writing the log to the disk.
     pub disk: Duration,
     /// Time in the queue of proposals.
@@ -76,10 +76,10 @@ impl Delays {
     }
 
     /// Returns for how long each cause delayed requests between these two times.
-    pub(crate) fn between(&self, from: Instant, to: Instant) -> Waited {
+    pub(crate) fn between(&self, from: Instant, to: Instant) -> WaitTimes {
         let history = rt::lock(&self.0);
         let [disk, queue, leader] = DelayCause::ALL.map(|cause| history.total(cause, from, to));
-        Waited { disk, queue, leader }
+        WaitTimes { disk, queue, leader }
     }
 }
 
@@ -114,7 +114,7 @@ impl History {
     }
 }
 
-impl Waited {
+impl WaitTimes {
     /// Returns a time in milliseconds for the log, or `None` if the request has hardly waited.
     pub(crate) fn shown(time: Duration) -> Option<u64> {
         (time >= DELAY_MIN).then(|| rt::millis(time))
@@ -142,7 +142,7 @@ mod tests {
             (1_300, 1_400, 0, 0, 0),
             (1_000, 2_500, 100, 500, 1_000),
         ] {
-            let waited = Waited { disk: ms(disk), queue: ms(queue), leader: ms(leader) };
+            let waited = WaitTimes { disk: ms(disk), queue: ms(queue), leader: ms(leader) };
             assert_eq!(delays.between(at(from), at(to)), waited, "{from} {to}");
         }
         delays.end(DelayCause::Leader, at(1_600));

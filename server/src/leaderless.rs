@@ -17,8 +17,8 @@ use tokio::time::{Instant, sleep};
 use crate::config::{Bootstrap, Config};
 use crate::consensus::{Consensus, Leadership};
 use crate::delays::DelayCause;
-use crate::leader::Duties;
-use crate::peers::{Info, InfoQuestion, Peers};
+use crate::leader::LeaderState;
+use crate::peers::{InfoQuestion, Peers, ServerInfo};
 
 /// Time without a leader before the first warning, in addition to [`ELECTION_MAX`]. By then, a
 /// normal start or election is over.
@@ -37,7 +37,7 @@ pub(crate) struct LeaderlessContext {
     pub(crate) consensus: Arc<dyn Consensus>,
     pub(crate) gossip: Arc<dyn Membership>,
     pub(crate) peers: Arc<dyn Peers>,
-    pub(crate) duties: Arc<Duties>,
+    pub(crate) duties: Arc<LeaderState>,
     pub(crate) clock: Clock,
 }
 
@@ -170,7 +170,7 @@ impl LeaderlessContext {
         let others = servers.iter().filter(|server| server.id != us);
         let asked = others.map(|server| async {
             let Ok(address) = server.address.parse() else { return (server.id, None) };
-            let answer: Result<Info, RpcError> =
+            let answer: Result<ServerInfo, RpcError> =
                 self.peers.info(address, InfoQuestion { bootstrap_promise: false }).await;
             (server.id, answer.ok().filter(|info| info.id == server.id))
         });
@@ -185,7 +185,7 @@ fn judge(
     us: NodeId,
     our_address: SocketAddr,
     servers: &[RaftServer],
-    answers: &BTreeMap<NodeId, Info>,
+    answers: &BTreeMap<NodeId, ServerInfo>,
 ) -> Cause {
     // If another server still names this server as the leader, it has not noticed yet that this
     // server has lost leadership.
@@ -372,11 +372,11 @@ mod tests {
         }
     }
 
-    fn info(n: u8, is_uninitialized: bool, leader: Option<u8>) -> (NodeId, Info) {
+    fn info(n: u8, is_uninitialized: bool, leader: Option<u8>) -> (NodeId, ServerInfo) {
         let (id, leader) = (NodeId([n; 16]), leader.map(fake::address));
         (
             id,
-            Info {
+            ServerInfo {
                 id,
                 expect: 0,
                 is_uninitialized,
@@ -387,7 +387,7 @@ mod tests {
         )
     }
 
-    fn cause(answers: &[(NodeId, Info)]) -> String {
+    fn cause(answers: &[(NodeId, ServerInfo)]) -> String {
         let servers = [server(1, true), server(2, true), server(3, true), server(4, false)];
         let answers = answers.iter().cloned().collect();
         judge(NodeId([1; 16]), fake::address(1), &servers, &answers).to_string()

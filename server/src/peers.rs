@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use model::backend::{BoxFuture, ByteStream};
-use model::rpc::{Answer, Reply, Request, RpcError};
+use model::rpc::{Reply, Request, RpcError, RpcResult};
 use model::wire::{self, Kind};
 use model::{LogIndex, NodeId};
 use net::{Channel, NetError, decode_answer, encode_request, method};
@@ -38,7 +38,7 @@ pub(crate) trait Peers: Send + Sync + 'static {
         server: SocketAddr,
         request: Request,
         limit: Duration,
-    ) -> BoxFuture<'static, Answer>;
+    ) -> BoxFuture<'static, RpcResult>;
 
     /// Forwards a request that has a body or whose reply has one.
     fn exchange(
@@ -57,7 +57,7 @@ pub(crate) trait Peers: Send + Sync + 'static {
         &self,
         server: SocketAddr,
         question: InfoQuestion,
-    ) -> BoxFuture<'static, Result<Info, RpcError>>;
+    ) -> BoxFuture<'static, Result<ServerInfo, RpcError>>;
 }
 
 /// Body of a `SERVER_INFO` request.
@@ -68,9 +68,8 @@ pub(crate) struct InfoQuestion {
     pub(crate) bootstrap_promise: bool,
 }
 
-/// Status of a server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Info {
+pub(crate) struct ServerInfo {
     /// Id of the server.
     pub(crate) id: NodeId,
     /// The server's setting `bootstrap_expect`. 0 if the server does not use this setting.
@@ -131,7 +130,7 @@ impl Peers for NetPeers {
         server: SocketAddr,
         request: Request,
         limit: Duration,
-    ) -> BoxFuture<'static, Answer> {
+    ) -> BoxFuture<'static, RpcResult> {
         let body = encode_request(&request, true);
         let call = self.0.call(server, Channel::Rpc, method::ASK, body, limit);
         Box::pin(async move {
@@ -161,7 +160,7 @@ impl Peers for NetPeers {
         &self,
         server: SocketAddr,
         question: InfoQuestion,
-    ) -> BoxFuture<'static, Result<Info, RpcError>> {
+    ) -> BoxFuture<'static, Result<ServerInfo, RpcError>> {
         self.call(server, method::SERVER_INFO, message(&question), INFO_TIMEOUT)
     }
 }

@@ -30,7 +30,7 @@ use crate::raft::{Raft, RaftConfig};
 use crate::start::{ServerComponents, StartError, assemble, raft_config};
 
 pub use crate::flood_join::FloodJoin;
-pub use crate::raft::sim::{Files, Readable, Transport, Writable, step};
+pub use crate::raft::sim::{Files, ReadableFile, Transport, WritableFile, step};
 pub use rt::host::Host;
 
 /// Function that is called before each write to the witness file, which stores the number of the
@@ -102,8 +102,8 @@ pub async fn start(
     let started = host.run(start_here(config, components, tasks)).await?;
     let Server { backend, handler, raft } = started;
     Ok(Server {
-        backend: Arc::new(hosted::Hosted { host: Arc::clone(&host), inner: backend }),
-        handler: Arc::new(hosted::Hosted { host, inner: handler }),
+        backend: Arc::new(hosted::HostedService { host: Arc::clone(&host), inner: backend }),
+        handler: Arc::new(hosted::HostedService { host, inner: handler }),
         raft,
     })
 }
@@ -139,11 +139,11 @@ async fn start_here(
 }
 
 /// Term and index of a log entry.
-pub type At = (u64, u64);
+pub type LogPosition = (u64, u64);
 
 /// The Raft state of a server at one moment.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Look {
+pub struct RaftStatus {
     /// The stored vote: term, candidate, and whether a quorum has voted for this candidate.
     pub vote: Option<(u64, NodeId, bool)>,
     /// Whether the server leads in its current term.
@@ -151,15 +151,15 @@ pub struct Look {
     /// The current term of openraft's core.
     pub term: u64,
     /// Last entry of the log.
-    pub last: Option<At>,
+    pub last: Option<LogPosition>,
     /// Last entry known to be committed.
-    pub committed: Option<At>,
+    pub committed: Option<LogPosition>,
     /// Last entry applied.
-    pub applied: Option<At>,
+    pub applied: Option<LogPosition>,
     /// Last entry that the newest snapshot covers.
-    pub snapshot: Option<At>,
+    pub snapshot: Option<LogPosition>,
     /// Last entry purged from the log.
-    pub purged: Option<At>,
+    pub purged: Option<LogPosition>,
     /// The sets of voters. There is one set, or two while the voters change.
     pub voters: Vec<Vec<NodeId>>,
 }
@@ -168,20 +168,20 @@ pub struct Look {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LoggedEntry {
     /// Term and index.
-    pub at: At,
+    pub at: LogPosition,
     /// The encoded [`model::command::EnvelopeV1`]. `None` for Raft's own entries.
     pub command: Option<Bytes>,
     /// The configuration, if the entry contains one.
     pub configuration: Option<String>,
 }
 
-fn at(id: Option<LogId>) -> Option<At> {
+fn at(id: Option<LogId>) -> Option<LogPosition> {
     id.map(|id| (id.leader_id.term, id.index))
 }
 
 impl Server {
     /// Returns the current Raft state.
-    pub fn look(&self) -> Look {
+    pub fn look(&self) -> RaftStatus {
         let node = &self.raft.0;
         let seen = |metrics: &RaftMetrics| {
             let leads = metrics.state == ServerState::Leader;
@@ -198,7 +198,7 @@ impl Server {
             .log
             .vote()
             .map(|vote| (vote.leader_id.term, vote.leader_id.voted_for.0, vote.committed));
-        Look {
+        RaftStatus {
             vote,
             leads,
             term,

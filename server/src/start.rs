@@ -16,7 +16,7 @@ use crate::config::Config;
 use crate::consensus::Consensus;
 use crate::datacenters::Datacenters;
 use crate::endpoint::{Endpoint, EndpointParts, Federation, LocalBackend, RpcHandler};
-use crate::leader::{self, Duties};
+use crate::leader::{self, LeaderState};
 use crate::peers::NetPeers;
 use crate::raft::{self, Raft, RaftConfig, Transport};
 use crate::{bootstrap, flood_join, gauges, leaderless};
@@ -171,7 +171,7 @@ pub(crate) fn assemble(
     tasks: &Tasks,
 ) -> (LocalBackend, Arc<dyn Handler>) {
     let ServerComponents { config, consensus, raft, gossip, transport, clock, rng } = components;
-    let duties = Arc::new(Duties::default());
+    let duties = Arc::new(LeaderState::default());
     let peers = Arc::new(NetPeers::new(transport));
     let (known, asked) = (Arc::clone(&gossip), peers.clone());
     let datacenters: Arc<dyn Datacenters> =

@@ -6,7 +6,7 @@
 //! value. The module `raft::metrics` passes the borrowed value to a plain function instead. Such a
 //! function captures no variables, so it cannot take any lock.
 //!
-//! [`Watched::get`] takes no lock at all. Every request calls it several times, and a lock that all
+//! [`ValueReceiver::get`] takes no lock at all. Every request calls it several times, and a lock that all
 //! requests share would slow them down.
 //!
 //! Only this module and `raft::metrics` may use watch channels. `tests/tidy/` checks this.
@@ -22,17 +22,17 @@ use tokio::sync::watch;
 /// Error of a receiver whose sender was dropped. The value will not change any more.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the watched value has ended")]
-pub struct Ended;
+pub struct SenderDropped;
 
 /// The sending side of a watched value.
-pub(crate) struct Changing<T> {
+pub(crate) struct ValueSender<T> {
     sender: watch::Sender<T>,
     /// A copy of the value. It only changes while the channel is locked, so both are always equal
     /// for those that take the lock.
     copy: Arc<ArcSwap<T>>,
 }
 
-impl<T: Clone> Changing<T> {
+impl<T: Clone> ValueSender<T> {
     /// Creates a watched value.
     pub(crate) fn new(first: T) -> Self {
         let copy = Arc::new(ArcSwap::from_pointee(first.clone()));
@@ -40,8 +40,8 @@ impl<T: Clone> Changing<T> {
     }
 
     /// Returns a new receiver of the value.
-    pub(crate) fn watch(&self) -> Watched<T> {
-        Watched { receiver: self.sender.subscribe(), copy: Some(Arc::clone(&self.copy)) }
+    pub(crate) fn watch(&self) -> ValueReceiver<T> {
+        ValueReceiver { receiver: self.sender.subscribe(), copy: Some(Arc::clone(&self.copy)) }
     }
 
     /// Replaces the value and notifies all receivers.
@@ -68,14 +68,14 @@ impl<T: Clone> Changing<T> {
 }
 
 #[cfg(test)]
-impl Changing<Vec<ConfigEntryV1>> {
+impl ValueSender<Vec<ConfigEntryV1>> {
     /// Returns this value as a source of config entries.
     pub(crate) fn entry_source(&self) -> ConfigEntrySource {
         ConfigEntrySource(self.sender.subscribe())
     }
 }
 
-impl<T: Clone + PartialEq> Changing<T> {
+impl<T: Clone + PartialEq> ValueSender<T> {
     /// Replaces the value and notifies all receivers, unless the new value equals the old one.
     pub(crate) fn set_if_new(&self, new: T) {
         self.sender.send_if_modified(|known| {
@@ -89,32 +89,32 @@ impl<T: Clone + PartialEq> Changing<T> {
     }
 }
 
-impl<T> Clone for Changing<T> {
+impl<T> Clone for ValueSender<T> {
     fn clone(&self) -> Self {
         Self { sender: self.sender.clone(), copy: Arc::clone(&self.copy) }
     }
 }
 
-impl<T: Clone + Default> Default for Changing<T> {
+impl<T: Clone + Default> Default for ValueSender<T> {
     fn default() -> Self {
         Self::new(T::default())
     }
 }
 
-impl<T: fmt::Debug> fmt::Debug for Changing<T> {
+impl<T: fmt::Debug> fmt::Debug for ValueSender<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Changing").finish_non_exhaustive()
+        f.debug_tuple("ValueSender").finish_non_exhaustive()
     }
 }
 
 /// The receiving side of a watched value.
-pub struct Watched<T> {
+pub struct ValueReceiver<T> {
     receiver: watch::Receiver<T>,
-    /// See [`Changing`]. `None` if another crate sends the value.
+    /// See [`ValueSender`]. `None` if another crate sends the value.
     copy: Option<Arc<ArcSwap<T>>>,
 }
 
-impl<T: Clone> Watched<T> {
+impl<T: Clone> ValueReceiver<T> {
     /// Returns the current value.
     pub fn get(&self) -> T {
         match &self.copy {
@@ -123,7 +123,7 @@ impl<T: Clone> Watched<T> {
         }
     }
 
-    /// Returns the current value and marks it as seen, so that [`Watched::changed`] waits for the
+    /// Returns the current value and marks it as seen, so that [`ValueReceiver::changed`] waits for the
     /// next value.
     pub fn get_new(&mut self) -> T {
         self.receiver.borrow_and_update().clone()
@@ -133,7 +133,7 @@ impl<T: Clone> Watched<T> {
     ///
     /// # Errors
     /// The sender was dropped, so there will be no further value.
-    pub async fn until(&mut self, mut wanted: impl FnMut(&T) -> bool) -> Result<T, Ended> {
+    pub async fn until(&mut self, mut wanted: impl FnMut(&T) -> bool) -> Result<T, SenderDropped> {
         loop {
             let now = self.get_new();
             if wanted(&now) {
@@ -144,25 +144,25 @@ impl<T: Clone> Watched<T> {
     }
 }
 
-impl<T> Watched<T> {
+impl<T> ValueReceiver<T> {
     /// Waits until the value has changed since it was last marked as seen.
     ///
     /// # Errors
     /// The sender was dropped, so there will be no further change.
-    pub async fn changed(&mut self) -> Result<(), Ended> {
-        self.receiver.changed().await.map_err(|_| Ended)
+    pub async fn changed(&mut self) -> Result<(), SenderDropped> {
+        self.receiver.changed().await.map_err(|_| SenderDropped)
     }
 }
 
-impl<T> Clone for Watched<T> {
+impl<T> Clone for ValueReceiver<T> {
     fn clone(&self) -> Self {
         Self { receiver: self.receiver.clone(), copy: self.copy.clone() }
     }
 }
 
-impl<T> fmt::Debug for Watched<T> {
+impl<T> fmt::Debug for ValueReceiver<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Watched").finish_non_exhaustive()
+        f.debug_tuple("ValueReceiver").finish_non_exhaustive()
     }
 }
 
@@ -197,8 +197,8 @@ pub struct ConfigEntrySource(pub watch::Receiver<Vec<ConfigEntryV1>>);
 
 impl ConfigEntrySource {
     /// Returns a receiver of the entries.
-    pub(crate) fn watch(&self) -> Watched<Vec<ConfigEntryV1>> {
-        Watched { receiver: self.0.clone(), copy: None }
+    pub(crate) fn watch(&self) -> ValueReceiver<Vec<ConfigEntryV1>> {
+        ValueReceiver { receiver: self.0.clone(), copy: None }
     }
 }
 
@@ -214,7 +214,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_change_is_reported_once_and_an_equal_value_never() {
-        let changing = Changing::new(1);
+        let changing = ValueSender::new(1);
         let mut watched = changing.watch();
         assert_eq!(watched.get_new(), 1);
         changing.set_if_new(1);
@@ -227,12 +227,12 @@ mod tests {
         let waiting = watched.clone();
         drop(changing);
         let (mut waiting, never) = (waiting, |now: &i32| *now == 3);
-        assert_eq!(waiting.until(never).await, Err(Ended));
+        assert_eq!(waiting.until(never).await, Err(SenderDropped));
     }
 
     #[tokio::test]
     async fn reading_a_value_while_waiting_for_it_causes_no_deadlock() {
-        let changing = Changing::new(0);
+        let changing = ValueSender::new(0);
         let (mut outer, inner) = (changing.watch(), changing.watch());
         let seen = outer.until(|now| {
             // A writer changes the value between two reads. If the first read had borrowed the

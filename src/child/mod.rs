@@ -35,7 +35,7 @@ pub(crate) enum Input {
 
 /// What happens to a started program when this process dies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Tie {
+pub(crate) enum OrphanPolicy {
     /// The kernel kills the program, so that it does not keep running without supervision.
     /// Processes that the program has started are not killed.
     ///
@@ -55,7 +55,7 @@ pub(crate) struct Child {
 }
 
 /// How a program ended. `Err` describes a failure in the wording of Go's standard library.
-pub(crate) type Ended = Result<(), String>;
+pub(crate) type ChildExit = Result<(), String>;
 
 /// Builds a command from a program and its arguments. With `shell`, joins the words to one line
 /// that the shell runs.
@@ -79,7 +79,11 @@ fn shell_path() -> String {
 
 impl Child {
     /// Starts the program.
-    pub(crate) fn start(mut command: Command, input: Input, tie: Tie) -> Result<Self, String> {
+    pub(crate) fn start(
+        mut command: Command,
+        input: Input,
+        tie: OrphanPolicy,
+    ) -> Result<Self, String> {
         let stdin = match &input {
             Input::Empty => Stdio::null(),
             Input::Ours => Stdio::inherit(),
@@ -87,7 +91,7 @@ impl Child {
         };
         command.stdin(stdin).process_group(0).kill_on_drop(true);
         rt::with_given_open_files(command.as_std_mut());
-        if tie == Tie::Close {
+        if tie == OrphanPolicy::Close {
             die_with_parent(&mut command);
         }
         let mut process = command
@@ -109,7 +113,7 @@ impl Child {
 
     /// Waits until the program has ended. The caller may drop the returned future and call this
     /// function again.
-    pub(crate) async fn wait(&mut self) -> Ended {
+    pub(crate) async fn wait(&mut self) -> ChildExit {
         if let Some((pipe, bytes)) = &mut self.input {
             tokio::select! {
                 biased;
@@ -176,7 +180,7 @@ fn die_with_parent(command: &mut Command) {
     }
 }
 
-fn outcome(ended: std::io::Result<ExitStatus>) -> Ended {
+fn outcome(ended: std::io::Result<ExitStatus>) -> ChildExit {
     let status = ended.map_err(|error| error.to_string())?;
     match (status.code(), status.signal()) {
         (Some(0), _) => Ok(()),

@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use model::NodeId;
 use rt::{Rng, disk};
 
-use super::console::flags::{Given, parse_bool};
+use super::console::flags::{ParsedArgs, parse_bool};
 use super::console::out;
-use super::{Command, Done, Failure, no_arguments};
-use crate::config::reloader::{Reloader, Started};
-use crate::config::{self, Machine, Settings, Stamps, data_dir};
+use super::{Command, CommandResult, Failure, no_arguments};
+use crate::config::reloader::{Reloader, StartupConfig};
+use crate::config::{self, FileStamps, Machine, Settings, data_dir};
 use crate::process::notify::ServiceManager;
 use crate::{log, process};
 
@@ -23,7 +23,7 @@ pub(super) const COMMAND: Command = Command {
     run,
 };
 
-fn run(given: &Given) -> Done {
+fn run(given: &ParsedArgs) -> CommandResult {
     let mut json = given.is("log-json");
     serve(given, &mut json).map_err(|failure| match failure {
         Failure::Message(text) if json => {
@@ -36,7 +36,7 @@ fn run(given: &Given) -> Done {
 
 /// Runs the agent. Sets `json` to true if the agent logs JSON, so that a fatal error is printed in
 /// the same format.
-fn serve(given: &Given, json: &mut bool) -> Done {
+fn serve(given: &ParsedArgs, json: &mut bool) -> CommandResult {
     no_arguments(given)?;
     let rng = Rng::from_os();
     // Keep the lock of the data directory until the process ends.
@@ -91,12 +91,12 @@ fn remove_pid(path: &Path) {
 /// Reads the settings and locks the data directory. Sets `json` as soon as the settings say whether
 /// the log is JSON.
 fn settings(
-    given: &Given,
+    given: &ParsedArgs,
     rng: &Rng,
     json: &mut bool,
-) -> Result<(Settings, Started, Option<File>), String> {
+) -> Result<(Settings, StartupConfig, Option<File>), String> {
     // Record the files' time stamps before reading the files, so that no later change is missed.
-    let mut files = Stamps::of_sources(given);
+    let mut files = FileStamps::of_sources(given);
     let tree = config::load(given)?;
     files.add_certificates(&config::certificates(&tree));
     *json = tree.bool("log_json").unwrap_or(false);
@@ -128,7 +128,7 @@ fn settings(
                 .to_owned(),
         );
     }
-    let started = Started { given: given.clone(), machine, tree, files };
+    let started = StartupConfig { given: given.clone(), machine, tree, files };
     Ok((settings, started, lock))
 }
 

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Deserialize;
 
 use super::client::{self, Agent};
-use super::console::flags::{Flag, Given, Kind, flag};
+use super::console::flags::{Flag, Kind, ParsedArgs, flag};
 use super::console::out;
-use super::{Command, Done, no_arguments};
+use super::{Command, CommandResult, no_arguments};
 
 static NODES: &[Flag] = &[
     flag("detailed", Kind::Bool, "Show tagged addresses and metadata too."),
@@ -52,7 +52,7 @@ pub(super) const COMMANDS: [Command; 3] = [
     },
 ];
 
-fn datacenters(given: &Given) -> Done {
+fn datacenters(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let names: Vec<String> = Agent::new(given)?.get("/v1/catalog/datacenters", &[])?;
     for name in names {
@@ -78,7 +78,7 @@ struct Node {
     meta: Option<BTreeMap<String, String>>,
 }
 
-fn nodes(given: &Given) -> Done {
+fn nodes(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let meta = meta_pairs(given)?;
     let mut query: Vec<(&str, &str)> =
@@ -129,7 +129,7 @@ fn pairs(map: Option<&BTreeMap<String, String>>) -> String {
     pairs.join(", ")
 }
 
-fn meta_pairs(given: &Given) -> Result<Vec<String>, String> {
+fn meta_pairs(given: &ParsedArgs) -> Result<Vec<String>, String> {
     given
         .list("node-meta")
         .iter()
@@ -154,7 +154,7 @@ struct NodeService {
     tags: Option<Vec<String>>,
 }
 
-fn services(given: &Given) -> Done {
+fn services(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let agent = Agent::new(given)?;
     let meta = meta_pairs(given)?;

@@ -7,11 +7,11 @@ use serde_json::Value;
 
 use super::acl::file_text;
 use super::client::{self, Agent, parse};
-use super::console::flags::{Flag, Given, Kind, flag};
+use super::console::flags::{Flag, Kind, ParsedArgs, flag};
 use super::console::out;
 use super::kv::verbatim;
 use super::session::indented;
-use super::{Command, Done, Failure, no_arguments};
+use super::{Command, CommandResult, Failure, no_arguments};
 use crate::config::EntryFile;
 
 static KIND: Flag = flag("kind", Kind::Value, "Kind of the entry, such as service-defaults.");
@@ -62,14 +62,14 @@ The file contains the entry as HCL or JSON. - stands for stdin.
     },
 ];
 
-fn required<'a>(given: &'a Given, flag: &str) -> Result<&'a str, Failure> {
+fn required<'a>(given: &'a ParsedArgs, flag: &str) -> Result<&'a str, Failure> {
     let value = given.get(flag).filter(|value| !value.is_empty());
     value.ok_or_else(|| verbatim(format!("Must specify the -{flag} parameter")))
 }
 
 /// Returns the value of `-name`. The flag may be omitted if there can be only one entry of the
 /// kind.
-fn name(given: &Given, kind: &str) -> Result<Name, Failure> {
+fn name(given: &ParsedArgs, kind: &str) -> Result<Name, Failure> {
     if given.get("name").is_none_or(str::is_empty) {
         let only = ConfigKind::parse(kind).ok().and_then(|kind| kind.stored_name("").ok());
         if let Some(only) = only.filter(|name| !name.is_empty()) {
@@ -83,7 +83,7 @@ fn path(kind: &str, name: &str) -> String {
     client::path(&format!("/v1/config/{}", client::escape(kind)), name)
 }
 
-fn read(given: &Given) -> Done {
+fn read(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let kind = required(given, "kind")?;
     let name = name(given, kind)?;
@@ -93,7 +93,7 @@ fn read(given: &Given) -> Done {
     indented(&answer.map_err(failed)?)
 }
 
-fn list(given: &Given) -> Done {
+fn list(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let kind = required(given, "kind")?;
     let path = format!("/v1/config/{}", client::escape(kind));
@@ -124,7 +124,7 @@ fn from_file(path: &str) -> Result<(EntryFile, ConfigKind, Name), Failure> {
 }
 
 /// Returns the value of the query parameter `cas`, or `None` if the request has no condition.
-fn cas(given: &Given) -> Result<Option<String>, Failure> {
+fn cas(given: &ParsedArgs) -> Result<Option<String>, Failure> {
     let index = given.number("modify-index")?;
     match given.is("cas") {
         true => Ok(Some(index.unwrap_or(0).to_string())),
@@ -133,7 +133,7 @@ fn cas(given: &Given) -> Result<Option<String>, Failure> {
     }
 }
 
-fn write(given: &Given) -> Done {
+fn write(given: &ParsedArgs) -> CommandResult {
     let [file] = &given.rest[..] else {
         let text =
             "Must provide exactly one positional argument to specify the config entry to write";
@@ -161,7 +161,7 @@ fn write(given: &Given) -> Done {
     Ok(())
 }
 
-fn delete(given: &Given) -> Done {
+fn delete(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let (kind, name) = match given.get("filename") {
         Some(_) if given.get("kind").is_some() || given.get("name").is_some() => {

@@ -23,7 +23,7 @@ mod watch;
 
 use std::process::ExitCode;
 
-use self::console::flags::{Flag, Given};
+use self::console::flags::{Flag, ParsedArgs};
 use self::console::{flags, out, suggest};
 use self::control::{event, info, keyring, maint, members, membership, monitor, rtt};
 use self::kv::transfer;
@@ -54,7 +54,7 @@ impl From<&str> for Failure {
     }
 }
 
-pub(crate) type Done = Result<(), Failure>;
+pub(crate) type CommandResult = Result<(), Failure>;
 
 /// A command of the command line.
 pub(crate) struct Command {
@@ -70,7 +70,7 @@ pub(crate) struct Command {
     /// Whether the command sends requests to an agent. Such a command also accepts the flags of the
     /// HTTP client.
     pub(crate) client: bool,
-    pub(crate) run: fn(&Given) -> Done,
+    pub(crate) run: fn(&ParsedArgs) -> CommandResult,
 }
 
 fn commands() -> Vec<Command> {
@@ -108,7 +108,7 @@ pub(crate) fn run(args: &[String]) -> ExitCode {
     }
     match args.first().map(String::as_str) {
         Some("-v" | "--version" | "-version") => {
-            return finish(version::run(&Given::default()));
+            return finish(version::run(&ParsedArgs::default()));
         }
         Some("-h" | "--help" | "-help" | "help") => {
             out::lines(overview(&commands, ""));
@@ -224,7 +224,7 @@ fn help(command: &Command, groups: &[(&str, Vec<Flag>)]) -> ExitCode {
 }
 
 /// Returns the exit code of a command. The command fails if its output could not be written.
-fn finish(done: Done) -> ExitCode {
+fn finish(done: CommandResult) -> ExitCode {
     match done.and_then(|()| out::written()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(Failure::Message(text)) => {
@@ -259,7 +259,7 @@ fn overview(commands: &[Command], group: &str) -> Vec<String> {
 }
 
 /// Fails if there are arguments after the flags.
-fn no_arguments(given: &Given) -> Done {
+fn no_arguments(given: &ParsedArgs) -> CommandResult {
     if given.rest.is_empty() {
         return Ok(());
     }

@@ -8,11 +8,11 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::client::{self, Agent, parse};
-use super::console::flags::{Flag, Given, Kind, flag};
+use super::console::flags::{Flag, Kind, ParsedArgs, flag};
 use super::console::out;
 use super::kv::value_argument;
 use super::session::{FORMAT, indented, only, or_hyphen, wants_json};
-use super::{Command, Done, Failure, no_arguments};
+use super::{Command, CommandResult, Failure, no_arguments};
 use crate::config;
 
 static PUT: &[Flag] = &[
@@ -105,11 +105,11 @@ If a template matches the name, its expressions are replaced.",
 ];
 
 /// Returns the only argument, the id or name of a query.
-fn query_argument(given: &Given) -> Result<&str, Failure> {
+fn query_argument(given: &ParsedArgs) -> Result<&str, Failure> {
     only(given, "ID or NAME")
 }
 
-fn print_json(value: &Value) -> Done {
+fn print_json(value: &Value) -> CommandResult {
     indented(value.to_string().as_bytes())
 }
 
@@ -140,7 +140,7 @@ fn find(agent: &Agent, query: &str) -> Result<Value, Failure> {
     }
 }
 
-fn list(given: &Given) -> Done {
+fn list(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let json = wants_json(given)?;
     let all = definitions(&Agent::new(given)?)?;
@@ -167,12 +167,12 @@ fn list(given: &Given) -> Done {
     Ok(())
 }
 
-fn get(given: &Given) -> Done {
+fn get(given: &ParsedArgs) -> CommandResult {
     let query = query_argument(given)?;
     print_json(&find(&Agent::new(given)?, query)?)
 }
 
-fn put(given: &Given) -> Done {
+fn put(given: &ParsedArgs) -> CommandResult {
     let definitions = match given.rest.as_slice() {
         [] => vec![from_flags(given)?],
         [_] if PUT.iter().any(|flag| given.get(flag.name).is_some()) => {
@@ -281,7 +281,7 @@ fn write(agent: &Agent, known: &mut KnownQueries, mut definition: Value) -> Resu
 }
 
 /// Returns the definition that the flags describe.
-fn from_flags(given: &Given) -> Result<Value, Failure> {
+fn from_flags(given: &ParsedArgs) -> Result<Value, Failure> {
     let (Some(name), Some(service)) = (given.get("name"), given.get("service")) else {
         return Err("give -name and -service, or a definition".into());
     };
@@ -303,7 +303,7 @@ fn from_flags(given: &Given) -> Result<Value, Failure> {
     Ok(json!({"Name": name, "Service": selection, "DNS": {"TTL": ttl}}))
 }
 
-fn delete(given: &Given) -> Done {
+fn delete(given: &ParsedArgs) -> CommandResult {
     let query = query_argument(given)?;
     let agent = Agent::new(given)?;
     let found = find(&agent, query)?;
@@ -363,7 +363,7 @@ struct Service {
     port: u16,
 }
 
-fn execute(given: &Given) -> Done {
+fn execute(given: &ParsedArgs) -> CommandResult {
     let query = query_argument(given)?;
     let json = wants_json(given)?;
     let limit = given.number("limit")?.unwrap_or(0).to_string();
@@ -392,7 +392,7 @@ fn execute(given: &Given) -> Done {
     Ok(())
 }
 
-fn explain(given: &Given) -> Done {
+fn explain(given: &ParsedArgs) -> CommandResult {
     let query = query_argument(given)?;
     let answer: Value = parse(&ask(&Agent::new(given)?, query, "explain", &[])?)?;
     print_json(&answer["Query"])
@@ -402,7 +402,7 @@ fn explain(given: &Given) -> Done {
 mod tests {
     use super::*;
 
-    fn given(args: &[&str]) -> Given {
+    fn given(args: &[&str]) -> ParsedArgs {
         let args: Vec<String> = args.iter().map(|arg| (*arg).to_owned()).collect();
         crate::cli::console::flags::parse(&[PUT], &args).expect("flags")
     }

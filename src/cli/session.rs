@@ -7,10 +7,10 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::client::{self, Agent, parse};
-use super::console::flags::{Flag, Given, Kind, flag};
+use super::console::flags::{Flag, Kind, ParsedArgs, flag};
 use super::console::out;
 use super::kv::consul_error;
-use super::{Command, Done, Failure, no_arguments};
+use super::{Command, CommandResult, Failure, no_arguments};
 
 pub(super) static FORMAT: Flag = flag("format", Kind::Value, "pretty or json. Default pretty.");
 static CREATE: &[Flag] = &[
@@ -134,7 +134,7 @@ struct ServiceCheck {
     id: String,
 }
 
-fn create(given: &Given) -> Done {
+fn create(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let json = wants_json(given)?;
     let mut body = Map::new();
@@ -179,7 +179,7 @@ fn create(given: &Given) -> Done {
     Ok(())
 }
 
-fn list(given: &Given, path: &str) -> Done {
+fn list(given: &ParsedArgs, path: &str) -> CommandResult {
     let json = wants_json(given)?;
     let answer = Agent::new(given)?.ok(Method::GET, path, &[], None)?;
     if json {
@@ -199,7 +199,7 @@ fn list(given: &Given, path: &str) -> Done {
     Ok(())
 }
 
-fn info(given: &Given) -> Done {
+fn info(given: &ParsedArgs) -> CommandResult {
     let id = only(given, "ID")?;
     let json = wants_json(given)?;
     let path = client::path("/v1/session/info", id);
@@ -230,7 +230,7 @@ fn info(given: &Given) -> Done {
     Ok(())
 }
 
-fn renew(given: &Given) -> Done {
+fn renew(given: &ParsedArgs) -> CommandResult {
     let id = only(given, "ID")?;
     let json = wants_json(given)?;
     let path = client::path("/v1/session/renew", id);
@@ -253,7 +253,7 @@ fn renew(given: &Given) -> Done {
     }
 }
 
-fn destroy(given: &Given) -> Done {
+fn destroy(given: &ParsedArgs) -> CommandResult {
     let id = only(given, "ID")?;
     let path = client::path("/v1/session/destroy", id);
     Agent::new(given)?.put(&path, &[], None)?;
@@ -262,7 +262,7 @@ fn destroy(given: &Given) -> Done {
 }
 
 /// Returns the only argument of the command. Error messages call the argument `what`.
-pub(super) fn only<'a>(given: &'a Given, what: &str) -> Result<&'a str, Failure> {
+pub(super) fn only<'a>(given: &'a ParsedArgs, what: &str) -> Result<&'a str, Failure> {
     match &given.rest[..] {
         [one] if !one.is_empty() => Ok(one),
         [] | [_] => Err(consul_error(format!("Missing {what} argument"))),
@@ -270,7 +270,7 @@ pub(super) fn only<'a>(given: &'a Given, what: &str) -> Result<&'a str, Failure>
     }
 }
 
-pub(super) fn wants_json(given: &Given) -> Result<bool, Failure> {
+pub(super) fn wants_json(given: &ParsedArgs) -> Result<bool, Failure> {
     match given.get("format").unwrap_or("pretty") {
         "pretty" => Ok(false),
         "json" => Ok(true),
@@ -287,7 +287,7 @@ pub(super) fn or_hyphen(text: String) -> String {
 }
 
 /// Prints the agent's JSON, always indented.
-pub(super) fn indented(answer: &[u8]) -> Done {
+pub(super) fn indented(answer: &[u8]) -> CommandResult {
     let value: Value = parse(answer)?;
     let text = serde_json::to_vec(&value).map_err(|error| error.to_string())?;
     out::json(model::api::json::indented(&text));

@@ -9,12 +9,12 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::client::Agent;
-use super::console::flags::{Flag, Given, Kind, flag, parse_bool};
+use super::console::flags::{Flag, Kind, ParsedArgs, flag, parse_bool};
 use super::console::out;
-use super::console::signals::{Signalled, Signals};
-use super::{Command, Done, Failure};
-use crate::child::{self, Child, Input, Tie};
-use crate::watch::{ANSWER_MAX, Parameters, Plan, Spec, WAIT, WatchError, encode};
+use super::console::signals::{SignalMeaning, Signals};
+use super::{Command, CommandResult, Failure};
+use crate::child::{self, Child, Input, OrphanPolicy};
+use crate::watch::{ANSWER_MAX, Parameters, Spec, WAIT, WatchError, WatchState, encode};
 
 static FLAGS: &[Flag] = &[
     flag(
@@ -59,7 +59,7 @@ const REQUEST_MAX: Duration = Duration::from_secs(12);
 /// Flags that are passed on as parameters of the watch.
 const PARAMETERS: [&str; 7] = ["type", "key", "prefix", "service", "state", "name", "filter"];
 
-fn spec(given: &Given) -> Result<Spec, Failure> {
+fn spec(given: &ParsedArgs) -> Result<Spec, Failure> {
     let mut parameters = Parameters::new();
     for name in PARAMETERS {
         if let Some(text) = given.get(name).filter(|text| !text.is_empty()) {
@@ -80,7 +80,7 @@ fn spec(given: &Given) -> Result<Spec, Failure> {
     Spec::new(parameters).map_err(Failure::Verbatim)
 }
 
-fn run(given: &Given) -> Done {
+fn run(given: &ParsedArgs) -> CommandResult {
     let watch = Watch {
         spec: spec(given)?,
         program: given.rest.clone(),
@@ -101,8 +101,8 @@ struct Watch {
 }
 
 impl Watch {
-    async fn run(&self, agent: &Agent, signals: &mut Signals) -> Done {
-        let mut plan = Plan::new(&self.spec);
+    async fn run(&self, agent: &Agent, signals: &mut Signals) -> CommandResult {
+        let mut plan = WatchState::new(&self.spec);
         loop {
             let asked = Instant::now();
             let found = tokio::select! {
@@ -167,18 +167,18 @@ impl Watch {
     ) -> Result<HandlerOutcome, Failure> {
         let mut command = child::command(&self.program, self.shell)?;
         command.env("CONSUL_INDEX", index.to_string());
-        let mut child = Child::start(command, Input::Bytes(Bytes::from(data)), Tie::Close)
+        let mut child = Child::start(command, Input::Bytes(Bytes::from(data)), OrphanPolicy::Close)
             .map_err(|error| Failure::Verbatim(format!("Error starting handler: {error}")))?;
         loop {
             tokio::select! {
                 biased;
                 signal = signals.next() => match signal {
-                    Signalled::Forward(signal) => {
+                    SignalMeaning::Forward(signal) => {
                         if let Err(error) = child.forward(signal) {
                             out::error(format!("Warning, could not forward signal: {error}"));
                         }
                     }
-                    Signalled::Stop => break,
+                    SignalMeaning::Stop => break,
                 },
                 ended = child.wait() => {
                     return match ended {

@@ -50,7 +50,7 @@ pub(crate) use changes::{Effect, SettingChange, Trigger, compare};
 pub(crate) use definitions::all as definitions;
 pub(crate) use entry::EntryFile;
 pub(crate) use sources::{flags, load, services};
-pub(crate) use stamps::{Stamps, certificates};
+pub(crate) use stamps::{FileStamps, certificates};
 pub(crate) use tree::Tree;
 
 /// Maximum number of mistakes of one kind that are reported for a file.

@@ -10,9 +10,9 @@ use model::NodeId;
 use rt::Clock;
 use tokio::time::Instant;
 
-use crate::cli::console::flags::Given;
+use crate::cli::console::flags::ParsedArgs;
 use crate::config::{
-    self, Effect, Machine, SettingChange, Settings, Stamps, Tree, Trigger, certificates,
+    self, Effect, FileStamps, Machine, SettingChange, Settings, Tree, Trigger, certificates,
 };
 
 /// How long to wait for further changes after the first changed file, as in Consul. Many programs
@@ -21,7 +21,7 @@ const COLLECT: Duration = Duration::from_secs(1);
 
 /// Reads the configuration again.
 pub(crate) struct Reloader {
-    given: Given,
+    given: ParsedArgs,
     /// Properties of this machine when the agent started. Network interfaces that are added later
     /// do not change the agent's addresses.
     machine: Machine,
@@ -41,13 +41,13 @@ struct CurrentConfig {
 #[derive(Default)]
 struct Files {
     certificates: Vec<std::path::PathBuf>,
-    stamps: Stamps,
+    stamps: FileStamps,
     /// When the first difference from `stamps` was noticed.
     changed: Option<Instant>,
 }
 
 /// A new configuration that is valid, but not applied yet.
-pub(crate) struct Reloaded {
+pub(crate) struct ReloadedConfig {
     pub(crate) settings: Settings,
     tree: Tree,
     changes: Vec<SettingChange>,
@@ -58,17 +58,17 @@ pub(crate) struct Reloaded {
 
 /// What the agent was started with. A reload reads the same sources again, and compares the
 /// settings.
-pub(crate) struct Started {
-    pub(crate) given: Given,
+pub(crate) struct StartupConfig {
+    pub(crate) given: ParsedArgs,
     pub(crate) machine: Machine,
     pub(crate) tree: Tree,
     /// The state of the configuration files just before they were read.
-    pub(crate) files: Stamps,
+    pub(crate) files: FileStamps,
 }
 
 impl Reloader {
-    pub(crate) fn new(started: Started, settings: &Settings) -> Self {
-        let Started { given, machine, tree, files: stamps } = started;
+    pub(crate) fn new(started: StartupConfig, settings: &Settings) -> Self {
+        let StartupConfig { given, machine, tree, files: stamps } = started;
         let certificates = certificates(&tree);
         let files = Files { certificates, stamps, changed: None };
         let warnings = settings.warnings.clone();
@@ -77,10 +77,10 @@ impl Reloader {
     }
 
     /// Reads and checks the configuration. Blocks the thread.
-    pub(crate) fn read(&self, trigger: Trigger) -> Result<Reloaded, String> {
+    pub(crate) fn read(&self, trigger: Trigger) -> Result<ReloadedConfig, String> {
         // Record the state of the files before they are read. Otherwise, a change while they are
         // read would never be noticed.
-        let mut stamps = Stamps::of_sources(&self.given);
+        let mut stamps = FileStamps::of_sources(&self.given);
         let loaded = config::load(&self.given);
         let mut running = rt::lock(&self.running);
         if let Ok(tree) = &loaded {
@@ -101,12 +101,12 @@ impl Reloader {
         if changes.iter().any(|change| change.effect != Effect::Applied) {
             settings = build(&tree)?;
         }
-        Ok(Reloaded { settings, tree, changes, certificates: renewed, warnings })
+        Ok(ReloadedConfig { settings, tree, changes, certificates: renewed, warnings })
     }
 
     /// Records that a new configuration was applied, and logs the differences.
-    pub(crate) fn applied(&self, reloaded: Reloaded) {
-        let Reloaded { tree, changes, certificates, warnings, .. } = reloaded;
+    pub(crate) fn applied(&self, reloaded: ReloadedConfig) {
+        let ReloadedConfig { tree, changes, certificates, warnings, .. } = reloaded;
         let mut running = rt::lock(&self.running);
         for warning in warnings.iter().filter(|text| !running.warnings.contains(text)) {
             tracing::warn!("{warning}");
@@ -139,7 +139,7 @@ impl Reloader {
     /// Looks at the files of the configuration. Returns whether they have changed and should be
     /// read again now. Blocks the thread.
     pub(crate) fn files_have_changed(&self, clock: &Clock) -> bool {
-        let mut stamps = Stamps::of_sources(&self.given);
+        let mut stamps = FileStamps::of_sources(&self.given);
         let mut running = rt::lock(&self.running);
         stamps.add_certificates(&running.files.certificates);
         running.files.look(&stamps, clock.now())
@@ -149,7 +149,7 @@ impl Reloader {
 impl Files {
     /// Compares the files with those that were read last. Returns true if the first difference was
     /// noticed at least [`COLLECT`] ago.
-    fn look(&mut self, stamps: &Stamps, now: Instant) -> bool {
+    fn look(&mut self, stamps: &FileStamps, now: Instant) -> bool {
         if *stamps == self.stamps {
             self.changed = None;
             return false;
@@ -168,7 +168,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         let file = dir.path().join("a.pem");
         let look = || {
-            let mut stamps = Stamps::default();
+            let mut stamps = FileStamps::default();
             stamps.add_certificates(std::slice::from_ref(&file));
             stamps
         };

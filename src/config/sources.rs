@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use super::block::SettingsSource;
 use super::text::{self, Format};
 use super::tree::Tree;
-use crate::cli::console::flags::{Flag, Given, Kind, flag};
+use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 
 /// Maximum size of a configuration file, in bytes.
 const FILE_BYTES_MAX: u64 = 16 << 20;
@@ -26,7 +26,7 @@ pub(super) const FILES_MAX: usize = 10_000;
 
 /// The type to which the text of a flag is converted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum As {
+enum FlagType {
     Text,
     Bool,
     Int,
@@ -35,201 +35,236 @@ enum As {
 }
 
 /// Flags of `agent` that set a setting. Columns: flag, setting, type, help text.
-static SETTINGS: &[(&str, &str, As, &str)] = &[
-    ("advertise", "advertise_addr", As::Text, "Address this agent advertises to other members."),
+static SETTINGS: &[(&str, &str, FlagType, &str)] = &[
+    (
+        "advertise",
+        "advertise_addr",
+        FlagType::Text,
+        "Address this agent advertises to other members.",
+    ),
     (
         "advertise-wan",
         "advertise_addr_wan",
-        As::Text,
+        FlagType::Text,
         "Address this agent advertises to other datacenters.",
     ),
     (
         "allow-write-http-from",
         "http_config.allow_write_http_from",
-        As::List,
+        FlagType::List,
         "Networks from which clients may write over HTTP.",
     ),
-    ("alt-domain", "alt_domain", As::Text, "A second DNS domain."),
+    ("alt-domain", "alt_domain", FlagType::Text, "A second DNS domain."),
     (
         "auto-reload-config",
         "auto_reload_config",
-        As::Bool,
+        FlagType::Bool,
         "Reload when files of the configuration or certificates change.",
     ),
-    ("bind", "bind_addr", As::Text, "Address for cluster traffic. Default 0.0.0.0."),
-    ("bootstrap", "bootstrap", As::Bool, "Start a new cluster with this server alone."),
+    ("bind", "bind_addr", FlagType::Text, "Address for cluster traffic. Default 0.0.0.0."),
+    ("bootstrap", "bootstrap", FlagType::Bool, "Start a new cluster with this server alone."),
     (
         "bootstrap-expect",
         "bootstrap_expect",
-        As::Int,
+        FlagType::Int,
         "Number of servers to wait for before starting a new cluster.",
     ),
     (
         "check_output_max_size",
         "check_output_max_size",
-        As::Int,
+        FlagType::Int,
         "Bytes of check output to keep. Default 4096.",
     ),
-    ("client", "client_addr", As::Text, "Addresses for HTTP and DNS. Default 127.0.0.1."),
-    ("data-dir", "data_dir", As::Text, "Directory for all data."),
+    ("client", "client_addr", FlagType::Text, "Addresses for HTTP and DNS. Default 127.0.0.1."),
+    ("data-dir", "data_dir", FlagType::Text, "Directory for all data."),
     (
         "cluster-label",
         "cluster_label",
-        As::Text,
+        FlagType::Text,
         "Label of the cluster. Nodes with different labels ignore each other.",
     ),
-    ("datacenter", "datacenter", As::Text, "Name of the datacenter. Default dc1."),
+    ("datacenter", "datacenter", FlagType::Text, "Name of the datacenter. Default dc1."),
     (
         "default-query-time",
         "default_query_time",
-        As::Text,
+        FlagType::Text,
         "How long a blocking query waits if it does not set a time. Default 300s.",
     ),
     (
         "disable-host-node-id",
         "disable_host_node_id",
-        As::Bool,
+        FlagType::Bool,
         "Use a random node id. This is always on.",
     ),
-    ("disable-keyring-file", "disable_keyring_file", As::Bool, "Keep gossip keys only in memory."),
-    ("dns-port", "ports.dns", As::Int, "Port for DNS, or -1 to disable it. Default 8600."),
-    ("domain", "domain", As::Text, "DNS domain. Default consul."),
+    (
+        "disable-keyring-file",
+        "disable_keyring_file",
+        FlagType::Bool,
+        "Keep gossip keys only in memory.",
+    ),
+    ("dns-port", "ports.dns", FlagType::Int, "Port for DNS, or -1 to disable it. Default 8600."),
+    ("domain", "domain", FlagType::Text, "DNS domain. Default consul."),
     (
         "enable-local-script-checks",
         "enable_local_script_checks",
-        As::Bool,
+        FlagType::Bool,
         "Allow command checks from files.",
     ),
     (
         "enable-script-checks",
         "enable_script_checks",
-        As::Bool,
+        FlagType::Bool,
         "Allow command checks from files and over HTTP.",
     ),
-    ("encrypt", "encrypt", As::Text, "Key to encrypt gossip with, from muster keygen."),
+    ("encrypt", "encrypt", FlagType::Text, "Key to encrypt gossip with, from muster keygen."),
     (
         "grpc-port",
         "ports.grpc",
-        As::Int,
+        FlagType::Int,
         "Port to advertise for gRPC, or -1 for none. Nothing listens on it yet.",
     ),
-    ("grpc-tls-port", "ports.grpc_tls", As::Int, "Not supported yet: port for gRPC with TLS."),
-    ("http-port", "ports.http", As::Int, "Port for HTTP, or -1 to disable it. Default 8500."),
-    ("https-port", "ports.https", As::Int, "Port for HTTPS, or -1 to disable it. Default -1."),
-    ("join", "start_join", As::List, "Address to join; the same as -retry-join."),
+    (
+        "grpc-tls-port",
+        "ports.grpc_tls",
+        FlagType::Int,
+        "Not supported yet: port for gRPC with TLS.",
+    ),
+    ("http-port", "ports.http", FlagType::Int, "Port for HTTP, or -1 to disable it. Default 8500."),
+    (
+        "https-port",
+        "ports.https",
+        FlagType::Int,
+        "Port for HTTPS, or -1 to disable it. Default -1.",
+    ),
+    ("join", "start_join", FlagType::List, "Address to join; the same as -retry-join."),
     (
         "join-wan",
         "start_join_wan",
-        As::List,
+        FlagType::List,
         "Address to join over the WAN; the same as -retry-join-wan.",
     ),
     (
         "log-file",
         "log_file",
-        As::Text,
+        FlagType::Text,
         "File to log to, in addition to stdout. A path that ends with / is a directory.",
     ),
-    ("log-json", "log_json", As::Bool, "Log as JSON."),
-    ("log-level", "log_level", As::Text, "trace, debug, info, warn or error. Default info."),
+    ("log-json", "log_json", FlagType::Bool, "Log as JSON."),
+    ("log-level", "log_level", FlagType::Text, "trace, debug, info, warn or error. Default info."),
     (
         "log-rotate-bytes",
         "log_rotate_bytes",
-        As::Int,
+        FlagType::Int,
         "Size in bytes at which the log file is rotated. Default 0: no limit.",
     ),
     (
         "log-rotate-duration",
         "log_rotate_duration",
-        As::Text,
+        FlagType::Text,
         "Time after which the log file is rotated. Default 24h.",
     ),
     (
         "log-rotate-max-files",
         "log_rotate_max_files",
-        As::Int,
+        FlagType::Int,
         "Rotated log files to keep. Default 0: all. -1: none.",
     ),
     (
         "max-query-time",
         "max_query_time",
-        As::Text,
+        FlagType::Text,
         "Longest wait of a blocking query. Default 600s.",
     ),
-    ("node", "node_name", As::Text, "Name of the node. Default: the host name."),
+    ("node", "node_name", FlagType::Text, "Name of the node. Default: the host name."),
     (
         "node-id",
         "node_id",
-        As::Text,
+        FlagType::Text,
         "UUID of the node. Default: a random one, kept in the data directory.",
     ),
-    ("node-meta", "node_meta", As::Pair, "Metadata of the node, key:value."),
-    ("non-voting-server", "non_voting_server", As::Bool, "Run a server that never votes."),
-    ("pid-file", "pid_file", As::Text, "File to write the process id to."),
+    ("node-meta", "node_meta", FlagType::Pair, "Metadata of the node, key:value."),
+    ("non-voting-server", "non_voting_server", FlagType::Bool, "Run a server that never votes."),
+    ("pid-file", "pid_file", FlagType::Text, "File to write the process id to."),
     (
         "primary-gateway",
         "primary_gateways",
-        As::List,
+        FlagType::List,
         "Not supported yet: gateway of the primary datacenter.",
     ),
-    ("protocol", "protocol", As::Int, "Protocol version, 2 or 3."),
-    ("raft-protocol", "raft_protocol", As::Int, "Raft protocol version, only 3."),
-    ("read-replica", "read_replica", As::Bool, "Same as -non-voting-server."),
-    ("recursor", "recursors", As::List, "DNS server for names outside of the domain."),
-    ("rejoin", "rejoin_after_leave", As::Bool, "Rejoin known members even after a leave."),
+    ("protocol", "protocol", FlagType::Int, "Protocol version, 2 or 3."),
+    ("raft-protocol", "raft_protocol", FlagType::Int, "Raft protocol version, only 3."),
+    ("read-replica", "read_replica", FlagType::Bool, "Same as -non-voting-server."),
+    ("recursor", "recursors", FlagType::List, "DNS server for names outside of the domain."),
+    ("rejoin", "rejoin_after_leave", FlagType::Bool, "Rejoin known members even after a leave."),
     (
         "retry-interval",
         "retry_interval",
-        As::Text,
+        FlagType::Text,
         "Longest pause between join attempts. Default 30s.",
     ),
     (
         "retry-interval-wan",
         "retry_interval_wan",
-        As::Text,
+        FlagType::Text,
         "Longest pause between join attempts over the WAN. Default 30s.",
     ),
-    ("retry-join", "retry_join", As::List, "Address of a member to join."),
+    ("retry-join", "retry_join", FlagType::List, "Address of a member to join."),
     (
         "retry-join-wan",
         "retry_join_wan",
-        As::List,
+        FlagType::List,
         "Address of a server of another datacenter to join.",
     ),
-    ("retry-max", "retry_max", As::Int, "Join attempts before giving up. Default 0: no limit."),
+    (
+        "retry-max",
+        "retry_max",
+        FlagType::Int,
+        "Join attempts before giving up. Default 0: no limit.",
+    ),
     (
         "retry-max-wan",
         "retry_max_wan",
-        As::Int,
+        FlagType::Int,
         "Join attempts over the WAN before giving up. Default 0: no limit.",
     ),
-    ("segment", "segment", As::Text, "Not supported yet: network segment."),
+    ("segment", "segment", FlagType::Text, "Not supported yet: network segment."),
     (
         "serf-lan-allowed-cidrs",
         "serf_lan_allowed_cidrs",
-        As::List,
+        FlagType::List,
         "Networks from which members may join.",
     ),
-    ("serf-lan-bind", "serf_lan", As::Text, "Address for gossip. Default: -bind."),
-    ("serf-lan-port", "ports.serf_lan", As::Int, "Port for gossip. Default 8301."),
+    ("serf-lan-bind", "serf_lan", FlagType::Text, "Address for gossip. Default: -bind."),
+    ("serf-lan-port", "ports.serf_lan", FlagType::Int, "Port for gossip. Default 8301."),
     (
         "serf-wan-allowed-cidrs",
         "serf_wan_allowed_cidrs",
-        As::List,
+        FlagType::List,
         "Networks from which servers may join over the WAN.",
     ),
-    ("serf-wan-bind", "serf_wan", As::Text, "Address for gossip over the WAN. Default: -bind."),
+    (
+        "serf-wan-bind",
+        "serf_wan",
+        FlagType::Text,
+        "Address for gossip over the WAN. Default: -bind.",
+    ),
     (
         "serf-wan-port",
         "ports.serf_wan",
-        As::Int,
+        FlagType::Int,
         "Port of servers for gossip over the WAN, or -1 to disable it. Default 8302.",
     ),
-    ("server", "server", As::Bool, "Also run as a server."),
-    ("server-port", "ports.server", As::Int, "Port for server RPC. Default 8300."),
-    ("syslog", "enable_syslog", As::Bool, "Log to syslog too."),
-    ("ui", "ui_config.enabled", As::Bool, "Serve the web UI. On by default with -dev."),
-    ("ui-content-path", "ui_config.content_path", As::Text, "Path of the web UI. Default /ui/."),
-    ("ui-dir", "ui_config.dir", As::Text, "Serve the files of this directory as the web UI."),
+    ("server", "server", FlagType::Bool, "Also run as a server."),
+    ("server-port", "ports.server", FlagType::Int, "Port for server RPC. Default 8300."),
+    ("syslog", "enable_syslog", FlagType::Bool, "Log to syslog too."),
+    ("ui", "ui_config.enabled", FlagType::Bool, "Serve the web UI. On by default with -dev."),
+    (
+        "ui-content-path",
+        "ui_config.content_path",
+        FlagType::Text,
+        "Path of the web UI. Default /ui/.",
+    ),
+    ("ui-dir", "ui_config.dir", FlagType::Text, "Serve the files of this directory as the web UI."),
 ];
 
 /// Flags of `agent` that do not set a setting.
@@ -249,9 +284,9 @@ static OTHERS: &[Flag] = &[
 pub(crate) fn flags() -> Vec<Flag> {
     let settings = SETTINGS.iter().map(|(name, _, kind, help)| {
         let kind = match kind {
-            As::Bool => Kind::Bool,
-            As::List | As::Pair => Kind::List,
-            As::Text | As::Int => Kind::Value,
+            FlagType::Bool => Kind::Bool,
+            FlagType::List | FlagType::Pair => Kind::List,
+            FlagType::Text | FlagType::Int => Kind::Value,
         };
         flag(name, kind, help)
     });
@@ -261,7 +296,7 @@ pub(crate) fn flags() -> Vec<Flag> {
 }
 
 /// Reads all sources, in Consul's order.
-pub(crate) fn load(given: &Given) -> Result<Tree, String> {
+pub(crate) fn load(given: &ParsedArgs) -> Result<Tree, String> {
     let mut tree = Tree::default();
     if given.is("dev") {
         tree.merge_object("-dev", &dev_defaults())?;
@@ -309,21 +344,21 @@ fn dev_defaults() -> Value {
     })
 }
 
-fn merge_flags(tree: &mut Tree, given: &Given, lists: bool) -> Result<(), String> {
+fn merge_flags(tree: &mut Tree, given: &ParsedArgs, lists: bool) -> Result<(), String> {
     for (name, path, kind, _) in SETTINGS {
-        if lists != matches!(kind, As::List | As::Pair) {
+        if lists != matches!(kind, FlagType::List | FlagType::Pair) {
             continue;
         }
         let source = format!("-{name}");
         for text in given.list(name) {
             let value = match kind {
-                As::Text => Value::from(text.as_str()),
-                As::List => json!([text]),
-                As::Bool => Value::from(text == "true"),
-                As::Int => Value::from(text.parse::<i64>().map_err(|_| {
+                FlagType::Text => Value::from(text.as_str()),
+                FlagType::List => json!([text]),
+                FlagType::Bool => Value::from(text == "true"),
+                FlagType::Int => Value::from(text.parse::<i64>().map_err(|_| {
                     format!("invalid value \"{text}\" for flag -{name}: not a whole number")
                 })?),
-                As::Pair => {
+                FlagType::Pair => {
                     let (key, value) = text.split_once(':').unwrap_or((text, ""));
                     json!({ key: value })
                 }
@@ -373,7 +408,7 @@ fn merge_path(tree: &mut Tree, path: &Path, format: Option<Format>) -> Result<()
 }
 
 /// Returns whether the agent reads this file if it is in a directory of the configuration.
-pub(super) fn is_read(given: &Given, file: &Path) -> bool {
+pub(super) fn is_read(given: &ParsedArgs, file: &Path) -> bool {
     given.get("config-format").is_some() || matches!(extension(file).as_str(), "json" | "hcl")
 }
 
@@ -418,7 +453,7 @@ mod tests {
     use crate::cli::console::flags;
     use crate::config::keys;
 
-    fn given(args: &[&str]) -> Given {
+    fn given(args: &[&str]) -> ParsedArgs {
         let args: Vec<String> = args.iter().map(|arg| (*arg).to_owned()).collect();
         flags::parse(&[&super::flags()], &args).expect("flags")
     }
@@ -428,11 +463,11 @@ mod tests {
         for (name, path, kind, help) in SETTINGS {
             let key = keys::find(path).unwrap_or_else(|| panic!("-{name}: no setting {path}"));
             let fits = match kind {
-                As::Text => matches!(key.kind, keys::Type::Text | keys::Type::Duration),
-                As::Bool => key.kind == keys::Type::Bool,
-                As::Int => key.kind == keys::Type::Int,
-                As::List => key.kind == keys::Type::Texts,
-                As::Pair => key.kind == keys::Type::TextMap,
+                FlagType::Text => matches!(key.kind, keys::Type::Text | keys::Type::Duration),
+                FlagType::Bool => key.kind == keys::Type::Bool,
+                FlagType::Int => key.kind == keys::Type::Int,
+                FlagType::List => key.kind == keys::Type::Texts,
+                FlagType::Pair => key.kind == keys::Type::TextMap,
             };
             assert!(fits, "-{name} and {path} differ in type");
             let missing = key.support == keys::Support::Later;

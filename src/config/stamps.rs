@@ -11,14 +11,14 @@ use std::path::{Path, PathBuf};
 
 use super::sources;
 use super::tree::Tree;
-use crate::cli::console::flags::Given;
+use crate::cli::console::flags::ParsedArgs;
 
 /// Blocks below `tls` in which settings name certificates.
 const BLOCKS: [&str; 4] = ["defaults", "internal_rpc", "https", "dns"];
 
 /// Properties of a file that change whenever its content does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Stamp {
+struct FileStamp {
     device: u64,
     inode: u64,
     size: u64,
@@ -28,11 +28,11 @@ struct Stamp {
 
 /// State of the files that the settings come from, at one time.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Stamps(BTreeMap<PathBuf, Stamp>);
+pub(crate) struct FileStamps(BTreeMap<PathBuf, FileStamp>);
 
-impl Stamps {
+impl FileStamps {
     /// Looks at the files and directories that the flags name.
-    pub(crate) fn of_sources(given: &Given) -> Self {
+    pub(crate) fn of_sources(given: &ParsedArgs) -> Self {
         let mut stamps = Self::default();
         for path in given.list("config-file").iter().chain(given.list("config-dir")) {
             stamps.add(Path::new(path), |file| sources::is_read(given, file));
@@ -80,8 +80,8 @@ impl Stamps {
     }
 }
 
-fn stamp(about: &fs::Metadata) -> Stamp {
-    Stamp {
+fn stamp(about: &fs::Metadata) -> FileStamp {
+    FileStamp {
         device: about.dev(),
         inode: about.ino(),
         size: about.size(),
@@ -122,7 +122,7 @@ mod tests {
         tree.merge_object("a.json", &settings).expect("known settings");
         let certificates = certificates(&tree);
         let look = || {
-            let mut stamps = Stamps::of_sources(&given);
+            let mut stamps = FileStamps::of_sources(&given);
             stamps.add_certificates(&certificates);
             stamps
         };

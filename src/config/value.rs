@@ -8,7 +8,7 @@ use super::keys::Type;
 
 /// A value that does not have the type of its setting.
 #[derive(Debug)]
-pub(super) struct Mistyped {
+pub(super) struct TypeMismatch {
     /// JSON pointer from the setting to the value.
     pub(super) below: String,
     pub(super) text: String,
@@ -16,14 +16,14 @@ pub(super) struct Mistyped {
 
 /// Converts a value to this type. If that is not possible, returns an error that names the expected
 /// type.
-pub(super) fn typed(kind: Type, value: Value) -> Result<Value, Mistyped> {
+pub(super) fn typed(kind: Type, value: Value) -> Result<Value, TypeMismatch> {
     let wrong = |wanted: &str, value: &Value| {
-        Err(Mistyped { below: String::new(), text: expected(wanted, value) })
+        Err(TypeMismatch { below: String::new(), text: expected(wanted, value) })
     };
     match (kind, value) {
         (Type::Duration, Value::String(text)) => match GoDuration::parse(text.trim()) {
             Ok(_) => Ok(Value::String(text)),
-            Err(error) => Err(Mistyped { below: String::new(), text: error.to_string() }),
+            Err(error) => Err(TypeMismatch { below: String::new(), text: error.to_string() }),
         },
         (Type::Text, value @ Value::String(_))
         | (Type::Bool, value @ Value::Bool(_))
@@ -38,19 +38,21 @@ pub(super) fn typed(kind: Type, value: Value) -> Result<Value, Mistyped> {
             None => Ok(Value::Array(list)),
             Some(i) => {
                 let text = expected("a string", list.get(i).unwrap_or(&Value::Null));
-                Err(Mistyped { below: format!("/{i}"), text })
+                Err(TypeMismatch { below: format!("/{i}"), text })
             }
         },
         (Type::TextMap, Value::Object(map)) => match map.iter().find(|(_, it)| !it.is_string()) {
             None => Ok(Value::Object(map)),
             Some((key, value)) => {
                 let key = key.replace('~', "~0").replace('/', "~1");
-                Err(Mistyped { below: format!("/{key}"), text: expected("a string", value) })
+                Err(TypeMismatch { below: format!("/{key}"), text: expected("a string", value) })
             }
         },
         (Type::TextMap | Type::Object, Value::Array(mut list)) if list.len() == 1 => {
-            typed(kind, list.remove(0))
-                .map_err(|wrong| Mistyped { below: format!("/0{}", wrong.below), text: wrong.text })
+            typed(kind, list.remove(0)).map_err(|wrong| TypeMismatch {
+                below: format!("/0{}", wrong.below),
+                text: wrong.text,
+            })
         }
         (Type::Objects, Value::Array(list)) if list.iter().all(Value::is_object) => {
             Ok(Value::Array(list))

@@ -19,7 +19,6 @@ const NAME: &str = "consul.log";
 /// log without another attempt.
 const RETRY_AFTER: Duration = Duration::from_secs(60);
 
-/// Settings of the log file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct FileSettings {
     /// Path of the file, or of a directory if it ends with `/`.
@@ -59,11 +58,10 @@ fn open(path: &Path) -> io::Result<File> {
     OpenOptions::new().create(true).append(true).mode(0o640).open(path)
 }
 
-/// The log file.
 pub(super) struct LogFile {
     settings: FileSettings,
     clock: Clock,
-    open: Option<Open>,
+    open: Option<OpenFile>,
     /// After a failure, the file is not replaced before this time.
     retry_at: Duration,
     /// Whether the last attempt to delete old files has failed. A failure is logged only once,
@@ -71,7 +69,7 @@ pub(super) struct LogFile {
     cannot_delete: bool,
 }
 
-struct Open {
+struct OpenFile {
     file: File,
     bytes: u64,
     /// Time since 1970 at which the file was created.
@@ -83,18 +81,18 @@ impl LogFile {
         Self { settings, clock, open: None, retry_at: Duration::ZERO, cannot_delete: false }
     }
 
-    fn open(&self) -> io::Result<Open> {
+    fn open(&self) -> io::Result<OpenFile> {
         let file = open(&self.settings.file())?;
         let about = file.metadata()?;
         // Some file systems do not know when a file was created.
         let created = about.created().or_else(|_| about.modified());
         let created = created.ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
         let created = created.unwrap_or_else(|| self.clock.wall());
-        Ok(Open { file, bytes: about.len(), created })
+        Ok(OpenFile { file, bytes: about.len(), created })
     }
 
     /// Returns whether the file must be replaced before the next line is written.
-    fn is_due(&self, open: &Open, now: Duration) -> bool {
+    fn is_due(&self, open: &OpenFile, now: Duration) -> bool {
         let too_large = self.settings.bytes_max.is_some_and(|max| open.bytes >= max);
         let too_old = now.saturating_sub(open.created) >= self.settings.age_max;
         open.bytes > 0 && (too_large || too_old) && now >= self.retry_at

@@ -129,12 +129,12 @@ fn module_of(target: &str) -> String {
 
 /// Fields of a log line: the message, then `key=value`.
 #[derive(Default)]
-struct Fields {
+struct LogFields {
     message: String,
     rest: String,
 }
 
-impl Visit for Fields {
+impl Visit for LogFields {
     fn record_str(&mut self, field: &Field, value: &str) {
         if field.name() == "message" {
             self.message.push_str(value);
@@ -150,7 +150,7 @@ impl Visit for Fields {
     }
 }
 
-impl Fields {
+impl LogFields {
     fn record_str_plain(&mut self, field: &Field, text: &str) {
         if field.name() == "message" {
             self.message.push_str(text);
@@ -191,7 +191,7 @@ where
         mut writer: Writer<'_>,
         event: &Event<'_>,
     ) -> fmt::Result {
-        let mut fields = Fields::default();
+        let mut fields = LogFields::default();
         event.record(&mut fields);
         let level = match *event.metadata().level() {
             Level::ERROR => "[ERROR]",
@@ -225,7 +225,7 @@ where
         mut writer: Writer<'_>,
         event: &Event<'_>,
     ) -> fmt::Result {
-        let mut fields = Members::default();
+        let mut fields = JsonFields::default();
         event.record(&mut fields);
         let level = event.metadata().level().as_str().to_lowercase();
         let module = module_of(event.metadata().target());
@@ -250,12 +250,12 @@ fn object(level: &str, message: &str, module: &str, fields: Map<String, Value>) 
 
 /// The fields of an event as members of a JSON object. Numbers and booleans keep their type.
 #[derive(Default)]
-struct Members {
+struct JsonFields {
     message: String,
     rest: Map<String, Value>,
 }
 
-impl Members {
+impl JsonFields {
     fn put(&mut self, field: &Field, value: Value) {
         // A field written as `r#type` in the code appears as `type` in the log.
         let name = field.name().trim_start_matches("r#").to_owned();
@@ -263,7 +263,7 @@ impl Members {
     }
 }
 
-impl Visit for Members {
+impl Visit for JsonFields {
     fn record_bool(&mut self, field: &Field, value: bool) {
         self.put(field, value.into());
     }

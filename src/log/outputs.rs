@@ -23,7 +23,6 @@ const FATAL_MAX: Duration = Duration::from_millis(500);
 /// an event.
 const FATAL: &str = "rt::fatal";
 
-/// Settings of the outputs.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct OutputSettings {
     /// The log file.

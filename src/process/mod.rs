@@ -17,7 +17,7 @@ use std::time::Duration;
 use agent::config::Config;
 use agent::http::Control;
 use agent::telemetry::{Telemetry, push};
-use agent::{Agent, Outside};
+use agent::{Agent, AgentDependencies};
 use cluster::acl::TokenStore;
 use gossip::join::{self, JoinExhausted};
 use gossip::{Gossip, GossipError};
@@ -143,7 +143,7 @@ async fn start(
     tasks: &Tasks,
     server_tasks: &Tasks,
     gossip_tasks: &Tasks,
-) -> Result<Running, String> {
+) -> Result<RunningProcess, String> {
     let clock = Clock::system();
     let live = LiveSettings::of(&settings);
     let metrics = self::metrics::install(&clock)?;
@@ -203,7 +203,7 @@ async fn start(
             backend
         }
     };
-    let outside = Outside {
+    let outside = AgentDependencies {
         gossip: Arc::clone(&gossip),
         backend: Arc::clone(&backend),
         certificate_pool,
@@ -235,7 +235,7 @@ async fn start(
             report_readiness(&manager, &tokens, backend.as_ref(), last_known.as_deref()).await;
         });
     }
-    Ok(Running {
+    Ok(RunningProcess {
         config,
         agent,
         backend,
@@ -255,7 +255,7 @@ async fn start(
 }
 
 /// A process that has started.
-struct Running {
+struct RunningProcess {
     config: Config,
     agent: Agent,
     backend: Arc<dyn Backend>,
@@ -275,7 +275,7 @@ struct Running {
     live: LiveSettings,
 }
 
-impl Running {
+impl RunningProcess {
     /// Handles control requests and signals until one of them ends the process. Returns the exit
     /// code.
     async fn run(

@@ -137,18 +137,18 @@ mod tests {
 
     use model::LogIndex;
     use model::backend::{BoxFuture, ByteStream, Link};
-    use model::rpc::{Answer, Meta, Reply};
+    use model::rpc::{Meta, Reply, RpcResult};
 
     use super::*;
 
     /// A server that answers every request immediately, and always in the same way.
     struct Immediate {
-        answer: Answer,
+        answer: RpcResult,
         asked: AtomicUsize,
     }
 
     impl Backend for Immediate {
-        fn ask(&self, _request: Request) -> BoxFuture<'static, Answer> {
+        fn ask(&self, _request: Request) -> BoxFuture<'static, RpcResult> {
             self.asked.fetch_add(1, Ordering::Relaxed);
             Box::pin(std::future::ready(self.answer.clone()))
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::{Interval, MissedTickBehavior, interval};
 
-use super::{Running, one_line};
+use super::{RunningProcess, one_line};
 use crate::config::reloader::Reloader;
 use crate::config::{Settings, Trigger, Tunables, listener_lifetimes};
 use crate::log::LogHandle;
@@ -60,7 +60,7 @@ impl LiveSettings {
     }
 }
 
-impl Running {
+impl RunningProcess {
     /// Reads the settings again and applies them. Logs the result.
     pub(super) async fn reload_now(
         &self,

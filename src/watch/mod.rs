@@ -8,7 +8,7 @@ pub(super) mod runner;
 mod spec;
 
 pub(crate) use definition::{Call, Definition, Handler};
-pub(crate) use plan::Plan;
+pub(crate) use plan::WatchState;
 pub(crate) use spec::{Parameters, Spec, WatchError};
 
 use std::time::Duration;

@@ -19,7 +19,7 @@ const UNCHANGED_MIN: Duration = Duration::from_secs(1);
 
 /// State of a watch.
 #[derive(Debug, Default)]
-pub(crate) struct Plan {
+pub(crate) struct WatchState {
     index: Option<u64>,
     seen: Value,
     /// For a watch of events, the events that the handler has already received. The handler gets
@@ -30,7 +30,7 @@ pub(crate) struct Plan {
     failures: u32,
 }
 
-impl Plan {
+impl WatchState {
     /// Creates the state of a watch that has received no data yet.
     pub(crate) fn new(spec: &Spec) -> Self {
         Self { seen_events: spec.is_of_events().then(SeenEvents::default), ..Self::default() }
@@ -112,7 +112,7 @@ mod tests {
 
     #[test]
     fn only_changed_data_is_reported() {
-        let mut plan = Plan::default();
+        let mut plan = WatchState::default();
         assert_eq!(plan.index(), None);
         let mut counts = |index, data: Value| {
             let given = plan.on_answer(index, data.clone());
@@ -129,7 +129,7 @@ mod tests {
 
     #[test]
     fn agent_that_does_not_wait_is_not_asked_in_a_loop() {
-        let mut plan = Plan::default();
+        let mut plan = WatchState::default();
         let (short, long) = (Duration::from_millis(1), Duration::from_secs(300));
         plan.on_answer(5, json!(1));
         assert_eq!(plan.pause(short), Duration::ZERO, "the first answer comes at once");
@@ -142,7 +142,7 @@ mod tests {
 
     #[test]
     fn failures_space_out_and_start_over() {
-        let mut plan = Plan::default();
+        let mut plan = WatchState::default();
         assert!(plan.on_answer(5, json!(1)).is_some());
         let pauses: Vec<u64> = (0..7).map(|_| plan.on_failure().as_secs()).collect();
         assert_eq!(pauses, [5, 20, 45, 80, 125, 180, 180]);
@@ -154,7 +154,8 @@ mod tests {
     #[test]
     fn each_event_is_handed_over_once() {
         let list = |ids: &[u8]| -> Value { ids.iter().map(|id| json!({"ID": id})).collect() };
-        let mut plan = Plan { seen_events: Some(SeenEvents::default()), ..Plan::default() };
+        let mut plan =
+            WatchState { seen_events: Some(SeenEvents::default()), ..WatchState::default() };
         for (index, heard, given) in [
             (1, &[][..], Some(&[][..])),
             (1, &[], None),

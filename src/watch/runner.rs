@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use agent::Trust;
+use agent::ClientTls;
 use agent::config::{Config, HttpListen};
 use bytes::Bytes;
 use listener::HttpsTls;
@@ -19,9 +19,9 @@ use serde_json::Value;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use crate::child::{self, Child, Input, Output, Tie};
+use crate::child::{self, Child, Input, OrphanPolicy, Output};
 use crate::cli::client::escape;
-use crate::watch::{ANSWER_MAX, Call, Definition, Handler, Plan, WAIT, WatchError, encode};
+use crate::watch::{ANSWER_MAX, Call, Definition, Handler, WAIT, WatchError, WatchState, encode};
 
 /// Time between SIGTERM and SIGKILL for a handler that still runs when the agent stops.
 const GRACE: Duration = Duration::from_secs(2);
@@ -51,7 +51,7 @@ struct AgentClient {
     /// Tokens of the agent, for watches that have none of their own.
     tokens: watch::Receiver<AgentTokens>,
     /// TLS settings for handlers whose URL begins with `https://`.
-    trust: Trust,
+    trust: ClientTls,
     rng: Rng,
 }
 
@@ -74,7 +74,7 @@ impl Watches {
         };
         let https = config.reloadable.https.as_ref().filter(|_| scheme == "https");
         let client = Mutex::new(client(socket.as_deref(), https)?);
-        let trust = Trust::default();
+        let trust = ClientTls::default();
         let agent = Arc::new(AgentClient { client, base, socket, tokens, trust, rng });
         Ok(Self { agent, tasks: tasks.clone(), running: Vec::new() })
     }
@@ -128,7 +128,7 @@ fn client(socket: Option<&Path>, https: Option<&HttpsTls>) -> Result<Client, Str
         // Accept every certificate, because the port belongs to this process. The agent may require
         // a certificate from its clients, so show the agent's own certificate.
         Some(https) => {
-            let tls = Trust::new(https.credentials().clone(), None).unverified();
+            let tls = ClientTls::new(https.credentials().clone(), None).unverified();
             builder.tls_backend_preconfigured(ClientConfig::clone(&tls))
         }
     };
@@ -170,7 +170,7 @@ struct WatchResponse {
 
 impl WatchTask {
     async fn run(&self) {
-        let mut plan = Plan::new(&self.definition.spec);
+        let mut plan = WatchState::new(&self.definition.spec);
         let name = &self.definition.spec.path;
         loop {
             let asked = Instant::now();
@@ -320,7 +320,7 @@ async fn program(
     command.env("CONSUL_INDEX", index.to_string());
     let input = Input::Bytes(Bytes::from([&encode(data)[..], b"\n"].concat()));
     let mut output = Output::of(&mut command, OUTPUT_BYTES_MAX)?;
-    let mut child = Child::start(command, input, Tie::Loose)?;
+    let mut child = Child::start(command, input, OrphanPolicy::Loose)?;
     let ended = tokio::select! {
         biased;
         () = stop.stopping() => {
@@ -341,7 +341,7 @@ async fn program(
 /// A handler on this machine is reached directly. For handlers on other machines, the environment's
 /// proxy variables apply. Certificates are verified as for HTTP checks. If the system has no
 /// trusted certificates, only `https://` handlers fail.
-async fn handler_client(call: &Call, trust: &Trust) -> Result<Client, String> {
+async fn handler_client(call: &Call, trust: &ClientTls) -> Result<Client, String> {
     let builder = match trust.settings(call.tls_skip_verify).await {
         Ok(tls) => Client::builder().tls_backend_preconfigured(ClientConfig::clone(&tls)),
         Err(_) if call.url.scheme() == "http" => Client::builder().tls_certs_only([]),
@@ -380,7 +380,7 @@ fn chain(error: &(dyn std::error::Error + 'static)) -> String {
 /// the rest of its URL may contain a password or a token.
 async fn request(
     call: &Call,
-    trust: &Trust,
+    trust: &ClientTls,
     index: u64,
     data: &Value,
     stop: &Tasks,
@@ -423,7 +423,7 @@ mod tests {
         let Handler::Http(call) = Definition::new(&watch).expect("valid").handler else {
             panic!("an HTTP handler");
         };
-        let (trust, stop) = (Trust::default(), Tasks::default());
+        let (trust, stop) = (ClientTls::default(), Tasks::default());
         request(&call, &trust, 1, &Value::Null, &stop).await.expect_err("it fails")
     }
 

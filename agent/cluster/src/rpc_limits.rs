@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use model::backend::{Backend, BoxFuture, ByteStream, Link};
-use model::rpc::{Answer, Op, Reply, Request, RpcError};
+use model::rpc::{Op, Reply, Request, RpcError, RpcResult};
 use rt::{Clock, Rate, RateLimit};
 
 /// Limits for requests to the servers.
@@ -58,7 +58,7 @@ impl LimitedBackend {
 }
 
 impl Backend for LimitedBackend {
-    fn ask(&self, mut request: Request) -> BoxFuture<'static, Answer> {
+    fn ask(&self, mut request: Request) -> BoxFuture<'static, RpcResult> {
         // Do not limit renewals. Without them, a session would lose its locks, and a lease its
         // services.
         if !matches!(request.op, Op::SessionRenew { .. } | Op::LeaseRenew { .. })

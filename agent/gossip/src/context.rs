@@ -3,7 +3,7 @@
 //!
 //! A part of the core, such as failure detection, borrows the context while it handles an event.
 //! Parts never call each other. If a part needs something from another part, it queues a
-//! [`Request`], and the core passes the request on after the call.
+//! [`CoreRequest`], and the core passes the request on after the call.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -22,7 +22,7 @@ use crate::coordinate::rtt::Rtts;
 use crate::events::DeliveredEvent;
 use crate::handle::Contact;
 use crate::io::peers::Peers;
-use crate::keyring::handshake::Terms;
+use crate::keyring::handshake::EncryptionSettings;
 use crate::keyring::rekey::KeyringTask;
 use crate::keyring::ring::Ring;
 use crate::keyring::seal::Seal;
@@ -30,16 +30,16 @@ use crate::members::broadcast::Broadcasts;
 use crate::members::codec::{self, HookedCodec, LentTable, kind};
 use crate::members::entry::MemberEntry;
 use crate::members::swim::{self, State, Swim, Timer, Update};
-use crate::members::swim_output::{Note, SwimOutput};
+use crate::members::swim_output::{SwimNotification, SwimOutput};
 use crate::members::table::MemberTable;
 use crate::planted::{Bug, planted};
-use crate::timers::{Due, Timers};
+use crate::timers::{TimerAction, Timers};
 use crate::wire::dropped;
 use crate::wire::envelope::{Builder, Extension, Label, way};
 use crate::wire::failure_reason::FailureReason;
 use crate::wire::identity::{Id, Incarnation, Slot, short};
-use crate::wire::question::Question;
-use crate::wire::record::{Brief, Intent, Lamport, RECORD_MAX, Record};
+use crate::wire::question::LivenessQuestion;
+use crate::wire::record::{BriefRecord, Lamport, LeaveIntent, RECORD_MAX, Record};
 
 /// Minimum time between two TurnUndead messages to the same member. Such a message tells the member
 /// that this node considers it down. Also the minimum time between two refutations that this node
@@ -79,7 +79,7 @@ pub(crate) enum Effect {
 
 /// A notification from the SWIM library, or a request from one part of the core to another part.
 #[derive(Debug)]
-pub(crate) enum Request {
+pub(crate) enum CoreRequest {
     /// A member is up. It was unknown or down before.
     MemberUp(NodeId),
     /// Check now whether this member is alive, because other members consider it gone.
@@ -90,14 +90,14 @@ pub(crate) enum Request {
     /// End the check of this member. The member is down, has started again, or was removed.
     StopCheck(NodeId),
     /// The SWIM library sent or received a packet for a probe.
-    ProbeNote(Note),
+    ProbeNote(SwimNotification),
     /// The SWIM library wants this timer to fire after this time.
     Schedule(Timer<Slot>, Duration),
     /// Other members suspect this node of having failed, so it may be slow.
     Suspected,
     /// Handle a leave intent that another member's table contains. A leave intent announces that a
     /// node leaves on purpose.
-    Intent(Intent),
+    Intent(LeaveIntent),
     /// The SWIM library has given this node a new identity.
     Rejoined(Slot),
     /// Another member knows an identity of this node with a higher generation than the current one.
@@ -111,7 +111,7 @@ pub(crate) enum Request {
 }
 
 /// Extra data for one member. It is added to the SWIM library's packet to this member.
-struct Extra {
+struct MemberExtra {
     node: NodeId,
     extension: Extension,
     body: Vec<u8>,
@@ -138,7 +138,7 @@ pub(crate) struct Context {
     pub(crate) timers: Timers,
     pub(crate) effects: VecDeque<Effect>,
     /// Requests that the core must still pass on, oldest first.
-    pub(crate) requests: VecDeque<Request>,
+    pub(crate) requests: VecDeque<CoreRequest>,
     pub(crate) seal: Seal,
     pub(crate) rtts: Rtts,
     /// Digest of the user events that this node knows. Each ack contains this digest.
@@ -179,7 +179,7 @@ impl Context {
             timers: Timers::default(),
             effects: VecDeque::new(),
             requests: VecDeque::new(),
-            seal: Seal::new(Terms::new(&config.security), label, &config.node_id),
+            seal: Seal::new(EncryptionSettings::new(&config.security), label, &config.node_id),
             rtts: Rtts::new(config.pool),
             events_digest: None,
             leaving: false,
@@ -254,7 +254,7 @@ impl Context {
     fn call_swim<R>(
         &mut self,
         why: Option<FailureReason>,
-        mut extra: Option<Extra>,
+        mut extra: Option<MemberExtra>,
         call: impl FnOnce(&mut dyn Swim, &mut SwimOutput) -> R,
     ) -> R {
         let mut output = SwimOutput::default();
@@ -263,22 +263,25 @@ impl Context {
             self.on_note(note, why);
         }
         let timers = output.timers.into_iter();
-        self.requests.extend(timers.map(|(timer, after)| Request::Schedule(timer, after)));
+        self.requests.extend(timers.map(|(timer, after)| CoreRequest::Schedule(timer, after)));
         for (to, payload) in output.packets {
             self.send(to, &payload, &mut extra);
         }
         let superseded_by = self.table.superseded_by.take();
-        self.requests.extend(superseded_by.map(Request::Superseded));
+        self.requests.extend(superseded_by.map(CoreRequest::Superseded));
         result
     }
 
     /// Applies a notification of the SWIM library to the member table, and passes the notification
     /// on to the other parts of the core.
-    fn on_note(&mut self, note: Note, why: Option<FailureReason>) {
-        let (Note::Up(slot) | Note::Down(slot) | Note::Renamed(slot)) = note else {
+    fn on_note(&mut self, note: SwimNotification, why: Option<FailureReason>) {
+        let (SwimNotification::Up(slot)
+        | SwimNotification::Down(slot)
+        | SwimNotification::Renamed(slot)) = note
+        else {
             let request = match note {
-                Note::Rejoined(slot) => Request::Rejoined(slot),
-                _ => Request::ProbeNote(note),
+                SwimNotification::Rejoined(slot) => CoreRequest::Rejoined(slot),
+                _ => CoreRequest::ProbeNote(note),
             };
             return self.requests.push_back(request);
         };
@@ -286,17 +289,17 @@ impl Context {
             return;
         };
         let request = match note {
-            Note::Up(_) => {
+            SwimNotification::Up(_) => {
                 self.table.on_up(self.now, &node);
-                Request::MemberUp(node)
+                CoreRequest::MemberUp(node)
             }
-            Note::Down(_) => {
+            SwimNotification::Down(_) => {
                 self.table.on_down(self.now, &node, why);
-                Request::StopCheck(node)
+                CoreRequest::StopCheck(node)
             }
             _ => {
                 self.table.on_renamed(&node);
-                Request::StopCheck(node)
+                CoreRequest::StopCheck(node)
             }
         };
         self.requests.push_back(request);
@@ -306,7 +309,7 @@ impl Context {
     /// Wraps a message of the SWIM library in our packet format and sends it. The destination is
     /// always an address from our own member table. If a packet contains the address of an unknown
     /// node, nothing is sent to that address.
-    fn send(&mut self, to: Slot, payload: &[u8], extra: &mut Option<Extra>) {
+    fn send(&mut self, to: Slot, payload: &[u8], extra: &mut Option<MemberExtra>) {
         let turn_undead = codec::is(payload, kind::TURN_UNDEAD);
         let seen = self.table.id(to).and_then(|id| self.table.other(&id.node));
         let Some(((to, incarnation), peer)) = seen.map(|entry| (entry.run(), entry.peer)) else {
@@ -330,7 +333,7 @@ impl Context {
         if codec::is(payload, kind::PING) && suspected.is_some() {
             // Tell a suspected member about the suspicion in the ping itself (Lifeguard's buddy
             // system).
-            builder.put(Extension::Check, &Question { nonce: 0, suspected }.encode());
+            builder.put(Extension::Check, &LivenessQuestion { nonce: 0, suspected }.encode());
         }
         if let Some(extra) = extra.take_if(|extra| extra.node == to.node) {
             builder.put(extra.extension, &extra.body);
@@ -358,7 +361,7 @@ impl Context {
         let Some(slot) = self.table.slot(&to) else {
             return;
         };
-        let extra = Extra { node: to.node, extension, body };
+        let extra = MemberExtra { node: to.node, extension, body };
         self.call_swim(None, Some(extra), |swim, output| swim.announce(slot, output));
     }
 
@@ -435,7 +438,7 @@ impl Context {
         let suspected = suspected.unwrap_or(own_incarnation);
         if suspected >= own_incarnation {
             metrics::counter!("memberlist.msg.refute").increment(1);
-            self.requests.push_back(Request::Suspected);
+            self.requests.push_back(CoreRequest::Suspected);
             if planted(Bug::NeverRefutes) {
                 return;
             }
@@ -472,7 +475,7 @@ impl Context {
         // start together. A member that does not know these tags gets them when it next exchanges
         // member tables.
         let (extension, bytes) = if self.table.has_common_tags(record) {
-            (Extension::Brief, Brief::of(record).encode())
+            (Extension::Brief, BriefRecord::of(record).encode())
         } else {
             (Extension::Record, record.encode())
         };
@@ -493,7 +496,7 @@ impl Context {
         }
         self.table.remove(&id.node);
         self.rtts.forget(&id.node);
-        self.requests.push_back(Request::StopCheck(id.node));
+        self.requests.push_back(CoreRequest::StopCheck(id.node));
     }
 
     /// Publishes the list of members if it has changed.
@@ -504,7 +507,7 @@ impl Context {
     }
 
     /// Starts a timer.
-    pub(crate) fn schedule(&mut self, after: Duration, due: Due) {
+    pub(crate) fn schedule(&mut self, after: Duration, due: TimerAction) {
         self.timers.push(self.now + after, due);
     }
 }

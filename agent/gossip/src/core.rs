@@ -2,7 +2,7 @@
 //! are actions for the driver. The core has no sockets, files, clocks or tasks.
 //!
 //! The core itself only dispatches. It hands each event to the responsible part, and passes on the
-//! requests that the parts and the SWIM library make ([`Request`]). All parts share the
+//! requests that the parts and the SWIM library make ([`CoreRequest`]). All parts share the
 //! [`Context`].
 
 use std::collections::BTreeMap;
@@ -16,9 +16,9 @@ use model::gossip::members::{MemberState, MembershipError};
 use rt::Rng;
 
 use crate::config::GossipConfig;
-use crate::context::{Context, Effect, Request};
+use crate::context::{Context, CoreRequest, Effect};
 use crate::events::Events;
-use crate::failure::{self, Failure, LATE, checking, stream_ping};
+use crate::failure::{self, FailureDetector, LATE, checking, stream_ping};
 use crate::keyring::Keyring;
 use crate::keyring::query::{KeyringReply, KeyringTarget};
 use crate::keyring::ring::{Change, Ring};
@@ -29,9 +29,9 @@ use crate::members::swim::Timer;
 use crate::planted::{Bug, planted};
 use crate::sync::dial::{self, DialResult, Purpose};
 use crate::sync::{TableSync, merge, reconnect};
-use crate::timers::Due;
+use crate::timers::TimerAction;
 use crate::timing::Timing;
-use crate::wire::envelope::{self, Extension, Opened, way};
+use crate::wire::envelope::{self, DecodedDatagram, Extension, way};
 use crate::wire::identity::Slot;
 use crate::wire::{Malformed, dropped};
 
@@ -42,7 +42,7 @@ const REQUESTS_KEPT: usize = 64;
 /// back.
 pub(crate) struct Core {
     pub(crate) context: Context,
-    pub(crate) failure: Failure,
+    pub(crate) failure: FailureDetector,
     pub(crate) lifecycle: Lifecycle,
     pub(crate) sync: TableSync,
     pub(crate) keyring: Keyring,
@@ -55,7 +55,7 @@ impl Core {
     pub(crate) fn new(config: GossipConfig, generation: u64, rng: Rng, now: Duration) -> Self {
         let mut core = Self {
             context: Context::new(config, generation, rng, now),
-            failure: Failure::new(now),
+            failure: FailureDetector::new(now),
             lifecycle: Lifecycle::default(),
             sync: TableSync::default(),
             keyring: Keyring::default(),
@@ -63,8 +63,8 @@ impl Core {
         };
         let ctx = &mut core.context;
         core.lifecycle.start(ctx);
-        ctx.schedule(ctx.config.timing.probe_period, Due::NeighbourWatch);
-        ctx.schedule(ctx.config.timing.probe_period, Due::Life);
+        ctx.schedule(ctx.config.timing.probe_period, TimerAction::NeighbourWatch);
+        ctx.schedule(ctx.config.timing.probe_period, TimerAction::Life);
         core.sync.schedule_reconnect(ctx, Duration::from_secs(1));
         ctx.publish();
         core
@@ -83,22 +83,22 @@ impl Core {
         while let Some(request) = self.context.requests.pop_front() {
             let ctx = &mut self.context;
             match request {
-                Request::MemberUp(node) => {
+                CoreRequest::MemberUp(node) => {
                     self.lifecycle.on_member_up(ctx, &node);
                     self.events.on_member_up(ctx);
                 }
-                Request::Check(node) => self.failure.start_check(ctx, &node),
-                Request::ProbeNow(node) => self.failure.probe_now(ctx, &node),
-                Request::StopCheck(node) => drop(self.failure.checks.remove(&node)),
-                Request::ProbeNote(note) => self.failure.on_probe_note(ctx, note),
-                Request::Schedule(timer, after) => self.failure.schedule(ctx, timer, after),
-                Request::Suspected => self.failure.health.bad(1),
-                Request::Intent(intent) => self.lifecycle.take_intent(ctx, intent),
-                Request::Rejoined(slot) => self.lifecycle.own_renewed_by_swim(ctx, slot),
-                Request::Superseded(by) => self.lifecycle.superseded(ctx, by),
-                Request::Persist => self.lifecycle.saved.save(ctx, false),
-                Request::Compare(node) => self.sync.sync_with(ctx, &node, Purpose::Sync),
-                Request::Push { to, node, lacking } => self.sync.push(ctx, to, node, &lacking),
+                CoreRequest::Check(node) => self.failure.start_check(ctx, &node),
+                CoreRequest::ProbeNow(node) => self.failure.probe_now(ctx, &node),
+                CoreRequest::StopCheck(node) => drop(self.failure.checks.remove(&node)),
+                CoreRequest::ProbeNote(note) => self.failure.on_probe_note(ctx, note),
+                CoreRequest::Schedule(timer, after) => self.failure.schedule(ctx, timer, after),
+                CoreRequest::Suspected => self.failure.health.bad(1),
+                CoreRequest::Intent(intent) => self.lifecycle.take_intent(ctx, intent),
+                CoreRequest::Rejoined(slot) => self.lifecycle.own_renewed_by_swim(ctx, slot),
+                CoreRequest::Superseded(by) => self.lifecycle.superseded(ctx, by),
+                CoreRequest::Persist => self.lifecycle.saved.save(ctx, false),
+                CoreRequest::Compare(node) => self.sync.sync_with(ctx, &node, Purpose::Sync),
+                CoreRequest::Push { to, node, lacking } => self.sync.push(ctx, to, node, &lacking),
             }
         }
         // Free the memory after a large merge.
@@ -149,7 +149,7 @@ impl Core {
         }
     }
 
-    fn on_opened(&mut self, opened: &Opened<'_>) {
+    fn on_opened(&mut self, opened: &DecodedDatagram<'_>) {
         let ctx = &mut self.context;
         let Ok(peek) = codec::peek(opened.payload) else {
             return dropped("header");
@@ -202,7 +202,7 @@ impl Core {
     }
 
     /// Updates the round-trip time and our coordinate with the ack to one of our pings.
-    fn on_answered(&mut self, from: &NodeId, opened: &Opened<'_>) {
+    fn on_answered(&mut self, from: &NodeId, opened: &DecodedDatagram<'_>) {
         let said = opened.extensions.iter().find(|(kind, _)| *kind == Extension::Coordinate);
         let (Some((_, said)), Some(number)) = (said, codec::probe_number(opened.payload)) else {
             return;
@@ -264,22 +264,22 @@ impl Core {
     }
 
     /// Handles a timer that was due at `at`.
-    fn on_due(&mut self, at: Duration, due: Due) {
+    fn on_due(&mut self, at: Duration, due: TimerAction) {
         let ctx = &mut self.context;
         match due {
-            Due::Swim(timer) => self.on_swim_timer(at, timer),
-            Due::Check(node) => self.failure.on_check_due(ctx, &node),
-            Due::Probe => self.failure.on_probe_due(ctx),
-            Due::Life => self.failure.on_life_due(ctx),
-            Due::NeighbourWatch => self.failure.on_watch_due(ctx),
-            Due::Nack(origin, number) => self.failure.on_nack_due(ctx, &origin, number),
-            Due::Reconnect => self.sync.on_reconnect_due(ctx),
-            Due::SecondSync => self.sync.on_second_sync_due(ctx),
-            Due::Sweep => reap::sweep(ctx),
-            Due::Persist => self.lifecycle.saved.on_due(ctx),
-            Due::Leave => self.lifecycle.on_leave_due(ctx),
-            Due::Events => self.events.on_events_due(ctx),
-            Due::Queries => self.keyring.on_queries_due(ctx),
+            TimerAction::Swim(timer) => self.on_swim_timer(at, timer),
+            TimerAction::Check(node) => self.failure.on_check_due(ctx, &node),
+            TimerAction::Probe => self.failure.on_probe_due(ctx),
+            TimerAction::Life => self.failure.on_life_due(ctx),
+            TimerAction::NeighbourWatch => self.failure.on_watch_due(ctx),
+            TimerAction::Nack(origin, number) => self.failure.on_nack_due(ctx, &origin, number),
+            TimerAction::Reconnect => self.sync.on_reconnect_due(ctx),
+            TimerAction::SecondSync => self.sync.on_second_sync_due(ctx),
+            TimerAction::Sweep => reap::sweep(ctx),
+            TimerAction::Persist => self.lifecycle.saved.on_due(ctx),
+            TimerAction::Leave => self.lifecycle.on_leave_due(ctx),
+            TimerAction::Events => self.events.on_events_due(ctx),
+            TimerAction::Queries => self.keyring.on_queries_due(ctx),
         }
     }
 

@@ -15,7 +15,7 @@ use model::{Name, NodeId};
 use rt::Rng;
 use tokio::sync::{Notify, broadcast, mpsc, oneshot, watch};
 
-use crate::discovery::Author;
+use crate::discovery::JoinEntrySource;
 use crate::events::DeliveredEvent;
 use crate::join;
 use crate::keyring::ring::{Change, Ring};
@@ -37,7 +37,7 @@ const ANNOUNCE_TIME: Duration = Duration::from_millis(300);
 /// A running gossip pool. Its sockets are open from the start, but it answers no packets until
 /// [`Gossip::open`] is called.
 pub struct Gossip {
-    pub(crate) link: Arc<Link>,
+    pub(crate) link: Arc<SharedState>,
     pub(crate) commands: mpsc::Sender<Command>,
     pub(crate) timing: watch::Sender<Timing>,
     pub(crate) remembered: watch::Sender<Option<Duration>>,
@@ -56,7 +56,7 @@ pub struct Gossip {
 
 /// State that the gossip thread and the handles share.
 #[derive(Default)]
-pub(crate) struct Link {
+pub(crate) struct SharedState {
     /// Notified when the pool may start to answer packets.
     pub(crate) open: Notify,
     /// Statistics for operators, updated by the gossip thread.
@@ -73,7 +73,7 @@ pub(crate) struct Link {
     lan: OnceLock<mpsc::WeakSender<Command>>,
 }
 
-impl Link {
+impl SharedState {
     /// Stores the keys that the pool uses from now on, and passes them to the WAN pool.
     pub(crate) fn set_ring(&self, ring: Arc<Ring>) {
         let mut held = rt::lock(&self.ring);
@@ -276,7 +276,7 @@ impl Membership for Gossip {
     fn join(&self, addresses: Vec<String>) -> BoxFuture<'static, Result<usize, MembershipError>> {
         let gossip = self.handle();
         Box::pin(async move {
-            let attempt = join::attempt(&gossip, &addresses, &[], Author::Client).await;
+            let attempt = join::attempt(&gossip, &addresses, &[], JoinEntrySource::Client).await;
             match attempt.failures.into_iter().next() {
                 Some(failure) if attempt.members + attempt.ourselves == 0 => {
                     Err(MembershipError::Join(failure))

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::gossip::inspect::{Inspected, Inspection};
+use model::gossip::inspect::{InspectedMember, Inspection};
 use model::gossip::members::{FailureKind, MemberState};
 use model::{Name, NodeId};
 
@@ -21,7 +21,7 @@ impl Core {
         let ctx = &self.context;
         let members = ctx.table.iter().map(|(node, entry)| {
             let peer = ctx.table.other(node).map(|entry| entry.peer);
-            Inspected {
+            InspectedMember {
                 member: Arc::clone(entry.member()),
                 listed: ctx.table.is_listed(entry),
                 since: now.saturating_sub(entry.since()),
@@ -33,7 +33,7 @@ impl Core {
                 why: why(ctx, entry),
             }
         });
-        let mut members: Vec<Inspected> = members.collect();
+        let mut members: Vec<InspectedMember> = members.collect();
         members.sort_by(|a, b| a.member.name.cmp(&b.member.name));
         Inspection { facts: self.stats(), members }
     }

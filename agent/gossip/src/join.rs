@@ -14,7 +14,7 @@ use rt::{Clock, Rng};
 use tokio::time::timeout;
 
 use crate::config::Join;
-use crate::discovery::{Author, addresses};
+use crate::discovery::{JoinEntrySource, addresses};
 use crate::handle::{Contact, Gossip};
 use crate::pool::Pool;
 
@@ -95,7 +95,7 @@ async fn search(
     let mut backoff = Backoff::new(settings.interval);
     let (mut failed, mut taken) = (0_u32, 0_u32);
     loop {
-        let attempt = attempt(gossip, &settings.addresses, &peers, Author::Settings).await;
+        let attempt = attempt(gossip, &settings.addresses, &peers, JoinEntrySource::Settings).await;
         let others = gossip.members().alive().count() > 1;
         // In two cases, it is enough that this node knows any other live member: if a configured
         // address is our own, or if no addresses are configured. In the second case, only peers of
@@ -178,7 +178,7 @@ async fn keep_members(
     }
     let settings = Join { attempts_max: 0, ..settings };
     tokio::time::sleep(delays.second_look).await;
-    attempt(gossip, &settings.addresses, &[], Author::Settings).await;
+    attempt(gossip, &settings.addresses, &[], JoinEntrySource::Settings).await;
     let mut most = 1;
     loop {
         most = until(gossip, most, is_thin).await;
@@ -250,7 +250,7 @@ pub(crate) async fn attempt(
     gossip: &Gossip,
     texts: &[String],
     peers: &[SocketAddr],
-    author: Author,
+    author: JoinEntrySource,
 ) -> Attempt {
     let mut attempt = Attempt::default();
     let mut all = peers.to_vec();

@@ -15,7 +15,7 @@ use tokio::sync::{broadcast, mpsc, oneshot, watch};
 
 use crate::config::{GossipConfig, GossipError};
 use crate::core::Core;
-use crate::handle::{COMMANDS_MAX, EVENTS_MAX, Gossip, Link};
+use crate::handle::{COMMANDS_MAX, EVENTS_MAX, Gossip, SharedState};
 use crate::io::driver::{CLOCK_START, Driver, DriverParts, load_peers};
 use crate::io::keyfile;
 use crate::io::peers::{self, Peers};
@@ -62,11 +62,11 @@ pub async fn start(
         return Err(GossipError::Advertise { address, flag });
     }
     let peers_path = config.data_dir.as_deref().map(|dir| config.pool.peers_path(dir));
-    let Run { generation, known, coordinate, unwritten } =
+    let StartState { generation, known, coordinate, unwritten } =
         begin_run(&config, peers_path.as_ref(), &clock).await?;
     config.security.keys = begin_keys(&config).await?;
 
-    let link = Arc::new(Link::default());
+    let link = Arc::new(SharedState::default());
     let (commands, receive_commands) = mpsc::channel(COMMANDS_MAX);
     let (timing, receive_timing) = watch::channel(config.timing);
     let (remembered, receive_remembered) = watch::channel(None);
@@ -162,7 +162,7 @@ fn run(
 const UNWRITTEN_MAX: u64 = 1_024;
 
 /// The state with which a run of the node starts.
-struct Run {
+struct StartState {
     generation: u64,
     /// Addresses of the members that the previous run knew.
     known: Vec<SocketAddr>,
@@ -179,10 +179,10 @@ async fn begin_run(
     config: &GossipConfig,
     path: Option<&PathBuf>,
     clock: &Clock,
-) -> Result<Run, GossipError> {
+) -> Result<StartState, GossipError> {
     let Some(path) = path else {
         let generation = clock.wall_ms().max(1);
-        return Ok(Run { generation, known: Vec::new(), coordinate: None, unwritten: None });
+        return Ok(StartState { generation, known: Vec::new(), coordinate: None, unwritten: None });
     };
     let last = load_peers(path.clone()).await?;
     // Do not rely on the clock alone, because it may have been set back since the last run.
@@ -206,7 +206,7 @@ async fn begin_run(
         }
         Err(error) => return Err(error),
     };
-    Ok(Run { generation, known, coordinate, unwritten })
+    Ok(StartState { generation, known, coordinate, unwritten })
 }
 
 /// Returns the gossip keys with which this node starts. Reads the keyring file on a blocking

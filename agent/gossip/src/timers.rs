@@ -12,7 +12,7 @@ use crate::wire::identity::Slot;
 
 /// The action to take when a timer fires.
 #[derive(Debug)]
-pub(crate) enum Due {
+pub(crate) enum TimerAction {
     /// Pass this timer to the SWIM core, which has set it.
     Swim(swim::Timer<Slot>),
     /// Take the next step in the check of this member: ask it again, or decide whether it has
@@ -47,7 +47,7 @@ struct Timer {
     at: Duration,
     rank: u8,
     sequence: u64,
-    due: Due,
+    due: TimerAction,
 }
 
 impl Timer {
@@ -88,13 +88,13 @@ pub(crate) struct Timers {
 }
 
 impl Timers {
-    pub(crate) fn push(&mut self, at: Duration, due: Due) {
+    pub(crate) fn push(&mut self, at: Duration, due: TimerAction) {
         // Use the order that the SWIM library requires for its timers: the indirect probe comes
         // before the end of the probe.
         let rank = match &due {
-            Due::Swim(swim::Timer::SendIndirectProbe { .. }) => 0,
-            Due::Swim(swim::Timer::ProbeRandomMember(_)) => 1,
-            Due::Swim(_) => 2,
+            TimerAction::Swim(swim::Timer::SendIndirectProbe { .. }) => 0,
+            TimerAction::Swim(swim::Timer::ProbeRandomMember(_)) => 1,
+            TimerAction::Swim(_) => 2,
             _ => 3,
         };
         self.sequence += 1;
@@ -113,7 +113,7 @@ impl Timers {
         for (since, timer) in std::mem::take(&mut self.resting) {
             let past = now.saturating_sub(since).as_nanos() % period.as_nanos().max(1);
             let left = period.saturating_sub(Duration::from_nanos(past as u64));
-            self.push(now + left, Due::Swim(timer));
+            self.push(now + left, TimerAction::Swim(timer));
         }
     }
 
@@ -123,7 +123,7 @@ impl Timers {
     }
 
     /// Removes a timer that is due, and returns it with its due time.
-    pub(crate) fn pop(&mut self, now: Duration) -> Option<(Duration, Due)> {
+    pub(crate) fn pop(&mut self, now: Duration) -> Option<(Duration, TimerAction)> {
         if self.next()? > now {
             return None;
         }

@@ -8,7 +8,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::closing::{RESPOND_MAX, respond};
 use crate::https::Acceptor;
-use crate::listener::{Accepted, Listener};
+use crate::listener::{AcceptedConnection, Listener};
 
 /// Pause after a failed accept. The usual cause is a lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -83,21 +83,21 @@ pub async fn accept<P: ConnectionServer>(
 /// Starts a task that serves the connection. A TLS handshake is part of this task, so a slow client
 /// never delays others.
 fn begin<P: ConnectionServer>(
-    accepted: Accepted,
+    accepted: AcceptedConnection,
     tls: Option<&Acceptor>,
     server: P,
     tasks: &Tasks,
     permit: ConnectionPermit,
 ) {
     let client = accepted.client();
-    if let Accepted::Tcp(stream, _) = &accepted {
+    if let AcceptedConnection::Tcp(stream, _) = &accepted {
         let _ = stream.set_nodelay(true);
     }
     match (accepted, tls) {
-        (Accepted::Tcp(stream, _), None) => {
+        (AcceptedConnection::Tcp(stream, _), None) => {
             tasks.spawn("http.connection", server.serve(stream, client, permit));
         }
-        (Accepted::Unix(stream), None) => {
+        (AcceptedConnection::Unix(stream), None) => {
             tasks.spawn("http.connection", server.serve(stream, client, permit));
         }
         (accepted, Some(tls)) => {
@@ -118,7 +118,7 @@ fn begin<P: ConnectionServer>(
 
 /// Sends a client the reason why it is not served, and closes the connection.
 async fn refuse(
-    accepted: Accepted,
+    accepted: AcceptedConnection,
     tls: Option<Acceptor>,
     reached: TooManyConnections,
     _permit: ConnectionPermit,
@@ -143,8 +143,8 @@ async fn refuse(
                     respond(stream, &response).await;
                 }
             }
-            (Accepted::Tcp(stream, _), None) => respond(stream, &response).await,
-            (Accepted::Unix(stream), None) => respond(stream, &response).await,
+            (AcceptedConnection::Tcp(stream, _), None) => respond(stream, &response).await,
+            (AcceptedConnection::Unix(stream), None) => respond(stream, &response).await,
         }
     };
     let _ = tokio::time::timeout(RESPOND_MAX, work).await;

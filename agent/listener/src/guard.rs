@@ -31,7 +31,7 @@ const WRITE_STALL: Duration = Duration::from_secs(30);
 /// side. The client has probably gone, but it may also wait for a response that is nearly ready.
 const CLOSED_GRACE: Duration = Duration::from_secs(1);
 
-/// Size of the buffer in which [`Guarded::poll_peek`] receives the beginning of a request, in
+/// Size of the buffer in which [`GuardedStream::poll_peek`] receives the beginning of a request, in
 /// bytes. Most requests are smaller.
 const PEEK_BYTES: usize = 4_096;
 
@@ -49,10 +49,10 @@ pub struct Activity {
 impl Activity {
     /// Counts a request as being answered until the returned guard is dropped.
     #[inline]
-    pub fn begin(self: &Arc<Self>) -> Busy {
+    pub fn begin(self: &Arc<Self>) -> RequestGuard {
         self.busy.fetch_add(1, Ordering::Relaxed);
         self.begun.fetch_add(1, Ordering::Relaxed);
-        Busy(Arc::clone(self))
+        RequestGuard(Arc::clone(self))
     }
 
     #[inline]
@@ -73,9 +73,9 @@ impl Activity {
 }
 
 /// Counts a request as being answered until this guard is dropped.
-pub struct Busy(Arc<Activity>);
+pub struct RequestGuard(Arc<Activity>);
 
-impl Busy {
+impl RequestGuard {
     /// Counts the request as being answered until its response has been sent. Otherwise, a
     /// connection would seem idle while the client waits for the next part of a stream.
     #[inline]
@@ -90,7 +90,7 @@ impl Busy {
     }
 }
 
-impl Drop for Busy {
+impl Drop for RequestGuard {
     #[inline]
     fn drop(&mut self) {
         self.0.busy.fetch_sub(1, Ordering::Relaxed);
@@ -99,7 +99,7 @@ impl Drop for Busy {
 
 /// A stream with timeouts. `front` holds bytes that were already read from `inner`. Reads return
 /// these bytes first.
-pub struct Guarded<S> {
+pub struct GuardedStream<S> {
     inner: S,
     front: Bytes,
     activity: Arc<Activity>,
@@ -144,7 +144,7 @@ impl StallTimer {
     }
 }
 
-impl<S> Guarded<S> {
+impl<S> GuardedStream<S> {
     /// Adds timeouts to `inner`. `front` holds the bytes that were already read from `inner`.
     pub fn new(inner: S, front: Bytes, activity: Arc<Activity>) -> Self {
         Self {
@@ -175,17 +175,17 @@ impl<S> Guarded<S> {
         &self.front
     }
 
-    /// Replaces [`Guarded::received`] by what `rewrite` makes of it.
+    /// Replaces [`GuardedStream::received`] by what `rewrite` makes of it.
     pub fn rewrite_received(&mut self, rewrite: impl FnOnce(Bytes) -> Bytes) {
         self.front = rewrite(std::mem::take(&mut self.front));
     }
 
-    /// Removes the first bytes of [`Guarded::received`].
+    /// Removes the first bytes of [`GuardedStream::received`].
     pub fn skip(&mut self, length: usize) {
         drop(self.front.split_to(length));
     }
 
-    /// Moves the first bytes of [`Guarded::received`] to `buf`, which must have room for them.
+    /// Moves the first bytes of [`GuardedStream::received`] to `buf`, which must have room for them.
     pub fn read_received(&mut self, length: usize, buf: &mut ReadBuf<'_>) {
         buf.put_slice(&self.front.split_to(length));
         // While a request is being answered, these bytes are its body.
@@ -205,7 +205,7 @@ impl<S> Guarded<S> {
     }
 }
 
-impl<S: AsyncRead + Unpin> Guarded<S> {
+impl<S: AsyncRead + Unpin> GuardedStream<S> {
     /// Waits until there are bytes to read, and leaves them for the next reads. Keeps no buffer in
     /// memory while it waits. Returns false if the connection has ended.
     pub fn poll_peek(&mut self, cx: &mut Context<'_>) -> Poll<bool> {
@@ -230,7 +230,7 @@ impl<S: AsyncRead + Unpin> Guarded<S> {
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Guarded<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for GuardedStream<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -266,7 +266,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Guarded<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> Guarded<S> {
+impl<S: AsyncWrite + Unpin> GuardedStream<S> {
     fn watch_write<T>(
         &mut self,
         cx: &mut Context<'_>,
@@ -283,7 +283,7 @@ impl<S: AsyncWrite + Unpin> Guarded<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Guarded<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for GuardedStream<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -353,7 +353,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn client_that_reads_nothing_cannot_keep_a_connection_open() {
-        let mut stream = Guarded::new(Unread, Bytes::new(), Arc::default());
+        let mut stream = GuardedStream::new(Unread, Bytes::new(), Arc::default());
         let done = timeout(2 * WRITE_STALL, stream.shutdown()).await.expect("closed in time");
         assert_eq!(done.expect_err("not read").kind(), io::ErrorKind::TimedOut);
     }
@@ -362,7 +362,8 @@ mod tests {
     async fn each_head_has_its_own_time_limit() {
         let (server, mut client) = tokio::io::duplex(64);
         let activity: Arc<Activity> = Arc::default();
-        let mut stream = Guarded::new(server, Bytes::from_static(b"a"), Arc::clone(&activity));
+        let mut stream =
+            GuardedStream::new(server, Bytes::from_static(b"a"), Arc::clone(&activity));
         let half = HEAD / 2;
         assert_eq!(stream.read_u8().await.expect("the first head"), b'a');
         assert!(timeout(half, stream.read_u8()).await.is_err(), "still open");

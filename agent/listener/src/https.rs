@@ -12,7 +12,7 @@ use tokio_rustls::server::TlsStream;
 use tokio_util::either::Either;
 
 use crate::closing::{close, respond};
-use crate::listener::Accepted;
+use crate::listener::AcceptedConnection;
 
 /// Protocols that are offered to clients, in the order of preference.
 const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
@@ -76,7 +76,7 @@ impl Acceptor {
     }
 
     /// Performs the handshake. Returns `None` if it fails. The connection is then closed.
-    pub(crate) async fn accept(&self, connection: Accepted) -> Option<HttpsStream> {
+    pub(crate) async fn accept(&self, connection: AcceptedConnection) -> Option<HttpsStream> {
         let peer = connection.client();
         let secured = Box::pin(tokio::time::timeout(self.timeout, self.secure(connection))).await;
         let error = match secured {
@@ -89,14 +89,14 @@ impl Acceptor {
         None
     }
 
-    async fn secure(&self, connection: Accepted) -> io::Result<Option<HttpsStream>> {
+    async fn secure(&self, connection: AcceptedConnection) -> io::Result<Option<HttpsStream>> {
         let stream = match connection {
-            Accepted::Tcp(stream, _) if is_plain_http(&stream).await? => {
+            AcceptedConnection::Tcp(stream, _) if is_plain_http(&stream).await? => {
                 respond(stream, PLAIN_HTTP).await;
                 return Ok(None);
             }
-            Accepted::Tcp(stream, _) => Either::Left(stream),
-            Accepted::Unix(stream) => Either::Right(stream),
+            AcceptedConnection::Tcp(stream, _) => Either::Left(stream),
+            AcceptedConnection::Unix(stream) => Either::Right(stream),
         };
         let server = (self.current)().map(|tls| match self.refuses {
             true => tls.refusing,

@@ -1,7 +1,7 @@
 //! Accepts the connections of clients, and protects the agent from too many or too slow ones.
 //!
 //! A protocol binds its [`Listener`]s, implements [`ConnectionServer`], and runs [`accept()`] for
-//! each listener. It wraps each connection in [`Guarded`], and reports its requests to
+//! each listener. It wraps each connection in [`GuardedStream`], and reports its requests to
 //! [`Activity`].
 //!
 //! | module | contents |
@@ -19,6 +19,6 @@ mod https;
 mod listener;
 
 pub use self::accept::{ConnectionServer, accept};
-pub use self::guard::{Activity, Busy, Guarded, HEAD};
+pub use self::guard::{Activity, GuardedStream, HEAD, RequestGuard};
 pub use self::https::{Acceptor, HttpsTls};
 pub use self::listener::{BindError, HttpListen, Listener, SocketFile};

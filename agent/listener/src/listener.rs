@@ -106,13 +106,13 @@ impl Listener {
     }
 
     /// Waits for the next connection.
-    pub(crate) async fn accept(&self) -> io::Result<Accepted> {
+    pub(crate) async fn accept(&self) -> io::Result<AcceptedConnection> {
         match &self.socket {
             ListeningSocket::Tcp(listener) => {
-                listener.accept().await.map(|(stream, peer)| Accepted::Tcp(stream, peer))
+                listener.accept().await.map(|(stream, peer)| AcceptedConnection::Tcp(stream, peer))
             }
             ListeningSocket::Unix(listener) => {
-                listener.accept().await.map(|(s, _)| Accepted::Unix(s))
+                listener.accept().await.map(|(s, _)| AcceptedConnection::Unix(s))
             }
         }
     }
@@ -180,18 +180,18 @@ async fn bind_path(path: &Path) -> io::Result<UnixListener> {
 }
 
 /// A connection that a client has opened.
-pub(crate) enum Accepted {
+pub(crate) enum AcceptedConnection {
     /// A TCP connection, with the address of the client.
     Tcp(TcpStream, SocketAddr),
     Unix(UnixStream),
 }
 
-impl Accepted {
+impl AcceptedConnection {
     /// Returns the client's address; `None` if it uses a Unix socket.
     pub(crate) fn client(&self) -> Option<IpAddr> {
         match self {
-            Accepted::Tcp(_, peer) => Some(peer.ip().to_canonical()),
-            Accepted::Unix(_) => None,
+            AcceptedConnection::Tcp(_, peer) => Some(peer.ip().to_canonical()),
+            AcceptedConnection::Unix(_) => None,
         }
     }
 }
@@ -207,7 +207,7 @@ mod tests {
         let listener = listener.expect("a free port");
         let address = listener.tcp_address().expect("TCP");
         let (_client, accepted) = tokio::join!(TcpStream::connect(address), listener.accept());
-        let Ok(Accepted::Tcp(stream, _)) = accepted else { panic!("no connection") };
+        let Ok(AcceptedConnection::Tcp(stream, _)) = accepted else { panic!("no connection") };
         let socket = SockRef::from(&stream);
         assert!(socket.keepalive().expect("readable"));
         #[cfg(target_os = "linux")]

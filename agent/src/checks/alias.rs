@@ -18,7 +18,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, timeout_at};
 
 use crate::definition::{CheckDefinition, Probe};
-use crate::local::Local;
+use crate::local::LocalRegistry;
 use crate::local::status::alias::{self, AliasHealth};
 use crate::local::status::output;
 
@@ -43,7 +43,7 @@ const READS_MAX: usize = 4_096;
 
 /// The alias checks of this node.
 pub(super) struct Aliases {
-    local: Arc<Local>,
+    local: Arc<LocalRegistry>,
     backend: Arc<dyn Backend>,
     rng: Rng,
     clock: Clock,
@@ -60,8 +60,8 @@ pub(super) struct Aliases {
 }
 
 /// An alias check whose target is on another node.
-struct Follower {
-    local: Arc<Local>,
+struct RemoteAlias {
+    local: Arc<LocalRegistry>,
     backend: Arc<dyn Backend>,
     rng: Rng,
     permits: Arc<Semaphore>,
@@ -74,7 +74,7 @@ struct Follower {
 
 impl Aliases {
     pub(super) fn new(
-        local: &Arc<Local>,
+        local: &Arc<LocalRegistry>,
         backend: Arc<dyn Backend>,
         clock: Clock,
         rng: Rng,
@@ -103,7 +103,7 @@ impl Aliases {
             self.changed.mark_changed();
             return;
         }
-        let follower = Follower {
+        let follower = RemoteAlias {
             local: Arc::clone(&self.local),
             backend: Arc::clone(&self.backend),
             rng: self.rng.clone(),
@@ -159,7 +159,7 @@ async fn due(changed: &mut watch::Receiver<u64>, updated: Instant) {
     let _ = timeout_at(updated + UPDATE_INTERVAL, changed.changed()).await;
 }
 
-impl Follower {
+impl RemoteAlias {
     /// Reads the checks of the node again and again. Ends only if the agent stops.
     async fn run(self) {
         let mut index = LogIndex::ZERO;

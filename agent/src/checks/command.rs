@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use model::row::Status;
 use model::text::duration::GoDuration;
-use rt::Group;
+use rt::ProcessGroup;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::unix::pipe;
 use tokio::process::Command;
@@ -69,7 +69,7 @@ pub(super) fn timed_out(timeout: Duration, output: OutputTail) -> ProbeResult {
 /// Reads output until the program has ended and the output pipe is closed. If the pipe stays open,
 /// stops when [`DRAIN`] has passed since the end of the program.
 async fn wait(
-    group: &mut Group,
+    group: &mut ProcessGroup,
     output: &mut pipe::Receiver,
     tail: &mut OutputTail,
 ) -> io::Result<ExitStatus> {
@@ -102,7 +102,7 @@ async fn wait(
 
 /// Starts a program with its arguments, and returns it with its output. Starts it on a separate
 /// thread, because the start blocks as long as the program's disk does not respond.
-pub(crate) async fn start_aside(argv: &[String]) -> io::Result<(Group, pipe::Receiver)> {
+pub(crate) async fn start_aside(argv: &[String]) -> io::Result<(ProcessGroup, pipe::Receiver)> {
     let (argv, runtime) = (argv.to_vec(), tokio::runtime::Handle::current());
     let started = rt::on_thread("check", move || {
         let _runtime = runtime.enter();
@@ -111,7 +111,7 @@ pub(crate) async fn start_aside(argv: &[String]) -> io::Result<(Group, pipe::Rec
     started.await?
 }
 
-fn start(argv: &[String]) -> io::Result<(Group, pipe::Receiver)> {
+fn start(argv: &[String]) -> io::Result<(ProcessGroup, pipe::Receiver)> {
     let (program, arguments) = argv
         .split_first()
         .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "no program is given"))?;
@@ -121,7 +121,7 @@ fn start(argv: &[String]) -> io::Result<(Group, pipe::Receiver)> {
     // after all write ends are closed, so `command` is dropped before the first read.
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::null()).stdout(writer).stderr(errors);
-    Ok((Group::start(command)?, pipe::Receiver::from_owned_fd(OwnedFd::from(reader))?))
+    Ok((ProcessGroup::start(command)?, pipe::Receiver::from_owned_fd(OwnedFd::from(reader))?))
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
 use crate::config::CheckTls;
-use crate::trust::Trust;
+use crate::trust::ClientTls;
 
 /// Time limits, with their texts, for a test in which something must happen before a time limit. If
 /// the machine was too slow for one of them, the test tries the next one.
@@ -91,7 +91,7 @@ impl TlsServer {
     /// Returns the settings of a client that trusts the server, and has a certificate that the
     /// server accepts.
     pub(super) fn client(&self) -> CheckTls {
-        let trust = Trust::new(self.credentials.clone(), None);
+        let trust = ClientTls::new(self.credentials.clone(), None);
         CheckTls { trust, server_name: String::new() }
     }
 

@@ -91,7 +91,6 @@ async fn ask(
     http2::drive(connection, exchange).await.map_err(unavailable)?.status()
 }
 
-/// The response to a call.
 struct CallResponse {
     code: StatusCode,
     headers: HeaderMap,

@@ -21,7 +21,7 @@ const PROGRAMS_PART: usize = 4;
 
 /// Resource that a check's probe uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Uses {
+pub(crate) enum ProbeResource {
     /// A process.
     Program,
     /// A socket.
@@ -30,36 +30,36 @@ pub(crate) enum Uses {
 
 /// The queue that a check waits in.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Class {
-    pub(crate) uses: Uses,
+pub(crate) struct QueueClass {
+    pub(crate) uses: ProbeResource,
     /// True if the last probe used its whole time limit, or was interrupted. Such checks have a
     /// queue of their own, so that they never delay the others.
     pub(crate) hung: bool,
 }
 
-impl Class {
+impl QueueClass {
     /// The class whose probes may be interrupted. Programs are not, because they may be changing
     /// something.
-    pub(crate) const INTERRUPTIBLE: Self = Self { uses: Uses::Network, hung: false };
+    pub(crate) const INTERRUPTIBLE: Self = Self { uses: ProbeResource::Network, hung: false };
 }
 
 /// A check that may run now. Call [`Queues::finish`] when its probe has ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Start {
-    pub(crate) class: Class,
+pub(crate) struct ReadyCheck {
+    pub(crate) class: QueueClass,
     pub(crate) id: Name,
     pub(crate) generation: u64,
 }
 
 #[derive(Debug)]
 struct Queue {
-    class: Class,
+    class: QueueClass,
     running: usize,
     running_max: usize,
     waiting: VecDeque<(Name, u64)>,
 }
 
-/// One queue for each [`Class`]. Each resource has two queues, and each of them may use half of the
+/// One queue for each [`QueueClass`]. Each resource has two queues, and each of them may use half of the
 /// resource's limit.
 #[derive(Debug)]
 pub(crate) struct Queues([Queue; 4]);
@@ -72,47 +72,47 @@ impl Queues {
         let network = files.saturating_sub(programs * PROGRAM_FILES);
         let network = network.clamp(RUNNING_MIN, NETWORK_MAX);
         let queue = |uses, hung, all: usize| Queue {
-            class: Class { uses, hung },
+            class: QueueClass { uses, hung },
             running: 0,
             running_max: all / 2,
             waiting: VecDeque::new(),
         };
         Self([
-            queue(Uses::Program, false, programs),
-            queue(Uses::Program, true, programs),
-            queue(Uses::Network, false, network),
-            queue(Uses::Network, true, network),
+            queue(ProbeResource::Program, false, programs),
+            queue(ProbeResource::Program, true, programs),
+            queue(ProbeResource::Network, false, network),
+            queue(ProbeResource::Network, true, network),
         ])
     }
 
     /// Adds a check that is due.
-    pub(crate) fn push(&mut self, class: Class, id: Name, generation: u64) {
+    pub(crate) fn push(&mut self, class: QueueClass, id: Name, generation: u64) {
         if let Some(queue) = self.queue(class) {
             queue.waiting.push_back((id, generation));
         }
     }
 
     /// Returns the next check that may run, and counts it as running.
-    pub(crate) fn start(&mut self) -> Option<Start> {
+    pub(crate) fn start(&mut self) -> Option<ReadyCheck> {
         self.0.iter_mut().find_map(|queue| {
             if queue.running >= queue.running_max {
                 return None;
             }
             let (id, generation) = queue.waiting.pop_front()?;
             queue.running += 1;
-            Some(Start { class: queue.class, id, generation })
+            Some(ReadyCheck { class: queue.class, id, generation })
         })
     }
 
     /// Records that a probe of this class has ended.
-    pub(crate) fn finish(&mut self, class: Class) {
+    pub(crate) fn finish(&mut self, class: QueueClass) {
         if let Some(queue) = self.queue(class) {
             queue.running = queue.running.saturating_sub(1);
         }
     }
 
     /// Returns the number of checks that wait in the queue of this class.
-    pub(crate) fn waiting(&self, class: Class) -> usize {
+    pub(crate) fn waiting(&self, class: QueueClass) -> usize {
         self.0.iter().find(|queue| queue.class == class).map_or(0, |queue| queue.waiting.len())
     }
 
@@ -123,7 +123,7 @@ impl Queues {
         }
     }
 
-    fn queue(&mut self, class: Class) -> Option<&mut Queue> {
+    fn queue(&mut self, class: QueueClass) -> Option<&mut Queue> {
         self.0.iter_mut().find(|queue| queue.class == class)
     }
 }
@@ -132,10 +132,10 @@ impl Queues {
 mod tests {
     use super::*;
 
-    const NETWORK: Class = Class { uses: Uses::Network, hung: false };
-    const PROGRAM: Class = Class { uses: Uses::Program, hung: false };
+    const NETWORK: QueueClass = QueueClass { uses: ProbeResource::Network, hung: false };
+    const PROGRAM: QueueClass = QueueClass { uses: ProbeResource::Program, hung: false };
 
-    fn started(queues: &mut Queues) -> Vec<Start> {
+    fn started(queues: &mut Queues) -> Vec<ReadyCheck> {
         std::iter::from_fn(|| queues.start()).collect()
     }
 
@@ -158,12 +158,13 @@ mod tests {
             for hung in [false, true] {
                 for n in 0..files {
                     let id = || Name::from(format!("{hung}{n}"));
-                    queues.push(Class { hung, ..NETWORK }, id(), 1);
-                    queues.push(Class { hung, ..PROGRAM }, id(), 1);
+                    queues.push(QueueClass { hung, ..NETWORK }, id(), 1);
+                    queues.push(QueueClass { hung, ..PROGRAM }, id(), 1);
                 }
             }
             let started = started(&mut queues);
-            let programs = started.iter().filter(|start| start.class.uses == Uses::Program).count();
+            let programs =
+                started.iter().filter(|start| start.class.uses == ProbeResource::Program).count();
             let used = started.len() + programs * (PROGRAM_FILES - 1);
             assert!((files - 4..=files).contains(&used), "{used} of {files}");
         }
@@ -172,13 +173,13 @@ mod tests {
     #[test]
     fn hanging_checks_do_not_delay_others() {
         let mut queues = Queues::new(1 << 16);
-        let hung = Class { hung: true, ..PROGRAM };
+        let hung = QueueClass { hung: true, ..PROGRAM };
         for n in 0..1_000 {
             queues.push(hung, format!("hung{n}").into(), 1);
         }
         assert_eq!(started(&mut queues).len(), PROGRAMS_MAX / 2);
         queues.push(PROGRAM, "fine".into(), 7);
-        let fine = Start { class: PROGRAM, id: "fine".into(), generation: 7 };
+        let fine = ReadyCheck { class: PROGRAM, id: "fine".into(), generation: 7 };
         assert_eq!(started(&mut queues), [fine]);
         queues.finish(hung);
         assert_eq!(started(&mut queues).len(), 1, "one check has finished, so one can start");

@@ -19,13 +19,13 @@ use super::dial::Dialer;
 use super::docker::Docker;
 use super::first_runs::FirstRuns;
 use super::interruptions::{Interruptions, ProbeKey};
-use super::queues::{Class, Queues, Start, Uses};
+use super::queues::{ProbeResource, QueueClass, Queues, ReadyCheck};
 use super::schedule::Schedule;
 use super::stream::Tls;
 use super::threshold::Threshold;
 use super::{ProbeResult, command, grpc, http, http2, os_service, tcp, udp};
 use crate::definition::{CheckDefinition, Probe};
-use crate::local::{CheckJob, Local, Paused};
+use crate::local::{CheckJob, LocalRegistry, SyncPause};
 
 /// Time between two searches for services that have been critical for too long, as in Consul.
 const REAP_INTERVAL: Duration = Duration::from_secs(30);
@@ -41,7 +41,7 @@ struct ActiveCheck {
     definition: Arc<CheckDefinition>,
     threshold: Threshold,
     output_bytes_max: usize,
-    class: Class,
+    class: QueueClass,
     status: Status,
     first_runs: FirstRuns,
     /// Time that the last probe took.
@@ -53,11 +53,11 @@ struct ActiveCheck {
 struct FirstResults {
     awaited: BTreeSet<Name>,
     until: Instant,
-    _paused: Paused,
+    _paused: SyncPause,
 }
 
 struct Runner {
-    local: Arc<Local>,
+    local: Arc<LocalRegistry>,
     clock: Clock,
     rng: Rng,
     clients: ProbeClients,
@@ -80,7 +80,7 @@ struct ProbeClients {
 
 /// Result of a probe that has ended.
 struct EndedProbe {
-    start: Start,
+    start: ReadyCheck,
     /// `None` if the probe was interrupted.
     result: Option<ProbeResult>,
     took: Duration,
@@ -96,7 +96,7 @@ struct EndedProbe {
 /// `docker_host` is the address of Docker, as in the variable `DOCKER_HOST`. `files` is the number
 /// of files that running checks may use.
 pub(crate) fn run(
-    local: Arc<Local>,
+    local: Arc<LocalRegistry>,
     backend: Arc<dyn Backend>,
     docker_host: &str,
     files: usize,
@@ -144,7 +144,7 @@ pub(crate) fn run(
 }
 
 /// Periodically deregisters services that have been critical for too long.
-async fn reap(local: &Local) {
+async fn reap(local: &LocalRegistry) {
     let mut ticks = tokio::time::interval(REAP_INTERVAL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
@@ -171,7 +171,7 @@ impl Runner {
             }
             let next = self.schedule.next();
             let first_results = self.first_results.as_ref().map(|first| first.until);
-            let waiting = self.queues.waiting(Class::INTERRUPTIBLE);
+            let waiting = self.queues.waiting(QueueClass::INTERRUPTIBLE);
             let interruption = self.interruptions.next(waiting);
             tokio::select! {
                 biased;
@@ -210,7 +210,9 @@ impl Runner {
                     continue;
                 }
                 // A program in a container is a process of this machine, too.
-                Probe::Command(_) | Probe::Docker { .. } | Probe::OsService(_) => Uses::Program,
+                Probe::Command(_) | Probe::Docker { .. } | Probe::OsService(_) => {
+                    ProbeResource::Program
+                }
                 Probe::Ttl(_)
                 | Probe::Tcp { .. }
                 | Probe::Tls { .. }
@@ -218,7 +220,7 @@ impl Runner {
                 | Probe::Udp(_)
                 | Probe::Grpc { .. }
                 | Probe::Http2Ping { .. }
-                | Probe::Database { .. } => Uses::Network,
+                | Probe::Database { .. } => ProbeResource::Network,
             };
             // A new check that is not passing runs at once, because clients do not use the service
             // before the check passes. A new check that is passing runs later, because the service
@@ -251,7 +253,7 @@ impl Runner {
             }
             let first_runs = if at_once { FirstRuns::new() } else { FirstRuns::none() };
             let output_bytes_max = self.local.output_limit(&definition);
-            let class = Class { uses, hung: false };
+            let class = QueueClass { uses, hung: false };
             let job = ActiveCheck {
                 definition,
                 threshold,
@@ -280,11 +282,11 @@ impl Runner {
         }
     }
 
-    fn probe(&mut self, start: Start) -> impl Future<Output = EndedProbe> + Send + use<> {
+    fn probe(&mut self, start: ReadyCheck) -> impl Future<Output = EndedProbe> + Send + use<> {
         let job = self.jobs.get(&start.id);
         let usual = job.map_or(Duration::ZERO, |job| job.took);
         let (abort, registration) = AbortHandle::new_pair();
-        let key = (start.class == Class::INTERRUPTIBLE)
+        let key = (start.class == QueueClass::INTERRUPTIBLE)
             .then(|| self.interruptions.add(start.generation, self.clock.now(), usual, abort));
         let job = job.map(|job| (Arc::clone(&job.definition), job.output_bytes_max));
         let tls = self.local.check_tls();
@@ -305,7 +307,7 @@ impl Runner {
     }
 
     fn on_ended(&mut self, ended: &EndedProbe) {
-        let EndedProbe { start: Start { class, id, generation }, result, took, key } = ended;
+        let EndedProbe { start: ReadyCheck { class, id, generation }, result, took, key } = ended;
         self.queues.finish(*class);
         if let Some(key) = key {
             self.interruptions.on_ended(*key);

@@ -25,7 +25,7 @@ use tls::Credentials;
 
 pub use self::http_access::HttpAccess;
 use crate::definition::{CheckDefinition, ServiceDefinition, SidecarPorts};
-use crate::trust::Trust;
+use crate::trust::ClientTls;
 
 /// Settings that cannot change while the process runs.
 #[derive(Debug, Clone)]
@@ -141,7 +141,7 @@ pub struct Config {
     /// HTTPS listeners.
     pub tls: TlsListeners,
     /// Settings that a reload may change.
-    pub reloadable: Reloadable,
+    pub reloadable: ReloadableSettings,
 }
 
 impl Config {
@@ -219,7 +219,7 @@ pub struct WanPool {
 
 /// Settings that a reload may change.
 #[derive(Debug, Clone)]
-pub struct Reloadable {
+pub struct ReloadableSettings {
     /// Log level: trace, debug, info, warn or error.
     pub log_level: String,
     /// Services defined in configuration files, with their checks.
@@ -255,10 +255,10 @@ pub struct Reloadable {
     pub check_tls: Arc<CheckTls>,
 }
 
-impl Reloadable {
+impl ReloadableSettings {
     /// Takes the certificate of the `old` settings if the new ones have none, because the HTTPS
     /// listeners stay open until a restart.
-    pub(crate) fn keep_certificate(&mut self, old: &Reloadable) {
+    pub(crate) fn keep_certificate(&mut self, old: &ReloadableSettings) {
         if self.https.is_none() {
             self.https.clone_from(&old.https);
         }
@@ -269,7 +269,7 @@ impl Reloadable {
 #[derive(Debug, Default)]
 pub struct CheckTls {
     /// Trusted authorities, and the certificate that the agent shows.
-    pub trust: Trust,
+    pub trust: ClientTls,
     /// Name that the certificates of services must have, unless a check sets another name. If
     /// neither this name nor the check's own name is set, certificates must have the host in the
     /// address of the check.
@@ -279,7 +279,7 @@ pub struct CheckTls {
 /// Reads and checks the configuration again, with the command-line flags of this process. If the
 /// configuration is invalid, returns an error text for the operator, and the old settings remain in
 /// effect.
-pub type ReloadFn = Box<dyn Fn() -> Result<Reloadable, String> + Send + Sync>;
+pub type ReloadFn = Box<dyn Fn() -> Result<ReloadableSettings, String> + Send + Sync>;
 
 /// Settings of DNS responses.
 #[derive(Debug, Clone)]

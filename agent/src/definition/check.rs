@@ -8,7 +8,7 @@ use model::row::{CheckV1, ServiceV1, Status};
 use model::text::duration::GoDuration;
 use serde_json::Value;
 
-use super::fields::{Dialect, Fault, Field, Fields, LocatedValue};
+use super::fields::{DefinitionFields, Dialect, Field, FieldError, LocatedValue};
 use super::{CheckDefinition, DefinitionError, Probe, Remark};
 
 /// Minimum pause between two probes.
@@ -140,7 +140,7 @@ pub fn file_check(value: &Value, warnings: &mut Vec<Remark>) -> Result<CheckDefi
     let mut raw = RawCheck::read(LocatedValue::whole(value), Dialect::File, false)?;
     warnings.append(&mut raw.warnings);
     if raw.name.is_empty() && raw.id.is_empty() {
-        return Err(Fault::invalid("", "Missing check name").into());
+        return Err(FieldError::invalid("", "Missing check name").into());
     }
     let token = raw.token.clone();
     let mut check = raw.build(None)?;
@@ -160,7 +160,7 @@ pub fn parse_api_check(body: &[u8]) -> Result<CheckDefinition, DefinitionError> 
         return Err(DefinitionError::Invalid("Bad check status".into()));
     }
     let warnings = std::mem::take(&mut raw.warnings);
-    let definition = raw.build(None).map_err(Fault::in_check)?;
+    let definition = raw.build(None).map_err(FieldError::in_check)?;
     for Remark { pointer, text } in warnings {
         tracing::warn!(target: "agent::local", check = %definition.check.name,
             "check definition: {pointer}: {text}");
@@ -227,13 +227,13 @@ impl RawCheck {
         from: LocatedValue<'_>,
         dialect: Dialect,
         embedded: bool,
-    ) -> Result<Self, Fault> {
+    ) -> Result<Self, FieldError> {
         let (table, object, id) = if embedded {
             (EMBEDDED, "CheckType", "CheckID")
         } else {
             (ALONE, "CheckDefinition", "ID")
         };
-        let fields = Fields::read(from, table, dialect, object)?;
+        let fields = DefinitionFields::read(from, table, dialect, object)?;
         let mut raw = Self {
             pointer: fields.pointer().to_owned(),
             warnings: Vec::new(),
@@ -292,7 +292,7 @@ impl RawCheck {
 
     /// Warns about values that will be raised to a minimum, and about addresses that no probe can
     /// reach.
-    fn doubts(&self, fields: &Fields<'_>) -> Vec<Remark> {
+    fn doubts(&self, fields: &DefinitionFields<'_>) -> Vec<Remark> {
         let raised = |name, given: GoDuration, min: Duration| {
             let given = given.to_std();
             let below = !given.is_zero() && given < min;
@@ -368,14 +368,14 @@ impl RawCheck {
     }
 
     /// Validates and completes the check. Its status must have been validated before.
-    pub(super) fn build(self, owner: Option<&Owner<'_>>) -> Result<CheckDefinition, Fault> {
+    pub(super) fn build(self, owner: Option<&Owner<'_>>) -> Result<CheckDefinition, FieldError> {
         if let Some(text) = self.broken_rule() {
-            return Err(Fault::invalid(&self.pointer, text));
+            return Err(FieldError::invalid(&self.pointer, text));
         }
         let pointer = self.pointer.clone();
         let definition = self.complete(owner);
         sizes::check_health_check(&definition.check)
-            .map_err(|text| Fault::invalid(&pointer, text))?;
+            .map_err(|text| FieldError::invalid(&pointer, text))?;
         Ok(definition)
     }
 

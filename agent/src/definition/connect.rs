@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::Remark;
-use super::fields::{Dialect, Fault, Fields, LocatedValue, expected};
+use super::fields::{DefinitionFields, Dialect, FieldError, LocatedValue, expected};
 
 /// The `connect` object of a service.
 #[derive(Default)]
@@ -17,7 +17,10 @@ pub(super) struct Connect<'a> {
 impl<'a> Connect<'a> {
     /// Reads the object from the fields of a service. Mistakes are only warnings, because Consul
     /// ignores unknown keys of this object over HTTP.
-    pub(super) fn read(service: &Fields<'a>, dialect: Dialect) -> Result<Self, Fault> {
+    pub(super) fn read(
+        service: &DefinitionFields<'a>,
+        dialect: Dialect,
+    ) -> Result<Self, FieldError> {
         let mut connect = Self::default();
         for (key, given) in service.map("Connect")? {
             let mistake = match (key.to_ascii_lowercase().as_str(), given.value) {

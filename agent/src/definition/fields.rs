@@ -23,13 +23,13 @@ pub(super) enum Dialect {
 
 /// An error in a definition, with its position.
 #[derive(Debug)]
-pub(super) struct Fault {
+pub(super) struct FieldError {
     /// JSON pointer (RFC 6901) to the value. Keys are spelled as in the definition.
     pub(super) pointer: String,
     pub(super) error: DefinitionError,
 }
 
-impl Fault {
+impl FieldError {
     pub(super) fn decode(pointer: &str, text: impl Into<String>) -> Self {
         Self { pointer: pointer.to_owned(), error: DefinitionError::Decode(text.into()) }
     }
@@ -49,14 +49,14 @@ impl Fault {
     }
 }
 
-impl From<Fault> for DefinitionError {
-    fn from(fault: Fault) -> Self {
+impl From<FieldError> for DefinitionError {
+    fn from(fault: FieldError) -> Self {
         fault.error
     }
 }
 
-impl From<Fault> for Remark {
-    fn from(Fault { pointer, error }: Fault) -> Self {
+impl From<FieldError> for Remark {
+    fn from(FieldError { pointer, error }: FieldError) -> Self {
         let (DefinitionError::Decode(text)
         | DefinitionError::Invalid(text)
         | DefinitionError::Internal(text)) = error;
@@ -117,7 +117,7 @@ impl<'a> LocatedValue<'a> {
 }
 
 /// The fields of one object.
-pub(super) struct Fields<'a> {
+pub(super) struct DefinitionFields<'a> {
     dialect: Dialect,
     /// Go's name for the type of the object, for error texts.
     object: &'static str,
@@ -125,7 +125,7 @@ pub(super) struct Fields<'a> {
     values: BTreeMap<&'static str, LocatedValue<'a>>,
 }
 
-impl<'a> Fields<'a> {
+impl<'a> DefinitionFields<'a> {
     /// Reads an object, given the table of its possible fields. An unknown key is an error that
     /// names the key. `null` counts as absent. If a key occurs several times, the last value
     /// counts. A field's own name takes precedence over an alias.
@@ -134,7 +134,7 @@ impl<'a> Fields<'a> {
         table: &'static [Field],
         dialect: Dialect,
         object: &'static str,
-    ) -> Result<Self, Fault> {
+    ) -> Result<Self, FieldError> {
         let from = from.unwrapped(dialect);
         let mut fields =
             Self { dialect, object, pointer: from.pointer.clone(), values: BTreeMap::new() };
@@ -149,7 +149,7 @@ impl<'a> Fields<'a> {
                         kind(other)
                     ),
                 };
-                return Err(Fault::decode(&from.pointer, text));
+                return Err(FieldError::decode(&from.pointer, text));
             }
         };
         let mut from_alias = BTreeMap::new();
@@ -159,7 +159,7 @@ impl<'a> Fields<'a> {
                     Dialect::File => unknown_key(table, key),
                     Dialect::Api => format!("json: unknown field {}", quote(key)),
                 };
-                return Err(Fault::decode(&located.pointer, text));
+                return Err(FieldError::decode(&located.pointer, text));
             };
             if located.value.is_null() {
                 continue;
@@ -186,7 +186,7 @@ impl<'a> Fields<'a> {
     }
 
     /// Returns a text exactly as written.
-    pub(super) fn text(&self, name: &'static str) -> Result<String, Fault> {
+    pub(super) fn text(&self, name: &'static str) -> Result<String, FieldError> {
         match self.get(name) {
             None => Ok(String::new()),
             Some(LocatedValue { value: Value::String(text), .. }) => Ok(text.clone()),
@@ -196,7 +196,7 @@ impl<'a> Fields<'a> {
 
     /// Returns a name or an address. In files, surrounding whitespace is removed, because templates
     /// and shells often add it.
-    pub(super) fn word(&self, name: &'static str) -> Result<String, Fault> {
+    pub(super) fn word(&self, name: &'static str) -> Result<String, FieldError> {
         let text = self.text(name)?;
         Ok(match self.dialect {
             Dialect::File => text.trim().to_owned(),
@@ -204,11 +204,11 @@ impl<'a> Fields<'a> {
         })
     }
 
-    pub(super) fn flag(&self, name: &'static str) -> Result<bool, Fault> {
+    pub(super) fn flag(&self, name: &'static str) -> Result<bool, FieldError> {
         Ok(self.flag_option(name)?.unwrap_or(false))
     }
 
-    pub(super) fn flag_option(&self, name: &'static str) -> Result<Option<bool>, Fault> {
+    pub(super) fn flag_option(&self, name: &'static str) -> Result<Option<bool>, FieldError> {
         match self.get(name) {
             None => Ok(None),
             Some(LocatedValue { value: Value::Bool(flag), .. }) => Ok(Some(*flag)),
@@ -216,11 +216,11 @@ impl<'a> Fields<'a> {
         }
     }
 
-    pub(super) fn int(&self, name: &'static str) -> Result<i64, Fault> {
+    pub(super) fn int(&self, name: &'static str) -> Result<i64, FieldError> {
         Ok(self.int_option(name)?.unwrap_or(0))
     }
 
-    pub(super) fn int_option(&self, name: &'static str) -> Result<Option<i64>, Fault> {
+    pub(super) fn int_option(&self, name: &'static str) -> Result<Option<i64>, FieldError> {
         let Some(given) = self.get(name) else { return Ok(None) };
         let number = match self.dialect {
             Dialect::File => whole_number(given.value),
@@ -229,7 +229,7 @@ impl<'a> Fields<'a> {
         number.map(Some).ok_or_else(|| self.mistyped(name, &given, "int"))
     }
 
-    pub(super) fn port(&self, name: &'static str) -> Result<u16, Fault> {
+    pub(super) fn port(&self, name: &'static str) -> Result<u16, FieldError> {
         let number = self.int(name)?;
         u16::try_from(number).map_err(|_| {
             let text = match self.dialect {
@@ -244,7 +244,7 @@ impl<'a> Fields<'a> {
         })
     }
 
-    pub(super) fn duration(&self, name: &'static str) -> Result<GoDuration, Fault> {
+    pub(super) fn duration(&self, name: &'static str) -> Result<GoDuration, FieldError> {
         let Some(given) = self.get(name) else { return Ok(GoDuration(0)) };
         match (given.value, self.dialect) {
             (Value::String(text), Dialect::Api) => {
@@ -264,7 +264,7 @@ impl<'a> Fields<'a> {
         }
     }
 
-    pub(super) fn texts(&self, name: &'static str) -> Result<Vec<String>, Fault> {
+    pub(super) fn texts(&self, name: &'static str) -> Result<Vec<String>, FieldError> {
         let Some(given) = self.get(name) else { return Ok(Vec::new()) };
         let Value::Array(items) = given.value else {
             return Err(self.mistyped(name, &given, "[]string"));
@@ -277,7 +277,7 @@ impl<'a> Fields<'a> {
         items.iter().enumerate().map(item).collect()
     }
 
-    pub(super) fn names(&self, name: &'static str) -> Result<Vec<Name>, Fault> {
+    pub(super) fn names(&self, name: &'static str) -> Result<Vec<Name>, FieldError> {
         let texts = self.texts(name)?.into_iter();
         Ok(match self.dialect {
             Dialect::File => texts.map(|text| text.trim().into()).collect(),
@@ -285,7 +285,7 @@ impl<'a> Fields<'a> {
         })
     }
 
-    pub(super) fn text_map(&self, name: &'static str) -> Result<NameMap, Fault> {
+    pub(super) fn text_map(&self, name: &'static str) -> Result<NameMap, FieldError> {
         let pairs = self.map(name)?.into_iter().map(|(key, given)| match given.value {
             Value::String(text) => Ok((Name::from(key), Name::from(text.as_str()))),
             Value::Null => Ok((Name::from(key), Name::from(""))),
@@ -296,7 +296,7 @@ impl<'a> Fields<'a> {
 
     /// Reads an object whose values are lists of texts, such as HTTP headers. Returns a pair of key
     /// and text for each element of these lists, in order.
-    pub(super) fn headers(&self, name: &'static str) -> Result<Vec<(String, String)>, Fault> {
+    pub(super) fn headers(&self, name: &'static str) -> Result<Vec<(String, String)>, FieldError> {
         let mut headers = Vec::new();
         for (key, given) in self.map(name)? {
             let Value::Array(values) = given.value else {
@@ -316,14 +316,14 @@ impl<'a> Fields<'a> {
     pub(super) fn map(
         &self,
         name: &'static str,
-    ) -> Result<Vec<(&'a str, LocatedValue<'a>)>, Fault> {
+    ) -> Result<Vec<(&'a str, LocatedValue<'a>)>, FieldError> {
         let Some(given) = self.get(name) else { return Ok(Vec::new()) };
         let given = given.unwrapped(self.dialect);
         given.members(self.dialect).ok_or_else(|| self.mistyped(name, &given, "map[string]string"))
     }
 
     /// Returns the elements of a list. In files, an object counts as a list of one.
-    pub(super) fn list(&self, name: &'static str) -> Result<Vec<LocatedValue<'a>>, Fault> {
+    pub(super) fn list(&self, name: &'static str) -> Result<Vec<LocatedValue<'a>>, FieldError> {
         let Some(given) = self.get(name) else { return Ok(Vec::new()) };
         match (given.value, self.dialect) {
             (Value::Array(items), _) => {
@@ -336,8 +336,8 @@ impl<'a> Fields<'a> {
     }
 
     /// Returns an error about the field's value.
-    pub(super) fn fault(&self, name: &'static str, text: String) -> Fault {
-        Fault::decode(&self.pointer_to(name), text)
+    pub(super) fn fault(&self, name: &'static str, text: String) -> FieldError {
+        FieldError::decode(&self.pointer_to(name), text)
     }
 
     /// Returns a warning about the field's value.
@@ -349,7 +349,7 @@ impl<'a> Fields<'a> {
         self.get(name).map_or_else(|| self.pointer.clone(), |given| given.pointer)
     }
 
-    fn mistyped(&self, name: &'static str, given: &LocatedValue<'_>, wanted: &str) -> Fault {
+    fn mistyped(&self, name: &'static str, given: &LocatedValue<'_>, wanted: &str) -> FieldError {
         let text = match self.dialect {
             Dialect::File => {
                 let wanted = match wanted {
@@ -369,7 +369,7 @@ impl<'a> Fields<'a> {
                 self.object
             ),
         };
-        Fault::decode(&given.pointer, text)
+        FieldError::decode(&given.pointer, text)
     }
 }
 

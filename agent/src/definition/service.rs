@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use super::check::{Owner, RawCheck, status_of};
 use super::connect::Connect;
-use super::fields::{Dialect, Fault, Field, Fields, LocatedValue};
+use super::fields::{DefinitionFields, Dialect, Field, FieldError, LocatedValue};
 use super::{CheckDefinition, DefinitionError, Remark, ServiceDefinition, proxy, sidecar};
 
 const SERVICE: &[Field] = &[
@@ -115,8 +115,8 @@ impl RawService {
         dialect: Dialect,
         is_sidecar: bool,
         warnings: &mut Vec<Remark>,
-    ) -> Result<Self, Fault> {
-        let fields = Fields::read(from, SERVICE, dialect, "ServiceDefinition")?;
+    ) -> Result<Self, FieldError> {
+        let fields = DefinitionFields::read(from, SERVICE, dialect, "ServiceDefinition")?;
         let mut connect = Connect::read(&fields, dialect)?;
         let mut service = Self {
             pointer: fields.pointer().to_owned(),
@@ -132,7 +132,7 @@ impl RawService {
             weights: match fields.get("Weights") {
                 None => None,
                 Some(value) => {
-                    let weights = Fields::read(value, WEIGHTS, dialect, "Weights")?;
+                    let weights = DefinitionFields::read(value, WEIGHTS, dialect, "Weights")?;
                     // If `Weights` lacks a weight, the default is 1 in files, and 0 over HTTP.
                     let default = if dialect == Dialect::File { 1 } else { 0 };
                     let weight =
@@ -145,7 +145,7 @@ impl RawService {
             locality: match fields.get("Locality") {
                 None => None,
                 Some(value) => {
-                    let locality = Fields::read(value, LOCALITY, dialect, "Locality")?;
+                    let locality = DefinitionFields::read(value, LOCALITY, dialect, "Locality")?;
                     let (region, zone) = (locality.text("Region")?, locality.text("Zone")?);
                     Some(LocalityV1 { region: region.into(), zone: zone.into() })
                 }
@@ -169,8 +169,8 @@ impl RawService {
     }
 
     /// Validates and completes the service, in Consul's order.
-    pub(super) fn build(self, dialect: Dialect) -> Result<ServiceDefinition, Fault> {
-        let invalid = |text: String| Err(Fault::invalid("", text));
+    pub(super) fn build(self, dialect: Dialect) -> Result<ServiceDefinition, FieldError> {
+        let invalid = |text: String| Err(FieldError::invalid("", text));
         if self.name.is_empty() {
             return invalid("Missing service name".into());
         }
@@ -221,13 +221,13 @@ impl RawService {
             locality: self.locality.map(Box::new),
             ..ServiceV1::default()
         };
-        sizes::check_service(&service).map_err(|text| Fault::invalid("", text))?;
+        sizes::check_service(&service).map_err(|text| FieldError::invalid("", text))?;
         let checks = build_checks(self.checks, &service.id, &service.name, dialect)?;
         let sidecar = self.sidecar.map(|raw| sidecar::build(*raw, &service, dialect));
         let sidecar = sidecar.transpose()?.map(Box::new);
         if let Err(text) = families {
             let error = DefinitionError::Internal(text);
-            return Err(Fault { pointer: String::new(), error });
+            return Err(FieldError { pointer: String::new(), error });
         }
         let (token, is_sidecar) = (String::new(), self.is_sidecar);
         Ok(ServiceDefinition { service, checks, token, sidecar, is_sidecar })
@@ -266,7 +266,7 @@ impl RawService {
 }
 
 /// Warns about a name that DNS clients may reject, and about an address that no client can use.
-fn doubts(fields: &Fields<'_>) -> Result<Vec<Remark>, Fault> {
+fn doubts(fields: &DefinitionFields<'_>) -> Result<Vec<Remark>, FieldError> {
     let (name, address) = (fields.word("Name")?, fields.word("Address")?);
     let mut doubts = Vec::new();
     if !name.is_empty() && !is_dns_label(&name) {
@@ -283,7 +283,7 @@ fn doubts(fields: &Fields<'_>) -> Result<Vec<Remark>, Fault> {
     Ok(doubts)
 }
 
-fn read_proxy(fields: &Fields<'_>, dialect: Dialect) -> Result<proxy::Proxy, Fault> {
+fn read_proxy(fields: &DefinitionFields<'_>, dialect: Dialect) -> Result<proxy::Proxy, FieldError> {
     let Some(given) = fields.get("Proxy") else { return Ok(proxy::Proxy::default()) };
     let plain = match dialect {
         Dialect::File => &unwrapped(given.value),
@@ -291,9 +291,9 @@ fn read_proxy(fields: &Fields<'_>, dialect: Dialect) -> Result<proxy::Proxy, Fau
     };
     proxy::Proxy::read(plain).map_err(|error| match (dialect, error) {
         (Dialect::File, InputError::UnknownField(key)) => {
-            Fault::decode(&given.pointer, format!("unknown key {}", quote(&key)))
+            FieldError::decode(&given.pointer, format!("unknown key {}", quote(&key)))
         }
-        (_, error) => Fault::decode(&given.pointer, error.to_string()),
+        (_, error) => FieldError::decode(&given.pointer, error.to_string()),
     })
 }
 
@@ -328,11 +328,11 @@ fn unwrapped(value: &Value) -> Value {
 }
 
 fn read_addresses(
-    fields: &Fields<'_>,
+    fields: &DefinitionFields<'_>,
     dialect: Dialect,
-) -> Result<BTreeMap<Name, ServiceAddressV1>, Fault> {
+) -> Result<BTreeMap<Name, ServiceAddressV1>, FieldError> {
     let pairs = fields.map("TaggedAddresses")?.into_iter().map(|(key, given)| {
-        let address = Fields::read(given, ADDRESS, dialect, "ServiceAddress")?;
+        let address = DefinitionFields::read(given, ADDRESS, dialect, "ServiceAddress")?;
         let row = ServiceAddressV1 {
             address: address.word("Address")?.into(),
             port: address.port("Port")?,
@@ -345,7 +345,10 @@ fn read_addresses(
 /// Reads `Check` and `Checks`. The check in `Check` comes first over HTTP, and last in files. An
 /// empty `Check` is ignored. In files, `check` may be a list, because tools that convert HCL to
 /// JSON write repeated blocks as a list.
-fn read_checks(fields: &Fields<'_>, dialect: Dialect) -> Result<Vec<RawCheck>, Fault> {
+fn read_checks(
+    fields: &DefinitionFields<'_>,
+    dialect: Dialect,
+) -> Result<Vec<RawCheck>, FieldError> {
     let read = |given| RawCheck::read(given, dialect, true);
     let mut checks = Vec::new();
     for given in fields.list("Checks")? {
@@ -372,7 +375,7 @@ fn build_checks(
     id: &Name,
     name: &str,
     dialect: Dialect,
-) -> Result<Vec<CheckDefinition>, Fault> {
+) -> Result<Vec<CheckDefinition>, FieldError> {
     let several = raw.len() > 1;
     let bad_status = raw.iter().any(|check| status_of(&check.status).is_none());
     let mut checks = Vec::with_capacity(raw.len());
@@ -385,7 +388,7 @@ fn build_checks(
     }
     if bad_status {
         let text = "Status for checks must 'passing', 'warning', 'critical'";
-        return Err(Fault::invalid("", text));
+        return Err(FieldError::invalid("", text));
     }
     Ok(checks)
 }

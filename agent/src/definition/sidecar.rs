@@ -13,7 +13,7 @@ use model::row::ServiceV1;
 use serde_json::Value;
 
 use super::check::sidecar_checks;
-use super::fields::{Dialect, Fault};
+use super::fields::{Dialect, FieldError};
 use super::service::{RawService, add_tagged};
 use super::{DefinitionError, ServiceDefinition};
 
@@ -51,7 +51,7 @@ pub(super) fn build(
     mut raw: RawService,
     parent: &ServiceV1,
     dialect: Dialect,
-) -> Result<ServiceDefinition, Fault> {
+) -> Result<ServiceDefinition, FieldError> {
     raw.id = sidecar_id(&parent.id);
     for (field, default) in [
         (&mut raw.name, format!("{}{SUFFIX}", parent.name)),
@@ -73,11 +73,11 @@ pub(super) fn build(
     raw.proxy = raw
         .proxy
         .in_front_of(parent)
-        .map_err(|error| Fault::decode(&pointer, error.to_string()))?;
+        .map_err(|error| FieldError::decode(&pointer, error.to_string()))?;
     let sidecar = raw.build(dialect).map_err(|fault| match (dialect, fault.error) {
-        (Dialect::Api, DefinitionError::Invalid(text)) => Fault::invalid("", api_text(&text)),
-        (_, error) if fault.pointer.is_empty() => Fault { pointer, error },
-        (_, error) => Fault { pointer: fault.pointer, error },
+        (Dialect::Api, DefinitionError::Invalid(text)) => FieldError::invalid("", api_text(&text)),
+        (_, error) if fault.pointer.is_empty() => FieldError { pointer, error },
+        (_, error) => FieldError { pointer: fault.pointer, error },
     })?;
     Ok(ServiceDefinition { token, ..sidecar })
 }

@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use cluster::view::{Answer, Question, View, ViewError};
+use cluster::view::{View, ViewAnswer, ViewError, ViewQuery};
 use model::Name;
 use model::rpc::{AddressOwner, Body, Consistency, Meta, Op, Reply};
 use rt::Clock;
@@ -37,9 +37,9 @@ struct Index {
 
 impl Index {
     /// Returns the owner of an address, in the same form as the answer of a newer server.
-    fn answer(&self, address: IpAddr) -> Arc<Answer> {
+    fn answer(&self, address: IpAddr) -> Arc<ViewAnswer> {
         let body = Body::AddressOwner(self.owners.get(&address.to_canonical()).cloned());
-        Arc::new(Answer { reply: Reply { meta: self.meta, body } })
+        Arc::new(ViewAnswer { reply: Reply { meta: self.meta, body } })
     }
 }
 
@@ -54,9 +54,9 @@ impl AddressIndex {
         &self,
         view: &View,
         clock: &Clock,
-        question: &Question,
+        question: &ViewQuery,
         address: IpAddr,
-    ) -> Result<Arc<Answer>, ViewError> {
+    ) -> Result<Arc<ViewAnswer>, ViewError> {
         let _reading = self.reading.acquire().await;
         let latest = rt::lock(&self.latest).clone();
         let read_at = clock.now();
@@ -68,7 +68,7 @@ impl AddressIndex {
         {
             return Ok(index.answer(address));
         }
-        let ask = |op| view.ask(Question { op, ..question.clone() });
+        let ask = |op| view.ask(ViewQuery { op, ..question.clone() });
         let (nodes, instances) = tokio::join!(
             ask(Op::Nodes { meta: Default::default() }),
             ask(Op::AllInstances { meta: Default::default() }),

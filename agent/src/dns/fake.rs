@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
-use cluster::view::{Answer, Question, ViewError};
+use cluster::view::{ViewAnswer, ViewError, ViewQuery};
 use model::id::LogIndex;
 use model::query::QueryOutcome;
 use model::row::{CheckV1, NameMap, NodeV1, ServiceAddressV1, ServiceV1, Status};
@@ -17,9 +17,9 @@ use crate::config::DnsSettings;
 use super::answer::order::Random;
 use super::answer::resolver::resolve;
 use super::answer::row_cache::{HostLookup, RowCache};
-use super::message::query::{Screened, Transport, screen};
+use super::message::query::{ScreenedPacket, Transport, screen};
 use super::message::record::{Data, DnsName, Record, wire_name};
-use super::message::render::{Scratch, Sending, render};
+use super::message::render::{Scratch, SendOptions, render};
 use super::message::write;
 use super::settings::{Settings, Zone};
 
@@ -119,13 +119,13 @@ impl Catalog {
     }
 
     /// Returns what servers with this catalog would answer.
-    pub(super) fn answer(&self, question: &Question) -> Result<Reply, RpcError> {
+    pub(super) fn answer(&self, question: &ViewQuery) -> Result<Reply, RpcError> {
         if let Some(error) = &self.down {
             return Err(error.clone());
         }
         if !question.dc.is_empty() {
             let other = self.datacenters.get(&*question.dc).ok_or(RpcError::NoPathToDatacenter)?;
-            return other.answer(&Question { dc: "".into(), ..question.clone() });
+            return other.answer(&ViewQuery { dc: "".into(), ..question.clone() });
         }
         let body = match &question.op {
             Op::HealthService { service, connect: false, .. } => {
@@ -228,12 +228,12 @@ impl TestClient {
     pub(super) fn bytes(&self, packet: &[u8]) -> Option<Vec<u8>> {
         let mut out = Vec::new();
         let query = match screen(packet) {
-            Screened::Silent => return None,
-            Screened::Refused { id, flags, rcode } => {
+            ScreenedPacket::Silent => return None,
+            ScreenedPacket::Refused { id, flags, rcode } => {
                 write::header_only(&mut out, id, flags, rcode);
                 return Some(out);
             }
-            Screened::Query(query) => query,
+            ScreenedPacket::Query(query) => query,
         };
         let settings = Settings::new(&self.zone, &self.dns).expect("good domains");
         let mut row_cache = RowCache::default();
@@ -249,7 +249,8 @@ impl TestClient {
             }
             for question in missing.questions {
                 let reply = self.catalog.answer(&question);
-                let result = reply.map(|reply| Arc::new(Answer { reply })).map_err(ViewError::Rpc);
+                let result =
+                    reply.map(|reply| Arc::new(ViewAnswer { reply })).map_err(ViewError::Rpc);
                 row_cache.insert(question, result);
             }
         };
@@ -259,7 +260,7 @@ impl TestClient {
             self.draws.set(self.draws.get() + 1);
             random.as_mut().map_or(0, |random| random.below(limit))
         };
-        let mut sending = Sending { transport: self.transport, now_unix: 1_700_000_000, below };
+        let mut sending = SendOptions { transport: self.transport, now_unix: 1_700_000_000, below };
         render(&response, &query, &settings, &mut sending, &mut Scratch::default(), &mut out);
         Some(out)
     }

@@ -7,7 +7,9 @@ use model::row::Status;
 
 use super::answer::lookup::{Lookup, address_label, parse};
 use super::fake::{Catalog, TestClient, map, tagged};
-use super::message::query::{HEADER, NAME_MAX, Screened, Transport, kind, reverse_address, screen};
+use super::message::query::{
+    HEADER, NAME_MAX, ScreenedPacket, Transport, kind, reverse_address, screen,
+};
 use super::message::record::{DnsName, labels, wire_name};
 
 /// The catalog that answers are built from. It contains services with many instances, host names
@@ -62,12 +64,12 @@ pub fn packet(bytes: &[u8]) {
     let answer = client.bytes(packet);
     let screened = screen(packet);
     let Some(answer) = answer else {
-        assert_eq!(screened, Screened::Silent);
+        assert_eq!(screened, ScreenedPacket::Silent);
         return;
     };
     assert_eq!(answer.get(..2), packet.get(..2), "the id is repeated");
     assert!(Message::from_vec(&answer).is_ok(), "the answer is readable: {answer:?}");
-    let Screened::Query(query) = screened else {
+    let ScreenedPacket::Query(query) = screened else {
         assert_eq!(answer.len(), HEADER);
         return;
     };

@@ -52,7 +52,7 @@ use responder::Responder;
 use settings::Settings;
 
 pub use self::message::query::Transport;
-pub use self::transport::encrypted::Carrier;
+pub use self::transport::encrypted::EncryptedProtocol;
 pub use self::transport::listen::{BindError, Listeners};
 pub use settings::{BadDomain, Zone};
 

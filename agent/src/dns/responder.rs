@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::view::{ASK_HOLD, Answer, EntryHandle, Question, View, ViewError};
+use cluster::view::{ASK_HOLD, EntryHandle, View, ViewAnswer, ViewError, ViewQuery};
 use futures_util::future::join_all;
 use model::rpc::{Body, Consistency, Op};
 use rt::{Clock, Rng};
@@ -19,9 +19,9 @@ use super::answer::resolver::resolve;
 use super::answer::row_cache::{HostLookup, RowCache};
 use super::cache::{ResponseCache, RowVersions};
 use super::failure;
-use super::message::query::{DnsClient, Query, Screened, Transport, screen};
+use super::message::query::{DnsClient, Query, ScreenedPacket, Transport, screen};
 use super::message::record::{DnsResponse, Record};
-use super::message::render::{Scratch, Sending, render};
+use super::message::render::{Scratch, SendOptions, render};
 use super::message::write;
 use super::recursor::Recursors;
 use super::settings::Settings;
@@ -124,12 +124,12 @@ impl Responder {
         out: &mut Vec<u8>,
     ) -> AnswerOutcome {
         let query = match screen(packet) {
-            Screened::Silent => return AnswerOutcome::Silent,
-            Screened::Refused { id, flags, rcode } => {
+            ScreenedPacket::Silent => return AnswerOutcome::Silent,
+            ScreenedPacket::Refused { id, flags, rcode } => {
                 write::header_only(out, id, flags, rcode);
                 return AnswerOutcome::Written;
             }
-            Screened::Query(query) => query,
+            ScreenedPacket::Query(query) => query,
         };
         let began = self.clock.now();
         let settings = Arc::clone(&self.settings.borrow());
@@ -158,7 +158,7 @@ impl Responder {
         permit: Option<OwnedSemaphorePermit>,
     ) -> Vec<u8> {
         let mut out = Vec::new();
-        let Screened::Query(query) = screen(packet) else { return out };
+        let ScreenedPacket::Query(query) = screen(packet) else { return out };
         let began = self.clock.now();
         let settings = Arc::clone(&self.settings.borrow());
         let asked = self.resolve_later(&settings, &query, client.address);
@@ -207,7 +207,7 @@ impl Responder {
         permit: OwnedSemaphorePermit,
     ) -> Vec<u8> {
         let mut out = Vec::new();
-        let Screened::Query(query) = screen(packet) else { return out };
+        let ScreenedPacket::Query(query) = screen(packet) else { return out };
         let settings = Arc::clone(&self.settings.borrow());
         match self.recursors.forward(packet, &query, client.transport, &settings.dns, permit).await
         {
@@ -227,7 +227,7 @@ impl Responder {
 
     /// Writes a SERVFAIL response, for use when too many queries wait for rows or for recursors.
     pub(super) fn answer_busy(&self, packet: &[u8], client: DnsClient, out: &mut Vec<u8>) {
-        if let Screened::Query(query) = screen(packet) {
+        if let ScreenedPacket::Query(query) = screen(packet) {
             let settings = Arc::clone(&self.settings.borrow());
             self.render(&failure(), &query, &settings, client.transport, out);
         }
@@ -244,7 +244,7 @@ impl Responder {
         let now_unix = u32::try_from(self.clock.wall_ms() / 1_000).unwrap_or(u32::MAX);
         let mut random = Random::new(if response.groups.len() > 1 { self.rng.u64() } else { 0 });
         let below = &mut |limit| random.below(limit);
-        let mut sending = Sending { transport, now_unix, below };
+        let mut sending = SendOptions { transport, now_unix, below };
         SCRATCH.with_borrow_mut(|scratch| {
             render(response, query, settings, &mut sending, scratch, out);
         });
@@ -324,7 +324,7 @@ impl Responder {
 
     /// Reads rows. If the servers run an older release, which has no index of addresses, uses our
     /// own index.
-    async fn ask(&self, question: Question, max_stale: Duration) -> ReadResult {
+    async fn ask(&self, question: ViewQuery, max_stale: Duration) -> ReadResult {
         let Op::AddressOwner { address } = question.op else {
             return self.ask_servers(question, max_stale).await;
         };
@@ -339,7 +339,7 @@ impl Responder {
 
     /// Reads rows through the view, which is the agent's cache. Rows older than `max_stale` are
     /// read again from the leader.
-    async fn ask_servers(&self, question: Question, max_stale: Duration) -> ReadResult {
+    async fn ask_servers(&self, question: ViewQuery, max_stale: Duration) -> ReadResult {
         if !question.is_held() {
             if question.consistency != Consistency::Stale {
                 return self.ask_leader(question, max_stale).await;
@@ -364,8 +364,8 @@ impl Responder {
 
     /// Reads rows from the leader. If no server can be reached, the view returns the last known
     /// rows, which must not be older than `max_stale` either.
-    async fn ask_leader(&self, question: Question, max_stale: Duration) -> ReadResult {
-        let question = Question { consistency: Consistency::Default, ..question };
+    async fn ask_leader(&self, question: ViewQuery, max_stale: Duration) -> ReadResult {
+        let question = ViewQuery { consistency: Consistency::Default, ..question };
         let answer = self.view.ask(question).await?;
         let meta = answer.reply.meta;
         let too_old = Duration::from_millis(meta.last_contact_ms) > max_stale;
@@ -392,7 +392,7 @@ impl Responder {
     }
 }
 
-type ReadResult = Result<(Option<EntryHandle>, Arc<Answer>), ViewError>;
+type ReadResult = Result<(Option<EntryHandle>, Arc<ViewAnswer>), ViewError>;
 
 /// The data from which one response is built.
 #[derive(Default)]
@@ -409,7 +409,7 @@ struct Inputs {
 }
 
 impl Inputs {
-    fn insert(&mut self, question: Question, result: ReadResult) {
+    fn insert(&mut self, question: ViewQuery, result: ReadResult) {
         let result = match result {
             Ok((handle, answer)) => {
                 if let Body::Instances(instances) = &answer.reply.body {

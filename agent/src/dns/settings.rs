@@ -51,7 +51,7 @@ pub(crate) struct Settings {
     pub(crate) dns: DnsSettings,
     /// Secret of the token for all reads of the catalog; empty if they are anonymous.
     pub(crate) token: Name,
-    /// The setting [`crate::config::Reloadable::protection_threshold`].
+    /// The setting [`crate::config::ReloadableSettings::protection_threshold`].
     pub(crate) protection_threshold: Threshold,
     pub(crate) node_ttl: u32,
 }

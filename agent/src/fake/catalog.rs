@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use model::backend::{Backend, BoxFuture, ByteStream, Link};
 use model::command::Rejection;
 use model::row::{CheckV1, NodeV1, ServiceV1, Status};
-use model::rpc::{Answer, Body, Consistency, Meta, Op, Reply, Request, RpcError};
+use model::rpc::{Body, Consistency, Meta, Op, Reply, Request, RpcError, RpcResult};
 use model::{LogIndex, Name};
 use tokio::sync::watch;
 
@@ -191,7 +191,7 @@ impl Catalog {
 }
 
 impl Backend for CatalogServers {
-    fn ask(&self, request: Request) -> BoxFuture<'static, Answer> {
+    fn ask(&self, request: Request) -> BoxFuture<'static, RpcResult> {
         let answer = self.answer(request.op);
         Box::pin(async move {
             let meta = Meta {

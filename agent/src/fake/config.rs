@@ -6,7 +6,7 @@ use std::time::Duration;
 use model::NodeId;
 use model::acl::AgentTokens;
 
-use crate::config::{AclSettings, Config, DnsSettings, Join, Reloadable, TlsListeners};
+use crate::config::{AclSettings, Config, DnsSettings, Join, ReloadableSettings, TlsListeners};
 
 /// Returns the settings of node `n1`.
 pub(crate) fn config() -> Config {
@@ -69,8 +69,8 @@ pub(crate) fn config() -> Config {
 }
 
 /// Returns settings without services and checks.
-pub(crate) fn reloadable() -> Reloadable {
-    Reloadable {
+pub(crate) fn reloadable() -> ReloadableSettings {
+    ReloadableSettings {
         log_level: "info".into(),
         services: Vec::new(),
         checks: Vec::new(),

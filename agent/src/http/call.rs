@@ -11,7 +11,7 @@ use http::{HeaderMap, Method};
 use model::acl::ANONYMOUS_SECRET;
 use model::api::input;
 use model::backend::{BoxFuture, ByteStream};
-use model::rpc::{Answer, Body, Consistency, Op, Reply, Request, RpcError, datacenter_name};
+use model::rpc::{Body, Consistency, Op, Reply, Request, RpcError, RpcResult, datacenter_name};
 use model::{LogIndex, Name};
 use serde_json::Value;
 
@@ -228,7 +228,7 @@ impl Call {
     }
 
     /// Like [`Call::ask`], but returns the reply as the servers sent it.
-    pub(crate) fn ask_servers(&self, options: &Options, op: Op) -> BoxFuture<'_, Answer> {
+    pub(crate) fn ask_servers(&self, options: &Options, op: Op) -> BoxFuture<'_, RpcResult> {
         let jitter = self.jitter(options);
         let request = Request { client: self.client, ..options.request(op, jitter, self.trace_id) };
         match options.max_stale.filter(|_| options.consistency == Consistency::Stale) {
@@ -257,7 +257,7 @@ impl Call {
     }
 
     /// Sends a read to the servers, or shares an equal read that is already waiting.
-    fn read(&self, request: Request, jitter: Duration) -> BoxFuture<'_, Answer> {
+    fn read(&self, request: Request, jitter: Duration) -> BoxFuture<'_, RpcResult> {
         let ApiContext { backend, clock, .. } = &*self.context;
         match &self.watch {
             Some(watch) if SharedReads::fits(&request) => {
@@ -275,7 +275,7 @@ impl Call {
         self.context.rng.jitter(options.wait / options::JITTER_FRACTION)
     }
 
-    async fn ask_bounded(&self, request: Request, jitter: Duration, limit: Duration) -> Answer {
+    async fn ask_bounded(&self, request: Request, jitter: Duration, limit: Duration) -> RpcResult {
         let again = Request { consistency: Consistency::Default, ..request.clone() };
         // `leaderless` observes the leader of our datacenter, which says nothing about the age of
         // the data in another datacenter.

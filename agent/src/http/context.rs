@@ -12,7 +12,7 @@ use rt::{Clock, Rng};
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::Level;
 
-use crate::config::{Config, Reloadable};
+use crate::config::{Config, ReloadableSettings};
 use crate::telemetry::Telemetry;
 
 /// Dependencies of all handlers. A handler is a closure, so it can capture anything else that it
@@ -21,7 +21,7 @@ pub struct ApiContext {
     /// Settings that stay the same until the process ends.
     pub config: Arc<Config>,
     /// Settings that a reload can change.
-    pub reloadable: watch::Receiver<Arc<Reloadable>>,
+    pub reloadable: watch::Receiver<Arc<ReloadableSettings>>,
     /// Sends operations to the servers.
     pub backend: Arc<dyn Backend>,
     /// The agent's cache of recent answers, which it keeps current.

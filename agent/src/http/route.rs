@@ -126,7 +126,7 @@ impl Route {
 }
 
 /// A route with its metrics.
-pub(crate) struct Served {
+pub(crate) struct MeteredRoute {
     pub(crate) route: Route,
     /// Response times, including the wait of blocking reads.
     pub(crate) time: Histogram,
@@ -134,7 +134,7 @@ pub(crate) struct Served {
     pub(crate) slow: Counter,
 }
 
-impl Served {
+impl MeteredRoute {
     /// Returns the path of the route, without the parameter.
     pub(crate) fn pattern(&self) -> &'static str {
         self.route.pattern
@@ -174,14 +174,14 @@ impl Methods {
 pub(crate) struct RouteTable {
     /// Sorted by pattern.
     paths: Vec<Methods>,
-    routes: Vec<Served>,
+    routes: Vec<MeteredRoute>,
 }
 
 impl RouteTable {
     /// Creates the table. Panics if two routes have the same method and pattern.
     pub(crate) fn new(routes: impl IntoIterator<Item = Route>) -> Self {
         let mut all: BTreeMap<&'static str, Methods> = BTreeMap::new();
-        let mut served: Vec<Served> = Vec::new();
+        let mut served: Vec<MeteredRoute> = Vec::new();
         for route in routes {
             let pattern = route.pattern;
             let methods = all.entry(pattern).or_insert_with(|| Methods {
@@ -203,13 +203,13 @@ impl RouteTable {
             let slow = metrics::counter!(
                 "muster.http.slow", "method" => route.method.to_string(), "path" => path);
             methods.routes.push(served.len());
-            served.push(Served { route, time, slow });
+            served.push(MeteredRoute { route, time, slow });
         }
         Self { paths: all.into_values().collect(), routes: served }
     }
 
     /// Returns the route with this number, from [`RouteMatch::Route`].
-    pub(crate) fn route(&self, number: usize) -> &Served {
+    pub(crate) fn route(&self, number: usize) -> &MeteredRoute {
         &self.routes[number]
     }
 

@@ -16,14 +16,14 @@ use std::sync::Arc;
 use model::row::{CheckV1, NODE_MAINTENANCE, SERVICE_MAINTENANCE, Status};
 use tokio::time::Instant;
 
-use super::Local;
+use super::LocalRegistry;
 use super::entry::Source;
 use super::state::LocalState;
 use super::store::Edit;
 use super::sync::unsynced::SyncTarget;
 use crate::definition::{MAINTENANCE_TYPE, maintenance_check};
 
-impl Local {
+impl LocalRegistry {
     /// Carries out requests in the catalog's `checks`, and removes them from this list. Does not
     /// wait until the changes are on disk.
     pub(super) fn follow_requests(&self, checks: &mut Vec<Arc<CheckV1>>) {

@@ -14,16 +14,16 @@ use super::ids::fold;
 use super::state::LocalState;
 use super::store::Edit;
 use super::{LocalError, Source};
-use crate::config::Reloadable;
+use crate::config::ReloadableSettings;
 use crate::definition::{CheckDefinition, ServiceDefinition, SidecarPorts, with_sidecars};
 
 /// Returns the settings with each sidecar as a service of its own. `registered` are the services
 /// that the agent has now, each with whether a client has registered it.
 pub(super) fn with_file_sidecars<'a>(
-    files: &Reloadable,
+    files: &ReloadableSettings,
     ports: &SidecarPorts,
     registered: impl Iterator<Item = (&'a ServiceV1, bool)>,
-) -> Result<Reloadable, LocalError> {
+) -> Result<ReloadableSettings, LocalError> {
     let mut files = files.clone();
     files.services = with_sidecars(files.services, ports, registered).map_err(|cause| {
         let what = format!("service {:?}", &*cause.service);
@@ -37,7 +37,7 @@ pub(super) fn with_file_sidecars<'a>(
 pub(super) fn add_stored_services(
     state: &mut LocalState,
     stored: Vec<ServiceDefinition>,
-    files: &Reloadable,
+    files: &ReloadableSettings,
     now: Instant,
 ) -> Vec<Edit> {
     let in_files: BTreeSet<Name> = files.services.iter().map(|d| fold(&d.service.id)).collect();
@@ -76,7 +76,7 @@ const FORBIDDEN: &str = "This check does not run, because enable_script_checks i
 pub(super) fn add_stored_checks(
     state: &mut LocalState,
     stored: Vec<CheckDefinition>,
-    files: &Reloadable,
+    files: &ReloadableSettings,
     may_run: impl Fn(&CheckDefinition) -> bool,
     now: Instant,
 ) -> Vec<Edit> {
@@ -108,7 +108,7 @@ pub(super) fn add_stored_checks(
 /// the node must keep working.
 pub(super) fn add_file_services(
     state: &mut LocalState,
-    files: &Reloadable,
+    files: &ReloadableSettings,
     now: Instant,
 ) -> Result<Vec<Edit>, LocalError> {
     let mut edits = Vec::new();
@@ -143,7 +143,7 @@ pub(super) fn add_file_services(
 /// Adds the checks that the configuration files define outside of services.
 pub(super) fn add_file_checks(
     state: &mut LocalState,
-    files: &Reloadable,
+    files: &ReloadableSettings,
     now: Instant,
 ) -> Result<Vec<Edit>, LocalError> {
     let mut edits = Vec::new();
@@ -185,7 +185,10 @@ fn make_way_for_check(
 
 /// Removes the services and checks that came from configuration files, but are missing in the new
 /// files.
-pub(super) fn remove_absent_file_entries(state: &mut LocalState, files: &Reloadable) -> Vec<Edit> {
+pub(super) fn remove_absent_file_entries(
+    state: &mut LocalState,
+    files: &ReloadableSettings,
+) -> Vec<Edit> {
     let services: BTreeSet<&Name> = files.services.iter().map(|d| &d.service.id).collect();
     let gone: Vec<Name> = state
         .services
@@ -211,7 +214,7 @@ pub(super) fn remove_absent_file_entries(state: &mut LocalState, files: &Reloada
 }
 
 /// Returns the ids of all checks in the configuration files, including those inside services.
-fn checks_in_files(files: &Reloadable) -> impl Iterator<Item = &Name> {
+fn checks_in_files(files: &ReloadableSettings) -> impl Iterator<Item = &Name> {
     let of_services = files.services.iter().flat_map(|definition| &definition.checks);
     of_services.chain(&files.checks).map(|definition| &definition.check.id)
 }

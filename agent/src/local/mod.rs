@@ -13,7 +13,7 @@
 //! | `maintenance` | maintenance mode that an operator changes through another agent |
 //! | `paused` | the guard that pauses anti-entropy |
 //! | `sync` | anti-entropy: copies services and checks to the catalog |
-//! | [`Local`] | the interface that HTTP endpoints, checks and reload use |
+//! | [`LocalRegistry`] | the interface that HTTP endpoints, checks and reload use |
 
 mod entry;
 mod error;
@@ -30,8 +30,8 @@ mod sync;
 
 pub use entry::Source;
 pub use error::LocalError;
-pub use paused::Paused;
-pub use service::Local;
+pub use paused::SyncPause;
+pub use service::LocalRegistry;
 pub use state::{CHECKS_MAX, SERVICES_MAX};
 pub use store::StoreError;
 

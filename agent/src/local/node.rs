@@ -3,7 +3,7 @@
 use model::Name;
 use model::row::{NameMap, NodeV1};
 
-use crate::config::{Config, Reloadable};
+use crate::config::{Config, ReloadableSettings};
 
 /// The part of this node's record that a reload cannot change.
 #[derive(Debug)]
@@ -38,7 +38,7 @@ impl NodeTemplate {
     }
 
     /// Returns this node's record, with the metadata from these settings.
-    pub(super) fn row(&self, settings: &Reloadable) -> NodeV1 {
+    pub(super) fn row(&self, settings: &ReloadableSettings) -> NodeV1 {
         let pairs = settings.node_meta.iter();
         let mut meta: model::row::NameMap =
             pairs.map(|(key, value)| (key.as_str().into(), value.as_str().into())).collect();

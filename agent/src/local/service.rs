@@ -18,12 +18,12 @@ use super::merge::{
     remove_absent_file_entries, with_file_sidecars,
 };
 use super::node::NodeTemplate;
-use super::paused::Paused;
-use super::state::{LocalState, Rules};
-use super::store::{self, Edit, Loaded, StatusRecord, Store, Ticket};
+use super::paused::SyncPause;
+use super::state::{LocalSettings, LocalState};
+use super::store::{self, ChangeNumber, Edit, StatusRecord, Store, StoreContents};
 use super::sync::Syncer;
 use super::{CheckJob, LocalError, Source};
-use crate::config::{CheckTls, Config, Reloadable};
+use crate::config::{CheckTls, Config, ReloadableSettings};
 use crate::definition::{
     CheckDefinition, Probe, ServiceDefinition, SidecarPorts, maintenance_check, with_sidecars,
 };
@@ -39,11 +39,11 @@ const ALIAS_VALID: Duration = Duration::from_secs(72 * 3600);
 
 /// This node's services and checks. The agent is the authority for its node; the catalog is a copy.
 #[derive(Debug)]
-pub struct Local {
+pub struct LocalRegistry {
     state: Mutex<LocalState>,
     store: Option<Store>,
     changed: watch::Sender<u64>,
-    /// Number of [`Paused`] guards.
+    /// Number of [`SyncPause`] guards.
     pub(super) paused: watch::Sender<usize>,
     pub(super) push_wanted: Notify,
     pub(super) full_wanted: Notify,
@@ -72,9 +72,9 @@ pub(crate) async fn load(
     clock: Clock,
     rng: Rng,
     tasks: &Tasks,
-) -> Result<(Arc<Local>, Syncer), LocalError> {
+) -> Result<(Arc<LocalRegistry>, Syncer), LocalError> {
     let (store, loaded) = match &config.data_dir {
-        None => (None, Loaded::default()),
+        None => (None, StoreContents::default()),
         Some(folder) => {
             let (open, loaded) = store::open(folder.join("local.redb")).await?;
             (Some(open.start(tasks)), loaded)
@@ -82,13 +82,13 @@ pub(crate) async fn load(
     };
     let (waiting, waiters) = mpsc::channel(WAITING_MAX);
     let template = NodeTemplate::of(config);
-    let rules = Rules {
+    let rules = LocalSettings {
         server: config.server,
         check_update_interval: config.check_update_interval,
         output_bytes_max: config.check_output_bytes_max,
         discard_output: config.reloadable.discard_check_output,
     };
-    let local = Arc::new(Local {
+    let local = Arc::new(LocalRegistry {
         state: Mutex::new(LocalState::new(template.row(&config.reloadable), rules)),
         store,
         changed: watch::Sender::new(0),
@@ -113,7 +113,7 @@ pub(crate) async fn load(
     Ok((local, syncer))
 }
 
-impl Local {
+impl LocalRegistry {
     /// Returns the services of this node, sorted by id.
     pub fn services(&self) -> Vec<Arc<ServiceV1>> {
         self.state().services.values().map(|entry| Arc::clone(&entry.row)).collect()
@@ -309,9 +309,9 @@ impl Local {
     }
 
     /// Pauses anti-entropy until the guard is dropped.
-    pub fn pause(self: &Arc<Self>) -> Paused {
+    pub fn pause(self: &Arc<Self>) -> SyncPause {
         self.paused.send_modify(|count| *count += 1);
-        Paused(Arc::clone(self))
+        SyncPause(Arc::clone(self))
     }
 
     /// Stops anti-entropy permanently, because a node that leaves must not register itself again.
@@ -340,7 +340,7 @@ impl Local {
 
     /// Applies changed configuration files. Checks that are still defined keep their state. If this
     /// function fails, nothing has changed.
-    pub async fn reload(self: &Arc<Self>, new: &Reloadable) -> Result<(), LocalError> {
+    pub async fn reload(self: &Arc<Self>, new: &ReloadableSettings) -> Result<(), LocalError> {
         let _paused = self.pause();
         let now = self.clock.now();
         // Do not wait until the changes are on disk. Definitions from configuration files are not
@@ -470,7 +470,7 @@ impl Local {
     pub(super) fn change(
         &self,
         change: impl FnOnce(&mut LocalState) -> Result<Vec<Edit>, LocalError>,
-    ) -> Result<Option<Ticket>, LocalError> {
+    ) -> Result<Option<ChangeNumber>, LocalError> {
         let mut state = self.state();
         let before = state.version();
         let changed = change(&mut state);
@@ -486,7 +486,7 @@ impl Local {
         }
     }
 
-    pub(super) async fn saved(&self, ticket: Option<Ticket>) -> Result<(), LocalError> {
+    pub(super) async fn saved(&self, ticket: Option<ChangeNumber>) -> Result<(), LocalError> {
         match (&self.store, ticket) {
             (Some(store), Some(ticket)) => Ok(store.saved(ticket).await?),
             _ => Ok(()),
@@ -532,7 +532,7 @@ impl Local {
         }
     }
 
-    fn permit_files(&self, files: &Reloadable) -> Result<(), LocalError> {
+    fn permit_files(&self, files: &ReloadableSettings) -> Result<(), LocalError> {
         let of_services = files.services.iter().flat_map(|service| &service.checks);
         for check in of_services.chain(&files.checks) {
             self.permit(check, Source::File).map_err(|cause| LocalError::File {
@@ -545,7 +545,7 @@ impl Local {
 
     /// Adds the stored definitions and those of the configuration files to the state. Does not wait
     /// until the resulting edits are on disk.
-    fn fill(&self, files: &Reloadable, loaded: Loaded) -> Result<(), LocalError> {
+    fn fill(&self, files: &ReloadableSettings, loaded: StoreContents) -> Result<(), LocalError> {
         let stored = loaded.services.iter().map(|definition| (&definition.service, true));
         let files = &with_file_sidecars(files, &self.sidecar_ports, stored)?;
         self.permit_files(files)?;

@@ -27,7 +27,7 @@ use super::status::ttl::{self, TtlCheck};
 use super::store::Edit;
 use super::sync::new_check::{FIRST_RESULT_WAIT, RemovedResults, is_run};
 use super::sync::node_checks::NodeChecks;
-use super::sync::unsynced::{Removal, SyncTarget, Unsynced};
+use super::sync::unsynced::{Removal, SyncTarget, UnsyncedTargets};
 use crate::definition::{CheckDefinition, Probe, ServiceDefinition, sidecar_id};
 
 /// Maximum number of services on one agent, so that they cannot use too much memory. Real nodes
@@ -38,7 +38,7 @@ pub const CHECKS_MAX: usize = 65_536;
 
 /// Settings of [`LocalState`].
 #[derive(Debug, Clone)]
-pub(crate) struct Rules {
+pub(crate) struct LocalSettings {
     /// True if this process also runs a server. In that case, the leader manages the service
     /// `consul` of this node.
     pub(crate) server: bool,
@@ -50,13 +50,13 @@ pub(crate) struct Rules {
 /// The services and checks of this node, and which of them may be outdated in the catalog.
 #[derive(Debug, Clone)]
 pub(crate) struct LocalState {
-    pub(crate) rules: Rules,
+    pub(crate) rules: LocalSettings,
     /// Tokens of the agent, for services and checks without a token of their own.
     pub(crate) tokens: AgentTokens,
     pub(crate) node: Arc<NodeV1>,
     pub(crate) services: ById<ServiceEntry>,
     pub(crate) checks: ById<CheckEntry>,
-    pub(crate) unsynced: Unsynced,
+    pub(crate) unsynced: UnsyncedTargets,
     /// Ids of each service's checks. Services without checks have no entry.
     by_service: BTreeMap<Name, BTreeSet<Name>>,
     /// Checks with a deferred output, sorted by the time at which the output must be pushed.
@@ -70,8 +70,8 @@ pub(crate) struct LocalState {
 }
 
 impl LocalState {
-    pub(crate) fn new(node: NodeV1, rules: Rules) -> Self {
-        let mut unsynced = Unsynced::default();
+    pub(crate) fn new(node: NodeV1, rules: LocalSettings) -> Self {
+        let mut unsynced = UnsyncedTargets::default();
         unsynced.register(SyncTarget::Node, 0);
         Self {
             rules,

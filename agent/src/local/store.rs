@@ -73,7 +73,7 @@ pub(crate) struct StatusRecord {
 
 /// The content of the file.
 #[derive(Debug, Default)]
-pub(crate) struct Loaded {
+pub(crate) struct StoreContents {
     pub(crate) services: Vec<ServiceDefinition>,
     pub(crate) checks: Vec<CheckDefinition>,
     pub(crate) statuses: BTreeMap<Name, StatusRecord>,
@@ -109,19 +109,19 @@ struct Shared {
 struct WriteQueue {
     changes: Changes,
     /// Ticket of the last change that a client waits for.
-    last: Ticket,
+    last: ChangeNumber,
 }
 
 /// Number of a queued change. A client uses it to wait until the change is written.
-pub(crate) type Ticket = u64;
+pub(crate) type ChangeNumber = u64;
 
 /// Progress of the writer task.
 #[derive(Debug, Default)]
 struct Progress {
     /// All changes up to this number are on disk.
-    saved: Ticket,
+    saved: ChangeNumber,
     /// The writer has attempted to write all changes up to this number.
-    tried: Ticket,
+    tried: ChangeNumber,
     /// Why the changes after `saved` could not be written.
     error: Option<StoreError>,
 }
@@ -130,7 +130,7 @@ impl Store {
     /// Queues edits to be written at once. Must be called while the
     /// [`LocalState`](super::state::LocalState) is locked, so that the file gets the edits in
     /// order.
-    pub(crate) fn put(&self, edits: Vec<Edit>) -> Ticket {
+    pub(crate) fn put(&self, edits: Vec<Edit>) -> ChangeNumber {
         let mut queue = self.0.queue();
         edits.into_iter().for_each(|edit| queue.changes.add(edit));
         queue.last += 1;
@@ -152,7 +152,7 @@ impl Store {
 
     /// Waits until a change is on disk, for at most [`CLIENT_WAIT`]. If this fails, the change is
     /// in effect nevertheless and will be written later.
-    pub(crate) async fn saved(&self, ticket: Ticket) -> Result<(), StoreError> {
+    pub(crate) async fn saved(&self, ticket: ChangeNumber) -> Result<(), StoreError> {
         let mut progress = self.0.progress.subscribe();
         let tried = progress.wait_for(|progress| progress.tried >= ticket);
         match tokio::time::timeout(CLIENT_WAIT, tried).await {
@@ -169,7 +169,7 @@ impl Shared {
         rt::lock(&self.queue)
     }
 
-    fn take(&self) -> (Changes, Ticket) {
+    fn take(&self) -> (Changes, ChangeNumber) {
         let mut queue = self.queue();
         (std::mem::take(&mut queue.changes), queue.last)
     }
@@ -183,7 +183,7 @@ impl Shared {
 }
 
 /// Opens or creates the file and reads all of it.
-pub(crate) async fn open(path: PathBuf) -> Result<(OpenStore, Loaded), StoreError> {
+pub(crate) async fn open(path: PathBuf) -> Result<(OpenStore, StoreContents), StoreError> {
     let stopped = StoreError::Stopped;
     tokio::task::spawn_blocking(move || OpenStore::open(path)).await.unwrap_or(Err(stopped))
 }
@@ -209,7 +209,7 @@ struct CommitState {
 impl OpenStore {
     /// Opens the file. redb may panic on a damaged file, both when opening and when reading it;
     /// such a panic becomes an error.
-    fn open(path: PathBuf) -> Result<(Self, Loaded), StoreError> {
+    fn open(path: PathBuf) -> Result<(Self, StoreContents), StoreError> {
         let shown = path.clone();
         rt::panic_as_error(|| Self::open_file(path)).unwrap_or_else(|panic| {
             let what = format!("its structure is invalid: {panic}");
@@ -217,7 +217,7 @@ impl OpenStore {
         })
     }
 
-    fn open_file(path: PathBuf) -> Result<(Self, Loaded), StoreError> {
+    fn open_file(path: PathBuf) -> Result<(Self, StoreContents), StoreError> {
         let open_error = |cause: redb::Error| match cause {
             redb::Error::Corrupted(what) => StoreError::Damaged { path: path.clone(), what },
             cause => StoreError::Open { path: path.clone(), cause: Arc::new(cause) },
@@ -230,7 +230,7 @@ impl OpenStore {
                          checks. They are lost if this agent stops before there is free space");
                     let state =
                         CommitState { database: None, missing: true, unsaved: Changes::default() };
-                    return Ok((Self { path, state: Mutex::new(state) }, Loaded::default()));
+                    return Ok((Self { path, state: Mutex::new(state) }, StoreContents::default()));
                 }
                 made => made.map_err(open_error)?,
             }
@@ -257,7 +257,7 @@ impl OpenStore {
         Ok((Self { path, state: Mutex::new(state) }, loaded))
     }
 
-    fn load(path: &Path, database: &Database) -> Result<Loaded, StoreError> {
+    fn load(path: &Path, database: &Database) -> Result<StoreContents, StoreError> {
         let damaged = |what: String| StoreError::Damaged { path: path.to_owned(), what };
         let failed = |cause: redb::Error| damaged(cause.to_string());
         let read = database.begin_read().map_err(|cause| failed(cause.into()))?;
@@ -288,7 +288,7 @@ impl OpenStore {
             })
             .collect()
         };
-        let mut loaded = Loaded::default();
+        let mut loaded = StoreContents::default();
         let sidecars = match read.open_table(SIDECARS) {
             Err(redb::TableError::TableDoesNotExist(_)) => None,
             opened => Some(opened.map_err(|cause| failed(cause.into()))?),
@@ -381,7 +381,7 @@ async fn write_all(shared: Arc<Shared>, mut behind: bool, stop: CancellationToke
             (result, behind) = write_one(&shared, changes).await;
         }
         shared.progress.send_modify(|progress| {
-            progress.tried = if stopping { Ticket::MAX } else { ticket };
+            progress.tried = if stopping { ChangeNumber::MAX } else { ticket };
             if result.is_ok() {
                 progress.saved = ticket;
             }

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use model::EventId;
-use rt::Group;
+use rt::ProcessGroup;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::unix::pipe;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -33,9 +33,8 @@ const PARTS_MAX: u32 = 1 << 14;
 /// behind may keep the pipe open forever.
 const DRAIN: Duration = Duration::from_millis(200);
 
-/// A running program.
-pub(super) struct Running {
-    group: Group,
+pub(super) struct RunningProgram {
+    group: ProcessGroup,
     output: pipe::Receiver,
     /// File that the program was started from.
     _script: Option<Script>,
@@ -69,7 +68,7 @@ impl Drop for Script {
 }
 
 /// Starts a program. `id` is the id of the event, and becomes part of the name of a temporary file.
-pub(super) async fn start(program: &Program, id: EventId) -> Result<Running, String> {
+pub(super) async fn start(program: &Program, id: EventId) -> Result<RunningProgram, String> {
     let in_shell = |line: String| vec!["/bin/sh".to_owned(), "-c".to_owned(), line];
     let (arguments, script) = match program {
         Program::Line(line) => (in_shell(line.clone()), None),
@@ -84,13 +83,13 @@ pub(super) async fn start(program: &Program, id: EventId) -> Result<Running, Str
         }
     };
     let (group, output) = start_aside(&arguments).await.map_err(|error| error.to_string())?;
-    Ok(Running { group, output, _script: script })
+    Ok(RunningProgram { group, output, _script: script })
 }
 
 /// Uploads the output of a program until it has ended. Returns its exit code. If the output cannot
 /// be written, kills the program and returns an error.
 pub(super) async fn supervise(
-    mut running: Running,
+    mut running: RunningProgram,
     wait: Duration,
     keys: &JobKeys,
 ) -> Result<i32, String> {

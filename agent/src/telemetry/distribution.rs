@@ -68,7 +68,7 @@ impl Statistics {
 
 /// Values that were recorded since the last transmission to another system.
 #[derive(Debug, Default)]
-struct Unsent {
+struct UnsentValues {
     values: Vec<f64>,
     /// Number of recorded values. Larger than `values.len()` if there were too many to keep all of
     /// them.
@@ -89,7 +89,7 @@ pub(super) struct Distribution {
     /// One sketch for each of the latest intervals, newest first; `None` if the interval has no
     /// values. The first one belongs to the running interval.
     recent: VecDeque<Option<Summary>>,
-    unsent: Unsent,
+    unsent: UnsentValues,
 }
 
 impl Distribution {
@@ -102,7 +102,7 @@ impl Distribution {
             buckets: naming::has_buckets(recorded).then_some([0; BOUNDS.len()]),
             running: Statistics::default(),
             recent: VecDeque::from([None]),
-            unsent: Unsent::default(),
+            unsent: UnsentValues::default(),
         }
     }
 
@@ -167,7 +167,7 @@ impl Distribution {
     /// taken values with their share of all unsent values, between 0 and 1.
     #[expect(clippy::cast_precision_loss, reason = "a share need not be exact")]
     pub(super) fn take_unsent(&mut self, max: usize) -> Option<(Vec<f64>, f64)> {
-        let Unsent { values, count } = std::mem::take(&mut self.unsent);
+        let UnsentValues { values, count } = std::mem::take(&mut self.unsent);
         let step = values.len().div_ceil(max).max(1);
         let chosen: Vec<f64> = values.into_iter().step_by(step).collect();
         let share = chosen.len() as f64 / count.max(1) as f64;

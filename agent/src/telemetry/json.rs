@@ -1,13 +1,13 @@
 //! The metrics as Consul's JSON.
 
-use model::api::json::{Fields, Json};
+use model::api::json::{Json, ObjectWriter};
 use model::text::date;
 
 use super::distribution::Statistics;
 use super::store::{INTERVAL_MS, Interval, Telemetry, labels};
 
 /// A metric with its name and labels.
-type Named<T> = (String, Vec<(String, String)>, T);
+type NamedMetric<T> = (String, Vec<(String, String)>, T);
 
 impl Telemetry {
     /// Returns the values of an interval in the form of `/v1/agent/metrics`.
@@ -49,14 +49,14 @@ impl Telemetry {
     }
 }
 
-fn sorted<T>(metrics: impl Iterator<Item = Named<T>>) -> Vec<Named<T>> {
+fn sorted<T>(metrics: impl Iterator<Item = NamedMetric<T>>) -> Vec<NamedMetric<T>> {
     let mut metrics: Vec<_> = metrics.collect();
     metrics.sort_by(|(name, labels, _), (other, others, _)| (name, labels).cmp(&(other, others)));
     metrics
 }
 
 #[expect(clippy::cast_precision_loss, reason = "the length of an interval is small")]
-fn write_statistics(fields: &mut Fields<'_>, values: &Statistics) {
+fn write_statistics(fields: &mut ObjectWriter<'_>, values: &Statistics) {
     fields.number("Count", values.count);
     for (name, value) in [
         ("Rate", values.sum / (INTERVAL_MS / 1_000) as f64),
@@ -70,7 +70,7 @@ fn write_statistics(fields: &mut Fields<'_>, values: &Statistics) {
     }
 }
 
-fn write_labels(fields: &mut Fields<'_>, labels: &[(String, String)]) {
+fn write_labels(fields: &mut ObjectWriter<'_>, labels: &[(String, String)]) {
     fields.name("Labels").object(|object| {
         for (name, value) in labels {
             object.key(name).text(value);

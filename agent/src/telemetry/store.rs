@@ -29,13 +29,13 @@ pub struct Telemetry {
     registry: Registry<Key, AtomicStorage>,
     clock: Clock,
     naming: Mutex<Arc<Naming>>,
-    collected: Mutex<Collected>,
-    finished: watch::Sender<Finished>,
+    collected: Mutex<CollectedValues>,
+    finished: watch::Sender<FinishedInterval>,
 }
 
 /// The last finished interval.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Finished {
+pub(crate) struct FinishedInterval {
     /// `None` during the first interval after the start.
     pub(crate) interval: Option<Arc<Interval>>,
     /// True if the agent is stopping, so that no further interval will follow.
@@ -54,7 +54,7 @@ pub(crate) struct Interval {
 
 /// Values that were collected from the registry.
 #[derive(Debug, Default)]
-struct Collected {
+struct CollectedValues {
     /// Number of the running interval, counted from 1970.
     interval: u64,
     /// Values of the counters at the beginning of the running interval. Missing ones were 0.
@@ -92,8 +92,8 @@ impl Telemetry {
             registry: Registry::atomic(),
             clock,
             naming: Mutex::default(),
-            collected: Mutex::new(Collected { interval, ..Collected::default() }),
-            finished: watch::Sender::new(Finished::default()),
+            collected: Mutex::new(CollectedValues { interval, ..CollectedValues::default() }),
+            finished: watch::Sender::new(FinishedInterval::default()),
         })
     }
 
@@ -134,7 +134,7 @@ impl Telemetry {
     pub(super) fn collect(&self) {
         let interval = self.clock.wall_ms() / INTERVAL_MS;
         let mut collected = rt::lock(&self.collected);
-        let Collected { distributions, sent, .. } = &mut *collected;
+        let CollectedValues { distributions, sent, .. } = &mut *collected;
         let is_sent = sent.is_some();
         self.registry.visit_histograms(|key, recorded| {
             // There are more than a hundred histograms, and most of them have no new values.
@@ -161,7 +161,7 @@ impl Telemetry {
     }
 
     /// Returns the values of the running interval.
-    fn interval(&self, collected: &Collected) -> Interval {
+    fn interval(&self, collected: &CollectedValues) -> Interval {
         let mut interval =
             Interval { start_ms: collected.interval * INTERVAL_MS, ..Interval::default() };
         self.registry.visit_gauges(|key, gauge| {
@@ -189,7 +189,7 @@ impl Telemetry {
     }
 
     /// Watches the finished intervals.
-    pub(crate) fn intervals(&self) -> watch::Receiver<Finished> {
+    pub(crate) fn intervals(&self) -> watch::Receiver<FinishedInterval> {
         self.finished.subscribe()
     }
 
@@ -242,7 +242,7 @@ impl Telemetry {
             }
         });
         let mut collected = rt::lock(&self.collected);
-        let Collected { distributions, sent: Some(sent), .. } = &mut *collected else {
+        let CollectedValues { distributions, sent: Some(sent), .. } = &mut *collected else {
             return updates;
         };
         self.registry.visit_counters(|key, counter| {

@@ -10,7 +10,7 @@ use std::pin::Pin;
 use bytes::Bytes;
 use futures_core::Stream;
 
-use crate::rpc::{Answer, Reply, Request, RpcError};
+use crate::rpc::{Reply, Request, RpcError, RpcResult};
 
 /// A boxed future, the return type of the traits `Backend` and `Membership`. Dropping it cancels
 /// the operation.
@@ -24,7 +24,7 @@ pub trait Backend: Send + Sync + 'static {
     /// Sends a request and returns the response. A blocking read waits for a change before it gets
     /// its response. During elections and after broken connections, the request is repeated for at
     /// most `hold_ms`. Dropping the future cancels the request on all servers.
-    fn ask(&self, request: Request) -> BoxFuture<'static, Answer>;
+    fn ask(&self, request: Request) -> BoxFuture<'static, RpcResult>;
 
     /// Like [`Backend::ask`], for operations whose request or response has a body, such as
     /// snapshots.

@@ -32,8 +32,8 @@ use crate::txn::TxnOpV1;
 pub use self::error::RpcError;
 pub use self::properties::OpProperties;
 pub use self::reply::{
-    AddressOwner, Answer, AutopilotServer, AutopilotState, Body, ConnectRoot, ConnectRoots,
-    CoordinateMap, Instance, LockedKey, Meta, RaftServer, Reply, Usage,
+    AddressOwner, AutopilotServer, AutopilotState, Body, ConnectRoot, ConnectRoots, CoordinateMap,
+    Instance, LockedKey, Meta, RaftServer, Reply, RpcResult, Usage,
 };
 
 /// Consistency mode of a read (Consul API docs, "Consistency Modes").

@@ -16,7 +16,7 @@ pub enum Kind {
     Envelope = 1,
     /// [`crate::rpc::Request`].
     Request = 2,
-    /// [`crate::rpc::Answer`].
+    /// [`crate::rpc::RpcResult`].
     Answer = 3,
     /// Record of the Raft log or of its metadata.
     RaftRecord = 4,
@@ -90,7 +90,7 @@ fn body_length<T: Serialize>(value: &T) -> usize {
 /// Like [`encode`], but appends the encoding to `bytes`.
 pub fn append<T: Serialize>(mut bytes: Vec<u8>, kind: Kind, value: &T) -> Vec<u8> {
     bytes.extend([kind as u8, VERSION]);
-    postcard::serialize_with_flavor(value, Out(bytes))
+    postcard::serialize_with_flavor(value, OutputBuffer(bytes))
         .expect("writing to a vector cannot fail for plain data")
 }
 
@@ -101,9 +101,9 @@ pub fn size<T: Serialize>(value: &T) -> u64 {
 
 /// Output buffer for postcard. postcard's own buffer type copies single bytes. This is so slow that
 /// encoding a large value would delay the thread that sends heartbeats.
-struct Out(Vec<u8>);
+struct OutputBuffer(Vec<u8>);
 
-impl Flavor for Out {
+impl Flavor for OutputBuffer {
     type Output = Vec<u8>;
 
     fn try_push(&mut self, byte: u8) -> postcard::Result<()> {

@@ -17,7 +17,7 @@ pub(crate) enum Connection {
     /// A connection without TLS.
     Plain(TcpStream),
     /// A connection with TLS. It is boxed, because the state of TLS is large.
-    Tls(Box<TlsStream<Detachable>>),
+    Tls(Box<TlsStream<DetachableSocket>>),
     /// A connection without a socket, between two simulated processes.
     #[cfg(any(test, feature = "sim"))]
     Memory(DuplexStream),
@@ -45,7 +45,7 @@ impl Connection {
         match self {
             Self::Plain(socket) => rebind(socket).map(Self::Plain),
             Self::Tls(mut stream) => {
-                let Detachable(socket) = stream.get_mut().0;
+                let DetachableSocket(socket) = stream.get_mut().0;
                 *socket = Some(rebind(socket.take().ok_or_else(detached)?)?);
                 Ok(Self::Tls(stream))
             }
@@ -61,9 +61,9 @@ fn detached() -> io::Error {
 
 /// The socket below a TLS stream. [`Connection::move_to`] takes the socket out and puts another one
 /// in, because a TLS stream cannot be rebuilt around a new socket. At all other times it is `Some`.
-pub(crate) struct Detachable(pub(crate) Option<TcpStream>);
+pub(crate) struct DetachableSocket(pub(crate) Option<TcpStream>);
 
-impl Detachable {
+impl DetachableSocket {
     fn with<T>(
         self: Pin<&mut Self>,
         act: impl FnOnce(Pin<&mut TcpStream>) -> Poll<io::Result<T>>,
@@ -75,7 +75,7 @@ impl Detachable {
     }
 }
 
-impl AsyncRead for Detachable {
+impl AsyncRead for DetachableSocket {
     fn poll_read(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -85,7 +85,7 @@ impl AsyncRead for Detachable {
     }
 }
 
-impl AsyncWrite for Detachable {
+impl AsyncWrite for DetachableSocket {
     fn poll_write(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,

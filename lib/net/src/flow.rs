@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures_core::Stream;
 use futures_util::StreamExt;
 use model::backend::ByteStream;
-use model::rpc::{Answer, RpcError};
+use model::rpc::{RpcError, RpcResult};
 use model::wire;
 use tokio::sync::Notify;
 
@@ -30,17 +30,17 @@ fn cost(message: &Bytes) -> u32 {
 
 /// Encodes the body of an error frame.
 pub(crate) fn encode_error(error: &RpcError) -> Bytes {
-    let bytes = wire::encode(wire::Kind::Answer, &Answer::Err(error.clone()));
+    let bytes = wire::encode(wire::Kind::Answer, &RpcResult::Err(error.clone()));
     if bytes.len() <= ERROR_BYTES_MAX {
         return bytes.into();
     }
     let short = RpcError::Protocol("the server's error text was too long to send".into());
-    wire::encode(wire::Kind::Answer, &Answer::Err(short)).into()
+    wire::encode(wire::Kind::Answer, &RpcResult::Err(short)).into()
 }
 
 /// Decodes the body of an error frame.
 pub(crate) fn decode_error(body: &Bytes) -> RpcError {
-    match wire::decode::<Answer>(wire::Kind::Answer, body, ERROR_BYTES_MAX) {
+    match wire::decode::<RpcResult>(wire::Kind::Answer, body, ERROR_BYTES_MAX) {
         Ok(Err(error)) => error,
         Ok(Ok(_)) => RpcError::Protocol("the error frame contains a successful response".into()),
         Err(error) => RpcError::Protocol(error.to_string()),
@@ -151,10 +151,10 @@ pub(crate) async fn pump(
 
 /// Queue of a stream's messages that have arrived but have not been read yet.
 #[derive(Debug)]
-pub(crate) struct Inbox(Mutex<Arrived>);
+pub(crate) struct Inbox(Mutex<ArrivedMessages>);
 
 #[derive(Debug)]
-struct Arrived {
+struct ArrivedMessages {
     messages: VecDeque<Result<Bytes, RpcError>>,
     /// Credit that the sender still has: all credit that this side has granted, minus the messages
     /// that have arrived.
@@ -173,7 +173,7 @@ pub(crate) struct Overrun;
 
 impl Inbox {
     pub(crate) fn new(window_bytes: u32) -> Self {
-        Self(Mutex::new(Arrived {
+        Self(Mutex::new(ArrivedMessages {
             messages: VecDeque::new(),
             allowed: window_bytes.into(),
             owed: 0,
@@ -184,7 +184,7 @@ impl Inbox {
         }))
     }
 
-    fn with<T>(&self, act: impl FnOnce(&mut Arrived) -> T) -> T {
+    fn with<T>(&self, act: impl FnOnce(&mut ArrivedMessages) -> T) -> T {
         act(&mut rt::lock(&self.0))
     }
 

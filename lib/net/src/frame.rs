@@ -21,7 +21,7 @@ pub(crate) enum Frame {
     Call { id: u32, method: u16, timeout_ms: u32, body: Bytes },
     /// Answers a call, or accepts a stream (with an empty body).
     Answer { id: u32, body: Bytes },
-    /// Ends a call or stream with an error. The body is an encoded [`model::rpc::Answer`].
+    /// Ends a call or stream with an error. The body is an encoded [`model::rpc::RpcResult`].
     Error { id: u32, body: Bytes },
     /// Cancels a call or stream. Sent by the side that opened it.
     Cancel { id: u32 },

@@ -57,7 +57,6 @@ pub(crate) enum Verdict {
     Refused(Refusal),
 }
 
-/// Why a handshake failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HandshakeError {
     #[error("{0}")]
@@ -75,7 +74,7 @@ pub(crate) enum HandshakeError {
 
 /// Result of a successful handshake for the connecting side, taken from the [`Verdict`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Accepted {
+pub(crate) struct AcceptedHandshake {
     pub(crate) node_id: NodeId,
     /// Version of the protocol to use.
     pub(crate) version: u8,
@@ -87,7 +86,7 @@ pub(crate) async fn open(
     socket: &mut (impl AsyncRead + AsyncWrite + Unpin),
     us: &Identity,
     channel: Channel,
-) -> Result<Accepted, HandshakeError> {
+) -> Result<AcceptedHandshake, HandshakeError> {
     let hello = Hello {
         node_id: us.node_id,
         role: us.role,
@@ -106,7 +105,7 @@ pub(crate) async fn open(
         Some(Verdict::Accepted { version, node_id, .. })
             if (VERSION_MIN..=VERSION_MAX).contains(&version) =>
         {
-            Ok(Accepted { node_id, version })
+            Ok(AcceptedHandshake { node_id, version })
         }
         Some(Verdict::Refused(refusal)) => Err(HandshakeError::Refused(refusal)),
         _ => Err(HandshakeError::Garbage),

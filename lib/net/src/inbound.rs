@@ -43,7 +43,7 @@ const TIMEOUT_GRACE: Duration = Duration::from_secs(1);
 /// Why a connection ended.
 #[derive(Debug)]
 #[expect(dead_code, reason = "the fields are for the log")]
-pub(crate) enum Ended {
+pub(crate) enum CloseReason {
     /// The peer closed the connection.
     Closed,
     /// This process is stopping.
@@ -62,7 +62,7 @@ pub(crate) async fn run(
     handler: &Arc<dyn Handler>,
     limits: &Limits,
     stop: CancellationToken,
-) -> Ended {
+) -> CloseReason {
     match connection {
         Connection::Plain(mut socket) => {
             let (reader, writer) = socket.split();
@@ -88,7 +88,7 @@ async fn transfer(
     handler: &Arc<dyn Handler>,
     limits: &Limits,
     stop: CancellationToken,
-) -> Ended {
+) -> CloseReason {
     let frame_bytes_max = match channel {
         Channel::Certificate => CERTIFICATE_FRAME_BYTES_MAX,
         _ => limits.frame_bytes_max,
@@ -104,7 +104,7 @@ async fn transfer(
         if unwritten >= FRAMES_PER_WRITE {
             unwritten = 0;
             if let Poll::Ready(written) = poll_once(writing.as_mut()).await {
-                break written.map_or_else(Ended::Io, |()| Ended::Closed);
+                break written.map_or_else(CloseReason::Io, |()| CloseReason::Closed);
             }
         }
         let room = outbox.has_room();
@@ -113,7 +113,7 @@ async fn transfer(
             // This branch must be the first, and `writing` must come after all branches that queue
             // frames. Otherwise nothing would wake this task to write these frames.
             never = outbox.suppress_wakes() => match never {},
-            () = &mut stopped => break Ended::Stopped,
+            () = &mut stopped => break CloseReason::Stopped,
             Some(done) = exchanges.running.next(), if room => {
                 unwritten += 1;
                 exchanges.finish(done);
@@ -122,29 +122,29 @@ async fn transfer(
                 unwritten += 1;
                 match frame {
                     Some(Ok(frame)) => if let Err(violation) = exchanges.handle(frame).await {
-                        break Ended::Violation(violation);
+                        break CloseReason::Violation(violation);
                     },
                     // TLS reports this error if the peer closes the connection without the alert
                     // `close_notify`. The alert is not needed, because frames contain their length.
                     Some(Err(cause)) if cause.kind() == io::ErrorKind::UnexpectedEof => {
-                        break Ended::Closed;
+                        break CloseReason::Closed;
                     }
-                    Some(Err(cause)) => break Ended::Io(cause),
-                    None => break Ended::Closed,
+                    Some(Err(cause)) => break CloseReason::Io(cause),
+                    None => break CloseReason::Closed,
                 }
             }
             written = &mut writing => {
-                break written.map_or_else(Ended::Io, |()| Ended::Closed);
+                break written.map_or_else(CloseReason::Io, |()| CloseReason::Closed);
             }
             () = outbox.room(), if !room => {}
         }
     };
-    if matches!(ended, Ended::Violation(_) | Ended::Io(_)) {
+    if matches!(ended, CloseReason::Violation(_) | CloseReason::Io(_)) {
         metrics::counter!("muster.rpc.connections_broken").increment(1);
     }
     outbox.close();
     drop(exchanges);
-    if matches!(ended, Ended::Stopped | Ended::Closed) {
+    if matches!(ended, CloseReason::Stopped | CloseReason::Closed) {
         let _ = timeout(FLUSH_TIME, writing).await;
     }
     ended
@@ -156,14 +156,14 @@ async fn poll_once<F: Future + Unpin>(mut future: F) -> Poll<F::Output> {
 
 /// Id and result of a call or stream that did not complete at once. The result is `None` for a
 /// stream that has already sent its own end.
-type Done = (u32, Option<Result<Bytes, NetError>>);
+type FinishedExchange = (u32, Option<Result<Bytes, NetError>>);
 
 /// Returns a future that never completes, for [`Exchanges::running`].
 ///
 /// Whenever a [`FuturesUnordered`] has polled all its futures, it wakes its own task. With a single
 /// running call, that would happen at each poll, and the runtime would wake another thread to take
 /// over the task. This future is polled only once, which prevents that.
-fn placeholder() -> Abortable<BoxFuture<'static, Done>> {
+fn placeholder() -> Abortable<BoxFuture<'static, FinishedExchange>> {
     Abortable::new(Box::pin(std::future::pending()), AbortHandle::new_pair().1)
 }
 
@@ -174,7 +174,7 @@ struct Exchanges<'a> {
     handler: &'a Arc<dyn Handler>,
     limits: &'a Limits,
     outbox: Arc<Outbox>,
-    running: FuturesUnordered<Abortable<BoxFuture<'static, Done>>>,
+    running: FuturesUnordered<Abortable<BoxFuture<'static, FinishedExchange>>>,
     open: HashMap<u32, OpenExchange>,
     open_bytes: usize,
 }
@@ -303,7 +303,7 @@ impl<'a> Exchanges<'a> {
         id: u32,
         bytes: usize,
         stream: Option<(Arc<Inbox>, Arc<Credit>)>,
-        done: BoxFuture<'static, Done>,
+        done: BoxFuture<'static, FinishedExchange>,
     ) {
         let (abort, registration) = AbortHandle::new_pair();
         self.running.push(Abortable::new(done, registration));
@@ -311,7 +311,7 @@ impl<'a> Exchanges<'a> {
         self.open.insert(id, OpenExchange { abort, bytes, stream });
     }
 
-    fn finish(&mut self, done: Result<Done, Aborted>) {
+    fn finish(&mut self, done: Result<FinishedExchange, Aborted>) {
         // Ignore aborted calls and streams. They were already closed, and the peer may have used
         // their ids again.
         if let Ok((id, result)) = done {

@@ -169,10 +169,10 @@ pub trait Handler: Send + Sync + 'static {
 /// defined in Raft's own module.
 pub mod method {
     /// Asks a server to run an operation. The call contains a [`model::rpc::Request`], encoded by
-    /// [`encode_request`](crate::encode_request), and returns a [`model::rpc::Answer`].
+    /// [`encode_request`](crate::encode_request), and returns a [`model::rpc::RpcResult`].
     pub const ASK: u16 = 1;
     /// Like [`ASK`], but the request and the answer can each have a body, which is sent as a
-    /// stream. The first message of the returned stream is the [`model::rpc::Answer`], and the rest
+    /// stream. The first message of the returned stream is the [`model::rpc::RpcResult`], and the rest
     /// is the body.
     pub const STREAM: u16 = 2;
     /// Asks a server for its status, even before there is a cluster. The server's endpoint defines

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::connection::Connection;
 use crate::handshake::HandshakeError;
-use crate::inbound::Ended;
+use crate::inbound::CloseReason;
 use crate::{Channel, Handler, Identity, Limits, Peer, inbound, secure, socket};
 
 /// Pause after a failed attempt to accept a connection. For example, there may be no free file
@@ -177,7 +177,7 @@ async fn serve_connection(
         inbound::run(connection, peer.clone(), channel, &shared.handler, &shared.limits, stop)
             .await;
     tracing::debug!(address = %peer.address, ?channel, reason = ?end, "RPC connection ended");
-    if !matches!(end, Ended::Stopped) {
+    if !matches!(end, CloseReason::Stopped) {
         shared.handler.lost(&peer);
     }
 }

@@ -12,7 +12,7 @@
 use std::net::IpAddr;
 
 use bytes::Bytes;
-use model::rpc::{Answer, Body, Reply, Request, RpcError};
+use model::rpc::{Body, Reply, Request, RpcError, RpcResult};
 use model::wire::{self, Kind, WireError};
 
 use crate::Limits;
@@ -104,7 +104,7 @@ fn address(bytes: &[u8]) -> Result<Option<IpAddr>, WireError> {
 }
 
 /// Encodes an answer in the version of its request.
-pub fn encode_answer(answer: &Answer, version: MessageVersion) -> Bytes {
+pub fn encode_answer(answer: &RpcResult, version: MessageVersion) -> Bytes {
     let before = match version {
         MessageVersion::V1 => Vec::new(),
         MessageVersion::V2 => prefixed(Kind::Answer, &[answer.as_ref().map_or(0, answer_flags)]),
@@ -122,10 +122,10 @@ fn answer_flags(reply: &Reply) -> u8 {
 }
 
 /// Decodes an answer of either version.
-pub fn decode_answer(bytes: &[u8]) -> Answer {
+pub fn decode_answer(bytes: &[u8]) -> RpcResult {
     let limit = Limits::default().answer_bytes_max;
     let decoded = split(Kind::Answer, bytes).and_then(|(head, body)| {
-        let mut answer: Answer = wire::decode(Kind::Answer, body, limit)?;
+        let mut answer: RpcResult = wire::decode(Kind::Answer, body, limit)?;
         if let Ok(reply) = &mut answer {
             let flags = head.and_then(|head| head.first()).copied().unwrap_or(0);
             reply.meta.filtered = flags & FILTERED != 0;
@@ -182,7 +182,7 @@ mod tests {
         Request { client, ..Request::new(Op::StatusLeader) }
     }
 
-    fn answer(filtered: bool) -> Answer {
+    fn answer(filtered: bool) -> RpcResult {
         let consistency = Consistency::Stale;
         let meta = Meta {
             index: LogIndex(7),

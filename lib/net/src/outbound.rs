@@ -43,7 +43,7 @@ pub(crate) struct Outbound {
 
 /// Why a connection ended without an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum End {
+pub(crate) enum CleanClose {
     /// The peer closed the connection.
     Closed,
     /// This side closed the connection, because it was not used.
@@ -134,8 +134,8 @@ impl Outbound {
 
     /// Reads and writes frames until the connection ends. Then all open calls and streams get an
     /// error.
-    pub(crate) async fn run(&self, connection: Connection) -> io::Result<End> {
-        let _fail_all = FailAll(self);
+    pub(crate) async fn run(&self, connection: Connection) -> io::Result<CleanClose> {
+        let _fail_all = FailAllGuard(self);
         match connection {
             Connection::Plain(mut socket) => {
                 let (reader, writer) = socket.split();
@@ -157,20 +157,20 @@ impl Outbound {
         &self,
         reader: impl AsyncRead + Unpin,
         mut writer: impl AsyncWrite + Unpin,
-    ) -> io::Result<End> {
+    ) -> io::Result<CleanClose> {
         let decoder = FrameDecoder::new(self.limits.answer_bytes_max);
         let mut reader = FramedRead::with_capacity(reader, decoder, self.read_bytes);
         let read = async {
             while let Some(frame) = reader.next().await {
                 self.handle(frame?)?;
             }
-            Ok(End::Closed)
+            Ok(CleanClose::Closed)
         };
         tokio::select! {
             biased;
-            written = self.outbox.write_to(&mut writer) => written.map(|()| End::Closed),
+            written = self.outbox.write_to(&mut writer) => written.map(|()| CleanClose::Closed),
             read = read => read,
-            () = self.idle(), if matches!(self.channel, Channel::Rpc | Channel::Certificate) => Ok(End::Idle),
+            () = self.idle(), if matches!(self.channel, Channel::Rpc | Channel::Certificate) => Ok(CleanClose::Idle),
         }
     }
 
@@ -254,7 +254,7 @@ impl Outbound {
         }
     }
 
-    fn enter(self: &Arc<Self>, waiter: Waiter) -> Result<Cancel, NetError> {
+    fn enter(self: &Arc<Self>, waiter: Waiter) -> Result<CancelGuard, NetError> {
         let id = self.with(|pending| {
             if pending.closed {
                 return Err(NetError::Closed(self.address));
@@ -272,7 +272,7 @@ impl Outbound {
                 }
             }
         })?;
-        Ok(Cancel { outbound: Arc::clone(self), id })
+        Ok(CancelGuard { outbound: Arc::clone(self), id })
     }
 
     fn fits(&self, body: &Bytes) -> Result<(), NetError> {
@@ -361,12 +361,12 @@ impl Outbound {
 
 /// Guard of a call or stream. Dropping the guard makes this side forget the call or stream. If the
 /// peer has not completed the call or stream yet, the peer is told to cancel it.
-struct Cancel {
+struct CancelGuard {
     outbound: Arc<Outbound>,
     id: u32,
 }
 
-impl Drop for Cancel {
+impl Drop for CancelGuard {
     fn drop(&mut self) {
         let waiter = self.outbound.with(|pending| pending.by_id.remove(&self.id));
         if let Some(waiter) = waiter {
@@ -383,9 +383,9 @@ impl Drop for Cancel {
 
 /// Guard that reports an error to all open calls and streams when the connection's task ends, for
 /// whatever reason.
-struct FailAll<'a>(&'a Outbound);
+struct FailAllGuard<'a>(&'a Outbound);
 
-impl Drop for FailAll<'_> {
+impl Drop for FailAllGuard<'_> {
     fn drop(&mut self) {
         let waiters = self.0.with(|pending| {
             pending.closed = true;

@@ -15,7 +15,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{broadcast, watch};
 use tokio::time::{Instant, timeout_at};
 
-use crate::outbound::{End, Outbound, connect};
+use crate::outbound::{CleanClose, Outbound, connect};
 use crate::{Channel, Identity, Limits, NetError, Refusal, Role};
 
 /// Pause after the first failed attempt to connect. The pause doubles with each further failed
@@ -345,7 +345,7 @@ impl PoolInner {
     /// Connects and serves the connection until it ends.
     async fn run(&self, slot: &Slot, address: SocketAddr, channel: Channel) {
         // Waiting callers must get an error even if this task panics, so set up a guard.
-        let mut unless = OnPanic { inner: self, slot, address, armed: true };
+        let mut unless = PanicGuard { inner: self, slot, address, armed: true };
         let failures = match &*slot.borrow() {
             State::Connecting { failures } => *failures,
             _ => 0,
@@ -375,7 +375,7 @@ impl PoolInner {
                 let end = outbound.run(connection).await;
                 tracing::debug!(%address, ?channel, reason = ?end, "connection to a server closed");
                 self.fail(slot, 0, NetError::Closed(address));
-                if !matches!(end, Ok(End::Idle)) {
+                if !matches!(end, Ok(CleanClose::Idle)) {
                     metrics::counter!("muster.rpc.connections_lost").increment(1);
                     // Ignore the error, because there may be no receivers.
                     let _ = self.broken.send(address);
@@ -404,14 +404,14 @@ impl PoolInner {
     }
 }
 
-struct OnPanic<'a> {
+struct PanicGuard<'a> {
     inner: &'a PoolInner,
     slot: &'a Slot,
     address: SocketAddr,
     armed: bool,
 }
 
-impl Drop for OnPanic<'_> {
+impl Drop for PanicGuard<'_> {
     fn drop(&mut self) {
         if self.armed {
             self.inner.fail(self.slot, 1, NetError::Closed(self.address));

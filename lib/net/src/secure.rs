@@ -11,9 +11,10 @@ use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use crate::connection::{Connection, Detachable};
+use crate::connection::{Connection, DetachableSocket};
 use crate::handshake::{
-    self, Accepted, HandshakeError, Hello, PROTOCOL_CERTIFICATE, PROTOCOL_PLAIN, PROTOCOL_TLS,
+    self, AcceptedHandshake, HandshakeError, Hello, PROTOCOL_CERTIFICATE, PROTOCOL_PLAIN,
+    PROTOCOL_TLS,
 };
 use crate::{Channel, Identity, Refusal, Role};
 
@@ -40,7 +41,7 @@ pub(crate) async fn open(
     channel: Channel,
     datacenter: &str,
     tls: &RpcTls,
-) -> Result<(Accepted, Connection), HandshakeError> {
+) -> Result<(AcceptedHandshake, Connection), HandshakeError> {
     let (connector, protocol, closed) = match channel {
         Channel::Certificate => {
             (tls.newcomer_connector(datacenter), PROTOCOL_CERTIFICATE, ISSUES_NONE)
@@ -58,7 +59,7 @@ pub(crate) async fn open(
     // Use a box, so that the tasks of connections without TLS stay small.
     Box::pin(async move {
         socket.write_u8(protocol).await?;
-        let connecting = TlsConnector::from(config).connect(name, Detachable(Some(socket)));
+        let connecting = TlsConnector::from(config).connect(name, DetachableSocket(Some(socket)));
         let mut stream = connecting.await.map_err(|cause| match cause.kind() {
             // Do not report this as a failure of TLS, because the server may just have stopped.
             kind @ (io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset) => {
@@ -132,7 +133,7 @@ async fn accept_tls(
     config: Arc<ServerConfig>,
     admit: impl FnOnce(&Hello, &[CertificateDer<'static>]) -> Result<(), Refusal>,
 ) -> Result<(Hello, Connection), HandshakeError> {
-    let accepting = TlsAcceptor::from(config).accept(Detachable(Some(socket)));
+    let accepting = TlsAcceptor::from(config).accept(DetachableSocket(Some(socket)));
     let mut stream = match accepting.into_fallible().await {
         Ok(stream) => stream,
         Err((cause, mut socket)) => {

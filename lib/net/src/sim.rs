@@ -11,8 +11,8 @@ use tokio::io::DuplexStream;
 use tokio_util::sync::CancellationToken;
 
 use crate::connection::Connection;
-use crate::handshake::{self, Accepted};
-use crate::inbound::{self, Ended};
+use crate::handshake::{self, AcceptedHandshake};
+use crate::inbound::{self, CloseReason};
 use crate::{Channel, Handler, Identity, Limits, Peer};
 
 /// A simulated network.
@@ -42,7 +42,7 @@ pub(crate) async fn open(
     address: SocketAddr,
     us: &Identity,
     channel: Channel,
-) -> io::Result<(Accepted, Connection)> {
+) -> io::Result<(AcceptedHandshake, Connection)> {
     let mut stream = network.connect(address).await?;
     let accepted = handshake::open(&mut stream, us, channel).await.map_err(io::Error::other)?;
     Ok((accepted, Connection::Memory(stream)))
@@ -68,7 +68,7 @@ pub async fn serve(
         state_version: hello.state_version,
     };
     let ended = inbound::run(connection, peer.clone(), channel, handler, limits, stop).await;
-    if !matches!(ended, Ended::Stopped) {
+    if !matches!(ended, CloseReason::Stopped) {
         handler.lost(&peer);
     }
 }

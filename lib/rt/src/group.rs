@@ -7,9 +7,9 @@ use tokio::process::{Child, Command};
 /// A program that leads a process group. Dropping this value kills the whole group, unless the
 /// program has already ended.
 #[derive(Debug)]
-pub struct Group(pub Child);
+pub struct ProcessGroup(pub Child);
 
-impl Group {
+impl ProcessGroup {
     /// Starts the program. Consumes `command`, because it holds copies of the write ends of the
     /// output pipes. Reading the output only ends when all copies are closed.
     pub fn start(mut command: Command) -> io::Result<Self> {
@@ -30,7 +30,7 @@ impl Group {
     }
 }
 
-impl Drop for Group {
+impl Drop for ProcessGroup {
     fn drop(&mut self) {
         self.kill();
     }
@@ -54,7 +54,7 @@ mod tests {
     async fn dropping_a_group_kills_the_children_of_its_leader() {
         let mut command = Command::new("/bin/sh");
         command.args(["-c", "sleep 1000 & echo $!; wait"]).stdout(Stdio::piped());
-        let mut group = Group::start(command).expect("started");
+        let mut group = ProcessGroup::start(command).expect("started");
         let mut lines = BufReader::new(group.0.stdout.take().expect("piped")).lines();
         let child = lines.next_line().await.expect("readable").expect("the number of the child");
         assert!(!has_ended(&child));

@@ -77,8 +77,8 @@ impl Host {
     }
 
     /// Runs a future in this simulated process.
-    pub fn run<F: Future>(self: &Arc<Self>, future: F) -> Hosted<F> {
-        Hosted::new(Some(Arc::clone(self)), future)
+    pub fn run<F: Future>(self: &Arc<Self>, future: F) -> HostedFuture<F> {
+        HostedFuture::new(Some(Arc::clone(self)), future)
     }
 
     /// Returns the process's monotonic time.
@@ -119,12 +119,12 @@ pub fn real_at(time: Instant) -> Instant {
 
 /// A future that runs in a simulated process.
 #[derive(Debug)]
-pub struct Hosted<F> {
+pub struct HostedFuture<F> {
     host: Option<Arc<Host>>,
     future: Pin<Box<F>>,
 }
 
-impl<F: Future> Hosted<F> {
+impl<F: Future> HostedFuture<F> {
     /// Runs `future` in the simulated process `host`. If `host` is `None`, the future runs outside
     /// of any simulated process.
     pub fn new(host: Option<Arc<Host>>, future: F) -> Self {
@@ -132,7 +132,7 @@ impl<F: Future> Hosted<F> {
     }
 }
 
-impl<F: Future> Future for Hosted<F> {
+impl<F: Future> Future for HostedFuture<F> {
     type Output = F::Output;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {

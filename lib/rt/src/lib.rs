@@ -3,7 +3,7 @@
 //! - named tasks ([`Tasks`]), the time that they take ([`TaskProfile`]), and threads for work that
 //!   may hang ([`on_thread`]),
 //! - time ([`Clock`]) and seeded random numbers ([`Rng`]),
-//! - external programs with all their children ([`Group`]),
+//! - external programs with all their children ([`ProcessGroup`]),
 //! - disks that are full ([`disk`]), and outputs that lose data ([`Outage`]),
 //! - limits for open connections ([`ConnectionLimit`]), rates of requests ([`RateLimit`]) and open
 //!   files ([`raise_open_files`]),
@@ -39,7 +39,7 @@ pub use clock::{Clock, millis};
 pub use connection_limit::{ConnectionLimit, ConnectionPermit, TooManyConnections};
 pub use fatal::{fatal, fatal_on_panic, panic_as_error};
 pub use files::{open_files, raise_open_files, with_given_open_files};
-pub use group::Group;
+pub use group::ProcessGroup;
 pub use mutex::lock;
 pub use only_when_woken::only_when_woken;
 pub use outage::Outage;
@@ -47,6 +47,6 @@ pub use profile::{TaskProfile, TaskTime, TaskTimes};
 pub use rate_limit::{Rate, RateLimit, TokenBucket};
 pub use rng::{Rng, StdRng};
 pub use shared_requests::{SharedRequest, SharedRequests};
-pub use tasks::{Stopped, Tasks};
+pub use tasks::{StopReport, Tasks};
 pub use thread::on_thread;
 pub use tunable::Tunable;

@@ -27,7 +27,7 @@ pub struct Tasks {
 
 /// The tasks that were still running when [`Tasks::stop_and_wait`] returned.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Stopped {
+pub struct StopReport {
     /// Name of each kind of task, and how many tasks of that kind were still running.
     pub unfinished: Vec<(&'static str, usize)>,
 }
@@ -73,14 +73,14 @@ impl Tasks {
     where
         F: Future<Output = ()> + Send + 'static,
     {
-        let counted = Counted::new(name, Arc::clone(&self.running));
+        let counted = CountedTask::new(name, Arc::clone(&self.running));
         // Box the future before the async block captures it. An async block reserves memory for a
         // captured future twice: once for the captured variable, and once for awaiting the future.
         // Without the box, each async block around a connection's future would double the memory
         // that the connection needs.
         let future = Box::pin(future);
         #[cfg(feature = "sim")]
-        let future = crate::host::Hosted::new(self.host.clone(), future);
+        let future = crate::host::HostedFuture::new(self.host.clone(), future);
         #[expect(clippy::disallowed_methods, reason = "this is the one place that spawns")]
         self.tracker.spawn(async move {
             let _counted = counted;
@@ -127,28 +127,28 @@ impl Tasks {
     }
 
     /// Stops all tasks, and waits at most `limit` until the tasks of this set have ended.
-    pub async fn stop_and_wait(&self, limit: Duration) -> Stopped {
+    pub async fn stop_and_wait(&self, limit: Duration) -> StopReport {
         self.stop();
         self.tracker.close();
         let _ = tokio::time::timeout(limit, self.tracker.wait()).await;
         let running = crate::lock(&self.running);
-        Stopped { unfinished: running.iter().map(|(name, count)| (*name, *count)).collect() }
+        StopReport { unfinished: running.iter().map(|(name, count)| (*name, *count)).collect() }
     }
 }
 
-struct Counted {
+struct CountedTask {
     name: &'static str,
     running: Arc<Mutex<BTreeMap<&'static str, usize>>>,
 }
 
-impl Counted {
+impl CountedTask {
     fn new(name: &'static str, running: Arc<Mutex<BTreeMap<&'static str, usize>>>) -> Self {
         *crate::lock(&running).entry(name).or_insert(0) += 1;
         Self { name, running }
     }
 }
 
-impl Drop for Counted {
+impl Drop for CountedTask {
     fn drop(&mut self) {
         let mut running = crate::lock(&self.running);
         if let Some(count) = running.get_mut(self.name) {

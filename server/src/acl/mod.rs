@@ -39,7 +39,7 @@ use model::rpc::RpcError;
 
 pub(crate) use self::filter::{filter, has_acl_prefix, needs_whole_keys};
 pub(crate) use self::login::{LoginClient, OidcLogins, verify};
-pub(crate) use self::need::Need;
+pub(crate) use self::need::RequiredPermission;
 pub(crate) use self::read::{check_id, is_expired, look, owner_of_read, present};
 pub(crate) use self::resolver::Resolver;
 pub(crate) use self::subject::Subject;

@@ -12,7 +12,7 @@ use super::{PERMISSION_DENIED, Subject, config_entry, rejected};
 /// Permission that an operation needs. Borrows the names from the operation, so that creating a
 /// value is cheap.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Need<'a> {
+pub(crate) enum RequiredPermission<'a> {
     /// The operation needs no permission and no valid token.
     Nothing,
     /// The operation needs a valid token. Permissions are checked later: for each part of the
@@ -69,14 +69,15 @@ pub(crate) enum Need<'a> {
         /// New name of the service; empty if it is not known or does not change.
         name: &'a str,
     },
-    /// Like [`Need::WriteInstance`], to store this instance. A proxy also needs `service:write` for
+    /// Like [`RequiredPermission::WriteInstance`], to store this instance. A proxy also needs `service:write` for
     /// its destination.
     StoreInstance(&'a ServiceV1),
 }
 
-impl Need<'_> {
+impl RequiredPermission<'_> {
     /// `acl:write`. Whoever has this permission can get all other permissions.
-    pub(crate) const MANAGEMENT: Self = Need::Permission(Resource::Acl, Access::Write, b"");
+    pub(crate) const MANAGEMENT: Self =
+        RequiredPermission::Permission(Resource::Acl, Access::Write, b"");
 
     /// Fails if the subject lacks the permission. `state` must contain everything that was written
     /// before the request, because some permissions depend on the stored objects that the request
@@ -92,37 +93,51 @@ impl Need<'_> {
         }
         let checker = Checker { subject, state, namespace };
         match *self {
-            Need::Nothing | Need::ValidToken => Ok(()),
-            Need::Permission(resource, access, name) => subject.require(resource, access, name),
-            Need::ListKeys(prefix) if subject.has_key_list_policy() => {
+            RequiredPermission::Nothing | RequiredPermission::ValidToken => Ok(()),
+            RequiredPermission::Permission(resource, access, name) => {
+                subject.require(resource, access, name)
+            }
+            RequiredPermission::ListKeys(prefix) if subject.has_key_list_policy() => {
                 subject.require(Resource::Key, Access::List, prefix)
             }
-            Need::ListKeys(_) => Ok(()),
-            Need::WriteKeysBelow(prefix) => subject.require_keys_below(prefix),
-            Need::ReadOnNode(resource, node) => checker.on_node(resource, Access::Read, node),
-            Need::WriteOnNode(resource, node) => checker.write_on_node(resource, node),
-            Need::WriteNode(node) => checker.write_node(node),
-            Need::WriteCheck(check) => checker.write_check(&check.node, check),
-            Need::WriteSession(id) => {
+            RequiredPermission::ListKeys(_) => Ok(()),
+            RequiredPermission::WriteKeysBelow(prefix) => subject.require_keys_below(prefix),
+            RequiredPermission::ReadOnNode(resource, node) => {
+                checker.on_node(resource, Access::Read, node)
+            }
+            RequiredPermission::WriteOnNode(resource, node) => {
+                checker.write_on_node(resource, node)
+            }
+            RequiredPermission::WriteNode(node) => checker.write_node(node),
+            RequiredPermission::WriteCheck(check) => checker.write_check(&check.node, check),
+            RequiredPermission::WriteSession(id) => {
                 let session = id.parse::<SessionId>().ok();
                 match session.and_then(|id| state.session(namespace, id)) {
                     Some(session) => checker.write_on_node(Resource::Session, &session.node),
                     None => Ok(()),
                 }
             }
-            Need::Lease(id) => checker.write_lease(id),
+            RequiredPermission::Lease(id) => checker.write_lease(id),
             // As in Consul, this text does not name the permission.
-            Need::FireEvent(name) => {
+            RequiredPermission::FireEvent(name) => {
                 match subject.allows(Resource::Event, Access::Write, name.as_bytes()) {
                     true => Ok(()),
                     false => Err(RpcError::Forbidden(PERMISSION_DENIED.to_owned())),
                 }
             }
-            Need::ReadConfigEntry { kind, name } => config_entry::check_read(subject, kind, name),
-            Need::Register(registration) => checker.register(registration),
-            Need::Deregister { node, service, check } => checker.deregister(node, service, check),
-            Need::WriteInstance { node, id, name } => checker.write_instance(node, id, name),
-            Need::StoreInstance(service) => checker.store_instance(&service.node, service),
+            RequiredPermission::ReadConfigEntry { kind, name } => {
+                config_entry::check_read(subject, kind, name)
+            }
+            RequiredPermission::Register(registration) => checker.register(registration),
+            RequiredPermission::Deregister { node, service, check } => {
+                checker.deregister(node, service, check)
+            }
+            RequiredPermission::WriteInstance { node, id, name } => {
+                checker.write_instance(node, id, name)
+            }
+            RequiredPermission::StoreInstance(service) => {
+                checker.store_instance(&service.node, service)
+            }
         }
     }
 }

@@ -52,7 +52,7 @@ struct Inner {
     clock: Clock,
     /// Runs the requests for which no client waits.
     tasks: Tasks,
-    memory: Mutex<Memory>,
+    memory: Mutex<ResponseCache>,
     /// The policies of the tokens in `memory`.
     rules: SharedRules,
     requests: SharedRequests<SecretHash, Result<Subject, RpcError>>,
@@ -231,7 +231,7 @@ fn is_refusal(error: &RpcError) -> bool {
 
 /// The last responses. Does no I/O.
 #[derive(Default)]
-struct Memory {
+struct ResponseCache {
     /// Also contains outdated entries, which are used during outages.
     tokens: BTreeMap<SecretHash, RememberedResponse<Subject>>,
     unknown: BTreeMap<SecretHash, RememberedResponse<RpcError>>,
@@ -243,7 +243,7 @@ struct RememberedResponse<T> {
     until: Instant,
 }
 
-impl Memory {
+impl ResponseCache {
     fn fresh(&self, key: &SecretHash, now: Instant) -> Option<Result<Subject, RpcError>> {
         if let Some(found) = self.tokens.get(key).filter(|entry| entry.until > now) {
             return Some(Ok(found.value.clone()));

@@ -33,10 +33,10 @@ const NOT_BOOTSTRAPPED: &str = "ACL system must be bootstrapped before making an
 #[derive(Default)]
 pub(crate) struct Resolver(
     /// `None` if ACLs are disabled, so that everything is allowed.
-    Option<Box<Enabled>>,
+    Option<Box<EnabledResolver>>,
 );
 
-struct Enabled {
+struct EnabledResolver {
     config: Arc<Config>,
     consensus: Arc<dyn Consensus>,
     clock: Clock,
@@ -58,7 +58,7 @@ impl Resolver {
     ) -> Self {
         let remote =
             || RemoteTokens::new(Arc::clone(config), Arc::clone(datacenters), clock.clone(), tasks);
-        let enabled = || Enabled {
+        let enabled = || EnabledResolver {
             config: Arc::clone(config),
             consensus: Arc::clone(consensus),
             clock: clock.clone(),
@@ -86,7 +86,7 @@ impl Resolver {
     }
 }
 
-impl Enabled {
+impl EnabledResolver {
     /// Resolves a token without a request to the primary datacenter. Returns `None` if a request is
     /// necessary.
     fn known(&self, secret: &str) -> Option<Result<Subject, RpcError>> {
@@ -174,7 +174,7 @@ impl Enabled {
             return Ok(cached.subject.clone());
         }
         let subject = Subject::new(identity, &self.rules, self.config.acl.key_list_policy)?;
-        let cached = Cached { subject: subject.clone(), index };
+        let cached = CachedGrant { subject: subject.clone(), index };
         let mut cache = rt::lock(&self.cache);
         cache.free_memory(&self.rules);
         cache.put(secret.into(), cached);
@@ -196,13 +196,13 @@ fn unknown(tables: &AclTables) -> RpcError {
 /// dropped. So entries that are used stay, and those that are not used disappear.
 #[derive(Default)]
 struct Cache {
-    recent: Half,
-    older: Half,
+    recent: CacheHalf,
+    older: CacheHalf,
 }
 
-type Half = HashMap<Name, Cached, BuildHasherDefault<DefaultHasher>>;
+type CacheHalf = HashMap<Name, CachedGrant, BuildHasherDefault<DefaultHasher>>;
 
-struct Cached {
+struct CachedGrant {
     subject: Subject,
     /// Index that the ACL tables had when these permissions were last known to be current. `None`
     /// if the token stands in for one of the primary datacenter.
@@ -218,7 +218,7 @@ impl Cache {
     }
 
     /// Returns the entry of a token, which may be outdated.
-    fn find(&mut self, secret: &str) -> Option<&mut Cached> {
+    fn find(&mut self, secret: &str) -> Option<&mut CachedGrant> {
         if let Some((secret, cached)) = self.older.remove_entry(secret) {
             self.put(secret, cached);
         }
@@ -233,7 +233,7 @@ impl Cache {
         }
     }
 
-    fn put(&mut self, secret: Name, cached: Cached) {
+    fn put(&mut self, secret: Name, cached: CachedGrant) {
         if self.recent.len() >= HALF_MAX && !self.recent.contains_key(&secret) {
             self.older = std::mem::take(&mut self.recent);
         }
@@ -249,7 +249,7 @@ mod tests {
     fn the_cache_keeps_used_entries_and_has_a_limit() {
         let mut cache = Cache::default();
         let index = LogIndex(1);
-        let cached = || Cached { subject: Subject::unlimited(), index: Some(index) };
+        let cached = || CachedGrant { subject: Subject::unlimited(), index: Some(index) };
         cache.put("used".into(), cached());
         for number in 0..4 * HALF_MAX {
             cache.put(number.to_string().into(), cached());
@@ -276,7 +276,7 @@ mod tests {
             };
             let subject = Subject::new(identity, &rules, false).expect("valid");
             cache.free_memory(&rules);
-            cache.put(number.to_string().into(), Cached { subject, index: None });
+            cache.put(number.to_string().into(), CachedGrant { subject, index: None });
             assert!(!rules.is_full(), "{}", rules.bytes());
         }
         assert!(cache.find("99").is_some() && cache.find("0").is_none());

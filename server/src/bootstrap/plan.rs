@@ -12,7 +12,7 @@ use model::gossip::members::{MemberState, Members};
 use model::rpc::RpcError;
 use model::{Name, NodeId};
 
-use crate::peers::Info;
+use crate::peers::ServerInfo;
 
 /// A server that may become a voter of the first configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -101,7 +101,10 @@ pub(super) enum Decision {
 
 /// Evaluates the candidates' responses. If there are more candidates than expected voters, only the
 /// future voters have to respond. But any candidate can report an existing cluster.
-pub(super) fn decide(expect: u32, answers: &[(Candidate, Result<Info, RpcError>)]) -> Decision {
+pub(super) fn decide(
+    expect: u32,
+    answers: &[(Candidate, Result<ServerInfo, RpcError>)],
+) -> Decision {
     // First check all responses for an existing cluster. One server with a log or a configuration
     // is enough to show that a cluster exists.
     let settled = answers.iter().find(|(_, answer)| {
@@ -190,14 +193,14 @@ mod tests {
         assert_eq!(seen(1, &row(&[("bootstrap", "1")])), contradiction("bootstrap=true"));
     }
 
-    fn answer(n: u8, change: fn(&mut Info)) -> (Candidate, Result<Info, RpcError>) {
+    fn answer(n: u8, change: fn(&mut ServerInfo)) -> (Candidate, Result<ServerInfo, RpcError>) {
         let id = NodeId([n; 16]);
         let candidate = Candidate {
             id,
             name: format!("n{n}").into(),
             address: SocketAddr::from(([127, 0, 0, n], 8300)),
         };
-        let mut info = Info {
+        let mut info = ServerInfo {
             id,
             expect: 3,
             is_uninitialized: true,
@@ -217,7 +220,7 @@ mod tests {
             decision(answer(3, |i| i.is_uninitialized = false)),
             Decision::Joined("n3".into())
         );
-        let led = |i: &mut Info| i.leader = "127.0.0.8:8300".parse().ok();
+        let led = |i: &mut ServerInfo| i.leader = "127.0.0.8:8300".parse().ok();
         assert_eq!(decision(answer(3, led)), Decision::Joined("n3".into()));
         for third in [
             answer(3, |i| i.expect = 5),

@@ -21,18 +21,18 @@ const PARKED_MAX: usize = 262_144;
 /// After an election, the requests that have waited for the new leader continue one by one, this
 /// far apart on average. Otherwise they could overload the leader during its first tasks.
 const RESUME_PAUSE: Duration = Duration::from_micros(50);
-/// Minimum of [`Entered::resume_time`]. It is short, because it prolongs each leadership transfer.
+/// Minimum of [`AdmittedRequest::resume_time`]. It is short, because it prolongs each leadership transfer.
 pub(super) const RESUME_MIN: Duration = Duration::from_millis(5);
-/// Maximum of [`Entered::resume_time`] for active requests.
+/// Maximum of [`AdmittedRequest::resume_time`] for active requests.
 const RESUME_ACTIVE_MAX: Duration = Duration::from_millis(500);
-/// Maximum of [`Entered::resume_time`] for waiting blocking reads. It is longer, because these
+/// Maximum of [`AdmittedRequest::resume_time`] for waiting blocking reads. It is longer, because these
 /// reads usually wait for minutes anyway.
 const RESUME_PARKED_MAX: Duration = Duration::from_secs(2);
 
 /// Class of a request, from the most to the least important. Raft messages use separate connections
 /// and are not limited here.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Class {
+pub(crate) enum RequestClass {
     /// Requests about sessions and leases, commands of operators, and status requests. Agents use
     /// the responses to status requests to choose a server.
     Session,
@@ -47,7 +47,7 @@ pub(crate) enum Class {
     Watch,
 }
 
-impl Class {
+impl RequestClass {
     pub(super) const ALL: [Self; 5] =
         [Self::Session, Self::Agent, Self::Write, Self::Read, Self::Watch];
 
@@ -55,21 +55,21 @@ impl Class {
     /// requests of this class are rejected. `all` is the maximum number of active requests.
     fn room(self, all: usize) -> usize {
         match self {
-            Class::Session => all,
-            Class::Agent => all / 8 * 7,
-            Class::Write => all / 4 * 3,
-            Class::Read => all / 2,
-            Class::Watch => all / 8 * 3,
+            RequestClass::Session => all,
+            RequestClass::Agent => all / 8 * 7,
+            RequestClass::Write => all / 4 * 3,
+            RequestClass::Read => all / 2,
+            RequestClass::Watch => all / 8 * 3,
         }
     }
 
     pub(crate) fn label(self) -> &'static str {
         match self {
-            Class::Session => "session",
-            Class::Agent => "agent",
-            Class::Write => "write",
-            Class::Read => "read",
-            Class::Watch => "watch",
+            RequestClass::Session => "session",
+            RequestClass::Agent => "agent",
+            RequestClass::Write => "write",
+            RequestClass::Read => "read",
+            RequestClass::Watch => "watch",
         }
     }
 }
@@ -80,8 +80,8 @@ pub(crate) struct Admission(Arc<Counts>);
 
 struct Counts {
     active: AtomicUsize,
-    /// The active requests of each class, in the order of [`Class::ALL`].
-    active_by_class: [AtomicUsize; Class::ALL.len()],
+    /// The active requests of each class, in the order of [`RequestClass::ALL`].
+    active_by_class: [AtomicUsize; RequestClass::ALL.len()],
     parked: AtomicUsize,
     active_max: usize,
     parked_max: usize,
@@ -108,7 +108,7 @@ impl Admission {
     }
 
     /// Admits a request, or rejects it if there are too many.
-    pub(crate) fn enter(&self, class: Class) -> Result<Entered, RpcError> {
+    pub(crate) fn enter(&self, class: RequestClass) -> Result<AdmittedRequest, RpcError> {
         let counts = &self.0;
         let reserved = counts.active_max / RESERVED_PART;
         let room = match counts.of(class).load(Ordering::Relaxed) < reserved {
@@ -117,24 +117,24 @@ impl Admission {
         };
         take(&counts.active, room).inspect_err(|_| refused(class.label()))?;
         counts.of(class).fetch_add(1, Ordering::Relaxed);
-        Ok(Entered { counts: Arc::clone(counts), class, parked: false })
+        Ok(AdmittedRequest { counts: Arc::clone(counts), class, parked: false })
     }
 }
 
 impl Counts {
-    fn of(&self, class: Class) -> &AtomicUsize {
+    fn of(&self, class: RequestClass) -> &AtomicUsize {
         let [session, agent, write, read, watch] = &self.active_by_class;
         match class {
-            Class::Session => session,
-            Class::Agent => agent,
-            Class::Write => write,
-            Class::Read => read,
-            Class::Watch => watch,
+            RequestClass::Session => session,
+            RequestClass::Agent => agent,
+            RequestClass::Write => write,
+            RequestClass::Read => read,
+            RequestClass::Watch => watch,
         }
     }
 
     /// Records that a request of this class is no longer active.
-    fn leave(&self, class: Class) {
+    fn leave(&self, class: RequestClass) {
         self.active.fetch_sub(1, Ordering::Relaxed);
         self.of(class).fetch_sub(1, Ordering::Relaxed);
     }
@@ -153,13 +153,13 @@ fn refused(class: &'static str) {
 }
 
 /// An admitted request. Dropping it frees its slot.
-pub(crate) struct Entered {
+pub(crate) struct AdmittedRequest {
     counts: Arc<Counts>,
-    class: Class,
+    class: RequestClass,
     parked: bool,
 }
 
-impl Entered {
+impl AdmittedRequest {
     /// Whether the request has ever waited as a blocking read.
     pub(crate) fn has_parked(&self) -> bool {
         self.parked
@@ -190,7 +190,7 @@ impl Entered {
     }
 }
 
-impl Drop for Entered {
+impl Drop for AdmittedRequest {
     fn drop(&mut self) {
         if self.parked {
             self.counts.parked_gauge.decrement(1.0);
@@ -211,9 +211,9 @@ mod tests {
 
     #[test]
     fn less_important_classes_are_rejected_first() {
-        use Class::{Agent, Read, Session, Watch, Write};
+        use RequestClass::{Agent, Read, Session, Watch, Write};
         // Columns: active requests, and the classes that are still admitted.
-        let cases: [(usize, &[Class]); 7] = [
+        let cases: [(usize, &[RequestClass]); 7] = [
             (1, &[Session, Agent, Write, Read, Watch]),
             (2, &[Session, Agent, Write, Read, Watch]),
             (3, &[Session, Agent, Write, Read]),
@@ -226,7 +226,7 @@ mod tests {
             let admission = Admission::with_limits(8, 1);
             let held: Vec<_> = (0..requests).map(|_| admission.enter(Session)).collect();
             assert!(held.iter().all(Result::is_ok));
-            for class in Class::ALL {
+            for class in RequestClass::ALL {
                 let entered = admission.enter(class).map(drop);
                 let expected = if admitted.contains(&class) { Ok(()) } else { Err(RpcError::Busy) };
                 assert_eq!(entered, expected, "{class:?} with {requests} requests");
@@ -239,19 +239,20 @@ mod tests {
     #[test]
     fn no_class_keeps_another_one_out() {
         const ALL: usize = 2 * RESERVED_PART;
-        for busy in Class::ALL {
+        for busy in RequestClass::ALL {
             let admission = Admission::with_limits(ALL, 1);
             let mut held: Vec<_> =
                 std::iter::from_fn(|| admission.enter(busy).ok()).take(2 * ALL).collect();
             assert!(held.len() <= ALL, "{busy:?}");
-            for other in Class::ALL.into_iter().filter(|other| *other != busy) {
+            for other in RequestClass::ALL.into_iter().filter(|other| *other != busy) {
                 let admitted = std::iter::from_fn(|| admission.enter(other).ok()).take(2);
                 held.extend(admitted);
                 assert_eq!(admission.0.of(other).load(Ordering::Relaxed), 2, "{busy:?} {other:?}");
             }
             held.clear();
             assert_eq!(active(&admission), 0);
-            let of_class = Class::ALL.map(|class| admission.0.of(class).load(Ordering::Relaxed));
+            let of_class =
+                RequestClass::ALL.map(|class| admission.0.of(class).load(Ordering::Relaxed));
             assert_eq!(of_class, [0; 5]);
         }
     }
@@ -259,8 +260,9 @@ mod tests {
     #[test]
     fn waiting_reads_have_a_limit_of_their_own() {
         let admission = Admission::with_limits(4, 1);
-        let mut held: Vec<_> =
-            (0..2).map(|_| admission.enter(Class::Read).expect("half is for reads")).collect();
+        let mut held: Vec<_> = (0..2)
+            .map(|_| admission.enter(RequestClass::Read).expect("half is for reads"))
+            .collect();
         held[0].park().expect("one may wait");
         held[0].park().expect("it already waits");
         assert_eq!(held[1].park(), Err(RpcError::Busy));
@@ -282,14 +284,14 @@ mod tests {
         ] {
             let admission = Admission::with_limits(usize::MAX, usize::MAX);
             let enter = |_| {
-                let mut entered = admission.enter(Class::Session).expect("no limit");
+                let mut entered = admission.enter(RequestClass::Session).expect("no limit");
                 if parked {
                     entered.park().expect("no limit");
                 }
                 entered
             };
             let held: Vec<_> = (0..requests).map(enter).collect();
-            let time = held.first().map(Entered::resume_time);
+            let time = held.first().map(AdmittedRequest::resume_time);
             assert_eq!(time, Some(Duration::from_millis(ms)), "{requests}, parked: {parked}");
         }
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use model::NodeId;
 use model::backend::{Backend, BoxFuture, ByteStream, Link};
-use model::rpc::{Answer, Op, Reply, Request, RpcError};
+use model::rpc::{Op, Reply, Request, RpcError, RpcResult};
 use net::{OpenRetry, RetryLedger};
 use tokio::time::{Instant, timeout};
 
@@ -104,7 +104,7 @@ impl LocalBackend {
         }
     }
 
-    async fn ask_now(&self, request: &mut Request, caller: Caller) -> Answer {
+    async fn ask_now(&self, request: &mut Request, caller: Caller) -> RpcResult {
         let needed = request.op.is_write() && request.retry.is_none();
         let retry = needed.then(|| self.0.ledger.open()).transpose()?;
         let restamp = || retry.as_ref().map(OpenRetry::stamp);
@@ -125,7 +125,7 @@ impl Inner {
 }
 
 impl Backend for LocalBackend {
-    fn ask(&self, mut request: Request) -> BoxFuture<'static, Answer> {
+    fn ask(&self, mut request: Request) -> BoxFuture<'static, RpcResult> {
         let this = self.clone();
         Box::pin(async move { this.ask_now(&mut request, Caller::Agent).await })
     }

@@ -15,7 +15,7 @@ use model::gossip::members::{
     FailureKind, Member, MemberState, Members, Membership, MembershipError,
 };
 use model::row::{AutopilotV1, CoordinateV1};
-use model::rpc::{Answer, RaftServer, Reply, Request, RpcError};
+use model::rpc::{RaftServer, Reply, Request, RpcError, RpcResult};
 use model::{LogIndex, Name, NodeId};
 use rt::{Clock, Rng, Tasks};
 use state::{Registry, State};
@@ -25,9 +25,9 @@ use super::{Endpoint, EndpointParts, Federation};
 use crate::config::{Bootstrap, Config};
 use crate::consensus::{Consensus, Leadership, PeerStats, Proposal};
 use crate::datacenters::Datacenters;
-use crate::leader::Duties;
-use crate::peers::{Info, InfoQuestion, Peers};
-use crate::watched::{Changing, Watched};
+use crate::leader::LeaderState;
+use crate::peers::{InfoQuestion, Peers, ServerInfo};
+use crate::watched::{ValueReceiver, ValueSender};
 
 pub(crate) const US: NodeId = NodeId([1; 16]);
 
@@ -86,7 +86,7 @@ pub(crate) fn envelope(command: Command) -> EnvelopeV1 {
 pub(crate) struct FakeConsensus {
     state: Mutex<Arc<State>>,
     registry: Arc<Registry>,
-    leadership: Changing<Leadership>,
+    leadership: ValueSender<Leadership>,
     pub(crate) proposals: Mutex<Vec<Proposal>>,
     pub(crate) confirmations: AtomicU64,
     pub(crate) ready: AtomicBool,
@@ -100,8 +100,8 @@ pub(crate) struct FakeConsensus {
     /// them.
     pub(crate) unapplied: Mutex<Vec<Proposal>>,
     pub(crate) servers: Mutex<Vec<RaftServer>>,
-    pub(crate) peer_stats: Changing<Arc<PeerStats>>,
-    pub(crate) epoch: Changing<u64>,
+    pub(crate) peer_stats: ValueSender<Arc<PeerStats>>,
+    pub(crate) epoch: ValueSender<u64>,
 }
 
 impl FakeConsensus {
@@ -109,7 +109,7 @@ impl FakeConsensus {
         Arc::new(Self {
             state: Mutex::default(),
             registry: Arc::default(),
-            leadership: Changing::default(),
+            leadership: ValueSender::default(),
             proposals: Mutex::default(),
             confirmations: AtomicU64::new(0),
             ready: AtomicBool::new(true),
@@ -117,8 +117,8 @@ impl FakeConsensus {
             faults: Mutex::default(),
             unapplied: Mutex::default(),
             servers: Mutex::new(vec![raft_server(1, true)]),
-            peer_stats: Changing::default(),
-            epoch: Changing::new(0),
+            peer_stats: ValueSender::default(),
+            epoch: ValueSender::new(0),
         })
     }
 
@@ -179,7 +179,7 @@ impl Consensus for FakeConsensus {
         &self.registry
     }
 
-    fn leadership(&self) -> Watched<Leadership> {
+    fn leadership(&self) -> ValueReceiver<Leadership> {
         self.leadership.watch()
     }
 
@@ -241,7 +241,7 @@ impl Consensus for FakeConsensus {
         (1, self.servers.lock().expect("no panic").clone())
     }
 
-    fn peer_stats(&self) -> Watched<Arc<PeerStats>> {
+    fn peer_stats(&self) -> ValueReceiver<Arc<PeerStats>> {
         self.peer_stats.watch()
     }
 
@@ -296,7 +296,7 @@ impl Consensus for FakeConsensus {
         ready(Ok(()))
     }
 
-    fn epoch(&self) -> Watched<u64> {
+    fn epoch(&self) -> ValueReceiver<u64> {
         self.epoch.watch()
     }
 
@@ -359,7 +359,7 @@ pub(crate) fn member(
 
 /// Gossip with configurable members. Records the fired events.
 pub(crate) struct FakeGossip {
-    members: Changing<Arc<Members>>,
+    members: ValueSender<Arc<Members>>,
     /// The WAN pool, if there is one.
     wan: Mutex<Option<Arc<FakeGossip>>>,
     /// Network coordinates of the members.
@@ -375,7 +375,7 @@ pub(crate) struct FakeGossip {
 
 impl FakeGossip {
     pub(crate) fn new(list: Vec<Arc<Member>>) -> Arc<Self> {
-        let members = Changing::new(Arc::new(Members { sequence: 1, list }));
+        let members = ValueSender::new(Arc::new(Members { sequence: 1, list }));
         let (fired, doubted) = (Mutex::default(), Mutex::default());
         let (wan, coordinates, failures) = Default::default();
         let busy = AtomicBool::new(false);
@@ -462,12 +462,12 @@ impl Membership for FakeGossip {
     }
 }
 
-type Answering = dyn Fn(SocketAddr, Request) -> BoxFuture<'static, Answer> + Send + Sync;
+type AnswerFn = dyn Fn(SocketAddr, Request) -> BoxFuture<'static, RpcResult> + Send + Sync;
 
 /// The other servers, simulated by a function.
 pub(crate) struct FakePeers {
     pub(crate) asked: Mutex<Vec<(SocketAddr, Request)>>,
-    answer: Box<Answering>,
+    answer: Box<AnswerFn>,
     pub(crate) read_index: AtomicU64,
     /// Error that the leader returns instead of a read index.
     pub(crate) read_index_error: Mutex<Option<RpcError>>,
@@ -479,7 +479,7 @@ pub(crate) struct FakePeers {
 
 impl FakePeers {
     pub(crate) fn new(
-        answer: impl Fn(SocketAddr, Request) -> BoxFuture<'static, Answer> + Send + Sync + 'static,
+        answer: impl Fn(SocketAddr, Request) -> BoxFuture<'static, RpcResult> + Send + Sync + 'static,
     ) -> Arc<Self> {
         Arc::new(Self {
             asked: Mutex::default(),
@@ -517,7 +517,7 @@ impl Peers for FakePeers {
         server: SocketAddr,
         request: Request,
         limit: Duration,
-    ) -> BoxFuture<'static, Answer> {
+    ) -> BoxFuture<'static, RpcResult> {
         self.asked.lock().expect("no panic").push((server, request.clone()));
         let answer = (self.answer)(server, request);
         Box::pin(async move {
@@ -548,7 +548,7 @@ impl Peers for FakePeers {
         &self,
         _server: SocketAddr,
         _question: InfoQuestion,
-    ) -> BoxFuture<'static, Result<Info, RpcError>> {
+    ) -> BoxFuture<'static, Result<ServerInfo, RpcError>> {
         ready(Err(RpcError::NoLeader))
     }
 }
@@ -568,15 +568,15 @@ pub(crate) fn no_datacenters() -> Arc<dyn Datacenters> {
 }
 
 /// An endpoint with test doubles.
-pub(crate) struct Stage {
+pub(crate) struct TestEndpoint {
     pub(crate) consensus: Arc<FakeConsensus>,
     pub(crate) peers: Arc<FakePeers>,
     pub(crate) gossip: Arc<FakeGossip>,
-    pub(crate) duties: Arc<Duties>,
+    pub(crate) duties: Arc<LeaderState>,
     pub(crate) endpoint: Arc<Endpoint>,
 }
 
-impl Stage {
+impl TestEndpoint {
     pub(crate) fn new(peers: Arc<FakePeers>) -> Self {
         Self::with(config(), peers)
     }
@@ -584,7 +584,7 @@ impl Stage {
     pub(crate) fn with(config: Config, peers: Arc<FakePeers>) -> Self {
         let consensus = FakeConsensus::new();
         let gossip = FakeGossip::new(vec![member(1, MemberState::Alive, true, &[])]);
-        let duties = Arc::new(Duties::default());
+        let duties = Arc::new(LeaderState::default());
         let config = Arc::new(config);
         let endpoint = Endpoint::new(EndpointParts {
             config: config.clone(),

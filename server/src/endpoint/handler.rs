@@ -8,7 +8,7 @@ use futures_util::{StreamExt as _, stream};
 use model::acl::AclRead;
 use model::backend::{BoxFuture, ByteStream};
 use model::command::Rejection;
-use model::rpc::{Answer, Op, Request, RpcError};
+use model::rpc::{Op, Request, RpcError, RpcResult};
 use model::{LogIndex, NodeId};
 use net::{
     Channel, Handler, MessageVersion, NetError, Peer, ReceivedRequest, Role, decode_request,
@@ -20,7 +20,7 @@ use tokio::time::Instant;
 
 use super::{Caller, Endpoint};
 use crate::config::Bootstrap;
-use crate::peers::{Info, InfoQuestion, message, read_message};
+use crate::peers::{InfoQuestion, ServerInfo, message, read_message};
 
 /// Time for which a bootstrap promise is valid. During this time, a server gives no other server
 /// the same promise.
@@ -129,7 +129,7 @@ impl Shared {
                 (self.endpoint.exchange(request, sender.caller(forwarded), body).await, version)
             }
         };
-        let (answer, rest): (Answer, ByteStream) = match exchanged {
+        let (answer, rest): (RpcResult, ByteStream) = match exchanged {
             Ok((reply, rest)) => (Ok(reply), rest),
             Err(error) => (Err(error), Box::pin(stream::empty())),
         };
@@ -152,7 +152,7 @@ impl Shared {
         let question: InfoQuestion = read_message(body)?;
         let parts = &self.endpoint.parts;
         let is_uninitialized = parts.consensus.is_uninitialized();
-        Ok(message(&Info {
+        Ok(message(&ServerInfo {
             id: parts.config.node_id,
             expect: match parts.config.bootstrap {
                 Bootstrap::Expect(number) => number,
@@ -304,7 +304,7 @@ mod tests {
     use model::rpc::{Body, CertificateRequest, CoordinateUpdate};
     use net::{decode_answer, encode_request};
 
-    use super::super::fake::Stage;
+    use super::super::fake::TestEndpoint;
     use super::*;
 
     /// A Raft handler for tests that do not use Raft.
@@ -348,7 +348,7 @@ mod tests {
         handler.call(peer, Channel::Rpc, method, body).await
     }
 
-    async fn asked(handler: &RpcHandler, body: Bytes) -> Answer {
+    async fn asked(handler: &RpcHandler, body: Bytes) -> RpcResult {
         let bytes =
             call(handler, &peer(9, Role::Client), method::ASK, body).await.expect("an answer");
         decode_answer(&bytes)
@@ -356,12 +356,12 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn bootstrap_is_promised_to_one_server_and_only_without_data() {
-        let stage = Stage::leading();
+        let stage = TestEndpoint::leading();
         let handler = RpcHandler::new(Arc::clone(&stage.endpoint), Arc::new(NoRaft));
         let bootstrap_promised = async |n: u8, bootstrap_promise: bool| {
             let body = message(&InfoQuestion { bootstrap_promise });
             let bytes = call(&handler, &peer(n, Role::Server), method::SERVER_INFO, body).await;
-            read_message::<Info>(&bytes.expect("an answer"))
+            read_message::<ServerInfo>(&bytes.expect("an answer"))
                 .expect("well-formed")
                 .bootstrap_promised
         };
@@ -375,7 +375,7 @@ mod tests {
         let body = message(&InfoQuestion { bootstrap_promise: true });
         let bytes = call(&handler, &peer(9, Role::Client), method::SERVER_INFO, body).await;
         assert!(
-            !read_message::<Info>(&bytes.expect("an answer"))
+            !read_message::<ServerInfo>(&bytes.expect("an answer"))
                 .expect("well-formed")
                 .bootstrap_promised
         );
@@ -395,7 +395,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn invalid_messages_and_wrong_roles_are_refused() {
-        let stage = Stage::leading();
+        let stage = TestEndpoint::leading();
         let handler = RpcHandler::new(Arc::clone(&stage.endpoint), Arc::new(NoRaft));
         for garbage in [&b""[..], b"\x02", b"\x02\x01garbage", b"GET / HTTP/1.1\r\n\r\n"] {
             let answer = asked(&handler, Bytes::from_static(garbage)).await;
@@ -410,7 +410,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn servers_of_other_datacenters_may_only_forward_requests() {
-        let stage = Stage::leading();
+        let stage = TestEndpoint::leading();
         let handler = RpcHandler::new(Arc::clone(&stage.endpoint), Arc::new(NoRaft));
         let remote = Peer { datacenter: "dc2".to_owned(), ..peer(2, Role::Server) };
         assert!(call(&handler, &remote, method::READ_INDEX, Bytes::new()).await.is_err());
@@ -431,7 +431,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_channel_for_certificates_serves_nothing_else() {
-        let stage = Stage::leading();
+        let stage = TestEndpoint::leading();
         let handler = RpcHandler::new(Arc::clone(&stage.endpoint), Arc::new(NoRaft));
         let certificate = Op::AgentCertificate(Box::new(CertificateRequest {
             node: "n9".into(),
@@ -484,7 +484,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_replaced_agent_does_not_change_the_coordinate_of_its_successor() {
-        let stage = Stage::leading();
+        let stage = TestEndpoint::leading();
         let handler = RpcHandler::new(Arc::clone(&stage.endpoint), Arc::new(NoRaft));
         let node = NodeV1 {
             name: "db1".into(),
@@ -520,7 +520,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_leaving_server_rejects_requests_so_that_clients_ask_others() {
-        let stage = Stage::leading();
+        let stage = TestEndpoint::leading();
         let handler = RpcHandler::new(Arc::clone(&stage.endpoint), Arc::new(NoRaft));
         let request = || encode_request(&Request::new(Op::Datacenters), false);
         let body = asked(&handler, request()).await.map(|reply| reply.body);
@@ -531,7 +531,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn gossip_looks_after_an_agent_whose_connection_broke() {
-        let stage = Stage::leading();
+        let stage = TestEndpoint::leading();
         let handler = RpcHandler::new(Arc::clone(&stage.endpoint), Arc::new(NoRaft));
         handler.lost(&peer(9, Role::Client));
         assert_eq!(

@@ -7,8 +7,8 @@ use model::rpc::Op;
 use tokio::time::Instant;
 
 use super::Endpoint;
-use super::admission::Class;
-use crate::delays::Waited;
+use super::admission::RequestClass;
+use crate::delays::WaitTimes;
 
 /// Minimum duration of a request that is logged as slow. Blocking reads that have waited for a
 /// change are not logged.
@@ -29,7 +29,7 @@ pub(super) struct Meters {
     prepared_query: Histogram,
     acl: Histogram,
     /// Durations of the requests of each class.
-    classes: [(Class, Histogram); Class::ALL.len()],
+    classes: [(RequestClass, Histogram); RequestClass::ALL.len()],
 }
 
 impl Default for Meters {
@@ -47,7 +47,7 @@ impl Default for Meters {
             session_renew: metrics::histogram!("session.renew"),
             prepared_query: metrics::histogram!("prepared-query.apply"),
             acl: metrics::histogram!("acl.apply"),
-            classes: Class::ALL.map(|class| {
+            classes: RequestClass::ALL.map(|class| {
                 (class, metrics::histogram!("muster.endpoint.seconds", "class" => class.label()))
             }),
         }
@@ -64,7 +64,7 @@ impl Meters {
     }
 
     /// Records the duration of a request that did not wait for a change.
-    pub(super) fn finished(&self, class: Class, took: Duration) {
+    pub(super) fn finished(&self, class: RequestClass, took: Duration) {
         if let Some((_, timer)) = self.classes.iter().find(|(found, _)| *found == class) {
             timer.record(took.as_secs_f64());
         }
@@ -103,7 +103,7 @@ impl Endpoint {
             (waited.disk, waited.queue) = Default::default();
         }
         let [disk_ms, queue_ms, leader_ms] =
-            [waited.disk, waited.queue, waited.leader].map(Waited::shown);
+            [waited.disk, waited.queue, waited.leader].map(WaitTimes::shown);
         let took = now - began;
         tracing::info!(
             trace_id,

@@ -39,28 +39,32 @@ use std::time::Duration;
 
 use model::command::{Rejection, RetryV1};
 use model::gossip::members::Membership;
-use model::rpc::{Answer, Body, Consistency, Meta, Op, Reply, Request, RpcError, datacenter_name};
+use model::rpc::{
+    Body, Consistency, Meta, Op, Reply, Request, RpcError, RpcResult, datacenter_name,
+};
 use model::{LogIndex, Name};
 use net::retry_pause;
 use rt::{Clock, Rng, Tasks};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use self::admission::{Admission, Class, Entered};
+use self::admission::{Admission, AdmittedRequest, RequestClass};
 use self::meters::Meters;
 use self::read::rounds::Rounds;
 use self::read::wakes::WakeCounters;
-use self::route::{Confirm, Route, ServerStatus, Time, is_for_others, may_retry, route};
-use self::table::{Again, Rule, rule};
+use self::route::{
+    ReadConfirmation, Route, ServerStatus, TimeLimits, is_for_others, may_retry, route,
+};
+use self::table::{RetryPolicy, Rule, rule};
 use crate::acl::{OidcLogins, Resolver};
 use crate::config::Config;
 use crate::consensus::{Consensus, Leadership};
 use crate::datacenters::Datacenters;
 use crate::delays::Delays;
-use crate::leader::Duties;
+use crate::leader::LeaderState;
 use crate::peers::Peers;
-use crate::query::Patterns;
-use crate::watched::Watched;
+use crate::query::RegexCache;
+use crate::watched::ValueReceiver;
 
 pub(crate) use self::backend::LocalBackend;
 pub(crate) use self::federation::Federation;
@@ -83,7 +87,7 @@ pub(crate) struct EndpointParts {
     pub(crate) gossip: Arc<dyn Membership>,
     pub(crate) peers: Arc<dyn Peers>,
     pub(crate) datacenters: Arc<dyn Datacenters>,
-    pub(crate) duties: Arc<Duties>,
+    pub(crate) duties: Arc<LeaderState>,
     pub(crate) clock: Clock,
     pub(crate) rng: Rng,
     /// Cancelled when the process stops.
@@ -103,13 +107,13 @@ pub(crate) struct Endpoint {
     meters: Meters,
     delays: Delays,
     /// Regular expressions of prepared queries.
-    patterns: Patterns,
+    patterns: RegexCache,
     oidc_logins: OidcLogins,
     /// Counts how often this server has had no leader for at least [`read::LEADERLESS`]. A normal
     /// election takes less time and is not counted.
     leader_losses: AtomicU64,
     /// Current leadership, read for each request.
-    leadership: Watched<Leadership>,
+    leadership: ValueReceiver<Leadership>,
     started: Instant,
     /// Whether this server is leaving and rejects requests from the network.
     leaving: AtomicBool,
@@ -135,7 +139,7 @@ impl Endpoint {
             wakes: WakeCounters::default(),
             meters: Meters::default(),
             delays,
-            patterns: Patterns::default(),
+            patterns: RegexCache::default(),
             oidc_logins: OidcLogins::default(),
             leader_losses: AtomicU64::new(0),
             started,
@@ -157,7 +161,7 @@ impl Endpoint {
         mut request: impl BorrowMut<Request>,
         caller: Caller,
         restamp: impl Fn() -> Option<RetryV1>,
-    ) -> Answer {
+    ) -> RpcResult {
         let request: &mut Request = request.borrow_mut();
         let rule = rule(&request.op);
         self.meters.received(&request.op);
@@ -194,12 +198,12 @@ impl Endpoint {
         request: &Request,
         rule: &Rule,
         caller: Caller,
-    ) -> Result<(Option<Name>, Class, Entered), RpcError> {
+    ) -> Result<(Option<Name>, RequestClass, AdmittedRequest), RpcError> {
         let is_leader = || self.leadership.get().is_leader;
         self.parts.config.client_limits.admit(rule.kind, is_leader, &self.parts.clock)?;
         let elsewhere = self.other_datacenter(request, caller)?;
         let class = match rule.class {
-            Class::Read if request.min_index > LogIndex::ZERO => Class::Watch,
+            RequestClass::Read if request.min_index > LogIndex::ZERO => RequestClass::Watch,
             class => class,
         };
         Ok((elsewhere, class, self.admission.enter(class)?))
@@ -209,8 +213,8 @@ impl Endpoint {
         &self,
         datacenter: &Name,
         request: &Request,
-        entered: &mut Entered,
-    ) -> Answer {
+        entered: &mut AdmittedRequest,
+    ) -> RpcResult {
         if request.min_index > LogIndex::ZERO {
             entered.park()?;
         }
@@ -226,10 +230,10 @@ impl Endpoint {
         rule: &Rule,
         caller: Caller,
         restamp: impl Fn() -> Option<RetryV1>,
-        entered: &mut Entered,
+        entered: &mut AdmittedRequest,
         mut began: Instant,
-    ) -> Answer {
-        let mut time = Time::new(request.wait_ms, request.hold_ms, began);
+    ) -> RpcResult {
+        let mut time = TimeLimits::new(request.wait_ms, request.hold_ms, began);
         let mut progress = ReadProgress::default();
         // The first error after which a write may have been applied. It is more important to the
         // client than later errors.
@@ -254,7 +258,7 @@ impl Endpoint {
             let (true, Some(end)) = (again, end) else {
                 return Err(lost.unwrap_or(error));
             };
-            if matches!(error, RpcError::Broken(_)) && rule.again != Again::Harmless {
+            if matches!(error, RpcError::Broken(_)) && rule.again != RetryPolicy::Harmless {
                 lost.get_or_insert_with(|| error.clone());
             }
             metrics::counter!("muster.rpc.held").increment(1);
@@ -275,10 +279,10 @@ impl Endpoint {
         request: &mut Request,
         rule: &Rule,
         caller: Caller,
-        time: &Time,
+        time: &TimeLimits,
         progress: &mut ReadProgress,
-        entered: &mut Entered,
-    ) -> Answer {
+        entered: &mut AdmittedRequest,
+    ) -> RpcResult {
         match self.find_route(rule, request.consistency, caller)? {
             Route::Forward(leader) => {
                 if request.min_index > LogIndex::ZERO {
@@ -346,8 +350,8 @@ impl Endpoint {
         leader: SocketAddr,
         request: &Request,
         rule: &Rule,
-        time: &Time,
-    ) -> Answer {
+        time: &TimeLimits,
+    ) -> RpcResult {
         let mut request = request.clone();
         let (wait_ms, hold_ms) = time.left_ms(self.now());
         let blocking = request.min_index > LogIndex::ZERO;
@@ -357,7 +361,7 @@ impl Endpoint {
         let mut leadership = self.leadership.clone();
         let deposed = async {
             let other = |now: &Leadership| now.leader.is_none_or(|(_, at)| at != leader);
-            if rule.again == Again::Never || leadership.until(other).await.is_err() {
+            if rule.again == RetryPolicy::Never || leadership.until(other).await.is_err() {
                 std::future::pending::<()>().await;
             }
             sleep(DEPOSED_GRACE).await;
@@ -372,7 +376,13 @@ impl Endpoint {
     /// Waits before a retry, but not beyond `end`. `before` is the leadership at the beginning of
     /// the attempt. If another leader was elected since then, the pause is only as long as
     /// necessary to spread the retries of all waiting requests.
-    async fn pause(&self, pause: Duration, end: Instant, before: Leadership, entered: &Entered) {
+    async fn pause(
+        &self,
+        pause: Duration,
+        end: Instant,
+        before: Leadership,
+        entered: &AdmittedRequest,
+    ) {
         let left = |pause: Duration| pause.min(end.saturating_duration_since(self.now()));
         let another = async {
             let other = |now: &Leadership| {
@@ -465,7 +475,7 @@ impl Endpoint {
         }
     }
 
-    fn reply(&self, index: LogIndex, body: Body) -> Answer {
+    fn reply(&self, index: LogIndex, body: Body) -> RpcResult {
         Ok(Reply { meta: self.meta(index, Consistency::Default), body })
     }
 

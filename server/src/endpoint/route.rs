@@ -6,7 +6,7 @@ use std::time::Duration;
 use model::rpc::{Consistency, RpcError};
 use tokio::time::Instant;
 
-use super::table::{Again, Rule, Target};
+use super::table::{RetryPolicy, Rule, Target};
 use crate::consensus::Leadership;
 use crate::planted::{Bug, planted};
 
@@ -69,7 +69,7 @@ pub(crate) struct ServerStatus {
 
 /// Confirmation that this server needs before it reads from its own state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Confirm {
+pub(crate) enum ReadConfirmation {
     /// This server needs no confirmation.
     No,
     /// This server must hold the leader's lease.
@@ -84,7 +84,7 @@ pub(crate) enum Confirm {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Route {
     /// This server handles the request, after it has obtained this confirmation.
-    Here(Confirm),
+    Here(ReadConfirmation),
     /// The request is forwarded to the leader at this address.
     Forward(SocketAddr),
 }
@@ -100,30 +100,32 @@ pub(crate) fn route(
 ) -> Result<Route, RpcError> {
     match (rule.target, consistency) {
         (Target::Here | Target::Gossip, _) | (Target::LeaderUnlessStale, Consistency::Stale) => {
-            Ok(Route::Here(Confirm::No))
+            Ok(Route::Here(ReadConfirmation::No))
         }
         (Target::Tables, Consistency::Stale) => {
             caught_up(&server_status())?;
-            Ok(Route::Here(Confirm::No))
+            Ok(Route::Here(ReadConfirmation::No))
         }
         (Target::Tables, Consistency::Consistent)
             if !leadership.is_leader && planted(Bug::StaleAsConsistent) =>
         {
             caught_up(&server_status())?;
-            Ok(Route::Here(Confirm::No))
+            Ok(Route::Here(ReadConfirmation::No))
         }
         (Target::Tables, Consistency::Consistent) if !leadership.is_leader => {
             leadership.leader.ok_or(RpcError::NoLeader)?;
-            Ok(Route::Here(Confirm::AskLeader))
+            Ok(Route::Here(ReadConfirmation::AskLeader))
         }
-        (Target::Tables, Consistency::Consistent) => Ok(Route::Here(Confirm::Round)),
-        (Target::Tables, Consistency::Default) => to_leader(Confirm::Lease, caller, leadership),
+        (Target::Tables, Consistency::Consistent) => Ok(Route::Here(ReadConfirmation::Round)),
+        (Target::Tables, Consistency::Default) => {
+            to_leader(ReadConfirmation::Lease, caller, leadership)
+        }
         (Target::Archive, Consistency::Stale) => {
             caught_up(&server_status())?;
-            Ok(Route::Here(Confirm::No))
+            Ok(Route::Here(ReadConfirmation::No))
         }
         (Target::Leader | Target::LeaderUnlessStale | Target::Archive, _) => {
-            to_leader(Confirm::No, caller, leadership)
+            to_leader(ReadConfirmation::No, caller, leadership)
         }
     }
 }
@@ -141,7 +143,11 @@ fn caught_up(server_status: &ServerStatus) -> Result<(), RpcError> {
     })
 }
 
-fn to_leader(confirm: Confirm, caller: Caller, leadership: &Leadership) -> Result<Route, RpcError> {
+fn to_leader(
+    confirm: ReadConfirmation,
+    caller: Caller,
+    leadership: &Leadership,
+) -> Result<Route, RpcError> {
     if leadership.is_leader {
         return Ok(Route::Here(confirm));
     }
@@ -158,14 +164,14 @@ fn to_leader(confirm: Confirm, caller: Caller, leadership: &Leadership) -> Resul
 
 /// Whether the request may be retried after this error. `stamped` means that the request has a
 /// retry stamp, by which the log detects a repeated write.
-pub(crate) fn may_retry(error: &RpcError, again: Again, stamped: bool) -> bool {
+pub(crate) fn may_retry(error: &RpcError, again: RetryPolicy, stamped: bool) -> bool {
     match error {
         // After these errors it is certain that the request had no effect.
         RpcError::NoLeader | RpcError::NotReady | RpcError::Leaving => true,
         RpcError::Broken(_) => match again {
-            Again::Harmless => true,
-            Again::Stamped => stamped,
-            Again::Never => false,
+            RetryPolicy::Harmless => true,
+            RetryPolicy::Stamped => stamped,
+            RetryPolicy::Never => false,
         },
         // Retry here, because no other server can execute the write either.
         error if error.is_leader_limited() => true,
@@ -184,14 +190,14 @@ pub(crate) fn is_for_others(error: &RpcError, caller: Caller, consistency: Consi
 /// Time limits of a request: how long it may wait as a blocking read, and how long it may wait for
 /// a leader (the hold time).
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Time {
+pub(crate) struct TimeLimits {
     pub(crate) wait_end: Instant,
     pub(crate) hold: Duration,
     /// When the current series of failed attempts began. `None` if no attempt has failed yet.
     failing_since: Option<Instant>,
 }
 
-impl Time {
+impl TimeLimits {
     pub(crate) fn new(wait_ms: u64, hold_ms: u64, now: Instant) -> Self {
         let wait = Duration::from_millis(wait_ms).min(WAIT_MAX);
         let hold = Duration::from_millis(hold_ms).min(HOLD_MAX);
@@ -256,37 +262,58 @@ mod tests {
         // Columns: operation, consistency mode, caller, then the route on the leader, on a follower
         // and without a leader.
         for (op, consistency, caller, on_leader, on_follower, alone) in [
-            (&read, Default, Caller::Agent, here(Confirm::Lease), forward.clone(), none()),
-            (&read, Default, Caller::Server, here(Confirm::Lease), none(), none()),
-            (&read, Default, Caller::Remote, here(Confirm::Lease), forward.clone(), none()),
+            (&read, Default, Caller::Agent, here(ReadConfirmation::Lease), forward.clone(), none()),
+            (&read, Default, Caller::Server, here(ReadConfirmation::Lease), none(), none()),
+            (
+                &read,
+                Default,
+                Caller::Remote,
+                here(ReadConfirmation::Lease),
+                forward.clone(),
+                none(),
+            ),
             (
                 &read,
                 Consistent,
                 Caller::Agent,
-                here(Confirm::Round),
-                here(Confirm::AskLeader),
+                here(ReadConfirmation::Round),
+                here(ReadConfirmation::AskLeader),
                 none(),
             ),
-            (&read, Stale, Caller::Agent, here(Confirm::No), here(Confirm::No), here(Confirm::No)),
-            (&write, Default, Caller::Agent, here(Confirm::No), forward.clone(), none()),
-            (&write, Stale, Caller::Agent, here(Confirm::No), forward.clone(), none()),
-            (&write, Default, Caller::Server, here(Confirm::No), none(), none()),
+            (
+                &read,
+                Stale,
+                Caller::Agent,
+                here(ReadConfirmation::No),
+                here(ReadConfirmation::No),
+                here(ReadConfirmation::No),
+            ),
+            (&write, Default, Caller::Agent, here(ReadConfirmation::No), forward.clone(), none()),
+            (&write, Stale, Caller::Agent, here(ReadConfirmation::No), forward.clone(), none()),
+            (&write, Default, Caller::Server, here(ReadConfirmation::No), none(), none()),
             (
                 &Op::StatusLeader,
                 Default,
                 Caller::Agent,
-                here(Confirm::No),
-                here(Confirm::No),
-                here(Confirm::No),
+                here(ReadConfirmation::No),
+                here(ReadConfirmation::No),
+                here(ReadConfirmation::No),
             ),
-            (&Op::RaftConfiguration, Default, Caller::Agent, here(Confirm::No), forward, none()),
+            (
+                &Op::RaftConfiguration,
+                Default,
+                Caller::Agent,
+                here(ReadConfirmation::No),
+                forward,
+                none(),
+            ),
             (
                 &Op::RaftConfiguration,
                 Stale,
                 Caller::Agent,
-                here(Confirm::No),
-                here(Confirm::No),
-                here(Confirm::No),
+                here(ReadConfirmation::No),
+                here(ReadConfirmation::No),
+                here(ReadConfirmation::No),
             ),
         ] {
             let go = |status: ServerStatus| {
@@ -311,7 +338,7 @@ mod tests {
         };
         assert_eq!(go(&fresh), Err(RpcError::NoLeader));
         fresh.leaderless = LONELY_AFTER;
-        assert_eq!(go(&fresh), Ok(Route::Here(Confirm::No)));
+        assert_eq!(go(&fresh), Ok(Route::Here(ReadConfirmation::No)));
         fresh.has_data = false;
         assert_eq!(go(&fresh), Err(RpcError::NoLeader));
         let catching_up = ServerStatus { ready: false, ..server_status(false, true) };
@@ -321,13 +348,13 @@ mod tests {
     #[test]
     fn requests_are_only_retried_if_repeating_them_is_safe() {
         let lost = RpcError::Broken("x".into());
-        assert!(may_retry(&lost, Again::Harmless, false));
-        assert!(may_retry(&lost, Again::Stamped, true));
-        assert!(!may_retry(&lost, Again::Stamped, false));
-        assert!(!may_retry(&lost, Again::Never, true));
-        assert!(may_retry(&RpcError::NoLeader, Again::Never, false));
-        assert!(!may_retry(&RpcError::Busy, Again::Harmless, true));
-        assert!(may_retry(&RpcError::leader_limited(), Again::Never, false));
+        assert!(may_retry(&lost, RetryPolicy::Harmless, false));
+        assert!(may_retry(&lost, RetryPolicy::Stamped, true));
+        assert!(!may_retry(&lost, RetryPolicy::Stamped, false));
+        assert!(!may_retry(&lost, RetryPolicy::Never, true));
+        assert!(may_retry(&RpcError::NoLeader, RetryPolicy::Never, false));
+        assert!(!may_retry(&RpcError::Busy, RetryPolicy::Harmless, true));
+        assert!(may_retry(&RpcError::leader_limited(), RetryPolicy::Never, false));
     }
 
     #[test]
@@ -347,7 +374,7 @@ mod tests {
     async fn the_hold_time_begins_with_the_first_of_several_failures() {
         let start = Instant::now();
         let after = |ms| start + Duration::from_millis(ms);
-        let mut time = Time::new(60_000, 7_000, start);
+        let mut time = TimeLimits::new(60_000, 7_000, start);
         assert_eq!(time.failed(start, after(10)), Some(after(7_000)));
         assert_eq!(time.left_ms(after(1_000)), (59_000, 6_000));
         assert_eq!(time.failed(after(6_000), after(7_000)), None);
@@ -356,8 +383,8 @@ mod tests {
         assert_eq!(time.failed(after(7_000), after(40_000)), Some(after(47_000)));
         // Both attempts ran for 3.3 s beyond their wait time. That is more than the hold time of 3
         // s, so there is no retry.
-        assert_eq!(Time::new(0, 3_000, start).failed(start, after(3_300)), None);
-        assert_eq!(Time::new(5_000, 3_000, start).failed(start, after(8_300)), None);
-        assert_eq!(Time::new(u64::MAX, u64::MAX, start).left_ms(start), (637_500, 60_000));
+        assert_eq!(TimeLimits::new(0, 3_000, start).failed(start, after(3_300)), None);
+        assert_eq!(TimeLimits::new(5_000, 3_000, start).failed(start, after(8_300)), None);
+        assert_eq!(TimeLimits::new(u64::MAX, u64::MAX, start).left_ms(start), (637_500, 60_000));
     }
 }

@@ -6,9 +6,9 @@ use model::acl::{Access, AclRead, AclWrite, Resource};
 use model::config_entry::ConfigEntryRead;
 use model::rpc::{KvWrite, LockHolders, Op};
 
-use super::admission::Class;
+use super::admission::RequestClass;
 use super::family::query;
-use crate::acl::Need;
+use crate::acl::RequiredPermission;
 use crate::client_limits::RequestKind;
 
 /// Where an operation runs.
@@ -34,7 +34,7 @@ pub(crate) enum Target {
 
 /// Whether a request may be retried if its reply was lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Again {
+pub(crate) enum RetryPolicy {
     /// The request may always be retried. It is a read, or a write that has no further effect when
     /// repeated.
     Harmless,
@@ -50,8 +50,8 @@ pub(crate) enum Again {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Rule {
     pub(crate) target: Target,
-    pub(crate) class: Class,
-    pub(crate) again: Again,
+    pub(crate) class: RequestClass,
+    pub(crate) again: RetryPolicy,
     /// The kind of the operation for `limits.request_limits`.
     pub(crate) kind: RequestKind,
 }
@@ -60,8 +60,8 @@ impl Rule {
     fn read() -> Self {
         Self {
             target: Target::Tables,
-            class: Class::Read,
-            again: Again::Harmless,
+            class: RequestClass::Read,
+            again: RetryPolicy::Harmless,
             kind: RequestKind::Read,
         }
     }
@@ -69,7 +69,7 @@ impl Rule {
     /// The rule for cheap requests about the status. Agents choose their server by the responses,
     /// so the server must answer these requests even if it is overloaded.
     fn here() -> Self {
-        Self { target: Target::Here, class: Class::Session, ..Self::read().exempt() }
+        Self { target: Target::Here, class: RequestClass::Session, ..Self::read().exempt() }
     }
 
     /// Removes the rate limit. As in Consul, operators can inspect and repair a server that
@@ -81,18 +81,18 @@ impl Rule {
     fn write() -> Self {
         Self {
             target: Target::Leader,
-            class: Class::Write,
-            again: Again::Stamped,
+            class: RequestClass::Write,
+            again: RetryPolicy::Stamped,
             kind: RequestKind::Write,
         }
     }
 
     fn session() -> Self {
-        Self { class: Class::Session, ..Self::write() }
+        Self { class: RequestClass::Session, ..Self::write() }
     }
 
     fn operator() -> Self {
-        Self { again: Again::Never, ..Self::session().exempt() }
+        Self { again: RetryPolicy::Never, ..Self::session().exempt() }
     }
 
     fn archive() -> Self {
@@ -139,7 +139,7 @@ pub(crate) fn rule(op: &Op) -> Rule {
         // An inner operation that does not read tables is rejected later, when it runs.
         Op::Nearest { op, .. } => Rule { target: Target::Tables, ..rule(op) },
         // Only the leader has autopilot's state, which it keeps in memory.
-        Op::AutopilotState => Rule { again: Again::Harmless, ..Rule::session().exempt() },
+        Op::AutopilotState => Rule { again: RetryPolicy::Harmless, ..Rule::session().exempt() },
         Op::AutopilotConfigure { .. } => Rule::session().exempt(),
         Op::StatusLeader
         | Op::StatusPeers
@@ -164,24 +164,24 @@ pub(crate) fn rule(op: &Op) -> Rule {
         // timer again. These requests have no rate limit, because a client whose renewal is
         // rejected could lose its locks or services.
         Op::SessionRenew { .. } | Op::LeaseRenew { .. } => {
-            Rule { again: Again::Harmless, ..Rule::session().exempt() }
+            Rule { again: RetryPolicy::Harmless, ..Rule::session().exempt() }
         }
         // Repeating the update is harmless: an unchanged coordinate is not written again.
-        Op::CoordinateUpdate(_) => Rule { again: Again::Harmless, ..Rule::write() },
+        Op::CoordinateUpdate(_) => Rule { again: RetryPolicy::Harmless, ..Rule::write() },
         Op::TransferLeader { .. } | Op::RemovePeer { .. } => Rule::operator(),
         // Agents recognise a repeated event by its id.
         Op::EventFire(_) => {
-            Rule { target: Target::Gossip, again: Again::Harmless, ..Rule::write() }
+            Rule { target: Target::Gossip, again: RetryPolicy::Harmless, ..Rule::write() }
         }
-        Op::SnapshotSave => Rule { again: Again::Harmless, ..Rule::archive() },
+        Op::SnapshotSave => Rule { again: RetryPolicy::Harmless, ..Rule::archive() },
         Op::SnapshotRestore => Rule::archive(),
         Op::Txn(_) if op.is_write() => Rule::write(),
         Op::Txn(_) => Rule::read(),
         // Agents write their services and the results of checks in batches. A batch may only
         // contain operations that have no further effect when repeated.
         Op::Batch(_) | Op::AgentWrites { .. } => Rule {
-            class: Class::Agent,
-            again: Again::Harmless,
+            class: RequestClass::Agent,
+            again: RetryPolicy::Harmless,
             kind: RequestKind::AgentWrite,
             ..Rule::write()
         },
@@ -189,19 +189,19 @@ pub(crate) fn rule(op: &Op) -> Rule {
 }
 
 /// Returns the permission that an operation needs. The server that handles the operation checks it.
-pub(crate) fn need(op: &Op) -> Need<'_> {
-    let operator = |access| Need::Permission(Resource::Operator, access, b"");
+pub(crate) fn need(op: &Op) -> RequiredPermission<'_> {
+    let operator = |access| RequiredPermission::Permission(Resource::Operator, access, b"");
     match op {
-        Op::KvGet { key } => Need::Permission(Resource::Key, Access::Read, key),
-        Op::KvList { prefix } | Op::KvKeys { prefix, .. } => Need::ListKeys(prefix),
+        Op::KvGet { key } => RequiredPermission::Permission(Resource::Key, Access::Read, key),
+        Op::KvList { prefix } | Op::KvKeys { prefix, .. } => RequiredPermission::ListKeys(prefix),
         // A token that may not read a service must not find the service's proxies either.
         Op::HealthService { service, connect: true, .. } => {
-            Need::Permission(Resource::Service, Access::Read, service.as_bytes())
+            RequiredPermission::Permission(Resource::Service, Access::Read, service.as_bytes())
         }
         Op::Nearest { op, .. } => need(op),
         // The response also shows which sessions the node has.
         Op::LockedKeys { holders: LockHolders::Node(node), .. } => {
-            Need::ReadOnNode(Resource::Session, node)
+            RequiredPermission::ReadOnNode(Resource::Session, node)
         }
         Op::SessionGet { .. }
         | Op::SessionList
@@ -224,20 +224,20 @@ pub(crate) fn need(op: &Op) -> Need<'_> {
         | Op::PreparedQuery { .. }
         | Op::PreparedQueryExecute(_)
         | Op::PreparedQueryRemote(_)
-        | Op::PreparedQueryExplain { .. } => Need::ValidToken,
+        | Op::PreparedQueryExplain { .. } => RequiredPermission::ValidToken,
         Op::ConfigEntryRead(ConfigEntryRead::One { kind, name }) => {
-            Need::ReadConfigEntry { kind, name }
+            RequiredPermission::ReadConfigEntry { kind, name }
         }
         // The permission for a write depends on the content of the entry.
-        Op::ConfigEntryRead(_) | Op::ConfigEntryWrite(_) => Need::ValidToken,
+        Op::ConfigEntryRead(_) | Op::ConfigEntryWrite(_) => RequiredPermission::ValidToken,
         // Each operation inside these is authorised separately and has its own error.
-        Op::Txn(_) | Op::Batch(_) | Op::AgentWrites { .. } => Need::ValidToken,
+        Op::Txn(_) | Op::Batch(_) | Op::AgentWrites { .. } => RequiredPermission::ValidToken,
         // Root certificates are public, and load balancers ask for the leader without a token.
         Op::ConnectRoots
         | Op::StatusLeader
         | Op::StatusPeers
         | Op::Datacenters
-        | Op::CoordinateMaps => Need::Nothing,
+        | Op::CoordinateMaps => RequiredPermission::Nothing,
         Op::AutopilotConfiguration
         | Op::Usage
         | Op::CatalogHealth
@@ -246,16 +246,16 @@ pub(crate) fn need(op: &Op) -> Need<'_> {
         Op::AutopilotConfigure { .. } | Op::TransferLeader { .. } | Op::RemovePeer { .. } => {
             operator(Access::Write)
         }
-        Op::Register(registration) => Need::Register(registration),
-        Op::Deregister { node, service_id, check_id } => Need::Deregister {
+        Op::Register(registration) => RequiredPermission::Register(registration),
+        Op::Deregister { node, service_id, check_id } => RequiredPermission::Deregister {
             node,
             service: service_id.as_deref().unwrap_or_default(),
             check: check_id.as_deref().unwrap_or_default(),
         },
-        Op::LeaseCreate(new) => Need::Register(&new.registration),
-        Op::LeaseRenew { id } | Op::LeaseRevoke { id } => Need::Lease(id),
+        Op::LeaseCreate(new) => RequiredPermission::Register(&new.registration),
+        Op::LeaseRenew { id } | Op::LeaseRevoke { id } => RequiredPermission::Lease(id),
         Op::DeregisterEverywhere { node, service_id } => {
-            Need::Deregister { node, service: service_id, check: "" }
+            RequiredPermission::Deregister { node, service: service_id, check: "" }
         }
         Op::Kv(write) => match write {
             KvWrite::Set { key, .. }
@@ -263,29 +263,37 @@ pub(crate) fn need(op: &Op) -> Need<'_> {
             | KvWrite::Acquire { key, .. }
             | KvWrite::Release { key, .. }
             | KvWrite::Delete { key }
-            | KvWrite::DeleteCas { key, .. } => Need::Permission(Resource::Key, Access::Write, key),
-            KvWrite::DeleteTree { prefix } => Need::WriteKeysBelow(prefix),
+            | KvWrite::DeleteCas { key, .. } => {
+                RequiredPermission::Permission(Resource::Key, Access::Write, key)
+            }
+            KvWrite::DeleteTree { prefix } => RequiredPermission::WriteKeysBelow(prefix),
         },
-        Op::SessionCreate(session) => Need::WriteOnNode(Resource::Session, &session.node),
-        Op::SessionDestroy { id } | Op::SessionRenew { id } => Need::WriteSession(id),
-        Op::CoordinateUpdate(update) => Need::WriteOnNode(Resource::Node, &update.row.node),
-        Op::AgentCertificate(request) => Need::WriteOnNode(Resource::Node, &request.node),
-        Op::EventFire(event) => Need::FireEvent(&event.name),
+        Op::SessionCreate(session) => {
+            RequiredPermission::WriteOnNode(Resource::Session, &session.node)
+        }
+        Op::SessionDestroy { id } | Op::SessionRenew { id } => RequiredPermission::WriteSession(id),
+        Op::CoordinateUpdate(update) => {
+            RequiredPermission::WriteOnNode(Resource::Node, &update.row.node)
+        }
+        Op::AgentCertificate(request) => {
+            RequiredPermission::WriteOnNode(Resource::Node, &request.node)
+        }
+        Op::EventFire(event) => RequiredPermission::FireEvent(&event.name),
         // Archives contain all secrets.
-        Op::SnapshotSave | Op::SnapshotRestore => Need::MANAGEMENT,
+        Op::SnapshotSave | Op::SnapshotRestore => RequiredPermission::MANAGEMENT,
         Op::PreparedQueryWrite(write) => query::need(write),
         Op::AclRead(AclRead::OwnToken { .. } | AclRead::Replication | AclRead::OidcMethods) => {
-            Need::Nothing
+            RequiredPermission::Nothing
         }
-        Op::AclRead(AclRead::Identity) => Need::ValidToken,
-        Op::AclRead(_) => Need::Permission(Resource::Acl, Access::Read, b""),
+        Op::AclRead(AclRead::Identity) => RequiredPermission::ValidToken,
+        Op::AclRead(_) => RequiredPermission::Permission(Resource::Acl, Access::Read, b""),
         Op::AclWrite(write) => match **write {
             AclWrite::Bootstrap { .. }
             | AclWrite::Login { .. }
             | AclWrite::Logout
             | AclWrite::OidcStart(_)
-            | AclWrite::OidcCallback(_) => Need::Nothing,
-            _ => Need::MANAGEMENT,
+            | AclWrite::OidcCallback(_) => RequiredPermission::Nothing,
+            _ => RequiredPermission::MANAGEMENT,
         },
     }
 }

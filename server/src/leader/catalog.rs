@@ -41,7 +41,7 @@ pub(super) struct CatalogReconcile {
     /// The failed members, some of which may soon be back.
     pub(super) absences: Absences,
     /// Lower-case names of the catalog nodes that gossip does not know.
-    unknown: BTreeMap<String, Unknown>,
+    unknown: BTreeMap<String, UnknownNode>,
     /// Lower-case names and ids of the members that gossip knew in the previous pass.
     known: BTreeMap<String, NodeId>,
     /// Catalog nodes whose name now belongs to a live member with another id: their lower-case
@@ -51,7 +51,7 @@ pub(super) struct CatalogReconcile {
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Unknown {
+struct UnknownNode {
     since: Instant,
     /// Whether gossip knew the node in the previous pass. If so, gossip has deliberately removed
     /// the node since then, and the leader deregisters it at once.
@@ -222,7 +222,7 @@ impl CatalogReconcile {
             {
                 continue;
             }
-            let fresh = Unknown { since: now, reaped: is_in(&before) };
+            let fresh = UnknownNode { since: now, reaped: is_in(&before) };
             let entry = self.unknown.get(&key).copied().unwrap_or(fresh);
             unknown.insert(key, entry);
             let age = now.saturating_duration_since(entry.since);

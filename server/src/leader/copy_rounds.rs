@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
-use crate::watched::Changing;
+use crate::watched::ValueSender;
 
 /// Requests for rounds of one replication. A round reads everything from the primary datacenter and
 /// stores the differences.
@@ -20,7 +20,7 @@ pub(crate) struct CopyRounds {
     /// Number of the last request.
     requested: AtomicU64,
     /// Number of the last request that was made before the last finished round began.
-    served: Changing<u64>,
+    served: ValueSender<u64>,
     wake: Notify,
 }
 

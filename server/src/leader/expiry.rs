@@ -6,11 +6,11 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use model::command::{Command, LeaseCommandV1};
 use model::{LeaseId, SessionId};
-use state::{State, Table, WatchKey, Watched};
+use state::{State, Table, WatchKey, WatchedData};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-use super::timers::{ENDING_MAX, Renewable, TICK, TtlTimers};
-use super::{Duties, LeaderContext, NAMESPACE};
+use super::timers::{ENDING_MAX, RenewableId, TICK, TtlTimers};
+use super::{LeaderContext, LeaderState, NAMESPACE};
 
 /// Minimum time between two comparisons of the timers with the table of sessions or leases. The
 /// timer of a new session or lease may therefore start late, which only prolongs the life of the
@@ -20,7 +20,7 @@ const SYNC_GAP: Duration = Duration::from_secs(1);
 const PROPOSE_MAX: Duration = Duration::from_secs(10);
 
 /// Id of a session or catalog lease.
-trait Expiring: Renewable + Display {
+trait ExpiringId: RenewableId + Display {
     /// Name in log messages.
     const KIND: &'static str;
     /// Name of the leader's task in the Raft log entries that it proposes.
@@ -28,7 +28,7 @@ trait Expiring: Renewable + Display {
     /// Table that contains the sessions or leases.
     const TABLE: Table;
 
-    fn timers(duties: &Duties) -> &TtlTimers<Self>;
+    fn timers(duties: &LeaderState) -> &TtlTimers<Self>;
 
     /// Returns all sessions or leases that have a TTL, with their TTL in milliseconds.
     fn list(state: &State) -> Vec<(Self, u64)>;
@@ -37,12 +37,12 @@ trait Expiring: Renewable + Display {
     fn end(self) -> Command;
 }
 
-impl Expiring for SessionId {
+impl ExpiringId for SessionId {
     const KIND: &'static str = "session";
     const DUTY: &'static str = "session-ttl";
     const TABLE: Table = Table::Sessions;
 
-    fn timers(duties: &Duties) -> &TtlTimers<Self> {
+    fn timers(duties: &LeaderState) -> &TtlTimers<Self> {
         &duties.timers
     }
 
@@ -55,12 +55,12 @@ impl Expiring for SessionId {
     }
 }
 
-impl Expiring for LeaseId {
+impl ExpiringId for LeaseId {
     const KIND: &'static str = "catalog lease";
     const DUTY: &'static str = "lease-ttl";
     const TABLE: Table = Table::Leases;
 
-    fn timers(duties: &Duties) -> &TtlTimers<Self> {
+    fn timers(duties: &LeaderState) -> &TtlTimers<Self> {
         &duties.leases
     }
 
@@ -82,7 +82,7 @@ pub(super) fn begin(context: &LeaderContext) {
 }
 
 /// Drops all timers after losing leadership.
-pub(super) fn end(duties: &Duties) {
+pub(super) fn end(duties: &LeaderState) {
     duties.timers.end();
     duties.leases.end();
 }
@@ -92,8 +92,8 @@ pub(super) async fn run(context: LeaderContext) {
 }
 
 /// Starts and removes timers when the table of sessions or leases changes.
-async fn follow<Id: Expiring>(context: &LeaderContext) {
-    let key = WatchKey { namespace: NAMESPACE.into(), watched: Watched::Table(Id::TABLE) };
+async fn follow<Id: ExpiringId>(context: &LeaderContext) {
+    let key = WatchKey { namespace: NAMESPACE.into(), watched: WatchedData::Table(Id::TABLE) };
     loop {
         let waiter = context.consensus.registry().register(std::slice::from_ref(&key));
         let all = Id::list(&context.consensus.state());
@@ -116,20 +116,20 @@ async fn expire(context: &LeaderContext) {
 /// Ends all expired sessions or leases, in batches. If that takes long, the timers' clock falls
 /// behind real time, because each check of the timers advances their clock by at most 1 s. Sessions
 /// and leases may then end late, but never early.
-async fn end_all<Id: Expiring>(context: &LeaderContext) {
+async fn end_all<Id: ExpiringId>(context: &LeaderContext) {
     while end_due::<Id>(context).await {}
 }
 
 /// Ends one batch. Returns true if another batch should follow at once: the batch was full, and all
 /// proposals succeeded.
-async fn end_due<Id: Expiring>(context: &LeaderContext) -> bool {
+async fn end_due<Id: ExpiringId>(context: &LeaderContext) -> bool {
     let due = Id::timers(&context.duties).tick(context.clock.now());
     let is_full = due.len() == ENDING_MAX;
     let ended = join_all(due.into_iter().map(|id| end_one(context, id))).await;
     is_full && ended.into_iter().all(|ended| ended)
 }
 
-async fn end_one<Id: Expiring>(context: &LeaderContext, id: Id) -> bool {
+async fn end_one<Id: ExpiringId>(context: &LeaderContext, id: Id) -> bool {
     let ended = context.propose(Id::DUTY, id.end(), PROPOSE_MAX).await;
     match &ended {
         Ok(_) => tracing::debug!(kind = Id::KIND, %id,

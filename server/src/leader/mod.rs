@@ -74,7 +74,7 @@ pub(crate) const NAMESPACE: &str = "default";
 
 /// State shared by the endpoint and the leader's tasks.
 #[derive(Debug, Default)]
-pub(crate) struct Duties {
+pub(crate) struct LeaderState {
     /// TTL timers of sessions.
     pub(crate) timers: TtlTimers<SessionId>,
     /// TTL timers of catalog leases.
@@ -102,13 +102,13 @@ pub(crate) struct LeaderContext {
     pub(crate) consensus: Arc<dyn Consensus>,
     pub(crate) gossip: Arc<dyn Membership>,
     pub(crate) datacenters: Arc<dyn Datacenters>,
-    pub(crate) duties: Arc<Duties>,
+    pub(crate) duties: Arc<LeaderState>,
     pub(crate) clock: Clock,
     pub(crate) rng: Rng,
 }
 
 /// The leader's tasks in the current term.
-struct Running {
+struct LeaderTasks {
     term: u64,
     /// Tasks that observe servers. They run for the whole term. They need not restart when an
     /// archive is restored, because that only replaces the tables.
@@ -125,7 +125,7 @@ pub(crate) async fn run(context: LeaderContext, tasks: Tasks) {
     let mut leadership = context.consensus.leadership();
     let mut epoch = context.consensus.epoch();
     let stop = tasks.token();
-    let mut current: Option<Running> = None;
+    let mut current: Option<LeaderTasks> = None;
     loop {
         let now = leadership.get_new();
         let epoch_now = epoch.get_new();
@@ -134,7 +134,7 @@ pub(crate) async fn run(context: LeaderContext, tasks: Tasks) {
             if let Some(running) = current.take() {
                 running.end(&context).await;
             }
-            current = term.map(|term| Running::begin(&context, &tasks, term, epoch_now));
+            current = term.map(|term| LeaderTasks::begin(&context, &tasks, term, epoch_now));
         } else if let Some(running) = current.as_mut().filter(|one| one.epoch != epoch_now) {
             running.stop_epoch_tasks(&context).await;
             running.start_epoch_tasks(&context, &tasks, epoch_now);
@@ -151,7 +151,7 @@ pub(crate) async fn run(context: LeaderContext, tasks: Tasks) {
     }
 }
 
-impl Running {
+impl LeaderTasks {
     fn begin(context: &LeaderContext, tasks: &Tasks, term: u64, epoch: u64) -> Self {
         tracing::info!(term, restores = epoch, "this server is the leader: starting leader tasks");
         let term_tasks = tasks.child();

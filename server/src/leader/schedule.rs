@@ -26,12 +26,12 @@ const BEGIN: &str = "muster-";
 /// File name of an archive. It contains the time when the archive was written, and the index of the
 /// last log entry in it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Name {
+struct ArchiveName {
     wall_ms: u64,
     index: u64,
 }
 
-impl Name {
+impl ArchiveName {
     fn text(self) -> String {
         format!("{BEGIN}{}-{}{WHOLE}", self.wall_ms, self.index)
     }
@@ -48,14 +48,14 @@ impl Name {
 
 /// Returns the time until the next archive is due, which is at most `interval`. This limit matters
 /// if a clock was wrong and the newest archive has a time in the future. Does no I/O.
-fn due_in(newest: Option<Name>, interval: Duration, now_ms: u64) -> Duration {
+fn due_in(newest: Option<ArchiveName>, interval: Duration, now_ms: u64) -> Duration {
     let Some(newest) = newest else { return Duration::ZERO };
     let age = Duration::from_millis(now_ms.saturating_sub(newest.wall_ms));
     interval.saturating_sub(age)
 }
 
 /// Returns the archives to delete, oldest first. Does no I/O.
-fn surplus(mut names: Vec<Name>, retain: usize) -> Vec<Name> {
+fn surplus(mut names: Vec<ArchiveName>, retain: usize) -> Vec<ArchiveName> {
     names.sort_unstable();
     names.truncate(names.len().saturating_sub(retain));
     names
@@ -96,7 +96,7 @@ async fn round(context: &LeaderContext, schedule: &SnapshotSchedule) -> Result<D
     // Never use an earlier time than that of the newest archive, even if the clock was set back.
     // This way, sorting the archives by name always gives the order in which they were written.
     let wall_ms = newest.map_or(now_ms, |newest| now_ms.max(newest.wall_ms.saturating_add(1)));
-    let name = Name { wall_ms, index: index.0 };
+    let name = ArchiveName { wall_ms, index: index.0 };
     let path = schedule.path.join(name.text());
     let written = timeout(ARCHIVE_TIME_MAX, write(&path, archive)).await;
     let bytes = written.unwrap_or_else(|_| Err("writing took too long".to_owned()))?;
@@ -117,17 +117,17 @@ async fn on_disk<T: Send + 'static>(
 }
 
 /// Creates the directory, deletes unfinished archives, and lists the complete ones.
-fn prepare(directory: &Path) -> io::Result<Vec<Name>> {
+fn prepare(directory: &Path) -> io::Result<Vec<ArchiveName>> {
     fs::create_dir_all(directory)?;
     let mut names = Vec::new();
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
         let text = entry.file_name();
         let Some(text) = text.to_str() else { continue };
-        if text.strip_suffix(PARTIAL).and_then(Name::parse).is_some() {
+        if text.strip_suffix(PARTIAL).and_then(ArchiveName::parse).is_some() {
             fs::remove_file(entry.path())?;
         }
-        names.extend(Name::parse(text));
+        names.extend(ArchiveName::parse(text));
     }
     Ok(names)
 }
@@ -184,19 +184,19 @@ mod tests {
 
     use super::*;
     use crate::endpoint::fake::{self, FakeConsensus, FakeGossip, member};
-    use crate::leader::Duties;
+    use crate::leader::LeaderState;
 
     const HOUR: Duration = Duration::from_secs(3_600);
     const HOUR_MS: u64 = 3_600_000;
     const START_MS: u64 = 1_700_000_000_000;
 
-    fn name(wall_ms: u64, index: u64) -> Name {
-        Name { wall_ms, index }
+    fn name(wall_ms: u64, index: u64) -> ArchiveName {
+        ArchiveName { wall_ms, index }
     }
 
     #[test]
     fn only_names_in_our_own_form_are_parsed() {
-        assert_eq!(Name::parse("muster-17-9.snap"), Some(name(17, 9)));
+        assert_eq!(ArchiveName::parse("muster-17-9.snap"), Some(name(17, 9)));
         for other in [
             "muster-17-9.snap.tmp",
             "muster-17.snap",
@@ -207,7 +207,7 @@ mod tests {
             "muster-17-99999999999999999999.snap",
             "backup.snap",
         ] {
-            assert_eq!(Name::parse(other), None, "{other}");
+            assert_eq!(ArchiveName::parse(other), None, "{other}");
         }
     }
 
@@ -244,7 +244,7 @@ mod tests {
             consensus: consensus.clone(),
             gossip: FakeGossip::new(vec![member(1, MemberState::Alive, true, &[])]),
             datacenters: fake::no_datacenters(),
-            duties: Arc::new(Duties::default()),
+            duties: Arc::new(LeaderState::default()),
             clock: Clock::with_wall(Arc::clone(&wall)),
             rng: Rng::from_seed(1),
         };
@@ -296,7 +296,7 @@ mod tests {
         assert_eq!(found.len(), 4, "{found:?}");
         assert_eq!((&found[0][..], &found[1][..]), ("backup.snap", "muster-1-1.snap.bak"));
         assert_eq!(found[3], "muster-6-1.snap");
-        let first = Name::parse(&found[2]).expect("ours");
+        let first = ArchiveName::parse(&found[2]).expect("ours");
         assert!(first.wall_ms > START_MS + 2 * HOUR_MS - 1, "{first:?}");
         assert_eq!(fs::read(path.join(&found[2])).expect("read"), b"archive");
 
@@ -306,11 +306,13 @@ mod tests {
         stage.pass(HOUR / 2).await;
         assert_eq!(files(&path), found);
         stage.pass(HOUR).await;
-        let names: Vec<Name> = files(&path).iter().filter_map(|name| Name::parse(name)).collect();
+        let names: Vec<ArchiveName> =
+            files(&path).iter().filter_map(|name| ArchiveName::parse(name)).collect();
         assert_eq!((names.len(), names[0]), (2, first));
         assert!(names[1].wall_ms >= first.wall_ms + HOUR_MS, "{names:?}");
         stage.pass(HOUR).await;
-        let names: Vec<Name> = files(&path).iter().filter_map(|name| Name::parse(name)).collect();
+        let names: Vec<ArchiveName> =
+            files(&path).iter().filter_map(|name| ArchiveName::parse(name)).collect();
         assert!(names.len() == 2 && !names.contains(&first), "{names:?}");
         stage.end().await;
     }

@@ -16,14 +16,14 @@ use crate::endpoint::{Caller, Endpoint, EndpointParts};
 struct Stage {
     consensus: Arc<FakeConsensus>,
     gossip: Arc<FakeGossip>,
-    duties: Arc<Duties>,
+    duties: Arc<LeaderState>,
     tasks: Tasks,
 }
 
 fn stage() -> Stage {
     let consensus = FakeConsensus::new();
     let gossip = FakeGossip::new(vec![member(1, MemberState::Alive, true, &[])]);
-    let (duties, tasks) = (Arc::new(Duties::default()), Tasks::new());
+    let (duties, tasks) = (Arc::new(LeaderState::default()), Tasks::new());
     let context = LeaderContext {
         config: Arc::new(fake::config()),
         consensus: consensus.clone(),

@@ -30,16 +30,16 @@ const RETRY_PAUSE_MS: u64 = 10_000;
 const RETRY_DOUBLINGS_MAX: u32 = 5;
 
 /// Id of a session or catalog lease, which ends unless clients renew it.
-pub(crate) trait Renewable: Copy + Ord {
+pub(crate) trait RenewableId: Copy + Ord {
     /// The session or lease ends this many TTLs after its last renewal.
     const TTLS: u64;
 }
 
-impl Renewable for SessionId {
+impl RenewableId for SessionId {
     const TTLS: u64 = 2;
 }
 
-impl Renewable for LeaseId {
+impl RenewableId for LeaseId {
     const TTLS: u64 = 1;
 }
 
@@ -73,7 +73,7 @@ impl<Id> Default for TtlTimers<Id> {
     }
 }
 
-impl<Id: Renewable> TtlTimers<Id> {
+impl<Id: RenewableId> TtlTimers<Id> {
     /// Starts the timers after this server has become leader. `all` contains the sessions or leases
     /// with their TTLs in milliseconds. Each gets its full time again.
     pub(crate) fn begin(&self, all: &[(Id, u64)], now: Instant) {
@@ -160,7 +160,7 @@ impl<Id: Renewable> TtlTimers<Id> {
     }
 }
 
-impl<Id: Renewable> Timers<Id> {
+impl<Id: RenewableId> Timers<Id> {
     fn advance(&mut self, now: Instant) {
         let step = now.saturating_duration_since(self.last).min(STEP_MAX);
         self.clock_ms += u64::try_from(step.as_millis()).unwrap_or(0);
@@ -202,7 +202,7 @@ mod tests {
 
     /// Checks the timers at regular intervals. Returns the times in milliseconds at which the
     /// timers reported something as expired.
-    fn run<Id: Renewable>(
+    fn run<Id: RenewableId>(
         timers: &TtlTimers<Id>,
         start: Instant,
         from_ms: u64,

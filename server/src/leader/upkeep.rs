@@ -23,11 +23,11 @@ const PROPOSE_MAX: Duration = Duration::from_secs(10);
 
 /// Decides when old tombstones are removed. Does no I/O.
 #[derive(Debug, Default)]
-struct Tombstones {
+struct TombstoneReaper {
     bins: VecDeque<(Instant, LogIndex)>,
 }
 
-impl Tombstones {
+impl TombstoneReaper {
     /// Returns the index up to which tombstones must be removed now, or `None` if no tombstone is
     /// old enough. `newest` is the highest index of a tombstone.
     fn round(&mut self, newest: Option<LogIndex>, now: Instant) -> Option<LogIndex> {
@@ -51,12 +51,12 @@ impl Tombstones {
 /// Without these extra entries, a new leader would continue from the last timestamp in the log, and
 /// old lock-delays would last longer than requested.
 #[derive(Debug, Default)]
-struct Pulse {
+struct ClusterTimeTicker {
     seen: LogIndex,
     quiet: u32,
 }
 
-impl Pulse {
+impl ClusterTimeTicker {
     fn round(&mut self, applied: LogIndex) -> bool {
         self.quiet = if applied == self.seen { self.quiet + 1 } else { 0 };
         self.seen = applied;
@@ -73,8 +73,8 @@ impl Pulse {
 }
 
 pub(super) async fn run(context: LeaderContext) {
-    let mut tombstones = Tombstones::default();
-    let mut pulse = Pulse::default();
+    let mut tombstones = TombstoneReaper::default();
+    let mut pulse = ClusterTimeTicker::default();
     let mut rounds = interval(ROUND);
     rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -115,7 +115,7 @@ mod tests {
     async fn tombstones_are_reaped_after_their_time_and_once() {
         let start = Instant::now();
         let at = |round: u32| start + ROUND * round;
-        let mut tombstones = Tombstones::default();
+        let mut tombstones = TombstoneReaper::default();
         assert_eq!(tombstones.round(None, at(0)), None);
         assert_eq!(tombstones.round(Some(LogIndex(5)), at(1)), None);
         assert_eq!(tombstones.round(Some(LogIndex(5)), at(2)), None);
@@ -130,7 +130,7 @@ mod tests {
 
     #[test]
     fn cluster_time_advances_for_a_while_after_the_last_entry() {
-        let mut pulse = Pulse::default();
+        let mut pulse = ClusterTimeTicker::default();
         let mut applied = LogIndex(10);
         let mut ticks = 0;
         for _ in 0..10 {

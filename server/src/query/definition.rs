@@ -1,12 +1,12 @@
 //! Checks definitions of prepared queries before they are proposed. Rules that depend on other
 //! stored queries, such as unique names, are checked later, when the command is applied.
 
-use model::api::metadata::{self, Reserved};
+use model::api::metadata::{self, ReservedKeys};
 use model::row::PreparedQueryV1;
 use model::text::duration::GoDuration;
 use model::wire;
 
-use super::template::{self, Patterns, TemplateError};
+use super::template::{self, RegexCache, TemplateError};
 
 /// Maximum size of an encoded definition, in bytes.
 pub(super) const DEFINITION_BYTES_MAX: u64 = 64 << 10;
@@ -28,7 +28,7 @@ pub(crate) enum DefinitionError {
 }
 
 /// Checks a definition.
-pub(crate) fn check(query: &PreparedQueryV1, patterns: &Patterns) -> Result<(), DefinitionError> {
+pub(crate) fn check(query: &PreparedQueryV1, patterns: &RegexCache) -> Result<(), DefinitionError> {
     check_fields(query).map_err(DefinitionError::Field)?;
     if query.is_template() {
         // The shortest name that matches the template is the template's own name. Rendering the
@@ -66,7 +66,7 @@ fn check_fields(query: &PreparedQueryV1) -> Result<(), String> {
     }
     if let Some(meta) = &service.node_meta {
         let pairs = meta.iter().map(|(key, value)| (&**key, &**value));
-        metadata::validate(pairs, Reserved::Allowed)?;
+        metadata::validate(pairs, ReservedKeys::Allowed)?;
     }
     if !query.dns_ttl.is_empty() {
         let ttl = GoDuration::parse(&query.dns_ttl)
@@ -89,7 +89,7 @@ mod tests {
         let mut query = PreparedQueryV1::new(QueryId([1; 16]), "web".into());
         query.name = "q".into();
         change(&mut query);
-        check(&query, &Patterns::default()).map_err(|error| error.to_string())
+        check(&query, &RegexCache::default()).map_err(|error| error.to_string())
     }
 
     fn refused(change: impl FnOnce(&mut PreparedQueryV1)) -> String {

@@ -20,7 +20,7 @@ const ATTEMPT_GRACE: Duration = OVERTIME.saturating_add(Duration::from_millis(10
 
 /// Another place to look for instances.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum Place {
+enum FailoverTarget {
     Datacenter(Name),
     /// A cluster from which services are imported (Consul's cluster peering).
     Peer(Name),
@@ -29,12 +29,12 @@ enum Place {
 /// Returns the places to try, in order: first the nearest datacenters, then the listed places.
 /// `nearest` contains all known datacenters except this one, nearest first. Unknown datacenters are
 /// left out, and no place is tried twice.
-fn places(failover: &QueryFailoverV1, nearest: &[Name]) -> Vec<Place> {
+fn places(failover: &QueryFailoverV1, nearest: &[Name]) -> Vec<FailoverTarget> {
     let first = usize::try_from(failover.nearest_n).unwrap_or(usize::MAX);
-    let mut places: Vec<Place> =
-        nearest.iter().take(first).map(|dc| Place::Datacenter(Name::clone(dc))).collect();
+    let mut places: Vec<FailoverTarget> =
+        nearest.iter().take(first).map(|dc| FailoverTarget::Datacenter(Name::clone(dc))).collect();
     // A set finds repeated places quickly, even if a definition lists thousands of places.
-    let mut seen: BTreeSet<Place> = places.iter().cloned().collect();
+    let mut seen: BTreeSet<FailoverTarget> = places.iter().cloned().collect();
     let datacenters = failover.datacenters.iter().flatten();
     let targets = failover.targets.iter().flatten();
     let listed = datacenters.map(|dc| ("", &**dc));
@@ -43,9 +43,9 @@ fn places(failover: &QueryFailoverV1, nearest: &[Name]) -> Vec<Place> {
         let place = match peer {
             "" => {
                 let known = nearest.iter().find(|known| known.eq_ignore_ascii_case(dc));
-                known.map(|known| Place::Datacenter(Name::clone(known)))
+                known.map(|known| FailoverTarget::Datacenter(Name::clone(known)))
             }
-            peer => Some(Place::Peer(peer.into())),
+            peer => Some(FailoverTarget::Peer(peer.into())),
         };
         places.extend(place.filter(|place| seen.insert(place.clone())));
     }
@@ -75,7 +75,7 @@ pub(super) async fn run(
     for (tried, place) in places.iter().enumerate() {
         outcome.failovers = outcome.failovers.saturating_add(1);
         // Cluster peering is not supported yet, so no services are imported from any peer.
-        let Place::Datacenter(dc) = place else { continue };
+        let FailoverTarget::Datacenter(dc) = place else { continue };
         let left = end.saturating_duration_since(clock.now());
         let limit = left / u32::try_from(places.len() - tried).unwrap_or(u32::MAX);
         let request = Request {
@@ -130,9 +130,9 @@ mod tests {
                 targets: Some(targets.iter().map(target).collect()),
             };
             let places = places(&failover, &names(&["dc2", "dc3", "dc4"]));
-            let show = |place: &Place| match place {
-                Place::Datacenter(dc) => dc.to_string(),
-                Place::Peer(peer) => format!("peer {peer}"),
+            let show = |place: &FailoverTarget| match place {
+                FailoverTarget::Datacenter(dc) => dc.to_string(),
+                FailoverTarget::Peer(peer) => format!("peer {peer}"),
             };
             places.iter().map(show).collect::<Vec<_>>().join(" ")
         };

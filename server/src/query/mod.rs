@@ -37,7 +37,7 @@ use crate::acl::{Resolver, Subject, filter};
 use crate::datacenters::Datacenters;
 
 pub(crate) use self::definition::check;
-pub(crate) use self::template::Patterns;
+pub(crate) use self::template::RegexCache;
 
 /// Whether an operation runs or explains a prepared query.
 pub(crate) fn runs(op: &Op) -> bool {
@@ -57,7 +57,7 @@ pub(crate) struct QueryRunner<'a> {
     pub(crate) subject: Subject,
     /// Resolves the tokens that queries contain.
     pub(crate) resolver: &'a Resolver,
-    pub(crate) patterns: &'a Patterns,
+    pub(crate) patterns: &'a RegexCache,
     pub(crate) clock: &'a Clock,
     pub(crate) rng: &'a Rng,
     /// Protection threshold of services that have none of their own.

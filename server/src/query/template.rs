@@ -60,9 +60,9 @@ pub(crate) enum TemplateError {
 /// Cache of compiled regular expressions. The key is the text of the expression. Compiling an
 /// expression takes longer than the rest of running a query.
 #[derive(Debug, Default)]
-pub(crate) struct Patterns(Mutex<BTreeMap<Name, Regex>>);
+pub(crate) struct RegexCache(Mutex<BTreeMap<Name, Regex>>);
 
-impl Patterns {
+impl RegexCache {
     fn compile(&self, text: &Name) -> Result<Regex, TemplateError> {
         if let Some(compiled) = rt::lock(&self.0).get(text) {
             return Ok(compiled.clone());
@@ -81,7 +81,7 @@ impl Patterns {
 pub(super) fn render(
     query: &PreparedQueryV1,
     name: &str,
-    patterns: &Patterns,
+    patterns: &RegexCache,
 ) -> Result<PreparedQueryV1, TemplateError> {
     let QueryTemplateV1 { kind, regexp, remove_empty_tags } = &query.template;
     if &**kind != NAME_PREFIX_MATCH {
@@ -91,7 +91,7 @@ pub(super) fn render(
     let found = compiled.as_ref().and_then(|compiled| compiled.captures(name));
     let groups = found.iter().flat_map(regex::Captures::iter);
     let groups = groups.map(|group| group.map_or("", |group| group.as_str())).collect();
-    let mut texts = Texts {
+    let mut texts = TextRenderer {
         values: Values { full: name, prefix: &query.name, groups },
         room: RENDERED_BYTES_MAX,
     };
@@ -129,13 +129,13 @@ impl fmt::Display for Field<'_> {
 }
 
 /// Renders the texts of one query.
-struct Texts<'a> {
+struct TextRenderer<'a> {
     values: Values<'a>,
     /// Number of bytes that are left for the texts that are not rendered yet.
     room: usize,
 }
 
-impl Texts<'_> {
+impl TextRenderer<'_> {
     fn text(&mut self, field: Field<'_>, text: &Name) -> Result<Name, TemplateError> {
         match expression::render(text, &self.values, &mut self.room) {
             Ok(rendered) if *rendered == **text => Ok(Name::clone(text)),
@@ -267,7 +267,7 @@ mod tests {
             connect: true,
             peer: "${name.prefix}".into(),
         };
-        let rendered = render(&query, "geo-users-a", &Patterns::default()).expect("valid");
+        let rendered = render(&query, "geo-users-a", &RegexCache::default()).expect("valid");
         let service = QueryServiceV1 {
             service: "mysql-users".into(),
             failover: QueryFailoverV1 {
@@ -292,7 +292,7 @@ mod tests {
         let mut query = template("", "^(a)?b$");
         query.service.tags = Some(vec!["${match(1)}".into(), "x".into()]);
         let tags = |query: &PreparedQueryV1| {
-            render(query, "b", &Patterns::default()).expect("valid").service.tags
+            render(query, "b", &RegexCache::default()).expect("valid").service.tags
         };
         assert_eq!(tags(&query), Some(vec!["".into(), "x".into()]));
         query.template.remove_empty_tags = true;
@@ -304,7 +304,7 @@ mod tests {
         let with = |change: fn(&mut PreparedQueryV1)| {
             let mut query = template("a", "");
             change(&mut query);
-            render(&query, "a", &Patterns::default()).expect_err("wrong").to_string()
+            render(&query, "a", &RegexCache::default()).expect_err("wrong").to_string()
         };
         assert_eq!(with(|query| query.template.kind = "x".into()), "Bad Template.Type 'x'");
         assert_eq!(
@@ -332,9 +332,9 @@ mod tests {
     fn neither_texts_nor_regular_expressions_can_grow_without_limit() {
         let mut query = template("", "");
         query.service.service = "${name.full}".repeat(1_000).into();
-        let rendered = render(&query, &"x".repeat(300), &Patterns::default());
+        let rendered = render(&query, &"x".repeat(300), &RegexCache::default());
         assert!(rendered.expect_err("too long").to_string().ends_with("text is too large"));
-        let patterns = Patterns::default();
+        let patterns = RegexCache::default();
         for regexp in ["(a{1000}){1000}", "(((a{99}){99}){99}){99}"] {
             let refused = render(&template("", regexp), "x", &patterns).expect_err(regexp);
             assert!(refused.to_string().contains("exceeds size limit"), "{refused}");
@@ -356,7 +356,7 @@ mod tests {
         query.service.service = "${match(1)}-${match(2)}".into();
         query.service.tags =
             Some(vec!["${match(1) == \"kafka\" ? \"default\" : \"\"}".into(), "${40 + 2}".into()]);
-        let service = |name| render(&query, name, &Patterns::default()).expect("valid").service;
+        let service = |name| render(&query, name, &RegexCache::default()).expect("valid").service;
         let kafka = service("something.kafka.a");
         assert_eq!(&*kafka.service, "kafka-a");
         assert_eq!(kafka.tags, Some(vec!["default".into(), "42".into()]));
@@ -372,7 +372,7 @@ mod tests {
         ) {
             let mut query = template("", &regexp);
             query.service.tags = Some(vec![text.into(), "${match(1)}".into()]);
-            if let Ok(rendered) = render(&query, &name, &Patterns::default()) {
+            if let Ok(rendered) = render(&query, &name, &RegexCache::default()) {
                 let tags = rendered.service.tags.unwrap_or_default();
                 let length: usize = tags.iter().map(|tag| tag.len()).sum();
                 prop_assert!(length <= RENDERED_BYTES_MAX);

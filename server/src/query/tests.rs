@@ -14,12 +14,12 @@ use model::row::{
     CoordinateV1, NodeCoordinateV1, QueryFailoverV1, QueryTargetV1, QueryTemplateV1, SecretV1,
     Status,
 };
-use model::rpc::{Answer, Consistency, Meta, Reply};
+use model::rpc::{Consistency, Meta, Reply, RpcResult};
 
 use super::*;
 use crate::consensus::{Consensus as _, Proposal};
 use crate::endpoint::Caller;
-use crate::endpoint::fake::{FakeConsensus, Stage, member, rows};
+use crate::endpoint::fake::{FakeConsensus, TestEndpoint, member, rows};
 
 /// A datacenter with its own replicated state.
 #[derive(Clone)]
@@ -82,7 +82,7 @@ impl Datacenter {
             datacenters: others,
             subject: Subject::unlimited(),
             resolver: &Resolver::default(),
-            patterns: &Patterns::default(),
+            patterns: &RegexCache::default(),
             clock: &Clock::system(),
             rng: &Rng::from_seed(request.trace_id),
             protection_threshold: Threshold::OFF,
@@ -141,7 +141,7 @@ impl Datacenters for Others {
         self.list.iter().map(|(name, _)| Name::clone(name)).collect()
     }
 
-    fn ask(&self, dc: &Name, request: Request) -> BoxFuture<'static, Answer> {
+    fn ask(&self, dc: &Name, request: Request) -> BoxFuture<'static, RpcResult> {
         rt::lock(&self.asked).push((Name::clone(dc), request.clone()));
         let known = self.list.iter().find(|(name, _)| name == dc);
         let datacenter = known.and_then(|(_, datacenter)| datacenter.clone());
@@ -452,9 +452,9 @@ impl Datacenters for SilentDc2 {
         self.0.nearest_first()
     }
 
-    fn ask(&self, dc: &Name, request: Request) -> BoxFuture<'static, Answer> {
+    fn ask(&self, dc: &Name, request: Request) -> BoxFuture<'static, RpcResult> {
         if &**dc == "dc2" {
-            return Box::pin(std::future::pending::<Answer>());
+            return Box::pin(std::future::pending::<RpcResult>());
         }
         self.0.ask(dc, request)
     }
@@ -483,7 +483,7 @@ async fn a_datacenter_that_never_responds_leaves_time_for_the_next() {
 #[tokio::test(start_paused = true)]
 async fn an_execution_ends_before_its_caller_gives_up() {
     // The servers of the other datacenters accept connections, but never respond.
-    let stage = Stage::leading();
+    let stage = TestEndpoint::leading();
     let server = |n, dc| member(n, MemberState::Alive, true, &[("dc", dc)]);
     stage.gossip.federate(vec![server(2, "dc2"), server(3, "dc2"), server(4, "dc3")]);
     let mut query = web();
@@ -509,7 +509,7 @@ fn write(write: QueryWrite) -> Request {
 
 #[tokio::test(start_paused = true)]
 async fn a_query_is_created_changed_run_and_deleted_through_the_endpoint() {
-    let stage = Stage::leading();
+    let stage = TestEndpoint::leading();
     let ask = async |request: Request| {
         stage.endpoint.ask(request, Caller::Agent, || None).await.map(|reply| reply.body)
     };

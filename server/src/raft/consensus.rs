@@ -12,14 +12,14 @@ use openraft::{LinearizerOption, ReadPolicy, ServerState};
 use state::{Registry, State};
 
 use super::membership::leadership;
-use super::storage::machine::Published;
+use super::storage::machine::PublishedState;
 use super::timing::Timing;
 use super::types::LogId;
 use super::{Core, Raft, errors, metrics};
 use crate::consensus::{Consensus, Leadership, PeerStats, Proposal};
 use crate::delays::Delays;
 use crate::planted::{Bug, planted};
-use crate::watched::Watched;
+use crate::watched::ValueReceiver;
 
 /// Time that openraft's core gets to respond, in addition to the timeouts that the core itself
 /// applies.
@@ -50,7 +50,7 @@ pub(super) async fn linearize(
 }
 
 pub(super) async fn wait_applied(
-    published: Arc<Published>,
+    published: Arc<PublishedState>,
     index: LogIndex,
     limit: Duration,
 ) -> Result<(), RpcError> {
@@ -97,7 +97,7 @@ impl Consensus for Raft {
         self.0.published.registry()
     }
 
-    fn leadership(&self) -> Watched<Leadership> {
+    fn leadership(&self) -> ValueReceiver<Leadership> {
         self.0.leadership.clone()
     }
 
@@ -179,7 +179,7 @@ impl Consensus for Raft {
         Box::pin(async move { node.demote(id).await })
     }
 
-    fn peer_stats(&self) -> Watched<Arc<PeerStats>> {
+    fn peer_stats(&self) -> ValueReceiver<Arc<PeerStats>> {
         self.0.peer_stats.clone()
     }
 
@@ -205,7 +205,7 @@ impl Consensus for Raft {
         Box::pin(async move { node.create_cluster(voters).await })
     }
 
-    fn epoch(&self) -> Watched<u64> {
+    fn epoch(&self) -> ValueReceiver<u64> {
         self.0.published.watch_epoch()
     }
 

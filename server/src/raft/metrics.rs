@@ -9,7 +9,7 @@ use openraft::type_config::alias::WatchReceiverOf;
 
 use super::Core;
 use super::types::{LogId, RaftId, TypeConfig, Vote};
-use crate::watched::Ended;
+use crate::watched::SenderDropped;
 
 /// All of openraft's metrics.
 pub(crate) type RaftMetrics = openraft::RaftMetrics<TypeConfig>;
@@ -44,8 +44,8 @@ impl Metrics {
     ///
     /// # Errors
     /// The core has stopped, so there will be no further change.
-    pub(crate) async fn changed(&mut self) -> Result<(), Ended> {
-        self.0.changed().await.map_err(|_| Ended)
+    pub(crate) async fn changed(&mut self) -> Result<(), SenderDropped> {
+        self.0.changed().await.map_err(|_| SenderDropped)
     }
 }
 
@@ -82,7 +82,7 @@ impl RoleMetrics {
     ///
     /// # Errors
     /// The core has stopped, so there will be no further change.
-    pub(crate) async fn changed(&mut self) -> Result<(), Ended> {
+    pub(crate) async fn changed(&mut self) -> Result<(), SenderDropped> {
         loop {
             // openraft publishes `rare` first, and `all` right after it. So read `all` before
             // `rare`. If they differ, `all` was outdated. The next value of `all` is then already
@@ -93,7 +93,7 @@ impl RoleMetrics {
                 return Ok(());
             }
             if now == self.published_role() {
-                self.rare.changed().await.map_err(|_| Ended)?;
+                self.rare.changed().await.map_err(|_| SenderDropped)?;
             } else {
                 self.all.changed().await?;
             }
@@ -101,7 +101,7 @@ impl RoleMetrics {
     }
 
     /// Waits until any of the metrics has changed, see [`Metrics::changed`].
-    pub(crate) async fn any_changed(&mut self) -> Result<(), Ended> {
+    pub(crate) async fn any_changed(&mut self) -> Result<(), SenderDropped> {
         self.all.changed().await
     }
 

@@ -97,16 +97,16 @@ use self::replication::inbound::Inbound;
 use self::replication::network::Addresses;
 use self::replication::proposer::Proposer;
 pub(crate) use self::replication::transport::Transport;
-use self::storage::log::{Disk, LogHandle, Stepping};
-use self::storage::machine::{Machine, Published};
+use self::storage::log::{Disk, LogHandle, ThreadMode};
+use self::storage::machine::{PublishedState, StateMachine};
 pub(crate) use self::storage::policy::LAG_BYTES_MAX;
 pub use self::storage::snapshot::archive;
 use self::timing::Timing;
 use self::types::{LogId, RaftId, TypeConfig};
 use crate::consensus::{Leadership, PeerStats};
-use crate::watched::{Changing, Watched};
+use crate::watched::{ValueReceiver, ValueSender};
 
-type Core = openraft::Raft<TypeConfig, Machine>;
+type Core = openraft::Raft<TypeConfig, StateMachine>;
 
 /// Settings of the Raft module.
 #[derive(Debug, Clone)]
@@ -140,7 +140,7 @@ pub struct RaftConfig {
 pub(crate) struct Parts {
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) disk: Disk,
-    pub(crate) stepping: Stepping,
+    pub(crate) stepping: ThreadMode,
     pub(crate) on_fault: OnFault,
 }
 
@@ -152,15 +152,15 @@ pub(crate) struct Node {
     pub(crate) core: Core,
     config: RaftConfig,
     timing: Timing,
-    pub(crate) published: Arc<Published>,
+    pub(crate) published: Arc<PublishedState>,
     proposer: Proposer,
     pub(crate) log: LogHandle,
     pub(crate) inbound: Inbound,
     transport: Arc<dyn Transport>,
-    peer_stats: Watched<Arc<PeerStats>>,
+    peer_stats: ValueReceiver<Arc<PeerStats>>,
     /// openraft's metrics. Kept in this struct because every read needs them.
     metrics: Metrics,
-    leadership: Watched<Leadership>,
+    leadership: ValueReceiver<Leadership>,
     addresses: Addresses,
     /// Whether log and vote were empty when this server started. Recorded here, because openraft's
     /// metrics do not contain this right after the start.
@@ -174,7 +174,7 @@ pub(crate) struct Node {
     handed_over: HandedOver,
     announced: AnnouncedCommit,
     /// The last read index that this server has determined as the leader.
-    read_index: Changing<u64>,
+    read_index: ValueSender<u64>,
     /// Permits one change of the Raft configuration at a time.
     changes: Semaphore,
     /// Permits one restore of an archive at a time.

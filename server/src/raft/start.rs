@@ -12,7 +12,7 @@ use tokio::sync::Semaphore;
 use super::encoding::VotePermissionV1;
 use super::fault::{OnFault, StartError};
 use super::membership::lease::{AnnouncedCommit, HandedOver};
-use super::membership::peer_stats::{Gate, PeerStatsCollector};
+use super::membership::peer_stats::{PeerStatsCollector, VersionGate};
 use super::membership::readmission::Readmission;
 use super::membership::{leadership, readmission, timer};
 use super::metrics::Metrics;
@@ -22,13 +22,13 @@ use super::replication::inbound::{CatchUp, Contact, Inbound};
 use super::replication::lag::FollowerLag;
 use super::replication::network::{Addresses, Network};
 use super::replication::pacing::Progress;
-use super::replication::proposer::{Proposer, Stamping};
+use super::replication::proposer::{Proposer, StampingContext};
 use super::replication::transport::Transport;
 use super::replication::{connections, snapshot_receiver};
 use super::runtime::RaftRuntime;
 use super::storage::disk_space::DiskSpace;
-use super::storage::log::{Disk, LogHandle, LogStore, Stepping};
-use super::storage::machine::{Machine, Published};
+use super::storage::log::{Disk, LogHandle, LogStore, ThreadMode};
+use super::storage::machine::{PublishedState, StateMachine};
 use super::storage::maintenance;
 use super::storage::open::{OpenedStorage, open_storage};
 use super::storage::snapshot::SnapshotStore;
@@ -36,7 +36,7 @@ use super::timing::Timing;
 use super::types::RaftId;
 use super::{Core, Node, Parts, Raft, RaftConfig};
 use crate::consensus::{Leadership, PeerStats};
-use crate::watched::{Changing, Watched};
+use crate::watched::{ValueReceiver, ValueSender};
 
 impl Raft {
     /// Opens the log and the newest snapshot, replays committed entries and starts openraft.
@@ -50,7 +50,7 @@ impl Raft {
         let parts = Parts {
             transport: Arc::new(pool),
             disk,
-            stepping: Stepping::Threads,
+            stepping: ThreadMode::Threads,
             on_fault: OnFault::fatal(),
         };
         Self::assemble(config, parts, clock, tasks).await
@@ -76,7 +76,7 @@ impl Raft {
         let runtime = context.start_thread()?;
         let (addresses, announced) = (Addresses::default(), AnnouncedCommit::default());
         let lag = FollowerLag::default();
-        let read_index = Changing::default();
+        let read_index = ValueSender::default();
         let progress = Progress {
             appended: log.watch_appended(),
             committed: log.committed_index(),
@@ -89,7 +89,7 @@ impl Raft {
         let inbound = context
             .start_inbound(core.clone(), log, snapshots, published, runtime, began_empty)
             .await?;
-        let publish: Changing<Arc<PeerStats>> = Changing::default();
+        let publish: ValueSender<Arc<PeerStats>> = ValueSender::default();
         let peer_stats = publish.watch();
         let proposer = context.start_proposer(&inbound, peer_stats.clone());
         let collector = PeerStatsCollector {
@@ -133,7 +133,7 @@ struct StartContext {
     config: RaftConfig,
     timing: Timing,
     transport: Arc<dyn Transport>,
-    stepping: Stepping,
+    stepping: ThreadMode,
     on_fault: OnFault,
     clock: Clock,
     tasks: Tasks,
@@ -153,8 +153,8 @@ impl StartContext {
         // Opening the storage reads the whole log and the newest snapshot. This keeps a processor
         // busy, so do it on a separate thread.
         let mut opened = match self.stepping {
-            Stepping::Inline => open(),
-            Stepping::Threads => tokio::task::spawn_blocking(open).await.map_err(failed)?,
+            ThreadMode::Inline => open(),
+            ThreadMode::Threads => tokio::task::spawn_blocking(open).await.map_err(failed)?,
         }?;
         if let Some(file) = peers_file {
             recovery::apply(file, &mut opened, &self.config, self.stepping).await?;
@@ -167,8 +167,8 @@ impl StartContext {
     /// caller's runtime.
     fn start_thread(&self) -> Result<Option<RaftRuntime>, StartError> {
         match self.stepping {
-            Stepping::Inline => Ok(None),
-            Stepping::Threads => {
+            ThreadMode::Inline => Ok(None),
+            ThreadMode::Threads => {
                 let runtime = RaftRuntime::open().map_err(failed)?;
                 self.transport.run_raft_on(runtime.handle());
                 Ok(Some(runtime))
@@ -198,7 +198,7 @@ impl StartContext {
         &self,
         network: Network,
         store: LogStore,
-        machine: Machine,
+        machine: StateMachine,
         may_campaign: bool,
         runtime: Option<&RaftRuntime>,
     ) -> Result<Core, StartError> {
@@ -222,7 +222,7 @@ impl StartContext {
         core: Core,
         log: LogHandle,
         snapshots: SnapshotStore,
-        published: Arc<Published>,
+        published: Arc<PublishedState>,
         runtime: Option<RaftRuntime>,
         began_empty: bool,
     ) -> Result<Inbound, StartError> {
@@ -258,15 +258,20 @@ impl StartContext {
     }
 
     /// Starts the task that proposes commands.
-    fn start_proposer(&self, inbound: &Inbound, peer_stats: Watched<Arc<PeerStats>>) -> Proposer {
-        let stamping = Stamping {
+    fn start_proposer(
+        &self,
+        inbound: &Inbound,
+        peer_stats: ValueReceiver<Arc<PeerStats>>,
+    ) -> Proposer {
+        let stamping = StampingContext {
             raft: inbound.raft.clone(),
             published: Arc::clone(&inbound.published),
             clock: self.clock.clone(),
             patience: self.timing.read_timeout(),
             delays: inbound.log.delays(),
         };
-        let gate = Gate::new(inbound.raft.clone(), Arc::clone(&inbound.published), peer_stats);
+        let gate =
+            VersionGate::new(inbound.raft.clone(), Arc::clone(&inbound.published), peer_stats);
         Proposer::start(stamping, gate, inbound.disk_space.clone(), &self.tasks)
     }
 
@@ -276,10 +281,10 @@ impl StartContext {
         &self,
         inbound: &Inbound,
         collector: PeerStatsCollector,
-        peer_stats: Watched<Arc<PeerStats>>,
+        peer_stats: ValueReceiver<Arc<PeerStats>>,
         addresses: Addresses,
         lag: FollowerLag,
-    ) -> Watched<Leadership> {
+    ) -> ValueReceiver<Leadership> {
         let (core, transport, tasks) = (&inbound.raft, &self.transport, &self.tasks);
         tasks.spawn_until_stop("raft wakes", Arc::clone(&inbound.published).wake());
         // openraft updates its metrics with each heartbeat, even when idle. The tasks that watch the

@@ -13,7 +13,8 @@ use openraft::impls::leader_id_std;
 #[cfg(not(feature = "sim"))]
 pub(crate) type Runtime = openraft::TokioRuntime;
 #[cfg(feature = "sim")]
-pub(crate) type Runtime = openraft::rt::deterministic_rng::DeterministicRng<super::sim::Drifting>;
+pub(crate) type Runtime =
+    openraft::rt::deterministic_rng::DeterministicRng<super::sim::DriftingRuntime>;
 
 /// Standard Raft: there is one leader per term, so a log id is a term and an index.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]

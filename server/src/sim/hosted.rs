@@ -7,12 +7,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 use model::backend::{Backend, BoxFuture, ByteStream, Link};
-use model::rpc::{Answer, Reply, Request, RpcError};
+use model::rpc::{Reply, Request, RpcError, RpcResult};
 use net::{Channel, Handler, NetError, Peer};
 use rt::host::Host;
 
 /// Wraps a service so that its calls run in the simulated process `host`.
-pub(super) struct Hosted<T: ?Sized> {
+pub(super) struct HostedService<T: ?Sized> {
     pub(super) host: Arc<Host>,
     pub(super) inner: Arc<T>,
 }
@@ -28,8 +28,8 @@ fn hosted(host: Arc<Host>, items: ByteStream) -> ByteStream {
     }))
 }
 
-impl Backend for Hosted<dyn Backend> {
-    fn ask(&self, request: Request) -> BoxFuture<'static, Answer> {
+impl Backend for HostedService<dyn Backend> {
+    fn ask(&self, request: Request) -> BoxFuture<'static, RpcResult> {
         let inner = Arc::clone(&self.inner);
         Box::pin(self.host.run(async move { inner.ask(request).await }))
     }
@@ -65,7 +65,7 @@ impl Backend for Hosted<dyn Backend> {
     }
 }
 
-impl Handler for Hosted<dyn Handler> {
+impl Handler for HostedService<dyn Handler> {
     fn call(
         &self,
         peer: &Peer,

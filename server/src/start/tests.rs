@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use model::gossip::members::{Member, MemberState};
-use model::rpc::{Answer, Body, KvWrite, Op, Request};
+use model::rpc::{Body, KvWrite, Op, Request, RpcResult};
 use tokio::time::{Instant, sleep};
 
 use super::*;
@@ -21,7 +21,7 @@ struct Server {
 }
 
 impl Server {
-    async fn write(&self, key: &str) -> Answer {
+    async fn write(&self, key: &str) -> RpcResult {
         let (key, value) = (key.to_owned().into(), "v".into());
         self.backend.ask(Request::new(Op::Kv(KvWrite::Set { key, value, flags: 0 }))).await
     }

@@ -147,7 +147,7 @@ tables! {
 /// The nodes and services whose own indexes were raised by a change of the catalog. The indexes of
 /// whole tables are not included.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Raised {
+pub struct RaisedIndexes {
     /// Id of the changed node, or of the node that the changed row belongs to. `None` if the node
     /// has no id. If the change replaced the id, this is the old id.
     pub node_id: Option<NodeId>,
@@ -173,7 +173,7 @@ pub struct Change {
     /// The row after the change.
     pub after: Option<Row>,
     /// Further indexes that rose. Only set for changes of the catalog.
-    pub raised: Option<Box<Raised>>,
+    pub raised: Option<Box<RaisedIndexes>>,
 }
 
 /// All changes of one log entry, in order.

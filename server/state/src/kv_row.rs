@@ -293,11 +293,11 @@ impl From<&KvV1> for KvRow {
 /// The fields of [`KvV1`] with borrowed bytes. Both types have the same fields in the same order,
 /// so their encodings are equal.
 #[derive(Serialize, Deserialize)]
-struct Fields<'a> {
+struct BorrowedKv<'a> {
     #[serde(borrow)]
-    key: Raw<'a>,
+    key: RawBytes<'a>,
     #[serde(borrow)]
-    value: Raw<'a>,
+    value: RawBytes<'a>,
     flags: u64,
     lock_index: u64,
     session: Option<SessionId>,
@@ -307,26 +307,26 @@ struct Fields<'a> {
     modify_index: LogIndex,
 }
 
-struct Raw<'a>(&'a [u8]);
+struct RawBytes<'a>(&'a [u8]);
 
-impl Serialize for Raw<'_> {
+impl Serialize for RawBytes<'_> {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         to.serialize_bytes(self.0)
     }
 }
 
-impl<'de: 'a, 'a> Deserialize<'de> for Raw<'a> {
+impl<'de: 'a, 'a> Deserialize<'de> for RawBytes<'a> {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         struct Borrowed;
         impl<'de> Visitor<'de> for Borrowed {
-            type Value = Raw<'de>;
+            type Value = RawBytes<'de>;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("bytes of the input")
             }
 
-            fn visit_borrowed_bytes<E: Error>(self, bytes: &'de [u8]) -> Result<Raw<'de>, E> {
-                Ok(Raw(bytes))
+            fn visit_borrowed_bytes<E: Error>(self, bytes: &'de [u8]) -> Result<RawBytes<'de>, E> {
+                Ok(RawBytes(bytes))
             }
         }
         from.deserialize_bytes(Borrowed)
@@ -338,9 +338,9 @@ impl Serialize for KvRow {
         let (key, value, _) = self.split();
         let KvNumbers { flags, lock_index, session, version, lease, create_index, modify_index } =
             self.numbers();
-        Fields {
-            key: Raw(key),
-            value: Raw(value),
+        BorrowedKv {
+            key: RawBytes(key),
+            value: RawBytes(value),
             flags,
             lock_index,
             session,
@@ -355,9 +355,16 @@ impl Serialize for KvRow {
 
 impl<'de> Deserialize<'de> for KvRow {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        let fields = Fields::deserialize(from)?;
-        let Fields {
-            flags, lock_index, session, version, lease, create_index, modify_index, ..
+        let fields = BorrowedKv::deserialize(from)?;
+        let BorrowedKv {
+            flags,
+            lock_index,
+            session,
+            version,
+            lease,
+            create_index,
+            modify_index,
+            ..
         } = fields;
         let numbers =
             KvNumbers { flags, lock_index, session, version, lease, create_index, modify_index };

@@ -45,8 +45,8 @@ mod txn;
 pub mod watch;
 
 pub use apply::apply;
-pub use change::{Change, Changes, Raised, Row, Table};
+pub use change::{Change, Changes, RaisedIndexes, Row, Table};
 pub use kv_row::{KvNumbers, KvRow};
 pub use query::{AclTables, QueryResult, query, watch_keys};
 pub use state::{Sizes, State};
-pub use watch::{Registry, Waiter, WatchKey, Watched};
+pub use watch::{Registry, Waiter, WatchKey, WatchedData};

@@ -25,7 +25,7 @@ const LENGTH_BYTES: usize = 4;
 
 /// The pieces of a restore received so far.
 #[derive(Debug, Clone)]
-pub(crate) struct Stage {
+pub(crate) struct StagedRestore {
     id: RestoreId,
     pieces: Vector<Bytes>,
     bytes: u64,
@@ -52,7 +52,7 @@ pub fn frame(block: &[u8]) -> Option<Vec<u8>> {
     Some(framed)
 }
 
-impl Stage {
+impl StagedRestore {
     /// Creates a stage without pieces. The caller adds them as they arrive, or as it reads them
     /// from a snapshot that was taken during a restore.
     pub(crate) fn new(id: RestoreId, last_ms: u64) -> Self {
@@ -150,18 +150,18 @@ impl<'a, I: Iterator<Item = &'a Bytes>> BlockSplitter<'a, I> {
 impl State {
     /// Id of the restore in progress, if there is one.
     pub fn restoring(&self) -> Option<RestoreId> {
-        self.stage.as_deref().map(Stage::id)
+        self.stage.as_deref().map(StagedRestore::id)
     }
 
     pub(crate) fn stage_piece(&mut self, chunk: &RestoreChunkV1) -> Result<(), Rejection> {
         let now_ms = self.cluster_time_ms;
         let mut stage = match &self.stage {
-            None if chunk.offset == 0 => Stage::new(chunk.id, now_ms),
+            None if chunk.offset == 0 => StagedRestore::new(chunk.id, now_ms),
             None => return Err(refused("this restore is not under way: begin it anew")),
             Some(stage) if stage.id != chunk.id => {
                 return Err(refused("another restore is under way: try again later"));
             }
-            Some(stage) => Stage::clone(stage),
+            Some(stage) => StagedRestore::clone(stage),
         };
         if stage.bytes != chunk.offset {
             let (at, wanted) = (chunk.offset, stage.bytes);

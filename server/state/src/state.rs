@@ -15,7 +15,7 @@ use crate::indexes::Indexes;
 use crate::intern::Interner;
 use crate::kv_row::KvRow;
 use crate::retries::Retries;
-use crate::stage::Stage;
+use crate::stage::StagedRestore;
 use crate::table::{
     Acl, Checks, ConfigEntries, Coordinates, Kv, Leases, LockDelays, Nodes, PreparedQueries,
     RemovedServices, Services, Sessions, Tombstones,
@@ -56,7 +56,7 @@ pub struct State {
     /// See [`crate::AclTables::bootstrap_index`].
     pub(crate) acl_bootstrap: LogIndex,
     /// The restore in progress.
-    pub(crate) stage: Option<Arc<Stage>>,
+    pub(crate) stage: Option<Arc<StagedRestore>>,
 }
 
 /// The tables of one namespace.

@@ -3,8 +3,8 @@
 use serde_json::{Map, json};
 
 use super::super::client::{self, Agent};
-use super::{Command, Done, body, out, text_argument};
-use crate::cli::console::flags::Given;
+use super::{Command, CommandResult, body, out, text_argument};
+use crate::cli::console::flags::ParsedArgs;
 
 /// Types of tokens, each with its name in the URL of the agent's API.
 const KINDS: [(&str, &str); 6] = [
@@ -35,7 +35,7 @@ the new token after a restart only with acl.enable_token_persistence.
     run: set,
 };
 
-fn set(given: &Given) -> Done {
+fn set(given: &ParsedArgs) -> CommandResult {
     let [kind, token] = given.rest.as_slice() else {
         return Err(
             format!("expected 2 arguments, TYPE and TOKEN, got {}", given.rest.len()).into()

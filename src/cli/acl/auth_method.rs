@@ -6,10 +6,10 @@ use serde_json::{Map, Value, json};
 
 use super::super::client::{self, Agent, parse};
 use super::{
-    Command, Done, Failure, OUTPUT, OutputFormat, body, no_arguments, out, required, set_texts,
-    show, text_argument,
+    Command, CommandResult, Failure, OUTPUT, OutputFormat, body, no_arguments, out, required,
+    set_texts, show, text_argument,
 };
-use crate::cli::console::flags::{Flag, Given, Kind, flag};
+use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::config;
 
 const ONE: &str = "/v1/acl/auth-method";
@@ -148,14 +148,14 @@ fn text(method: &AuthMethod, meta: bool) -> String {
 }
 
 /// Reads the auth method that `-name` selects. Returns the agent's JSON.
-fn chosen(agent: &Agent, given: &Given) -> Result<Vec<u8>, Failure> {
+fn chosen(agent: &Agent, given: &ParsedArgs) -> Result<Vec<u8>, Failure> {
     let path = client::path(ONE, required(given, "name")?);
     let answer = agent.ok(Method::GET, &path, &[], None);
     answer.map_err(|error| format!("cannot read the auth method: {error}").into())
 }
 
 /// Copies the flags to the fields of an auth method.
-fn set(method: &mut Map<String, Value>, given: &Given) -> Done {
+fn set(method: &mut Map<String, Value>, given: &ParsedArgs) -> CommandResult {
     let texts = [
         ("name", "Name"),
         ("type", "Type"),
@@ -190,7 +190,7 @@ fn set(method: &mut Map<String, Value>, given: &Given) -> Done {
     Ok(())
 }
 
-fn create(given: &Given) -> Done {
+fn create(given: &ParsedArgs) -> CommandResult {
     let output = OutputFormat::new(given)?;
     required(given, "type")?;
     required(given, "name")?;
@@ -199,7 +199,7 @@ fn create(given: &Given) -> Done {
     output.print(&Agent::new(given)?.put(ONE, &[], body(method))?, text)
 }
 
-fn update(given: &Given) -> Done {
+fn update(given: &ParsedArgs) -> CommandResult {
     let output = OutputFormat::new(given)?;
     let agent = Agent::new(given)?;
     let mut method: Map<String, Value> = parse(&chosen(&agent, given)?)?;

@@ -7,10 +7,10 @@ use serde_json::{Map, Value, json};
 use super::super::client::{Agent, parse};
 use super::object::BINDING_RULE;
 use super::{
-    Command, Done, Failure, OUTPUT, OutputFormat, body, no_arguments, pair, required, set_texts,
-    show,
+    Command, CommandResult, Failure, OUTPUT, OutputFormat, body, no_arguments, pair, required,
+    set_texts, show,
 };
-use crate::cli::console::flags::{Flag, Given, Kind, flag};
+use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 
 static ID: Flag = flag("id", Kind::Value, "Id of the binding rule, or the beginning of the id.");
 static METHOD: Flag = flag("method", Kind::Value, "Name of the auth method.");
@@ -134,13 +134,13 @@ fn text(rule: &BindingRule, with_id: bool, meta: bool) -> String {
 }
 
 /// Reads the binding rule that `-id` selects. Returns the agent's JSON.
-fn chosen(agent: &Agent, given: &Given) -> Result<Vec<u8>, Failure> {
+fn chosen(agent: &Agent, given: &ParsedArgs) -> Result<Vec<u8>, Failure> {
     let id = BINDING_RULE.whole_id(agent, required(given, "id")?)?;
     BINDING_RULE.read(agent, &BINDING_RULE.path(&id))
 }
 
 /// Copies the flags to the fields of a binding rule.
-fn set(rule: &mut Map<String, Value>, given: &Given) -> Done {
+fn set(rule: &mut Map<String, Value>, given: &ParsedArgs) -> CommandResult {
     let texts = [
         ("description", "Description"),
         ("selector", "Selector"),
@@ -162,7 +162,7 @@ fn set(rule: &mut Map<String, Value>, given: &Given) -> Done {
     Ok(())
 }
 
-fn create(given: &Given) -> Done {
+fn create(given: &ParsedArgs) -> CommandResult {
     let output = OutputFormat::new(given)?;
     let mut rule = Map::new();
     rule.insert("AuthMethod".to_owned(), required(given, "method")?.into());
@@ -172,7 +172,7 @@ fn create(given: &Given) -> Done {
     output.print(&answer, |rule, meta| text(rule, true, meta))
 }
 
-fn update(given: &Given) -> Done {
+fn update(given: &ParsedArgs) -> CommandResult {
     let output = OutputFormat::new(given)?;
     let agent = Agent::new(given)?;
     let mut rule: Map<String, Value> = parse(&chosen(&agent, given)?)?;

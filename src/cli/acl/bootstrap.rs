@@ -3,8 +3,8 @@
 use serde_json::{Map, json};
 
 use super::super::client::Agent;
-use super::{Command, Done, OUTPUT, OutputFormat, body, file_text, show};
-use crate::cli::console::flags::Given;
+use super::{Command, CommandResult, OUTPUT, OutputFormat, body, file_text, show};
+use crate::cli::console::flags::ParsedArgs;
 
 pub(super) const COMMAND: Command = Command {
     name: "acl bootstrap",
@@ -16,7 +16,7 @@ This works only once. The secret of the token is random, or the content of a fil
     run: bootstrap,
 };
 
-fn bootstrap(given: &Given) -> Done {
+fn bootstrap(given: &ParsedArgs) -> CommandResult {
     let mut fields = Map::new();
     let mut flags = given.clone();
     if let [file] = &*std::mem::take(&mut flags.rest) {

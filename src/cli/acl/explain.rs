@@ -12,8 +12,8 @@ use super::super::client::{Agent, parse};
 use super::super::session::{indented, wants_json};
 use super::object::TOKEN;
 use super::show::{FieldLines, Permissions, Policy, Token};
-use super::{Command, Done, FORMAT, Failure, out};
-use crate::cli::console::flags::{Flag, Given, Kind, flag};
+use super::{Command, CommandResult, FORMAT, Failure, out};
+use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 
 static ACCESSOR: Flag = flag(
     "accessor-id",
@@ -42,7 +42,7 @@ deleting all keys with a prefix.",
 
 /// The permission in question.
 #[derive(Debug, PartialEq)]
-struct Question {
+struct AccessQuestion {
     resource: Resource,
     access: Access,
     /// Whether the question is about all objects whose names begin with `name`.
@@ -51,7 +51,7 @@ struct Question {
     name: String,
 }
 
-impl Question {
+impl AccessQuestion {
     fn parse(arguments: &[String]) -> Result<Self, String> {
         let (permission, name) = match arguments {
             [permission] => (permission, None),
@@ -89,8 +89,8 @@ impl Question {
     }
 }
 
-fn explain(given: &Given) -> Done {
-    let question = Question::parse(&given.rest)?;
+fn explain(given: &ParsedArgs) -> CommandResult {
+    let question = AccessQuestion::parse(&given.rest)?;
     let json = wants_json(given)?;
     let agent = Agent::new(given)?;
     let path = match given.get("accessor-id") {
@@ -114,7 +114,7 @@ fn explain(given: &Given) -> Done {
 
 /// Returns the datacenter in which the permission is checked: the one of the request, else the one
 /// of the agent.
-fn datacenter(agent: &Agent, given: &Given) -> Result<String, Failure> {
+fn datacenter(agent: &Agent, given: &ParsedArgs) -> Result<String, Failure> {
     if let Some(datacenter) = given.get("datacenter").filter(|name| !name.is_empty()) {
         return Ok(datacenter.to_owned());
     }
@@ -142,7 +142,7 @@ struct Explanation {
 }
 
 impl Explanation {
-    fn find(question: &Question, token: &Token, datacenter: &str) -> Result<Self, Failure> {
+    fn find(question: &AccessQuestion, token: &Token, datacenter: &str) -> Result<Self, Failure> {
         let (valid, elsewhere): (Vec<&Policy>, Vec<&Policy>) =
             token.expanded_policies.iter().partition(|policy| {
                 policy.datacenters.is_empty()
@@ -258,8 +258,8 @@ fn identities_of(permissions: &Permissions, policy: &Policy) -> Vec<String> {
 mod tests {
     use super::*;
 
-    fn question(arguments: &[&str]) -> Result<Question, String> {
-        Question::parse(&arguments.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>())
+    fn question(arguments: &[&str]) -> Result<AccessQuestion, String> {
+        AccessQuestion::parse(&arguments.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>())
     }
 
     #[test]

@@ -11,8 +11,8 @@ use serde_json::{Map, Value, json};
 
 use super::super::client::{Agent, parse};
 use super::oidc::{LISTEN_DEFAULT, LoginPage};
-use super::{Command, Done, Failure, body, file_text, no_arguments, required};
-use crate::cli::console::flags::{Flag, Given, Kind, flag};
+use super::{Command, CommandResult, Failure, body, file_text, no_arguments, required};
+use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 
 static LOGIN: [Flag; 6] = [
     flag("method", Kind::Value, "Name of the auth method."),
@@ -71,7 +71,7 @@ struct NewToken {
     secret: String,
 }
 
-fn login(given: &Given) -> Done {
+fn login(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let method = required(given, "method")?;
     if given.get("type") == Some("oidc") {
@@ -99,7 +99,7 @@ fn login(given: &Given) -> Done {
     })
 }
 
-fn login_with_browser(given: &Given, method: &str) -> Done {
+fn login_with_browser(given: &ParsedArgs, method: &str) -> CommandResult {
     if given.get("bearer-token-file").is_some() {
         return Err("-bearer-token-file cannot be used with -type=oidc".into());
     }
@@ -117,7 +117,7 @@ fn login_with_browser(given: &Given, method: &str) -> Done {
     done
 }
 
-fn logout(given: &Given) -> Done {
+fn logout(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     Agent::new(given)?.ok(Method::POST, "/v1/acl/logout", &[], Some(Vec::new()))?;
     Ok(())
@@ -136,7 +136,7 @@ fn meta(pairs: &[String]) -> Result<Map<String, Value>, String> {
 ///
 /// The new file is created before `fetch` is called. If the file cannot be created, there is no
 /// login, so no token is lost.
-fn write_secret(file: &Path, fetch: impl FnOnce() -> Result<String, Failure>) -> Done {
+fn write_secret(file: &Path, fetch: impl FnOnce() -> Result<String, Failure>) -> CommandResult {
     let failed = |error: io::Error| format!("cannot write {}: {error}", file.display());
     let mut options = OpenOptions::new();
     options.write(true).mode(0o600);

@@ -32,11 +32,11 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
 use super::client::parse;
-use super::console::flags::{Flag, Given, Kind, flag};
+use super::console::flags::{Flag, Kind, ParsedArgs, flag};
 use super::console::out;
 use super::kv::value_argument;
 use super::session::{FORMAT, indented, wants_json};
-use super::{Command, Done, Failure, no_arguments};
+use super::{Command, CommandResult, Failure, no_arguments};
 
 static META: Flag = flag("meta", Kind::Bool, "Also print the hash and the indexes.");
 /// Flags of all commands that print objects.
@@ -64,7 +64,7 @@ struct OutputFormat {
 
 impl OutputFormat {
     /// Reads the flags, and fails if the command has arguments.
-    fn new(given: &Given) -> Result<Self, Failure> {
+    fn new(given: &ParsedArgs) -> Result<Self, Failure> {
         no_arguments(given)?;
         Ok(Self { json: wants_json(given)?, meta: given.is("meta") })
     }
@@ -74,7 +74,7 @@ impl OutputFormat {
         self,
         answer: &[u8],
         show: impl FnOnce(&T, bool) -> String,
-    ) -> Done {
+    ) -> CommandResult {
         if self.json {
             return indented(answer);
         }
@@ -88,7 +88,7 @@ impl OutputFormat {
         answer: &[u8],
         between: &str,
         show: impl Fn(&T, bool) -> String,
-    ) -> Done {
+    ) -> CommandResult {
         self.print(answer, |all: &Vec<T>, meta| {
             let all: Vec<String> = all.iter().map(|one| show(one, meta)).collect();
             all.join(between)
@@ -116,7 +116,7 @@ pub(super) fn file_text(file: &str) -> Result<String, Failure> {
 }
 
 /// Returns the value of a flag, or an error that names the flag.
-fn required<'a>(given: &'a Given, name: &str) -> Result<&'a str, Failure> {
+fn required<'a>(given: &'a ParsedArgs, name: &str) -> Result<&'a str, Failure> {
     match given.get(name) {
         Some(value) if !value.is_empty() => Ok(value),
         _ => Err(format!("Missing required -{name} flag").into()),
@@ -125,7 +125,7 @@ fn required<'a>(given: &'a Given, name: &str) -> Result<&'a str, Failure> {
 
 /// Stores the values of flags in an object. `fields` contains pairs of a flag and the field for its
 /// value. Flags that were not given are skipped.
-fn set_texts(object: &mut Map<String, Value>, given: &Given, fields: &[(&str, &str)]) {
+fn set_texts(object: &mut Map<String, Value>, given: &ParsedArgs, fields: &[(&str, &str)]) {
     for (flag, field) in fields {
         if let Some(text) = given.get(flag) {
             object.insert((*field).to_owned(), text.into());

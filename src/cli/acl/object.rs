@@ -4,9 +4,9 @@ use reqwest::Method;
 use serde_json::{Map, Value};
 
 use super::super::client::{self, Agent, parse};
-use super::super::{Done, Failure};
+use super::super::{CommandResult, Failure};
 use super::{body, required};
-use crate::cli::console::flags::Given;
+use crate::cli::console::flags::ParsedArgs;
 use crate::cli::console::out;
 
 /// Length of a complete id.
@@ -95,7 +95,7 @@ impl ObjectKind {
     }
 
     /// Reads the object that `-id` or `-name` selects. Returns the agent's JSON.
-    pub(super) fn chosen(&self, agent: &Agent, given: &Given) -> Result<Vec<u8>, Failure> {
+    pub(super) fn chosen(&self, agent: &Agent, given: &ParsedArgs) -> Result<Vec<u8>, Failure> {
         let path = match (given.get("id"), given.get("name")) {
             (Some(id), _) if !id.is_empty() => self.path(&self.whole_id(agent, id)?),
             (_, Some(name)) if !name.is_empty() => {
@@ -123,7 +123,7 @@ impl ObjectKind {
     }
 
     /// Deletes the object that `-id` or `-name` selects.
-    pub(super) fn delete_chosen(&self, agent: &Agent, given: &Given) -> Done {
+    pub(super) fn delete_chosen(&self, agent: &Agent, given: &ParsedArgs) -> CommandResult {
         match given.get("id").filter(|id| !id.is_empty()) {
             Some(id) => self.delete(agent, &self.whole_id(agent, id)?),
             None => {
@@ -134,7 +134,7 @@ impl ObjectKind {
     }
 
     /// Deletes the object with this id.
-    pub(super) fn delete(&self, agent: &Agent, id: &str) -> Done {
+    pub(super) fn delete(&self, agent: &Agent, id: &str) -> CommandResult {
         agent.ok(Method::DELETE, &self.path(id), &[], None)?;
         out::line(format!("{} \"{id}\" deleted successfully", self.title));
         Ok(())
@@ -144,7 +144,7 @@ impl ObjectKind {
     /// `-no-merge` an empty one with the same id.
     pub(super) fn base(
         &self,
-        given: &Given,
+        given: &ParsedArgs,
         existing: Map<String, Value>,
     ) -> Result<Map<String, Value>, Failure> {
         if !given.is("no-merge") {

@@ -6,7 +6,7 @@ use super::super::Failure;
 use super::super::client::Agent;
 use super::object::{ObjectKind, POLICY, ROLE};
 use super::templates;
-use crate::cli::console::flags::{Flag, Given, Kind, flag};
+use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 
 /// Flags of tokens and roles.
 pub(super) static SHARED: [Flag; 7] = [
@@ -40,11 +40,15 @@ pub(super) static TEMPLATES_OF_UPDATE: [Flag; 4] = [
 ];
 
 /// The fields of tokens and roles that contain permissions.
-pub(super) type Lists = Vec<(&'static str, Vec<Value>)>;
+pub(super) type PermissionLists = Vec<(&'static str, Vec<Value>)>;
 
 /// Returns the permissions that the flags describe, without empty lists. `prefix` is the beginning
 /// of the names of the flags, such as `append-`.
-pub(super) fn from_flags(agent: &Agent, given: &Given, prefix: &str) -> Result<Lists, Failure> {
+pub(super) fn from_flags(
+    agent: &Agent,
+    given: &ParsedArgs,
+    prefix: &str,
+) -> Result<PermissionLists, Failure> {
     let all = |name: &str| given.list(&format!("{prefix}{name}"));
     let links = |kind: &ObjectKind, word: &str| {
         let ids = all(&format!("{word}-id")).iter();
@@ -70,7 +74,7 @@ pub(super) fn from_flags(agent: &Agent, given: &Given, prefix: &str) -> Result<L
 }
 
 /// Returns the templated policies by which an update replaces the existing ones.
-pub(super) fn replaced_templates(given: &Given) -> Result<Lists, Failure> {
+pub(super) fn replaced_templates(given: &ParsedArgs) -> Result<PermissionLists, Failure> {
     let (flag, file) = ("replace-templated-policy", "replace-templated-policy-file");
     let mut lists = vec![("TemplatedPolicies", templates::from_flags(given, flag, file)?)];
     lists.retain(|(_, list)| !list.is_empty());
@@ -78,14 +82,14 @@ pub(super) fn replaced_templates(given: &Given) -> Result<Lists, Failure> {
 }
 
 /// Replaces the given lists of an object. Its other lists stay as they are.
-pub(super) fn replace(object: &mut Map<String, Value>, lists: Lists) {
+pub(super) fn replace(object: &mut Map<String, Value>, lists: PermissionLists) {
     for (field, list) in lists {
         object.insert(field.to_owned(), list.into());
     }
 }
 
 /// Adds permissions to the lists that the object already has.
-pub(super) fn append(object: &mut Map<String, Value>, lists: Lists) {
+pub(super) fn append(object: &mut Map<String, Value>, lists: PermissionLists) {
     for (field, list) in lists {
         match object.get_mut(field).and_then(Value::as_array_mut) {
             Some(old) => old.extend(list),

@@ -7,10 +7,10 @@ use serde_json::{Map, Value, json};
 use super::super::client::{Agent, parse};
 use super::object::POLICY;
 use super::{
-    Command, Done, Failure, OUTPUT, OutputFormat, body, no_arguments, required, set_texts, show,
-    text_argument,
+    Command, CommandResult, Failure, OUTPUT, OutputFormat, body, no_arguments, required, set_texts,
+    show, text_argument,
 };
-use crate::cli::console::flags::{Flag, Given, Kind, flag};
+use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::cli::console::out;
 
 static ID: Flag = flag("id", Kind::Value, "Id of the policy, or the beginning of the id.");
@@ -78,7 +78,7 @@ Select the policy by -id, and give -name to rename it. Without -id, -name select
 ];
 
 /// Copies the flags to the fields of a policy.
-fn set(policy: &mut Map<String, Value>, given: &Given) -> Result<(), Failure> {
+fn set(policy: &mut Map<String, Value>, given: &ParsedArgs) -> Result<(), Failure> {
     set_texts(policy, given, &[("name", "Name"), ("description", "Description")]);
     if let Some(rules) = given.get("rules") {
         policy.insert("Rules".to_owned(), json!(text_argument(rules)?));
@@ -90,7 +90,7 @@ fn set(policy: &mut Map<String, Value>, given: &Given) -> Result<(), Failure> {
     Ok(())
 }
 
-fn create(given: &Given) -> Done {
+fn create(given: &ParsedArgs) -> CommandResult {
     let output = OutputFormat::new(given)?;
     required(given, "name")?;
     let mut policy = Map::new();
@@ -100,7 +100,7 @@ fn create(given: &Given) -> Done {
 }
 
 /// Prints a policy that was written, and warns about the parts of its rules that have no effect.
-fn print_written(output: OutputFormat, answer: &[u8]) -> Done {
+fn print_written(output: OutputFormat, answer: &[u8]) -> CommandResult {
     output.print(answer, show::policy)?;
     let policy: Value = parse(answer)?;
     let parsed = Rules::parse_with_warnings(policy["Rules"].as_str().unwrap_or_default());
@@ -110,12 +110,12 @@ fn print_written(output: OutputFormat, answer: &[u8]) -> Done {
     Ok(())
 }
 
-fn read(given: &Given) -> Done {
+fn read(given: &ParsedArgs) -> CommandResult {
     let output = OutputFormat::new(given)?;
     output.print(&POLICY.chosen(&Agent::new(given)?, given)?, show::policy)
 }
 
-fn update(given: &Given) -> Done {
+fn update(given: &ParsedArgs) -> CommandResult {
     let output = OutputFormat::new(given)?;
     let agent = Agent::new(given)?;
     let mut policy = POLICY.base(given, parse(&POLICY.chosen(&agent, given)?)?)?;
@@ -123,7 +123,7 @@ fn update(given: &Given) -> Done {
     print_written(output, &POLICY.write(&agent, policy)?)
 }
 
-fn list(given: &Given) -> Done {
+fn list(given: &ParsedArgs) -> CommandResult {
     let output = OutputFormat::new(given)?;
     let answer = Agent::new(given)?.ok(Method::GET, POLICY.all, &[], None)?;
     output.print_all(&answer, "", show::listed_policy)

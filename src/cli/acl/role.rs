@@ -6,8 +6,10 @@ use serde_json::Map;
 use super::super::client::{Agent, parse};
 use super::object::ROLE;
 use super::permissions::{self, SHARED, TEMPLATES_OF_UPDATE};
-use super::{Command, Done, OUTPUT, OutputFormat, body, no_arguments, required, set_texts, show};
-use crate::cli::console::flags::{Flag, Given, Kind, flag};
+use super::{
+    Command, CommandResult, OUTPUT, OutputFormat, body, no_arguments, required, set_texts, show,
+};
+use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 
 static ID: Flag = flag("id", Kind::Value, "Id of the role, or the beginning of the id.");
 static NAME: Flag = flag("name", Kind::Value, "Name of the role.");
@@ -79,7 +81,7 @@ Select the role by -id, and give -name to rename it. Without -id, -name selects 
     },
 ];
 
-fn create(given: &Given) -> Done {
+fn create(given: &ParsedArgs) -> CommandResult {
     let output = OutputFormat::new(given)?;
     required(given, "name")?;
     let agent = Agent::new(given)?;
@@ -89,7 +91,7 @@ fn create(given: &Given) -> Done {
     output.print(&agent.put(ROLE.one, &[], body(role))?, show::role)
 }
 
-fn update(given: &Given) -> Done {
+fn update(given: &ParsedArgs) -> CommandResult {
     let output = OutputFormat::new(given)?;
     let agent = Agent::new(given)?;
     let mut role = ROLE.base(given, parse(&ROLE.chosen(&agent, given)?)?)?;

@@ -7,8 +7,8 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::super::client::{self, Agent};
-use super::{Command, Done, FORMAT, OUTPUT, OutputFormat, show, templates};
-use crate::cli::console::flags::{Flag, Given, Kind, flag};
+use super::{Command, CommandResult, FORMAT, OUTPUT, OutputFormat, show, templates};
+use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 
 static NAME: Flag = flag("name", Kind::Value, "Name of the template, such as builtin/service.");
 static PREVIEW: [Flag; 2] = [
@@ -70,7 +70,7 @@ fn text(template: &Template, _: bool) -> String {
     lines.text
 }
 
-fn read(given: &Given) -> Done {
+fn read(given: &ParsedArgs) -> CommandResult {
     let output = OutputFormat::new(given)?;
     let name = super::required(given, "name")?;
     let path = client::path("/v1/acl/templated-policy/name", name);
@@ -78,7 +78,7 @@ fn read(given: &Given) -> Done {
     output.print(&answer, text)
 }
 
-fn preview(given: &Given) -> Done {
+fn preview(given: &ParsedArgs) -> CommandResult {
     let output = OutputFormat::new(given)?;
     let policies = templates::from_flags(given, "name", "file")?;
     let [policy] = policies.as_slice() else {

@@ -5,13 +5,17 @@ use serde_json::{Map, Value, json};
 
 use super::super::Failure;
 use super::{pair, text_argument};
-use crate::cli::console::flags::Given;
+use crate::cli::console::flags::ParsedArgs;
 use crate::config;
 
 /// Returns the templated policies that two flags describe. `flag` is the name of the flag for a
 /// single template, whose variables are set with `-var`. `file` is the name of the flag for a file
 /// with several templates.
-pub(super) fn from_flags(given: &Given, flag: &str, file: &str) -> Result<Vec<Value>, Failure> {
+pub(super) fn from_flags(
+    given: &ParsedArgs,
+    flag: &str,
+    file: &str,
+) -> Result<Vec<Value>, Failure> {
     match (given.get(flag), given.get(file)) {
         (Some(_), Some(_)) => Err(format!("give either -{flag} or -{file}").into()),
         (Some(name), None) => Ok(vec![named(name, variables(given)?)]),
@@ -29,7 +33,7 @@ fn named(name: &str, variables: Map<String, Value>) -> Value {
 }
 
 /// Returns the variables that `-var` sets, such as `name:api`.
-fn variables(given: &Given) -> Result<Map<String, Value>, Failure> {
+fn variables(given: &ParsedArgs) -> Result<Map<String, Value>, Failure> {
     let parse = |text: &String| {
         let (name, value) = pair(text)
             .ok_or_else(|| format!("invalid value \"{text}\" for flag -var: use name:value"))?;

@@ -6,8 +6,10 @@ use serde_json::{Map, Value};
 use super::super::client::{Agent, parse};
 use super::object::TOKEN;
 use super::permissions::{self, OF_TOKENS, SHARED, TEMPLATES_OF_UPDATE};
-use super::{Command, Done, Failure, OUTPUT, OutputFormat, body, no_arguments, set_texts, show};
-use crate::cli::console::flags::{Flag, Given, Kind, flag};
+use super::{
+    Command, CommandResult, Failure, OUTPUT, OutputFormat, body, no_arguments, set_texts, show,
+};
+use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 
 static ACCESSOR: [Flag; 2] = [
     flag(
@@ -120,13 +122,13 @@ the flags that begin with -append.",
 ];
 
 /// Returns the whole accessor id of the token that the flags select.
-fn accessor(agent: &Agent, given: &Given) -> Result<String, Failure> {
+fn accessor(agent: &Agent, given: &ParsedArgs) -> Result<String, Failure> {
     let id = given.get("accessor-id").or_else(|| given.get("id")).filter(|id| !id.is_empty());
     let id = id.ok_or("Missing required -accessor-id flag")?;
     TOKEN.whole_id(agent, id)
 }
 
-fn create(given: &Given) -> Done {
+fn create(given: &ParsedArgs) -> CommandResult {
     let output = OutputFormat::new(given)?;
     let agent = Agent::new(given)?;
     let mut token = Map::new();
@@ -142,7 +144,7 @@ fn create(given: &Given) -> Done {
     output.print(&agent.put(TOKEN.one, &[], body(token))?, show::token)
 }
 
-fn read(given: &Given) -> Done {
+fn read(given: &ParsedArgs) -> CommandResult {
     let output = OutputFormat::new(given)?;
     let agent = Agent::new(given)?;
     let path = match given.is("self") {
@@ -156,7 +158,7 @@ fn read(given: &Given) -> Done {
     output.print(&TOKEN.read(&agent, &path)?, show::token)
 }
 
-fn update(given: &Given) -> Done {
+fn update(given: &ParsedArgs) -> CommandResult {
     let output = OutputFormat::new(given)?;
     let agent = Agent::new(given)?;
     let path = TOKEN.path(&accessor(&agent, given)?);
@@ -172,7 +174,7 @@ fn update(given: &Given) -> Done {
     output.print(&TOKEN.write(&agent, token)?, show::token)
 }
 
-fn clone(given: &Given) -> Done {
+fn clone(given: &ParsedArgs) -> CommandResult {
     let output = OutputFormat::new(given)?;
     let agent = Agent::new(given)?;
     let path = format!("{}/clone", TOKEN.path(&accessor(&agent, given)?));

@@ -4,13 +4,13 @@ use std::error::Error;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use agent::Trust;
+use agent::ClientTls;
 use rustls::pki_types::ServerName;
 use rustls::{AlertDescription, CertificateError, ClientConfig, InvalidMessage};
 use tls::{Credentials, Settings};
 
 use super::environment;
-use crate::cli::console::flags::{Given, parse_bool};
+use crate::cli::console::flags::{ParsedArgs, parse_bool};
 
 /// Whether the environment asks for HTTPS.
 pub(crate) fn is_wanted() -> bool {
@@ -18,7 +18,7 @@ pub(crate) fn is_wanted() -> bool {
 }
 
 /// Reads the TLS settings from the flags and the environment.
-pub(crate) async fn settings(given: &Given) -> Result<Arc<ClientConfig>, String> {
+pub(crate) async fn settings(given: &ParsedArgs) -> Result<Arc<ClientConfig>, String> {
     let value = |flag: &str, variable: &str| {
         given.get(flag).map(str::to_owned).or_else(|| environment(variable))
     };
@@ -39,7 +39,7 @@ pub(crate) async fn settings(given: &Given) -> Result<Arc<ClientConfig>, String>
             .map_err(|_| format!("-tls-server-name \"{name}\" is not a host name"))
     });
     let verify = environment("HTTP_SSL_VERIFY").and_then(|on| parse_bool(&on)).unwrap_or(true);
-    let trust = Trust::new(credentials, name.transpose()?);
+    let trust = ClientTls::new(credentials, name.transpose()?);
     trust.settings(!verify).await.map_err(|_| {
         "this machine trusts no certificate authority; name the one of the agent with -ca-file"
             .to_owned()

@@ -18,7 +18,7 @@ use serde::de::DeserializeOwned;
 use tokio::io::AsyncReadExt as _;
 
 use super::Failure;
-use super::console::flags::{Flag, Given, Kind, flag};
+use super::console::flags::{Flag, Kind, ParsedArgs, flag};
 use super::console::input;
 
 /// Flags of every command that talks to an agent.
@@ -91,7 +91,7 @@ pub(super) struct AgentResponse {
 
 impl Agent {
     /// Creates a client from the flags and the environment.
-    pub(super) fn new(given: &Given) -> Result<Self, String> {
+    pub(super) fn new(given: &ParsedArgs) -> Result<Self, String> {
         let address = given
             .get("http-addr")
             .map(str::to_owned)
@@ -254,9 +254,9 @@ impl Agent {
     }
 
     /// Sends a GET and returns the response body as a stream.
-    pub(super) fn open(&self, path: &str) -> Result<Incoming<'_>, String> {
+    pub(super) fn open(&self, path: &str) -> Result<BodyReader<'_>, String> {
         let response = self.runtime.block_on(self.begin(path, &[]))?;
-        Ok(Incoming { runtime: &self.runtime, response, part: Bytes::new() })
+        Ok(BodyReader { runtime: &self.runtime, response, part: Bytes::new() })
     }
 
     /// Sends a GET and returns the response before its body has been received, for use inside
@@ -361,14 +361,14 @@ impl Agent {
 }
 
 /// A response body that is still being received, as a reader.
-pub(super) struct Incoming<'a> {
+pub(super) struct BodyReader<'a> {
     runtime: &'a tokio::runtime::Runtime,
     response: Response,
     /// Received bytes that have not been read yet.
     part: Bytes,
 }
 
-impl Read for Incoming<'_> {
+impl Read for BodyReader<'_> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         while self.part.is_empty() {
             let part = self.runtime.block_on(self.response.chunk());
@@ -442,7 +442,7 @@ pub(crate) fn escape(text: &str) -> String {
     out
 }
 
-fn token(given: &Given) -> Result<Option<String>, String> {
+fn token(given: &ParsedArgs) -> Result<Option<String>, String> {
     let read = |path: &str| {
         let fail = |why: String| format!("cannot read token file {path}: {why}");
         let bytes =

@@ -43,7 +43,7 @@ impl Kind {
 
 /// Parsed command line.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Given {
+pub(crate) struct ParsedArgs {
     values: BTreeMap<&'static str, Vec<String>>,
     /// Arguments after the flags.
     pub(crate) rest: Vec<String>,
@@ -55,8 +55,8 @@ pub(crate) const fn flag(name: &'static str, kind: Kind, help: &'static str) -> 
 }
 
 /// Parses flags and arguments. Errors use the wording of Go's `flag` package.
-pub(crate) fn parse(known: &[&[Flag]], args: &[String]) -> Result<Given, String> {
-    let mut given = Given::default();
+pub(crate) fn parse(known: &[&[Flag]], args: &[String]) -> Result<ParsedArgs, String> {
+    let mut given = ParsedArgs::default();
     let mut args = args.iter();
     while let Some(arg) = args.next() {
         let Some(body) = arg.strip_prefix('-').filter(|body| !body.is_empty()) else {
@@ -115,7 +115,7 @@ pub(crate) fn parse_bool(text: &str) -> Option<bool> {
     }
 }
 
-impl Given {
+impl ParsedArgs {
     /// Returns the value of a flag, or `None` if the flag was not given.
     pub(crate) fn get(&self, name: &str) -> Option<&str> {
         self.values.get(name)?.last().map(String::as_str)
@@ -143,7 +143,7 @@ impl Given {
     }
 }
 
-impl Given {
+impl ParsedArgs {
     /// Returns the value of a flag that takes a duration in Go's syntax. A negative duration counts
     /// as 0.
     pub(crate) fn duration(&self, name: &str) -> Result<Option<Duration>, String> {
@@ -180,7 +180,7 @@ mod tests {
         flag("retry-join", Kind::List, ""),
     ];
 
-    fn given(args: &[&str]) -> Result<Given, String> {
+    fn given(args: &[&str]) -> Result<ParsedArgs, String> {
         parse(&[FLAGS], &args.iter().map(|arg| (*arg).to_owned()).collect::<Vec<_>>())
     }
 

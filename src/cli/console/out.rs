@@ -10,7 +10,7 @@
 use std::io::{self, Write};
 use std::sync::OnceLock;
 
-use crate::cli::{Done, Failure};
+use crate::cli::{CommandResult, Failure};
 use crate::escape;
 
 /// The error of the first failed write to stdout. After this error, nothing more is written.
@@ -48,7 +48,7 @@ const PIPE_CLOSED: u8 = 141;
 
 /// Fails if a write to stdout has failed. The failure has no message if the reader has closed the
 /// pipe. Commands with long output call this after each part, to stop early.
-pub(crate) fn written() -> Done {
+pub(crate) fn written() -> CommandResult {
     match FAILED.get() {
         None => Ok(()),
         Some(error) if error.kind() == io::ErrorKind::BrokenPipe => Err(Failure::Code(PIPE_CLOSED)),

@@ -36,7 +36,7 @@ pub(crate) async fn interrupted() -> Result<(), String> {
 
 /// Meaning of a received signal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Signalled {
+pub(crate) enum SignalMeaning {
     /// SIGINT or SIGTERM: stop the command.
     Stop,
     /// Forward the signal to the program.
@@ -45,13 +45,13 @@ pub(crate) enum Signalled {
 
 /// Receives the signals that arrive after this object was created.
 pub(crate) struct Signals {
-    streams: Vec<(Signalled, unix::Signal)>,
+    streams: Vec<(SignalMeaning, unix::Signal)>,
 }
 
 impl Signals {
     pub(crate) fn listen() -> Result<Self, String> {
-        let stop = [Signal::INT, Signal::TERM].map(|signal| (signal, Signalled::Stop));
-        let forward = FORWARDED.map(|signal| (signal, Signalled::Forward(signal)));
+        let stop = [Signal::INT, Signal::TERM].map(|signal| (signal, SignalMeaning::Stop));
+        let forward = FORWARDED.map(|signal| (signal, SignalMeaning::Forward(signal)));
         let mut streams = Vec::new();
         for (signal, meaning) in stop.into_iter().chain(forward) {
             let stream = unix::signal(SignalKind::from_raw(signal.as_raw()))
@@ -62,7 +62,7 @@ impl Signals {
     }
 
     /// Returns the next signal. SIGINT and SIGTERM take precedence.
-    pub(crate) async fn next(&mut self) -> Signalled {
+    pub(crate) async fn next(&mut self) -> SignalMeaning {
         poll_fn(|context| {
             for (meaning, stream) in &mut self.streams {
                 if let Poll::Ready(Some(())) = stream.poll_recv(context) {
@@ -80,8 +80,8 @@ impl Signals {
     pub(crate) async fn stop(&mut self) {
         loop {
             match self.next().await {
-                Signalled::Stop | Signalled::Forward(Signal::HUP | Signal::QUIT) => return,
-                Signalled::Forward(_) => {}
+                SignalMeaning::Stop | SignalMeaning::Forward(Signal::HUP | Signal::QUIT) => return,
+                SignalMeaning::Forward(_) => {}
             }
         }
     }

@@ -6,9 +6,9 @@ use reqwest::Method;
 use serde::Deserialize;
 
 use crate::cli::client::{self, Agent, parse};
-use crate::cli::console::flags::{Flag, Given, Kind, flag};
+use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::cli::console::out;
-use crate::cli::{Command, Done, Failure};
+use crate::cli::{Command, CommandResult, Failure};
 
 static FLAGS: &[Flag] = &[
     flag("name", Kind::Value, "Name of the event. Required."),
@@ -46,7 +46,7 @@ struct Fired {
     id: String,
 }
 
-fn run(given: &Given) -> Done {
+fn run(given: &ParsedArgs) -> CommandResult {
     let text = |flag: &str| given.get(flag).unwrap_or_default();
     let payload = match given.rest.as_slice() {
         [] => Vec::new(),

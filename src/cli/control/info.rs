@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 
 use crate::cli::client::Agent;
-use crate::cli::console::flags::Given;
+use crate::cli::console::flags::ParsedArgs;
 use crate::cli::console::out;
-use crate::cli::{Command, Done, no_arguments};
+use crate::cli::{Command, CommandResult, no_arguments};
 
 pub(crate) const COMMAND: Command = Command {
     name: "info",
@@ -24,7 +24,7 @@ struct Myself {
     stats: BTreeMap<String, BTreeMap<String, String>>,
 }
 
-fn run(given: &Given) -> Done {
+fn run(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let myself: Myself = Agent::new(given)?.get("/v1/agent/self", &[])?;
     for (group, facts) in &myself.stats {

@@ -8,9 +8,9 @@ use rt::Rng;
 use serde::Deserialize;
 
 use crate::cli::client::Agent;
-use crate::cli::console::flags::{Flag, Given, Kind, flag};
+use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::cli::console::out;
-use crate::cli::{Command, Done, Failure, no_arguments};
+use crate::cli::{Command, CommandResult, Failure, no_arguments};
 
 const PATH: &str = "/v1/operator/keyring";
 
@@ -56,7 +56,7 @@ pub(crate) const COMMANDS: [Command; 2] = [
     },
 ];
 
-fn keygen(given: &Given) -> Done {
+fn keygen(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let rng = Rng::from_os();
     let key = GossipKey::new(&[rng.bytes16(), rng.bytes16()].concat());
@@ -81,7 +81,7 @@ struct Pool {
     error: String,
 }
 
-fn keyring(given: &Given) -> Done {
+fn keyring(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let changes = [
         ("install", Method::POST, "Installing new gossip encryption key..."),

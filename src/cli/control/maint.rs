@@ -6,9 +6,9 @@ use model::text::duration::quote;
 use serde::Deserialize;
 
 use crate::cli::client::{self, Agent};
-use crate::cli::console::flags::{Flag, Given, Kind, flag};
+use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::cli::console::out;
-use crate::cli::{Command, Done, Failure, no_arguments};
+use crate::cli::{Command, CommandResult, Failure, no_arguments};
 
 static FLAGS: &[Flag] = &[
     flag("enable", Kind::Bool, "Begin the maintenance."),
@@ -34,7 +34,7 @@ Without flags, shows what is under maintenance.
     run,
 };
 
-fn run(given: &Given) -> Done {
+fn run(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let (enable, disable) = (given.is("enable"), given.is("disable"));
     let (reason, service) = (given.get("reason"), given.get("service"));
@@ -55,7 +55,7 @@ fn run(given: &Given) -> Done {
     }
 }
 
-fn set(agent: &Agent, enable: bool, service: Option<&str>, reason: &str) -> Done {
+fn set(agent: &Agent, enable: bool, service: Option<&str>, reason: &str) -> CommandResult {
     let path = match service {
         Some(id) => client::path("/v1/agent/service/maintenance", id),
         None => "/v1/agent/maintenance".to_owned(),
@@ -87,7 +87,7 @@ struct Check {
 }
 
 /// Shows what is under maintenance. As in Consul, a check with a certain id marks a maintenance.
-fn list(agent: &Agent) -> Done {
+fn list(agent: &Agent) -> CommandResult {
     let checks: BTreeMap<String, Check> = agent
         .get("/v1/agent/checks", &[])
         .map_err(|error| Failure::Verbatim(format!("Error getting checks: {error}")))?;

@@ -7,9 +7,9 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 use crate::cli::client::Agent;
-use crate::cli::console::flags::{Flag, Given, Kind, flag};
+use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::cli::console::out;
-use crate::cli::{Command, Done, Failure, no_arguments};
+use crate::cli::{Command, CommandResult, Failure, no_arguments};
 
 pub(crate) const COMMAND: Command = Command {
     name: "members",
@@ -158,7 +158,7 @@ fn nothing_to_show(agent: &Agent) -> Failure {
     Failure::Code(2)
 }
 
-fn debug(agent: &Agent, wanted: Option<&Regex>) -> Done {
+fn debug(agent: &Agent, wanted: Option<&Regex>) -> CommandResult {
     let seen: Inspection = agent.get("/v1/agent/gossip", &[])?;
     let names = ["Node", "Address", "Status", "For", "Heard", "RTT", "Run", "Why"];
     let mut rows = vec![names.map(str::to_owned).to_vec()];
@@ -171,7 +171,7 @@ fn debug(agent: &Agent, wanted: Option<&Regex>) -> Done {
     Ok(())
 }
 
-fn run(given: &Given) -> Done {
+fn run(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let wanted = given.get("status").map(Regex::new).transpose();
     let wanted = wanted.map_err(|error| {

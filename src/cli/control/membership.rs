@@ -1,9 +1,9 @@
 //! `join`, `leave`, `force-leave` and `reload`: control the agent.
 
 use crate::cli::client::{self, Agent};
-use crate::cli::console::flags::{Flag, Given, Kind, flag};
+use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::cli::console::out;
-use crate::cli::{Command, Done, no_arguments};
+use crate::cli::{Command, CommandResult, no_arguments};
 
 static WAN: Flag = flag("wan", Kind::Bool, "Use the WAN pool instead of the LAN pool.");
 static PRUNE: Flag = flag("prune", Kind::Bool, "Also remove the member from the list immediately.");
@@ -43,7 +43,7 @@ pub(crate) const COMMANDS: [Command; 4] = [
     },
 ];
 
-fn join(given: &Given) -> Done {
+fn join(given: &ParsedArgs) -> CommandResult {
     if given.rest.is_empty() {
         return Err("give at least one address to join".into());
     }
@@ -64,14 +64,14 @@ fn join(given: &Given) -> Done {
     Ok(())
 }
 
-fn leave(given: &Given) -> Done {
+fn leave(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     Agent::new(given)?.put("/v1/agent/leave", &[], None)?;
     out::line("Graceful leave complete");
     Ok(())
 }
 
-fn force_leave(given: &Given) -> Done {
+fn force_leave(given: &ParsedArgs) -> CommandResult {
     let [name] = given.rest.as_slice() else {
         return Err("name exactly one node".into());
     };
@@ -87,7 +87,7 @@ fn force_leave(given: &Given) -> Done {
     Ok(())
 }
 
-fn reload(given: &Given) -> Done {
+fn reload(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     Agent::new(given)?.put("/v1/agent/reload", &[], None)?;
     out::line("Configuration reload triggered");

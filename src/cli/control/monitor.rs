@@ -3,9 +3,9 @@
 use std::pin::pin;
 
 use crate::cli::client::Agent;
-use crate::cli::console::flags::{Flag, Given, Kind, flag};
+use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::cli::console::{out, signals};
-use crate::cli::{Command, Done, Failure, no_arguments};
+use crate::cli::{Command, CommandResult, Failure, no_arguments};
 
 static FLAGS: &[Flag] = &[
     flag("log-level", Kind::Value, "trace, debug, info, warn or error. Default info."),
@@ -36,14 +36,14 @@ const ENDED: [&str; 2] = [
 /// Longest line that is kept until its end has arrived, in bytes.
 const LINE_BYTES_MAX: usize = 1 << 20;
 
-fn run(given: &Given) -> Done {
+fn run(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let agent = Agent::new(given)?;
     agent.run(follow(&agent, given))
 }
 
 /// Copies the log to the standard output until a signal arrives or the agent closes the connection.
-async fn follow(agent: &Agent, given: &Given) -> Done {
+async fn follow(agent: &Agent, given: &ParsedArgs) -> CommandResult {
     let mut query = vec![("loglevel", given.get("log-level").unwrap_or("INFO"))];
     if given.is("log-json") {
         query.push(("logjson", ""));

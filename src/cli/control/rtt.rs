@@ -7,9 +7,9 @@ use serde::Deserialize;
 
 use crate::cli::client::identity::AgentIdentity;
 use crate::cli::client::{self, Agent, parse};
-use crate::cli::console::flags::{Flag, Given, Kind, flag};
+use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::cli::console::out;
-use crate::cli::{Command, Done, Failure};
+use crate::cli::{Command, CommandResult, Failure};
 
 pub(crate) const COMMAND: Command = Command {
     name: "rtt",
@@ -66,7 +66,7 @@ struct Datacenter {
     servers: Vec<CoordinateEntry>,
 }
 
-fn run(given: &Given) -> Done {
+fn run(given: &ParsedArgs) -> CommandResult {
     let wan = given.is("wan");
     let agent = Agent::new(given)?;
     let (one, other) = match given.rest.as_slice() {

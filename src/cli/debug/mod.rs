@@ -15,9 +15,9 @@ use rt::Clock;
 use self::bundle::Bundle;
 use super::client::Agent;
 use super::client::identity::AgentIdentity;
-use super::console::flags::{Flag, Given, Kind, flag, parse_bool};
+use super::console::flags::{Flag, Kind, ParsedArgs, flag, parse_bool};
 use super::console::out;
-use super::{Command, Done, Failure, no_arguments};
+use super::{Command, CommandResult, Failure, no_arguments};
 
 static FLAGS: &[Flag] = &[
     flag(
@@ -72,7 +72,7 @@ struct Options {
 
 impl Options {
     /// Checks the flags. `now_ms` is the time for the name of the file, in Unix milliseconds.
-    fn read(given: &Given, now_ms: u64) -> Result<Self, String> {
+    fn read(given: &ParsedArgs, now_ms: u64) -> Result<Self, String> {
         if given.get("since").is_some() {
             return Err("-since is not supported; use -duration".to_owned());
         }
@@ -111,7 +111,7 @@ fn go(duration: Duration) -> GoDuration {
     GoDuration::from_millis(rt::millis(duration))
 }
 
-fn run(given: &Given) -> Done {
+fn run(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let invalid = |why: String| Failure::Verbatim(format!("==> Capture validation failed: {why}"));
     let options = Options::read(given, Clock::system().wall_ms()).map_err(invalid)?;

@@ -22,11 +22,11 @@ use tokio::time::sleep;
 
 use super::client::Agent;
 use super::client::identity::AgentIdentity;
-use super::console::flags::{Flag, Given, Kind, flag, parse_bool};
+use super::console::flags::{Flag, Kind, ParsedArgs, flag, parse_bool};
 use super::console::{out, signals};
 use super::kv::path;
 use super::lock::session::{Behavior, LockSession};
-use super::{Command, Done, Failure};
+use super::{Command, CommandResult, Failure};
 
 static FLAGS: &[Flag] = &[
     flag("node", Kind::Value, "Only on nodes whose name this regular expression matches."),
@@ -99,7 +99,7 @@ struct Options {
 }
 
 impl Options {
-    fn read(given: &Given) -> Result<Self, Failure> {
+    fn read(given: &ParsedArgs) -> Result<Self, Failure> {
         let filter = |name: &str| Name::from(given.get(name).unwrap_or_default());
         let event = UserEvent {
             // Send an empty id, because the agent assigns the real one.
@@ -160,7 +160,7 @@ fn job(words: &[String], shell: bool, wait: Duration) -> Result<Value, Failure> 
     }))
 }
 
-fn run(given: &Given) -> Done {
+fn run(given: &ParsedArgs) -> CommandResult {
     let options = Options::read(given)?;
     let agent = Agent::new(given)?;
     let plan = SessionPlan::new(&agent, given.get("datacenter")).map_err(no_session)?;
@@ -171,7 +171,7 @@ fn no_session(error: String) -> Failure {
     verbatim(format!("Failed to create session: {error}"))
 }
 
-async fn execute(agent: &Agent, options: &Options, plan: &SessionPlan) -> Done {
+async fn execute(agent: &Agent, options: &Options, plan: &SessionPlan) -> CommandResult {
     let name = format!("Remote Exec{}", plan.via);
     let session = LockSession::create(agent, &name, Behavior::Delete, plan.node.as_deref());
     let session = session.await.map_err(no_session)?;
@@ -225,7 +225,7 @@ impl SessionPlan {
 }
 
 /// Writes the job, announces it, and shows the results.
-async fn perform(agent: &Agent, options: &Options, session: &str, folder: &str) -> Done {
+async fn perform(agent: &Agent, options: &Options, session: &str, folder: &str) -> CommandResult {
     let put = async |path: &str, query: &[(&str, &str)], body: Vec<u8>| {
         let answer = agent.send(Method::PUT, path, query, Some(body), REQUEST_MAX).await?;
         match answer.status {

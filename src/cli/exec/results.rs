@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::super::client::{Agent, parse};
 use super::super::kv::path;
-use super::super::{Done, Failure};
+use super::super::{CommandResult, Failure};
 use super::{Options, REQUEST_MAX, silence, verbatim};
 use crate::cli::console::out;
 
@@ -70,7 +70,7 @@ impl UnfinishedLines {
 
 /// Prints the results until no node has responded for a while. Fails if a program has failed or has
 /// not ended.
-pub(super) async fn show(agent: &Agent, options: &Options, folder: &str) -> Done {
+pub(super) async fn show(agent: &Agent, options: &Options, folder: &str) -> CommandResult {
     let started = Instant::now();
     let (mut index, mut tally, mut seen) = (0, Tally::default(), BTreeSet::new());
     let mut heard = started;

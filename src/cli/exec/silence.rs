@@ -8,7 +8,6 @@ use serde::Deserialize;
 use super::super::client::{Agent, parse};
 use super::{Options, REQUEST_MAX};
 
-/// A node of the catalog.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct CatalogNode {

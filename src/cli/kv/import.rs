@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::{consul_error, path};
 use crate::cli::client::{Agent, AgentResponse, parse};
-use crate::cli::{Done, Failure};
+use crate::cli::{CommandResult, Failure};
 
 /// A `ModifyIndex` that no key has.
 const IMPOSSIBLE_INDEX: u64 = u64::MAX;
@@ -85,7 +85,7 @@ impl<'a> ImportTrial<'a> {
     }
 
     /// Adds a key. Fails if this key or an earlier one would be refused.
-    pub(crate) fn add(&mut self, write: KeyWrite) -> Done {
+    pub(crate) fn add(&mut self, write: KeyWrite) -> CommandResult {
         if !write.fits_url() {
             return self.try_write(&write);
         }
@@ -101,16 +101,16 @@ impl<'a> ImportTrial<'a> {
     }
 
     /// Tries everything that has not been tried yet.
-    pub(crate) fn finish(mut self) -> Done {
+    pub(crate) fn finish(mut self) -> CommandResult {
         self.try_permissions()?;
         self.largest.iter().try_for_each(|largest| self.try_write(largest))
     }
 
-    fn try_write(&self, write: &KeyWrite) -> Done {
+    fn try_write(&self, write: &KeyWrite) -> CommandResult {
         write.send(self.agent, WriteMode::Trial).map_err(|error| refused(&write.key, &error))
     }
 
-    fn try_permissions(&mut self) -> Done {
+    fn try_permissions(&mut self) -> CommandResult {
         let keys = std::mem::take(&mut self.keys);
         let Some(first) = keys.first() else { return Ok(()) };
         let operations = keys.iter().map(|key| operation(key, 0, b"", WriteMode::Trial));

@@ -10,9 +10,9 @@ use reqwest::{Method, StatusCode};
 use serde::Deserialize;
 
 use super::client::{self, Agent, parse};
-use super::console::flags::{Flag, Given, Kind, flag};
+use super::console::flags::{Flag, Kind, ParsedArgs, flag};
 use super::console::{input, out};
-use super::{Command, Done, Failure};
+use super::{Command, CommandResult, Failure};
 use crate::escape;
 
 static GET: &[Flag] = &[
@@ -93,7 +93,7 @@ impl Entry {
         if base64 { Ok(text.as_bytes().to_vec()) } else { decode_base64(text) }
     }
 
-    fn print(&self, base64: bool, detailed: bool, prefix: &[u8]) -> Done {
+    fn print(&self, base64: bool, detailed: bool, prefix: &[u8]) -> CommandResult {
         let value = self.value(base64)?;
         if !detailed {
             out::raw(&[prefix, &value, b"\n"].concat());
@@ -117,7 +117,7 @@ impl Entry {
     }
 }
 
-pub(super) fn key(given: &Given) -> &str {
+pub(super) fn key(given: &ParsedArgs) -> &str {
     let key = given.rest.first().map_or("", String::as_str);
     key.strip_prefix('/').unwrap_or(key)
 }
@@ -142,14 +142,14 @@ pub(super) fn not_answered(error: impl std::fmt::Display) -> Failure {
 }
 
 /// Checks that there is at most one argument, a key or prefix.
-pub(super) fn at_most_one(given: &Given) -> Done {
+pub(super) fn at_most_one(given: &ParsedArgs) -> CommandResult {
     match given.rest.len() {
         0 | 1 => Ok(()),
         count => Err(verbatim(format!("Too many arguments (expected 1, got {count})"))),
     }
 }
 
-fn get(given: &Given) -> Done {
+fn get(given: &ParsedArgs) -> CommandResult {
     at_most_one(given)?;
     let key = key(given);
     if key.is_empty() && !given.is("recurse") && !given.is("keys") {
@@ -182,7 +182,7 @@ fn get(given: &Given) -> Done {
 
 /// Prints the keys that begin with a prefix. With `-recurse`, prints whole keys. Without it, prints
 /// each key only up to the next separator.
-fn list_keys(given: &Given, agent: &Agent, prefix: &str) -> Done {
+fn list_keys(given: &ParsedArgs, agent: &Agent, prefix: &str) -> CommandResult {
     let separator = given.get("separator").unwrap_or("/");
     let mut query = vec![("keys", "")];
     if !given.is("recurse") && !separator.is_empty() {
@@ -199,15 +199,15 @@ fn list_keys(given: &Given, agent: &Agent, prefix: &str) -> Done {
 }
 
 /// The condition of a write, or its lock operation.
-enum Bound<'a> {
+enum WriteCondition<'a> {
     Nothing,
     Cas(u64),
     Acquire(&'a str),
     Release(&'a str),
 }
 
-impl<'a> Bound<'a> {
-    fn read(given: &'a Given) -> Result<Self, Failure> {
+impl<'a> WriteCondition<'a> {
+    fn read(given: &'a ParsedArgs) -> Result<Self, Failure> {
         let (cas, acquire, release) = (given.is("cas"), given.is("acquire"), given.is("release"));
         let session = given.get("session").filter(|session| !session.is_empty());
         let index = given.number("modify-index")?.unwrap_or(0);
@@ -215,25 +215,25 @@ impl<'a> Bound<'a> {
             return Err(consul_error("Missing -session (required with -acquire and -release)"));
         }
         match (cas, acquire, release, session) {
-            (true, false, false, _) => Ok(Bound::Cas(index)),
-            (false, true, false, Some(session)) => Ok(Bound::Acquire(session)),
-            (false, false, true, Some(session)) => Ok(Bound::Release(session)),
-            (false, false, false, _) => Ok(Bound::Nothing),
+            (true, false, false, _) => Ok(WriteCondition::Cas(index)),
+            (false, true, false, Some(session)) => Ok(WriteCondition::Acquire(session)),
+            (false, false, true, Some(session)) => Ok(WriteCondition::Release(session)),
+            (false, false, false, _) => Ok(WriteCondition::Nothing),
             _ => Err("only one of -cas, -acquire and -release can be given".into()),
         }
     }
 
     fn query(&self) -> Option<(&'static str, String)> {
         match self {
-            Bound::Nothing => None,
-            Bound::Cas(index) => Some(("cas", index.to_string())),
-            Bound::Acquire(session) => Some(("acquire", (*session).to_owned())),
-            Bound::Release(session) => Some(("release", (*session).to_owned())),
+            WriteCondition::Nothing => None,
+            WriteCondition::Cas(index) => Some(("cas", index.to_string())),
+            WriteCondition::Acquire(session) => Some(("acquire", (*session).to_owned())),
+            WriteCondition::Release(session) => Some(("release", (*session).to_owned())),
         }
     }
 }
 
-fn put(given: &Given) -> Done {
+fn put(given: &ParsedArgs) -> CommandResult {
     let key = match &given.rest[..] {
         [] => return Err(consul_error("Missing KEY argument")),
         [key] | [key, _] => key.as_str(),
@@ -249,7 +249,7 @@ fn put(given: &Given) -> Done {
         let why = format!("Invalid key. Key must not begin with a '/': {key}");
         return Err(consul_error(format!("Failed writing data: {why}")));
     }
-    let bound = Bound::read(given)?;
+    let bound = WriteCondition::read(given)?;
     let mut value = value_argument(given.rest.get(1).map(String::as_str))?;
     if given.is("base64") {
         let text = String::from_utf8_lossy(&value).trim().to_owned();
@@ -262,24 +262,26 @@ fn put(given: &Given) -> Done {
     query.extend(bound_by.as_ref().map(|(name, value)| (*name, value.as_str())));
     let answer = Agent::new(given)?.put(&path(key), &query, Some(value)).map_err(|error| {
         consul_error(match bound {
-            Bound::Cas(_) => format!("Did not write to {key}: {error}"),
+            WriteCondition::Cas(_) => format!("Did not write to {key}: {error}"),
             _ => format!("Failed writing data: {error}"),
         })
     })?;
     if !answer.starts_with(b"true") {
         return Err(consul_error(match bound {
-            Bound::Cas(0) => format!(
+            WriteCondition::Cas(0) => format!(
                 "Did not write to {key}: CAS performed with index=0 and key already exists."
             ),
-            Bound::Acquire(_) => "Did not acquire lock".to_owned(),
-            Bound::Release(_) => "Did not release lock".to_owned(),
-            Bound::Cas(_) | Bound::Nothing => format!("Did not write to {key}: CAS failed"),
+            WriteCondition::Acquire(_) => "Did not acquire lock".to_owned(),
+            WriteCondition::Release(_) => "Did not release lock".to_owned(),
+            WriteCondition::Cas(_) | WriteCondition::Nothing => {
+                format!("Did not write to {key}: CAS failed")
+            }
         }));
     }
     let what = match bound {
-        Bound::Acquire(_) => "Lock acquired on",
-        Bound::Release(_) => "Lock released on",
-        Bound::Cas(_) | Bound::Nothing => "Data written to",
+        WriteCondition::Acquire(_) => "Lock acquired on",
+        WriteCondition::Release(_) => "Lock released on",
+        WriteCondition::Cas(_) | WriteCondition::Nothing => "Data written to",
     };
     out::line(format!("Success! {what}: {key}"));
     Ok(())
@@ -299,7 +301,7 @@ pub(super) fn value_argument(argument: Option<&str>) -> Result<Vec<u8>, Failure>
     }
 }
 
-fn delete(given: &Given) -> Done {
+fn delete(given: &ParsedArgs) -> CommandResult {
     at_most_one(given)?;
     let key = key(given);
     let (cas, recurse) = (given.is("cas"), given.is("recurse"));

@@ -16,10 +16,10 @@ use serde_json::Value;
 use super::import::{ImportTrial, KeyWrite};
 use super::{Entry, at_most_one, consul_error, decode_base64, key, tree, verbatim};
 use crate::cli::client::Agent;
-use crate::cli::console::flags::{Flag, Given, Kind, flag};
+use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::cli::console::progress::Progress;
 use crate::cli::console::{input, out};
-use crate::cli::{Command, Done, Failure};
+use crate::cli::{Command, CommandResult, Failure};
 use crate::config::text;
 use crate::escape;
 
@@ -58,7 +58,7 @@ struct ExportedKey {
     value: String,
 }
 
-fn export(given: &Given) -> Done {
+fn export(given: &ParsedArgs) -> CommandResult {
     at_most_one(given)?;
     let (agent, prefix) = (Agent::new(given)?, key(given));
     let keys = tree::keys(&agent, prefix)?;
@@ -144,7 +144,7 @@ impl ImportText {
     }
 
     /// Passes the entries to `each`, one by one.
-    fn each(&mut self, each: impl FnMut(ExportedKey) -> Done) -> Done {
+    fn each(&mut self, each: impl FnMut(ExportedKey) -> CommandResult) -> CommandResult {
         match self {
             Self::Text(text) => read(&text[..], each),
             Self::File(file, start) => {
@@ -190,7 +190,7 @@ impl<R: Read> Read for EntryLimit<'_, R> {
 
 /// Reads a JSON list of entries, and passes each to `each`. Field names may have any case, `null`
 /// means an empty value, and unknown fields are ignored. Stops when `each` first fails.
-fn read(text: impl Read, mut each: impl FnMut(ExportedKey) -> Done) -> Done {
+fn read(text: impl Read, mut each: impl FnMut(ExportedKey) -> CommandResult) -> CommandResult {
     let entry_bytes = Cell::new(0);
     let text = EntryLimit { text, entry_bytes: &entry_bytes };
     let each = |entry: ExportedKey| {
@@ -200,7 +200,7 @@ fn read(text: impl Read, mut each: impl FnMut(ExportedKey) -> Done) -> Done {
     let text = BufReader::with_capacity(PORTION_BYTES, text);
     let mut json = serde_json::Deserializer::from_reader(text);
     let mut stopped = None;
-    let list = json.deserialize_seq(List { each, stopped: &mut stopped });
+    let list = json.deserialize_seq(EntryVisitor { each, stopped: &mut stopped });
     match (list.and_then(|()| json.end()), stopped) {
         (_, Some(failure)) => Err(failure),
         (Err(error), None) => Err(not_understood(&error)),
@@ -213,13 +213,13 @@ fn not_understood(error: &dyn fmt::Display) -> Failure {
 }
 
 /// Visitor that passes on each entry as it is parsed, without building a list.
-struct List<'a, F> {
+struct EntryVisitor<'a, F> {
     each: F,
     /// The failure that ended the parsing: an invalid entry, or an error of `each`.
     stopped: &'a mut Option<Failure>,
 }
 
-impl<'de, F: FnMut(ExportedKey) -> Done> Visitor<'de> for List<'_, F> {
+impl<'de, F: FnMut(ExportedKey) -> CommandResult> Visitor<'de> for EntryVisitor<'_, F> {
     type Value = ();
 
     fn expecting(&self, text: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -255,7 +255,7 @@ fn entry(value: &Value) -> Result<ExportedKey, String> {
     Ok(entry)
 }
 
-fn import(given: &Given) -> Done {
+fn import(given: &ParsedArgs) -> CommandResult {
     let [data] = &given.rest[..] else {
         return Err(consul_error(match given.rest.len() {
             0 => "Missing DATA argument".to_owned(),
@@ -273,7 +273,8 @@ fn import(given: &Given) -> Done {
     let mut source = ImportText::open(data)?;
     let agent = Agent::new(given)?;
     // Check all entries before writing the first, so that none of them can end the import half way.
-    let (mut total, mut names, mut trial) = (0, Names::default(), ImportTrial::new(&agent));
+    let (mut total, mut names, mut trial) =
+        (0, KeyCollisionFinder::default(), ImportTrial::new(&agent));
     source.each(|entry| {
         total += 1;
         names.add(&entry.key)?;
@@ -300,14 +301,14 @@ fn import(given: &Given) -> Done {
 /// Finds keys that would overwrite each other. This can happen, because the import removes a
 /// leading slash from keys.
 #[derive(Default)]
-struct Names {
+struct KeyCollisionFinder {
     plain: BTreeSet<String>,
     /// Keys that had a leading slash, stored without the slash.
     slashed: BTreeSet<String>,
 }
 
-impl Names {
-    fn add(&mut self, key: &str) -> Done {
+impl KeyCollisionFinder {
+    fn add(&mut self, key: &str) -> CommandResult {
         let (key, own, other) = match key.strip_prefix('/') {
             Some(key) => (key, &mut self.slashed, &self.plain),
             None => (key, &mut self.plain, &self.slashed),
@@ -386,7 +387,7 @@ mod tests {
             assert_eq!(below(prefix, key), wanted);
         }
         let add = |keys: [&str; 2]| {
-            let mut names = Names::default();
+            let mut names = KeyCollisionFinder::default();
             keys.into_iter().try_for_each(|key| names.add(key)).is_ok()
         };
         assert!(add(["a", "a"]) && add(["/a", "b"]));

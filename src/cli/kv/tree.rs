@@ -7,7 +7,7 @@ use reqwest::{Method, StatusCode};
 
 use super::{Entry, not_answered, path};
 use crate::cli::client::{ANSWER_BYTES_MAX, Agent, parse};
-use crate::cli::{Done, Failure};
+use crate::cli::{CommandResult, Failure};
 
 /// Maximum number of keys that are read with a single request, which returns all values as of the
 /// same moment. With values of the usual maximum size (512 KiB), the response stays below the limit
@@ -47,8 +47,8 @@ pub(crate) fn read(
     agent: &Agent,
     prefix: &str,
     mut keys: Vec<String>,
-    mut each: impl FnMut(Entry) -> Done,
-) -> Done {
+    mut each: impl FnMut(Entry) -> CommandResult,
+) -> CommandResult {
     // Ignore an error of this request, because the response may have been too large. If the error
     // has another cause, the next request reports it.
     if keys.len() <= WHOLE_KEYS_MAX

@@ -5,8 +5,8 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::super::kv::Entry;
-use super::kv_client::{KvClient, Read};
-use super::{Held, LEFT_ALONE, WAIT, remaining};
+use super::kv_client::{KvClient, ReadOptions};
+use super::{HeldLock, LEFT_ALONE, WAIT, remaining};
 
 /// Flags of a key that is used as a lock. All Consul clients use this value.
 const FLAGS: &str = "3304740253564472344";
@@ -14,19 +14,19 @@ const FLAGS: &str = "3304740253564472344";
 /// for the refusal is an active lock-delay.
 const REFUSED_PAUSE: Duration = Duration::from_secs(5);
 
-pub(super) struct Exclusive<'a> {
+pub(super) struct ExclusiveLock<'a> {
     pub(super) client: KvClient<'a>,
     pub(super) key: String,
 }
 
-impl Exclusive<'_> {
+impl ExclusiveLock<'_> {
     /// Acquires the lock for this session. Returns `None` if the deadline passes first.
     pub(super) async fn acquire(
         &self,
         session: &str,
         deadline: Option<Instant>,
-    ) -> Result<Option<Held>, String> {
-        let mut read = Read::NOW;
+    ) -> Result<Option<HeldLock>, String> {
+        let mut read = ReadOptions::NOW;
         loop {
             let (entry, index) = self.read(read).await?;
             let holder = entry.and_then(|entry| entry.session);
@@ -37,15 +37,15 @@ impl Exclusive<'_> {
                     return self.held(session).await.map(Some);
                 }
                 let Some(pause) = remaining(deadline, REFUSED_PAUSE) else { return Ok(None) };
-                let (entry, index) = self.read(Read::NOW).await?;
+                let (entry, index) = self.read(ReadOptions::NOW).await?;
                 if entry.is_some_and(|entry| entry.session.is_some()) {
-                    read = Read { index, ..read };
+                    read = ReadOptions { index, ..read };
                 } else {
                     sleep(pause).await;
-                    read = Read::NOW;
+                    read = ReadOptions::NOW;
                 }
             } else {
-                read = Read { index, ..read };
+                read = ReadOptions { index, ..read };
             }
             match remaining(deadline, WAIT) {
                 Some(wait) => read.wait = wait,
@@ -56,8 +56,9 @@ impl Exclusive<'_> {
 
     /// Returns the index from which to watch the lock, and the environment variables for the
     /// program. One of them is a number that is higher for each new holder of the lock.
-    async fn held(&self, session: &str) -> Result<Held, String> {
-        let (entry, index) = self.read(Read { consistent: true, ..Read::NOW }).await?;
+    async fn held(&self, session: &str) -> Result<HeldLock, String> {
+        let (entry, index) =
+            self.read(ReadOptions { consistent: true, ..ReadOptions::NOW }).await?;
         let Some(entry) = entry.filter(|entry| entry.session.as_deref() == Some(session)) else {
             return Err("the lock was lost immediately".to_owned());
         };
@@ -69,14 +70,14 @@ impl Exclusive<'_> {
             // if the key was deleted in between and its LockIndex started again.
             ("MUSTER_LOCK_FENCE", entry.modify_index.to_string()),
         ];
-        Ok(Held { index, facts })
+        Ok(HeldLock { index, facts })
     }
 
     /// Waits until this session no longer holds the lock, or until the command can no longer verify
     /// that the session holds it. Returns the reason.
     pub(super) async fn lost(&self, session: &str, mut index: u64) -> String {
         loop {
-            let read = Read { recurse: false, consistent: true, index, wait: WAIT };
+            let read = ReadOptions { recurse: false, consistent: true, index, wait: WAIT };
             match self.client.read(&self.key, read).await {
                 Ok((entries, next)) => {
                     let holder = entries.into_iter().next().map(|entry| entry.session);
@@ -102,14 +103,14 @@ impl Exclusive<'_> {
 
     /// Deletes the key, unless a session holds it. Returns a message if the key was left in place.
     pub(super) async fn clean_up(&self) -> Result<Option<&'static str>, String> {
-        let (entry, _) = self.read(Read::NOW).await?;
+        let (entry, _) = self.read(ReadOptions::NOW).await?;
         let Some(entry) = entry else { return Ok(None) };
         let gone =
             entry.session.is_none() && self.client.delete(&self.key, entry.modify_index).await?;
         Ok((!gone).then_some(LEFT_ALONE))
     }
 
-    async fn read(&self, read: Read) -> Result<(Option<Entry>, u64), String> {
+    async fn read(&self, read: ReadOptions) -> Result<(Option<Entry>, u64), String> {
         let (entries, index) = self
             .client
             .read(&self.key, read)

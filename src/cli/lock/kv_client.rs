@@ -25,7 +25,7 @@ pub(super) struct KvClient<'a> {
 
 /// Parameters of a read.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Read {
+pub(super) struct ReadOptions {
     /// Read all keys that begin with the given key.
     pub(super) recurse: bool,
     /// Require an answer from a leader that a majority has just confirmed (Consul API docs,
@@ -37,15 +37,19 @@ pub(super) struct Read {
     pub(super) wait: Duration,
 }
 
-impl Read {
+impl ReadOptions {
     /// Parameters that read one key without waiting.
-    pub(super) const NOW: Read =
-        Read { recurse: false, consistent: false, index: 0, wait: Duration::ZERO };
+    pub(super) const NOW: ReadOptions =
+        ReadOptions { recurse: false, consistent: false, index: 0, wait: Duration::ZERO };
 }
 
 impl KvClient<'_> {
     /// Returns the entries found, possibly none, and the index to pass to the next blocking read.
-    pub(super) async fn read(&self, key: &str, read: Read) -> Result<(Vec<Entry>, u64), String> {
+    pub(super) async fn read(
+        &self,
+        key: &str,
+        read: ReadOptions,
+    ) -> Result<(Vec<Entry>, u64), String> {
         let wait = format!("{}ms", read.wait.as_millis().max(1));
         let limit = REQUEST_MAX + read.wait + read.wait / 8;
         let mut index = read.index;

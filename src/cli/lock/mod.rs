@@ -19,15 +19,15 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use self::exclusive::Exclusive;
+use self::exclusive::ExclusiveLock;
 use self::options::Options;
 use self::semaphore::Semaphore;
 use self::session::{Behavior, LockSession};
 use super::client::Agent;
-use super::console::flags::Given;
+use super::console::flags::ParsedArgs;
 use super::console::out;
-use super::console::signals::{Signalled, Signals};
-use super::{Command, Done, Failure};
+use super::console::signals::{SignalMeaning, Signals};
+use super::{Command, CommandResult, Failure};
 
 pub(super) const COMMAND: Command = Command {
     name: "lock",
@@ -67,7 +67,7 @@ fn verbatim(text: impl Into<String>) -> Failure {
 }
 
 /// State of a lock right after it was acquired.
-struct Held {
+struct HeldLock {
     /// Index from which to watch the lock's key.
     index: u64,
     /// Environment variables for the program.
@@ -75,12 +75,16 @@ struct Held {
 }
 
 enum Lock<'a> {
-    Exclusive(Exclusive<'a>),
+    Exclusive(ExclusiveLock<'a>),
     Semaphore(Semaphore<'a>),
 }
 
 impl Lock<'_> {
-    async fn acquire(&self, session: &str, by: Option<Instant>) -> Result<Option<Held>, String> {
+    async fn acquire(
+        &self,
+        session: &str,
+        by: Option<Instant>,
+    ) -> Result<Option<HeldLock>, String> {
         match self {
             Lock::Exclusive(lock) => lock.acquire(session, by).await,
             Lock::Semaphore(lock) => lock.acquire(session, by).await,
@@ -123,7 +127,7 @@ fn remaining(deadline: Option<Instant>, longest: Duration) -> Option<Duration> {
     (!left.is_zero()).then_some(left.min(longest))
 }
 
-fn run(given: &Given) -> Done {
+fn run(given: &ParsedArgs) -> CommandResult {
     let options = Options::read(given)?;
     let agent = Agent::new(given)?;
     agent.run(hold(&agent, &options))
@@ -132,7 +136,7 @@ fn run(given: &Given) -> Done {
 const NOT_TAKEN: &str = "Shutdown triggered or timeout during lock acquisition";
 
 /// Creates the session, acquires the lock, runs the program, and cleans up.
-async fn hold(agent: &Agent, options: &Options) -> Done {
+async fn hold(agent: &Agent, options: &Options) -> CommandResult {
     let mut signals = Signals::listen()?;
     let lock = options.lock(agent);
     let by = options.timeout.map(|timeout| Instant::now() + timeout);
@@ -207,7 +211,7 @@ async fn create_session<'a>(
 }
 
 /// Releases the lock, ends the session, and deletes the keys if they are unused.
-async fn end(options: &Options, lock: &Lock<'_>, session: &LockSession<'_>) -> Done {
+async fn end(options: &Options, lock: &Lock<'_>, session: &LockSession<'_>) -> CommandResult {
     let released = lock.release(&session.id).await;
     let destroyed = session.destroy().await;
     released.map_err(|error| verbatim(format!("Lock release failed: {error}")))?;
@@ -229,7 +233,7 @@ async fn end(options: &Options, lock: &Lock<'_>, session: &LockSession<'_>) -> D
 /// whether the program failed or had to be ended.
 async fn supervise(
     options: &Options,
-    held: &Held,
+    held: &HeldLock,
     signals: &mut Signals,
     lost: impl Future<Output = String>,
 ) -> bool {
@@ -246,12 +250,12 @@ async fn supervise(
         tokio::select! {
             biased;
             signal = signals.next() => match signal {
-                Signalled::Forward(signal) => {
+                SignalMeaning::Forward(signal) => {
                     if let Err(error) = child.forward(signal) {
                         out::error(format!("Warning, could not forward signal: {error}"));
                     }
                 }
-                Signalled::Stop => {
+                SignalMeaning::Stop => {
                     options.say("Shutdown triggered, killing child");
                     break;
                 }

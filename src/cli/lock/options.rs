@@ -6,12 +6,12 @@ use model::text::duration::GoDuration;
 
 use super::super::Failure;
 use super::super::client::Agent;
-use super::exclusive::Exclusive;
+use super::exclusive::ExclusiveLock;
 use super::kv_client::{KvClient, join};
 use super::semaphore::Semaphore;
-use super::{Held, Lock, verbatim};
-use crate::child::{self, Child, Input, Tie};
-use crate::cli::console::flags::{Flag, Given, Kind, flag, parse_bool};
+use super::{HeldLock, Lock, verbatim};
+use crate::child::{self, Child, Input, OrphanPolicy};
+use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag, parse_bool};
 use crate::cli::console::out;
 
 pub(super) static FLAGS: &[Flag] = &[
@@ -52,7 +52,7 @@ pub(super) struct Options {
 }
 
 impl Options {
-    pub(super) fn read(given: &Given) -> Result<Self, Failure> {
+    pub(super) fn read(given: &ParsedArgs) -> Result<Self, Failure> {
         let places = count(given, "n", "Lock holder limit must be positive")?.unwrap_or(1);
         if places == 0 {
             return Err(verbatim("Lock holder limit must be positive"));
@@ -92,29 +92,29 @@ impl Options {
         if self.places == 1 {
             let key = join(&self.prefix, ".lock");
             self.say(format!("Setting up lock at path: {key}"));
-            return Lock::Exclusive(Exclusive { client, key });
+            return Lock::Exclusive(ExclusiveLock { client, key });
         }
         let (places, prefix) = (self.places, &self.prefix);
         self.say(format!("Setting up semaphore (limit {places}) at prefix: {prefix}"));
         Lock::Semaphore(Semaphore::new(client, prefix, places))
     }
 
-    pub(super) fn command(&self, held: &Held) -> Result<Child, String> {
+    pub(super) fn command(&self, held: &HeldLock) -> Result<Child, String> {
         let mut command = child::command(&self.program, self.shell)?;
         command.env("CONSUL_LOCK_HELD", "true").env("MUSTER_LOCK_HELD", "true");
         command.envs(held.facts.iter().map(|(name, value)| (name, value)));
         let input = if self.pass_stdin { Input::Ours } else { Input::Empty };
-        Child::start(command, input, Tie::Close)
+        Child::start(command, input, OrphanPolicy::Close)
     }
 }
 
 /// Returns the value of a numeric flag. A negative number is rejected with the message `negative`.
-fn count(given: &Given, name: &str, negative: &str) -> Result<Option<u64>, Failure> {
+fn count(given: &ParsedArgs, name: &str, negative: &str) -> Result<Option<u64>, Failure> {
     let below = given.get(name).and_then(|text| text.parse::<i64>().ok()).is_some_and(|n| n < 0);
     if below { Err(verbatim(negative)) } else { Ok(given.number(name)?) }
 }
 
-fn timeout(given: &Given) -> Result<Option<Duration>, Failure> {
+fn timeout(given: &ParsedArgs) -> Result<Option<Duration>, Failure> {
     let name = if given.get("timeout").is_some() { "timeout" } else { "try" };
     let Some(text) = given.get(name) else { return Ok(None) };
     let parsed = GoDuration::parse(text)

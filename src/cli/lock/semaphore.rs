@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::super::kv::{Entry, decode_base64};
-use super::kv_client::{KvClient, Read, join};
-use super::{Held, LEFT_ALONE, WAIT, remaining};
+use super::kv_client::{KvClient, ReadOptions, join};
+use super::{HeldLock, LEFT_ALONE, WAIT, remaining};
 
 /// Flags of a semaphore's keys. All Consul clients use this value.
 const FLAGS: u64 = 16_210_313_421_097_356_768;
@@ -87,14 +87,14 @@ impl<'a> Semaphore<'a> {
         &self,
         session: &str,
         deadline: Option<Instant>,
-    ) -> Result<Option<Held>, String> {
+    ) -> Result<Option<HeldLock>, String> {
         let flags = FLAGS.to_string();
         let query = [("acquire", session), ("flags", flags.as_str())];
         let entered = self.client.put(&join(&self.prefix, session), &query, Vec::new()).await;
         if !entered.map_err(|error| format!("failed to make contender entry: {error}"))? {
             return Err("failed to make contender entry".to_owned());
         }
-        let mut read = Read { recurse: true, ..Read::NOW };
+        let mut read = ReadOptions { recurse: true, ..ReadOptions::NOW };
         loop {
             let (mut slots, index) = self.slots(read).await?;
             if slots.limit != self.limit {
@@ -122,17 +122,17 @@ impl<'a> Semaphore<'a> {
         }
     }
 
-    fn held(&self, session: &str) -> Held {
+    fn held(&self, session: &str) -> HeldLock {
         let facts =
             vec![("MUSTER_LOCK_KEY", self.key()), ("MUSTER_LOCK_SESSION", session.to_owned())];
-        Held { index: 0, facts }
+        HeldLock { index: 0, facts }
     }
 
     /// Waits until this session no longer holds a slot, or until the command can no longer verify
     /// that the session holds one. Returns the reason.
     pub(super) async fn lost(&self, session: &str, mut index: u64) -> String {
         loop {
-            let read = Read { recurse: true, consistent: true, index, wait: WAIT };
+            let read = ReadOptions { recurse: true, consistent: true, index, wait: WAIT };
             match self.slots(read).await {
                 Ok((slots, next)) if slots.holders.contains(session) => index = next,
                 Ok(_) => {
@@ -147,7 +147,7 @@ impl<'a> Semaphore<'a> {
     pub(super) async fn release(&self, session: &str) -> Result<(), String> {
         let key = self.key();
         loop {
-            let (entries, _) = self.client.read(&key, Read::NOW).await?;
+            let (entries, _) = self.client.read(&key, ReadOptions::NOW).await?;
             let mut slots = Slots::document(entries.first(), self.limit)?;
             if !slots.holders.remove(session) || self.swap(&slots).await? {
                 break;
@@ -155,7 +155,7 @@ impl<'a> Semaphore<'a> {
         }
         // Delete the session's own key now. Otherwise the key would remain until the session ends.
         let contender = join(&self.prefix, session);
-        let (entries, _) = self.client.read(&contender, Read::NOW).await?;
+        let (entries, _) = self.client.read(&contender, ReadOptions::NOW).await?;
         if let Some(entry) = entries.first() {
             self.client.delete(&contender, entry.modify_index).await?;
         }
@@ -165,7 +165,7 @@ impl<'a> Semaphore<'a> {
     /// Deletes the document, unless a session holds a slot. Returns a message if the document was
     /// left in place.
     pub(super) async fn clean_up(&self) -> Result<Option<&'static str>, String> {
-        let (slots, _) = self.slots(Read { recurse: true, ..Read::NOW }).await?;
+        let (slots, _) = self.slots(ReadOptions { recurse: true, ..ReadOptions::NOW }).await?;
         if slots.modify_index == 0 {
             return Ok(None);
         }
@@ -174,7 +174,7 @@ impl<'a> Semaphore<'a> {
         Ok((!gone).then_some(LEFT_ALONE))
     }
 
-    async fn slots(&self, read: Read) -> Result<(Slots, u64), String> {
+    async fn slots(&self, read: ReadOptions) -> Result<(Slots, u64), String> {
         let below =
             if self.prefix.is_empty() { String::new() } else { format!("{}/", self.prefix) };
         let (entries, index) = self

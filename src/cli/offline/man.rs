@@ -5,9 +5,9 @@ use std::path::Path;
 
 use model::MUSTER_VERSION;
 
-use crate::cli::console::flags::{Flag, Given};
+use crate::cli::console::flags::{Flag, ParsedArgs};
 use crate::cli::console::out;
-use crate::cli::{Command, Done, commands, first_line, flag_groups};
+use crate::cli::{Command, CommandResult, commands, first_line, flag_groups};
 
 pub(crate) const COMMAND: Command = Command {
     name: "man",
@@ -22,7 +22,7 @@ They have the same texts as -help. Existing pages are replaced.
     run,
 };
 
-fn run(given: &Given) -> Done {
+fn run(given: &ParsedArgs) -> CommandResult {
     let [directory] = given.rest.as_slice() else {
         return Err("name one directory for the pages".into());
     };

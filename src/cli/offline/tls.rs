@@ -18,9 +18,9 @@ use rt::{Clock, Rng};
 use rustls::pki_types::{ServerName, UnixTime};
 use tls::CertificateIssuer;
 
-use crate::cli::console::flags::{Flag, Given, Kind, flag};
+use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::cli::console::out;
-use crate::cli::{Command, Done, Failure, no_arguments};
+use crate::cli::{Command, CommandResult, Failure, no_arguments};
 
 /// The validity of a certificate begins this long before its creation, because the clocks of other
 /// machines may be behind.
@@ -88,7 +88,7 @@ pub(crate) const COMMANDS: [Command; 2] = [
     },
 ];
 
-fn create_ca(given: &Given) -> Done {
+fn create_ca(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let domain = label(given, "domain", "consul")?;
     let (file, key_file) = (format!("{domain}-agent-ca.pem"), format!("{domain}-agent-ca-key.pem"));
@@ -133,7 +133,7 @@ fn create_ca(given: &Given) -> Done {
     save(&file, &certificate.pem(), &key_file, &key)
 }
 
-fn create_certificate(given: &Given) -> Done {
+fn create_certificate(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let roles = ["server", "client", "cli"];
     let mut chosen = roles.into_iter().filter(|role| given.is(role));
@@ -178,7 +178,7 @@ fn create_certificate(given: &Given) -> Done {
 }
 
 /// Returns the parts that all certificates have in common. `days` is the default validity.
-fn params(given: &Given, days: u64) -> Result<CertificateParams, String> {
+fn params(given: &ParsedArgs, days: u64) -> Result<CertificateParams, String> {
     let days = given.number("days")?.unwrap_or(days);
     if !(1..=DAYS_MAX).contains(&days) {
         return Err(format!("-days {days} must be between 1 and {DAYS_MAX}"));
@@ -203,7 +203,7 @@ fn positive(mut bytes: [u8; 16]) -> [u8; 16] {
 }
 
 /// Returns the names and addresses for which a certificate is valid.
-fn names(given: &Given, role: &str, name: &str) -> Result<Vec<SanType>, String> {
+fn names(given: &ParsedArgs, role: &str, name: &str) -> Result<Vec<SanType>, String> {
     let mut dns: Vec<String> = given.list("additional-dnsname").to_vec();
     dns.extend(given.get("node").map(|node| format!("{node}.{name}")));
     dns.extend([name.to_owned(), "localhost".to_owned()]);
@@ -226,7 +226,7 @@ fn names(given: &Given, role: &str, name: &str) -> Result<Vec<SanType>, String> 
 }
 
 /// Returns the value of a flag that becomes part of DNS names and file names.
-fn label(given: &Given, flag: &str, default: &str) -> Result<String, String> {
+fn label(given: &ParsedArgs, flag: &str, default: &str) -> Result<String, String> {
     let text = given.get(flag).unwrap_or(default).trim_matches('.').to_owned();
     let valid = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     match text.is_empty() || !text.chars().all(valid) {
@@ -246,7 +246,7 @@ fn free_files(prefix: &str) -> Result<(String, String), String> {
 }
 
 /// Writes a certificate in PEM format and its key to new files.
-fn save(file: &str, certificate: &str, key_file: &str, key: &KeyPair) -> Done {
+fn save(file: &str, certificate: &str, key_file: &str, key: &KeyPair) -> CommandResult {
     write_new(key_file, &key.serialize_pem(), 0o600)?;
     if let Err(error) = write_new(file, certificate, 0o644) {
         // Remove the key, because it is useless without its certificate.

@@ -4,9 +4,9 @@ use std::path::Path;
 
 use model::NodeId;
 
-use crate::cli::console::flags::{Flag, Given, Kind, flag, parse};
+use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag, parse};
 use crate::cli::console::out;
-use crate::cli::{Command, Done};
+use crate::cli::{Command, CommandResult};
 use crate::config::{self, Machine, Settings, data_dir};
 
 pub(crate) const COMMAND: Command = Command {
@@ -23,7 +23,7 @@ static FLAGS: &[Flag] = &[
     flag("quiet", Kind::Bool, "Print nothing if the configuration is valid."),
 ];
 
-fn run(given: &Given) -> Done {
+fn run(given: &ParsedArgs) -> CommandResult {
     if given.rest.is_empty() {
         return Err("Must specify at least one config file or directory".into());
     }
@@ -46,7 +46,7 @@ fn run(given: &Given) -> Done {
 }
 
 /// Builds the settings as the agent does at its start, but does not write to the data directory.
-fn check(given: &Given) -> Result<Settings, String> {
+fn check(given: &ParsedArgs) -> Result<Settings, String> {
     let tree = config::load(given)?;
     let mut warning = None;
     let identity = |configured: Option<&str>| {

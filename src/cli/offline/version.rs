@@ -2,9 +2,9 @@
 
 use model::{CONSUL_VERSION, MUSTER_VERSION};
 
-use crate::cli::console::flags::{Flag, Given, Kind, flag};
+use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::cli::console::out;
-use crate::cli::{Command, Done};
+use crate::cli::{Command, CommandResult};
 
 pub(crate) const COMMAND: Command = Command {
     name: "version",
@@ -17,7 +17,7 @@ pub(crate) const COMMAND: Command = Command {
 
 static FLAGS: &[Flag] = &[flag("format", Kind::Value, "pretty or json. Default pretty.")];
 
-pub(crate) fn run(given: &Given) -> Done {
+pub(crate) fn run(given: &ParsedArgs) -> CommandResult {
     match given.get("format").unwrap_or("pretty") {
         "json" => {
             let version = serde_json::json!({

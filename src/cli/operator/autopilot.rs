@@ -8,8 +8,8 @@ use reqwest::Method;
 use serde::{Deserialize, Serialize};
 
 use super::super::client::{self, Agent};
-use super::super::{Command, Done, Failure, no_arguments};
-use crate::cli::console::flags::{Flag, Given, Kind, flag, parse_bool};
+use super::super::{Command, CommandResult, Failure, no_arguments};
+use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag, parse_bool};
 use crate::cli::console::out;
 
 const CONFIGURATION: &str = "/v1/operator/autopilot/configuration";
@@ -93,7 +93,7 @@ fn read(agent: &Agent) -> Result<AutopilotConfiguration, Failure> {
     })
 }
 
-fn get_config(given: &Given) -> Done {
+fn get_config(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let found = read(&Agent::new(given)?)?;
     out::line(format!("CleanupDeadServers = {}", found.cleanup_dead_servers));
@@ -111,7 +111,7 @@ fn get_config(given: &Given) -> Done {
 /// our write.
 const ATTEMPTS: usize = 3;
 
-fn set_config(given: &Given) -> Done {
+fn set_config(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let agent = Agent::new(given)?;
     for _ in 0..ATTEMPTS {
@@ -127,14 +127,14 @@ fn set_config(given: &Given) -> Done {
 }
 
 /// Applies the flags to the configuration.
-fn change(given: &Given, row: &mut AutopilotConfiguration) -> Done {
-    let bool = |name: &str, to: &mut bool| -> Done {
+fn change(given: &ParsedArgs, row: &mut AutopilotConfiguration) -> CommandResult {
+    let bool = |name: &str, to: &mut bool| -> CommandResult {
         if let Some(text) = given.get(name) {
             *to = parse_bool(text).ok_or_else(|| invalid(text, name, "use true or false"))?;
         }
         Ok(())
     };
-    let duration = |name: &str, to: &mut String| -> Done {
+    let duration = |name: &str, to: &mut String| -> CommandResult {
         if let Some(text) = given.get(name) {
             let parsed = GoDuration::parse(text);
             *to = parsed.map_err(|error| invalid(text, name, &error.to_string()))?.to_string();
@@ -202,7 +202,7 @@ struct AutopilotServer {
     meta: BTreeMap<String, String>,
 }
 
-fn state(given: &Given) -> Done {
+fn state(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let format = given.get("format").unwrap_or("pretty");
     if !matches!(format, "pretty" | "json") {

@@ -4,8 +4,8 @@ use reqwest::Method;
 use serde::Deserialize;
 
 use super::super::client::Agent;
-use super::super::{Command, Done, Failure, no_arguments};
-use crate::cli::console::flags::{Flag, Given, Kind, flag};
+use super::super::{Command, CommandResult, Failure, no_arguments};
+use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::cli::console::out;
 
 static ID: Flag = flag("id", Kind::Value, "Id of the server.");
@@ -58,7 +58,7 @@ struct RaftServer {
     last_index: u64,
 }
 
-fn list_peers(given: &Given) -> Done {
+fn list_peers(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let configuration: RaftConfiguration = Agent::new(given)?
         .get("/v1/operator/raft/configuration", &[])
@@ -104,7 +104,7 @@ fn unremoved(why: &str) -> Failure {
     Failure::Verbatim(format!("Error removing peer: {why}"))
 }
 
-fn remove_peer(given: &Given) -> Done {
+fn remove_peer(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let (name, value) = match (given.get("id"), given.get("address")) {
         (Some(id), None) => ("id", id),
@@ -123,7 +123,7 @@ fn remove_peer(given: &Given) -> Done {
     Ok(())
 }
 
-fn transfer_leader(given: &Given) -> Done {
+fn transfer_leader(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let query: Vec<(&str, &str)> = given.get("id").map(|id| ("id", id)).into_iter().collect();
     let agent = Agent::new(given)?;

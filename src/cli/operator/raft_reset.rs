@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use crate::cli::console::flags::{Flag, Given, Kind, flag};
+use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::cli::console::out;
-use crate::cli::{Command, Done, no_arguments};
+use crate::cli::{Command, CommandResult, no_arguments};
 use crate::config::data_dir;
 
 static DATA_DIR: Flag = flag("data-dir", Kind::Value, "Data directory of the stopped server.");
@@ -23,7 +23,7 @@ pub(crate) const COMMAND: Command = Command {
     run,
 };
 
-fn run(given: &Given) -> Done {
+fn run(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let Some(dir) = given.get("data-dir").filter(|dir| !dir.is_empty()) else {
         return Err("give the data directory of the stopped server with -data-dir".into());

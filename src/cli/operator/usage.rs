@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 
 use super::super::client::Agent;
-use super::super::{Command, Done, Failure, no_arguments};
-use crate::cli::console::flags::{Given, Kind, flag};
+use super::super::{Command, CommandResult, Failure, no_arguments};
+use crate::cli::console::flags::{Kind, ParsedArgs, flag};
 use crate::cli::console::out;
 
 /// Spaces between columns.
@@ -43,7 +43,7 @@ struct Usage {
     nodes: u64,
 }
 
-fn instances(given: &Given) -> Done {
+fn instances(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let (billable, connect) = (given.is("billable"), given.is("connect"));
     if billable && connect {

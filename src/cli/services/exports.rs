@@ -8,10 +8,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::cli::client::{Agent, parse};
-use crate::cli::console::flags::{Flag, Given, Kind, flag};
+use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::cli::console::out;
 use crate::cli::offline::version::pretty_json;
-use crate::cli::{Command, Done, Failure, no_arguments};
+use crate::cli::{Command, CommandResult, Failure, no_arguments};
 
 static EXPORT: &[Flag] = &[
     flag("name", Kind::Value, "Name of the service. Required."),
@@ -59,7 +59,7 @@ fn read(agent: &Agent) -> Result<Option<Value>, String> {
     }
 }
 
-fn export(given: &Given) -> Done {
+fn export(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let missing = |flag: &str| Failure::Verbatim(format!("Missing the required -{flag} flag"));
     let name = given.get("name").ok_or_else(|| missing("name"))?;
@@ -116,7 +116,7 @@ fn with_peers(entry: Option<Value>, service: &str, peers: &[&str]) -> Value {
 
 /// An exported service, as Consul's command prints it.
 #[derive(Debug, PartialEq, Eq, Serialize)]
-struct Exported {
+struct ExportedService {
     #[serde(rename = "Service")]
     service: String,
     #[serde(rename = "Consumers")]
@@ -150,7 +150,7 @@ struct Consumer {
     peer: String,
 }
 
-fn exported(given: &Given) -> Done {
+fn exported(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let format = given.get("format").unwrap_or("pretty");
     if !matches!(format, "pretty" | "json") {
@@ -183,7 +183,7 @@ fn exported(given: &Given) -> Done {
         return Ok(());
     }
     let mut rows = vec![vec!["Service".to_owned(), "Consumer".to_owned()]];
-    for Exported { service, consumers } in &list {
+    for ExportedService { service, consumers } in &list {
         let peers = consumers.peers.iter();
         rows.extend(peers.map(|peer| vec![service.clone(), format!("Peer: {peer}")]));
     }
@@ -197,7 +197,7 @@ fn resolve(
     entries: &[EntryService],
     known: &BTreeSet<String>,
     only: Option<&str>,
-) -> Vec<Exported> {
+) -> Vec<ExportedService> {
     let mut found: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
     for entry in entries {
         let names: Vec<&str> = match entry.name.as_str() {
@@ -212,7 +212,7 @@ fn resolve(
             found.entry(name).or_default().extend(peers.iter().map(|peer| (*peer).to_owned()));
         }
     }
-    let exported = |(service, peers): (&str, _)| Exported {
+    let exported = |(service, peers): (&str, _)| ExportedService {
         service: service.to_owned(),
         consumers: Consumers { peers },
     };
@@ -249,7 +249,7 @@ mod tests {
         let known = ["consul", "db", "web"].map(str::to_owned).into();
         let shown = |only| -> Vec<String> {
             let found = resolve(&entries, &known, only).into_iter();
-            let line = |found: Exported| {
+            let line = |found: ExportedService| {
                 let peers: Vec<String> = found.consumers.peers.into_iter().collect();
                 format!("{} {}", found.service, peers.join(","))
             };

@@ -11,9 +11,9 @@ use reqwest::{Method, StatusCode};
 use serde::Deserialize;
 use tokio::time::sleep;
 
-use crate::cli::Done;
+use crate::cli::CommandResult;
 use crate::cli::client::{Agent, parse};
-use crate::cli::console::flags::Given;
+use crate::cli::console::flags::ParsedArgs;
 use crate::cli::console::out;
 use crate::cli::console::signals::Signals;
 use crate::config;
@@ -43,14 +43,18 @@ struct LeasedService<'a> {
 }
 
 /// Registers the service, and keeps it registered until the command is stopped.
-pub(crate) fn run(given: &Given, ttl: &str, services: &[ServiceDefinition]) -> Done {
+pub(crate) fn run(given: &ParsedArgs, ttl: &str, services: &[ServiceDefinition]) -> CommandResult {
     let service = LeasedService::new(given, ttl, services)?;
     let agent = Agent::new(given)?;
     agent.run(service.keep(&agent))
 }
 
 impl<'a> LeasedService<'a> {
-    fn new(given: &Given, ttl: &'a str, services: &[ServiceDefinition]) -> Result<Self, String> {
+    fn new(
+        given: &ParsedArgs,
+        ttl: &'a str,
+        services: &[ServiceDefinition],
+    ) -> Result<Self, String> {
         let [ServiceDefinition { service, checks, sidecar, .. }] = services else {
             return Err("-lease takes one service; start this command once for each".to_owned());
         };
@@ -78,7 +82,7 @@ impl<'a> LeasedService<'a> {
 
     /// Keeps the lease alive until a signal stops this command, and then revokes it. If the lease
     /// has ended, for example because this machine was suspended, creates a new one.
-    async fn keep(&self, agent: &Agent) -> Done {
+    async fn keep(&self, agent: &Agent) -> CommandResult {
         let mut signals = Signals::listen()?;
         let Some(mut lease) = self.create_unless_stopped(agent, &mut signals).await? else {
             return Ok(());
@@ -177,7 +181,7 @@ fn report(last: &mut String, error: String) {
     }
 }
 
-async fn revoke(agent: &Agent, lease: &Lease) -> Done {
+async fn revoke(agent: &Agent, lease: &Lease) -> CommandResult {
     let path = format!("/v1/catalog/lease/revoke/{}", lease.id);
     let revoked = agent.send(Method::PUT, &path, &[], Some(Vec::new()), REQUEST_MAX).await;
     let error = match revoked {

@@ -9,9 +9,9 @@ use agent::definition::{self, Remark, ServiceDefinition};
 use serde_json::{Map, Value, json};
 
 use super::client::{self, Agent};
-use super::console::flags::{Flag, Given, Kind, flag};
+use super::console::flags::{Flag, Kind, ParsedArgs, flag};
 use super::console::out;
-use super::{Command, Done};
+use super::{Command, CommandResult};
 use crate::config;
 
 static REGISTER: &[Flag] = &[
@@ -55,7 +55,7 @@ pub(super) const COMMANDS: [Command; 2] = [
     },
 ];
 
-fn register(given: &Given) -> Done {
+fn register(given: &ParsedArgs) -> CommandResult {
     let mut origins = BTreeMap::new();
     let services = if given.rest.is_empty() {
         let mut warnings = Vec::new();
@@ -95,7 +95,7 @@ fn register(given: &Given) -> Done {
     Ok(())
 }
 
-fn deregister(given: &Given) -> Done {
+fn deregister(given: &ParsedArgs) -> CommandResult {
     let agent = Agent::new(given)?;
     let ids: Vec<String> = match (given.get("id"), given.rest.as_slice()) {
         (Some(id), []) => vec![id.to_owned()],
@@ -135,7 +135,7 @@ fn from_files(
 }
 
 /// Returns the service that the flags describe, in the format of a definition file.
-fn from_flags(given: &Given) -> Result<Value, String> {
+fn from_flags(given: &ParsedArgs) -> Result<Value, String> {
     let Some(name) = given.get("name") else {
         return Err("name the service with -name, or give files".to_owned());
     };

@@ -6,14 +6,14 @@ use model::row::NameMap;
 use model::rpc::{Body, Op};
 use server::raft::archive::Contents;
 
-use super::super::Done;
-use crate::cli::console::flags::Given;
+use super::super::CommandResult;
+use crate::cli::console::flags::ParsedArgs;
 use crate::cli::console::out;
 
 /// Approximate number of bytes that are written at a time.
 const PORTION_BYTES: usize = 1 << 16;
 
-pub(super) fn run(given: &Given) -> Done {
+pub(super) fn run(given: &ParsedArgs) -> CommandResult {
     let contents = super::contents(&super::source(given)?)?;
     let mut lines = Vec::new();
     decode(&contents, |kind, fill| {

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use server::raft::archive::Contents;
 
-use super::super::Done;
-use crate::cli::console::flags::{Flag, Given, Kind, flag};
+use super::super::CommandResult;
+use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::cli::console::out;
 use crate::cli::offline::version::pretty_json;
 
@@ -28,9 +28,9 @@ const GAP: usize = 6;
 #[serde(rename_all = "PascalCase")]
 struct Report {
     meta: SnapshotMeta,
-    stats: Vec<Sort>,
+    stats: Vec<RowStats>,
     #[serde(rename = "StatsKV", skip_serializing_if = "Option::is_none")]
-    stats_kv: Option<Vec<Sort>>,
+    stats_kv: Option<Vec<RowStats>>,
     total_size: u64,
     #[serde(rename = "TotalSizeKV")]
     total_size_kv: u64,
@@ -50,13 +50,13 @@ struct SnapshotMeta {
 /// Number and total size in bytes of the rows of one type, or of the keys with one prefix.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Sort {
+struct RowStats {
     name: String,
     sum: u64,
     count: u64,
 }
 
-pub(super) fn run(given: &Given) -> Done {
+pub(super) fn run(given: &ParsedArgs) -> CommandResult {
     let json = match given.get("format").unwrap_or("pretty") {
         "pretty" => false,
         "json" => true,
@@ -84,12 +84,15 @@ pub(super) fn run(given: &Given) -> Done {
     Ok(())
 }
 
-fn report(contents: &Contents, keys: Option<Vec<Sort>>) -> Report {
+fn report(contents: &Contents, keys: Option<Vec<RowStats>>) -> Report {
     let rows = contents.rows.iter();
-    let stats =
-        rows.map(|(name, (count, sum))| Sort { name: (*name).into(), sum: *sum, count: *count });
+    let stats = rows.map(|(name, (count, sum))| RowStats {
+        name: (*name).into(),
+        sum: *sum,
+        count: *count,
+    });
     let stats = largest_first(stats.collect());
-    let total = |sorts: &[Sort]| sorts.iter().map(|sort| sort.sum).sum();
+    let total = |sorts: &[RowStats]| sorts.iter().map(|sort| sort.sum).sum();
     let meta = &contents.meta;
     Report {
         meta: SnapshotMeta {
@@ -106,7 +109,7 @@ fn report(contents: &Contents, keys: Option<Vec<Sort>>) -> Report {
     }
 }
 
-fn largest_first(mut sorts: Vec<Sort>) -> Vec<Sort> {
+fn largest_first(mut sorts: Vec<RowStats>) -> Vec<RowStats> {
     sorts.sort_by(|one, other| other.sum.cmp(&one.sum).then_with(|| one.name.cmp(&other.name)));
     sorts
 }
@@ -116,7 +119,7 @@ fn folded<'a>(
     keys: impl Iterator<Item = (&'a [u8], u64)>,
     depth: usize,
     filter: &[u8],
-) -> Vec<Sort> {
+) -> Vec<RowStats> {
     let mut prefixes: BTreeMap<String, (u64, u64)> = BTreeMap::new();
     for (key, bytes) in keys.filter(|(key, _)| key.starts_with(filter)) {
         let parts: Vec<&[u8]> = key.split(|byte| *byte == b'/').take(depth).collect();
@@ -125,7 +128,7 @@ fn folded<'a>(
         *count += 1;
         *sum += bytes;
     }
-    let sorts = prefixes.into_iter().map(|(name, (count, sum))| Sort { name, sum, count });
+    let sorts = prefixes.into_iter().map(|(name, (count, sum))| RowStats { name, sum, count });
     largest_first(sorts.collect())
 }
 
@@ -147,12 +150,12 @@ fn lines(report: &Report) -> Vec<String> {
     blocks.join(&String::new())
 }
 
-fn table(title: &str, sorts: &[Sort], total: u64) -> Vec<String> {
+fn table(title: &str, sorts: &[RowStats], total: u64) -> Vec<String> {
     let row = |name: &str, count: &str, size: &str| {
         vec![format!(" {name}"), count.to_owned(), size.to_owned()]
     };
     let mut rows = vec![row(title, "Count", "Size"), row("----", "----", "----")];
-    for Sort { name, sum, count } in sorts {
+    for RowStats { name, sum, count } in sorts {
         rows.push(row(name, &count.to_string(), &size(*sum)));
     }
     rows.push(row("----", "----", "----"));
@@ -211,7 +214,7 @@ mod tests {
 
     #[test]
     fn the_text_is_consuls() {
-        let sort = |name: &str, sum, count| Sort { name: name.into(), sum, count };
+        let sort = |name: &str, sum, count| RowStats { name: name.into(), sum, count };
         let meta = SnapshotMeta { id: "2-9-17".into(), size: 700, index: 9, term: 2, version: 1 };
         let report = Report {
             meta,

@@ -13,9 +13,9 @@ use server::raft::archive::{self, ArchiveError, Contents};
 
 use super::client::Agent;
 use super::client::identity::AgentIdentity;
-use super::console::flags::{Flag, Given, Kind, flag};
+use super::console::flags::{Flag, Kind, ParsedArgs, flag};
 use super::console::{input, out};
-use super::{Command, Done, Failure};
+use super::{Command, CommandResult, Failure};
 
 static SAVE: &[Flag] = &[flag(
     "append-filename",
@@ -69,7 +69,7 @@ const STDIO: &str = "-";
 const ARCHIVE: &str = "/v1/snapshot";
 
 /// Returns the only argument.
-fn file(given: &Given) -> Result<PathBuf, Failure> {
+fn file(given: &ParsedArgs) -> Result<PathBuf, Failure> {
     match given.rest.as_slice() {
         [] => Err("Missing FILE argument".into()),
         [file] if !file.is_empty() => Ok(PathBuf::from(file)),
@@ -78,7 +78,7 @@ fn file(given: &Given) -> Result<PathBuf, Failure> {
 }
 
 /// Returns the path of the snapshot to read.
-fn source(given: &Given) -> Result<PathBuf, Failure> {
+fn source(given: &ParsedArgs) -> Result<PathBuf, Failure> {
     let path = file(given)?;
     Ok(if path == Path::new(STDIO) { PathBuf::from("/dev/stdin") } else { path })
 }
@@ -115,7 +115,7 @@ fn description(path: &Path) -> Result<Option<Vec<u8>>, Failure> {
     }
 }
 
-fn save(given: &Given) -> Done {
+fn save(given: &ParsedArgs) -> CommandResult {
     let agent = Agent::new(given)?;
     let mut path = file(given)?;
     if let Some(additions) = given.get("append-filename") {
@@ -179,7 +179,7 @@ fn save_file(agent: &Agent, path: &Path) -> Result<Contents, Failure> {
     })
 }
 
-fn download(agent: &Agent, path: &Path) -> Done {
+fn download(agent: &Agent, path: &Path) -> CommandResult {
     let mut options = File::options();
     options.write(true).create(true).truncate(true);
     {
@@ -225,7 +225,7 @@ impl<R: Read, W: Write> TeeReader<R, W> {
     }
 
     /// Copies the rest of the input. Fails if any part could not be read or written.
-    fn finish(&mut self, path: &Path) -> Done {
+    fn finish(&mut self, path: &Path) -> CommandResult {
         if self.failed.is_none() {
             // The reader remembers the error in `failed`, so ignore it here.
             let _ = io::copy(self, &mut io::sink());
@@ -291,7 +291,7 @@ fn renamed(path: &Path, parts: &[String]) -> PathBuf {
     path.with_file_name(name)
 }
 
-fn restore(given: &Given) -> Done {
+fn restore(given: &ParsedArgs) -> CommandResult {
     let path = source(given)?;
     let failed = |error: io::Error| format!("cannot open snapshot {}: {error}", path.display());
     let file = File::open(&path).map_err(failed)?;

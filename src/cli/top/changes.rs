@@ -25,7 +25,7 @@ pub(super) enum Subject {
 
 /// The state of a subject in one response.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(super) struct Observed {
+pub(super) struct ObservedState {
     /// Describes the subject.
     pub(super) what: String,
     pub(super) state: String,
@@ -35,7 +35,6 @@ pub(super) struct Observed {
     pub(super) index: u64,
 }
 
-/// A change of a subject.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Change {
     /// When the change was seen. `None` if it happened before this command was started.
@@ -51,7 +50,7 @@ pub(super) struct Change {
 #[derive(Debug, Default)]
 pub(super) struct Changes {
     /// The last response of each source.
-    last: BTreeMap<Source, BTreeMap<Subject, Observed>>,
+    last: BTreeMap<Source, BTreeMap<Subject, ObservedState>>,
     /// Oldest first. When it is full, the oldest change is dropped.
     changes: VecDeque<Change>,
 }
@@ -61,7 +60,7 @@ impl Changes {
     pub(super) fn observe(
         &mut self,
         source: Source,
-        seen: BTreeMap<Subject, Observed>,
+        seen: BTreeMap<Subject, ObservedState>,
         now: Instant,
     ) {
         match self.last.get(&source) {
@@ -79,10 +78,10 @@ impl Changes {
 }
 
 /// Returns the changes that happened before the first response, newest first.
-fn earlier(seen: &BTreeMap<Subject, Observed>) -> Vec<Change> {
-    let mut indexed: Vec<&Observed> = seen.values().filter(|one| one.index > 0).collect();
+fn earlier(seen: &BTreeMap<Subject, ObservedState>) -> Vec<Change> {
+    let mut indexed: Vec<&ObservedState> = seen.values().filter(|one| one.index > 0).collect();
     indexed.sort_by_key(|one| std::cmp::Reverse(one.index));
-    let change = |one: &Observed| Change {
+    let change = |one: &ObservedState| Change {
         at: None,
         what: one.what.clone(),
         before: None,
@@ -93,11 +92,11 @@ fn earlier(seen: &BTreeMap<Subject, Observed>) -> Vec<Change> {
 }
 
 fn compare(
-    last: &BTreeMap<Subject, Observed>,
-    seen: &BTreeMap<Subject, Observed>,
+    last: &BTreeMap<Subject, ObservedState>,
+    seen: &BTreeMap<Subject, ObservedState>,
     at: Instant,
 ) -> Vec<Change> {
-    let change = |one: &Observed, before: Option<&Observed>, now: &str| Change {
+    let change = |one: &ObservedState, before: Option<&ObservedState>, now: &str| Change {
         at: Some(at),
         what: one.what.clone(),
         before: before.map(|before| before.state.clone()),
@@ -134,8 +133,8 @@ fn compare(
 mod tests {
     use super::*;
 
-    fn observed(what: &str, state: &str, index: u64) -> Observed {
-        Observed { what: what.into(), state: state.into(), index, ..Observed::default() }
+    fn observed(what: &str, state: &str, index: u64) -> ObservedState {
+        ObservedState { what: what.into(), state: state.into(), index, ..ObservedState::default() }
     }
 
     fn instance(id: &str) -> Subject {

@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
 use super::super::client::parse;
-use super::changes::{Change, Changes, Observed, Subject};
+use super::changes::{Change, Changes, ObservedState, Subject};
 
 /// Part of the error that servers return while they have no leader.
 const NO_LEADER: &str = "No cluster leader";
@@ -307,32 +307,35 @@ fn list<T: DeserializeOwned>(body: &[u8]) -> Result<Vec<T>, String> {
     Ok(parse::<Option<Vec<T>>>(body)?.unwrap_or_default())
 }
 
-fn members(members: &[Member]) -> BTreeMap<Subject, Observed> {
-    let observed = |member: &Member| Observed {
+fn members(members: &[Member]) -> BTreeMap<Subject, ObservedState> {
+    let observed = |member: &Member| ObservedState {
         what: format!("member {}", member.name),
         state: member.status().to_owned(),
-        ..Observed::default()
+        ..ObservedState::default()
     };
     members.iter().map(|one| (Subject::Member(one.name.clone()), observed(one))).collect()
 }
 
-fn leader(servers: &Autopilot) -> BTreeMap<Subject, Observed> {
+fn leader(servers: &Autopilot) -> BTreeMap<Subject, ObservedState> {
     let name = servers.leader().map_or("none", |server| server.name.as_str());
-    let observed =
-        Observed { what: "leader".to_owned(), state: name.to_owned(), ..Observed::default() };
+    let observed = ObservedState {
+        what: "leader".to_owned(),
+        state: name.to_owned(),
+        ..ObservedState::default()
+    };
     BTreeMap::from([(Subject::Leader, observed)])
 }
 
-fn catalog(nodes: &[Node]) -> BTreeMap<Subject, Observed> {
+fn catalog(nodes: &[Node]) -> BTreeMap<Subject, ObservedState> {
     let mut all = BTreeMap::new();
     for node in nodes {
         let name = &node.node;
         for instance in node.services.iter().flatten() {
-            let observed = Observed {
+            let observed = ObservedState {
                 what: format!("{} on {name}", instance.service),
                 state: "registered".to_owned(),
                 index: instance.modify_index,
-                ..Observed::default()
+                ..ObservedState::default()
             };
             all.insert(Subject::Instance(name.clone(), instance.id.clone()), observed);
         }
@@ -342,7 +345,7 @@ fn catalog(nodes: &[Node]) -> BTreeMap<Subject, Observed> {
                 service => format!("{service} on {name}: {}", check.name),
             };
             let reason = if check.status == "passing" { "" } else { check.reason() };
-            let observed = Observed {
+            let observed = ObservedState {
                 what,
                 state: check.status.clone(),
                 reason: reason.to_owned(),

@@ -10,12 +10,12 @@ use rustix::process::Signal;
 use tokio::time::{Instant, interval, sleep};
 
 use super::super::client::{Agent, AgentResponse};
-use super::super::{Done, Failure};
+use super::super::{CommandResult, Failure};
 use super::facts::{Facts, Source};
 use super::screen::draw;
 use super::terminal::Terminal;
 use super::view::{Extent, View};
-use crate::cli::console::signals::{Signalled, Signals};
+use crate::cli::console::signals::{SignalMeaning, Signals};
 
 /// Time limit of a request that does not wait for a change.
 const REQUEST_MAX: Duration = Duration::from_secs(10);
@@ -112,7 +112,7 @@ async fn follow(
 }
 
 /// Shows the facts on the terminal and keeps them current. Ends when the user quits.
-pub(super) async fn run(agent: &Agent, facts: Facts, pause: Duration) -> Done {
+pub(super) async fn run(agent: &Agent, facts: Facts, pause: Duration) -> CommandResult {
     let facts = RefCell::new(facts);
     let mut signals = Signals::listen()?;
     let terminal = Terminal::open()?;
@@ -123,7 +123,11 @@ pub(super) async fn run(agent: &Agent, facts: Facts, pause: Duration) -> Done {
     }
 }
 
-async fn interact(terminal: &Terminal, facts: &RefCell<Facts>, signals: &mut Signals) -> Done {
+async fn interact(
+    terminal: &Terminal,
+    facts: &RefCell<Facts>,
+    signals: &mut Signals,
+) -> CommandResult {
     let mut view = View::default();
     let mut redraw = interval(REDRAW_EVERY);
     loop {
@@ -134,10 +138,10 @@ async fn interact(terminal: &Terminal, facts: &RefCell<Facts>, signals: &mut Sig
         tokio::select! {
             biased;
             signal = signals.next() => match signal {
-                Signalled::Stop | Signalled::Forward(Signal::HUP | Signal::QUIT) => return Ok(()),
-                Signalled::Forward(Signal::TSTP) => terminal.suspend()?,
+                SignalMeaning::Stop | SignalMeaning::Forward(Signal::HUP | Signal::QUIT) => return Ok(()),
+                SignalMeaning::Forward(Signal::TSTP) => terminal.suspend()?,
                 // The size of the terminal has changed.
-                Signalled::Forward(_) => {}
+                SignalMeaning::Forward(_) => {}
             },
             keys = terminal.keys() => {
                 if !keys?.into_iter().all(|key| view.on_key(key, extent)) {

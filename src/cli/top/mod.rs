@@ -34,10 +34,10 @@ use serde_json::{Map, Value};
 use tokio::time::Instant;
 
 use super::client::Agent;
-use super::console::flags::{Flag, Given, Kind, flag};
+use super::console::flags::{Flag, Kind, ParsedArgs, flag};
 use super::console::out;
 use super::session::wants_json;
-use super::{Command, Done, Failure, no_arguments};
+use super::{Command, CommandResult, Failure, no_arguments};
 use facts::Facts;
 use summary::{Summary, problems};
 use tables::Tab;
@@ -69,7 +69,7 @@ Exit code with -once: 1 if any part could not be read. The other parts are still
     run,
 };
 
-fn run(given: &Given) -> Done {
+fn run(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let json = wants_json(given)?;
     let pause = given.duration("interval")?.unwrap_or(INTERVAL_USUAL);
@@ -109,7 +109,7 @@ fn print(facts: &Facts) {
     }
 }
 
-fn print_json(facts: &Facts) -> Done {
+fn print_json(facts: &Facts) -> CommandResult {
     let now = Instant::now();
     let mut all = Map::from_iter([("Summary".to_owned(), Summary::new(facts).json())]);
     for tab in Tab::ALL {

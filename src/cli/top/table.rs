@@ -7,7 +7,6 @@ use serde_json::{Map, Value, json};
 use super::text::{Tone, clean};
 use crate::cli::control::members::age;
 
-/// A column of a table.
 pub(super) struct Column {
     pub(super) title: &'static str,
     /// Whether the column has numbers, which are aligned to the right.
@@ -99,7 +98,6 @@ pub(super) fn shown_number(number: f64) -> String {
     if is_whole { format!("{number:.0}") } else { format!("{number:.1}") }
 }
 
-/// A row of a table.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Row {
     pub(super) cells: Vec<Cell>,

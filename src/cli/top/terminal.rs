@@ -11,7 +11,7 @@ use rustix::termios::{
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
-use super::super::Done;
+use super::super::CommandResult;
 use super::screen::Size;
 use super::view::{KeyPress, keys};
 use crate::cli::console::out;
@@ -82,7 +82,7 @@ impl Terminal {
 
     /// Gives the terminal back, stops this process until the user continues it, and takes the
     /// terminal over again.
-    pub(super) fn suspend(&self) -> Done {
+    pub(super) fn suspend(&self) -> CommandResult {
         self.leave();
         let stopped = kill_process(getpid(), Signal::STOP).map_err(io::Error::from);
         stopped
@@ -101,7 +101,7 @@ impl Terminal {
     }
 
     /// Replaces the screen. Fails if the terminal is gone.
-    pub(super) fn show(&self, lines: &[String]) -> Done {
+    pub(super) fn show(&self, lines: &[String]) -> CommandResult {
         // Each line overwrites the old line in the same place and erases what is left of it. So the
         // screen never looks empty during a redraw.
         let text = lines.join("\x1b[K\r\n");

@@ -5,7 +5,6 @@ use super::tables::Tab;
 /// Longest filter, in characters.
 const FILTER_MAX: usize = 64;
 
-/// A key that was pressed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum KeyPress {
     Char(char),

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use ::gossip::Security;
-use agent::config::{Join, Reloadable, TlsListeners};
+use agent::config::{Join, ReloadableSettings, TlsListeners};
 use server::Bootstrap;
 
 use super::node::{self, NodeSettings};
@@ -157,7 +157,7 @@ fn remote_exec(tree: &Tree, warnings: &mut Vec<String>) -> bool {
 fn check_definitions(
     tree: &Tree,
     node: &NodeSettings,
-    found: &Reloadable,
+    found: &ReloadableSettings,
     scripts: Scripts,
     warnings: &mut Vec<String>,
 ) -> Result<(), String> {

@@ -1,6 +1,6 @@
 //! Settings that can change while the agent runs (reload).
 
-use agent::config::Reloadable;
+use agent::config::ReloadableSettings;
 use gossip::Profile;
 use model::api::metadata;
 
@@ -17,13 +17,13 @@ pub(super) fn reloadable(
     tree: &Tree,
     node: &NodeSettings,
     warnings: &mut Vec<String>,
-) -> Result<Reloadable, String> {
+) -> Result<ReloadableSettings, String> {
     let (services, checks) = definitions::all(tree, warnings)?;
     let node_meta = tree.text_map("node_meta");
     let pairs = node_meta.iter().map(|(key, value)| (key.as_str(), value.as_str()));
-    metadata::validate(pairs, metadata::Reserved::Refused)
+    metadata::validate(pairs, metadata::ReservedKeys::Refused)
         .map_err(|error| tree.locate_at(&["node_meta"], error))?;
-    Ok(Reloadable {
+    Ok(ReloadableSettings {
         log_level: log_level(tree)?,
         services,
         checks,

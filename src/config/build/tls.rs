@@ -3,8 +3,8 @@
 
 use std::path::PathBuf;
 
-use agent::Trust;
-use agent::config::{CheckTls, Reloadable};
+use agent::ClientTls;
+use agent::config::{CheckTls, ReloadableSettings};
 use listener::HttpsTls;
 use tls::{Credentials, Lifetime, RpcTls, Settings, TlsError, Version};
 
@@ -59,13 +59,13 @@ pub(super) fn checks(tree: &Tree, warnings: &mut Vec<String>) -> Result<CheckTls
     let credentials = credentials.map_err(|error| block.describe(&error))?;
     let name = tree.filled("server_name").or_else(|| tree.filled("node_name"));
     Ok(CheckTls {
-        trust: Trust::new(credentials, None),
+        trust: ClientTls::new(credentials, None),
         server_name: name.map_or_else(host_name, str::to_owned),
     })
 }
 
 /// Returns the lifetimes of the certificates of HTTPS and DNS.
-pub(crate) fn listener_lifetimes(settings: &Reloadable) -> Vec<Lifetime> {
+pub(crate) fn listener_lifetimes(settings: &ReloadableSettings) -> Vec<Lifetime> {
     let https = settings.https.as_ref().map(HttpsTls::credentials);
     let all = https.into_iter().chain(&settings.dns.certificate);
     all.flat_map(Credentials::lifetimes).cloned().collect()
@@ -73,7 +73,11 @@ pub(crate) fn listener_lifetimes(settings: &Reloadable) -> Vec<Lifetime> {
 
 /// Warns about certificates that have expired or will soon. They do not prevent the start, because
 /// the agent may still be useful on its other interfaces.
-pub(super) fn warn_of_expiry(rpc: &RpcTls, settings: &Reloadable, warnings: &mut Vec<String>) {
+pub(super) fn warn_of_expiry(
+    rpc: &RpcTls,
+    settings: &ReloadableSettings,
+    warnings: &mut Vec<String>,
+) {
     let now = rt::Clock::system().wall();
     let lifetimes = rpc.lifetimes().into_iter().chain(listener_lifetimes(settings));
     for text in lifetimes.filter_map(|lifetime| lifetime.warning(now)) {

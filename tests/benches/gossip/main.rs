@@ -6,7 +6,7 @@
 
 use std::time::{Duration, Instant};
 
-use gossip::sim::Large;
+use gossip::sim::LargePoolMember;
 
 const ROUNDS: usize = 2_001;
 const SECONDS: usize = 61;
@@ -32,7 +32,7 @@ fn main() {
     let us = |took: Duration| took.as_secs_f64() * 1e6;
     println!("members  answer a ping  probe one  both  a quiet second  hear of a death");
     for members in sizes {
-        let mut pool = Large::new(members);
+        let mut pool = LargePoolMember::new(members);
         let ping = median(ROUNDS, || pool.answer_ping());
         let probe = median(ROUNDS, || pool.probe());
         let quiet = median(SECONDS, || pool.quiet_second());

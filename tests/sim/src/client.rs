@@ -9,7 +9,7 @@ use bytes::Bytes;
 use model::command::{Rejection, RetryV1};
 use model::row::KvV1;
 use model::rpc::{
-    Answer, Body, Consistency, KvWrite, NewSession, Op, Reply, Request, RpcError, TxnOp,
+    Body, Consistency, KvWrite, NewSession, Op, Reply, Request, RpcError, RpcResult, TxnOp,
 };
 use model::txn::{KvTxnV1, KvVerbV1, TxnOpV1, TxnResultV1};
 use model::{LogIndex, Name, NodeId, SessionId};
@@ -655,7 +655,7 @@ impl Client {
         }
     }
 
-    async fn ask(&self, server: &Running, request: Request) -> Option<Answer> {
+    async fn ask(&self, server: &Running, request: Request) -> Option<RpcResult> {
         self.ask_for(server, request, PATIENCE).await
     }
 
@@ -665,7 +665,7 @@ impl Client {
         server: &Running,
         mut request: Request,
         patience: Duration,
-    ) -> Option<Answer> {
+    ) -> Option<RpcResult> {
         request.hold_ms = HOLD_MS;
         tokio::select! {
             biased;

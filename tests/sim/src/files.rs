@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rt::Rng;
-use server::sim::{Files, Writable, step};
+use server::sim::{Files, WritableFile, step};
 
 use crate::disk::{Disk, Handle};
 use crate::sectors::Sectors;
@@ -225,7 +225,7 @@ impl SimFiles {
         step(Duration::from_micros(1 + self.rng.below(LITTLE_US)))
     }
 
-    fn open_file(&self, id: Id) -> Box<dyn Writable> {
+    fn open_file(&self, id: Id) -> Box<dyn WritableFile> {
         let files = Self {
             handle: Arc::clone(&self.handle),
             disk: self.disk.clone(),
@@ -263,7 +263,7 @@ impl Files for SimFiles {
         Ok(names)
     }
 
-    fn create(&self, path: &Path) -> io::Result<Box<dyn Writable>> {
+    fn create(&self, path: &Path) -> io::Result<Box<dyn WritableFile>> {
         self.little()?;
         let mut inner = self.handle.alive()?;
         let (directory, name) = inner.tree.vacant(path)?;
@@ -278,7 +278,7 @@ impl Files for SimFiles {
         Ok(self.open_file(id))
     }
 
-    fn open(&self, path: &Path) -> io::Result<Box<dyn Writable>> {
+    fn open(&self, path: &Path) -> io::Result<Box<dyn WritableFile>> {
         let inner = self.handle.alive()?;
         let id = inner.tree.find(path)?;
         if !inner.tree.contents.contains_key(&id) {
@@ -431,7 +431,7 @@ impl Write for SimFile {
     }
 }
 
-impl Writable for SimFile {
+impl WritableFile for SimFile {
     fn set_len(&mut self, bytes: u64) -> io::Result<()> {
         self.files.little()?;
         self.change(|content| content.sectors.set_len(bytes))

@@ -20,7 +20,7 @@ const HOLD_MS: u64 = 3_000;
 /// tokens. `acl.down_policy` then decides.
 const OUTAGE_AFTER_MS: u64 = 1_000;
 
-type Resolved = Result<Arc<Caller>, AclError>;
+type ResolvedToken = Result<Arc<Caller>, AclError>;
 
 /// Resolves the tokens of requests that the agent answers itself.
 ///
@@ -37,7 +37,7 @@ pub struct Authorizer {
     cache: Mutex<TokenCache>,
     /// Running requests about tokens, by the secret of the token. All callers with the same token
     /// share one request.
-    requests: SharedRequests<Name, Resolved>,
+    requests: SharedRequests<Name, ResolvedToken>,
     unlimited: Arc<Caller>,
     recovery: Arc<Caller>,
 }
@@ -73,7 +73,7 @@ impl Authorizer {
 
     /// Returns what a token may do. An unknown token is an error. If ACLs are disabled, this
     /// function neither waits nor allocates.
-    pub async fn resolve(self: &Arc<Self>, secret: &Name) -> Resolved {
+    pub async fn resolve(self: &Arc<Self>, secret: &Name) -> ResolvedToken {
         match self.known(secret) {
             Some(resolved) => resolved,
             // Do not put a long secret into the list of running requests: it could stay there after
@@ -113,7 +113,7 @@ impl Authorizer {
     }
 
     /// Resolves a token without waiting, if that is possible.
-    fn known(self: &Arc<Self>, secret: &Name) -> Option<Resolved> {
+    fn known(self: &Arc<Self>, secret: &Name) -> Option<ResolvedToken> {
         if !self.settings.enabled {
             return Some(Ok(Arc::clone(&self.unlimited)));
         }
@@ -144,7 +144,7 @@ impl Authorizer {
 
     /// Returns the running request about this token, or starts one. Returns `None` if too many are
     /// running.
-    fn request(self: &Arc<Self>, secret: &Name) -> Option<SharedRequest<Resolved>> {
+    fn request(self: &Arc<Self>, secret: &Name) -> Option<SharedRequest<ResolvedToken>> {
         self.requests.join(Name::clone(secret), || {
             let (this, own) = (Arc::clone(self), Name::clone(secret));
             Box::pin(async move { this.ask(&own).await })
@@ -152,7 +152,7 @@ impl Authorizer {
     }
 
     /// Asks the servers about a token, and records their answer.
-    async fn ask(&self, secret: &Name) -> Resolved {
+    async fn ask(&self, secret: &Name) -> ResolvedToken {
         let link = self.backend.link();
         let outage = !self.server && !link.connected && link.since_ms >= OUTAGE_AFTER_MS;
         let mut answer = match outage {
@@ -225,7 +225,7 @@ impl Authorizer {
     /// that was valid before remains valid, so that services can renew their TTL checks. For other
     /// tokens, returns the error, so that the client tries again. The default policy, which applies
     /// in an outage, must not apply here, because any client can cause this error.
-    fn while_undecided(&self, secret: &Name, error: RpcError) -> Resolved {
+    fn while_undecided(&self, secret: &Name, error: RpcError) -> ResolvedToken {
         let extends =
             matches!(self.settings.down_policy, DownPolicy::ExtendCache | DownPolicy::AsyncCache);
         let known = extends.then(|| rt::lock(&self.cache).extend(secret, self.clock.now()));
@@ -236,7 +236,7 @@ impl Authorizer {
     }
 
     /// Decides about a token while no server responds.
-    fn without_servers(&self, secret: &Name) -> Resolved {
+    fn without_servers(&self, secret: &Name) -> ResolvedToken {
         let known = match self.settings.down_policy {
             DownPolicy::Allow => return Ok(Arc::new(Caller::unchecked(true))),
             DownPolicy::Deny => return Ok(Arc::new(Caller::unchecked(false))),

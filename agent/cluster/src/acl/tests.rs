@@ -9,7 +9,7 @@ use model::acl::{
 };
 use model::id::{AclId, LogIndex, Name};
 use model::row::SecretV1;
-use model::rpc::{Answer, Body, Consistency, Meta, Op, Reply, Request, RpcError};
+use model::rpc::{Body, Consistency, Meta, Op, Reply, Request, RpcError, RpcResult};
 use rt::{Clock, Tasks};
 
 use super::cache::{ENTRIES_MAX, TokenCache, TokenState};
@@ -20,7 +20,7 @@ use crate::settings::{AclSettings, ClusterSettings};
 const READER: AclId = AclId([7; 16]);
 
 /// Answers a request about a token. Only the tokens `reader` and `writer` exist.
-fn answer(request: &Request) -> Answer {
+fn answer(request: &Request) -> RpcResult {
     assert_eq!(request.op, Op::AclRead(AclRead::Identity));
     let identity = match &*request.token {
         "" | "anonymous" => identity(ANONYMOUS_ACCESSOR, ""),
@@ -68,7 +68,7 @@ fn fixture_of(
     server: bool,
     down_policy: DownPolicy,
     default_allow: bool,
-    answer: impl Fn(&Request, bool) -> Answer + Send + Sync + 'static,
+    answer: impl Fn(&Request, bool) -> RpcResult + Send + Sync + 'static,
 ) -> Fixture {
     let acl = AclSettings { enabled: true, down_policy, default_allow, ..AclSettings::default() };
     let config = ClusterSettings { server, acl, ..fake::settings() };

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 use model::LogIndex;
 use model::backend::{Backend, BoxFuture, ByteStream, Link};
-use model::rpc::{Answer, Reply, Request, RpcError};
+use model::rpc::{Reply, Request, RpcError, RpcResult};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -24,7 +24,7 @@ type Delay = dyn Fn(&Request) -> BoxFuture<'static, ()> + Send + Sync;
 
 struct Shared {
     delay: Box<Delay>,
-    answer: Box<dyn Fn(&Request) -> Answer + Send + Sync>,
+    answer: Box<dyn Fn(&Request) -> RpcResult + Send + Sync>,
     /// All requests so far, with the oldest first.
     requests: Mutex<Vec<Request>>,
     /// Body of the latest request with a stream.
@@ -45,14 +45,14 @@ struct LinkState {
 
 impl FakeServers {
     /// Creates servers that compute their answers with this function.
-    pub fn new(answer: impl Fn(&Request) -> Answer + Send + Sync + 'static) -> Self {
+    pub fn new(answer: impl Fn(&Request) -> RpcResult + Send + Sync + 'static) -> Self {
         Self::delayed(|_| std::future::ready(()), answer)
     }
 
     /// Like [`FakeServers::new`], but each request first waits for the future that `delay` returns.
     pub fn delayed<F: Future<Output = ()> + Send + 'static>(
         delay: impl Fn(&Request) -> F + Send + Sync + 'static,
-        answer: impl Fn(&Request) -> Answer + Send + Sync + 'static,
+        answer: impl Fn(&Request) -> RpcResult + Send + Sync + 'static,
     ) -> Self {
         Self(Arc::new(Shared {
             delay: Box::new(move |request| Box::pin(delay(request))),
@@ -115,19 +115,19 @@ impl FakeServers {
 }
 
 /// Counts a blocking read that waits for a change.
-struct Waiting {
+struct WaitingReadGuard {
     servers: Arc<Shared>,
     answered: bool,
 }
 
-impl Waiting {
+impl WaitingReadGuard {
     fn new(servers: &Arc<Shared>) -> Self {
         servers.waiting.send_modify(|count| *count += 1);
         Self { servers: Arc::clone(servers), answered: false }
     }
 }
 
-impl Drop for Waiting {
+impl Drop for WaitingReadGuard {
     fn drop(&mut self) {
         self.servers.waiting.send_modify(|count| *count -= 1);
         if !self.answered {
@@ -136,8 +136,8 @@ impl Drop for Waiting {
     }
 }
 
-async fn answer(servers: &Arc<Shared>, request: &Request) -> Answer {
-    let must_wait = |answer: &Answer| {
+async fn answer(servers: &Arc<Shared>, request: &Request) -> RpcResult {
+    let must_wait = |answer: &RpcResult| {
         request.min_index > LogIndex::ZERO
             && answer.as_ref().is_ok_and(|reply| reply.meta.index == request.min_index)
     };
@@ -147,7 +147,7 @@ async fn answer(servers: &Arc<Shared>, request: &Request) -> Answer {
     if !must_wait(&first) {
         return first;
     }
-    let mut waiting = Waiting::new(servers);
+    let mut waiting = WaitingReadGuard::new(servers);
     let changed = async {
         loop {
             changes.changed().await.expect("the sender exists");
@@ -163,7 +163,7 @@ async fn answer(servers: &Arc<Shared>, request: &Request) -> Answer {
 }
 
 impl Backend for FakeServers {
-    fn ask(&self, request: Request) -> BoxFuture<'static, Answer> {
+    fn ask(&self, request: Request) -> BoxFuture<'static, RpcResult> {
         rt::lock(&self.0.requests).push(request.clone());
         let servers = Arc::clone(&self.0);
         let delay = (servers.delay)(&request);

@@ -34,7 +34,7 @@ use std::time::Duration;
 use model::acl::DownPolicy;
 use model::backend::Backend;
 use model::gossip::members::Membership;
-use model::rpc::{Answer, Body, Consistency, Meta, Op, Reply, RpcError};
+use model::rpc::{Body, Consistency, Meta, Op, Reply, RpcError, RpcResult};
 use model::{LogIndex, Name};
 use rt::{Clock, Tasks};
 use tokio::sync::{Notify, watch};
@@ -79,7 +79,7 @@ pub enum OutagePolicy {
 
 /// An answer with its origin.
 #[derive(Debug, PartialEq, Eq)]
-pub enum AnswerFrom<T> {
+pub enum AnswerWithOrigin<T> {
     /// The servers.
     Servers(T),
     /// The agent itself. No server can be reached.
@@ -180,7 +180,7 @@ impl LastKnown {
 
     /// Stores the answer that the servers gave to a read, and returns it. If the last known answer
     /// is better, returns an error instead, so that the caller uses the last known answer.
-    pub fn checked(&self, read: &ReadKey, answer: Answer) -> Answer {
+    pub fn checked(&self, read: &ReadKey, answer: RpcResult) -> RpcResult {
         match &answer {
             Ok(reply) if self.is_worse(read, reply) => return Err(RpcError::NotReady),
             Ok(reply) => self.store(read, reply),
@@ -265,7 +265,7 @@ impl LastKnown {
         bounds: ReadBounds,
         asking: impl Future<Output = Result<T, E>>,
         is_outage: impl Fn(&E) -> bool,
-    ) -> Result<AnswerFrom<T>, E> {
+    ) -> Result<AnswerWithOrigin<T>, E> {
         if let Some(reply) = self.without_asking(read, bounds).await {
             return Ok(self.counted(reply));
         }
@@ -276,7 +276,7 @@ impl LastKnown {
             reply = self.once_lost(read, bounds, first_look) => return Ok(self.counted(reply)),
         };
         match answered {
-            Ok(answer) => Ok(AnswerFrom::Servers(answer)),
+            Ok(answer) => Ok(AnswerWithOrigin::Servers(answer)),
             Err(error) if is_outage(&error) => {
                 let found = Box::pin(self.find(read, bounds.age_max)).await;
                 found.map(|reply| self.counted(reply)).ok_or(error)
@@ -285,9 +285,9 @@ impl LastKnown {
         }
     }
 
-    fn counted<T>(&self, reply: Reply) -> AnswerFrom<T> {
+    fn counted<T>(&self, reply: Reply) -> AnswerWithOrigin<T> {
         metrics::counter!("muster.last_known.answers").increment(1);
-        AnswerFrom::LastKnown(reply)
+        AnswerWithOrigin::LastKnown(reply)
     }
 
     /// Returns the last known answer if it is certain that no server can answer now.

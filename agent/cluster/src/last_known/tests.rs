@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicU64;
 
 use model::acl::AclReply;
 use model::id::AclId;
-use model::rpc::{Answer, Request};
+use model::rpc::{Request, RpcResult};
 use tokio::time::{sleep, timeout};
 
 use super::*;
@@ -55,7 +55,7 @@ impl Servers {
     }
 }
 
-fn answer(request: &Request, index: u64) -> Answer {
+fn answer(request: &Request, index: u64) -> RpcResult {
     if !matches!(&*request.token, "" | "reader") {
         return Err(RpcError::AclNotFound);
     }
@@ -121,8 +121,8 @@ impl Fixture {
             async { self.last_known.checked(&read, servers.fake.backend().ask(request).await) };
         let asked = self.last_known.or_last_known(&read, bounds, asking, crate::view::is_outage);
         let (reply, from_servers) = match timeout(LIMIT, asked).await.ok()?.ok()? {
-            AnswerFrom::Servers(reply) => (reply, true),
-            AnswerFrom::LastKnown(reply) => (reply, false),
+            AnswerWithOrigin::Servers(reply) => (reply, true),
+            AnswerWithOrigin::LastKnown(reply) => (reply, false),
         };
         assert_eq!((reply.meta.known_leader, reply.meta.filtered), (from_servers, true));
         let Body::Services(services) = reply.body else { panic!("services were asked for") };

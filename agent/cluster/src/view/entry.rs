@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::size::ENTRY_BYTES;
 use super::table::EntryTable;
-use super::{Answer, Question, ViewError};
+use super::{ViewAnswer, ViewError, ViewQuery};
 
 /// Version of an entry that is no longer updated.
 const ENDED: u64 = u64::MAX;
@@ -23,12 +23,12 @@ const WORKS: u64 = u64::MAX;
 #[derive(Debug, Clone)]
 pub(super) enum State {
     Asking,
-    Answered(Arc<Answer>),
+    Answered(Arc<ViewAnswer>),
     Failed(ViewError),
 }
 
 pub(super) struct CacheEntry {
-    pub(super) question: Question,
+    pub(super) question: ViewQuery,
     /// Version of the rows: 0 until the first answer, and higher after each change of the rows.
     /// [`ENDED`] after the last update.
     version: AtomicU64,
@@ -54,7 +54,7 @@ pub(super) struct CacheEntry {
 }
 
 impl CacheEntry {
-    pub(super) fn new(question: Question, now_ms: u64) -> Self {
+    pub(super) fn new(question: ViewQuery, now_ms: u64) -> Self {
         Self {
             question,
             version: AtomicU64::new(0),
@@ -77,16 +77,19 @@ impl CacheEntry {
     }
 
     /// Returns the answer, and waits for the first one if necessary.
-    pub(super) async fn first_answer(&self) -> Result<Arc<Answer>, ViewError> {
+    pub(super) async fn first_answer(&self) -> Result<Arc<ViewAnswer>, ViewError> {
         self.answer_that(|_| true).await
     }
 
     /// Waits for an answer with an index above `after`.
-    pub(super) async fn answer_above(&self, after: LogIndex) -> Result<Arc<Answer>, ViewError> {
+    pub(super) async fn answer_above(&self, after: LogIndex) -> Result<Arc<ViewAnswer>, ViewError> {
         self.answer_that(|answer| answer.reply.meta.index > after).await
     }
 
-    async fn answer_that(&self, fits: impl Fn(&Answer) -> bool) -> Result<Arc<Answer>, ViewError> {
+    async fn answer_that(
+        &self,
+        fits: impl Fn(&ViewAnswer) -> bool,
+    ) -> Result<Arc<ViewAnswer>, ViewError> {
         let mut state = self.state.subscribe();
         loop {
             let now = state.borrow_and_update().clone();
@@ -128,7 +131,7 @@ impl CacheEntry {
         self.bytes.swap(ENTRY_BYTES.saturating_add(answer), Ordering::Relaxed)
     }
 
-    pub(super) fn answer(&self) -> Option<Arc<Answer>> {
+    pub(super) fn answer(&self) -> Option<Arc<ViewAnswer>> {
         match &*self.state.borrow() {
             State::Answered(answer) => Some(Arc::clone(answer)),
             State::Asking | State::Failed(_) => None,
@@ -162,16 +165,16 @@ impl CacheEntry {
     }
 
     /// Stores a current answer. The version grows only if the rows have changed.
-    pub(super) fn set(&self, answer: Arc<Answer>) {
+    pub(super) fn set(&self, answer: Arc<ViewAnswer>) {
         self.replace(answer, WORKS);
     }
 
     /// Stores the last known answer, because no server can be reached now to give a current one.
-    pub(super) fn restore(&self, answer: Arc<Answer>, now_ms: u64) {
+    pub(super) fn restore(&self, answer: Arc<ViewAnswer>, now_ms: u64) {
         self.replace(answer, now_ms);
     }
 
-    fn replace(&self, answer: Arc<Answer>, broken_ms: u64) {
+    fn replace(&self, answer: Arc<ViewAnswer>, broken_ms: u64) {
         self.server_age_ms.store(answer.reply.meta.last_contact_ms, Ordering::Release);
         self.broken_ms.store(broken_ms, Ordering::Release);
         let mut moved = true;
@@ -261,7 +264,7 @@ impl EntryHandle {
     }
 
     /// Returns the version of these rows, if the cache still holds them.
-    pub fn version_of(&self, answer: &Arc<Answer>) -> Option<u64> {
+    pub fn version_of(&self, answer: &Arc<ViewAnswer>) -> Option<u64> {
         // Read the version before comparing the rows. An update replaces the rows first and then
         // changes the version. So this version can be too old, but not too new. If it is too old,
         // the caller only asks the question again.

@@ -11,8 +11,8 @@ use super::entry::CacheEntry;
 use super::permissions::Recheck;
 use super::size::memory;
 use super::table::{EntryGuard, EntryTable};
-use super::{Answer, IDLE_MAX, ViewError};
-use crate::last_known::AnswerFrom;
+use super::{IDLE_MAX, ViewAnswer, ViewError};
+use crate::last_known::AnswerWithOrigin;
 
 /// Maximum time that a blocking read waits for a change. Up to a quarter of this time is added at
 /// random, so that the reads of different entries do not end together.
@@ -53,8 +53,8 @@ pub(super) async fn follow(guard: &EntryGuard, hold: Duration) {
         first = Box::pin(table.ask(&entry.question, hold)) => first,
     };
     let mut index = match first {
-        Ok(AnswerFrom::Servers(reply)) => keep(guard, LogIndex::ZERO, reply).0,
-        Ok(AnswerFrom::LastKnown(reply)) => {
+        Ok(AnswerWithOrigin::Servers(reply)) => keep(guard, LogIndex::ZERO, reply).0,
+        Ok(AnswerWithOrigin::LastKnown(reply)) => {
             let (answer, _, memory) = measured(reply);
             entry.restore(answer, table.now_ms());
             guard.resize(memory);
@@ -161,10 +161,10 @@ fn keep(guard: &EntryGuard, asked: LogIndex, reply: Reply) -> (LogIndex, usize) 
 }
 
 /// Returns an answer, the size of its encoded rows, and the memory that it takes, both in bytes.
-fn measured(reply: Reply) -> (Arc<Answer>, usize, usize) {
+fn measured(reply: Reply) -> (Arc<ViewAnswer>, usize, usize) {
     let size = usize::try_from(wire::size(&reply.body)).unwrap_or(usize::MAX);
     let memory = memory(&reply.body, size);
-    (Arc::new(Answer { reply }), size, memory)
+    (Arc::new(ViewAnswer { reply }), size, memory)
 }
 
 /// Returns the pause after an update with an answer of this size in bytes.

@@ -40,7 +40,7 @@ use rt::{Clock, Rng, Tasks};
 use entry::CacheEntry;
 use table::EntryTable;
 
-use crate::last_known::{AnswerFrom, LastKnown, OutagePolicy};
+use crate::last_known::{AnswerWithOrigin, LastKnown, OutagePolicy};
 
 pub use entry::EntryHandle;
 pub use follow::is_outage;
@@ -64,7 +64,7 @@ pub const ASK_HOLD: Duration = Duration::from_secs(3);
 
 /// A read that the view can answer. Equal questions share one cache entry.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct Question {
+pub struct ViewQuery {
     /// The read operation.
     pub op: Op,
     /// Datacenter to ask; empty for ours.
@@ -79,7 +79,7 @@ pub struct Question {
     pub consistency: Consistency,
 }
 
-impl Question {
+impl ViewQuery {
     /// Creates a question to our datacenter, without a token. Stale answers are allowed.
     pub fn new(op: Op) -> Self {
         Self {
@@ -118,7 +118,7 @@ impl Question {
 
 /// Answer to a question, as a server sent it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Answer {
+pub struct ViewAnswer {
     /// Rows, index and age.
     pub reply: Reply,
 }
@@ -172,35 +172,35 @@ impl View {
 
     /// Returns the cached answer, or asks the servers. Looks for a server no longer than
     /// [`ASK_HOLD`].
-    pub async fn ask(&self, question: Question) -> Result<Arc<Answer>, ViewError> {
+    pub async fn ask(&self, question: ViewQuery) -> Result<Arc<ViewAnswer>, ViewError> {
         self.ask_within(question, ASK_HOLD).await
     }
 
     /// Like [`View::ask`], but looks for a server no longer than `hold`.
     pub async fn ask_within(
         &self,
-        question: Question,
+        question: ViewQuery,
         hold: Duration,
-    ) -> Result<Arc<Answer>, ViewError> {
+    ) -> Result<Arc<ViewAnswer>, ViewError> {
         if question.is_held() {
             return self.hold(question, hold).await.map(|(_, answer)| answer);
         }
         if self.outage() && !self.table.may_be_stored(&question) {
             return Err(ViewError::Outage);
         }
-        let (AnswerFrom::Servers(reply) | AnswerFrom::LastKnown(reply)) =
+        let (AnswerWithOrigin::Servers(reply) | AnswerWithOrigin::LastKnown(reply)) =
             self.table.ask(&question, hold).await?;
-        Ok(Arc::new(Answer { reply }))
+        Ok(Arc::new(ViewAnswer { reply }))
     }
 
     /// Returns the answer with a reference to its cache entry, for callers that store something
-    /// derived from the rows. For questions that are not cached ([`Question::is_held`]), use
+    /// derived from the rows. For questions that are not cached ([`ViewQuery::is_held`]), use
     /// [`View::ask`].
     pub async fn hold(
         &self,
-        question: Question,
+        question: ViewQuery,
         hold: Duration,
-    ) -> Result<(EntryHandle, Arc<Answer>), ViewError> {
+    ) -> Result<(EntryHandle, Arc<ViewAnswer>), ViewError> {
         let entry = self.entry(question, hold)?;
         let answer = entry.first_answer().await?;
         Ok((self.table.held(entry), answer))
@@ -211,11 +211,11 @@ impl View {
     /// blocking read to the servers.
     pub async fn hold_after(
         &self,
-        question: Question,
+        question: ViewQuery,
         hold: Duration,
         after: LogIndex,
         wait: Duration,
-    ) -> Result<(EntryHandle, Arc<Answer>), ViewError> {
+    ) -> Result<(EntryHandle, Arc<ViewAnswer>), ViewError> {
         let end = self.table.clock.now() + wait;
         loop {
             let entry = self.entry(question.clone(), hold)?;
@@ -242,7 +242,7 @@ impl View {
     }
 
     /// Returns the cached answer, if there is one. Never waits.
-    pub fn held(&self, question: &Question) -> Option<(EntryHandle, Arc<Answer>)> {
+    pub fn held(&self, question: &ViewQuery) -> Option<(EntryHandle, Arc<ViewAnswer>)> {
         if self.table.is_withheld() {
             return None;
         }
@@ -276,7 +276,7 @@ impl View {
     }
 
     /// Returns the question's entry. If there is none, creates it and starts its task.
-    fn entry(&self, question: Question, hold: Duration) -> Result<Arc<CacheEntry>, ViewError> {
+    fn entry(&self, question: ViewQuery, hold: Duration) -> Result<Arc<CacheEntry>, ViewError> {
         // Check this while the table is not locked, because the check calls the backend.
         if self.table.is_withheld() {
             return Err(ViewError::Outage);

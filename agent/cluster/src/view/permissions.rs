@@ -16,7 +16,7 @@ use model::rpc::{Body, Op};
 use rt::Tasks;
 use tokio::sync::watch;
 
-use super::{ASK_HOLD, Question, is_outage};
+use super::{ASK_HOLD, ViewQuery, is_outage};
 use crate::last_known::names_hash;
 use crate::settings::ClusterSettings;
 
@@ -57,7 +57,7 @@ impl PermissionWatch {
 
     /// Returns a receiver that is notified when the permissions for this question may have changed.
     /// The token is checked as long as any such receiver exists.
-    pub(super) fn subscribe(self: &Arc<Self>, question: &Question) -> watch::Receiver<()> {
+    pub(super) fn subscribe(self: &Arc<Self>, question: &ViewQuery) -> watch::Receiver<()> {
         let key = (Name::clone(&question.dc), Name::clone(&question.token));
         let mut tokens = rt::lock(&self.tokens);
         if let Some(changes) = tokens.get(&key) {
@@ -95,7 +95,7 @@ impl PermissionWatch {
     /// answer. All tokens that the servers refuse have the same number.
     async fn fingerprint(&self, (dc, token): &TokenKey) -> Option<u64> {
         let (dc, token) = (Name::clone(dc), Name::clone(token));
-        let question = Question { dc, token, ..Question::new(Op::AclRead(AclRead::Identity)) };
+        let question = ViewQuery { dc, token, ..ViewQuery::new(Op::AclRead(AclRead::Identity)) };
         let body = match self.backend.ask(question.request(ASK_HOLD)).await {
             Err(error) if is_outage(&error) => return None,
             answer => answer.map(|reply| reply.body),
@@ -128,7 +128,7 @@ pub(super) struct Recheck {
 
 impl Recheck {
     /// Starts to follow the permissions for a question.
-    pub(super) fn new(permissions: Option<&Arc<PermissionWatch>>, question: &Question) -> Self {
+    pub(super) fn new(permissions: Option<&Arc<PermissionWatch>>, question: &ViewQuery) -> Self {
         Self {
             changes: permissions.map(|permissions| permissions.subscribe(question)),
             interval_ms: permissions.map_or(0, |permissions| rt::millis(permissions.interval)),

@@ -6,13 +6,13 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use model::backend::Backend;
-use model::rpc::{Answer, Consistency, Reply, RpcError};
+use model::rpc::{Consistency, Reply, RpcError, RpcResult};
 use rt::{Clock, Rng};
 use tokio::time::Instant;
 
 use super::entry::CacheEntry;
-use super::{ENTRIES_MAX, EntryHandle, HELD_BYTES_MAX, PermissionWatch, Question, is_outage};
-use crate::last_known::{AnswerFrom, LastKnown, OutagePolicy, ReadBounds, ReadKey};
+use super::{ENTRIES_MAX, EntryHandle, HELD_BYTES_MAX, PermissionWatch, ViewQuery, is_outage};
+use crate::last_known::{AnswerWithOrigin, LastKnown, OutagePolicy, ReadBounds, ReadKey};
 
 /// If no server was reachable for this many milliseconds, a new question fails at once instead of
 /// waiting for a server.
@@ -52,7 +52,7 @@ pub(super) struct EntryTable {
 /// of requests.
 #[derive(Default)]
 struct Entries {
-    by_question: HashMap<Question, Arc<CacheEntry>>,
+    by_question: HashMap<ViewQuery, Arc<CacheEntry>>,
     /// Number of entries with an answer.
     answered: usize,
     /// Memory of the entries with an answer, in bytes.
@@ -129,7 +129,7 @@ impl EntryTable {
 
     /// Returns the key under which the answer to a question is stored on disk. `None` if such
     /// answers are not stored.
-    pub(super) fn stored_read(&self, question: &Question) -> Option<(&LastKnown, ReadKey)> {
+    pub(super) fn stored_read(&self, question: &ViewQuery) -> Option<(&LastKnown, ReadKey)> {
         let last_known: &LastKnown = self.last_known()?;
         if question.consistency == Consistency::Consistent {
             return None;
@@ -138,7 +138,7 @@ impl EntryTable {
     }
 
     /// Whether the answer to a question may be stored on disk.
-    pub(super) fn may_be_stored(&self, question: &Question) -> bool {
+    pub(super) fn may_be_stored(&self, question: &ViewQuery) -> bool {
         self.stored_read(question).is_some_and(|(last_known, read)| last_known.may_have(&read))
     }
 
@@ -146,11 +146,11 @@ impl EntryTable {
     /// answer. `hold` is the longest time to look for a server.
     pub(super) async fn ask(
         &self,
-        question: &Question,
+        question: &ViewQuery,
         hold: Duration,
-    ) -> Result<AnswerFrom<Reply>, RpcError> {
+    ) -> Result<AnswerWithOrigin<Reply>, RpcError> {
         let Some((last_known, read)) = self.stored_read(question) else {
-            return self.backend.ask(question.request(hold)).await.map(AnswerFrom::Servers);
+            return self.backend.ask(question.request(hold)).await.map(AnswerWithOrigin::Servers);
         };
         let asking =
             async { last_known.checked(&read, self.backend.ask(question.request(hold)).await) };
@@ -164,7 +164,7 @@ impl EntryTable {
     }
 
     /// Passes the new answer for a cache entry through [`LastKnown::checked`].
-    pub(super) fn checked(&self, question: &Question, answer: Answer) -> Answer {
+    pub(super) fn checked(&self, question: &ViewQuery, answer: RpcResult) -> RpcResult {
         match self.stored_read(question) {
             Some((last_known, read)) => last_known.checked(&read, answer),
             None => answer,
@@ -189,7 +189,7 @@ impl EntryTable {
     }
 
     /// Returns the question's entry, if there is one, and marks it as used.
-    pub(super) fn get(&self, question: &Question) -> Option<Arc<CacheEntry>> {
+    pub(super) fn get(&self, question: &ViewQuery) -> Option<Arc<CacheEntry>> {
         let entry = self.lock().by_question.get(question).map(Arc::clone)?;
         entry.touch(self.now_ms());
         Some(entry)
@@ -199,7 +199,7 @@ impl EntryTable {
     /// [`EntryGuard`], for the task that keeps it current.
     pub(super) fn enter(
         self: &Arc<Self>,
-        question: Question,
+        question: ViewQuery,
     ) -> (Arc<CacheEntry>, Option<EntryGuard>) {
         let now = self.now_ms();
         let mut entries = self.lock();

@@ -75,8 +75,8 @@ impl Servers {
     }
 }
 
-fn question(service: &str) -> Question {
-    Question::new(Op::HealthService {
+fn question(service: &str) -> ViewQuery {
+    ViewQuery::new(Op::HealthService {
         service: service.into(),
         tags: Vec::new(),
         meta: Default::default(),
@@ -96,7 +96,7 @@ fn fixture() -> ViewFixture {
     ViewFixture { servers, view, tasks }
 }
 
-fn names(answer: &Answer) -> Vec<String> {
+fn names(answer: &ViewAnswer) -> Vec<String> {
     let Body::Names(names) = &answer.reply.body else { panic!("names were put") };
     names.iter().map(|name| name.to_string()).collect()
 }
@@ -335,7 +335,7 @@ async fn stopping_agent_ends_waiting_requests() {
 #[tokio::test(start_paused = true)]
 async fn consistent_reads_are_not_cached() {
     let ViewFixture { servers, view, .. } = fixture();
-    let fresh = Question { consistency: Consistency::Default, ..question("web") };
+    let fresh = ViewQuery { consistency: Consistency::Default, ..question("web") };
     for wanted in 1..=3 {
         view.ask(fresh.clone()).await.expect("answered");
         assert_eq!(servers.asked(), wanted);

@@ -49,12 +49,12 @@ struct Ping {
 
 /// The latest round-trip times to a member in seconds, newest first.
 #[derive(Debug, Clone, Copy, Default)]
-struct Times {
+struct RttSamples {
     last: [f32; LAST],
     count: usize,
 }
 
-impl Times {
+impl RttSamples {
     /// Adds a measurement and returns the median.
     fn add(&mut self, rtt: f32) -> f32 {
         self.last.rotate_right(1);
@@ -73,7 +73,7 @@ impl Times {
 pub(crate) struct Rtts {
     vivaldi: Vivaldi,
     pings: VecDeque<Ping>,
-    members: BTreeMap<NodeId, Times>,
+    members: BTreeMap<NodeId, RttSamples>,
     /// Number of measurements on which our coordinate is based.
     measured: u32,
     /// The latest coordinate that each member sent. `None` if this pool does not keep them.
@@ -325,7 +325,7 @@ mod tests {
 
     #[test]
     fn the_median_of_three_measurements_counts() {
-        let mut times = Times::default();
+        let mut times = RttSamples::default();
         let medians = [0.2, 0.1, 9.0, 0.1, 0.1].map(|rtt| times.add(rtt));
         assert_eq!(medians, [0.2, 0.2, 0.2, 0.1, 0.1]);
     }

@@ -14,7 +14,7 @@ pub(crate) const ADDRESSES_MAX: usize = 256;
 
 /// The source of an entry in the list of addresses to join.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Author {
+pub(crate) enum JoinEntrySource {
     /// The entry comes from the configuration of this node. Such an entry may run programs and
     /// query DNS servers.
     Settings,
@@ -37,20 +37,20 @@ enum JoinEntry {
 /// Names are not resolved.
 pub fn check_join_entry(text: &str) -> Result<(), String> {
     // The port does not matter here, because nothing is contacted.
-    parse(text, 1, Author::Settings).map(drop)
+    parse(text, 1, JoinEntrySource::Settings).map(drop)
 }
 
 /// Resolves an entry into addresses. Errors name the entry without its secrets.
 pub(crate) async fn addresses(
     text: &str,
     default_port: u16,
-    author: Author,
+    author: JoinEntrySource,
 ) -> Result<Vec<SocketAddr>, String> {
     let mut found = match parse(text, default_port, author)? {
         JoinEntry::Program(argv) => {
             let (mut found, mut hosts) = (Vec::new(), Vec::new());
             for word in program::words(&argv).await? {
-                match parse(&word, default_port, Author::Client)? {
+                match parse(&word, default_port, JoinEntrySource::Client)? {
                     JoinEntry::Address(address) => found.push(address),
                     JoinEntry::Host(host, port) => hosts.push((host, port)),
                     JoinEntry::Program(_) | JoinEntry::Srv(_) => {}
@@ -112,7 +112,7 @@ fn is_plain(text: &str) -> bool {
     text.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_'))
 }
 
-fn parse(text: &str, default_port: u16, author: Author) -> Result<JoinEntry, String> {
+fn parse(text: &str, default_port: u16, author: JoinEntrySource) -> Result<JoinEntry, String> {
     let text = text.trim();
     let fail = |why: &str| Err(format!("cannot join {}: {why}", label(text)));
     // The parameters of a provider may come in any order.
@@ -123,7 +123,7 @@ fn parse(text: &str, default_port: u16, author: Author) -> Result<JoinEntry, Str
         None
     };
     if let Some(what) = powerful
-        && author == Author::Client
+        && author == JoinEntrySource::Client
     {
         return fail(&format!("{what} only in the configuration (retry_join)"));
     }
@@ -193,7 +193,7 @@ mod tests {
     use super::*;
 
     fn read(text: &str) -> Result<JoinEntry, String> {
-        parse(text, 8301, Author::Settings)
+        parse(text, 8301, JoinEntrySource::Settings)
     }
 
     #[test]
@@ -264,7 +264,7 @@ mod tests {
             "me@10.0.0.1:s3cret",
             "a s3cret",
         ] {
-            let error = addresses(text, 8301, Author::Settings).await.expect_err(text);
+            let error = addresses(text, 8301, JoinEntrySource::Settings).await.expect_err(text);
             assert!(!error.contains("s3cret"), "{text}: {error}");
         }
     }
@@ -272,7 +272,7 @@ mod tests {
     #[tokio::test]
     async fn http_clients_can_neither_run_programs_nor_use_providers() {
         for text in ["exec=/bin/echo 10.0.0.1", "provider=srv name=a"] {
-            let error = addresses(text, 8301, Author::Client).await.expect_err(text);
+            let error = addresses(text, 8301, JoinEntrySource::Client).await.expect_err(text);
             assert!(error.contains("only in the configuration"), "{error}");
         }
     }
@@ -288,7 +288,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_program_may_print_addresses_and_hosts_one_or_many_to_a_line() {
-        let found = |text: &'static str| addresses(text, 8301, Author::Settings);
+        let found = |text: &'static str| addresses(text, 8301, JoinEntrySource::Settings);
         let two = found("exec=/usr/bin/printf 10.0.0.1\\n10.0.0.2:99\\n").await.expect("two");
         assert_eq!(two, ["10.0.0.1:8301", "10.0.0.2:99"].map(|text| text.parse().expect("one")));
         let local = found("exec=/bin/echo 10.0.0.1 localhost").await.expect("found");

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::io::AsyncReadExt as _;
 use tokio::process::Command;
 
-use rt::Group;
+use rt::ProcessGroup;
 
 /// Maximum run time of the program.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -33,7 +33,7 @@ async fn output(argv: &[String]) -> Result<String, String> {
     let mut command = Command::new(program);
     // The program's error messages go to the agent's own stderr.
     command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::inherit());
-    let mut group = Group::start(command).map_err(|cause| cause.to_string())?;
+    let mut group = ProcessGroup::start(command).map_err(|cause| cause.to_string())?;
     let stdout = group.0.stdout.take().ok_or("its output cannot be read")?;
     let mut output = String::new();
     let read = stdout.take(OUTPUT_MAX + 1).read_to_string(&mut output).await;

@@ -23,7 +23,7 @@ use model::gossip::members::MembershipError;
 use self::buffer::{EventBuffer, WAITING_MAX};
 use self::wire::{EventFrame, EventStamp};
 use crate::context::{Context, Effect};
-use crate::timers::Due;
+use crate::timers::TimerAction;
 use crate::wire::envelope::Extension;
 use crate::wire::identity::Id;
 use crate::wire::{Malformed, Reader, dropped};
@@ -173,7 +173,7 @@ impl Events {
     fn schedule_relay(&mut self, ctx: &mut Context) {
         if !self.timer_set && self.waiting() > 0 {
             self.timer_set = true;
-            ctx.timers.push(ctx.now.max(self.next_round), Due::Events);
+            ctx.timers.push(ctx.now.max(self.next_round), TimerAction::Events);
         }
     }
 

@@ -2,7 +2,7 @@
 //!
 //! A check starts when there is a reason to doubt a member:
 //!
-//! - a connection to the member broke ([`Failure::probe_now`]),
+//! - a connection to the member broke ([`FailureDetector::probe_now`]),
 //! - a direct probe timed out,
 //! - the member is the neighbour that this node watches, and has fallen silent (`watch`),
 //! - another member asked this node whether the member answers (`confirm`),
@@ -24,17 +24,17 @@ use std::time::Duration;
 use model::NodeId;
 
 use crate::context::{Context, Effect};
-use crate::failure::confirm::Finding;
+use crate::failure::confirm::LivenessResult;
 use crate::failure::refusal::Refusals;
-use crate::failure::{Failure, isolation, reason, stream_ping};
+use crate::failure::{FailureDetector, isolation, reason, stream_ping};
 use crate::members::entry::MemberEntry;
 use crate::members::swim::{State, Update};
 use crate::planted::{Bug, planted};
-use crate::timers::Due;
+use crate::timers::TimerAction;
 use crate::wire::envelope::Extension;
 use crate::wire::failure_reason::{Evidence, FailureReason};
 use crate::wire::identity::{Id, Incarnation};
-use crate::wire::question::Question;
+use crate::wire::question::LivenessQuestion;
 use crate::wire::{Malformed, Reader, dropped};
 
 /// Number of unanswered questions "are you alive?" after which a member is suspected. If the
@@ -50,7 +50,7 @@ const HINTED_MAX: usize = 32;
 
 /// A check whether one member is alive.
 #[derive(Debug)]
-pub(crate) struct Check {
+pub(crate) struct LivenessCheck {
     id: Id,
     nonce: u32,
     /// When this node sent the first question that is still unanswered.
@@ -72,15 +72,15 @@ pub(crate) struct Check {
     pub(crate) refusals: Refusals,
     /// Members that this node asked whether the checked member answers them, with their findings so
     /// far.
-    pub(crate) findings: BTreeMap<NodeId, Option<Finding>>,
+    pub(crate) findings: BTreeMap<NodeId, Option<LivenessResult>>,
     /// The incarnation at which this node suspects the member. `None` if it does not suspect the
     /// member.
     pub(crate) suspected: Option<Incarnation>,
 }
 
-impl Check {
+impl LivenessCheck {
     /// Returns how many other members reported this finding about the checked member.
-    pub(crate) fn found(&self, wanted: Finding) -> usize {
+    pub(crate) fn found(&self, wanted: LivenessResult) -> usize {
         self.findings.values().filter(|finding| **finding == Some(wanted)).count()
     }
 
@@ -88,8 +88,9 @@ impl Check {
     /// answer from it either. `None` if this node does not suspect the member.
     pub(crate) fn suspicion(&self, now: Duration) -> Option<(Duration, Vec<NodeId>)> {
         self.suspected?;
-        let silent =
-            |finding: &Option<Finding>| matches!(finding, Some(Finding::Silent | Finding::Refused));
+        let silent = |finding: &Option<LivenessResult>| {
+            matches!(finding, Some(LivenessResult::Silent | LivenessResult::Refused))
+        };
         let others = self.findings.iter().filter(|(_, finding)| silent(finding));
         Some((now.saturating_sub(self.since), others.map(|(node, _)| *node).collect()))
     }
@@ -99,7 +100,7 @@ impl Check {
         if planted(Bug::ConfirmationsIgnored) {
             return 0;
         }
-        self.found(Finding::Silent) + self.found(Finding::Refused)
+        self.found(LivenessResult::Silent) + self.found(LivenessResult::Refused)
     }
 
     /// Discards all evidence and starts again with the first question.
@@ -111,7 +112,7 @@ impl Check {
     }
 }
 
-impl Failure {
+impl FailureDetector {
     /// Checks whether a node is still alive. Called if the node may have failed, for example
     /// because a connection to it broke.
     pub(crate) fn probe_now(&mut self, ctx: &mut Context, node: &NodeId) {
@@ -136,7 +137,7 @@ impl Failure {
         self.start_check_since(ctx, node, now);
     }
 
-    /// Like [`Failure::start_check`]. `since` is when this node sent a question that was not
+    /// Like [`FailureDetector::start_check`]. `since` is when this node sent a question that was not
     /// answered.
     pub(super) fn start_check_since(&mut self, ctx: &mut Context, node: &NodeId, since: Duration) {
         if let Some(check) = self.open_check(ctx, node) {
@@ -146,14 +147,18 @@ impl Failure {
     }
 
     /// Returns the check of a live member, starting one if there is none.
-    pub(super) fn open_check(&mut self, ctx: &mut Context, node: &NodeId) -> Option<&mut Check> {
+    pub(super) fn open_check(
+        &mut self,
+        ctx: &mut Context,
+        node: &NodeId,
+    ) -> Option<&mut LivenessCheck> {
         if !self.checks.contains_key(node) {
             let id = ctx.table.other(node).filter(|entry| entry.is_live()).map(MemberEntry::id)?;
             if self.checks.len() >= CHECKS_MAX {
                 dropped("too many checks");
                 return None;
             }
-            let check = Check {
+            let check = LivenessCheck {
                 id,
                 nonce: (ctx.rng.u64() & u64::from(u32::MAX)) as u32,
                 since: ctx.now,
@@ -167,7 +172,7 @@ impl Failure {
                 suspected: None,
             };
             self.checks.insert(*node, check);
-            ctx.timers.push(ctx.now, Due::Check(*node));
+            ctx.timers.push(ctx.now, TimerAction::Check(*node));
         }
         self.checks.get_mut(node)
     }
@@ -241,7 +246,7 @@ impl Failure {
                 check.since = ctx.now;
             }
         } else if let Some(by) = self.reporter(ctx, node).filter(|_| check.asked >= QUESTIONS) {
-            self.report(ctx, node, Finding::Silent);
+            self.report(ctx, node, LivenessResult::Silent);
             return self.mark_failed(ctx, node, FailureReason::reported_by(by));
         } else if check.suspected.is_some() {
             let timeout = ctx.config.timing.suspicion_timeout(ctx.others() + 1);
@@ -253,7 +258,7 @@ impl Failure {
             }
         } else if check.asked >= if check.refusals.any() { QUESTIONS * 2 } else { QUESTIONS } {
             let own = check.own;
-            self.report(ctx, node, Finding::Silent);
+            self.report(ctx, node, LivenessResult::Silent);
             if !own {
                 self.checks.remove(node);
                 return;
@@ -286,8 +291,8 @@ impl Failure {
             check.next = (ctx.now + pause * 2).min(deadline.max(ctx.now + pause / 4));
         }
         let (id, asked, own) = (check.id, check.asked, check.own);
-        let question = Question { nonce: check.nonce, suspected };
-        ctx.timers.push(check.next, Due::Check(*node));
+        let question = LivenessQuestion { nonce: check.nonce, suspected };
+        ctx.timers.push(check.next, TimerAction::Check(*node));
         ctx.send_extra(id, Extension::Check, question.encode().to_vec());
         ctx.effects.push_back(Effect::Knock { node: *node, to: id.addr });
         if own && asked.is_multiple_of(2) {
@@ -317,14 +322,14 @@ impl Failure {
         // it as a check of our own: after most members have died, gossip about the failures may not
         // reach this node.
         check.own |= isolation::is_small(ctx);
-        let witnesses = check.found(Finding::Refused);
+        let witnesses = check.found(LivenessResult::Refused);
         let gone = ctx
             .config
             .timing
             .gone_after
             .is_some_and(|after| check.refusals.proves(ctx.now, after, witnesses, bystanders));
         let own = check.own;
-        self.report(ctx, node, Finding::Refused);
+        self.report(ctx, node, LivenessResult::Refused);
         let reporter = self.reporter(ctx, node);
         if let Some(by) = reporter.filter(|_| !self.is_isolated(ctx)) {
             self.mark_failed(ctx, node, FailureReason::reported_by(by));
@@ -345,14 +350,15 @@ impl Failure {
         self.close_probe(ctx, node);
         // If the member is suspected, an answer does not end the check. The member must also refute
         // with a higher incarnation, which tells all members that it is alive.
-        let over = |check: &Check| check.suspected.is_none() || settled(ctx, check).is_some();
+        let over =
+            |check: &LivenessCheck| check.suspected.is_none() || settled(ctx, check).is_some();
         if self.checks.get(node).is_some_and(over) {
-            self.end_check(ctx, node, Finding::Alive);
+            self.end_check(ctx, node, LivenessResult::Alive);
         }
     }
 
     /// Ends the check and reports the finding to the members that asked for it.
-    pub(super) fn end_check(&mut self, ctx: &mut Context, node: &NodeId, found: Finding) {
+    pub(super) fn end_check(&mut self, ctx: &mut Context, node: &NodeId, found: LivenessResult) {
         self.report(ctx, node, found);
         self.checks.remove(node);
     }
@@ -367,7 +373,7 @@ impl Failure {
             let deadline = ctx.now.max(check.since + timeout.after(check.confirmed()));
             if deadline < check.next {
                 check.next = deadline;
-                ctx.timers.push(deadline, Due::Check(*node));
+                ctx.timers.push(deadline, TimerAction::Check(*node));
             }
         }
     }
@@ -395,7 +401,7 @@ impl Failure {
     pub(super) fn start_over(&mut self, ctx: &mut Context, node: &NodeId) {
         if let Some(check) = self.checks.get_mut(node) {
             check.start_over(ctx.now);
-            ctx.timers.push(ctx.now, Due::Check(*node));
+            ctx.timers.push(ctx.now, TimerAction::Check(*node));
         }
     }
 
@@ -404,7 +410,7 @@ impl Failure {
     pub(super) fn restart_checks(&mut self, ctx: &mut Context) {
         for (node, check) in &mut self.checks {
             check.start_over(ctx.now);
-            ctx.timers.push(ctx.now, Due::Check(*node));
+            ctx.timers.push(ctx.now, TimerAction::Check(*node));
         }
     }
 
@@ -437,14 +443,14 @@ impl Failure {
 /// Asks a member whether it is alive, but starts no check. If the member does not answer, nothing
 /// follows.
 pub(super) fn ask_for_life(ctx: &mut Context, member: Id) {
-    let question = Question { nonce: 0, suspected: None };
+    let question = LivenessQuestion { nonce: 0, suspected: None };
     ctx.send_extra(member, Extension::Check, question.encode().to_vec());
 }
 
 /// Answers another member's question whether this node is alive. If the other member suspects this
 /// node, also refutes the suspicion.
 pub(crate) fn on_question(ctx: &mut Context, from: &NodeId, body: &[u8]) -> Result<(), Malformed> {
-    let Question { nonce, suspected } = Question::take(&mut Reader(body))?;
+    let LivenessQuestion { nonce, suspected } = LivenessQuestion::take(&mut Reader(body))?;
     if ctx.leaving {
         return Ok(());
     }
@@ -457,13 +463,13 @@ pub(crate) fn on_question(ctx: &mut Context, from: &NodeId, body: &[u8]) -> Resu
 
 /// Returns the outcome if the check is already decided: the member refuted, restarted, or is known
 /// to be down.
-fn settled(ctx: &Context, check: &Check) -> Option<Finding> {
+fn settled(ctx: &Context, check: &LivenessCheck) -> Option<LivenessResult> {
     let Some(entry) = ctx.table.other(&check.id.node).filter(|entry| entry.is_live()) else {
-        return Some(Finding::Silent);
+        return Some(LivenessResult::Silent);
     };
     let (id, incarnation) = entry.run();
     let refuted = check.suspected.is_some_and(|suspected| incarnation > suspected);
-    (refuted || id != check.id).then_some(Finding::Alive)
+    (refuted || id != check.id).then_some(LivenessResult::Alive)
 }
 
 /// Counts a suspicion in the metrics, and records it, so that our packets to the member mention it.

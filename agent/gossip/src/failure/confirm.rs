@@ -12,7 +12,7 @@ use bytes::BufMut as _;
 use model::NodeId;
 
 use crate::context::Context;
-use crate::failure::{Failure, isolation};
+use crate::failure::{FailureDetector, isolation};
 use crate::members::entry::MemberEntry;
 use crate::members::recency::GOODBYE;
 use crate::members::swim::{State, Update};
@@ -30,7 +30,7 @@ const ASKERS_MAX: usize = 16;
 /// The result of checking a member, as reported to the members that asked for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
-pub(crate) enum Finding {
+pub(crate) enum LivenessResult {
     /// The member answered.
     Alive = 0,
     /// The member did not answer.
@@ -42,7 +42,7 @@ pub(crate) enum Finding {
     Refuted = 3,
 }
 
-impl Failure {
+impl FailureDetector {
     /// Asks a few other members whether `node` answers them.
     pub(super) fn ask_others(&mut self, ctx: &mut Context, node: &NodeId) {
         let Some((id, incarnation)) = ctx.table.other(node).map(MemberEntry::run) else {
@@ -105,12 +105,13 @@ impl Failure {
         };
         let (is_live, known) = (entry.is_live(), entry.peer.incarnation);
         let reason = entry.failure_reason().map(|reason| reason.evidence);
-        let unanswered = |refused| if refused { Finding::Refused } else { Finding::Silent };
+        let unanswered =
+            |refused| if refused { LivenessResult::Refused } else { LivenessResult::Silent };
         if !is_live {
             let refused = matches!(reason, Some(Evidence::Refused { .. }));
             tell(ctx, from, &node, unanswered(refused));
         } else if known > incarnation && known != GOODBYE {
-            tell(ctx, from, &node, Finding::Refuted);
+            tell(ctx, from, &node, LivenessResult::Refuted);
         } else if let Some(check) = self.open_check(ctx, &node) {
             let refused = check.refusals.any();
             if refused || check.suspected.is_some() {
@@ -123,7 +124,7 @@ impl Failure {
     }
 
     /// Sends the finding about `node` to all members that asked for it.
-    pub(super) fn report(&mut self, ctx: &mut Context, node: &NodeId, found: Finding) {
+    pub(super) fn report(&mut self, ctx: &mut Context, node: &NodeId, found: LivenessResult) {
         let askers = self.checks.get_mut(node).map(|check| std::mem::take(&mut check.askers));
         for asker in askers.into_iter().flatten() {
             tell(ctx, &asker, node, found);
@@ -140,10 +141,10 @@ impl Failure {
         let mut reader = Reader(body);
         let (node, generation, incarnation) = (reader.node()?, reader.u64()?, reader.u16()?);
         let found = match reader.u8()? {
-            0 => Finding::Alive,
-            1 => Finding::Silent,
-            2 => Finding::Refused,
-            3 => Finding::Refuted,
+            0 => LivenessResult::Alive,
+            1 => LivenessResult::Silent,
+            2 => LivenessResult::Refused,
+            3 => LivenessResult::Refuted,
             _ => return Err(Malformed),
         };
         let id = ctx.table.other(&node).map(MemberEntry::id);
@@ -158,16 +159,16 @@ impl Failure {
             return Ok(());
         };
         match found {
-            Finding::Alive => {
+            LivenessResult::Alive => {
                 self.watch.excuse(&node, ctx.now);
                 self.close_probe(ctx, &node);
-                self.end_check(ctx, &node, Finding::Alive);
+                self.end_check(ctx, &node, LivenessResult::Alive);
             }
-            Finding::Silent | Finding::Refused => {
+            LivenessResult::Silent | LivenessResult::Refused => {
                 *finding = Some(found);
                 self.hasten_check(ctx, &node);
             }
-            Finding::Refuted => {
+            LivenessResult::Refuted => {
                 let news = Update::new(id, incarnation, State::Alive);
                 ctx.apply_admitted(vec![news], true);
                 // The member may have failed after it refuted, so start again with the first
@@ -200,7 +201,7 @@ fn some_others(ctx: &Context, count: usize, eligible: impl Fn(&NodeId) -> bool) 
 }
 
 /// Sends this node's finding about `node` to the member `asker`.
-fn tell(ctx: &mut Context, asker: &NodeId, node: &NodeId, found: Finding) {
+fn tell(ctx: &mut Context, asker: &NodeId, node: &NodeId, found: LivenessResult) {
     let Some((id, incarnation)) = ctx.table.other(node).map(MemberEntry::run) else {
         return;
     };

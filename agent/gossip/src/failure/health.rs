@@ -8,9 +8,9 @@ use std::time::Duration;
 /// These are signs that this node itself has a problem: its probes fail, the members that it asks
 /// to probe another member do not reply, or it is suspected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct Health(u8);
+pub(crate) struct LocalHealth(u8);
 
-impl Health {
+impl LocalHealth {
     /// The worst score. It corresponds to Consul's `awareness_max_multiplier` of 8.
     const WORST: u8 = 7;
 
@@ -41,7 +41,7 @@ mod tests {
 
     #[test]
     fn the_score_is_limited_and_lengthens_timeouts() {
-        let mut health = Health::default();
+        let mut health = LocalHealth::default();
         health.good();
         assert_eq!(health.stretch(Duration::from_secs(1)), Duration::from_secs(1));
         for (signs, score) in [(1, 1), (3, 4), (0, 4), (200, 7)] {

@@ -10,7 +10,7 @@
 use std::time::Duration;
 
 use crate::context::Context;
-use crate::failure::{Failure, checking};
+use crate::failure::{FailureDetector, checking};
 use crate::members::swim::{State, Update};
 use crate::planted::{Bug, planted};
 use crate::wire::failure_reason::{Evidence, FailureReason};
@@ -31,7 +31,7 @@ pub(super) fn is_small(ctx: &Context) -> bool {
     ctx.others() < SMALL_MAX
 }
 
-impl Failure {
+impl FailureDetector {
     /// Whether this node is isolated, so that missing answers prove nothing.
     pub(super) fn is_isolated(&self, ctx: &Context) -> bool {
         ctx.others() + 1 >= MEMBERS_MIN

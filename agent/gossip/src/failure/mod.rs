@@ -27,23 +27,23 @@ use std::time::Duration;
 
 use model::NodeId;
 
-use self::checking::Check;
-use self::health::Health;
-use self::pace::Pace;
+use self::checking::LivenessCheck;
+use self::health::LocalHealth;
+use self::pace::ProbeSchedule;
 pub(crate) use self::probing::LATE;
-use self::probing::{Helping, Probe};
+use self::probing::{IndirectProbes, Probe};
 use self::watch::NeighbourWatch;
 
 /// The part of the core that detects failures.
-pub(crate) struct Failure {
+pub(crate) struct FailureDetector {
     /// The members that are being checked.
-    pub(crate) checks: BTreeMap<NodeId, Check>,
-    pub(crate) health: Health,
+    pub(crate) checks: BTreeMap<NodeId, LivenessCheck>,
+    pub(crate) health: LocalHealth,
     /// The probe that the SWIM library is making now.
     probe: Option<Probe>,
-    helping: Helping,
+    helping: IndirectProbes,
     watch: NeighbourWatch,
-    pace: Pace,
+    pace: ProbeSchedule,
     /// When we last received anything from a member.
     heard: Duration,
     /// When this node last tested whether it can receive anything.
@@ -54,15 +54,15 @@ pub(crate) struct Failure {
     compared: Option<Duration>,
 }
 
-impl Failure {
+impl FailureDetector {
     pub(crate) fn new(now: Duration) -> Self {
         Self {
             checks: BTreeMap::new(),
-            health: Health::default(),
+            health: LocalHealth::default(),
             probe: None,
-            helping: Helping::default(),
+            helping: IndirectProbes::default(),
             watch: NeighbourWatch::default(),
-            pace: Pace::default(),
+            pace: ProbeSchedule::default(),
             heard: now,
             tested: now,
             warned: None,

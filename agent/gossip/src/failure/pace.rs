@@ -8,9 +8,9 @@
 use std::time::Duration;
 
 use crate::context::Context;
-use crate::failure::Failure;
+use crate::failure::FailureDetector;
 use crate::members::swim::Timer;
-use crate::timers::Due;
+use crate::timers::TimerAction;
 use crate::wire::identity::Slot;
 
 /// Number of probe periods without any change after which random probes become rare. The wait is
@@ -19,7 +19,7 @@ const STIRRED_FOR: u32 = 10;
 
 /// State of the random probes.
 #[derive(Debug, Default)]
-pub(crate) struct Pace {
+pub(crate) struct ProbeSchedule {
     /// The last time at which there was a reason for frequent probes.
     stirred: Duration,
     /// When the last probe started.
@@ -29,7 +29,7 @@ pub(crate) struct Pace {
     waiting: Option<(Duration, Timer<Slot>)>,
 }
 
-impl Failure {
+impl FailureDetector {
     /// Starts the SWIM library's next probe, or postpones it while nothing changes in the pool.
     pub(super) fn probe_somebody(&mut self, ctx: &mut Context, timer: Timer<Slot>, differs: bool) {
         let timing = &ctx.config.timing;
@@ -41,7 +41,7 @@ impl Failure {
         let waiting = self.pace.waiting.take();
         if calm && ctx.now < until && waiting.is_none() {
             self.pace.waiting = Some((until, timer));
-            return ctx.timers.push(until, Due::Probe);
+            return ctx.timers.push(until, TimerAction::Probe);
         }
         self.pace.probed = ctx.now;
         // The SWIM library starts new timers with each new identity of this node, so two probe
@@ -80,7 +80,7 @@ impl Failure {
 
     fn wake_probe(&mut self, ctx: &mut Context, now: Duration) {
         if let Some((_, timer)) = self.pace.waiting.take() {
-            ctx.timers.push(now, Due::Swim(timer));
+            ctx.timers.push(now, TimerAction::Swim(timer));
         }
     }
 }

@@ -8,13 +8,13 @@ use std::time::Duration;
 use model::NodeId;
 
 use crate::context::Context;
-use crate::failure::Failure;
+use crate::failure::FailureDetector;
 use crate::members::codec;
 use crate::members::entry::MemberEntry;
 use crate::members::swim::Timer;
-use crate::members::swim_output::Note;
+use crate::members::swim_output::SwimNotification;
 use crate::planted::{Bug, planted};
-use crate::timers::Due;
+use crate::timers::TimerAction;
 use crate::wire::envelope::Extension;
 use crate::wire::identity::{Incarnation, Slot};
 use crate::wire::{Malformed, Reader, dropped};
@@ -48,7 +48,7 @@ pub(crate) struct Probe {
 /// Probes that this node makes for other members. Each probe is identified by the member that asked
 /// for it and by its probe number.
 #[derive(Debug, Default)]
-pub(crate) struct Helping(BTreeSet<(NodeId, u8)>);
+pub(crate) struct IndirectProbes(BTreeSet<(NodeId, u8)>);
 
 /// Returns how long to wait for a direct answer from a member. `rtt` is the member's usual
 /// round-trip time. The result is at most `most`.
@@ -56,7 +56,7 @@ fn time_to_answer(rtt: Option<Duration>, most: Duration) -> Duration {
     rtt.map_or(most, |rtt| (rtt * 3).max(TIMEOUT_MIN).min(most))
 }
 
-impl Failure {
+impl FailureDetector {
     /// Handles the timer with which the SWIM library ends a probe and starts the next one. The
     /// timer was due at `at`. `differs` says whether the last member-table digest that we received
     /// differed from ours.
@@ -69,7 +69,7 @@ impl Failure {
     ) {
         if ctx.now > at + LATE && self.prolong_probe(ctx) {
             let more = self.health.stretch(ctx.config.timing.probe_timeout * 2);
-            return ctx.schedule(more, Due::Swim(timer));
+            return ctx.schedule(more, TimerAction::Swim(timer));
         }
         self.judge_probe(ctx);
         self.probe_somebody(ctx, timer, differs);
@@ -96,13 +96,13 @@ impl Failure {
             Timer::PeriodicGossip(_) => timing.gossip_period,
             _ => after,
         };
-        ctx.schedule(after, Due::Swim(timer));
+        ctx.schedule(after, TimerAction::Swim(timer));
     }
 
     /// Handles a packet that the SWIM library sent or received for a probe.
-    pub(crate) fn on_probe_note(&mut self, ctx: &mut Context, note: Note) {
+    pub(crate) fn on_probe_note(&mut self, ctx: &mut Context, note: SwimNotification) {
         match note {
-            Note::Pinged(slot, number) => {
+            SwimNotification::Pinged(slot, number) => {
                 let node = ctx.table.id(slot).map(|id| id.node);
                 self.probe = node.map(|node| Probe {
                     node,
@@ -115,20 +115,29 @@ impl Failure {
                     prolonged: false,
                 });
             }
-            Note::AskedHelper => {
+            SwimNotification::AskedHelper => {
                 if let Some(probe) = &mut self.probe {
                     probe.helpers = probe.helpers.saturating_add(1);
                 }
             }
-            Note::Acked(slot, number) => self.on_probe_answered(ctx, slot, number, true),
-            Note::Forwarded(slot, number) => self.on_probe_answered(ctx, slot, number, false),
-            Note::HelpWanted { origin, target, number } => self.help(ctx, origin, target, number),
-            Note::Helped { origin, number } => {
+            SwimNotification::Acked(slot, number) => {
+                self.on_probe_answered(ctx, slot, number, true)
+            }
+            SwimNotification::Forwarded(slot, number) => {
+                self.on_probe_answered(ctx, slot, number, false)
+            }
+            SwimNotification::HelpWanted { origin, target, number } => {
+                self.help(ctx, origin, target, number)
+            }
+            SwimNotification::Helped { origin, number } => {
                 if let Some(origin) = ctx.table.id(origin) {
                     self.helping.0.remove(&(origin.node, number));
                 }
             }
-            Note::Up(_) | Note::Down(_) | Note::Renamed(_) | Note::Rejoined(_) => {}
+            SwimNotification::Up(_)
+            | SwimNotification::Down(_)
+            | SwimNotification::Renamed(_)
+            | SwimNotification::Rejoined(_) => {}
         }
     }
 
@@ -237,7 +246,7 @@ impl Failure {
         if self.helping.0.insert((origin.node, number)) {
             // Send the nack before the asking member's own timeout (Lifeguard §IV.A).
             let after = ctx.config.timing.probe_timeout * 4 / 5;
-            ctx.schedule(after, Due::Nack(origin.node, number));
+            ctx.schedule(after, TimerAction::Nack(origin.node, number));
         }
     }
 
@@ -284,8 +293,8 @@ mod tests {
             let found = sim.with(0, |core, _| {
                 let (failure, ctx) = (&mut core.failure, &mut core.context);
                 let slot = ctx.table.get(&node_id(5)).expect("a member").peer.slot;
-                failure.on_probe_note(ctx, Note::Pinged(slot, 200));
-                (0..3).for_each(|_| failure.on_probe_note(ctx, Note::AskedHelper));
+                failure.on_probe_note(ctx, SwimNotification::Pinged(slot, 200));
+                (0..3).for_each(|_| failure.on_probe_note(ctx, SwimNotification::AskedHelper));
                 (0..nacks).for_each(|_| failure.on_nack(&[200]).expect("well-formed"));
                 failure.judge_probe(ctx);
                 failure.health.score()

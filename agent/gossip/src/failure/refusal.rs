@@ -27,8 +27,8 @@ use std::time::Duration;
 use model::NodeId;
 
 use crate::context::Context;
-use crate::failure::Failure;
-use crate::failure::checking::Check;
+use crate::failure::FailureDetector;
+use crate::failure::checking::LivenessCheck;
 use crate::failure::isolation::MEMBERS_MIN;
 use crate::planted::{Bug, planted};
 
@@ -71,7 +71,7 @@ impl Refusals {
 
     /// Returns whether the refusals prove that the member is gone. Called at each refusal.
     /// `witnesses` is the number of other members whose packets were refused too. `bystanders` is
-    /// the number of other members that could report refusals ([`Failure::bystanders`]).
+    /// the number of other members that could report refusals ([`FailureDetector::bystanders`]).
     pub(crate) fn proves(
         &self,
         now: Duration,
@@ -87,12 +87,12 @@ impl Refusals {
     }
 }
 
-impl Failure {
+impl FailureDetector {
     /// Returns the number of other members that could report that the port of `node` refuses their
     /// packets. Leaves out members that have died too, as far as this node can tell.
     pub(super) fn bystanders(&self, ctx: &Context, node: &NodeId) -> usize {
         let others = ctx.others().saturating_sub(1);
-        let refuses = |(other, check): &(&NodeId, &Check)| {
+        let refuses = |(other, check): &(&NodeId, &LivenessCheck)| {
             let lasted = check.refusals.lasted(ctx.now);
             *other != node && ctx.config.timing.gone_after.is_some_and(|after| lasted >= after)
         };

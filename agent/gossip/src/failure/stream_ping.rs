@@ -6,13 +6,13 @@ use std::time::Duration;
 use bytes::BufMut as _;
 use model::NodeId;
 
-use crate::context::{Context, Effect, Request};
-use crate::failure::Failure;
+use crate::context::{Context, CoreRequest, Effect};
+use crate::failure::FailureDetector;
 use crate::members::entry::MemberEntry;
 use crate::members::swim::{State, Update};
 use crate::wire::exchange::{VERSION, frame};
 use crate::wire::identity::{Id, Incarnation, addressee};
-use crate::wire::question::Question;
+use crate::wire::question::LivenessQuestion;
 use crate::wire::{Malformed, Reader};
 
 /// Maximum size of a ping or pong, in bytes.
@@ -28,7 +28,7 @@ pub(super) fn ping(ctx: &mut Context, to: &Id, suspected: Option<Incarnation>) {
     let mut frame = vec![frame::PING, VERSION];
     frame.put_slice(&ctx.label.0);
     frame.put_u64(addressee(to));
-    frame.put_slice(&Question { nonce: 0, suspected }.encode());
+    frame.put_slice(&LivenessQuestion { nonce: 0, suspected }.encode());
     ctx.effects.push_back(Effect::StreamPing { node: to.node, to: to.addr, frame });
 }
 
@@ -49,16 +49,16 @@ pub(crate) fn answer(ctx: &mut Context, bytes: &[u8]) -> Option<Vec<u8>> {
     Some(out)
 }
 
-fn read_ping(ctx: &Context, bytes: &[u8]) -> Result<Question, Malformed> {
+fn read_ping(ctx: &Context, bytes: &[u8]) -> Result<LivenessQuestion, Malformed> {
     let mut reader = Reader(bytes);
     let ours = reader.u8()? == frame::PING
         && reader.u8()? == VERSION
         && reader.take(8)? == ctx.label.0
         && reader.u64()? == addressee(&ctx.own());
-    if ours { Question::take(&mut reader) } else { Err(Malformed) }
+    if ours { LivenessQuestion::take(&mut reader) } else { Err(Malformed) }
 }
 
-impl Failure {
+impl FailureDetector {
     /// Handles the answer to a ping over TCP. The answer shows that the member is alive, although
     /// the member did not answer over UDP.
     pub(crate) fn on_pong(&mut self, ctx: &mut Context, node: &NodeId, bytes: &[u8]) {
@@ -82,7 +82,7 @@ impl Failure {
             // member ignores our datagrams, but an exchange of member tables tells this node about
             // the removal.
             self.compared = Some(ctx.now);
-            ctx.requests.push_back(Request::Compare(*node));
+            ctx.requests.push_back(CoreRequest::Compare(*node));
         }
         if silent && self.warned.is_none_or(|at| ctx.now >= at + WARN_EVERY) {
             self.warned = Some(ctx.now);

@@ -12,9 +12,9 @@ use std::time::Duration;
 use model::NodeId;
 
 use crate::context::Context;
-use crate::failure::{Failure, checking};
+use crate::failure::{FailureDetector, checking};
 use crate::members::entry::MemberEntry;
-use crate::timers::Due;
+use crate::timers::TimerAction;
 
 /// How long this node stops watching a neighbour whose packets reach other members but not this
 /// node. Random probes still cover the neighbour.
@@ -37,11 +37,11 @@ impl NeighbourWatch {
     }
 }
 
-impl Failure {
+impl FailureDetector {
     /// Runs once per probe period. Sends our heartbeat, and marks the other members as failed if
     /// this node has been isolated for too long.
     pub(crate) fn on_life_due(&mut self, ctx: &mut Context) {
-        ctx.schedule(ctx.config.timing.probe_period, Due::Life);
+        ctx.schedule(ctx.config.timing.probe_period, TimerAction::Life);
         show_life(ctx);
         self.fail_all_members(ctx);
     }
@@ -65,7 +65,7 @@ impl Failure {
                 self.start_check(ctx, &node);
             }
         }
-        ctx.timers.push(next, Due::NeighbourWatch);
+        ctx.timers.push(next, TimerAction::NeighbourWatch);
     }
 }
 

@@ -34,7 +34,7 @@ pub(crate) fn ask_for_times(socket: BorrowedFd<'_>) -> io::Result<()> {
 
 /// A received datagram, whose bytes are in the caller's buffer.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Arrival {
+pub(crate) struct ReceivedDatagram {
     pub(crate) length: usize,
     pub(crate) from: SocketAddr,
     /// When the datagram reached this machine, as the time since the Unix epoch. `None` if the
@@ -44,7 +44,7 @@ pub(crate) struct Arrival {
 
 /// Receives a datagram, if there is one. Bytes beyond the buffer's length are cut off.
 #[expect(unsafe_code, reason = "no dependency can read the timestamps of datagrams")]
-pub(crate) fn take(socket: BorrowedFd<'_>, buffer: &mut [u8]) -> io::Result<Arrival> {
+pub(crate) fn take(socket: BorrowedFd<'_>, buffer: &mut [u8]) -> io::Result<ReceivedDatagram> {
     // Use an array of `usize`, because control messages must be aligned.
     let mut control = [0_usize; CONTROL_BYTES / size_of::<usize>()];
     let mut sender = SockAddrStorage::zeroed();
@@ -74,11 +74,11 @@ pub(crate) fn take(socket: BorrowedFd<'_>, buffer: &mut [u8]) -> io::Result<Arri
                 && header.cmsg_len >= libc::CMSG_LEN(TIME) as _;
             if time {
                 let time = libc::CMSG_DATA(at).cast::<libc::timespec>().read_unaligned();
-                return Ok(Arrival { length, from, at: since_epoch(&time) });
+                return Ok(ReceivedDatagram { length, from, at: since_epoch(&time) });
             }
             at = libc::CMSG_NXTHDR(&raw const message, at);
         }
-        Ok(Arrival { length, from, at: None })
+        Ok(ReceivedDatagram { length, from, at: None })
     }
 }
 
@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     /// Receives a datagram that was sent to this socket.
-    fn taken(socket: &UdpSocket, buffer: &mut [u8]) -> Arrival {
+    fn taken(socket: &UdpSocket, buffer: &mut [u8]) -> ReceivedDatagram {
         for _ in 0..30_000 {
             match take(socket.as_fd(), buffer) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {

@@ -8,7 +8,8 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use crate::keyring::handshake::{
-    self, ANSWER, MAGIC, NoSession, OFFER_HEAD, RECORD_MAX, RECORD_TAG, Session, Terms,
+    self, ANSWER, EncryptionSettings, MAGIC, OFFER_HEAD, RECORD_MAX, RECORD_TAG, Session,
+    SessionError,
 };
 use crate::wire::exchange::{Refusal, RefusalKind};
 
@@ -18,7 +19,7 @@ const REST_MAX: u64 = 8 * 1_024 * 1_024;
 /// This node's parameters for the handshake of a stream.
 #[derive(Debug, Clone)]
 pub(crate) struct HandshakeParams {
-    pub(crate) terms: Terms,
+    pub(crate) terms: EncryptionSettings,
     /// A random number, new for each stream.
     pub(crate) nonce: [u8; 16],
 }
@@ -64,7 +65,7 @@ impl Channel {
             if params.terms.takes_plain() {
                 return Ok(channel);
             }
-            let why = NoSession::OneSided;
+            let why = SessionError::OneSided;
             let refusal = Refusal::new(RefusalKind::WrongKey, why.to_string()).encode();
             channel.write_frame(&refusal).await?;
             channel.finish().await?;

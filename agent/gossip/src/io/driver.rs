@@ -23,14 +23,14 @@ use crate::config::GossipError;
 use crate::context::Effect;
 use crate::core::Core;
 use crate::events::DeliveredEvent;
-use crate::handle::{Command, Contact, Link};
-use crate::io::arrival::{self, Arrival};
+use crate::handle::{Command, Contact, SharedState};
+use crate::io::arrival::{self, ReceivedDatagram};
 use crate::io::channel::{Channel, HandshakeParams};
 use crate::io::keyring_requests::KeyringRequests;
 use crate::io::peers::{self, Peers};
 use crate::io::reach;
 use crate::io::relay::{self, AskedPool};
-use crate::io::stream::{self, IncomingPeer, Step, Stepped};
+use crate::io::stream::{self, IncomingPeer, Step, StepResult};
 use crate::keyring::query;
 use crate::keyring::relay::{RELAY_QUESTION, decode_question};
 use crate::keyring::ring::Ring;
@@ -75,7 +75,7 @@ pub(crate) struct DriverParts {
     pub(crate) ring: watch::Receiver<Arc<Ring>>,
     pub(crate) members: watch::Sender<Arc<Members>>,
     pub(crate) events: broadcast::Sender<DeliveredEvent>,
-    pub(crate) link: Arc<Link>,
+    pub(crate) link: Arc<SharedState>,
     pub(crate) peers_path: Option<PathBuf>,
     /// The peers that the previous run knew, if writing them to disk failed when this run started.
     /// They must still be written.
@@ -96,7 +96,7 @@ pub(crate) struct Driver {
     ring: watch::Receiver<Arc<Ring>>,
     members: watch::Sender<Arc<Members>>,
     events: broadcast::Sender<DeliveredEvent>,
-    link: Arc<Link>,
+    link: Arc<SharedState>,
     peers_path: Option<PathBuf>,
     clock: Clock,
     stop: CancellationToken,
@@ -121,7 +121,7 @@ enum DriverEvent {
     Stop,
     Opened,
     Readable,
-    Stepped(Stepped),
+    Stepped(StepResult),
     Accepted(TcpStream, SocketAddr),
     Asked(Command),
     Retimed,
@@ -242,15 +242,15 @@ impl Driver {
         for _ in 0..DATAGRAMS_PER_TURN {
             let (udp, buffer) = (&self.udp, &mut self.buffer);
             match udp.try_io(Interest::READABLE, || arrival::take(udp.as_fd(), buffer)) {
-                Ok(Arrival { from, .. })
+                Ok(ReceivedDatagram { from, .. })
                     if !self.core.context.config.security.allows(from.ip()) =>
                 {
                     dropped("network");
                 }
                 // Ignore empty datagrams, with which other members only test whether the port is
                 // open.
-                Ok(Arrival { length: 0, .. }) => {}
-                Ok(Arrival { length, at: came, .. }) => {
+                Ok(ReceivedDatagram { length: 0, .. }) => {}
+                Ok(ReceivedDatagram { length, at: came, .. }) => {
                     let now = self.now();
                     // Without a timestamp from the kernel, assume that the datagram arrived just
                     // now.
@@ -330,14 +330,14 @@ impl Driver {
         }
     }
 
-    fn on_stepped(&mut self, stepped: Stepped) {
+    fn on_stepped(&mut self, stepped: StepResult) {
         let limit = self.core.context.config.timing.stream_timeout;
         let now = self.now();
         match stepped {
-            Stepped::Refused(node) => self.core.on_refused(now, &node),
-            Stepped::Pong { node, pong } => self.core.on_pong(now, &node, &pong),
-            Stepped::Hello { stream, from, hello } => self.on_hello(stream, from, hello),
-            Stepped::State { stream, from, hello, state } => {
+            StepResult::Refused(node) => self.core.on_refused(now, &node),
+            StepResult::Pong { node, pong } => self.core.on_pong(now, &node, &pong),
+            StepResult::Hello { stream, from, hello } => self.on_hello(stream, from, hello),
+            StepResult::State { stream, from, hello, state } => {
                 match self.core.on_state(now, &hello, &state) {
                     Ok((welcome, state)) => {
                         let frames = vec![welcome, state];
@@ -346,8 +346,8 @@ impl Driver {
                     Err(_) => dropped("state"),
                 }
             }
-            Stepped::Dialed { token, answer } => self.core.on_dialed(now, token, answer),
-            Stepped::Persisted(result) => {
+            StepResult::Dialed { token, answer } => self.core.on_dialed(now, token, answer),
+            StepResult::Persisted(result) => {
                 self.writing = false;
                 if let Err(error) = result {
                     self.core.on_peers_unsaved();
@@ -358,11 +358,13 @@ impl Driver {
                     self.write_peers(peers);
                 }
             }
-            Stepped::Replied { target, reply } => self.core.on_stream_reply(now, target, reply),
-            Stepped::KeysStored(written) => self.core.on_keys_stored(now, written),
-            Stepped::WrongKey { from, why } => self.keyring_requests.note_wrong_key(now, from, why),
-            Stepped::Done => {}
-            Stepped::Broken => dropped("stream"),
+            StepResult::Replied { target, reply } => self.core.on_stream_reply(now, target, reply),
+            StepResult::KeysStored(written) => self.core.on_keys_stored(now, written),
+            StepResult::WrongKey { from, why } => {
+                self.keyring_requests.note_wrong_key(now, from, why)
+            }
+            StepResult::Done => {}
+            StepResult::Broken => dropped("stream"),
         }
     }
 
@@ -523,7 +525,7 @@ impl Driver {
         self.flush();
         while self.writing {
             match self.steps.next().await {
-                Some(persisted @ Stepped::Persisted(_)) => self.on_stepped(persisted),
+                Some(persisted @ StepResult::Persisted(_)) => self.on_stepped(persisted),
                 Some(_) => {}
                 None => return,
             }

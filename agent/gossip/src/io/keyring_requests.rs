@@ -11,8 +11,8 @@ use tokio::sync::oneshot;
 
 use crate::io::channel::{Channel, HandshakeParams};
 use crate::io::keyfile;
-use crate::io::stream::{self, IncomingPeer, Step, Stepped};
-use crate::keyring::handshake::NoSession;
+use crate::io::stream::{self, IncomingPeer, Step, StepResult};
+use crate::keyring::handshake::SessionError;
 use crate::keyring::rekey::KeyringTask;
 use crate::wire::dropped;
 
@@ -87,7 +87,7 @@ impl KeyringRequests {
     }
 
     /// Counts and logs that a node without any of our keys tried to connect.
-    pub(crate) fn note_wrong_key(&mut self, now: Duration, from: SocketAddr, why: NoSession) {
+    pub(crate) fn note_wrong_key(&mut self, now: Duration, from: SocketAddr, why: SessionError) {
         dropped("key");
         if self.warned.is_none_or(|at| now >= at + WARN_EVERY) {
             self.warned = Some(now);
@@ -102,6 +102,6 @@ fn store(path: PathBuf, keys: Vec<GossipKey>) -> Step {
         let written = tokio::task::spawn_blocking(move || {
             keyfile::store(&path, &keys).map_err(|error| format!("{}: {error}", path.display()))
         });
-        Stepped::KeysStored(written.await.unwrap_or_else(|error| Err(error.to_string())))
+        StepResult::KeysStored(written.await.unwrap_or_else(|error| Err(error.to_string())))
     })
 }

@@ -13,9 +13,9 @@ use rt::ConnectionPermit;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
-use crate::handle::{Command, Gossip, Link};
+use crate::handle::{Command, Gossip, SharedState};
 use crate::io::channel::{Channel, HandshakeParams};
-use crate::io::stream::{IncomingPeer, Step, Stepped};
+use crate::io::stream::{IncomingPeer, Step, StepResult};
 use crate::keyring::relay::{self, RELAY_REPLY};
 use crate::keyring::ring::Change;
 use crate::pool::Pool;
@@ -63,13 +63,13 @@ pub(crate) fn ask(
         let reply = timeout(limit, asked).await.unwrap_or_else(|_| Err(NO_REPLY.to_owned()));
         // Ignore the error. Sending fails only if the caller has stopped waiting.
         let _ = done.send(reply);
-        Stepped::Done
+        StepResult::Done
     })
 }
 
 /// The pool in which a request arrived.
 pub(crate) struct AskedPool {
-    pub(crate) link: Arc<Link>,
+    pub(crate) link: Arc<SharedState>,
     pub(crate) pool: Pool,
     /// Datacenter of this node.
     pub(crate) datacenter: String,
@@ -107,7 +107,7 @@ pub(crate) fn answer(
             stream.write_frame(&reply).await?;
             stream.finish().await
         });
-        if matches!(sent.await, Ok(Ok(()))) { Stepped::Done } else { Stepped::Broken }
+        if matches!(sent.await, Ok(Ok(()))) { StepResult::Done } else { StepResult::Broken }
     })
 }
 

@@ -14,13 +14,13 @@ use tokio::time::timeout;
 
 use crate::io::channel::{Channel, HandshakeParams};
 use crate::io::peers::{self, Peers};
-use crate::keyring::handshake::NoSession;
+use crate::keyring::handshake::SessionError;
 use crate::keyring::query::KeyringTarget;
 use crate::wire::exchange::{HELLO_MAX, STATE_MAX, frame};
 
 /// The next step of an exchange over a stream, or of a file operation. It is a future that the
 /// driver polls.
-pub(crate) type Step = Pin<Box<dyn Future<Output = Stepped> + Send>>;
+pub(crate) type Step = Pin<Box<dyn Future<Output = StepResult> + Send>>;
 
 /// The other side of an incoming stream. The stream counts against the limit of connections until
 /// this value is dropped.
@@ -30,8 +30,7 @@ pub(crate) struct IncomingPeer {
     pub(crate) _permit: ConnectionPermit,
 }
 
-/// The result of a step.
-pub(crate) enum Stepped {
+pub(crate) enum StepResult {
     /// A node has contacted us and sent its hello.
     Hello { stream: Channel, from: IncomingPeer, hello: Vec<u8> },
     /// A node that contacted us has also sent entries of its member table.
@@ -51,7 +50,7 @@ pub(crate) enum Stepped {
     /// The stream has ended normally.
     Done,
     /// The other side has no key in common with us, or only one side encrypts.
-    WrongKey { from: SocketAddr, why: NoSession },
+    WrongKey { from: SocketAddr, why: SessionError },
     /// The stream broke, or the other side violated the protocol.
     Broken,
 }
@@ -70,14 +69,14 @@ pub(crate) fn accept(
     };
     Box::pin(async move {
         match timeout(limit, greet).await {
-            Ok(Ok((stream, hello))) => Stepped::Hello { stream, from, hello },
+            Ok(Ok((stream, hello))) => StepResult::Hello { stream, from, hello },
             Ok(Err(error)) => match error.get_ref().and_then(|inner| inner.downcast_ref()) {
-                Some(why @ (NoSession::WrongKey | NoSession::OneSided)) => {
-                    Stepped::WrongKey { from: from.address, why: *why }
+                Some(why @ (SessionError::WrongKey | SessionError::OneSided)) => {
+                    StepResult::WrongKey { from: from.address, why: *why }
                 }
-                _ => Stepped::Broken,
+                _ => StepResult::Broken,
             },
-            Err(_) => Stepped::Broken,
+            Err(_) => StepResult::Broken,
         }
     })
 }
@@ -91,8 +90,8 @@ pub(crate) fn read_state(
 ) -> Step {
     Box::pin(async move {
         match timeout(limit, stream.read_frame(STATE_MAX)).await {
-            Ok(Ok(state)) => Stepped::State { stream, from, hello, state },
-            _ => Stepped::Broken,
+            Ok(Ok(state)) => StepResult::State { stream, from, hello, state },
+            _ => StepResult::Broken,
         }
     })
 }
@@ -113,7 +112,7 @@ pub(crate) fn answer(
             stream.finish().await
         })
         .await;
-        if matches!(sent, Ok(Ok(()))) { Stepped::Done } else { Stepped::Broken }
+        if matches!(sent, Ok(Ok(()))) { StepResult::Done } else { StepResult::Broken }
     })
 }
 
@@ -128,7 +127,7 @@ pub(crate) fn dial(
 ) -> Step {
     Box::pin(async move {
         let exchange = exchange(to, &hello, &state, &params);
-        Stepped::Dialed { token, answer: within(limit, exchange).await }
+        StepResult::Dialed { token, answer: within(limit, exchange).await }
     })
 }
 
@@ -145,7 +144,7 @@ pub(crate) fn ask(
             stream.write_frame(&question).await?;
             stream.read_frame(HELLO_MAX).await
         };
-        Stepped::Replied { target, reply: within(limit, asked).await }
+        StepResult::Replied { target, reply: within(limit, asked).await }
     })
 }
 
@@ -153,7 +152,7 @@ pub(crate) fn ask(
 pub(crate) fn persist(path: std::path::PathBuf, peers: Peers) -> Step {
     Box::pin(async move {
         let written = tokio::task::spawn_blocking(move || peers::store(&path, &peers)).await;
-        Stepped::Persisted(match written {
+        StepResult::Persisted(match written {
             Ok(Ok(())) => Ok(()),
             Ok(Err(error)) => Err(error.to_string()),
             Err(error) => Err(error.to_string()),

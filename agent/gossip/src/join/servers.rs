@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 
 use super::{Backoff, attempt};
 use crate::config::Join;
-use crate::discovery::Author;
+use crate::discovery::JoinEntrySource;
 use crate::handle::Gossip;
 use crate::pool::Pool;
 
@@ -100,7 +100,7 @@ async fn search(gossip: &Gossip, settings: &Join, rng: &Rng) -> Infallible {
     let mut backoff = Backoff::new(settings.interval);
     let mut logged = None;
     loop {
-        let attempt = attempt(gossip, &settings.addresses, &[], Author::Settings).await;
+        let attempt = attempt(gossip, &settings.addresses, &[], JoinEntrySource::Settings).await;
         // The search may last for days, so do not repeat an error.
         let failure = attempt.failures.into_iter().min();
         if let Some(error) = failure.as_ref().filter(|_| failure != logged) {

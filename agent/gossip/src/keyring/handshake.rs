@@ -33,7 +33,7 @@ pub(crate) const RECORD_TAG: usize = 16;
 
 /// The encryption settings of this node, with its keys.
 #[derive(Debug, Clone)]
-pub(crate) struct Terms {
+pub(crate) struct EncryptionSettings {
     pub(crate) ring: Arc<Ring>,
     /// Whether unencrypted streams and datagrams are refused.
     pub(crate) verify_incoming: bool,
@@ -41,7 +41,7 @@ pub(crate) struct Terms {
     pub(crate) verify_outgoing: bool,
 }
 
-impl Terms {
+impl EncryptionSettings {
     /// Takes the settings from the configuration. The caller must have checked that the keys form a
     /// valid ring.
     pub(crate) fn new(security: &Security) -> Self {
@@ -65,7 +65,7 @@ impl Terms {
 
 /// Why a handshake failed. The error texts make sense on both sides.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum NoSession {
+pub(crate) enum SessionError {
     /// One side lacks the key with which the other side encrypts.
     #[error(
         "wrong gossip key: the two nodes have different keys; compare `muster keyring -list` with \
@@ -92,12 +92,12 @@ pub(crate) fn offer(ring: &Ring, nonce: [u8; NONCE]) -> Vec<u8> {
 }
 
 /// Reads the start of an offer, and returns the length of the rest.
-pub(crate) fn offer_rest(head: &[u8; OFFER_HEAD]) -> Result<usize, NoSession> {
+pub(crate) fn offer_rest(head: &[u8; OFFER_HEAD]) -> Result<usize, SessionError> {
     match head[..3] {
         [MAGIC, VERSION, keys] if (1..=KEYS_MAX).contains(&keys.into()) => {
             Ok(usize::from(keys) * 4)
         }
-        _ => Err(NoSession::Foreign),
+        _ => Err(SessionError::Foreign),
     }
 }
 
@@ -106,7 +106,7 @@ pub(crate) fn answer(
     ring: &Ring,
     offer: &[u8],
     nonce: [u8; NONCE],
-) -> ([u8; ANSWER], Result<Session, NoSession>) {
+) -> ([u8; ANSWER], Result<Session, SessionError>) {
     let mut answer = [0; ANSWER];
     answer[0] = MAGIC;
     match choose(ring, offer) {
@@ -116,7 +116,7 @@ pub(crate) fn answer(
             (answer, Ok(Session::new(key, offer, &answer, false)))
         }
         Err(why) => {
-            answer[1] = if why == NoSession::OneSided { 2 } else { 1 };
+            answer[1] = if why == SessionError::OneSided { 2 } else { 1 };
             (answer, Err(why))
         }
     }
@@ -124,16 +124,16 @@ pub(crate) fn answer(
 
 /// Chooses the key of the session: our primary key, if the other side has that key and this node
 /// has the other side's primary key.
-fn choose<'a>(ring: &'a Ring, offer: &[u8]) -> Result<&'a Key, NoSession> {
-    let own = ring.primary().ok_or(NoSession::OneSided)?;
+fn choose<'a>(ring: &'a Ring, offer: &[u8]) -> Result<&'a Key, SessionError> {
+    let own = ring.primary().ok_or(SessionError::OneSided)?;
     let mut names = Reader(offer.get(OFFER_HEAD..).unwrap_or_default());
-    let theirs = names.u32().map_err(|_| NoSession::Foreign)?;
+    let theirs = names.u32().map_err(|_| SessionError::Foreign)?;
     let mut theirs_has_ours = theirs == own.print.short();
     while let Ok(name) = names.u32() {
         theirs_has_ours |= name == own.print.short();
     }
     let common = theirs_has_ours && ring.by_short(theirs).is_some();
-    common.then_some(own).ok_or(NoSession::WrongKey)
+    common.then_some(own).ok_or(SessionError::WrongKey)
 }
 
 /// Handles the answer to our offer, and returns the session if the other side accepted.
@@ -141,15 +141,15 @@ pub(crate) fn accepted(
     ring: &Ring,
     offer: &[u8],
     answer: &[u8; ANSWER],
-) -> Result<Session, NoSession> {
+) -> Result<Session, SessionError> {
     match answer[..2] {
         [MAGIC, 0] => {}
-        [MAGIC, 1] => return Err(NoSession::WrongKey),
-        [MAGIC, 2] => return Err(NoSession::OneSided),
-        _ => return Err(NoSession::Foreign),
+        [MAGIC, 1] => return Err(SessionError::WrongKey),
+        [MAGIC, 2] => return Err(SessionError::OneSided),
+        _ => return Err(SessionError::Foreign),
     }
-    let name = Reader(&answer[2..]).u32().map_err(|_| NoSession::Foreign)?;
-    let key = ring.by_short(name).ok_or(NoSession::Foreign)?;
+    let name = Reader(&answer[2..]).u32().map_err(|_| SessionError::Foreign)?;
+    let key = ring.by_short(name).ok_or(SessionError::Foreign)?;
     Ok(Session::new(key, offer, answer, true))
 }
 
@@ -221,7 +221,7 @@ mod tests {
         Ring::new(&keys).expect("few")
     }
 
-    fn meet(one: &Ring, other: &Ring) -> Result<(Session, Session), NoSession> {
+    fn meet(one: &Ring, other: &Ring) -> Result<(Session, Session), SessionError> {
         let offer = offer(one, [1; NONCE]);
         let head = offer.first_chunk().expect("a head");
         assert_eq!(offer_rest(head), Ok(offer.len() - OFFER_HEAD));
@@ -234,7 +234,7 @@ mod tests {
 
     #[test]
     fn a_handshake_needs_the_primary_key_of_the_other_node() {
-        use NoSession::{OneSided, WrongKey};
+        use SessionError::{OneSided, WrongKey};
         for (one, other, wanted) in [
             (&[1][..], &[1][..], None),
             (&[1, 2], &[2, 1], None),
@@ -278,9 +278,9 @@ mod tests {
         for head in [[0; 3], [MAGIC, 2, 1], [MAGIC, 1, 0], [MAGIC, 1, 33]] {
             let mut offer = [0; OFFER_HEAD];
             offer[..3].copy_from_slice(&head);
-            assert_eq!(offer_rest(&offer), Err(NoSession::Foreign), "{head:?}");
+            assert_eq!(offer_rest(&offer), Err(SessionError::Foreign), "{head:?}");
         }
         let (_, session) = answer(&ring(&[1]), &[MAGIC], [0; NONCE]);
-        assert_eq!(session.err(), Some(NoSession::Foreign));
+        assert_eq!(session.err(), Some(SessionError::Foreign));
     }
 }

@@ -14,10 +14,10 @@ use model::{Name, NodeId};
 
 use crate::context::{Context, Effect};
 use crate::keyring::Keyring;
-use crate::keyring::rekey::{Asker, KeyringTask};
-use crate::keyring::ring::{Change, EMPTY, KEYS_MAX, MISSING, PRIMARY, Print};
+use crate::keyring::rekey::{KeyringTask, RequestOrigin};
+use crate::keyring::ring::{Change, EMPTY, KEYS_MAX, KeyFingerprint, MISSING, PRIMARY};
 use crate::members::entry::MemberEntry;
-use crate::timers::Due;
+use crate::timers::TimerAction;
 use crate::wire::envelope::Extension;
 use crate::wire::{Malformed, Reader};
 
@@ -78,8 +78,8 @@ impl Change {
         match op {
             KeyringOp::List => None,
             KeyringOp::Install(key) => Some(Self::Install(key)),
-            KeyringOp::Use(key) => Some(Self::Use(Print::of(&key))),
-            KeyringOp::Remove(key) => Some(Self::Remove(Print::of(&key))),
+            KeyringOp::Use(key) => Some(Self::Use(KeyFingerprint::of(&key))),
+            KeyringOp::Remove(key) => Some(Self::Remove(KeyFingerprint::of(&key))),
         }
     }
 
@@ -105,7 +105,7 @@ impl Change {
     /// Decodes what [`Change::put`] has written. Reads the message to its end.
     pub(crate) fn take(mut reader: Reader<'_>) -> Result<Option<Self>, Malformed> {
         let (kind, rest) = (reader.u8()?, reader.0);
-        let print = || rest.try_into().map(Print).map_err(|_| Malformed);
+        let print = || rest.try_into().map(KeyFingerprint).map_err(|_| Malformed);
         Ok(match kind {
             0 if rest.is_empty() => None,
             1 => Some(Self::Install(GossipKey::new(rest).map_err(|_| Malformed)?)),
@@ -123,7 +123,7 @@ pub(crate) struct KeyringReply {
     /// the request.
     pub(crate) ltime: u64,
     /// The member's keys after the request, or the reason why the member refused.
-    pub(crate) keys: Result<Vec<Print>, String>,
+    pub(crate) keys: Result<Vec<KeyFingerprint>, String>,
 }
 
 impl KeyringReply {
@@ -149,8 +149,12 @@ impl KeyringReply {
         let mut reader = Reader(bytes);
         let (ltime, kind, rest) = (reader.u64()?, reader.u8()?, reader.0);
         let keys = match kind {
-            0 if rest.len() % Print::LEN == 0 && rest.len() / Print::LEN <= KEYS_MAX => {
-                let prints = rest.chunks_exact(Print::LEN).map(|print| print.try_into().map(Print));
+            0 if rest.len() % KeyFingerprint::LEN == 0
+                && rest.len() / KeyFingerprint::LEN <= KEYS_MAX =>
+            {
+                let prints = rest
+                    .chunks_exact(KeyFingerprint::LEN)
+                    .map(|print| print.try_into().map(KeyFingerprint));
                 Ok(prints.collect::<Result<_, _>>().map_err(|_| Malformed)?)
             }
             1 if rest.len() <= Self::TEXT_MAX => {
@@ -194,7 +198,7 @@ struct MemberProgress {
     /// When the member is asked again.
     next: Duration,
     by_stream: bool,
-    answer: Option<Result<Vec<Print>, String>>,
+    answer: Option<Result<Vec<KeyFingerprint>, String>>,
     /// Why the last attempt to ask the member over a stream failed.
     broken: Option<String>,
 }
@@ -278,10 +282,10 @@ impl Keyring {
             (member.answer, member.broken) = (None, None);
         }
         let question = query.question.clone();
-        self.on_question(ctx, Asker::Ourselves, question);
+        self.on_question(ctx, RequestOrigin::Ourselves, question);
         self.ask_due(ctx);
         if !std::mem::replace(&mut self.queries.ticking, true) {
-            ctx.schedule(TICK, Due::Queries);
+            ctx.schedule(TICK, TimerAction::Queries);
         }
     }
 
@@ -299,7 +303,7 @@ impl Keyring {
         }
         self.queries.ticking = !self.queries.open.is_empty();
         if self.queries.ticking {
-            ctx.schedule(TICK, Due::Queries);
+            ctx.schedule(TICK, TimerAction::Queries);
         }
     }
 
@@ -402,7 +406,7 @@ impl Keyring {
             }
         }
         let ring = ctx.seal.ring();
-        let text = |print: &Print| match ring.iter().find(|key| key.print == *print) {
+        let text = |print: &KeyFingerprint| match ring.iter().find(|key| key.print == *print) {
             Some(key) => Name::from(key.secret.to_base64()),
             None => Name::from(print.to_string()),
         };

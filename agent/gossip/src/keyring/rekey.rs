@@ -9,7 +9,7 @@ use model::gossip::keyring::{GossipKey, KeyringMember};
 use crate::context::{Context, Effect};
 use crate::keyring::Keyring;
 use crate::keyring::query::{KeyringQuestion, KeyringReply, KeyringTarget, frame};
-use crate::keyring::ring::{Change, EMPTY, Print, Ring};
+use crate::keyring::ring::{Change, EMPTY, KeyFingerprint, Ring};
 use crate::pool::Pool;
 use crate::wire::envelope::Extension;
 use crate::wire::{Malformed, Reader};
@@ -36,7 +36,7 @@ pub(crate) enum KeyringTask {
 
 /// Where a keyring request came from, and so where the reply must go.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Asker {
+pub(crate) enum RequestOrigin {
     Ourselves,
     Member(NodeId),
     Stream(u64),
@@ -44,10 +44,10 @@ pub(crate) enum Asker {
 
 /// A change of the keyring that is being written to disk.
 #[derive(Debug)]
-struct Storing {
+struct PendingKeyChange {
     ring: Arc<Ring>,
     at: (u64, NodeId),
-    askers: Vec<Asker>,
+    askers: Vec<RequestOrigin>,
 }
 
 /// The state of the changes to this node's own keyring.
@@ -57,7 +57,7 @@ pub(crate) struct Rekey {
     /// earlier Lamport time is refused if it arrives later, because an attacker may have delayed
     /// it.
     changed: Option<(u64, NodeId)>,
-    storing: Option<Storing>,
+    storing: Option<PendingKeyChange>,
 }
 
 impl Keyring {
@@ -74,7 +74,7 @@ impl Keyring {
         if question.change.is_some() != (extension == Extension::KeysChange) {
             return Err(Malformed);
         }
-        self.on_question(ctx, Asker::Member(*from), question);
+        self.on_question(ctx, RequestOrigin::Member(*from), question);
         Ok(())
     }
 
@@ -97,7 +97,7 @@ impl Keyring {
         if question.change.is_some() && !sealed {
             return Err(Malformed);
         }
-        self.on_question(ctx, Asker::Stream(stream), question);
+        self.on_question(ctx, RequestOrigin::Stream(stream), question);
         Ok(())
     }
 
@@ -105,7 +105,7 @@ impl Keyring {
     pub(crate) fn on_question(
         &mut self,
         ctx: &mut Context,
-        asker: Asker,
+        asker: RequestOrigin,
         question: KeyringQuestion,
     ) {
         let KeyringQuestion { at, change } = question;
@@ -151,7 +151,7 @@ impl Keyring {
         if ctx.config.keyring_path().is_some() {
             let keys = ring.iter().map(|key| key.secret.clone()).collect();
             ctx.effects.push_back(Effect::Keys(KeyringTask::Store(keys)));
-            self.rekey.storing = Some(Storing { ring, at, askers: Vec::new() });
+            self.rekey.storing = Some(PendingKeyChange { ring, at, askers: Vec::new() });
             return Ok(true);
         }
         self.take_ring(ctx, ring, at);
@@ -160,7 +160,7 @@ impl Keyring {
 
     /// Lets a request wait until the change is on disk. Returns false if too many requests already
     /// wait.
-    fn await_change(&mut self, asker: Asker) -> bool {
+    fn await_change(&mut self, asker: RequestOrigin) -> bool {
         let Some(storing) = &mut self.rekey.storing else { return false };
         let known = storing.askers.contains(&asker);
         let room = storing.askers.len() < ASKERS_MAX;
@@ -179,7 +179,7 @@ impl Keyring {
 
     /// Handles the result of writing the keyring file. If writing failed, the old keys stay in use.
     pub(crate) fn on_keys_stored(&mut self, ctx: &mut Context, written: Result<(), String>) {
-        let Some(Storing { ring, at, askers }) = self.rekey.storing.take() else {
+        let Some(PendingKeyChange { ring, at, askers }) = self.rekey.storing.take() else {
             return;
         };
         let keys = match written {
@@ -199,16 +199,16 @@ impl Keyring {
         }
     }
 
-    fn reply(&mut self, ctx: &mut Context, asker: Asker, reply: KeyringReply) {
+    fn reply(&mut self, ctx: &mut Context, asker: RequestOrigin, reply: KeyringReply) {
         match asker {
-            Asker::Ourselves => {
+            RequestOrigin::Ourselves => {
                 let own = ctx.config.node_id;
                 self.on_reply(ctx, &own, reply);
             }
-            Asker::Member(node) => {
+            RequestOrigin::Member(node) => {
                 ctx.send_to_member(&node, Extension::KeysReply, reply.encode());
             }
-            Asker::Stream(stream) => {
+            RequestOrigin::Stream(stream) => {
                 let mut bytes = vec![frame::KEYS_REPLY];
                 bytes.extend(reply.encode());
                 ctx.effects.push_back(Effect::Keys(KeyringTask::Reply { stream, reply: bytes }));
@@ -218,7 +218,7 @@ impl Keyring {
 }
 
 /// Returns the fingerprints of this node's keys, or the reason why it has none.
-fn own_keys(ctx: &Context) -> Result<Vec<Print>, String> {
+fn own_keys(ctx: &Context) -> Result<Vec<KeyFingerprint>, String> {
     let ring = ctx.seal.ring();
     if ring.is_empty() {
         return Err(EMPTY.to_owned());

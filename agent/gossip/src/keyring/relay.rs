@@ -12,7 +12,7 @@ use bytes::BufMut;
 use model::gossip::keyring::{GossipKey, KeyringAnswer, KeyringDatacenter, KeyringMember};
 use model::{Name, NodeId};
 
-use crate::keyring::ring::{Change, KEYS_MAX, MISSING, PRIMARY, Print, Ring};
+use crate::keyring::ring::{Change, KEYS_MAX, KeyFingerprint, MISSING, PRIMARY, Ring};
 use crate::wire::{MEMBERS_MAX, Malformed, Reader, put_block};
 
 /// First byte of a relayed request on a stream.
@@ -52,7 +52,7 @@ pub(crate) fn decode_question(
 
 /// Encodes the reply. It contains fingerprints in place of the keys.
 pub(crate) fn reply(datacenters: &[KeyringDatacenter]) -> Vec<u8> {
-    let mut prints = Prints::default();
+    let mut prints = FingerprintCache::default();
     let mut out = vec![RELAY_REPLY];
     out.put_u16(u16::try_from(datacenters.len()).unwrap_or(u16::MAX));
     for datacenter in datacenters {
@@ -72,7 +72,8 @@ pub(crate) fn reply(datacenters: &[KeyringDatacenter]) -> Vec<u8> {
             out.put_u8(member.wan.into());
             match &member.answer {
                 KeyringAnswer::Keys(keys) => {
-                    let keys: Vec<Print> = keys.iter().filter_map(|key| prints.of(key)).collect();
+                    let keys: Vec<KeyFingerprint> =
+                        keys.iter().filter_map(|key| prints.of(key)).collect();
                     out.put_u8(0);
                     out.put_u8(u8::try_from(keys.len()).unwrap_or(u8::MAX));
                     keys.iter().for_each(|print| out.put_slice(&print.0));
@@ -125,9 +126,11 @@ fn take_members(reader: &mut Reader<'_>) -> Result<Vec<KeyringMember>, Malformed
                 if count > KEYS_MAX {
                     return Err(Malformed);
                 }
-                let keys = reader.take(count * Print::LEN)?.chunks_exact(Print::LEN);
-                let prints = keys.map(|print| print.try_into().map(Print).map_err(|_| Malformed));
-                let prints = prints.collect::<Result<Vec<Print>, Malformed>>()?;
+                let keys =
+                    reader.take(count * KeyFingerprint::LEN)?.chunks_exact(KeyFingerprint::LEN);
+                let prints =
+                    keys.map(|print| print.try_into().map(KeyFingerprint).map_err(|_| Malformed));
+                let prints = prints.collect::<Result<Vec<KeyFingerprint>, Malformed>>()?;
                 KeyringAnswer::Keys(prints.iter().map(|print| print.to_string().into()).collect())
             }
             1 => KeyringAnswer::Refused(take_text(reader)?),
@@ -151,16 +154,16 @@ fn take_text(reader: &mut Reader<'_>) -> Result<String, Malformed> {
 /// A cache of the fingerprints of keys. Computing one takes microseconds, and thousands of members
 /// have the same keys.
 #[derive(Debug, Default)]
-struct Prints(BTreeMap<Name, Option<Print>>);
+struct FingerprintCache(BTreeMap<Name, Option<KeyFingerprint>>);
 
-impl Prints {
+impl FingerprintCache {
     /// Returns the fingerprint of a key that is written as in [`KeyringAnswer::Keys`].
-    fn of(&mut self, key: &Name) -> Option<Print> {
+    fn of(&mut self, key: &Name) -> Option<KeyFingerprint> {
         if let Some(known) = self.0.get(key) {
             return *known;
         }
-        let print =
-            Print::parse(key).or_else(|| key.parse::<GossipKey>().ok().map(|key| Print::of(&key)));
+        let print = KeyFingerprint::parse(key)
+            .or_else(|| key.parse::<GossipKey>().ok().map(|key| KeyFingerprint::of(&key)));
         self.0.insert(Name::clone(key), print);
         print
     }
@@ -169,7 +172,7 @@ impl Prints {
 /// Finds the members that cannot make the change with the keys that they have, and replaces their
 /// answers with errors.
 pub(crate) fn object(datacenters: &mut [KeyringDatacenter], change: &Change) {
-    let mut prints = Prints::default();
+    let mut prints = FingerprintCache::default();
     for member in
         datacenters.iter_mut().flat_map(|datacenter| datacenter.members.iter_mut().flatten())
     {
@@ -235,12 +238,12 @@ mod tests {
         let bytes = reply(&datacenters());
         assert!(!bytes.windows(16).any(|part| part == [1; 16]));
         let mut back = decode_reply(&bytes[1..]).expect("decodes");
-        let ids = [1, 2].map(|n| Name::from(Print::of(&key(n)).to_string()));
+        let ids = [1, 2].map(|n| Name::from(KeyFingerprint::of(&key(n)).to_string()));
         assert_eq!(first(&back), &KeyringAnswer::Keys(ids.to_vec()));
         // A node sees the keys that it has itself. In place of other keys, it sees their
         // fingerprints.
         reveal(&mut back, &Ring::new(&[key(1)]).expect("a ring"));
-        let shown = [key(1).to_base64(), Print::of(&key(2)).to_string()].map(Name::from);
+        let shown = [key(1).to_base64(), KeyFingerprint::of(&key(2)).to_string()].map(Name::from);
         assert_eq!(first(&back), &KeyringAnswer::Keys(shown.to_vec()));
         reveal(&mut back, &Ring::new(&[key(2)]).expect("a ring"));
         let mut sent = datacenters();
@@ -258,8 +261,8 @@ mod tests {
         for change in [
             None,
             Some(Change::Install(key(3))),
-            Some(Change::Use(Print::of(&key(3)))),
-            Some(Change::Remove(Print::of(&key(3)))),
+            Some(Change::Use(KeyFingerprint::of(&key(3)))),
+            Some(Change::Remove(KeyFingerprint::of(&key(3)))),
         ] {
             let bytes = question(&own, change.as_ref());
             assert_eq!(decode_question(&own, true, &bytes[1..]), Ok(change.clone()));
@@ -271,8 +274,8 @@ mod tests {
 
     #[test]
     fn members_that_cannot_make_a_change_object() {
-        let using = |n| Change::Use(Print::of(&key(n)));
-        let remove = |n| Change::Remove(Print::of(&key(n)));
+        let using = |n| Change::Use(KeyFingerprint::of(&key(n)));
+        let remove = |n| Change::Remove(KeyFingerprint::of(&key(n)));
         for (change, objection) in [
             (using(1), None),
             (using(2), None),

@@ -12,9 +12,9 @@ pub(crate) const KEYS_MAX: usize = 32;
 
 /// A fingerprint that names a key without revealing it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Print(pub(crate) [u8; Print::LEN]);
+pub(crate) struct KeyFingerprint(pub(crate) [u8; KeyFingerprint::LEN]);
 
-impl Print {
+impl KeyFingerprint {
     pub(crate) const LEN: usize = 16;
 
     /// Returns the fingerprint of a key. The key need not be in any ring.
@@ -35,7 +35,7 @@ impl Print {
     }
 }
 
-impl fmt::Display for Print {
+impl fmt::Display for KeyFingerprint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "id:{:032x}", u128::from_be_bytes(self.0))
     }
@@ -45,7 +45,7 @@ impl fmt::Display for Print {
 #[derive(Debug)]
 pub(crate) struct Key {
     pub(crate) secret: GossipKey,
-    pub(crate) print: Print,
+    pub(crate) print: KeyFingerprint,
     root: Prk,
 }
 
@@ -66,17 +66,17 @@ fn extract(secret: &GossipKey) -> Prk {
     Salt::new(HKDF_SHA256, b"muster gossip 1").extract(secret.bytes())
 }
 
-fn print(root: &Prk) -> Print {
+fn print(root: &Prk) -> KeyFingerprint {
     struct Length;
     impl KeyType for Length {
         fn len(&self) -> usize {
-            Print::LEN
+            KeyFingerprint::LEN
         }
     }
-    let mut print = [0; Print::LEN];
+    let mut print = [0; KeyFingerprint::LEN];
     let derived = root.expand(&[b"name of the key"], Length);
     derived.and_then(|bytes| bytes.fill(&mut print)).expect("HKDF gives more than 16 bytes");
-    Print(print)
+    KeyFingerprint(print)
 }
 
 /// A change of the keyring. Only a new key is sent in full; other changes name a key by its
@@ -85,8 +85,8 @@ fn print(root: &Prk) -> Print {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Change {
     Install(GossipKey),
-    Use(Print),
-    Remove(Print),
+    Use(KeyFingerprint),
+    Remove(KeyFingerprint),
 }
 
 /// The gossip keys, the primary key first. Without keys, gossip is not encrypted.
@@ -146,7 +146,7 @@ impl Ring {
         if self.is_empty() {
             return Err(EMPTY.to_owned());
         }
-        let place = |print: &Print| self.iter().position(|key| key.print == *print);
+        let place = |print: &KeyFingerprint| self.iter().position(|key| key.print == *print);
         match change {
             Change::Install(secret) => self.with(secret),
             Change::Use(print) => match place(print) {
@@ -193,8 +193,10 @@ mod tests {
     #[test]
     fn a_ring_changes_by_consuls_rules() {
         let install = |n| Change::Install(key(n));
-        let (using, remove) =
-            (|n| Change::Use(Print::of(&key(n))), |n| Change::Remove(Print::of(&key(n))));
+        let (using, remove) = (
+            |n| Change::Use(KeyFingerprint::of(&key(n))),
+            |n| Change::Remove(KeyFingerprint::of(&key(n))),
+        );
         let ring = Ring::new(&[key(1), key(2), key(1), key(3)]).expect("few");
         for (change, wanted) in [
             (install(4), Ok(Some(vec![1, 2, 3, 4]))),
@@ -230,7 +232,7 @@ mod tests {
         };
         let mut seen = std::collections::BTreeMap::new();
         let twins = (0..1_u32 << 18)
-            .find_map(|n| Some((seen.insert(Print::of(&secret(n)).short(), n)?, n)));
+            .find_map(|n| Some((seen.insert(KeyFingerprint::of(&secret(n)).short(), n)?, n)));
         let (one, other) = twins.expect("a pair");
         let error = Ring::new(&[secret(one), secret(other)]).expect_err("twins");
         assert!(error.contains("keygen"), "{error}");

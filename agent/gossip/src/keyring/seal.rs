@@ -13,9 +13,9 @@ use std::sync::Arc;
 use aws_lc_rs::aead::{Aad, LessSafeKey, Nonce};
 use model::NodeId;
 
-use crate::keyring::handshake::Terms;
+use crate::keyring::handshake::EncryptionSettings;
 use crate::keyring::replay::Window;
-use crate::keyring::ring::{Key, Print, Ring};
+use crate::keyring::ring::{Key, KeyFingerprint, Ring};
 use crate::planted::{Bug, planted};
 use crate::wire::MEMBERS_MAX;
 use crate::wire::envelope::{CLEAR, EncryptionHeader, Label, TAG};
@@ -28,37 +28,37 @@ const CIPHERS_MAX: usize = 1_024;
 /// The state with which a pool encrypts and decrypts datagrams.
 #[derive(Debug)]
 pub(crate) struct Seal {
-    terms: Terms,
+    terms: EncryptionSettings,
     label: Label,
-    own: Own,
-    senders: BTreeMap<u64, Sender>,
+    own: SendState,
+    senders: BTreeMap<u64, SenderCounters>,
     ciphers: Ciphers,
 }
 
 /// The state for the datagrams that this node sends.
 #[derive(Debug)]
-struct Own {
+struct SendState {
     sender: u64,
     epoch: u64,
     counter: u32,
-    cipher: Option<(Print, u64, LessSafeKey)>,
+    cipher: Option<(KeyFingerprint, u64, LessSafeKey)>,
 }
 
 /// The counters that were received from one sender, in the sender's latest epoch.
 #[derive(Debug)]
-struct Sender {
+struct SenderCounters {
     epoch: u64,
     window: Window,
 }
 
 impl Seal {
-    pub(crate) fn new(terms: Terms, label: Label, own: &NodeId) -> Self {
-        let own = Own { sender: short(own), epoch: 0, counter: 0, cipher: None };
+    pub(crate) fn new(terms: EncryptionSettings, label: Label, own: &NodeId) -> Self {
+        let own = SendState { sender: short(own), epoch: 0, counter: 0, cipher: None };
         Self { terms, label, own, senders: BTreeMap::new(), ciphers: Ciphers::default() }
     }
 
     /// Returns the encryption settings. Streams use the same settings.
-    pub(crate) fn terms(&self) -> &Terms {
+    pub(crate) fn terms(&self) -> &EncryptionSettings {
         &self.terms
     }
 
@@ -85,7 +85,7 @@ impl Seal {
         };
         let generation = if planted(Bug::NonceReused) { 1 } else { generation };
         self.own.count(generation);
-        let Own { sender, epoch, counter, .. } = self.own;
+        let SendState { sender, epoch, counter, .. } = self.own;
         let header = EncryptionHeader { key: key.print.short(), sender, epoch, counter };
         header.put(&mut bytes);
         let cipher = match &mut self.own.cipher {
@@ -135,7 +135,7 @@ impl Seal {
 
     /// Records the counter of a datagram whose sender is verified.
     fn note(&mut self, header: &EncryptionHeader) {
-        let first = Sender { epoch: header.epoch, window: Window::new(header.counter) };
+        let first = SenderCounters { epoch: header.epoch, window: Window::new(header.counter) };
         match self.senders.get_mut(&header.sender) {
             Some(sender) if sender.epoch == header.epoch => sender.window.note(header.counter),
             Some(sender) => *sender = first,
@@ -162,7 +162,7 @@ impl Seal {
     }
 }
 
-impl Own {
+impl SendState {
     /// Advances to the next counter. Starts a new epoch at each new run, and after 2^32 datagrams.
     fn count(&mut self, generation: u64) {
         match self.counter.checked_add(1) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use model::NodeId;
 
-use crate::context::{Context, Request};
+use crate::context::{Context, CoreRequest};
 use crate::lifecycle::Lifecycle;
 use crate::members::entry::MemberEntry;
 use crate::wire::dropped;
@@ -161,7 +161,7 @@ impl Claims {
         self.asked.retain(|_, at| ctx.now < *at + ASKED_FOR);
         if self.asked.len() < ASKED_MAX && !self.asked.contains_key(holder) {
             self.asked.insert(*holder, ctx.now);
-            ctx.requests.push_back(Request::ProbeNow(*holder));
+            ctx.requests.push_back(CoreRequest::ProbeNow(*holder));
         }
     }
 

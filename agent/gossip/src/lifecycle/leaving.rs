@@ -8,15 +8,15 @@ use crate::context::{Context, Effect};
 use crate::lifecycle::Lifecycle;
 use crate::members::entry::MemberEntry;
 use crate::planted::{Bug, planted};
-use crate::timers::Due;
+use crate::timers::TimerAction;
 use crate::wire::Malformed;
 use crate::wire::envelope::Extension;
 use crate::wire::identity::Id;
-use crate::wire::record::Intent;
+use crate::wire::record::LeaveIntent;
 
 /// The progress of this node's own leave.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Leaving {
+pub(crate) struct LeaveProgress {
     /// When the SWIM library declares this node down. Until then, the leave intent spreads to the
     /// other members.
     down_at: Duration,
@@ -36,9 +36,9 @@ impl Lifecycle {
         let linger = ctx.config.timing.leave_linger;
         let linger = if ctx.others() == 0 { Duration::ZERO } else { linger };
         let (down_at, end) = (ctx.now + linger / 3, ctx.now + linger);
-        self.leaving = Some(Leaving { down_at, end, down: false });
+        self.leaving = Some(LeaveProgress { down_at, end, down: false });
         ctx.leaving = true;
-        let intent = Intent {
+        let intent = LeaveIntent {
             node: own.node,
             generation: own.generation,
             ltime: ctx.lamport.tick(),
@@ -74,7 +74,7 @@ impl Lifecycle {
         // The SWIM library stops its own timers when this node leaves, but queued updates still
         // have to be sent.
         ctx.gossip();
-        ctx.schedule(ctx.config.timing.gossip_period, Due::Leave);
+        ctx.schedule(ctx.config.timing.gossip_period, TimerAction::Leave);
     }
 
     /// Declares that a failed member has left, because an operator has requested it.
@@ -89,7 +89,7 @@ impl Lifecycle {
         let Id { node, generation, .. } = entry.id();
         if node != ctx.config.node_id {
             let ltime = ctx.lamport.tick();
-            self.take_intent(ctx, Intent { node, generation, ltime, by_itself: false, prune });
+            self.take_intent(ctx, LeaveIntent { node, generation, ltime, by_itself: false, prune });
         }
         Ok(())
     }
@@ -97,14 +97,14 @@ impl Lifecycle {
     /// Handles a leave intent from a packet. A leave intent announces that a node leaves on
     /// purpose.
     pub(crate) fn on_intent(&mut self, ctx: &mut Context, body: &[u8]) -> Result<(), Malformed> {
-        self.take_intent(ctx, Intent::decode(body)?);
+        self.take_intent(ctx, LeaveIntent::decode(body)?);
         Ok(())
     }
 
     /// Handles a leave intent, which the leaving member itself or an operator has sent. If the
     /// intent is new, passes it on to other members. The node and the Lamport time identify an
     /// intent.
-    pub(crate) fn take_intent(&mut self, ctx: &mut Context, intent: Intent) {
+    pub(crate) fn take_intent(&mut self, ctx: &mut Context, intent: LeaveIntent) {
         ctx.lamport.witness(intent.ltime);
         if intent.node == ctx.config.node_id {
             // The leave intent is about this node, although this node is not leaving. Continue with
@@ -141,7 +141,7 @@ impl Lifecycle {
     }
 }
 
-fn spread_intent(ctx: &mut Context, intent: &Intent) {
+fn spread_intent(ctx: &mut Context, intent: &LeaveIntent) {
     if !planted(Bug::LeavesUnsaid) {
         ctx.broadcast(Extension::Intent, intent.node, intent.encode());
     }
@@ -149,7 +149,7 @@ fn spread_intent(ctx: &mut Context, intent: &Intent) {
 
 /// Removes a member from the table at an operator's request. Also remembers the removal, so that
 /// outdated news does not bring the member back.
-fn prune(ctx: &mut Context, intent: Intent) {
+fn prune(ctx: &mut Context, intent: LeaveIntent) {
     if let Some(id) = ctx.table.get(&intent.node).map(MemberEntry::id) {
         ctx.table.removed.add(intent);
         ctx.forget(&id);

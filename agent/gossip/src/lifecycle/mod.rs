@@ -20,7 +20,7 @@ use std::time::Duration;
 use model::NodeId;
 
 use self::claims::Claims;
-use self::leaving::Leaving;
+use self::leaving::LeaveProgress;
 use self::saving::SavedPeers;
 use crate::context::Context;
 
@@ -29,7 +29,7 @@ use crate::context::Context;
 pub(crate) struct Lifecycle {
     claims: Claims,
     /// The progress of this node's own leave.
-    leaving: Option<Leaving>,
+    leaving: Option<LeaveProgress>,
     pub(crate) saved: SavedPeers,
     /// The members that recently sent a TurnUndead message, which says that they consider this node
     /// down. Each member is stored with the time of its message.
@@ -43,7 +43,7 @@ pub(crate) struct Lifecycle {
 impl Lifecycle {
     /// Starts the timers of this part of the core.
     pub(crate) fn start(&mut self, ctx: &mut Context) {
-        ctx.schedule(reap::SWEEP_EVERY, crate::timers::Due::Sweep);
+        ctx.schedule(reap::SWEEP_EVERY, crate::timers::TimerAction::Sweep);
         self.saved.start(ctx);
     }
 

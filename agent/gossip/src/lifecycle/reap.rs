@@ -15,7 +15,7 @@ use crate::lifecycle::claims::report_rivals;
 use crate::members::entry::MemberEntry;
 use crate::members::table::MemberTable;
 use crate::pool::Pool;
-use crate::timers::Due;
+use crate::timers::TimerAction;
 use crate::wire::identity::Id;
 
 /// Interval at which expired members are removed from the table.
@@ -107,7 +107,7 @@ pub(crate) fn sweep(ctx: &mut Context) {
     ctx.table.tidy();
     report_rivals(ctx);
     ctx.seal.sweep(ctx.table.iter().map(|(node, _)| *node));
-    ctx.schedule(SWEEP_EVERY, Due::Sweep);
+    ctx.schedule(SWEEP_EVERY, TimerAction::Sweep);
 }
 
 impl MemberTable {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::context::{Context, Effect};
 use crate::io::peers::{PEERS_MAX, Peers};
-use crate::timers::Due;
+use crate::timers::TimerAction;
 
 /// Interval at which the file of known peers is written if something has changed.
 const SAVE_EVERY: Duration = Duration::from_secs(60);
@@ -29,14 +29,14 @@ impl SavedPeers {
     /// Schedules the first write of the file.
     pub(super) fn start(&mut self, ctx: &mut Context) {
         self.next = ctx.now + SAVE_EVERY;
-        ctx.timers.push(self.next, Due::Persist);
+        ctx.timers.push(self.next, TimerAction::Persist);
     }
 
     /// Schedules a write of the file soon, because there is a new member.
     pub(super) fn save_soon(&mut self, ctx: &mut Context) {
         if self.next > ctx.now + SAVE_SOON {
             self.next = ctx.now + SAVE_SOON;
-            ctx.timers.push(self.next, Due::Persist);
+            ctx.timers.push(self.next, TimerAction::Persist);
         }
     }
 

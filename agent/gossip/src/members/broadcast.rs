@@ -32,11 +32,11 @@ pub(crate) const KINDS: [Extension; 5] = [
 
 /// The order of broadcasts within a queue. Those with the most remaining transmissions come first,
 /// and among these the newest.
-type Rank = (Reverse<u32>, Reverse<u64>);
+type BroadcastRank = (Reverse<u32>, Reverse<u64>);
 
 #[derive(Debug)]
 struct Item {
-    rank: Rank,
+    rank: BroadcastRank,
     bytes: Vec<u8>,
 }
 
@@ -88,7 +88,7 @@ impl Broadcasts {
 #[derive(Debug, Default)]
 struct Queue {
     items: BTreeMap<NodeId, Item>,
-    order: BTreeSet<(Rank, NodeId)>,
+    order: BTreeSet<(BroadcastRank, NodeId)>,
 }
 
 impl Queue {
@@ -107,7 +107,7 @@ impl Queue {
     fn fill(&mut self, extension: Extension, builder: &mut Builder) {
         let mut sent = Vec::new();
         for (_, node) in &self.order {
-            if builder.room() < crate::wire::record::Intent::LEN {
+            if builder.room() < crate::wire::record::LeaveIntent::LEN {
                 break;
             }
             if let Some(item) = self.items.get(node)

@@ -36,7 +36,7 @@ const NAMED: u8 = 128;
 
 /// The parts of a packet that the core needs before the SWIM library handles it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Peek {
+pub(crate) struct PacketPreview {
     /// The sender's identity, if the packet contains it.
     pub(crate) src: Option<Id>,
     /// Whether the packet is a direct answer to a probe.
@@ -57,10 +57,10 @@ fn read_start(reader: &mut Reader<'_>) -> Result<(u8, Option<Id>, Incarnation), 
 }
 
 /// Decodes the start of the SWIM library's message in a packet.
-pub(crate) fn peek(payload: &[u8]) -> Result<Peek, Malformed> {
+pub(crate) fn peek(payload: &[u8]) -> Result<PacketPreview, Malformed> {
     let (kind, src, incarnation) = read_start(&mut Reader(payload))?;
     let (ack, turn_undead) = (kind == kind::ACK, kind == kind::TURN_UNDEAD);
-    Ok(Peek { src, ack, turn_undead, incarnation })
+    Ok(PacketPreview { src, ack, turn_undead, incarnation })
 }
 
 /// Returns whether a message that the SWIM library has written is of this kind.
@@ -102,12 +102,12 @@ pub(crate) fn state_byte(state: State) -> u8 {
 }
 
 /// The part of a header that depends on the kind of message: another node, and a probe number.
-struct Details {
+struct HeaderDetails {
     third: Option<Id>,
     number: Option<u8>,
 }
 
-fn read_details(kind: u8, reader: &mut Reader<'_>) -> Result<Details, Malformed> {
+fn read_details(kind: u8, reader: &mut Reader<'_>) -> Result<HeaderDetails, Malformed> {
     let (third, number) = match kind {
         kind::PING | kind::ACK => (false, true),
         kind::PING_REQ | kind::INDIRECT_PING | kind::INDIRECT_ACK | kind::FORWARDED_ACK => {
@@ -118,7 +118,7 @@ fn read_details(kind: u8, reader: &mut Reader<'_>) -> Result<Details, Malformed>
     };
     let third = third.then(|| reader.id()).transpose()?;
     let number = number.then(|| reader.u8()).transpose()?;
-    Ok(Details { third, number })
+    Ok(HeaderDetails { third, number })
 }
 
 fn read_update(reader: &mut Reader<'_>) -> Result<Member<Id>, Malformed> {
@@ -162,7 +162,7 @@ impl HookedCodec {
 
     fn read_header(&mut self, reader: &mut Reader<'_>) -> Result<Header<Slot>, Malformed> {
         let (kind, src, src_incarnation) = read_start(reader)?;
-        let Details { third, number } = read_details(kind, reader)?;
+        let HeaderDetails { third, number } = read_details(kind, reader)?;
         let mut table = self.table.borrow_mut();
         let src = table.admit_sender(src, src_incarnation).ok_or(Malformed)?;
         // An unknown node gets the slot `NOBODY`, to which no packets can be sent.

@@ -11,7 +11,7 @@ use crate::members::recency::{GOODBYE, Recency};
 use crate::wire::buckets::Summary;
 use crate::wire::failure_reason::FailureReason;
 use crate::wire::identity::{Id, Incarnation, Slot, mix, words};
-use crate::wire::record::{Intent, Record};
+use crate::wire::record::{LeaveIntent, Record};
 
 /// Everything that this node knows about one member.
 #[derive(Debug, Clone)]
@@ -28,7 +28,7 @@ pub(crate) struct MemberEntry {
     /// When the node entered its current state.
     since: Duration,
     /// The latest leave intent about the node. Boxed, because few members have one.
-    intent: Option<Box<Intent>>,
+    intent: Option<Box<LeaveIntent>>,
     /// Why the member was marked as failed. `None` if the member had already failed when this node
     /// first heard of it.
     failure_reason: Option<Box<FailureReason>>,
@@ -188,11 +188,11 @@ impl MemberEntry {
     }
 
     /// The latest leave intent about the node.
-    pub(crate) fn intent(&self) -> Option<&Intent> {
+    pub(crate) fn intent(&self) -> Option<&LeaveIntent> {
         self.intent.as_deref()
     }
 
-    pub(crate) fn set_intent(&mut self, intent: Intent) {
+    pub(crate) fn set_intent(&mut self, intent: LeaveIntent) {
         self.intent = Some(Box::new(intent));
     }
 

@@ -3,17 +3,17 @@
 use std::collections::VecDeque;
 
 use crate::wire::identity::Id;
-use crate::wire::record::Intent;
+use crate::wire::record::LeaveIntent;
 
 /// Maximum number of removed members that are remembered.
 const REMOVED_MAX: usize = 1_024;
 
 /// The leave intents with which operators have removed members, oldest first.
 #[derive(Debug, Default)]
-pub(crate) struct RemovedMembers(VecDeque<Intent>);
+pub(crate) struct RemovedMembers(VecDeque<LeaveIntent>);
 
 impl RemovedMembers {
-    pub(crate) fn add(&mut self, intent: Intent) {
+    pub(crate) fn add(&mut self, intent: LeaveIntent) {
         self.0.retain(|known| known.node != intent.node);
         if self.0.len() >= REMOVED_MAX {
             self.0.pop_front();
@@ -22,7 +22,7 @@ impl RemovedMembers {
     }
 
     /// Returns the intent that removed this run of a node. Only a later run can join again.
-    pub(crate) fn find(&self, id: &Id) -> Option<&Intent> {
+    pub(crate) fn find(&self, id: &Id) -> Option<&LeaveIntent> {
         self.0.iter().find(|known| known.node == id.node && id.generation <= known.generation)
     }
 }

@@ -10,14 +10,14 @@ use crate::wire::identity::Slot;
 /// returned.
 #[derive(Debug, Default)]
 pub(crate) struct SwimOutput {
-    pub(crate) notes: Vec<Note>,
+    pub(crate) notes: Vec<SwimNotification>,
     pub(crate) timers: Vec<(Timer<Slot>, Duration)>,
     pub(crate) packets: Vec<(Slot, Vec<u8>)>,
 }
 
 /// A notification of the SWIM library about a member or a probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Note {
+pub(crate) enum SwimNotification {
     Up(Slot),
     Down(Slot),
     Renamed(Slot),
@@ -44,26 +44,28 @@ pub(crate) enum Note {
     },
 }
 
-impl Note {
+impl SwimNotification {
     fn sent(header: &Header<Slot>) -> Option<Self> {
         match header.message {
-            Message::Ping(number) => Some(Note::Pinged(header.dst, number)),
-            Message::PingReq { .. } => Some(Note::AskedHelper),
+            Message::Ping(number) => Some(SwimNotification::Pinged(header.dst, number)),
+            Message::PingReq { .. } => Some(SwimNotification::AskedHelper),
             _ => None,
         }
     }
 
     fn received(header: &Header<Slot>) -> Option<Self> {
         match header.message {
-            Message::Ack(number) => Some(Note::Acked(header.src, number)),
+            Message::Ack(number) => Some(SwimNotification::Acked(header.src, number)),
             Message::ForwardedAck { origin, probe_number } => {
-                Some(Note::Forwarded(origin, probe_number))
+                Some(SwimNotification::Forwarded(origin, probe_number))
             }
-            Message::PingReq { target, probe_number } => {
-                Some(Note::HelpWanted { origin: header.src, target, number: probe_number })
-            }
+            Message::PingReq { target, probe_number } => Some(SwimNotification::HelpWanted {
+                origin: header.src,
+                target,
+                number: probe_number,
+            }),
             Message::IndirectAck { target, probe_number } => {
-                Some(Note::Helped { origin: target, number: probe_number })
+                Some(SwimNotification::Helped { origin: target, number: probe_number })
             }
             _ => None,
         }
@@ -73,12 +75,12 @@ impl Note {
 impl Runtime<Slot> for SwimOutput {
     fn notify(&mut self, notification: Notification<'_, Slot>) {
         self.notes.extend(match notification {
-            Notification::MemberUp(slot) => Some(Note::Up(*slot)),
-            Notification::MemberDown(slot) => Some(Note::Down(*slot)),
-            Notification::Rename(_, slot) => Some(Note::Renamed(*slot)),
-            Notification::Rejoin(slot) => Some(Note::Rejoined(*slot)),
-            Notification::DataSent(header) => Note::sent(header),
-            Notification::DataReceived(header) => Note::received(header),
+            Notification::MemberUp(slot) => Some(SwimNotification::Up(*slot)),
+            Notification::MemberDown(slot) => Some(SwimNotification::Down(*slot)),
+            Notification::Rename(_, slot) => Some(SwimNotification::Renamed(*slot)),
+            Notification::Rejoin(slot) => Some(SwimNotification::Rejoined(*slot)),
+            Notification::DataSent(header) => SwimNotification::sent(header),
+            Notification::DataReceived(header) => SwimNotification::received(header),
             _ => None,
         });
     }

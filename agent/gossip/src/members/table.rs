@@ -21,7 +21,7 @@ use crate::members::slots::Slots;
 use crate::members::swim::{State, Update};
 use crate::wire::buckets::Summary;
 use crate::wire::identity::{Id, Incarnation, Slot};
-use crate::wire::record::{Brief, Record};
+use crate::wire::record::{BriefRecord, Record};
 
 /// Digest of the live members. Tables with the same live members have equal digests, in whatever
 /// order the members were added.
@@ -263,8 +263,8 @@ impl MemberTable {
 
     /// Adds the tags to a brief record, which contains only their fingerprint. `None` if this node
     /// does not know these tags.
-    pub(crate) fn complete(&self, brief: Brief) -> Option<Record> {
-        let Brief { node, version, tags, name } = brief;
+    pub(crate) fn complete(&self, brief: BriefRecord) -> Option<Record> {
+        let BriefRecord { node, version, tags, name } = brief;
         Some(Record { node, version, name, tags: self.tag_sets.find(tags, node)? })
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 /// Order of events that happen at the same time. Network events come first, as in the driver.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Rank {
+pub(super) enum EventRank {
     Network,
     Timer,
 }
@@ -15,7 +15,7 @@ pub(super) enum Rank {
 /// separately and never moved.
 #[derive(Debug)]
 pub(super) struct EventQueue<T> {
-    heap: BinaryHeap<Reverse<(Duration, Rank, u64, usize)>>,
+    heap: BinaryHeap<Reverse<(Duration, EventRank, u64, usize)>>,
     slots: Vec<Option<T>>,
     free: Vec<usize>,
     sequence: u64,
@@ -28,7 +28,7 @@ impl<T> Default for EventQueue<T> {
 }
 
 impl<T> EventQueue<T> {
-    pub(super) fn push(&mut self, at: Duration, rank: Rank, event: T) {
+    pub(super) fn push(&mut self, at: Duration, rank: EventRank, event: T) {
         let slot = self.free.pop().unwrap_or_else(|| {
             self.slots.push(None);
             self.slots.len() - 1

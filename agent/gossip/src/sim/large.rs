@@ -30,7 +30,7 @@ const FIRST: u32 = 0x0a01_0000;
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// The simulated member.
-pub struct Large {
+pub struct LargePoolMember {
     core: Core,
     now: Duration,
     members: u32,
@@ -62,7 +62,7 @@ fn sign_of_life(from: &Id) -> Vec<u8> {
     codec::start(kind::SIGN_OF_LIFE, from, 0)
 }
 
-impl Large {
+impl LargePoolMember {
     /// Creates a member that has just joined a pool with this many other members.
     pub fn new(members: u32) -> Self {
         let now = Duration::from_secs(1_000);

@@ -31,11 +31,11 @@ use model::gossip::members::{MemberState, Members, MembershipError};
 use rt::Rng;
 
 pub use self::cuts::Cuts;
-use self::events::{EventQueue, Rank};
+use self::events::{EventQueue, EventRank};
 pub use self::keys::config_with_keys;
 #[cfg(test)]
 pub(crate) use self::keys::key;
-pub use self::large::Large;
+pub use self::large::LargePoolMember;
 pub use self::node::Traffic;
 use self::node::{Delivery, Departure, SimNode};
 pub use self::target::Target;
@@ -283,7 +283,7 @@ impl Sim {
             && node.wake.is_none_or(|planned| at < planned)
         {
             node.wake = Some(at);
-            self.events.push(at, Rank::Timer, SimEvent::Turn(index));
+            self.events.push(at, EventRank::Timer, SimEvent::Turn(index));
         }
     }
 

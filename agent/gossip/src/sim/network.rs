@@ -8,7 +8,7 @@ use model::NodeId;
 use model::gossip::members::Members;
 
 use super::Sim;
-use super::events::Rank;
+use super::events::EventRank;
 use super::node::{Delivery, Departure};
 use crate::context::Effect;
 use crate::failure::checking::CHECKS_MAX;
@@ -69,7 +69,11 @@ impl Sim {
     }
 
     pub(super) fn later(&mut self, after: Duration, to: usize, arrival: Delivery) {
-        self.events.push(self.now + after, Rank::Network, super::SimEvent::Delivery(to, arrival));
+        self.events.push(
+            self.now + after,
+            EventRank::Network,
+            super::SimEvent::Delivery(to, arrival),
+        );
     }
 
     /// Carries out the effects of a core. `spent` is the processor time that the node needed to

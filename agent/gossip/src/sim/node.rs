@@ -121,7 +121,6 @@ impl Socket {
     }
 }
 
-/// A simulated node.
 pub(crate) struct SimNode {
     pub(crate) core: Core,
     pub(crate) members: Arc<Members>,

@@ -10,7 +10,7 @@ use crate::core::Core;
 use crate::sync::dial;
 use crate::wire::buckets::Buckets;
 use crate::wire::exchange::{FullState, Refusal, frame};
-use crate::wire::share::Share;
+use crate::wire::share::TableShare;
 
 /// A member of a pool of five in which some changes have happened.
 pub struct Target {
@@ -105,8 +105,8 @@ impl Target {
         let _ = self.core.on_hello(self.now, bytes);
         let _ = self.core.on_state(self.now, &self.hello, bytes);
         let _ = Refusal::decode(bytes);
-        if let Ok(share) = Share::decode(bytes) {
-            assert_eq!(Share::decode(&share.encode()).as_ref(), Ok(&share), "it comes back");
+        if let Ok(share) = TableShare::decode(bytes) {
+            assert_eq!(TableShare::decode(&share.encode()).as_ref(), Ok(&share), "it comes back");
         }
         if let Ok(state) = FullState::decode(bytes) {
             assert_eq!(FullState::decode(&state.encode()).as_ref(), Ok(&state), "it comes back");

@@ -8,14 +8,14 @@ use std::time::Duration;
 use model::gossip::members::MembershipError;
 use model::{Name, NodeId};
 
-use crate::context::{Context, Effect, Request};
+use crate::context::{Context, CoreRequest, Effect};
 use crate::handle::Contact;
 use crate::planted::{Bug, planted};
 use crate::sync::{TableSync, merge};
-use crate::timers::Due;
+use crate::timers::TimerAction;
 use crate::wire::buckets::Buckets;
 use crate::wire::exchange::{FullState, Hello, Refusal, RefusalKind, frame};
-use crate::wire::share::Share;
+use crate::wire::share::TableShare;
 use crate::wire::{Malformed, Reader, dropped};
 
 /// Maximum number of exchanges that this node has open at the same time, not counting those that
@@ -50,7 +50,7 @@ pub(crate) enum Purpose {
 
 /// An exchange that this node started and that is still open.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Pending {
+pub(super) struct PendingExchange {
     purpose: Purpose,
     to: SocketAddr,
     node: Option<NodeId>,
@@ -105,13 +105,13 @@ impl TableSync {
         let told = [Some(ctx.config.node_id), node];
         let entries = merge::entries(ctx, |node| told.contains(&Some(*node)));
         let state = FullState { ltime: ctx.lamport.now(), entries }.encode();
-        self.open_dial(ctx, Pending { purpose, to, node }, buckets, state)
+        self.open_dial(ctx, PendingExchange { purpose, to, node }, buckets, state)
     }
 
     fn open_dial(
         &mut self,
         ctx: &mut Context,
-        pending: Pending,
+        pending: PendingExchange,
         buckets: Buckets,
         state: Vec<u8>,
     ) -> u64 {
@@ -208,7 +208,7 @@ impl TableSync {
     fn on_answer(
         &mut self,
         ctx: &mut Context,
-        pending: Pending,
+        pending: PendingExchange,
         welcome: &[u8],
         state: Option<&[u8]>,
         admit: impl FnOnce(&mut Context, &Hello) -> Result<(), Refusal>,
@@ -224,7 +224,7 @@ impl TableSync {
         let state = state.ok_or_else(not_gossip)?;
         admit(ctx, &hello).map_err(refused)?;
         if state.first() == Some(&frame::SHARE) {
-            let share = Share::decode(state).map_err(|_| not_gossip())?;
+            let share = TableShare::decode(state).map_err(|_| not_gossip())?;
             self.on_share(ctx, pending, hello.id.node, share);
         } else {
             let state = FullState::decode(state).map_err(|_| not_gossip())?;
@@ -232,14 +232,20 @@ impl TableSync {
         }
         if pending.purpose == Purpose::Join {
             self.joined = Some(hello.id.node);
-            ctx.schedule(SECOND_AFTER, Due::SecondSync);
+            ctx.schedule(SECOND_AFTER, TimerAction::SecondSync);
         }
         Ok(Contact::Member(Name::from(hello.name)))
     }
 
     /// Merges the entries in which the other side's table differs from ours. Then sends the other
     /// side the entries that it lacks.
-    fn on_share(&mut self, ctx: &mut Context, pending: Pending, from: NodeId, share: Share) {
+    fn on_share(
+        &mut self,
+        ctx: &mut Context,
+        pending: PendingExchange,
+        from: NodeId,
+        share: TableShare,
+    ) {
         if pending.purpose == Purpose::Sync {
             let brought = u32::try_from(share.entries.len()).unwrap_or(u32::MAX);
             let pause = PER_MEMBER.saturating_mul(brought).max(SMALL_SYNC_EVERY);
@@ -249,7 +255,7 @@ impl TableSync {
         merge::merge(ctx, share.ltime, share.entries);
         if !lacking.is_empty() && pending.purpose != Purpose::Push && !ctx.leaving {
             // Queue a request instead of sending the entries now, so that the merge finishes first.
-            ctx.requests.push_back(Request::Push { to: pending.to, node: from, lacking });
+            ctx.requests.push_back(CoreRequest::Push { to: pending.to, node: from, lacking });
         }
     }
 
@@ -263,8 +269,8 @@ impl TableSync {
     ) {
         let entries = merge::entries(ctx, |node| lacking.contains(node));
         let buckets = Buckets::NONE.differing(ctx.table.summaries());
-        let state = Share { ltime: ctx.lamport.now(), buckets, entries }.encode();
-        let pending = Pending { purpose: Purpose::Push, to, node: Some(node) };
+        let state = TableShare { ltime: ctx.lamport.now(), buckets, entries }.encode();
+        let pending = PendingExchange { purpose: Purpose::Push, to, node: Some(node) };
         self.open_dial(ctx, pending, Buckets::NONE, state);
     }
 }
@@ -285,7 +291,7 @@ pub(crate) fn hello(ctx: &Context, buckets: Buckets) -> Hello {
 pub(crate) fn on_state(ctx: &mut Context, hello: &[u8], bytes: &[u8]) -> Result<Hello, Malformed> {
     let hello = Hello::decode(frame::HELLO, hello).map_err(|_| Malformed)?;
     let (ltime, entries) = if bytes.first() == Some(&frame::SHARE) {
-        let share = Share::decode(bytes)?;
+        let share = TableShare::decode(bytes)?;
         (share.ltime, share.entries)
     } else {
         let state = FullState::decode(bytes)?;
@@ -304,7 +310,7 @@ pub(crate) fn response(ctx: &mut Context, to: &Hello) -> (Vec<u8>, Vec<u8>) {
             let buckets = buckets.differing(ctx.table.summaries());
             let mut entries = merge::entries(ctx, |node| buckets.holds(node));
             entries.extend(removal);
-            Share { ltime, buckets, entries }.encode()
+            TableShare { ltime, buckets, entries }.encode()
         }
         // A node of release 0.1.0 sends no hashes of its table.
         None => {

@@ -6,15 +6,15 @@ use std::time::Duration;
 use model::NodeId;
 use model::gossip::members::MemberState;
 
-use crate::context::{Context, Request};
+use crate::context::{Context, CoreRequest};
 use crate::lifecycle::reap::Retention;
 use crate::members::entry::MemberEntry;
 use crate::members::recency::Recency;
 use crate::members::swim::{State, Update};
 use crate::wire::exchange::SyncEntry;
 use crate::wire::identity::{Id, may_follow};
-use crate::wire::record::{Brief, Record, age_seconds};
-use crate::wire::share::Share;
+use crate::wire::record::{BriefRecord, Record, age_seconds};
+use crate::wire::share::TableShare;
 use crate::wire::{Malformed, dropped};
 
 /// After one exchange, this node passes on by gossip at most this many updates about live members,
@@ -62,7 +62,7 @@ pub(super) fn removal(ctx: &Context, node: &Id) -> Option<SyncEntry> {
 }
 
 /// Returns the nodes about which this node has newer information than the entries in `share`.
-pub(super) fn lacking(ctx: &Context, share: &Share) -> BTreeSet<NodeId> {
+pub(super) fn lacking(ctx: &Context, share: &TableShare) -> BTreeSet<NodeId> {
     let nodes = ctx.table.iter().map(|(node, _)| *node);
     let mut lacking: BTreeSet<NodeId> = nodes.filter(|node| share.buckets.holds(node)).collect();
     for theirs in &share.entries {
@@ -119,13 +119,13 @@ pub(crate) fn merge(ctx: &mut Context, ltime: u64, entries: Vec<SyncEntry>) {
     let doubted: Vec<NodeId> =
         suspected.iter().map(|update| update.id().node).take(DOUBTED_MAX).collect();
     ctx.apply_admitted(suspected, true);
-    ctx.requests.extend(doubted.into_iter().map(Request::Check));
+    ctx.requests.extend(doubted.into_iter().map(CoreRequest::Check));
     for record in records {
         if ctx.table.set_record(record.clone()) && pass_on {
             ctx.spread_record(&record);
         }
     }
-    ctx.requests.extend(intents.into_iter().map(Request::Intent));
+    ctx.requests.extend(intents.into_iter().map(CoreRequest::Intent));
 }
 
 fn is_newer(ctx: &Context, record: &Record) -> bool {
@@ -185,14 +185,14 @@ fn merge_own(ctx: &mut Context, entry: &SyncEntry) {
         outbid_record(ctx, record);
     }
     if entry.id.generation > own.generation {
-        ctx.requests.push_back(Request::Superseded(entry.id));
+        ctx.requests.push_back(CoreRequest::Superseded(entry.id));
     } else if entry.id.generation == own.generation
         && matches!(entry.state, MemberState::Left | MemberState::Failed)
         && !ctx.leaving
     {
         ctx.refute(Some(entry.incarnation));
     }
-    ctx.requests.extend(entry.intent.map(Request::Intent));
+    ctx.requests.extend(entry.intent.map(CoreRequest::Intent));
 }
 
 /// Compares our record with the other side's copy, `theirs`. The copy may be outdated and still win
@@ -206,7 +206,7 @@ fn outbid_record(ctx: &mut Context, theirs: &Record) {
     {
         let version = theirs.version.saturating_add(1);
         ctx.set_own_record(Record { version, ..ours });
-        ctx.requests.push_back(Request::Persist);
+        ctx.requests.push_back(CoreRequest::Persist);
     }
 }
 
@@ -219,7 +219,7 @@ pub(crate) fn on_record(ctx: &mut Context, body: &[u8]) -> Result<(), Malformed>
 /// Handles a brief record from a packet. It contains only a fingerprint of the node's tags, which
 /// this node should already know.
 pub(crate) fn on_brief(ctx: &mut Context, body: &[u8]) -> Result<(), Malformed> {
-    match ctx.table.complete(Brief::decode(body)?) {
+    match ctx.table.complete(BriefRecord::decode(body)?) {
         Some(record) => take_record(ctx, &record),
         None => dropped("unknown tags"),
     }

@@ -15,13 +15,13 @@ use std::time::Duration;
 
 use model::NodeId;
 
-use self::dial::Pending;
+use self::dial::PendingExchange;
 
 /// The part of the core that exchanges member tables.
 #[derive(Debug, Default)]
 pub(crate) struct TableSync {
     /// The exchanges that this node started and that are still open, by token.
-    pending: BTreeMap<u64, Pending>,
+    pending: BTreeMap<u64, PendingExchange>,
     last_token: u64,
     /// Earliest time of the next exchange that settles differences between member tables.
     next_sync: Duration,

@@ -14,10 +14,10 @@ use crate::planted::{Bug, planted};
 use crate::pool::Pool;
 use crate::sync::TableSync;
 use crate::sync::dial::Purpose;
-use crate::timers::Due;
+use crate::timers::TimerAction;
 use crate::wire::envelope::Extension;
 use crate::wire::identity::Id;
-use crate::wire::question::Question;
+use crate::wire::question::LivenessQuestion;
 use crate::wire::{Malformed, Reader};
 
 /// Number of failed members that each node tries to reach per round while failed members are
@@ -104,7 +104,7 @@ impl TableSync {
     /// Schedules the next round. Timers that were set for earlier schedules are ignored.
     pub(crate) fn schedule_reconnect(&mut self, ctx: &mut Context, after: Duration) {
         self.next_round = ctx.now + after;
-        ctx.timers.push(self.next_round, Due::Reconnect);
+        ctx.timers.push(self.next_round, TimerAction::Reconnect);
     }
 }
 
@@ -122,7 +122,7 @@ fn knock(ctx: &mut Context, node: &NodeId) {
     let entry = ctx.table.other(node);
     if let Some((id, recency)) = entry.map(|entry| (entry.id(), entry.recency())) {
         let suspected = Some(recency.incarnation);
-        let question = Question { nonce: ctx.rng.u64() as u32, suspected };
+        let question = LivenessQuestion { nonce: ctx.rng.u64() as u32, suspected };
         ctx.send_extra(id, Extension::Check, question.encode().to_vec());
     }
 }

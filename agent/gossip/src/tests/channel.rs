@@ -7,7 +7,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::config::Security;
 use crate::io::channel::{Channel, HandshakeParams};
-use crate::keyring::handshake::{NoSession, RECORD_MAX, Terms};
+use crate::keyring::handshake::{EncryptionSettings, RECORD_MAX, SessionError};
 use crate::wire::exchange::{Refusal, RefusalKind};
 
 fn params(keys: &[u8], verify: bool) -> HandshakeParams {
@@ -17,7 +17,7 @@ fn params(keys: &[u8], verify: bool) -> HandshakeParams {
         verify_outgoing: verify,
         ..Security::default()
     };
-    HandshakeParams { terms: Terms::new(&security), nonce: [keys.len() as u8; 16] }
+    HandshakeParams { terms: EncryptionSettings::new(&security), nonce: [keys.len() as u8; 16] }
 }
 
 /// Performs the handshake between two nodes, and returns both results.
@@ -67,11 +67,11 @@ async fn frames_of_every_size_come_through_both_ways() {
 async fn both_sides_learn_that_their_keys_differ() {
     let why = |result: io::Result<Channel>| {
         let error = result.expect_err("no session");
-        *error.get_ref().and_then(|inner| inner.downcast_ref::<NoSession>()).expect("the reason")
+        *error.get_ref().and_then(|inner| inner.downcast_ref::<SessionError>()).expect("the reason")
     };
     for (dialer, other, wanted) in [
-        (params(&[1], true), params(&[2], true), NoSession::WrongKey),
-        (params(&[1], true), params(&[], true), NoSession::OneSided),
+        (params(&[1], true), params(&[2], true), SessionError::WrongKey),
+        (params(&[1], true), params(&[], true), SessionError::OneSided),
     ] {
         let (dialer, other) = meet(&dialer, &other).await;
         assert_eq!((why(dialer), why(other)), (wanted, wanted));

@@ -6,7 +6,7 @@ use model::gossip::members::MemberState;
 
 use super::sim::{Sim, node_id};
 use crate::members::codec::{self, kind};
-use crate::wire::envelope::{self, Extension, Opened};
+use crate::wire::envelope::{self, DecodedDatagram, Extension};
 use crate::{Profile, Timing};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -268,7 +268,7 @@ fn three_members_are_asked_to_probe_whatever_the_gossip_fanout() {
     sim.run(SECOND * 5);
     sim.kill_machine(4);
     sim.overheard = Some(Vec::new());
-    let said = |sim: &Sim, what: fn(&Opened<'_>) -> bool| -> Vec<(usize, usize)> {
+    let said = |sim: &Sim, what: fn(&DecodedDatagram<'_>) -> bool| -> Vec<(usize, usize)> {
         let heard = sim.overheard.iter().flatten();
         let wanted = heard.filter(|(.., bytes)| what(&envelope::open(bytes).expect("ours")));
         wanted.map(|(from, to, _)| (*from, *to)).collect()

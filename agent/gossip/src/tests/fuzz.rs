@@ -9,8 +9,8 @@ use super::sim::{Sim, config};
 use crate::context::Effect;
 use crate::core::Core;
 use crate::wire::exchange::{FullState, Hello, Refusal, frame};
-use crate::wire::record::{Intent, Record};
-use crate::wire::share::Share;
+use crate::wire::record::{LeaveIntent, Record};
+use crate::wire::share::TableShare;
 
 fn core() -> Core {
     Core::new(config(0), 1_000, Rng::from_seed(1), Duration::from_secs(1))
@@ -63,11 +63,11 @@ proptest! {
         core.on_datagram(Duration::from_secs(2), Duration::from_secs(2), &bytes);
         let _ = core.on_hello(Duration::from_secs(2), &bytes);
         let _ = core.on_state(Duration::from_secs(2), &bytes, &bytes);
-        let _ = Share::decode(&bytes);
+        let _ = TableShare::decode(&bytes);
         let _ = Hello::decode(frame::HELLO, &bytes);
         let _ = Refusal::decode(&bytes);
         let _ = Record::decode(&bytes);
-        let _ = Intent::decode(&bytes);
+        let _ = LeaveIntent::decode(&bytes);
         let _ = FullState::decode(&bytes);
     }
 

@@ -14,10 +14,10 @@ use tokio_util::sync::CancellationToken;
 use super::sim::config;
 use crate::context::Effect;
 use crate::core::Core;
-use crate::handle::Link;
+use crate::handle::SharedState;
 use crate::io::driver::{Driver, DriverParts};
 use crate::members::swim::{State, Update};
-use crate::members::swim_output::Note;
+use crate::members::swim_output::SwimNotification;
 use crate::sync::dial::Purpose;
 use crate::wire::MEMBERS_MAX;
 use crate::wire::exchange::SyncEntry;
@@ -109,7 +109,7 @@ fn exchanges_and_probes_for_others_beyond_a_limit_are_counted() {
     assert_dropped("too many helped probes", 256, || {
         for (origin, number) in (0..5).flat_map(|origin| (0..=255).map(move |n| (origin, n))) {
             let (origin, target) = (slots[origin], slots[5]);
-            let note = Note::HelpWanted { origin, target, number };
+            let note = SwimNotification::HelpWanted { origin, target, number };
             core.failure.on_probe_note(&mut core.context, note);
         }
     });
@@ -147,7 +147,7 @@ fn parts() -> DriverParts {
         ring: watch::channel(Arc::default()).1,
         members: watch::channel(Arc::new(Members::default())).0,
         events: broadcast::channel(1).0,
-        link: Arc::new(Link::default()),
+        link: Arc::new(SharedState::default()),
         peers_path: None,
         unwritten: None,
         coordinate: None,

@@ -17,7 +17,7 @@ use crate::members::swim::{State, Update};
 use crate::wire::exchange::SyncEntry;
 use crate::wire::identity::{Id, Incarnation};
 use crate::wire::put_id;
-use crate::wire::record::Intent;
+use crate::wire::record::LeaveIntent;
 
 const SECOND: Duration = Duration::from_secs(1);
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -62,7 +62,7 @@ fn known(core: &Core, node: u8) -> Option<(MemberState, u64)> {
 fn remove(core: &mut Core, node: Id) {
     let Id { node, generation, .. } = node;
     let ltime = core.context.lamport.tick();
-    let intent = Intent { node, generation, ltime, by_itself: false, prune: true };
+    let intent = LeaveIntent { node, generation, ltime, by_itself: false, prune: true };
     core.at(NOW, |core| core.lifecycle.take_intent(&mut core.context, intent));
 }
 

@@ -10,7 +10,7 @@ use crate::context::Effect;
 use crate::core::Core;
 use crate::handle::Contact;
 use crate::keyring::query::KeyringQuestion;
-use crate::keyring::rekey::Asker;
+use crate::keyring::rekey::RequestOrigin;
 use crate::keyring::ring::Change;
 use crate::wire::envelope::Extension;
 
@@ -196,7 +196,7 @@ fn unencrypted_datagrams_cannot_change_keys() {
     let question = KeyringQuestion { at: (u64::MAX, asker), change: Some(Change::Install(key(8))) };
     let before = keys(&sim.nodes[0].core);
     sim.nodes[0].core.at(now, |core| {
-        core.keyring.on_question(&mut core.context, Asker::Member(asker), question);
+        core.keyring.on_question(&mut core.context, RequestOrigin::Member(asker), question);
     });
     sim.run(SECOND);
     assert_eq!(keys(&sim.nodes[0].core), before);

@@ -8,7 +8,7 @@ use model::gossip::keyring::GossipKey;
 use proptest::prelude::*;
 
 use crate::config::Security;
-use crate::keyring::handshake::Terms;
+use crate::keyring::handshake::EncryptionSettings;
 use crate::keyring::replay::SPAN;
 use crate::keyring::ring::Ring;
 use crate::keyring::seal::Seal;
@@ -30,7 +30,7 @@ fn label() -> Label {
 /// Returns the encryption state of node `n` with these keys.
 fn seal_of(n: u8, of: &[u8]) -> Seal {
     let security = Security { keys: keys(of), ..Security::default() };
-    Seal::new(Terms::new(&security), label(), &NodeId([n; 16]))
+    Seal::new(EncryptionSettings::new(&security), label(), &NodeId([n; 16]))
 }
 
 fn datagram() -> Vec<u8> {
@@ -64,7 +64,8 @@ fn datagrams_without_a_known_key_are_dropped() {
     assert_eq!(seal_of(8, &[]).open(&sealed), Err("key"));
     assert_eq!(seal_of(8, &[1]).open(&datagram()), Err("plaintext"));
     let security = Security { keys: keys(&[1]), ..Security::default() };
-    let mut elsewhere = Seal::new(Terms::new(&security), Label::new("x", "dc1"), &NODE);
+    let mut elsewhere =
+        Seal::new(EncryptionSettings::new(&security), Label::new("x", "dc1"), &NODE);
     assert_eq!(elsewhere.open(&sealed), Err("forged"), "another cluster with the same key");
     for at in 0..sealed.len() {
         let mut changed = sealed.clone();
@@ -92,13 +93,13 @@ fn three_restarts_switch_encryption_on() {
     // still understand each other in both directions.
     for pair in steps.windows(2) {
         for (from, to) in [(&pair[0], &pair[1]), (&pair[1], &pair[0])] {
-            let mut from = Seal::new(Terms::new(from), label(), &NODE);
-            let mut to = Seal::new(Terms::new(to), label(), &NodeId([8; 16]));
+            let mut from = Seal::new(EncryptionSettings::new(from), label(), &NODE);
+            let mut to = Seal::new(EncryptionSettings::new(to), label(), &NodeId([8; 16]));
             let bytes = from.seal(datagram(), 1_000);
             assert!(to.open(&bytes).is_ok(), "{from:?} to {to:?}");
         }
     }
-    let mut first = Seal::new(Terms::new(&steps[0]), label(), &NODE);
+    let mut first = Seal::new(EncryptionSettings::new(&steps[0]), label(), &NODE);
     let bytes = first.seal(datagram(), 1_000);
     assert!(matches!(first.open(&bytes), Ok(Cow::Borrowed(_))));
 }
@@ -169,7 +170,7 @@ fn ciphers_are_kept_for_a_bounded_number_of_senders() {
     for n in 0..3_000_u128 {
         let node = NodeId(n.to_be_bytes());
         let security = Security { keys: keys(&[1]), ..Security::default() };
-        let mut one = Seal::new(Terms::new(&security), label(), &node);
+        let mut one = Seal::new(EncryptionSettings::new(&security), label(), &node);
         let bytes = Builder::new(short(&node), 1, 1).finish(b"x");
         assert!(other.open(&one.seal(bytes, 1)).is_ok());
     }

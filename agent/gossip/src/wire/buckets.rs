@@ -70,10 +70,10 @@ impl Buckets {
 
     /// Returns the buckets (groups of members) whose hashes differ between this table and a table
     /// with these members.
-    pub(crate) fn differing(&self, members: impl Iterator<Item = Summary>) -> Differing {
+    pub(crate) fn differing(&self, members: impl Iterator<Item = Summary>) -> DifferingBuckets {
         let ours = Self::counted(members, self.salt, self.hashes.len());
         let pairs = self.hashes.iter().zip(&ours.hashes);
-        Differing(pairs.map(|(theirs, ours)| theirs != ours).collect())
+        DifferingBuckets(pairs.map(|(theirs, ours)| theirs != ours).collect())
     }
 
     pub(crate) fn put(&self, out: &mut Vec<u8>) {
@@ -98,9 +98,9 @@ fn count(reader: &mut Reader<'_>) -> Result<usize, Malformed> {
 
 /// The buckets (groups of members) in which two member tables differ.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Differing(Vec<bool>);
+pub(crate) struct DifferingBuckets(Vec<bool>);
 
-impl Differing {
+impl DifferingBuckets {
     /// Returns whether `node` belongs to one of these buckets.
     pub(crate) fn holds(&self, node: &NodeId) -> bool {
         bucket(node, self.0.len()).is_some_and(|at| self.0[at])
@@ -148,7 +148,7 @@ mod tests {
         let differing = buckets.differing(other.iter().copied());
         let mut bytes = Vec::new();
         differing.put(&mut bytes);
-        assert_eq!(Differing::take(&mut Reader(&bytes)).as_ref(), Ok(&differing));
+        assert_eq!(DifferingBuckets::take(&mut Reader(&bytes)).as_ref(), Ok(&differing));
         other.iter().filter(|member| differing.holds(&member.node)).count()
     }
 
@@ -177,7 +177,7 @@ mod tests {
             bytes.extend(count.to_be_bytes());
             bytes.extend([0; 3_000]);
             assert_eq!(Buckets::take(&mut Reader(&bytes)), Err(Malformed), "{count}");
-            assert_eq!(Differing::take(&mut Reader(&bytes[4..])), Err(Malformed), "{count}");
+            assert_eq!(DifferingBuckets::take(&mut Reader(&bytes[4..])), Err(Malformed), "{count}");
         }
     }
 }

@@ -232,9 +232,8 @@ impl Builder {
     }
 }
 
-/// A decoded datagram.
 #[derive(Debug)]
-pub(crate) struct Opened<'a> {
+pub(crate) struct DecodedDatagram<'a> {
     /// The sender's hash.
     pub(crate) sender: u64,
     /// Hash of the cluster, the sender and the receiver. See [`way`].
@@ -248,7 +247,7 @@ pub(crate) struct Opened<'a> {
 
 /// Decodes a datagram that was not encrypted, or that is already decrypted. Returns an error for
 /// other versions of the format.
-pub(crate) fn open(bytes: &[u8]) -> Result<Opened<'_>, Malformed> {
+pub(crate) fn open(bytes: &[u8]) -> Result<DecodedDatagram<'_>, Malformed> {
     if bytes.len() > PACKET_MAX {
         return Err(Malformed);
     }
@@ -275,7 +274,7 @@ pub(crate) fn open(bytes: &[u8]) -> Result<Opened<'_>, Malformed> {
             None => {}
         }
     }
-    Ok(Opened { sender, way, extensions, payload: reader.0 })
+    Ok(DecodedDatagram { sender, way, extensions, payload: reader.0 })
 }
 
 #[cfg(test)]

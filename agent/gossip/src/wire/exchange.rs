@@ -7,7 +7,7 @@ use model::gossip::members::MemberState;
 
 use crate::wire::buckets::Buckets;
 use crate::wire::identity::{Id, Incarnation};
-use crate::wire::record::{Intent, RECORD_MAX, Record};
+use crate::wire::record::{LeaveIntent, RECORD_MAX, Record};
 use crate::wire::{MEMBERS_MAX, Malformed, Reader, put_block, put_id};
 
 /// Version of the exchange format.
@@ -176,7 +176,7 @@ pub(crate) struct SyncEntry {
     pub(crate) state: MemberState,
     /// Number of seconds since the node entered this state.
     pub(crate) age: u32,
-    pub(crate) intent: Option<Intent>,
+    pub(crate) intent: Option<LeaveIntent>,
     pub(crate) record: Option<Record>,
 }
 
@@ -186,7 +186,7 @@ impl SyncEntry {
         out.put_u16(self.incarnation);
         out.put_u8(self.state as u8);
         out.put_u32(self.age);
-        put_block(out, &self.intent.as_ref().map(Intent::encode).unwrap_or_default());
+        put_block(out, &self.intent.as_ref().map(LeaveIntent::encode).unwrap_or_default());
         put_block(out, &self.record.as_ref().map(Record::encode).unwrap_or_default());
     }
 
@@ -195,9 +195,9 @@ impl SyncEntry {
         let incarnation = reader.u16()?;
         let state = state_from(reader.u8()?)?;
         let age = reader.u32()?;
-        let intent = match reader.block(Intent::LEN)? {
+        let intent = match reader.block(LeaveIntent::LEN)? {
             [] => None,
-            bytes => Some(Intent::decode(bytes)?),
+            bytes => Some(LeaveIntent::decode(bytes)?),
         };
         let record = match reader.block(RECORD_MAX)? {
             [] => None,
@@ -225,7 +225,7 @@ pub(crate) fn state_from(byte: u8) -> Result<MemberState, Malformed> {
 }
 
 /// A complete member table in the format of release 0.1.0. Newer releases answer with a
-/// [`crate::wire::share::Share`].
+/// [`crate::wire::share::TableShare`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct FullState {
     /// The sender's Lamport time.

@@ -8,7 +8,7 @@ const UNSUSPECTED: Incarnation = Incarnation::MAX;
 
 /// The question whether a member is alive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Question {
+pub(crate) struct LivenessQuestion {
     /// A number that the answer repeats. 0 if no answer is expected.
     pub(crate) nonce: u32,
     /// The incarnation at which the asking node suspects the member. `None` if it does not suspect
@@ -16,7 +16,7 @@ pub(crate) struct Question {
     pub(crate) suspected: Option<Incarnation>,
 }
 
-impl Question {
+impl LivenessQuestion {
     pub(crate) fn encode(&self) -> [u8; 6] {
         let mut body = [0; 6];
         body[..4].copy_from_slice(&self.nonce.to_be_bytes());

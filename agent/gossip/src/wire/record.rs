@@ -94,7 +94,7 @@ pub(crate) fn tags(reader: &mut Reader<'_>) -> Result<Tags, Malformed> {
 
 /// A record with a fingerprint in place of the tags. It is used for tags that many members share.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Brief {
+pub(crate) struct BriefRecord {
     pub(crate) node: NodeId,
     pub(crate) version: u64,
     /// Fingerprint of the tags. See [`Tags::fingerprint`].
@@ -102,7 +102,7 @@ pub(crate) struct Brief {
     pub(crate) name: Name,
 }
 
-impl Brief {
+impl BriefRecord {
     pub(crate) fn of(record: &Record) -> Self {
         let Record { node, version, name, tags } = record;
         Self { node: *node, version: *version, tags: tags.fingerprint(), name: name.clone() }
@@ -131,7 +131,7 @@ impl Brief {
 /// A leave intent: it announces that a node leaves on purpose. Sent by the node itself, or by an
 /// operator on its behalf.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Intent {
+pub(crate) struct LeaveIntent {
     /// The node that leaves.
     pub(crate) node: NodeId,
     /// Generation of the node that leaves. The intent also applies to earlier runs of this node,
@@ -145,7 +145,7 @@ pub(crate) struct Intent {
     pub(crate) prune: bool,
 }
 
-impl Intent {
+impl LeaveIntent {
     /// Size of an encoded leave intent in bytes.
     pub(crate) const LEN: usize = 16 + 8 + 8 + 1;
 
@@ -223,11 +223,11 @@ mod tests {
         for cut in 0..bytes.len() {
             assert_eq!(Record::decode(&bytes[..cut]), Err(Malformed), "{cut}");
         }
-        let brief = Brief::of(&record());
+        let brief = BriefRecord::of(&record());
         let bytes = brief.encode();
-        assert_eq!(Brief::decode(&bytes), Ok(brief));
-        assert_eq!(Brief::decode(&bytes[..bytes.len() - 1]), Err(Malformed));
-        let intent = Intent {
+        assert_eq!(BriefRecord::decode(&bytes), Ok(brief));
+        assert_eq!(BriefRecord::decode(&bytes[..bytes.len() - 1]), Err(Malformed));
+        let intent = LeaveIntent {
             node: NodeId([2; 16]),
             generation: 3,
             ltime: 4,
@@ -235,9 +235,9 @@ mod tests {
             prune: false,
         };
         let bytes = intent.encode();
-        assert_eq!(bytes.len(), Intent::LEN);
-        assert_eq!(Intent::decode(&bytes), Ok(intent));
-        assert_eq!(Intent::decode(&bytes[1..]), Err(Malformed));
+        assert_eq!(bytes.len(), LeaveIntent::LEN);
+        assert_eq!(LeaveIntent::decode(&bytes), Ok(intent));
+        assert_eq!(LeaveIntent::decode(&bytes[1..]), Err(Malformed));
     }
 
     #[test]

@@ -5,10 +5,10 @@ use bytes::BufMut;
 use model::NodeId;
 use model::gossip::tags::Tags;
 
-use crate::wire::buckets::Differing;
+use crate::wire::buckets::DifferingBuckets;
 use crate::wire::exchange::{STATE_MAX, SyncEntry, frame, state_from};
 use crate::wire::identity::Id;
-use crate::wire::record::{Intent, NAME_MAX, Record, put_tags, put_text, tags};
+use crate::wire::record::{LeaveIntent, NAME_MAX, Record, put_tags, put_text, tags};
 use crate::wire::{MEMBERS_MAX, Malformed, Reader, put_id};
 
 /// Maximum number of shared tag sets. A shared set is sent once, and the entries of all members
@@ -28,15 +28,15 @@ mod has {
 
 /// The part of a member table that one node sends to another.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Share {
+pub(crate) struct TableShare {
     /// The sender's Lamport time.
     pub(crate) ltime: u64,
     /// The buckets (groups of members) of which this part contains all entries.
-    pub(crate) buckets: Differing,
+    pub(crate) buckets: DifferingBuckets,
     pub(crate) entries: Vec<SyncEntry>,
 }
 
-impl Share {
+impl TableShare {
     /// Encodes the frame's body. Entries that do not fit are sent in the next exchange.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let sets = self.sets();
@@ -83,7 +83,7 @@ impl Share {
             return Err(Malformed);
         }
         let ltime = reader.u64()?;
-        let buckets = Differing::take(&mut reader)?;
+        let buckets = DifferingBuckets::take(&mut reader)?;
         let sets = usize::from(reader.u8()?);
         if sets > SETS_MAX {
             return Err(Malformed);
@@ -145,7 +145,7 @@ fn take(reader: &mut Reader<'_>, sets: &[Tags]) -> Result<SyncEntry, Malformed> 
     }
     let mut entry = SyncEntry { id, incarnation, state, age, intent: None, record: None };
     if flags & has::INTENT != 0 {
-        let intent = Intent::decode(reader.take(Intent::LEN)?)?;
+        let intent = LeaveIntent::decode(reader.take(LeaveIntent::LEN)?)?;
         if intent.node != id.node {
             return Err(Malformed);
         }
@@ -175,12 +175,13 @@ mod tests {
     use super::*;
     use crate::wire::buckets::Buckets;
 
-    fn share(count: u32, tags: impl Fn(u32, &NodeId) -> Tags) -> Share {
+    fn share(count: u32, tags: impl Fn(u32, &NodeId) -> Tags) -> TableShare {
         let entry = |number: u32| {
             let node = NodeId((u128::from(number) << 64 | 9).to_be_bytes());
             let id = Id::new(node, "10.0.0.1:8301".parse().expect("address"), 1_700_000_000_000);
             let left = number % 5 == 4;
-            let intent = Intent { node, generation: 3, ltime: 4, by_itself: true, prune: false };
+            let intent =
+                LeaveIntent { node, generation: 3, ltime: 4, by_itself: true, prune: false };
             SyncEntry {
                 id,
                 incarnation: 3,
@@ -196,7 +197,7 @@ mod tests {
             }
         };
         let buckets = Buckets::of(std::iter::empty(), 1).differing(std::iter::empty());
-        Share { ltime: 12, buckets, entries: (0..count).map(entry).collect() }
+        TableShare { ltime: 12, buckets, entries: (0..count).map(entry).collect() }
     }
 
     fn usual(node: &NodeId) -> Tags {
@@ -213,9 +214,9 @@ mod tests {
             _ => usual(&NodeId([7; 16])), // the id of another node
         });
         let bytes = many.encode();
-        assert_eq!(Share::decode(&bytes), Ok(many));
+        assert_eq!(TableShare::decode(&bytes), Ok(many));
         for cut in (0..bytes.len()).step_by(7) {
-            assert_eq!(Share::decode(&bytes[..cut]), Err(Malformed), "{cut}");
+            assert_eq!(TableShare::decode(&bytes[..cut]), Err(Malformed), "{cut}");
         }
     }
 
@@ -231,6 +232,6 @@ mod tests {
         let at = bytes.len() - 4;
         bytes[at..].copy_from_slice(&60_000_u32.to_be_bytes());
         bytes.extend([0; 500]);
-        assert_eq!(Share::decode(&bytes), Err(Malformed));
+        assert_eq!(TableShare::decode(&bytes), Err(Malformed));
     }
 }

@@ -3,7 +3,7 @@ use std::sync::Mutex;
 
 use model::command::Rejection;
 use model::row::CheckV1;
-use model::rpc::{Answer, Meta, Reply};
+use model::rpc::{Meta, Reply, RpcResult};
 use serde_json::{Value, json};
 
 use super::*;
@@ -12,7 +12,7 @@ use crate::definition::parse_file_check;
 use crate::fake::{self, FakeMembership, FakeServers};
 
 /// Starts an agent with these checks in its configuration.
-async fn agent(servers: &FakeServers, checks: &[Value], tasks: &rt::Tasks) -> Arc<Local> {
+async fn agent(servers: &FakeServers, checks: &[Value], tasks: &rt::Tasks) -> Arc<LocalRegistry> {
     agent_in(None, servers, checks, tasks).await
 }
 
@@ -22,7 +22,7 @@ async fn agent_in(
     servers: &FakeServers,
     checks: &[Value],
     tasks: &rt::Tasks,
-) -> Arc<Local> {
+) -> Arc<LocalRegistry> {
     let mut config = Config { data_dir: data_dir.map(Path::to_owned), ..fake::config() };
     config.reloadable.checks =
         checks.iter().map(|check| parse_file_check(check).expect("valid")).collect();
@@ -34,7 +34,7 @@ async fn agent_in(
 }
 
 /// Waits until the check `x` has this status and output.
-async fn until(local: &Local, status: Status, output: &str) {
+async fn until(local: &LocalRegistry, status: Status, output: &str) {
     let mut changed = local.changed();
     let wait = async {
         loop {
@@ -52,7 +52,7 @@ async fn until(local: &Local, status: Status, output: &str) {
 /// What the servers know about node `n2`, with the index of the last change.
 type Node = Arc<Mutex<(u64, Result<Vec<Arc<CheckV1>>, RpcError>)>>;
 
-fn answer(node: &Node, request: &Request) -> Answer {
+fn answer(node: &Node, request: &Request) -> RpcResult {
     let (index, checks) = rt::lock(node).clone();
     let body = match &request.op {
         Op::HealthNode { node } if **node == *"n2" => Body::Checks(checks?),

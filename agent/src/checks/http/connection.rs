@@ -16,7 +16,7 @@ const PROTOCOL: Option<&[u8]> = Some(b"http/1.1");
 const READ_BYTES: usize = 4_096;
 
 /// A connection to a server, possibly through a proxy.
-struct Path {
+struct HttpConnection {
     connection: Connection,
     /// `Some` if an HTTP proxy forwards the request. The request line then contains the full URL.
     /// The inner value is the `Proxy-Authorization` header, if any.
@@ -31,7 +31,7 @@ impl Client {
         request: &Request,
         tls: &Tls<'_>,
     ) -> Result<(Head, BufReader<ReadHalf<Connection>>), String> {
-        let Path { connection, proxy } = self.open(&request.url, tls).await?;
+        let HttpConnection { connection, proxy } = self.open(&request.url, tls).await?;
         let bytes = request.bytes(proxy.as_ref().map(Option::as_ref));
         let (reader, mut writer) = split(connection);
         let mut reader = BufReader::with_capacity(READ_BYTES, reader);
@@ -51,14 +51,14 @@ impl Client {
         }
     }
 
-    async fn open(&self, url: &Url, tls: &Tls<'_>) -> Result<Path, String> {
+    async fn open(&self, url: &Url, tls: &Tls<'_>) -> Result<HttpConnection, String> {
         let host = url.host().ok_or("no Host in request URL")?;
         let port = url.port_or_known_default().ok_or("no port in request URL")?;
         let name = name_of(&host);
         let secure = url.scheme() == "https";
         let proxy = proxy_for(&self.proxies, url);
         let mut path = match &proxy {
-            None => Path { connection: self.dial(&name, port).await?, proxy: None },
+            None => HttpConnection { connection: self.dial(&name, port).await?, proxy: None },
             Some(proxy) => self.through(proxy, &host, port, secure).await?,
         };
         if secure {
@@ -81,7 +81,7 @@ impl Client {
         host: &Host<&str>,
         port: u16,
         secure: bool,
-    ) -> Result<Path, String> {
+    ) -> Result<HttpConnection, String> {
         let uri = proxy.uri();
         let scheme = uri.scheme_str().unwrap_or("http");
         let proxy_host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
@@ -100,17 +100,17 @@ impl Client {
         }
         if scheme.starts_with("socks5") {
             socks5(&mut connection, proxy.raw_auth(), host, port).await.map_err(failed)?;
-            return Ok(Path { connection, proxy: None });
+            return Ok(HttpConnection { connection, proxy: None });
         }
         if scheme.starts_with("socks") {
             return Err(failed(format!("{scheme} is not supported; use socks5 or http")));
         }
         let authorization = proxy.basic_auth();
         if !secure {
-            return Ok(Path { connection, proxy: Some(authorization.cloned()) });
+            return Ok(HttpConnection { connection, proxy: Some(authorization.cloned()) });
         }
         tunnel(&mut connection, authorization, host, port).await.map_err(failed)?;
-        Ok(Path { connection, proxy: None })
+        Ok(HttpConnection { connection, proxy: None })
     }
 }
 

@@ -9,7 +9,7 @@ use crate::definition::parse_file_check;
 use crate::fake::{self, CatalogServers, FakeMembership};
 
 /// Starts an agent with these checks in its configuration, and the servers that it pushes to.
-async fn agent(checks: Vec<Value>, tasks: &rt::Tasks) -> (Arc<CatalogServers>, Arc<Local>) {
+async fn agent(checks: Vec<Value>, tasks: &rt::Tasks) -> (Arc<CatalogServers>, Arc<LocalRegistry>) {
     let mut config: Config = fake::config();
     config.reloadable.checks =
         checks.iter().map(|check| parse_file_check(check).expect("valid")).collect();

@@ -33,7 +33,7 @@ pub(crate) struct Order {
     /// Swaps made during a draw, to be undone afterwards.
     swaps: Vec<usize>,
     drawn: Vec<u32>,
-    seen: Marks,
+    seen: NumberSet,
 }
 
 impl Order {
@@ -81,13 +81,13 @@ impl Order {
 
 /// A set of small numbers that can be cleared without touching its memory.
 #[derive(Debug, Default)]
-pub(crate) struct Marks {
+pub(crate) struct NumberSet {
     /// For each number, the round in which it was last inserted.
     rounds: Vec<u32>,
     round: u32,
 }
 
-impl Marks {
+impl NumberSet {
     pub(crate) fn clear(&mut self) {
         self.round = self.round.wrapping_add(1);
         if self.round == 0 {
@@ -96,7 +96,7 @@ impl Marks {
         }
     }
 
-    /// Inserts a number. True if it is new. Call [`Marks::clear`] before the first insertion.
+    /// Inserts a number. True if it is new. Call [`NumberSet::clear`] before the first insertion.
     pub(crate) fn insert(&mut self, number: u32) -> bool {
         let at = number as usize;
         if self.rounds.len() <= at {

@@ -4,7 +4,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use cluster::view::{Answer, Question, ViewError};
+use cluster::view::{ViewAnswer, ViewError, ViewQuery};
 use model::Name;
 use model::catalog::protection::{Protection, Threshold};
 use model::rpc::{AddressOwner, Body, Consistency, Instance, Op, RpcError};
@@ -82,7 +82,7 @@ pub(crate) fn resolve(
 
 /// Instances of a service, as read through the view.
 pub(crate) struct Instances {
-    answer: Arc<Answer>,
+    answer: Arc<ViewAnswer>,
     only_passing: bool,
     protection_threshold: Threshold,
 }
@@ -222,7 +222,11 @@ impl Resolver<'_> {
 
     /// Returns the catalog rows that `op` reads. `Err` holds the response to return instead: an
     /// error, or a placeholder while the rows have not been read yet.
-    pub(crate) fn rows(&mut self, op: Op, scope: &LookupScope) -> Result<Arc<Answer>, DnsResponse> {
+    pub(crate) fn rows(
+        &mut self,
+        op: Op,
+        scope: &LookupScope,
+    ) -> Result<Arc<ViewAnswer>, DnsResponse> {
         match self.cached_read(op, scope)? {
             CachedRead::Known(answer) => Ok(answer),
             // Answer as if the name did not exist, so that clients do not learn of hidden objects.
@@ -246,12 +250,12 @@ impl Resolver<'_> {
             LookupScope::Peer => return Err(self.no_such_name()),
         };
         let stale = self.settings.dns.allow_stale;
-        let question = Question {
+        let question = ViewQuery {
             client: matches!(op, Op::PreparedQueryExecute(_)).then_some(self.client),
             dc: datacenter.into(),
             token: Name::clone(&self.settings.token),
             consistency: if stale { Consistency::Stale } else { Consistency::Default },
-            ..Question::new(op)
+            ..ViewQuery::new(op)
         };
         Ok(self.row_cache.get(&question))
     }

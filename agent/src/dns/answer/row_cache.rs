@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cluster::view::{Answer, Question, ViewError};
+use cluster::view::{ViewAnswer, ViewError, ViewQuery};
 
 use crate::dns::message::record::Record;
 
@@ -26,7 +26,7 @@ pub(crate) struct HostLookup {
 /// no I/O. It runs again from the start once the missing results are known.
 #[derive(Debug, Default)]
 pub(crate) struct RowCache {
-    rows: Vec<(Question, Result<Arc<Answer>, ViewError>)>,
+    rows: Vec<(ViewQuery, Result<Arc<ViewAnswer>, ViewError>)>,
     hosts: Vec<(HostLookup, Arc<[Record]>)>,
     missing: MissingReads,
 }
@@ -35,7 +35,7 @@ pub(crate) struct RowCache {
 #[derive(Debug, Default)]
 pub(crate) struct MissingReads {
     /// Reads of the catalog.
-    pub(crate) questions: Vec<Question>,
+    pub(crate) questions: Vec<ViewQuery>,
     /// Host names that the recursors must look up.
     pub(crate) hosts: Vec<HostLookup>,
 }
@@ -48,7 +48,7 @@ impl MissingReads {
 
 /// Result of one catalog read.
 pub(crate) enum CachedRead {
-    Known(Arc<Answer>),
+    Known(Arc<ViewAnswer>),
     Failed(ViewError),
     /// Not read yet. Stays missing if the answer needs more than [`READS_MAX`] reads.
     Missing,
@@ -57,7 +57,7 @@ pub(crate) enum CachedRead {
 impl RowCache {
     /// Returns the result of a catalog read. If the result is not known, adds the read to the list
     /// of missing ones.
-    pub(crate) fn get(&mut self, question: &Question) -> CachedRead {
+    pub(crate) fn get(&mut self, question: &ViewQuery) -> CachedRead {
         if let Some((_, result)) = self.rows.iter().find(|(known, _)| known == question) {
             return match result {
                 Ok(answer) => CachedRead::Known(Arc::clone(answer)),
@@ -86,7 +86,11 @@ impl RowCache {
     }
 
     /// Adds the result of a catalog read.
-    pub(crate) fn insert(&mut self, question: Question, result: Result<Arc<Answer>, ViewError>) {
+    pub(crate) fn insert(
+        &mut self,
+        question: ViewQuery,
+        result: Result<Arc<ViewAnswer>, ViewError>,
+    ) {
         self.rows.push((question, result));
     }
 

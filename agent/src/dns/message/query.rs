@@ -103,7 +103,7 @@ impl Subnet<'_> {
 
 /// Result of validating a packet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Screened<'a> {
+pub(crate) enum ScreenedPacket<'a> {
     /// A packet that must not be answered: it is a response, or shorter than a header.
     Silent,
     /// An invalid or unsupported packet. The answer is a header without records.
@@ -114,18 +114,18 @@ pub(crate) enum Screened<'a> {
 
 /// Validates a packet by the rules of miekg/dns, the library that Consul uses (its
 /// `DefaultMsgAcceptFunc`).
-pub(crate) fn screen(packet: &[u8]) -> Screened<'_> {
-    let Some(header) = packet.first_chunk::<HEADER>() else { return Screened::Silent };
+pub(crate) fn screen(packet: &[u8]) -> ScreenedPacket<'_> {
+    let Some(header) = packet.first_chunk::<HEADER>() else { return ScreenedPacket::Silent };
     let [i0, i1, f0, f1, q0, q1, a0, a1, n0, n1, r0, r1] = *header;
     let (id, flags) = (u16::from_be_bytes([i0, i1]), [f0, f1]);
     if f0 & 0x80 != 0 {
-        return Screened::Silent;
+        return ScreenedPacket::Silent;
     }
     // Opcodes QUERY and NOTIFY.
     if !matches!((f0 >> 3) & 0xf, 0 | 4) {
-        return Screened::Refused { id, flags, rcode: Rcode::NotImp };
+        return ScreenedPacket::Refused { id, flags, rcode: Rcode::NotImp };
     }
-    let malformed = Screened::Refused { id, flags, rcode: Rcode::FormErr };
+    let malformed = ScreenedPacket::Refused { id, flags, rcode: Rcode::FormErr };
     let [questions, answers, authorities, additionals] =
         [[q0, q1], [a0, a1], [n0, n1], [r0, r1]].map(u16::from_be_bytes);
     if questions != 1 || answers > 1 || authorities > 1 || additionals > 2 {
@@ -148,7 +148,7 @@ pub(crate) fn screen(packet: &[u8]) -> Screened<'_> {
             Some(_) => {}
         }
     }
-    Screened::Query(Query { id, flags, name, kind, class, edns })
+    ScreenedPacket::Query(Query { id, flags, name, kind, class, edns })
 }
 
 struct RawRecord<'a> {

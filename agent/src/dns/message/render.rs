@@ -12,8 +12,8 @@
 use super::query::{HEADER, Query, Transport, kind};
 use super::record::{Data, DnsResponse, Record, RecordGroup};
 use super::spelling::Spelling;
-use super::write::{Counts, MessageWriter, Names, Soa, opt_len, plain_len};
-use crate::dns::answer::order::{Marks, Order};
+use super::write::{CompressionTable, Counts, MessageWriter, Soa, opt_len, plain_len};
+use crate::dns::answer::order::{NumberSet, Order};
 use crate::dns::settings::Settings;
 
 /// Datagram size in bytes that every client accepts (RFC 1035 §4.2.1).
@@ -48,13 +48,13 @@ pub(crate) const SRV_FIT_MAX: usize = TCP_SIZE / 20;
 /// Buffers that are reused for each message encoded by a thread.
 #[derive(Debug, Default)]
 pub(crate) struct Scratch {
-    names: Names,
+    names: CompressionTable,
     order: Order,
-    targets: Marks,
+    targets: NumberSet,
 }
 
 /// Inputs that differ each time a response is sent.
-pub(crate) struct Sending<'a> {
+pub(crate) struct SendOptions<'a> {
     pub(crate) transport: Transport,
     /// Unix time in seconds. It is the serial number of SOA records.
     pub(crate) now_unix: u32,
@@ -67,7 +67,7 @@ pub(crate) fn render(
     response: &DnsResponse,
     query: &Query<'_>,
     settings: &Settings,
-    sending: &mut Sending<'_>,
+    sending: &mut SendOptions<'_>,
     scratch: &mut Scratch,
     out: &mut Vec<u8>,
 ) {
@@ -169,9 +169,9 @@ struct MessageBuilder<'a> {
     answers: Vec<(&'a Record, Option<&'a RecordGroup>)>,
     authority: Vec<&'a Record>,
     additional: Vec<&'a Record>,
-    names: &'a mut Names,
+    names: &'a mut CompressionTable,
     /// SRV targets whose glue was already counted or written.
-    targets: &'a mut Marks,
+    targets: &'a mut NumberSet,
     out: &'a mut Vec<u8>,
 }
 

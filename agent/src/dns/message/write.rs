@@ -24,7 +24,7 @@ pub(crate) struct Soa {
 /// Encodes one message into a reusable buffer.
 pub(crate) struct MessageWriter<'a> {
     out: &'a mut Vec<u8>,
-    names: &'a mut Names,
+    names: &'a mut CompressionTable,
     spelling: Spelling<'a>,
     soa: Soa,
     compress: bool,
@@ -45,7 +45,7 @@ impl<'a> MessageWriter<'a> {
     /// [`MessageWriter::finish`].
     pub(crate) fn start(
         out: &'a mut Vec<u8>,
-        names: &'a mut Names,
+        names: &'a mut CompressionTable,
         query: &Query<'_>,
         spelling: Spelling<'a>,
         soa: Soa,
@@ -229,7 +229,7 @@ pub(crate) fn header_only(out: &mut Vec<u8>, id: u16, flags: [u8; 2], rcode: Rco
 /// Offsets of all names in the current message and of their suffixes, for compression. The hash
 /// table is reused, so that encoding a message allocates nothing.
 #[derive(Debug)]
-pub(crate) struct Names {
+pub(crate) struct CompressionTable {
     /// A hash table with open addressing. A slot is in use only if its stamp equals `stamp`, so
     /// increasing `stamp` clears the table.
     slots: Vec<NameSlot>,
@@ -248,7 +248,7 @@ struct NameSlot {
     offset: u16,
 }
 
-impl Default for Names {
+impl Default for CompressionTable {
     fn default() -> Self {
         Self {
             slots: vec![NameSlot::default(); 256],
@@ -260,7 +260,7 @@ impl Default for Names {
     }
 }
 
-impl Names {
+impl CompressionTable {
     fn clear(&mut self) {
         self.used = 0;
         self.stamp = self.stamp.wrapping_add(1);

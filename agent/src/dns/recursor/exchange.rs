@@ -7,7 +7,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
 
-use super::message::{Outgoing, Verdict};
+use super::message::{OutgoingQuery, Verdict};
 use crate::dns::message::query::Transport;
 
 /// Largest datagram that can be received, in bytes.
@@ -24,7 +24,7 @@ thread_local! {
 pub(super) async fn ask(
     server: SocketAddr,
     packet: &[u8],
-    question: &Outgoing,
+    question: &OutgoingQuery,
 ) -> io::Result<Vec<u8>> {
     match question.transport() {
         Transport::Udp => over_udp(server, packet, question).await,
@@ -32,7 +32,11 @@ pub(super) async fn ask(
     }
 }
 
-async fn over_udp(server: SocketAddr, packet: &[u8], question: &Outgoing) -> io::Result<Vec<u8>> {
+async fn over_udp(
+    server: SocketAddr,
+    packet: &[u8],
+    question: &OutgoingQuery,
+) -> io::Result<Vec<u8>> {
     let any: SocketAddr = match server {
         SocketAddr::V4(_) => (Ipv4Addr::UNSPECIFIED, 0).into(),
         SocketAddr::V6(_) => (Ipv6Addr::UNSPECIFIED, 0).into(),
@@ -65,7 +69,11 @@ async fn over_udp(server: SocketAddr, packet: &[u8], question: &Outgoing) -> io:
     }
 }
 
-async fn over_tcp(server: SocketAddr, packet: &[u8], question: &Outgoing) -> io::Result<Vec<u8>> {
+async fn over_tcp(
+    server: SocketAddr,
+    packet: &[u8],
+    question: &OutgoingQuery,
+) -> io::Result<Vec<u8>> {
     let mut stream = TcpStream::connect(server).await?;
     let length = u16::try_from(packet.len()).map_err(io::Error::other)?;
     stream.write_all(&[&length.to_be_bytes(), packet].concat()).await?;

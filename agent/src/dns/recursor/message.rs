@@ -7,7 +7,7 @@ use hickory_proto::rr::{Name as HickoryName, RData, Record as HickoryRecord};
 use hickory_proto::serialize::binary::{BinEncodable, BinEncoder, NameEncoding};
 
 use crate::dns::answer::row_cache::HostLookup;
-use crate::dns::message::query::{HEADER, Query, Rcode, Screened, Transport, kind, screen};
+use crate::dns::message::query::{HEADER, Query, Rcode, ScreenedPacket, Transport, kind, screen};
 use crate::dns::message::record::{Data, DnsName, Record, Tail};
 
 /// Maximum size in bytes of UDP answers to the agent's own questions. Such an answer fits in one
@@ -18,7 +18,7 @@ const UDP_SIZE: u16 = 1_232;
 const RECORDS_MAX: usize = 64;
 
 /// A question to recursors. It gets a new id for each server that is asked.
-pub(super) struct Outgoing {
+pub(super) struct OutgoingQuery {
     /// Key that equal questions share. It consists of the transport and the packet, without the
     /// packet's id and with the name in lower case.
     key: Box<[u8]>,
@@ -41,7 +41,7 @@ pub(super) enum Verdict {
     Answer,
 }
 
-impl Outgoing {
+impl OutgoingQuery {
     /// Creates a question that forwards the complete packet of a client.
     pub(super) fn new(packet: &[u8], query: &Query<'_>, transport: Transport) -> Self {
         let mut key = vec![transport as u8];
@@ -69,7 +69,7 @@ impl Outgoing {
         packet.extend_from_slice(&UDP_SIZE.to_be_bytes());
         packet.extend_from_slice(&[0; 6]);
         match screen(&packet) {
-            Screened::Query(query) => Some(Self::new(&packet, &query, transport)),
+            ScreenedPacket::Query(query) => Some(Self::new(&packet, &query, transport)),
             _ => None,
         }
     }

@@ -24,7 +24,7 @@ use super::answer::row_cache::HostLookup;
 use super::message::query::{Query, Transport};
 use super::message::record::Record;
 
-use message::Outgoing;
+use message::OutgoingQuery;
 
 /// Maximum number of clients' questions that wait for recursors. Further questions are answered
 /// with SERVFAIL.
@@ -55,7 +55,7 @@ pub(super) struct Recursors {
     rng: Rng,
     forwarded: Arc<Semaphore>,
     lookups: Semaphore,
-    /// Questions that wait for an answer, by [`Outgoing::key`].
+    /// Questions that wait for an answer, by [`OutgoingQuery::key`].
     ///
     /// An equal question waits for the same answer. This also ends loops: if a recursor sends a
     /// question back to this agent, the question waits for itself until its time is over.
@@ -101,7 +101,7 @@ impl Recursors {
         _permit: OwnedSemaphorePermit,
     ) -> Option<Vec<u8>> {
         let answer = if packet.len() <= QUESTION_LEN_MAX {
-            let question = Outgoing::new(packet, query, transport);
+            let question = OutgoingQuery::new(packet, query, transport);
             timeout(FORWARD_TIME, self.ask(&question, settings)).await.ok().flatten()
         } else {
             None
@@ -118,11 +118,12 @@ impl Recursors {
     pub(super) async fn look_up(&self, host: &HostLookup, settings: &DnsSettings) -> Arc<[Record]> {
         let Ok(_permit) = self.lookups.try_acquire() else { return Arc::default() };
         let asking = async {
-            let answer = self.ask(&Outgoing::for_host(host, Transport::Udp)?, settings).await?;
+            let answer =
+                self.ask(&OutgoingQuery::for_host(host, Transport::Udp)?, settings).await?;
             if !message::is_truncated(&answer) {
                 return Some(answer);
             }
-            let whole = self.ask(&Outgoing::for_host(host, Transport::Tcp)?, settings).await;
+            let whole = self.ask(&OutgoingQuery::for_host(host, Transport::Tcp)?, settings).await;
             Some(whole.unwrap_or(answer))
         };
         let answer = timeout(LOOKUP_TIME, asking).await.ok().flatten();
@@ -130,7 +131,7 @@ impl Recursors {
     }
 
     /// Asks the recursors, or waits for the answer to an equal question.
-    async fn ask(&self, question: &Outgoing, settings: &DnsSettings) -> Option<Arc<[u8]>> {
+    async fn ask(&self, question: &OutgoingQuery, settings: &DnsSettings) -> Option<Arc<[u8]>> {
         loop {
             match self.enter(question.key()) {
                 Ok(exchange) => {
@@ -162,7 +163,11 @@ impl Recursors {
     }
 
     /// Asks one recursor after the other, until one has an answer.
-    async fn ask_in_turn(&self, question: &Outgoing, settings: &DnsSettings) -> Option<Arc<[u8]>> {
+    async fn ask_in_turn(
+        &self,
+        question: &OutgoingQuery,
+        settings: &DnsSettings,
+    ) -> Option<Arc<[u8]>> {
         let mut recursors = settings.recursors.clone();
         if settings.recursor_strategy == RecursorStrategy::Random {
             self.rng.shuffle(&mut recursors);

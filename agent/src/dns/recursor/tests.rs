@@ -8,11 +8,11 @@ use super::super::tests::recursors::{Recursor, failed, found};
 use super::super::tests::{question, with_edns};
 use super::message::Verdict;
 use super::*;
-use crate::dns::message::query::{Screened, kind, screen};
+use crate::dns::message::query::{ScreenedPacket, kind, screen};
 
-fn outgoing(packet: &[u8]) -> Outgoing {
-    let Screened::Query(query) = screen(packet) else { panic!("a query") };
-    Outgoing::new(packet, &query, Transport::Udp)
+fn outgoing(packet: &[u8]) -> OutgoingQuery {
+    let ScreenedPacket::Query(query) = screen(packet) else { panic!("a query") };
+    OutgoingQuery::new(packet, &query, Transport::Udp)
 }
 
 #[test]
@@ -73,7 +73,7 @@ async fn equal_questions_share_one_answer() {
     let recursors = Recursors::new(Rng::from_seed(1), 1_024);
     let ask = async |name: &str| {
         let packet = question(name, RecordType::A).to_vec().expect("a question");
-        let Screened::Query(query) = screen(&packet) else { panic!("a query") };
+        let ScreenedPacket::Query(query) = screen(&packet) else { panic!("a query") };
         let permit = recursors.admit().expect("few wait");
         let answer = recursors.forward(&packet, &query, Transport::Udp, &settings, permit).await;
         let answer = hickory_proto::op::Message::from_vec(&answer.expect("answered"));
@@ -97,7 +97,7 @@ async fn waiting_questions_and_their_size_are_limited() {
     drop(permits);
     let mut packet = question("www.example.com", RecordType::A).to_vec().expect("a question");
     packet.resize(QUESTION_LEN_MAX + 1, 0);
-    let Screened::Query(query) = screen(&packet) else { panic!("a query") };
+    let ScreenedPacket::Query(query) = screen(&packet) else { panic!("a query") };
     let permit = recursors.admit().expect("few wait");
     let settings = DnsSettings::default();
     assert!(recursors.forward(&packet, &query, Transport::Tcp, &settings, permit).await.is_none());
@@ -107,7 +107,7 @@ async fn waiting_questions_and_their_size_are_limited() {
 fn host_names_are_asked_for_with_edns() {
     let name = crate::dns::message::record::wire_name("db.example.com").expect("a name");
     let host = HostLookup { name, kind: kind::AAAA };
-    let packet = Outgoing::for_host(&host, Transport::Udp).expect("a question").with_id(7);
+    let packet = OutgoingQuery::for_host(&host, Transport::Udp).expect("a question").with_id(7);
     let asked = hickory_proto::op::Message::from_vec(&packet).expect("readable");
     assert!(asked.metadata.recursion_desired && asked.metadata.id == 7);
     assert_eq!(asked.queries[0].to_string(), "db.example.com. IN AAAA");
@@ -132,7 +132,7 @@ proptest::proptest! {
         repeated in proptest::prelude::any::<bool>(),
     ) {
         let packet = question("www.example.com", RecordType::A).to_vec().expect("a question");
-        let Screened::Query(query) = screen(&packet) else { panic!("a query") };
+        let ScreenedPacket::Query(query) = screen(&packet) else { panic!("a query") };
         // In half of the cases, the packet is a response to the question.
         if repeated && bytes.len() >= packet.len() {
             bytes[..packet.len()].copy_from_slice(&packet);

@@ -6,14 +6,14 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use cluster::last_known::OutagePolicy;
-use cluster::view::{Question, View};
+use cluster::view::{View, ViewQuery};
 use hickory_proto::op::Message;
 use model::acl::AgentTokens;
 use model::backend::Backend;
 use model::catalog::protection::Threshold;
 use model::id::LogIndex;
 use model::row::Status;
-use model::rpc::{Answer, Consistency, Op, Request};
+use model::rpc::{Consistency, Op, Request, RpcResult};
 use rt::{Clock, Rng, Tasks};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
@@ -92,14 +92,14 @@ impl Servers {
 }
 
 impl State {
-    fn answer(&self, request: &Request) -> Answer {
+    fn answer(&self, request: &Request) -> RpcResult {
         if let Op::AllInstances { .. } = request.op {
             self.whole.fetch_add(1, Ordering::SeqCst);
         }
-        let asked = Question {
+        let asked = ViewQuery {
             dc: request.dc.clone(),
             client: request.client,
-            ..Question::new(request.op.clone())
+            ..ViewQuery::new(request.op.clone())
         };
         let held = rt::lock(&self.catalog);
         let mut reply = held.1.answer(&asked)?;

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::TcpListener;
 
-use super::encrypted::Carrier;
+use super::encrypted::EncryptedProtocol;
 use super::socket::DatagramSocket;
 
 /// Maximum number of UDP sockets per address. The kernel distributes clients over them
@@ -41,7 +41,7 @@ pub struct Listeners {
     addresses: Vec<SocketAddr>,
     udp: Vec<DatagramSocket>,
     tcp: Vec<TcpListener>,
-    encrypted: Vec<(Carrier, std::net::TcpListener)>,
+    encrypted: Vec<(EncryptedProtocol, std::net::TcpListener)>,
 }
 
 impl Listeners {
@@ -70,14 +70,14 @@ impl Listeners {
     /// Binds a port for DNS over TLS or HTTPS on each address. Returns the bound addresses.
     pub fn bind_encrypted(
         &mut self,
-        carrier: Carrier,
+        carrier: EncryptedProtocol,
         addresses: &[SocketAddr],
     ) -> Result<Vec<SocketAddr>, BindError> {
         let mut all = Vec::new();
         for address in addresses {
             let transport = match carrier {
-                Carrier::Tls => "TLS",
-                Carrier::Https => "HTTPS",
+                EncryptedProtocol::Tls => "TLS",
+                EncryptedProtocol::Https => "HTTPS",
             };
             let (bound, listener) = listen_tcp(*address).map_err(|cause| BindError {
                 address: *address,
@@ -100,11 +100,12 @@ impl Listeners {
     }
 }
 
-type ListenerParts = (Vec<DatagramSocket>, Vec<TcpListener>, Vec<(Carrier, std::net::TcpListener)>);
+type ListenerParts =
+    (Vec<DatagramSocket>, Vec<TcpListener>, Vec<(EncryptedProtocol, std::net::TcpListener)>);
 
-type Bound = (SocketAddr, Vec<DatagramSocket>, TcpListener);
+type BoundSocket = (SocketAddr, Vec<DatagramSocket>, TcpListener);
 
-fn bind_both(address: SocketAddr) -> Result<Bound, BindError> {
+fn bind_both(address: SocketAddr) -> Result<BoundSocket, BindError> {
     // Bind TCP first, because its port is exclusive. The UDP sockets share their port with each
     // other (`SO_REUSEPORT`), and would also share it with another process of the same user.
     let tcp = listen_tcp(address).and_then(|(bound, tcp)| Ok((bound, TcpListener::from_std(tcp)?)));

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use http::StatusCode;
 use model::LogIndex;
 use model::api::input::{self, InputError, Object};
-use model::api::json::{Fields, Json};
+use model::api::json::{Json, ObjectWriter};
 use model::row::AutopilotV1;
 use model::rpc::{AutopilotServer, AutopilotState, AutopilotWrite, Body, Op};
 use model::text::date::rfc3339;
@@ -157,7 +157,7 @@ async fn health(call: Call) -> Result<ApiResponse, ApiError> {
     Ok(answer)
 }
 
-fn statistics(fields: &mut Fields<'_>, server: &AutopilotServer) {
+fn statistics(fields: &mut ObjectWriter<'_>, server: &AutopilotServer) {
     // As in Consul, -1 if there has been no contact.
     let contact = server.last_contact_ms.map_or(GoDuration(-1), GoDuration::from_millis);
     fields.text("LastContact", &contact.to_string());
@@ -187,7 +187,7 @@ async fn state(call: Call) -> Result<ApiResponse, ApiError> {
     Ok(ApiResponse::json(json.into_bytes()))
 }
 
-fn describe(fields: &mut Fields<'_>, server: &AutopilotServer) {
+fn describe(fields: &mut ObjectWriter<'_>, server: &AutopilotServer) {
     fields.name("ID").plain(server.id);
     fields.text("Name", &server.name);
     fields.text("Address", &server.address);

@@ -11,7 +11,7 @@ use model::rpc::{Body, CheckStateFilter, Instance, Op};
 use model::text::filter::{CHECK, CheckRecord, HEALTH, HealthRecord};
 use model::{LogIndex, Name, api};
 
-use self::popular_answers::{EncodedAnswer, PopularAnswers, Question};
+use self::popular_answers::{EncodedAnswer, HealthQuery, PopularAnswers};
 use super::discovery::{elsewhere, filter, instances, near, node_meta, shown_dc, tags};
 use crate::http::call::{Call, unexpected_reply};
 use crate::http::error::ApiError;
@@ -126,7 +126,7 @@ async fn service(
         if !is_common {
             return Ok(encode_rows(&rows).into());
         }
-        let question = Question { service: name, connect, passing };
+        let question = HealthQuery { service: name, connect, passing };
         Ok(answers.get_or_encode(question, &rows, threshold, || encode_rows(&rows)))
     };
     let answer = match protection {

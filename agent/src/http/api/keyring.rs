@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use http::Method;
 use model::Name;
 use model::api::input::Object;
-use model::api::json::{Fields, Json};
+use model::api::json::{Json, ObjectWriter};
 use model::gossip::keyring::{GossipKey, KeyringAnswer, KeyringDatacenter, KeyringOp};
 use model::gossip::members::MembershipError;
 
@@ -148,7 +148,7 @@ fn relay_factor(call: &Call) -> Result<(), ApiError> {
     }
 }
 
-fn describe(fields: &mut Fields<'_>, own_datacenter: &str, pool: &Pool<'_>) {
+fn describe(fields: &mut ObjectWriter<'_>, own_datacenter: &str, pool: &Pool<'_>) {
     let (mut keys, mut primary) = (BTreeMap::<&Name, u64>::new(), BTreeMap::<&Name, u64>::new());
     for (_, answer) in &pool.members {
         if let KeyringAnswer::Keys(found) = answer {

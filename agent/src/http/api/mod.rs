@@ -43,7 +43,7 @@ use std::sync::Arc;
 use super::route::Route;
 use crate::config::Config;
 use crate::events::Events;
-use crate::local::Local;
+use crate::local::LocalRegistry;
 
 /// Returns the routes that need nothing but the [`ApiContext`](super::ApiContext).
 pub(super) fn routes(config: &Config) -> Vec<Route> {
@@ -72,6 +72,6 @@ pub(super) fn routes(config: &Config) -> Vec<Route> {
 }
 
 /// Returns the routes that also need the services, checks and events of this node.
-pub(crate) fn node_routes(local: &Arc<Local>, events: &Arc<Events>) -> Vec<Route> {
+pub(crate) fn node_routes(local: &Arc<LocalRegistry>, events: &Arc<Events>) -> Vec<Route> {
     [agent::routes(local), event::routes(events)].concat()
 }

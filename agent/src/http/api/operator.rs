@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
 use http::Method;
-use model::api::json::{Fields, Json};
+use model::api::json::{Json, ObjectWriter};
 use model::rpc::{Body, Consistency, Op, RaftServer, Reply, Usage};
 use model::{LogIndex, Name, NodeId};
 
@@ -133,7 +133,7 @@ async fn usage(call: Call) -> Result<ApiResponse, ApiError> {
     Ok(ApiResponse::json(json.into_bytes()).meta(&meta))
 }
 
-fn describe_usage(fields: &mut Fields<'_>, usage: &Usage) {
+fn describe_usage(fields: &mut ObjectWriter<'_>, usage: &Usage) {
     fields.number("Services", usage.services);
     fields.number("ServiceInstances", usage.instances);
     fields.name("ConnectServiceInstances").object(|kinds| {

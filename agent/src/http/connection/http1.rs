@@ -32,7 +32,7 @@ use hyper::body::{Body as _, Incoming};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use listener::Guarded;
+use listener::GuardedStream;
 use rt::Clock;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio_util::sync::CancellationToken;
@@ -55,7 +55,7 @@ const SUBSTITUTE: &[u8] = b"GET / HTTP/1.1\r\n\r\n";
 /// Serves a connection until it ends. When `stop` is cancelled, a running request gets
 /// [`STOP_GRACE`] to finish.
 pub(super) async fn serve<S, A, F>(
-    stream: Box<Guarded<S>>,
+    stream: Box<GuardedStream<S>>,
     answer: A,
     head_bytes_max: usize,
     stop: &CancellationToken,
@@ -84,7 +84,7 @@ pub(super) async fn serve<S, A, F>(
 
 /// Does the work of [`serve`]. `stopping` becomes true when the agent stops.
 async fn serve_requests<S, A, F>(
-    mut stream: Box<Guarded<S>>,
+    mut stream: Box<GuardedStream<S>>,
     answer: A,
     head_bytes_max: usize,
     stopping: &AtomicBool,
@@ -95,7 +95,7 @@ where
     F: Future<Output = Response<Body>> + Unpin,
 {
     let answer = &answer;
-    let with_hyper = move |stream: Box<Guarded<S>>, response| {
+    let with_hyper = move |stream: Box<GuardedStream<S>>, response| {
         // Boxed, so that requests that wait do not reserve memory for it.
         Box::pin(serve_with_hyper(stream, response, answer, head_bytes_max, stopping))
     };
@@ -147,8 +147,8 @@ where
 }
 
 /// A connection whose current request waits for a change, without hyper.
-struct Waiting<S, F> {
-    stream: Box<Guarded<S>>,
+struct WaitingConnection<S, F> {
+    stream: Box<GuardedStream<S>>,
     /// The future of the response.
     answering: F,
 }
@@ -156,12 +156,12 @@ struct Waiting<S, F> {
 /// Lets hyper send this response, if there is one, and serve the connection until a request begins
 /// to wait. Returns `None` if the connection has ended.
 async fn serve_with_hyper<S, A, F>(
-    mut stream: Box<Guarded<S>>,
+    mut stream: Box<GuardedStream<S>>,
     response: Option<Response<Body>>,
     answer: &A,
     head_bytes_max: usize,
     stopping: &AtomicBool,
-) -> hyper::Result<Option<Waiting<S, F>>>
+) -> hyper::Result<Option<WaitingConnection<S, F>>>
 where
     S: AsyncRead + AsyncWrite + Unpin,
     A: Fn(Request<Body>) -> F,
@@ -236,13 +236,13 @@ where
     // hyper has read nothing behind the head of this request.
     drop(connection);
     let LentStream { stream, .. } = lent.into_inner().unwrap_or_else(PoisonError::into_inner);
-    Ok(Some(Waiting { stream, answering }))
+    Ok(Some(WaitingConnection { stream, answering }))
 }
 
 fn builder(head_bytes_max: usize) -> http1::Builder {
     let mut builder = http1::Builder::new();
     builder
-        // [`Guarded`] limits the time for the request head. Hyper's own timer would also close idle
+        // [`GuardedStream`] limits the time for the request head. Hyper's own timer would also close idle
         // connections.
         .header_read_timeout(None)
         .half_close(true)
@@ -276,7 +276,7 @@ fn stays_open(headers: &HeaderMap) -> bool {
 async fn wait<S, F>(
     mut answering: F,
     blocks: bool,
-    stream: &mut Guarded<S>,
+    stream: &mut GuardedStream<S>,
 ) -> Option<Response<Body>>
 where
     S: AsyncRead + Unpin,
@@ -292,7 +292,11 @@ where
 }
 
 /// Sends a response with this encoded head.
-async fn send<S>(stream: &mut Guarded<S>, head: Vec<u8>, mut body: Body) -> Result<(), BoxError>
+async fn send<S>(
+    stream: &mut GuardedStream<S>,
+    head: Vec<u8>,
+    mut body: Body,
+) -> Result<(), BoxError>
 where
     S: AsyncWrite + Unpin,
 {
@@ -336,7 +340,7 @@ mod tests {
     async fn received(requests: String, response: impl Fn() -> Response<Body>) -> String {
         // The pipe holds less than a response, so a response cannot be written at once.
         let (server, mut client) = tokio::io::duplex(64);
-        let stream = Box::new(Guarded::new(server, requests.into(), Arc::default()));
+        let stream = Box::new(GuardedStream::new(server, requests.into(), Arc::default()));
         let stopping = AtomicBool::new(false);
         let answer = |_: Request<Body>| ready(response());
         let serving = serve_requests(stream, answer, 8_192, &stopping);
@@ -409,7 +413,7 @@ mod tests {
     /// close the connection.
     async fn handled(requests: String, only_hyper: bool) -> Vec<String> {
         let (server, mut client) = tokio::io::duplex(64);
-        let stream = Box::new(Guarded::new(server, requests.into(), Arc::default()));
+        let stream = Box::new(GuardedStream::new(server, requests.into(), Arc::default()));
         let (stopping, texts) = (AtomicBool::new(false), Mutex::new(Vec::new()));
         let list = &texts;
         let answer = move |request: Request<Body>| {

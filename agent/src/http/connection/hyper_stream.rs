@@ -9,7 +9,7 @@ use std::pin::Pin;
 use std::sync::Mutex;
 use std::task::{Context, Poll, ready};
 
-use listener::Guarded;
+use listener::GuardedStream;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::framing::RequestPart;
@@ -20,7 +20,7 @@ const READ_MAX: usize = 128 << 10;
 
 /// A connection while hyper serves it.
 pub(super) struct LentStream<S> {
-    pub(super) stream: Box<Guarded<S>>,
+    pub(super) stream: Box<GuardedStream<S>>,
     /// Where hyper is in the current request.
     pub(super) part: RequestPart,
 }

@@ -20,7 +20,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use listener::{Activity, ConnectionServer, Guarded, HEAD};
+use listener::{Activity, ConnectionServer, GuardedStream, HEAD};
 use rt::{ConnectionPermit, Tasks};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite};
 use tokio_util::sync::CancellationToken;
@@ -107,7 +107,7 @@ async fn serve<S>(
     let Ok(Ok(front)) = first else { return };
     let two = front.starts_with(b"PRI");
     let activity = Arc::new(Activity::default());
-    let stream = Guarded::new(stream, front, Arc::clone(&activity));
+    let stream = GuardedStream::new(stream, front, Arc::clone(&activity));
     let answer = move |request: Request<Body>| {
         let busy = activity.begin();
         // An async block would reserve memory for the handler's future twice.

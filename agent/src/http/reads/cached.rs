@@ -4,12 +4,12 @@
 use std::future::Future;
 use std::time::Duration;
 
-use cluster::last_known::{AnswerFrom, LastKnown, ReadBounds, ReadKey};
-use cluster::view::{EntryHandle, Question, ViewError, is_outage};
+use cluster::last_known::{AnswerWithOrigin, LastKnown, ReadBounds, ReadKey};
+use cluster::view::{EntryHandle, ViewError, ViewQuery, is_outage};
 use http::header::{self, HeaderName, HeaderValue};
 use model::LogIndex;
 use model::backend::BoxFuture;
-use model::rpc::{Answer, Consistency, Op, Reply, RpcError};
+use model::rpc::{Consistency, Op, Reply, RpcError, RpcResult};
 
 use crate::http::call::Call;
 use crate::http::error::ApiError;
@@ -62,13 +62,13 @@ impl CacheStatus {
 
 /// The future of a reply with its source. It is boxed here and not by the caller. Otherwise, all
 /// functions in between would reserve memory for the operation while a read waits for a change.
-type Asking<'a> = BoxFuture<'a, Result<(Reply, CacheStatus), ApiError>>;
+type ReplyFuture<'a> = BoxFuture<'a, Result<(Reply, CacheStatus), ApiError>>;
 
 impl Call {
     /// Like [`Call::ask`], for reads of services and nodes, and for prepared queries. If there is
     /// no leader, any server may answer. While no server can be reached, returns the last known
     /// answer.
-    pub(crate) fn discover<'a>(&'a self, options: &'a Options, op: Op) -> Asking<'a> {
+    pub(crate) fn discover<'a>(&'a self, options: &'a Options, op: Op) -> ReplyFuture<'a> {
         let stored_read = self.stored_read(options, &op);
         Box::pin(async move {
             let Some((last_known, read)) = stored_read else {
@@ -89,7 +89,7 @@ impl Call {
     /// Sends a read to the servers. If there is no leader, any server may answer, unless the
     /// request names a consistency mode. So services still find each other after a majority of the
     /// servers has failed.
-    async fn ask_any(&self, options: &Options, op: &Op) -> (Answer, CacheStatus) {
+    async fn ask_any(&self, options: &Options, op: &Op) -> (RpcResult, CacheStatus) {
         if options.mode_named {
             return (self.ask_servers(options, op.clone()).await, CacheStatus::Servers);
         }
@@ -142,7 +142,7 @@ impl Call {
     ///
     /// Blocking reads with `cached` wait for this task and not for the servers. So the servers send
     /// each change only once, however many reads wait for it.
-    pub(crate) fn ask_cached<'a>(&'a self, options: &'a Options, op: Op) -> Asking<'a> {
+    pub(crate) fn ask_cached<'a>(&'a self, options: &'a Options, op: Op) -> ReplyFuture<'a> {
         if !self.params.has("cached") {
             return self.discover(options, op);
         }
@@ -194,8 +194,8 @@ impl Call {
             _ => false,
         };
         Ok(match last_known.or_last_known(read, bounds, asking, is_outage).await? {
-            AnswerFrom::Servers(answer) => answer,
-            AnswerFrom::LastKnown(reply) => {
+            AnswerWithOrigin::Servers(answer) => answer,
+            AnswerWithOrigin::LastKnown(reply) => {
                 let age = Duration::from_millis(reply.meta.last_contact_ms);
                 (self.completed(options, reply), self.last_known_status(age))
             }
@@ -223,7 +223,7 @@ impl Call {
 
     async fn ask_view(&self, options: &Options, op: Op) -> Result<(Reply, CacheStatus), ApiError> {
         let view = &self.context.view;
-        let question = Question {
+        let question = ViewQuery {
             op,
             dc: options.dc.clone(),
             token: options.token.clone(),

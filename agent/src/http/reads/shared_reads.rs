@@ -12,15 +12,15 @@ use futures_util::FutureExt as _;
 use futures_util::future::{Shared, WeakShared};
 use model::LogIndex;
 use model::backend::{Backend, BoxFuture};
-use model::rpc::{Answer, Consistency, Request};
+use model::rpc::{Consistency, Request, RpcResult};
 use rt::Clock;
 
-type Reading = BoxFuture<'static, Answer>;
+type RunningRead = BoxFuture<'static, RpcResult>;
 
 /// The blocking reads that are still running, each with its request. A read is cancelled when no
 /// request waits for it any more.
 #[derive(Debug, Default)]
-pub(crate) struct SharedReads(Mutex<Vec<(Request, WeakShared<Reading>)>>);
+pub(crate) struct SharedReads(Mutex<Vec<(Request, WeakShared<RunningRead>)>>);
 
 impl SharedReads {
     /// Whether a request may share a read: only stale blocking reads may.
@@ -38,7 +38,7 @@ impl SharedReads {
         jitter: Duration,
         backend: &Arc<dyn Backend>,
         clock: &Clock,
-    ) -> Answer {
+    ) -> RpcResult {
         let end = clock.now() + Duration::from_millis(request.wait_ms);
         loop {
             let mut own = false;
@@ -69,7 +69,7 @@ impl SharedReads {
         }
     }
 
-    fn join(&self, request: &Request, ask: impl FnOnce() -> Reading) -> Shared<Reading> {
+    fn join(&self, request: &Request, ask: impl FnOnce() -> RunningRead) -> Shared<RunningRead> {
         let alike = |other: &Request| {
             (&other.op, &other.token, &other.dc, &other.namespace, other.min_index)
                 == (&request.op, &request.token, &request.dc, &request.namespace, request.min_index)

@@ -21,22 +21,23 @@ pub struct Params {
 
 /// The query string cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Undecodable;
+pub(crate) struct QueryStringError;
 
 impl Params {
     /// Splits a query at `&` and `=`. Like Go, rejects `;` and malformed escapes.
-    pub(crate) fn parse(query: Option<&str>) -> Result<Self, Undecodable> {
+    pub(crate) fn parse(query: Option<&str>) -> Result<Self, QueryStringError> {
         let Some(query) = query.filter(|query| !query.is_empty()) else {
             return Ok(Self::default());
         };
         let (mut bytes, mut lengths) = (Vec::with_capacity(query.len()), Vec::new());
         for pair in query.split('&').filter(|pair| !pair.is_empty()) {
             if pair.contains(';') || lengths.len() == PARAMS_MAX {
-                return Err(Undecodable);
+                return Err(QueryStringError);
             }
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-            let name = unescape_into(&mut bytes, name.as_bytes(), true).ok_or(Undecodable)?;
-            let value = unescape_into(&mut bytes, value.as_bytes(), true).ok_or(Undecodable)?;
+            let name = unescape_into(&mut bytes, name.as_bytes(), true).ok_or(QueryStringError)?;
+            let value =
+                unescape_into(&mut bytes, value.as_bytes(), true).ok_or(QueryStringError)?;
             lengths.push((name, value));
         }
         Ok(Self { bytes, lengths })
@@ -163,10 +164,10 @@ mod tests {
     #[test]
     fn undecodable_queries_are_refused() {
         for query in ["a=%", "a=%zz", "%f=1", "a;b"] {
-            assert_eq!(Params::parse(Some(query)), Err(Undecodable), "{query}");
+            assert_eq!(Params::parse(Some(query)), Err(QueryStringError), "{query}");
         }
         let many = "a&".repeat(PARAMS_MAX + 1);
-        assert_eq!(Params::parse(Some(&many)), Err(Undecodable));
+        assert_eq!(Params::parse(Some(&many)), Err(QueryStringError));
     }
 
     #[test]

@@ -64,9 +64,9 @@ pub(crate) fn compressed_at_once(parts: ByteStream) -> ByteStream {
 
 /// A body that is sent to several clients. Each part is produced only once, when the first client
 /// needs it.
-pub(crate) struct SharedBodyParts(Mutex<Making>);
+pub(crate) struct SharedBodyParts(Mutex<PartsInProgress>);
 
-struct Making {
+struct PartsInProgress {
     made: Vec<Bytes>,
     rest: Option<BodyParts>,
 }
@@ -79,7 +79,7 @@ impl std::fmt::Debug for SharedBodyParts {
 
 impl SharedBodyParts {
     pub(crate) fn new(parts: BodyParts) -> Arc<Self> {
-        Arc::new(Self(Mutex::new(Making { made: Vec::new(), rest: Some(parts) })))
+        Arc::new(Self(Mutex::new(PartsInProgress { made: Vec::new(), rest: Some(parts) })))
     }
 
     /// Returns all parts, beginning with the first.
@@ -94,7 +94,7 @@ impl SharedBodyParts {
 
     fn get(&self, at: usize) -> Option<Bytes> {
         let mut making = rt::lock(&self.0);
-        let Making { made, rest } = &mut *making;
+        let PartsInProgress { made, rest } = &mut *making;
         // If this client is the first to need the part, produce it now. All earlier parts exist
         // already, because every client takes the parts in order.
         if at == made.len() {

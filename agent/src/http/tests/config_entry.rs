@@ -5,7 +5,7 @@ use std::sync::Arc;
 use model::LogIndex;
 use model::config_entry::{ConfigEntryRead, ConfigEntryWrite};
 use model::row::{ConfigEntryV1, SecretV1};
-use model::rpc::{Answer, Body, Op, Request, RpcError};
+use model::rpc::{Body, Op, Request, RpcError, RpcResult};
 
 use super::fixture::{open, reply};
 
@@ -21,7 +21,7 @@ fn entry(name: &str, protocol: &str) -> Arc<ConfigEntryV1> {
 }
 
 /// Servers with two entries. A write with the parameter `cas` succeeds only if the value is 35.
-fn servers(request: &Request) -> Answer {
+fn servers(request: &Request) -> RpcResult {
     match &request.op {
         Op::ConfigEntryRead(ConfigEntryRead::One { name, .. }) if &**name == "a/b" => {
             reply(Body::ConfigEntries(vec![entry("a/b", "http")]))

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use model::Name;
 use model::row::{CoordinateV1, NodeCoordinateV1};
 use model::rpc::{
-    Answer, Body, Consistency, CoordinateMap, CoordinateUpdate, Op, Request, RpcError,
+    Body, Consistency, CoordinateMap, CoordinateUpdate, Op, Request, RpcError, RpcResult,
 };
 
 use super::fixture::{config, open, open_with, reply};
@@ -17,7 +17,7 @@ fn row(node: &str, segment: &str) -> NodeCoordinateV1 {
     NodeCoordinateV1 { node: node.into(), segment: segment.into(), coordinate }
 }
 
-fn servers(request: &Request) -> Answer {
+fn servers(request: &Request) -> RpcResult {
     match &request.op {
         Op::Coordinates => {
             reply(Body::Coordinates(vec![Arc::new(row("n1", "")), Arc::new(row("n1", "a"))]))

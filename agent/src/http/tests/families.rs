@@ -24,7 +24,7 @@ fn entry(key: &'static str, value: &'static str) -> Arc<KvV1> {
     })
 }
 
-fn kv_script(request: &Request) -> model::rpc::Answer {
+fn kv_script(request: &Request) -> model::rpc::RpcResult {
     match &request.op {
         Op::KvGet { key } if key == "there" => reply(Body::KvEntry(Some(entry("there", "<v>")))),
         Op::KvGet { .. } => reply(Body::KvEntry(None)),
@@ -320,7 +320,7 @@ fn check(id: &str, status: Status) -> Arc<CheckV1> {
 const NODE: &str = r#"{"ID":"33333333-3333-3333-3333-333333333333","Node":"n1","Address":"10.0.0.7","Datacenter":"dc1","TaggedAddresses":{"lan":"10.0.0.7"},"Meta":null,"CreateIndex":13,"ModifyIndex":14}"#;
 const WEB1: &str = r#"{"ID":"web-1","Service":"web","Tags":["v1"],"Address":"","Meta":null,"Port":80,"Weights":{"Passing":1,"Warning":1},"EnableTagOverride":false,"Proxy":{"Mode":"","MeshGateway":{},"Expose":{}},"Connect":{},"PeerName":"","CreateIndex":21,"ModifyIndex":25}"#;
 
-fn discovery_script(request: &Request) -> model::rpc::Answer {
+fn discovery_script(request: &Request) -> model::rpc::RpcResult {
     let instance = |id: &str, status: Status| Instance {
         node: node(),
         service: service(id),

@@ -11,14 +11,14 @@ use listener::{Listener, SocketFile};
 use model::backend::BoxFuture;
 use model::gossip::keyring::{KeyringDatacenter, KeyringMember, KeyringOp};
 use model::gossip::members::{MemberState, Members, Membership, MembershipError};
-use model::rpc::{Answer as RpcAnswer, Body, Consistency, Meta, Reply, Request};
+use model::rpc::{Body, Consistency, Meta, Reply, Request, RpcResult};
 use model::{LogIndex, NodeId};
 use rt::{Clock, Rng, Tasks};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, watch};
 
-use crate::config::{Config, HttpListen, Reloadable};
+use crate::config::{Config, HttpListen, ReloadableSettings};
 use crate::fake::{self, FakeServers};
 use crate::http::{ApiContext, Route, start};
 use crate::telemetry::Telemetry;
@@ -79,7 +79,7 @@ pub(super) fn meta() -> Meta {
     }
 }
 
-pub(super) fn reply(body: Body) -> RpcAnswer {
+pub(super) fn reply(body: Body) -> RpcResult {
     Ok(Reply { meta: meta(), body })
 }
 
@@ -89,7 +89,10 @@ pub(super) fn config() -> Config {
         node_name: "own".into(),
         kv_value_bytes_max: 1_000,
         http_max_header_bytes: 64 << 10,
-        reloadable: Reloadable { http_response_headers: [site].into(), ..fake::reloadable() },
+        reloadable: ReloadableSettings {
+            http_response_headers: [site].into(),
+            ..fake::reloadable()
+        },
         ..fake::config()
     }
 }
@@ -99,7 +102,7 @@ pub(super) struct TestServer {
     pub(super) address: SocketAddr,
     pub(super) servers: FakeServers,
     pub(super) tasks: Tasks,
-    pub(super) reload: watch::Sender<Arc<Reloadable>>,
+    pub(super) reload: watch::Sender<Arc<ReloadableSettings>>,
 }
 
 impl Drop for TestServer {
@@ -109,7 +112,7 @@ impl Drop for TestServer {
 }
 
 pub(super) async fn open(
-    script: impl Fn(&Request) -> RpcAnswer + Send + Sync + 'static,
+    script: impl Fn(&Request) -> RpcResult + Send + Sync + 'static,
 ) -> TestServer {
     open_with(config(), vec![], script).await
 }
@@ -117,7 +120,7 @@ pub(super) async fn open(
 pub(super) async fn open_with(
     config: Config,
     more: Vec<Route>,
-    script: impl Fn(&Request) -> RpcAnswer + Send + Sync + 'static,
+    script: impl Fn(&Request) -> RpcResult + Send + Sync + 'static,
 ) -> TestServer {
     let listen = HttpListen::Tcp(SocketAddr::from(([127, 0, 0, 1], 0)));
     let listener = Listener::bind(&listen, SocketFile::default()).await.expect("a free port");
@@ -130,7 +133,7 @@ pub(super) fn open_on(
     address: SocketAddr,
     config: Config,
     more: Vec<Route>,
-    script: impl Fn(&Request) -> RpcAnswer + Send + Sync + 'static,
+    script: impl Fn(&Request) -> RpcResult + Send + Sync + 'static,
 ) -> TestServer {
     let servers = FakeServers::new(script);
     let tasks = Tasks::new();

@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 use tokio::time::Instant;
 
 use super::fixture::{TestServer, config, open_on, reply};
-use crate::config::{Config, HttpAccess, HttpListen, Reloadable, TlsListeners};
+use crate::config::{Config, HttpAccess, HttpListen, ReloadableSettings, TlsListeners};
 
 /// A self-signed certificate for 127.0.0.1 with its key, in PEM format.
 struct Pair {
@@ -28,7 +28,7 @@ impl Pair {
 
     /// Returns the settings of a server with this certificate. With `verify_incoming`, clients need
     /// this certificate too.
-    fn settings(&self, verify_incoming: bool) -> Reloadable {
+    fn settings(&self, verify_incoming: bool) -> ReloadableSettings {
         let dir = tempfile::tempdir().expect("a directory");
         let (certificate, key) = (dir.path().join("a.pem"), dir.path().join("a.key"));
         std::fs::write(&certificate, &self.certificate).expect("written");
@@ -42,7 +42,7 @@ impl Pair {
         };
         let credentials = Credentials::load(&settings).expect("valid files");
         let https = HttpsTls::new(credentials).expect("valid settings");
-        Reloadable { https, ..config().reloadable }
+        ReloadableSettings { https, ..config().reloadable }
     }
 
     /// Returns a client that trusts this certificate.
@@ -135,7 +135,7 @@ async fn new_connections_use_the_certificate_of_a_reload() {
 #[test]
 fn certificate_stays_if_new_settings_have_none() {
     let (old, new) = (Pair::new().settings(false), Pair::new().settings(false));
-    let file = |settings: &Reloadable| {
+    let file = |settings: &ReloadableSettings| {
         let https = settings.https.as_ref().expect("a certificate");
         https.credentials().settings().cert_file.clone()
     };
@@ -151,7 +151,7 @@ fn certificate_stays_if_new_settings_have_none() {
 #[tokio::test]
 async fn a_client_with_too_many_connections_gets_an_explanation() {
     let pair = Pair::new();
-    let reloadable = Reloadable { http_max_conns_per_client: 1, ..pair.settings(false) };
+    let reloadable = ReloadableSettings { http_max_conns_per_client: 1, ..pair.settings(false) };
     let tls = TlsListeners { handshake_timeout: Duration::from_secs(600), ..Default::default() };
     let server = open(Config { reloadable, tls, ..config() }).await;
     let _open = TcpStream::connect(server.address).await.expect("connected");

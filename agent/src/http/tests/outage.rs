@@ -8,7 +8,7 @@ use std::time::Duration;
 use cluster::fake::until_closed;
 use model::catalog::overview::FullNode;
 use model::query::QueryOutcome;
-use model::rpc::{Answer, Body, Consistency, Instance, Op, Request, RpcError};
+use model::rpc::{Body, Consistency, Instance, Op, Request, RpcError, RpcResult};
 
 use super::families::{node, service};
 use super::fixture::{RawResponse, TestServer, config, open_with, reply};
@@ -34,7 +34,7 @@ const DISCOVERY: [&str; 16] = [
     "/v1/query/q/execute",
 ];
 
-fn answer(request: &Request) -> Answer {
+fn answer(request: &Request) -> RpcResult {
     let instance = || Instance { node: node(), service: service("web-1"), checks: Vec::new() };
     reply(match request.op.unordered() {
         Op::Datacenters => Body::Names(vec!["dc1".into()]),

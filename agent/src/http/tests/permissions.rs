@@ -10,11 +10,11 @@ use model::gossip::event::UserEvent;
 use model::id::AclId;
 use model::query::QueryOutcome;
 use model::row::SecretV1;
-use model::rpc::{Answer, Body, Meta, Op, Reply, Request, RpcError};
+use model::rpc::{Body, Meta, Op, Reply, Request, RpcError, RpcResult};
 use rt::{Clock, Rng, Tasks};
 
 use super::fixture::{TestServer, config, meta, open_with, reply};
-use crate::config::{AclSettings, Config, Reloadable};
+use crate::config::{AclSettings, Config, ReloadableSettings};
 use crate::events::{Events, StoredEvent};
 use crate::fake::{CatalogServers, FakeMembership};
 use crate::http::{agent, event};
@@ -36,7 +36,7 @@ fn rules(secret: &str) -> Option<&'static str> {
     })
 }
 
-fn answer(request: &Request) -> Answer {
+fn answer(request: &Request) -> RpcResult {
     match &request.op {
         Op::AclRead(_) => {
             let rules = rules(&request.token).ok_or(RpcError::AclNotFound)?;
@@ -56,7 +56,7 @@ fn answer(request: &Request) -> Answer {
 async fn server(default: &str, events: &Arc<Events>) -> TestServer {
     let tokens = AgentTokens { default: SecretV1(default.into()), ..AgentTokens::default() };
     let acl = AclSettings { enabled: true, default_allow: false, ..AclSettings::default() };
-    let reloadable = Reloadable { tokens, ..config().reloadable };
+    let reloadable = ReloadableSettings { tokens, ..config().reloadable };
     let config = Config { acl, reloadable, ..config() };
     // Give the anti-entropy of this agent separate servers, because these tests do not check its
     // requests.

@@ -6,7 +6,7 @@ use model::Name;
 use model::catalog::protection::{METADATA_KEY, Threshold};
 use model::query::QueryOutcome;
 use model::row::{CheckV1, ServiceV1, Status};
-use model::rpc::{Answer, Body, Instance, Op, Request, RpcError};
+use model::rpc::{Body, Instance, Op, Request, RpcError, RpcResult};
 
 use super::families::{node, service};
 use super::fixture::{config, open, open_with, reply};
@@ -28,7 +28,7 @@ fn instances(threshold: &str) -> Vec<Instance> {
 }
 
 /// Returns a function that answers requests like servers that have these instances.
-fn script(threshold: &'static str) -> impl Fn(&Request) -> Answer {
+fn script(threshold: &'static str) -> impl Fn(&Request) -> RpcResult {
     move |request| match request.op.unordered() {
         Op::HealthService { tags, .. } => {
             let has =

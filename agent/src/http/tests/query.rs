@@ -4,12 +4,12 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use model::QueryId;
 use model::query::{QueryExecution, QueryOutcome, QueryWrite};
-use model::rpc::{Answer, Body, Consistency, Op, Request, RpcError};
+use model::rpc::{Body, Consistency, Op, Request, RpcError, RpcResult};
 
 use super::fixture::{open, reply};
 
 /// Returns fake servers. Each result of a prepared query contains the number of earlier executions.
-fn servers() -> impl Fn(&Request) -> Answer {
+fn servers() -> impl Fn(&Request) -> RpcResult {
     let executions = AtomicU32::new(0);
     move |request| match &request.op {
         Op::PreparedQueryExecute(execution) if &*execution.query == "q" => {

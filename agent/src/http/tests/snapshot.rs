@@ -1,11 +1,11 @@
 //! Tests of `/v1/snapshot`.
 
 use model::command::Rejection;
-use model::rpc::{Answer, Body, Consistency, Op, Request, RpcError};
+use model::rpc::{Body, Consistency, Op, Request, RpcError, RpcResult};
 
 use super::fixture::{open, reply};
 
-fn script(request: &Request) -> Answer {
+fn script(request: &Request) -> RpcResult {
     match (&request.op, request.consistency) {
         (Op::SnapshotRestore, Consistency::Stale) => {
             Err(RpcError::Rejected(Rejection::Other("stale not allowed for restore".to_owned())))

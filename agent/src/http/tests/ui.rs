@@ -5,7 +5,7 @@ use std::sync::Arc;
 use model::SessionId;
 use model::catalog::overview::{CatalogHealth, FullNode, StatusCounts};
 use model::row::{CheckV1, NodeV1, ServiceV1, Status};
-use model::rpc::{Answer, Body, Consistency, LockHolders, LockedKey, Op, Request, RpcError};
+use model::rpc::{Body, Consistency, LockHolders, LockedKey, Op, Request, RpcError, RpcResult};
 use serde_json::{Value, json};
 
 use super::fixture::{open, reply};
@@ -27,7 +27,7 @@ fn full_node(name: &str, service: &str) -> FullNode {
     }
 }
 
-fn script(request: &Request) -> Answer {
+fn script(request: &Request) -> RpcResult {
     let counts = StatusCounts { passing: 1, warning: 0, critical: 0 };
     match &request.op {
         Op::FullNodes { node: Some(name) } if **name != *"n1" => reply(Body::FullNodes(vec![])),

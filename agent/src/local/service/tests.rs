@@ -9,7 +9,7 @@ use crate::definition::{parse_api_check, parse_api_service, parse_file_check, pa
 use crate::fake::{self, CatalogServers, FakeMembership};
 
 struct LocalFixture {
-    local: Arc<Local>,
+    local: Arc<LocalRegistry>,
     servers: Arc<CatalogServers>,
     gossip: Arc<FakeMembership>,
     tasks: Tasks,
@@ -290,7 +290,7 @@ async fn scripts_must_be_enabled() {
     }
     fixture.stop().await;
     let files = Config {
-        reloadable: Reloadable {
+        reloadable: ReloadableSettings {
             checks: vec![
                 parse_file_check(&json!({"name": "s", "args": ["true"], "interval": "10s"}))
                     .expect("valid"),
@@ -449,7 +449,7 @@ async fn definition_in_a_file_replaces_the_stored_one() {
     fixture.service(&json!({"Name": "web", "Port": 1, "Check": {"TTL": "1h"}})).await;
     fixture.stop().await;
     let service = parse_file_service(&json!({"name": "web", "port": 2})).expect("valid");
-    let files = Reloadable { services: vec![service], ..fake::reloadable() };
+    let files = ReloadableSettings { services: vec![service], ..fake::reloadable() };
     let fixture = LocalFixture::new(&Config { reloadable: files, ..plain.clone() }, true).await;
     assert_eq!(fixture.local.service("web").expect("there").port, 2);
     fixture.stop().await;
@@ -466,7 +466,7 @@ async fn reload_replaces_definitions_and_keeps_statuses() {
             "check": {"ttl": "1h", "status": "warning"}, "checks": [{"id": "x", "ttl": "1h"}]});
         parse_file_service(&json).expect("valid")
     };
-    let files = Reloadable { services: vec![file(1)], ..fake::reloadable() };
+    let files = ReloadableSettings { services: vec![file(1)], ..fake::reloadable() };
     let fixture = LocalFixture::new(&Config { reloadable: files, ..fake::config() }, true).await;
     fixture.service(&json!({"Name": "api"})).await;
     assert_eq!(fixture.ids(), ["service:web:2", "x"]);
@@ -474,7 +474,7 @@ async fn reload_replaces_definitions_and_keeps_statuses() {
 
     let mut changed = file(2);
     changed.checks.retain(|check| &*check.check.id == "x");
-    let files = Reloadable {
+    let files = ReloadableSettings {
         services: vec![changed],
         node_meta: [("rack".to_owned(), "4".to_owned())].into(),
         ..fake::reloadable()
@@ -491,7 +491,7 @@ async fn reload_replaces_definitions_and_keeps_statuses() {
         })
         .await;
     let homeless = parse_file_check(&json!({"name": "h", "ttl": "1s", "service_id": "none"}));
-    let wrong = Reloadable { checks: vec![homeless.expect("valid")], ..fake::reloadable() };
+    let wrong = ReloadableSettings { checks: vec![homeless.expect("valid")], ..fake::reloadable() };
     let error = fixture.local.reload(&wrong).await.expect_err("no such service");
     assert_eq!(error.to_string(), "check \"h\": ServiceID \"none\" does not exist");
     assert!(fixture.local.service("web").is_some(), "nothing was changed");
@@ -553,7 +553,7 @@ async fn new_server_shortens_the_pause_after_a_failed_comparison() {
 async fn maintenance_and_checks_of_a_service_in_a_file_survive_a_restart() {
     let folder = tempfile::tempdir().expect("a folder");
     let service = json!({"name": "web", "port": 2, "check": {"ttl": "1h"}});
-    let files = Reloadable {
+    let files = ReloadableSettings {
         services: vec![parse_file_service(&service).expect("valid")],
         ..fake::reloadable()
     };
@@ -613,7 +613,7 @@ async fn ids_that_differ_only_in_case_are_refused() {
     // nevertheless. If a definition in a file conflicts with a client's registration, it replaces
     // the registration.
     let service = |json| parse_file_service(&json).expect("valid");
-    let files = Reloadable {
+    let files = ReloadableSettings {
         services: vec![service(json!({"name": "WEB"})), service(json!({"name": "wEB"}))],
         checks: vec![parse_file_check(&json!({"name": "Up", "ttl": "1h"})).expect("valid")],
         ..fake::reloadable()

@@ -9,14 +9,14 @@ use model::row::{CheckV1, Status};
 
 use super::output;
 use crate::definition::Probe;
-use crate::local::Local;
+use crate::local::LocalRegistry;
 use crate::local::entry::CheckEntry;
 use crate::local::state::LocalState;
 
 /// Status of a target, and the text that explains it.
 pub(crate) type AliasHealth = (Status, String);
 
-impl Local {
+impl LocalRegistry {
     /// Updates the alias checks whose targets are on this node.
     pub(crate) fn update_aliases(&self) {
         let mut state = self.state();

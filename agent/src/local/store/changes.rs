@@ -26,7 +26,6 @@ pub(crate) enum Edit {
     DropStatus(Name),
 }
 
-/// A table of the file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum StoreTable {
     Services,

@@ -3,7 +3,7 @@ use futures_util::FutureExt as _;
 use super::*;
 use crate::definition::parse_api_check;
 
-async fn opened(path: &Path) -> Result<Loaded, StoreError> {
+async fn opened(path: &Path) -> Result<StoreContents, StoreError> {
     open(path.to_owned()).await.map(|(_, loaded)| loaded)
 }
 

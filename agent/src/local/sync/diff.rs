@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::catalog::compare::{Except, same_check, same_node, same_service};
+use model::catalog::compare::{IgnoredParts, same_check, same_node, same_service};
 use model::row::{CheckV1, NodeV1, SERF_HEALTH, ServiceV1, Status};
 use model::rpc::{Op, Registration, RpcError};
 use model::{Name, wire};
@@ -184,7 +184,7 @@ impl LocalState {
                 .get(&entry.row.service_id)
                 .is_some_and(|service| service.row.enable_tag_override);
             // Do not push a check if only the fields that describe its probe differ.
-            let except = Except {
+            let except = IgnoredParts {
                 output: entry.deferred.is_some(),
                 service_tags: tags_are_theirs,
                 probe: true,

@@ -15,8 +15,8 @@ use model::rpc::{Op, RpcError};
 
 use super::diff::Push;
 use super::unsynced::SyncTarget;
-use crate::local::Local;
-use crate::local::store::Ticket;
+use crate::local::LocalRegistry;
+use crate::local::store::ChangeNumber;
 
 /// Services that were removed because the catalog refuses them. The catalog does not know of the
 /// removals yet.
@@ -25,10 +25,10 @@ pub(crate) struct RefusedServices {
     /// Each service, with the version of the local state after its removal.
     removals: Vec<(SyncTarget, u64)>,
     /// Ticket of the latest removal. When this removal is on disk, the earlier ones are, too.
-    ticket: Option<Ticket>,
+    ticket: Option<ChangeNumber>,
 }
 
-impl Local {
+impl LocalRegistry {
     /// Requests an immediate full comparison with the catalog.
     pub(crate) fn compare_now(&self) {
         self.full_wanted.notify_one();

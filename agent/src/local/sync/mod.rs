@@ -36,7 +36,7 @@ use self::everywhere::{RefusedServices, acceptance, refused_service};
 use self::refused_checks::failing_checks;
 use self::schedule::SyncSchedule;
 use self::unsynced::SyncTarget;
-use super::Local;
+use super::LocalRegistry;
 use crate::config::Config;
 
 /// How often the connection to the servers is checked.
@@ -47,7 +47,7 @@ const LOOK_AT_START: Duration = Duration::from_millis(100);
 
 /// The anti-entropy task of this node, which keeps the catalog equal to the local state.
 pub(crate) struct Syncer {
-    local: Arc<Local>,
+    local: Arc<LocalRegistry>,
     backend: Arc<dyn Backend>,
     gossip: Arc<dyn Membership>,
     waiters: mpsc::Receiver<oneshot::Sender<()>>,
@@ -67,7 +67,7 @@ pub(crate) struct Syncer {
 
 impl Syncer {
     pub(super) fn new(
-        local: Arc<Local>,
+        local: Arc<LocalRegistry>,
         backend: Arc<dyn Backend>,
         gossip: Arc<dyn Membership>,
         waiters: mpsc::Receiver<oneshot::Sender<()>>,

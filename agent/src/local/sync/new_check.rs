@@ -88,12 +88,12 @@ mod tests {
     use super::*;
     use crate::definition::parse_api_service;
     use crate::local::Source;
-    use crate::local::state::Rules;
+    use crate::local::state::LocalSettings;
     use crate::local::sync::diff::{CatalogCopy, PushOutcome};
 
     fn state() -> LocalState {
         let node = NodeV1 { name: "n1".into(), address: "10.0.0.1".into(), ..NodeV1::default() };
-        let rules = Rules {
+        let rules = LocalSettings {
             server: false,
             check_update_interval: Duration::from_secs(300),
             output_bytes_max: 4096,

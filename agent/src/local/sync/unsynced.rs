@@ -70,7 +70,7 @@ struct Claim {
 
 /// Targets that must be pushed.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Unsynced {
+pub(crate) struct UnsyncedTargets {
     changes: BTreeMap<SyncTarget, UnsyncedChange>,
     /// Services that were registered on this node since the catalog was last known to be up to
     /// date. See [`super::everywhere`].
@@ -80,7 +80,7 @@ pub(crate) struct Unsynced {
     offline: bool,
 }
 
-impl Unsynced {
+impl UnsyncedTargets {
     pub(crate) fn get(&self, target: &SyncTarget) -> Option<&UnsyncedChange> {
         self.changes.get(target)
     }

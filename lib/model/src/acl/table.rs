@@ -26,7 +26,6 @@ impl MergedRule {
     }
 }
 
-/// A rule that was found.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct FoundRule<'a> {
     pub(super) resource: Resource,

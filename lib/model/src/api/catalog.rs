@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use super::json::{Fields, Json};
+use super::json::{Json, ObjectWriter};
 use crate::id::{LogIndex, Name};
 use crate::row::{CheckV1, LocalityV1, NameMap, NodeV1, ServiceV1, WeightsV1};
 use crate::rpc::Instance;
@@ -39,7 +39,7 @@ fn end_with_indexes(json: &mut Json, create: LogIndex, modify: LogIndex) {
     json.raw("}");
 }
 
-fn indexes(fields: &mut Fields<'_>, create: LogIndex, modify: LogIndex) {
+fn indexes(fields: &mut ObjectWriter<'_>, create: LogIndex, modify: LogIndex) {
     fields.number("CreateIndex", create.0);
     fields.number("ModifyIndex", modify.0);
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::input::{InputError, Object};
-use super::json::{Fields, Json};
+use super::json::{Json, ObjectWriter};
 use crate::row::{CoordinateV1, NodeCoordinateV1};
 use crate::rpc::CoordinateMap;
 
@@ -23,7 +23,7 @@ pub fn coordinate(json: &mut Json, row: &CoordinateV1) {
 }
 
 fn node(json: &mut Json, row: &NodeCoordinateV1) {
-    json.object(|fields: &mut Fields<'_>| {
+    json.object(|fields: &mut ObjectWriter<'_>| {
         fields.text("Node", &row.node);
         fields.text("Segment", &row.segment);
         coordinate(fields.name("Coord"), &row.coordinate);

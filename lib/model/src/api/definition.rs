@@ -46,7 +46,7 @@ pub fn normalised(value: Option<&Value>) -> Result<Definition, InputError> {
 }
 
 fn write(
-    fields: &mut super::json::Fields<'_>,
+    fields: &mut super::json::ObjectWriter<'_>,
     object: &mut Object<'_>,
     kind: &mut &'static str,
 ) -> Result<(), InputError> {

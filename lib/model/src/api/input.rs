@@ -11,7 +11,7 @@ mod value;
 use serde::Deserialize;
 use serde_json::{Number, Value};
 
-pub use self::value::{BodyValue, JsonValue, View};
+pub use self::value::{BodyValue, JsonValue, JsonView};
 use crate::text::duration::{DurationError, GoDuration};
 
 /// Reasons why a body is invalid. Clients match parts of the error texts.
@@ -119,23 +119,23 @@ fn syntax_error(body: &[u8], error: &serde_json::Error) -> InputError {
 /// Returns the type of a JSON value, as Go's errors name it.
 pub(crate) fn kind<V: JsonValue>(value: &V) -> String {
     match value.view() {
-        View::Null => "null".to_owned(),
-        View::Bool(_) => "bool".to_owned(),
-        View::Number(number) if number.is_i64() || number.is_u64() => "number".to_owned(),
-        View::Number(number) => format!("number {number}"),
-        View::Text(_) => "string".to_owned(),
-        View::List(_) => "array".to_owned(),
-        View::Object => "object".to_owned(),
+        JsonView::Null => "null".to_owned(),
+        JsonView::Bool(_) => "bool".to_owned(),
+        JsonView::Number(number) if number.is_i64() || number.is_u64() => "number".to_owned(),
+        JsonView::Number(number) => format!("number {number}"),
+        JsonView::Text(_) => "string".to_owned(),
+        JsonView::List(_) => "array".to_owned(),
+        JsonView::Object => "object".to_owned(),
     }
 }
 
 fn is_null<V: JsonValue>(value: &V) -> bool {
-    matches!(value.view(), View::Null)
+    matches!(value.view(), JsonView::Null)
 }
 
 fn number<V: JsonValue>(value: &V) -> Option<&Number> {
     match value.view() {
-        View::Number(number) => Some(number),
+        JsonView::Number(number) => Some(number),
         _ => None,
     }
 }
@@ -153,7 +153,9 @@ impl<'a, V: JsonValue> Object<'a, V> {
     /// fields.
     pub fn new(value: &'a V, type_name: &'static str) -> Result<Self, InputError> {
         match value.view() {
-            View::Null | View::Object => Ok(Self { type_name, left: value.fields().collect() }),
+            JsonView::Null | JsonView::Object => {
+                Ok(Self { type_name, left: value.fields().collect() })
+            }
             _ => Err(InputError::Whole { found: kind(value), wanted: type_name }),
         }
     }
@@ -162,10 +164,10 @@ impl<'a, V: JsonValue> Object<'a, V> {
         // If the field expects a whole number and gets another number, Go's error contains this
         // number.
         let found = match value.view() {
-            View::Number(number) if matches!(wanted, "int" | "uint64") => {
+            JsonView::Number(number) if matches!(wanted, "int" | "uint64") => {
                 format!("number {number}")
             }
-            View::Number(_) => "number".to_owned(),
+            JsonView::Number(_) => "number".to_owned(),
             _ => kind(value),
         };
         // Go leaves out the package name of a type if the error names a field of that type.
@@ -195,8 +197,8 @@ impl<'a, V: JsonValue> Object<'a, V> {
                 return true;
             };
             let counts = found.is_none_or(|(before, known)| match known.view() {
-                View::Null => true,
-                View::List(_) | View::Object if is_null(*value) => place == before,
+                JsonView::Null => true,
+                JsonView::List(_) | JsonView::Object if is_null(*value) => place == before,
                 _ => place <= before && !is_null(*value),
             });
             if counts {
@@ -219,7 +221,7 @@ impl<'a, V: JsonValue> Object<'a, V> {
         wanted: &'static str,
     ) -> Result<Option<&'a V>, InputError> {
         match self.take(&[name]) {
-            Some(other) if !matches!(other.view(), View::Object) => {
+            Some(other) if !matches!(other.view(), JsonView::Object) => {
                 Err(self.mismatch(name, other, wanted))
             }
             object => Ok(object),
@@ -250,7 +252,7 @@ impl<'a, V: JsonValue> Object<'a, V> {
     ) -> Result<Option<&'a str>, InputError> {
         let Some(value) = self.take(names) else { return Ok(None) };
         match value.view() {
-            View::Text(text) => Ok(Some(text)),
+            JsonView::Text(text) => Ok(Some(text)),
             _ => Err(self.mismatch(names[0], value, wanted)),
         }
     }
@@ -264,7 +266,7 @@ impl<'a, V: JsonValue> Object<'a, V> {
     pub fn bool_option(&mut self, names: &[&str]) -> Result<Option<bool>, InputError> {
         let Some(value) = self.take(names) else { return Ok(None) };
         match value.view() {
-            View::Bool(value) => Ok(Some(value)),
+            JsonView::Bool(value) => Ok(Some(value)),
             _ => Err(self.mismatch(names[0], value, "bool")),
         }
     }
@@ -309,7 +311,7 @@ impl<'a, V: JsonValue> Object<'a, V> {
     /// absent.
     pub fn floats(&mut self, name: &str) -> Result<Vec<f64>, InputError> {
         let Some(value) = self.take(&[name]) else { return Ok(Vec::new()) };
-        let View::List(items) = value.view() else {
+        let JsonView::List(items) = value.view() else {
             return Err(self.mismatch(name, value, "[]float64"));
         };
         let float = |item: &V| match number(item).and_then(Number::as_f64) {
@@ -335,15 +337,15 @@ impl<'a, V: JsonValue> Object<'a, V> {
     /// Reads a list of strings.
     pub fn texts(&mut self, names: &[&str]) -> Result<Option<Vec<&'a str>>, InputError> {
         let Some(value) = self.take(names) else { return Ok(None) };
-        let View::List(items) = value.view() else {
+        let JsonView::List(items) = value.view() else {
             return Err(self.mismatch(names[0], value, "[]string"));
         };
         let mut texts = Vec::with_capacity(items.len());
         for item in items {
             match item.view() {
-                View::Text(text) => texts.push(text),
+                JsonView::Text(text) => texts.push(text),
                 // Go decodes a `null` element as an empty string.
-                View::Null => texts.push(""),
+                JsonView::Null => texts.push(""),
                 _ => return Err(self.mismatch(names[0], item, "string")),
             }
         }
@@ -354,7 +356,7 @@ impl<'a, V: JsonValue> Object<'a, V> {
     pub fn list(&mut self, names: &[&str]) -> Result<Option<&'a [V]>, InputError> {
         let Some(value) = self.take(names) else { return Ok(None) };
         match value.view() {
-            View::List(items) => Ok(Some(items)),
+            JsonView::List(items) => Ok(Some(items)),
             _ => Err(self.mismatch(names[0], value, "[]struct")),
         }
     }
@@ -368,8 +370,8 @@ impl<'a, V: JsonValue> Object<'a, V> {
         let mut map = Vec::with_capacity(entries.len());
         for (key, value) in entries {
             match value.view() {
-                View::Text(text) => map.push((key, text)),
-                View::Null => map.push((key, "")),
+                JsonView::Text(text) => map.push((key, text)),
+                JsonView::Null => map.push((key, "")),
                 _ => return Err(self.mismatch(names[0], value, "string")),
             }
         }
@@ -380,7 +382,7 @@ impl<'a, V: JsonValue> Object<'a, V> {
     pub fn map(&mut self, names: &[&str]) -> Result<Option<Vec<(&'a str, &'a V)>>, InputError> {
         let Some(value) = self.take(names) else { return Ok(None) };
         match value.view() {
-            View::Object => Ok(Some(value.fields().collect())),
+            JsonView::Object => Ok(Some(value.fields().collect())),
             _ => Err(self.mismatch(names[0], value, "map[string]string")),
         }
     }
@@ -403,8 +405,8 @@ impl<'a, V: JsonValue> Object<'a, V> {
 /// number is dropped. Returns `None` for a value of another type.
 pub fn duration<V: JsonValue>(value: &V) -> Result<Option<GoDuration>, DurationError> {
     match value.view() {
-        View::Text(text) => GoDuration::parse(text).map(Some),
-        View::Number(number) => Ok(number
+        JsonView::Text(text) => GoDuration::parse(text).map(Some),
+        JsonView::Number(number) => Ok(number
             .as_i64()
             .or_else(|| {
                 // The cast truncates towards zero and saturates at the limits of `i64`, as

@@ -131,9 +131,9 @@ impl Json {
     }
 
     /// Writes an object. `fill` writes its fields.
-    pub fn object(&mut self, fill: impl FnOnce(&mut Fields<'_>)) {
+    pub fn object(&mut self, fill: impl FnOnce(&mut ObjectWriter<'_>)) {
         self.out.push(b'{');
-        fill(&mut Fields { json: self, first: true });
+        fill(&mut ObjectWriter { json: self, first: true });
         self.out.push(b'}');
     }
 
@@ -161,12 +161,12 @@ impl Json {
 
 /// The fields of an object under construction.
 #[derive(Debug)]
-pub struct Fields<'a> {
+pub struct ObjectWriter<'a> {
     json: &'a mut Json,
     first: bool,
 }
 
-impl Fields<'_> {
+impl ObjectWriter<'_> {
     /// Begins a field whose name needs no escapes. The value must be written next.
     pub fn name(&mut self, name: &str) -> &mut Json {
         self.comma();

@@ -13,7 +13,7 @@ const RESERVED: &str = "consul-";
 
 /// Whether keys that begin with `consul-` are allowed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reserved {
+pub enum ReservedKeys {
     /// Keys that begin with `consul-` are not allowed.
     Refused,
     /// Keys that begin with `consul-` are allowed, because the program itself sets the metadata.
@@ -24,14 +24,15 @@ pub enum Reserved {
 
 /// Checks the metadata of a service of this kind. Errors have Consul's text.
 pub fn validate_service(meta: &NameMap, kind: &str) -> Result<(), String> {
-    let reserved = if kind == "mesh-gateway" { Reserved::MeshGateway } else { Reserved::Refused };
+    let reserved =
+        if kind == "mesh-gateway" { ReservedKeys::MeshGateway } else { ReservedKeys::Refused };
     validate(meta.iter().map(|(key, value)| (&**key, &**value)), reserved)
 }
 
 /// Checks metadata. Errors have Consul's text.
 pub fn validate<'a>(
     pairs: impl ExactSizeIterator<Item = (&'a str, &'a str)>,
-    reserved: Reserved,
+    reserved: ReservedKeys,
 ) -> Result<(), String> {
     if pairs.len() > PAIRS_MAX {
         return Err(format!("Node metadata cannot contain more than {PAIRS_MAX} key/value pairs"));
@@ -43,7 +44,7 @@ pub fn validate<'a>(
     Ok(())
 }
 
-fn validate_pair(key: &str, value: &str, reserved: Reserved) -> Result<(), String> {
+fn validate_pair(key: &str, value: &str, reserved: ReservedKeys) -> Result<(), String> {
     if key.is_empty() {
         return Err("Key cannot be blank".into());
     }
@@ -54,9 +55,9 @@ fn validate_pair(key: &str, value: &str, reserved: Reserved) -> Result<(), Strin
         return Err(format!("Key is too long (limit: {KEY_CHARS_MAX} characters)"));
     }
     let allowed = match reserved {
-        Reserved::Refused => false,
-        Reserved::Allowed => true,
-        Reserved::MeshGateway => key == "consul-wan-federation",
+        ReservedKeys::Refused => false,
+        ReservedKeys::Allowed => true,
+        ReservedKeys::MeshGateway => key == "consul-wan-federation",
     };
     if key.starts_with(RESERVED) && !allowed {
         return Err(format!("Key prefix '{RESERVED}' is reserved for internal use"));
@@ -83,18 +84,18 @@ mod tests {
             ("k", &long_value, "Value is too long (limit: 512 characters)"),
         ] {
             assert_eq!(
-                validate([(key, value)].into_iter(), Reserved::Refused),
+                validate([(key, value)].into_iter(), ReservedKeys::Refused),
                 Err(format!("Couldn't load metadata pair ('{key}', '{value}'): {text}"))
             );
         }
         let many = vec![("k", "v"); 65];
         assert_eq!(
-            validate(many.into_iter(), Reserved::Refused),
+            validate(many.into_iter(), ReservedKeys::Refused),
             Err("Node metadata cannot contain more than 64 key/value pairs".into())
         );
         let federation = [("consul-wan-federation", "1")];
-        assert_eq!(validate(federation.into_iter(), Reserved::MeshGateway), Ok(()));
-        assert_eq!(validate([("a-B_9", "")].into_iter(), Reserved::Refused), Ok(()));
-        assert_eq!(validate([("consul-x", "")].into_iter(), Reserved::Allowed), Ok(()));
+        assert_eq!(validate(federation.into_iter(), ReservedKeys::MeshGateway), Ok(()));
+        assert_eq!(validate([("a-B_9", "")].into_iter(), ReservedKeys::Refused), Ok(()));
+        assert_eq!(validate([("consul-x", "")].into_iter(), ReservedKeys::Allowed), Ok(()));
     }
 }

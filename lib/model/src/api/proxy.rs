@@ -6,7 +6,7 @@
 use serde_json::Value;
 
 use super::input::{InputError, Object};
-use super::json::{Fields, Json};
+use super::json::{Json, ObjectWriter};
 use crate::id::Name;
 
 /// Returns the normalised text of a `Proxy` object, or `None` if it contains only default values.
@@ -24,7 +24,7 @@ pub fn normalised(value: Option<&Value>, upstream_type: &str) -> Result<Option<N
 }
 
 fn write(
-    fields: &mut Fields<'_>,
+    fields: &mut ObjectWriter<'_>,
     proxy: &mut Object<'_>,
     upstream_type: &str,
 ) -> Result<(), InputError> {
@@ -84,10 +84,10 @@ fn write(
 
 /// Writes a nested object, unless it contains only default values.
 fn nested(
-    fields: &mut Fields<'_>,
+    fields: &mut ObjectWriter<'_>,
     name: &'static str,
     value: Option<&Value>,
-    fill: impl FnOnce(&mut Fields<'_>, &mut Object<'_>) -> Result<(), InputError>,
+    fill: impl FnOnce(&mut ObjectWriter<'_>, &mut Object<'_>) -> Result<(), InputError>,
 ) -> Result<(), InputError> {
     let Some(value) = value else { return Ok(()) };
     let mut object = Object::new(value, name)?;
@@ -103,7 +103,7 @@ fn nested(
     Ok(())
 }
 
-fn value_if_any(fields: &mut Fields<'_>, name: &str, value: Option<&Value>) {
+fn value_if_any(fields: &mut ObjectWriter<'_>, name: &str, value: Option<&Value>) {
     let nothing = match value {
         None => true,
         Some(Value::Object(map)) => map.is_empty(),

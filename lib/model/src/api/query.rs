@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::catalog::health_entry;
 use super::input::{InputError, Object};
-use super::json::{Fields, Json};
+use super::json::{Json, ObjectWriter};
 use super::registration::{names, refuse_tenants};
 use crate::id::{LogIndex, Name, QueryId};
 use crate::query::QueryOutcome;
@@ -188,7 +188,7 @@ fn query(json: &mut Json, row: &PreparedQueryV1) {
     });
 }
 
-fn service_fields(fields: &mut Fields<'_>, service: &QueryServiceV1) {
+fn service_fields(fields: &mut ObjectWriter<'_>, service: &QueryServiceV1) {
     fields.text("Service", &service.service);
     fields.text("SamenessGroup", "");
     fields.name("Failover").object(|fields| {
@@ -215,7 +215,7 @@ fn service_fields(fields: &mut Fields<'_>, service: &QueryServiceV1) {
     fields.text("Peer", &service.peer);
 }
 
-fn dns(fields: &mut Fields<'_>, ttl: &str) {
+fn dns(fields: &mut ObjectWriter<'_>, ttl: &str) {
     fields.name("DNS").object(|fields| fields.text("TTL", ttl));
 }
 
@@ -237,7 +237,7 @@ fn map_or_null(json: &mut Json, map: Option<&NameMap>) {
 
 /// Writes the metadata of the reply, such as its index. Consul repeats this metadata in the body of
 /// some responses.
-fn query_meta(fields: &mut Fields<'_>, meta: &Meta) {
+fn query_meta(fields: &mut ObjectWriter<'_>, meta: &Meta) {
     fields.number("Index", meta.index.0.max(1));
     // Go encodes durations in nanoseconds.
     fields.number("LastContact", i128::from(meta.last_contact_ms) * 1_000_000);

@@ -1,7 +1,7 @@
 //! Parses and validates the bodies of `/v1/catalog/register` and `/v1/catalog/deregister`.
 
 use super::input::{InputError, JsonValue, Object};
-use super::metadata::{self, Reserved};
+use super::metadata::{self, ReservedKeys};
 use super::{definition, proxy};
 use crate::id::{LogIndex, Name};
 use crate::row::{
@@ -228,8 +228,8 @@ fn check_service(service: &mut ServiceV1) -> Result<(), RegistrationError> {
     }
     if let Some(meta) = &service.meta {
         let reserved = match &*service.kind {
-            "mesh-gateway" => Reserved::MeshGateway,
-            _ => Reserved::Refused,
+            "mesh-gateway" => ReservedKeys::MeshGateway,
+            _ => ReservedKeys::Refused,
         };
         let pairs = meta.iter().map(|(key, value)| (&**key, &**value));
         metadata::validate(pairs, reserved).or_else(|text| {

@@ -36,7 +36,7 @@ struct JsonScanner<'a> {
 }
 
 /// A list or an object whose end has not been reached yet.
-enum Open {
+enum OpenContainer {
     List,
     Object,
 }
@@ -46,7 +46,7 @@ const DEPTH_MAX: usize = 256;
 
 impl JsonScanner<'_> {
     fn value(&mut self) -> Result<(), JsonSyntaxError> {
-        let mut open: Vec<Open> = Vec::new();
+        let mut open: Vec<OpenContainer> = Vec::new();
         loop {
             // Scan the beginning of a value.
             match self.next_black() {
@@ -54,7 +54,7 @@ impl JsonScanner<'_> {
                     if self.peek_black() == Some(b']') {
                         self.next_black();
                     } else {
-                        open.push(Open::List);
+                        open.push(OpenContainer::List);
                         continue;
                     }
                 }
@@ -63,7 +63,7 @@ impl JsonScanner<'_> {
                         self.next_black();
                     } else {
                         self.key()?;
-                        open.push(Open::Object);
+                        open.push(OpenContainer::Object);
                         continue;
                     }
                 }
@@ -79,12 +79,12 @@ impl JsonScanner<'_> {
             loop {
                 match open.last() {
                     None => return Ok(()),
-                    Some(Open::List) => match self.next_black() {
+                    Some(OpenContainer::List) => match self.next_black() {
                         Some(b',') => break,
                         Some(b']') => {}
                         byte => return wrong(byte, "after array element"),
                     },
-                    Some(Open::Object) => match self.next_black() {
+                    Some(OpenContainer::Object) => match self.next_black() {
                         Some(b',') => {
                             self.key()?;
                             break;

@@ -4,8 +4,8 @@ use base64::Engine as _;
 use bytes::{Bytes, BytesMut};
 
 use super::catalog::{self, EmptyList};
-use super::input::{InputError, JsonValue, Object, View};
-use super::json::{Fields, Json};
+use super::input::{InputError, JsonValue, JsonView, Object};
+use super::json::{Json, ObjectWriter};
 use super::registration::{
     RegistrationError, locality, names, read_check, read_service, uuid_fault,
 };
@@ -72,7 +72,7 @@ pub(crate) fn base64(text: &str) -> Result<Vec<u8>, InputError> {
 
 /// Memory for the keys and values of a transaction. They share a few large allocations, so that an
 /// operation can be created and cloned without allocating memory for its key and value.
-struct Texts {
+struct TextBuffer {
     /// The memory that is not used yet.
     free: BytesMut,
     /// Number of operations that are not parsed yet.
@@ -81,7 +81,7 @@ struct Texts {
     empty: Name,
 }
 
-impl Texts {
+impl TextBuffer {
     /// Maximum size of an allocation in bytes, unless a single text is larger.
     const SHARED_BYTES_MAX: usize = 64 << 10;
 
@@ -131,15 +131,15 @@ impl Texts {
 /// Parses the operations of a body. An element without an operation is skipped.
 pub fn operations<V: JsonValue>(body: &V) -> Result<Vec<TxnOp>, InputError> {
     let items = match body.view() {
-        View::Null => return Ok(Vec::new()),
-        View::List(items) => items,
+        JsonView::Null => return Ok(Vec::new()),
+        JsonView::List(items) => items,
         _ => {
             let found = super::input::kind(body);
             return Err(InputError::Whole { found, wanted: "api.TxnOps" });
         }
     };
     let mut ops = Vec::with_capacity(items.len().min(crate::txn::OPERATIONS_MAX));
-    let mut texts = Texts::new(items.len());
+    let mut texts = TextBuffer::new(items.len());
     for item in items {
         let mut object = Object::new(item, "api.TxnOp")?;
         let found = [
@@ -159,7 +159,7 @@ fn wrong(write: bool, text: &str) -> TxnOp {
     TxnOp::Wrong(write, text.into())
 }
 
-fn key<V: JsonValue>(value: &V, texts: &mut Texts) -> Result<TxnOp, InputError> {
+fn key<V: JsonValue>(value: &V, texts: &mut TextBuffer) -> Result<TxnOp, InputError> {
     // In error texts, Go names fields relative to the operation.
     let mut object = Object::new(value, "KVTxnOp.KV")?;
     let verb = object.text(&["Verb"])?;
@@ -320,7 +320,7 @@ fn expected_length(row: &TxnResultV1) -> usize {
     }
 }
 
-fn result(fields: &mut Fields<'_>, row: &TxnResultV1, dc: &str) {
+fn result(fields: &mut ObjectWriter<'_>, row: &TxnResultV1, dc: &str) {
     match row {
         TxnResultV1::Kv(row) => kv::entry(fields.name("KV"), row),
         TxnResultV1::Node(row) => catalog::node(fields.name("Node"), row, dc),
@@ -378,7 +378,7 @@ mod tests {
         ] {
             let wanted = bytes.map(<[u8]>::to_vec).map_err(illegal);
             assert_eq!(base64(text), wanted, "{text:?}");
-            let mut texts = Texts::new(1);
+            let mut texts = TextBuffer::new(1);
             assert_eq!(texts.base64(text), wanted.map(Bytes::from), "{text:?}");
         }
     }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Deserialize;
 
 use super::catalog::{self, name_map_or_null, node_id};
-use super::json::{Fields, Json};
+use super::json::{Json, ObjectWriter};
 use crate::catalog::overview::{CatalogHealth, FullNode, StatusCounts};
 use crate::catalog::protection::in_maintenance;
 use crate::id::Name;
@@ -133,7 +133,7 @@ impl<'a> Summary<'a> {
         self.proxies > 0 && self.transparent_proxies == self.proxies
     }
 
-    fn write(&self, fields: &mut Fields<'_>, name: &str, dc: &str) {
+    fn write(&self, fields: &mut ObjectWriter<'_>, name: &str, dc: &str) {
         let count = |status| {
             let equal = self.checks.values().filter(|other| **other == status).count();
             u64::try_from(equal).unwrap_or(u64::MAX)

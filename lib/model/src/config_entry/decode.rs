@@ -93,25 +93,25 @@ fn error_list(errors: &[UnknownKey]) -> String {
 /// Reads an object that can have these fields. The result has the same order as `fields`.
 pub(super) fn decode(fields: &'static [Field], payload: &Value) -> Result<Value, DecodeError> {
     let mut decoder = Decoder { values: 0, unknown: Vec::new() };
-    let entry = decoder.object(fields, payload, Path::Root)?;
+    let entry = decoder.object(fields, payload, FieldPath::Root)?;
     if decoder.unknown.is_empty() { Ok(entry) } else { Err(DecodeError::Keys(decoder.unknown)) }
 }
 
 /// Position in an entry, for errors.
 #[derive(Clone, Copy)]
-enum Path<'a> {
+enum FieldPath<'a> {
     Root,
-    Key(&'a Path<'a>, &'a str),
-    Index(&'a Path<'a>, usize),
+    Key(&'a FieldPath<'a>, &'a str),
+    Index(&'a FieldPath<'a>, usize),
 }
 
-impl fmt::Display for Path<'_> {
+impl fmt::Display for FieldPath<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Path::Root => Ok(()),
-            Path::Key(Path::Root, key) => f.write_str(key),
-            Path::Key(parent, key) => write!(f, "{parent}.{key}"),
-            Path::Index(parent, index) => write!(f, "{parent}[{index}]"),
+            FieldPath::Root => Ok(()),
+            FieldPath::Key(FieldPath::Root, key) => f.write_str(key),
+            FieldPath::Key(parent, key) => write!(f, "{parent}.{key}"),
+            FieldPath::Index(parent, index) => write!(f, "{parent}[{index}]"),
         }
     }
 }
@@ -128,7 +128,7 @@ impl Decoder {
         &mut self,
         fields: &'static [Field],
         value: &Value,
-        path: Path<'_>,
+        path: FieldPath<'_>,
     ) -> Result<Value, DecodeError> {
         let empty = Map::new();
         let given = match value {
@@ -145,7 +145,7 @@ impl Decoder {
         let mut object = Map::new();
         for field in fields.iter().filter(|field| field.presence != Presence::Never) {
             let value = find(field, given).filter(|value| !value.is_null());
-            let path = Path::Key(&path, field.name);
+            let path = FieldPath::Key(&path, field.name);
             let value = match value {
                 Some(value) => self.value(&field.kind, value, path)?,
                 None if field.presence == Presence::Always => self.default(&field.kind, path)?,
@@ -163,19 +163,19 @@ impl Decoder {
         &mut self,
         fields: &'static [Field],
         given: &Map<String, Value>,
-        path: Path<'_>,
+        path: FieldPath<'_>,
     ) {
         for (key, value) in given {
             if self.unknown.len() >= UNKNOWN_KEYS_MAX {
                 return;
             }
             let is_known = fields.iter().any(|field| field.is_named(key))
-                || matches!(path, Path::Root)
+                || matches!(path, FieldPath::Root)
                     && READ_ONLY.iter().any(|name| is_same_key(name, key));
             if is_known {
                 continue;
             }
-            let path = Path::Key(&path, key).to_string();
+            let path = FieldPath::Key(&path, key).to_string();
             let error = format!("invalid config key {}", quote(&path));
             let (text, meant) = match ENTERPRISE.iter().find(|(name, _)| is_same_key(name, key)) {
                 // Accept the default namespace and partition: some clients always send them.
@@ -192,7 +192,7 @@ impl Decoder {
     }
 
     /// Returns the value of a field that the client has not given.
-    fn default(&mut self, kind: &'static Type, path: Path<'_>) -> Result<Value, DecodeError> {
+    fn default(&mut self, kind: &'static Type, path: FieldPath<'_>) -> Result<Value, DecodeError> {
         self.count()?;
         Ok(match kind {
             Type::Text | Type::Duration => "".into(),
@@ -207,7 +207,7 @@ impl Decoder {
         &mut self,
         kind: &'static Type,
         value: &Value,
-        path: Path<'_>,
+        path: FieldPath<'_>,
     ) -> Result<Value, DecodeError> {
         self.count()?;
         match kind {
@@ -235,7 +235,7 @@ impl Decoder {
         &mut self,
         kind: &'static Type,
         value: &Value,
-        path: Path<'_>,
+        path: FieldPath<'_>,
     ) -> Result<Value, DecodeError> {
         let items = match value {
             Value::Array(items) => items.as_slice(),
@@ -244,7 +244,7 @@ impl Decoder {
         };
         let mut list = Vec::new();
         for (i, item) in items.iter().enumerate() {
-            let path = Path::Index(&path, i);
+            let path = FieldPath::Index(&path, i);
             list.push(match item {
                 Value::Null => self.default(kind, path)?,
                 item => self.value(kind, item, path)?,
@@ -257,7 +257,7 @@ impl Decoder {
         &mut self,
         kind: &'static Type,
         value: &Value,
-        path: Path<'_>,
+        path: FieldPath<'_>,
     ) -> Result<Value, DecodeError> {
         let maps = match value {
             Value::Array(items) => items.as_slice(),
@@ -267,7 +267,7 @@ impl Decoder {
         for map in maps {
             let map = map.as_object().ok_or_else(|| mismatch(path, "map", value))?;
             for (key, value) in map {
-                let path = Path::Key(&path, key);
+                let path = FieldPath::Key(&path, key);
                 entries.push((
                     key.clone(),
                     match value {
@@ -328,15 +328,15 @@ fn is_default(value: &Value) -> bool {
     }
 }
 
-fn mismatch(path: Path<'_>, wanted: &'static str, value: &Value) -> DecodeError {
+fn mismatch(path: FieldPath<'_>, wanted: &'static str, value: &Value) -> DecodeError {
     DecodeError::Type { field: path.to_string(), wanted, found: type_name(value) }
 }
 
-fn unreadable(path: Path<'_>, why: impl fmt::Display) -> DecodeError {
+fn unreadable(path: FieldPath<'_>, why: impl fmt::Display) -> DecodeError {
     DecodeError::Text { field: path.to_string(), why: why.to_string() }
 }
 
-fn text(value: &Value, path: Path<'_>) -> Result<String, DecodeError> {
+fn text(value: &Value, path: FieldPath<'_>) -> Result<String, DecodeError> {
     match value {
         Value::String(text) => Ok(text.clone()),
         Value::Number(number) => Ok(number.to_string()),
@@ -345,7 +345,7 @@ fn text(value: &Value, path: Path<'_>) -> Result<String, DecodeError> {
     }
 }
 
-fn flag(value: &Value, path: Path<'_>) -> Result<bool, DecodeError> {
+fn flag(value: &Value, path: FieldPath<'_>) -> Result<bool, DecodeError> {
     match value {
         Value::Bool(flag) => Ok(*flag),
         Value::Number(number) => Ok(number.as_f64() != Some(0.0)),
@@ -355,7 +355,7 @@ fn flag(value: &Value, path: Path<'_>) -> Result<bool, DecodeError> {
     }
 }
 
-fn int(value: &Value, path: Path<'_>) -> Result<i64, DecodeError> {
+fn int(value: &Value, path: FieldPath<'_>) -> Result<i64, DecodeError> {
     match value {
         Value::Bool(flag) => Ok(i64::from(*flag)),
         Value::Number(number) => whole(number).ok_or_else(|| mismatch(path, "int", value)),
@@ -376,7 +376,7 @@ fn whole(number: &Number) -> Option<i64> {
 }
 
 /// Rounds a number to two decimals.
-fn percent(value: &Value, path: Path<'_>) -> Result<Value, DecodeError> {
+fn percent(value: &Value, path: FieldPath<'_>) -> Result<Value, DecodeError> {
     let number = match value {
         Value::String(text) if text.is_empty() => Some(0.0),
         Value::String(text) => text.parse::<f64>().ok(),
@@ -390,7 +390,7 @@ fn percent(value: &Value, path: Path<'_>) -> Result<Value, DecodeError> {
 }
 
 /// Reads a duration. An empty text stands for zero.
-fn duration(value: &Value, path: Path<'_>) -> Result<GoDuration, DecodeError> {
+fn duration(value: &Value, path: FieldPath<'_>) -> Result<GoDuration, DecodeError> {
     if value.as_str() == Some("") {
         return Ok(GoDuration(0));
     }

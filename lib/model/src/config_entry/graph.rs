@@ -106,14 +106,14 @@ struct Graph<'a> {
     /// thousands of routes can lead to it, so it is read only once.
     read: RefCell<KnownEntries>,
     /// The targets whose resolvers were already checked. They are not checked again.
-    resolved: RefCell<BTreeSet<Resolved>>,
+    resolved: RefCell<BTreeSet<ResolvedTarget>>,
 }
 
 /// Entries by kind and lower-case name. `None` if the entry does not exist.
 type KnownEntries = BTreeMap<(ConfigKind, String), Option<Rc<ConfigEntry>>>;
 
 /// The protocol of a chain, a target in it, and whether the target is only used after a failure.
-type Resolved = (String, Target, bool);
+type ResolvedTarget = (String, Target, bool);
 
 /// What gateways need to know about the chain of a service.
 struct ChainSummary {
@@ -200,7 +200,7 @@ impl Graph<'_> {
 
     fn check_chain(&self, service: &str) -> Result<ChainSummary, InvalidEntry> {
         let protocol = self.protocol(service);
-        let mut chain = Chain {
+        let mut chain = ChainChecker {
             graph: self,
             service,
             protocol: protocol.clone(),
@@ -260,7 +260,7 @@ impl Target {
 }
 
 /// Checks one chain.
-struct Chain<'a> {
+struct ChainChecker<'a> {
     graph: &'a Graph<'a>,
     /// The service at the beginning of the chain, and its protocol.
     service: &'a str,
@@ -271,7 +271,7 @@ struct Chain<'a> {
     checked: BTreeSet<String>,
 }
 
-impl Chain<'_> {
+impl ChainChecker<'_> {
     fn require_http(&self) -> Result<(), InvalidEntry> {
         if matches!(&*self.protocol, "http" | "http2" | "grpc") {
             return Ok(());

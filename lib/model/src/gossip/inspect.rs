@@ -14,13 +14,13 @@ pub struct Inspection {
     /// [`crate::gossip::members::Membership::stats`].
     pub facts: BTreeMap<String, String>,
     /// All known members, including those that the list of members omits.
-    pub members: Vec<Inspected>,
+    pub members: Vec<InspectedMember>,
 }
 
 /// A member as one node sees it. All durations except `rtt` are ages: the time that has passed
 /// since an event.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Inspected {
+pub struct InspectedMember {
     /// The member's public data. The name is empty until this node has received it.
     pub member: Arc<Member>,
     /// Whether the list of members contains this member. The list omits a member if its name is

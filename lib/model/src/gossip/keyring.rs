@@ -12,7 +12,7 @@ pub struct GossipKey(Box<[u8]>);
 
 /// Reasons why a text is not a key.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum NoKey {
+pub enum ParseKeyError {
     /// The text is not base64. This variant contains the description of the error.
     #[error("{0}")]
     Text(String),
@@ -23,10 +23,10 @@ pub enum NoKey {
 
 impl GossipKey {
     /// Creates a key from these bytes.
-    pub fn new(bytes: &[u8]) -> Result<Self, NoKey> {
+    pub fn new(bytes: &[u8]) -> Result<Self, ParseKeyError> {
         match bytes.len() {
             16 | 24 | 32 => Ok(Self(bytes.into())),
-            size => Err(NoKey::Size(size)),
+            size => Err(ParseKeyError::Size(size)),
         }
     }
 
@@ -45,10 +45,10 @@ impl GossipKey {
 }
 
 impl FromStr for GossipKey {
-    type Err = NoKey;
+    type Err = ParseKeyError;
 
-    fn from_str(text: &str) -> Result<Self, NoKey> {
-        let bytes = txn::base64(text).map_err(|error| NoKey::Text(error.to_string()))?;
+    fn from_str(text: &str) -> Result<Self, ParseKeyError> {
+        let bytes = txn::base64(text).map_err(|error| ParseKeyError::Text(error.to_string()))?;
         Self::new(&bytes)
     }
 }

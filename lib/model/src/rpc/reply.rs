@@ -300,4 +300,4 @@ pub struct AutopilotServer {
 }
 
 /// The response to a request.
-pub type Answer = Result<Reply, RpcError>;
+pub type RpcResult = Result<Reply, RpcError>;

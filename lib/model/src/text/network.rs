@@ -13,7 +13,7 @@ pub struct Network {
 /// The text is not a network in CIDR notation.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("\"{0}\" is not a network in CIDR notation, such as 10.0.0.0/8")]
-pub struct NoNetwork(String);
+pub struct ParseNetworkError(String);
 
 impl Network {
     /// Whether a list of allowed networks contains an address. An empty list allows all.
@@ -38,10 +38,10 @@ impl Network {
 }
 
 impl FromStr for Network {
-    type Err = NoNetwork;
+    type Err = ParseNetworkError;
 
-    fn from_str(text: &str) -> Result<Self, NoNetwork> {
-        let bad = || NoNetwork(text.to_owned());
+    fn from_str(text: &str) -> Result<Self, ParseNetworkError> {
+        let bad = || ParseNetworkError(text.to_owned());
         let (address, bits) = text.split_once('/').ok_or_else(bad)?;
         let address: IpAddr = address.parse().map_err(|_| bad())?;
         let most = if address.is_ipv4() { 32 } else { 128 };

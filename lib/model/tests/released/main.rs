@@ -22,10 +22,10 @@ use model::row::{
     SessionBehavior, Status, WeightsV1,
 };
 use model::rpc::{
-    AddressOwner, AgentCertificate, Answer, AutopilotWrite, Body, CertificateRequest,
-    CheckStateFilter, Consistency, CoordinateMap, CoordinateUpdate, Instance, KvWrite, Lease,
-    LockHolders, LockedKey, Meta, NewLease, NewSession, Op, Registration, Reply, Request, RpcError,
-    TxnOp, Usage,
+    AddressOwner, AgentCertificate, AutopilotWrite, Body, CertificateRequest, CheckStateFilter,
+    Consistency, CoordinateMap, CoordinateUpdate, Instance, KvWrite, Lease, LockHolders, LockedKey,
+    Meta, NewLease, NewSession, Op, Registration, Reply, Request, RpcError, RpcResult, TxnOp,
+    Usage,
 };
 use model::txn::{CatalogVerbV1, KvTxnV1, KvVerbV1, TxnOpV1};
 use model::wire::{Kind, decode, encode};
@@ -454,12 +454,12 @@ fn written() -> BTreeMap<String, Vec<u8>> {
             consistency: Consistency::Consistent,
             filtered: false,
         };
-        let answer: Answer = Ok(Reply { meta, body });
+        let answer: RpcResult = Ok(Reply { meta, body });
         let bytes = encode(Kind::Answer, &answer);
         assert_eq!(decode(Kind::Answer, &bytes, LIMIT), Ok(answer), "{name}");
         all.insert(format!("answer {name}"), bytes);
     }
-    let forbidden: Answer = Err(RpcError::Forbidden("no".into()));
+    let forbidden: RpcResult = Err(RpcError::Forbidden("no".into()));
     let bytes = encode(Kind::Answer, &forbidden);
     assert_eq!(decode(Kind::Answer, &bytes, LIMIT), Ok(forbidden));
     all.insert("answer forbidden".to_owned(), bytes);

@@ -14,7 +14,7 @@ use metrics::Counter;
 use model::backend::{Backend, BoxFuture, ByteStream, Link};
 use model::command::Rejection;
 use model::gossip::members::Membership;
-use model::rpc::{ARCHIVE_TIME_MAX, Answer, Consistency, Op, Reply, Request, RpcError};
+use model::rpc::{ARCHIVE_TIME_MAX, Consistency, Op, Reply, Request, RpcError, RpcResult};
 use model::{LogIndex, NodeId};
 use rt::{Clock, Rng, Tasks};
 use servers::Servers;
@@ -218,10 +218,10 @@ impl ClientInner {
         version.is_some_and(|version| version < VERSION_WITH_DATACENTERS)
     }
 
-    async fn ask_within(&self, mut request: Request) -> Answer {
+    async fn ask_within(&self, mut request: Request) -> RpcResult {
         self.requests.increment(1);
         let start = self.clock.now();
-        let time = Time::of(&request, start);
+        let time = TimeLimits::of(&request, start);
         let retry = self.open_retry(&request)?;
         let mut failed = Vec::new();
         let mut tries = 0_u32;
@@ -288,10 +288,10 @@ impl ClientInner {
         &self,
         address: SocketAddr,
         request: &mut Request,
-        time: &Time,
+        time: &TimeLimits,
         tries: u32,
         failed: &[SocketAddr],
-    ) -> Answer {
+    ) -> RpcResult {
         let now = self.clock.now();
         let (wait, mut hold) = time.left(now);
         let mut grace = ANSWER_GRACE;
@@ -426,7 +426,7 @@ impl ClientInner {
         request: &Request,
         failed: &mut Vec<SocketAddr>,
         start: Instant,
-        time: &Time,
+        time: &TimeLimits,
     ) -> Result<SocketAddr, RpcError> {
         loop {
             let wait = time.end.min(start + FIRST_SERVER_WAIT);
@@ -458,7 +458,7 @@ impl ClientInner {
         body: ByteStream,
     ) -> Result<(Reply, ByteStream), RpcError> {
         let start = self.clock.now();
-        let time = Time::of(&request, start);
+        let time = TimeLimits::of(&request, start);
         let retry = self.open_retry(&request)?;
         let mut body = Some(body);
         let mut failed = Vec::new();
@@ -509,13 +509,13 @@ impl ClientInner {
 
 /// Time limits of a request. A blocking read may first wait for a change until `wait_end`.
 /// Everything else may take the time `hold` in addition, so the whole request ends at `end`.
-struct Time {
+struct TimeLimits {
     wait_end: Instant,
     end: Instant,
     hold: Duration,
 }
 
-impl Time {
+impl TimeLimits {
     fn of(request: &Request, start: Instant) -> Self {
         let wait = if request.min_index.0 > 0 { request.wait_ms } else { 0 };
         // Limit both values to a day, so that their sums do not overflow. Clients cannot ask for a
@@ -535,7 +535,7 @@ impl Time {
 }
 
 impl Backend for Client {
-    fn ask(&self, request: Request) -> BoxFuture<'static, Answer> {
+    fn ask(&self, request: Request) -> BoxFuture<'static, RpcResult> {
         let inner = Arc::clone(&self.0);
         Box::pin(async move { inner.ask_within(request).await })
     }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use model::backend::{Backend, BoxFuture, ByteStream};
 use model::gossip::members::Membership;
-use model::rpc::{Answer, Body, Consistency, KvWrite, Meta, Op, Reply, Request, RpcError};
+use model::rpc::{Body, Consistency, KvWrite, Meta, Op, Reply, Request, RpcError, RpcResult};
 use model::{LogIndex, NodeId};
 use net::{
     Channel, Client, Handler, Limits, MessageVersion, NetError, Peer, Pool, ReceivedRequest, Role,
@@ -35,7 +35,7 @@ fn reply(body: Body) -> Reply {
     Reply { meta, body }
 }
 
-type OnAsk = dyn Fn(Request) -> BoxFuture<'static, Answer> + Send + Sync;
+type OnAsk = dyn Fn(Request) -> BoxFuture<'static, RpcResult> + Send + Sync;
 
 /// Request handler of a fake server. It answers requests for the leader's address itself, and
 /// passes all other requests to a closure.
@@ -106,7 +106,7 @@ impl TestCluster {
     /// servers receive. Its arguments are the index of the server, and the request.
     async fn new(
         count: usize,
-        on_ask: impl Fn(usize, Request) -> BoxFuture<'static, Answer> + Send + Sync + Clone + 'static,
+        on_ask: impl Fn(usize, Request) -> BoxFuture<'static, RpcResult> + Send + Sync + Clone + 'static,
     ) -> Self {
         Self::with_cut_off(count, Arc::default(), on_ask).await
     }
@@ -115,7 +115,7 @@ impl TestCluster {
     async fn with_cut_off(
         count: usize,
         cut_off: Arc<Mutex<Option<usize>>>,
-        on_ask: impl Fn(usize, Request) -> BoxFuture<'static, Answer> + Send + Sync + Clone + 'static,
+        on_ask: impl Fn(usize, Request) -> BoxFuture<'static, RpcResult> + Send + Sync + Clone + 'static,
     ) -> Self {
         let leader = Arc::new(Mutex::new(None));
         let mut servers = Vec::new();
@@ -179,7 +179,7 @@ fn get() -> Request {
     Request::new(Op::KvGet { key: Bytes::from_static(b"k") })
 }
 
-fn ready(answer: Answer) -> BoxFuture<'static, Answer> {
+fn ready(answer: RpcResult) -> BoxFuture<'static, RpcResult> {
     Box::pin(std::future::ready(answer))
 }
 

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use model::LogIndex;
-use model::rpc::{Answer, Body, Consistency, Meta, Op, Reply, Request};
+use model::rpc::{Body, Consistency, Meta, Op, Reply, Request, RpcResult};
 use net::{
     Channel, Limits, MessageVersion, ReceivedRequest, Role, decode_answer, decode_request,
     encode_answer, encode_request, method,
@@ -38,7 +38,7 @@ fn request() -> Request {
     Request { client: Some([10, 0, 0, 9].into()), ..Request::new(Op::StatusLeader) }
 }
 
-fn answer() -> Answer {
+fn answer() -> RpcResult {
     let meta = Meta {
         index: LogIndex(7),
         known_leader: true,

@@ -13,7 +13,7 @@ use tokio_rustls::TlsAcceptor;
 
 /// A request as the server received it.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Received {
+pub(super) struct RecordedRequest {
     /// Method and path.
     pub(super) line: String,
     pub(super) authorization: String,
@@ -25,7 +25,7 @@ pub(super) struct FakeServer {
     pub(super) url: String,
     /// The server's certificate in PEM format.
     pub(super) authority: String,
-    received: Arc<Mutex<Vec<Received>>>,
+    received: Arc<Mutex<Vec<RecordedRequest>>>,
     tasks: Tasks,
 }
 
@@ -33,7 +33,7 @@ impl FakeServer {
     /// Starts a server. `respond` gets the server's URL and a request, and returns a status and a
     /// body. The body of a redirect is also its target.
     pub(super) async fn start(
-        respond: impl Fn(&str, &Received) -> (u16, Value) + Send + Sync + 'static,
+        respond: impl Fn(&str, &RecordedRequest) -> (u16, Value) + Send + Sync + 'static,
     ) -> Self {
         // The certificate is marked as an authority, like those of `openssl req -x509`.
         let mut params = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).expect("a name");
@@ -77,7 +77,7 @@ impl FakeServer {
     }
 
     /// Returns the requests since the last call.
-    pub(super) fn received(&self) -> Vec<Received> {
+    pub(super) fn received(&self) -> Vec<RecordedRequest> {
         std::mem::take(&mut rt::lock(&self.received))
     }
 
@@ -93,7 +93,7 @@ impl Drop for FakeServer {
     }
 }
 
-async fn read(stream: &mut (impl AsyncRead + Unpin)) -> Option<Received> {
+async fn read(stream: &mut (impl AsyncRead + Unpin)) -> Option<RecordedRequest> {
     let mut bytes = Vec::new();
     loop {
         if stream.read_buf(&mut bytes).await.ok()? == 0 {
@@ -110,7 +110,7 @@ async fn read(stream: &mut (impl AsyncRead + Unpin)) -> Option<Received> {
             continue;
         }
         let line = head.lines().next().unwrap_or_default();
-        return Some(Received {
+        return Some(RecordedRequest {
             line: line.trim_end_matches(" HTTP/1.1").to_owned(),
             authorization: header("authorization"),
             body: serde_json::from_str(body).unwrap_or_else(|_| body.into()),

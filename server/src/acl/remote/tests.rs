@@ -4,7 +4,7 @@ use futures_util::future::join;
 use model::acl::{Access, AclNames, Resource};
 use model::backend::BoxFuture;
 use model::row::{AclPolicyV1, AclTokenV1, SecretV1};
-use model::rpc::{Answer, Meta};
+use model::rpc::{Meta, RpcResult};
 use model::{AclId, LogIndex};
 use tokio::time::{advance, sleep};
 
@@ -31,7 +31,7 @@ impl Datacenters for Primary {
         vec!["dc1".into()]
     }
 
-    fn ask(&self, dc: &Name, request: Request) -> BoxFuture<'static, Answer> {
+    fn ask(&self, dc: &Name, request: Request) -> BoxFuture<'static, RpcResult> {
         assert_eq!(
             (&**dc, &request.op),
             ("dc1", &Op::AclRead(AclRead::OwnToken { expanded: true }))
@@ -248,7 +248,7 @@ async fn new_token_is_not_unknown_because_the_leader_is_not_ready() {
 
 #[tokio::test(start_paused = true)]
 async fn unknown_secrets_have_a_limit_and_displace_no_tokens() {
-    let mut memory = Memory::default();
+    let mut memory = ResponseCache::default();
     let start = Instant::now();
     let until = start + TTL;
     memory.put(hash("good"), Subject::unlimited(), until);

@@ -23,7 +23,7 @@ fn read_entry(kind: &str, name: &str) -> Op {
 }
 
 /// Returns the names of the entries in a response, and whether it says that some were removed.
-async fn list(stage: &Stage, secret: &str, read: ConfigEntryRead) -> (Vec<String>, bool) {
+async fn list(stage: &TestEndpoint, secret: &str, read: ConfigEntryRead) -> (Vec<String>, bool) {
     let reply = ask(stage, secret, Op::ConfigEntryRead(read)).await.expect("a list");
     let Body::ConfigEntries(rows) = reply.body else { panic!("no entries") };
     (rows.iter().map(|row| row.name.to_string()).collect(), reply.meta.filtered)
@@ -72,7 +72,7 @@ async fn each_kind_has_its_own_permissions() {
         grant(&stage, 9, "token", rules);
         let (kind, name) = (payload["Kind"].as_str(), payload["Name"].as_str());
         let (kind, name) = (kind.expect("a kind"), name.expect("a name"));
-        let refused = |answer: Answer| matches!(answer, Err(RpcError::PermissionDenied(_)));
+        let refused = |answer: RpcResult| matches!(answer, Err(RpcError::PermissionDenied(_)));
         let found = refused(ask(&stage, "token", put_entry(&payload)).await);
         assert_eq!(!found, can_write, "write with {rules}: {payload}");
         let found = refused(ask(&stage, "token", delete_entry(kind, name)).await);
@@ -183,7 +183,7 @@ async fn a_secondary_datacenter_forwards_changes_once() {
     });
     let mut config = fake::config();
     config.acl.primary_datacenter = "dc2".into();
-    let stage = Stage::with(config, peers);
+    let stage = TestEndpoint::with(config, peers);
     stage.gossip.federate(vec![member(2, MemberState::Alive, true, &[("dc", "dc2")])]);
     stage.consensus.lead(Some(1));
     let op = put_entry(&json!({"Kind": "mesh"}));

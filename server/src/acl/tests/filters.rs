@@ -17,7 +17,7 @@ const SOME: &str = "node \"n1\" { policy = \"read\" }
                     key_prefix \"a/\" { policy = \"read\" }
                     query_prefix \"geo\" { policy = \"read\" }";
 
-fn full_stage() -> Stage {
+fn full_stage() -> TestEndpoint {
     let stage = stage();
     register(&stage, 1, "web");
     register(&stage, 2, "web");

@@ -18,14 +18,14 @@ use model::command::{
     AclCommandV1, AclPutModeV1, AclRowV1, Command, KvCommandV1, KvPutV1, Outcome, RegisterV1,
 };
 use model::row::{AclPolicyV1, AclTokenV1, SecretV1};
-use model::rpc::{Answer, Body, Op, Request, RpcError};
+use model::rpc::{Body, Op, Request, RpcError, RpcResult};
 use model::{AclId, LogIndex};
 
 use super::empty_token;
 use crate::config::Config;
 use crate::consensus::{Consensus as _, Proposal};
 use crate::endpoint::Caller;
-use crate::endpoint::fake::{self, FakePeers, Stage, rows};
+use crate::endpoint::fake::{self, FakePeers, TestEndpoint, rows};
 
 /// Secrets of the tokens that [`stage`] creates.
 const MANAGER: &str = "manager";
@@ -33,15 +33,15 @@ const READER: &str = "reader";
 const EXPIRED: &str = "expired";
 
 /// The leader of a datacenter with ACLs. Without a rule, nothing is allowed.
-fn stage() -> Stage {
+fn stage() -> TestEndpoint {
     stage_with(|_| ())
 }
 
-fn stage_with(change: impl FnOnce(&mut Config)) -> Stage {
+fn stage_with(change: impl FnOnce(&mut Config)) -> TestEndpoint {
     let mut config = fake::config();
     config.acl.enabled = true;
     change(&mut config);
-    let stage = Stage::with(config, FakePeers::silent());
+    let stage = TestEndpoint::with(config, FakePeers::silent());
     stage.consensus.lead(Some(1));
     let anonymous =
         AclTokenV1 { secret: SecretV1(ANONYMOUS_SECRET.into()), ..empty_token(ANONYMOUS_ACCESSOR) };
@@ -90,7 +90,7 @@ fn policy(number: u8, rules: &str) -> AclPolicyV1 {
 }
 
 /// Creates or changes a token with this secret and a policy with these rules.
-fn grant(stage: &Stage, number: u8, secret: &str, rules: &str) {
+fn grant(stage: &TestEndpoint, number: u8, secret: &str, rules: &str) {
     put(
         stage,
         vec![
@@ -100,11 +100,11 @@ fn grant(stage: &Stage, number: u8, secret: &str, rules: &str) {
     );
 }
 
-fn put(stage: &Stage, rows: Vec<AclRowV1>) {
+fn put(stage: &TestEndpoint, rows: Vec<AclRowV1>) {
     apply(stage, Command::AclV1(AclCommandV1::Put(rows, AclPutModeV1::Any)));
 }
 
-fn apply(stage: &Stage, command: Command) -> LogIndex {
+fn apply(stage: &TestEndpoint, command: Command) -> LogIndex {
     let (index, outcome) = stage.consensus.apply(Proposal {
         namespace: "default".into(),
         retry: None,
@@ -117,7 +117,7 @@ fn apply(stage: &Stage, command: Command) -> LogIndex {
 }
 
 /// Registers the node `n<n>` with one instance of a service.
-fn register(stage: &Stage, n: u8, service: &str) {
+fn register(stage: &TestEndpoint, n: u8, service: &str) {
     let node = format!("n{n}");
     apply(
         stage,
@@ -130,23 +130,23 @@ fn register(stage: &Stage, n: u8, service: &str) {
     );
 }
 
-fn set_key(stage: &Stage, key: &'static str) {
+fn set_key(stage: &TestEndpoint, key: &'static str) {
     let set = KvPutV1 { key: key.into(), value: "x".into(), flags: 0 };
     apply(stage, Command::KvV1(KvCommandV1::Set(set)));
 }
 
-async fn ask(stage: &Stage, secret: &str, op: Op) -> Answer {
+async fn ask(stage: &TestEndpoint, secret: &str, op: Op) -> RpcResult {
     let request = Request { token: secret.into(), ..Request::new(op) };
     stage.endpoint.ask(request, Caller::Agent, || None).await
 }
 
-async fn body(stage: &Stage, secret: &str, op: Op) -> Body {
+async fn body(stage: &TestEndpoint, secret: &str, op: Op) -> Body {
     let shown = format!("{op:?}");
     ask(stage, secret, op).await.unwrap_or_else(|error| panic!("{shown}: {error}")).body
 }
 
 /// Changes an object with the token [`MANAGER`].
-async fn write(stage: &Stage, write: AclWrite) -> Result<AclReply, RpcError> {
+async fn write(stage: &TestEndpoint, write: AclWrite) -> Result<AclReply, RpcError> {
     match ask(stage, MANAGER, Op::AclWrite(Box::new(write))).await?.body {
         Body::Acl(reply) => Ok(*reply),
         body => panic!("{body:?}"),

@@ -99,7 +99,7 @@ async fn the_first_token_is_created_once() {
     let mut config = fake::config();
     config.acl.enabled = true;
     config.data_dir = Some(data_dir.path().to_owned());
-    let stage = Stage::with(config, FakePeers::silent());
+    let stage = TestEndpoint::with(config, FakePeers::silent());
     stage.consensus.lead(Some(1));
     let policies = builtin_policies().map(|policy| AclRowV1::Policy(Box::new(policy)));
     put(&stage, policies.into());
@@ -196,7 +196,7 @@ async fn a_secondary_datacenter_forwards_changes_with_the_clients_token() {
     let mut config = fake::config();
     config.acl.enabled = true;
     config.acl.primary_datacenter = "dc2".into();
-    let stage = Stage::with(config, peers);
+    let stage = TestEndpoint::with(config, peers);
     stage.gossip.federate(vec![member(2, MemberState::Alive, true, &[("dc", "dc2")])]);
     stage.consensus.lead(Some(1));
     grant(&stage, 9, MANAGER, "acl = \"write\"");

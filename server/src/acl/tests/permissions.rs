@@ -243,7 +243,7 @@ const QUERY: &str = "05050505-0505-0505-0505-050505050505";
 const LEASE: &str = "06060606-0606-0606-0606-060606060606";
 
 /// A leader with the objects that the examples use.
-pub(super) fn full_stage() -> Stage {
+pub(super) fn full_stage() -> TestEndpoint {
     use model::command::{LeaseCommandV1, PreparedQueryCommandV1};
     use model::row::SessionV1;
     use model::{LeaseId, SessionId};

@@ -16,7 +16,7 @@ fn get(key: &'static str) -> Op {
     Op::KvGet { key: key.into() }
 }
 
-async fn error(stage: &Stage, secret: &str, op: Op) -> Option<String> {
+async fn error(stage: &TestEndpoint, secret: &str, op: Op) -> Option<String> {
     ask(stage, secret, op).await.err().map(|error| error.to_string())
 }
 
@@ -38,7 +38,7 @@ async fn unknown_tokens_are_refused_with_consuls_texts() {
 
     let mut config = fake::config();
     config.acl.enabled = true;
-    let stage = Stage::with(config, FakePeers::silent());
+    let stage = TestEndpoint::with(config, FakePeers::silent());
     stage.consensus.lead(Some(1));
     let text = "ACL system must be bootstrapped before making any requests that require \
                 authorization: ACL not found";
@@ -291,7 +291,7 @@ async fn the_log_names_the_token_that_wrote() {
 
 #[tokio::test(start_paused = true)]
 async fn tokens_are_ignored_if_acls_are_disabled() {
-    let stage = Stage::leading();
+    let stage = TestEndpoint::leading();
     register(&stage, 1, "web");
     let owner = Op::AddressOwner { address: std::net::Ipv4Addr::new(127, 0, 0, 1).into() };
     let found = Body::AddressOwner(Some(AddressOwner::Node("n1".into())));

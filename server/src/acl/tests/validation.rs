@@ -9,7 +9,7 @@ use super::*;
 
 const UUID: &str = "6a1253d2-1785-24fd-91c2-f8e78c745511";
 
-async fn refusal(stage: &Stage, change: AclWrite) -> String {
+async fn refusal(stage: &TestEndpoint, change: AclWrite) -> String {
     let shown = format!("{change:?}");
     match write(stage, change).await {
         Ok(reply) => panic!("{shown} was accepted: {reply:?}"),

@@ -3,17 +3,20 @@
 
 use model::acl::{AclRead, AclReply, AclWrite};
 use model::command::{AclCommandV1, Command};
-use model::rpc::{Answer, Body, Op, Request, RpcError};
+use model::rpc::{Body, Op, Request, RpcError, RpcResult};
 use model::{AclId, LogIndex, Name};
 use tokio::time::Instant;
 
 use crate::acl::{
-    self, Change, Credentials, LoginClient, LoginWay, Need, OwningDatacenter, Subject, WriteContext,
+    self, Change, Credentials, LoginClient, LoginWay, OwningDatacenter, RequiredPermission,
+    Subject, WriteContext,
 };
-use crate::endpoint::route::Time;
+use crate::endpoint::route::TimeLimits;
 use crate::endpoint::table::need;
-use crate::endpoint::write::{Frame, session};
-use crate::endpoint::{Caller, Confirm, Endpoint, Entered, ReadProgress, rejected};
+use crate::endpoint::write::{WriteScope, session};
+use crate::endpoint::{
+    AdmittedRequest, Caller, Endpoint, ReadConfirmation, ReadProgress, rejected,
+};
 use crate::leader::CopyRounds;
 
 impl Endpoint {
@@ -34,7 +37,7 @@ impl Endpoint {
 
     async fn authorize_once(&self, request: &Request) -> Result<Subject, RpcError> {
         let need = need(&request.op);
-        let secret = if matches!(need, Need::Nothing) { "" } else { &*request.token };
+        let secret = if matches!(need, RequiredPermission::Nothing) { "" } else { &*request.token };
         let subject = self.resolver.resolve(secret).await?;
         need.check(&subject, &self.parts.consensus.state(), &request.namespace)?;
         Ok(subject)
@@ -111,7 +114,7 @@ impl Endpoint {
         if !self.parts.config.acl.enabled || !caller.needs_token() {
             return Ok(Subject::unlimited());
         }
-        self.confirm(Confirm::Lease).await?;
+        self.confirm(ReadConfirmation::Lease).await?;
         self.authorize(request).await
     }
 
@@ -119,11 +122,11 @@ impl Endpoint {
     pub(in crate::endpoint) async fn read_acl(
         &self,
         request: &mut Request,
-        confirm: Confirm,
+        confirm: ReadConfirmation,
         wait_end: Instant,
         progress: &mut ReadProgress,
-        entered: &mut Entered,
-    ) -> Answer {
+        entered: &mut AdmittedRequest,
+    ) -> RpcResult {
         let config = &self.parts.config;
         let Op::AclRead(read) = &request.op else {
             return Err(rejected("this operation does not read tables"));
@@ -163,7 +166,7 @@ impl Endpoint {
     /// Carries out a change of access control, or has the primary datacenter do it.
     pub(in crate::endpoint) async fn write_acl(
         &self,
-        frame: &Frame<'_>,
+        frame: &WriteScope<'_>,
         request: &Request,
         write: &AclWrite,
     ) -> Result<(LogIndex, Body), RpcError> {
@@ -251,7 +254,7 @@ impl Endpoint {
         request: &Request,
         rounds: Option<&CopyRounds>,
     ) -> Result<(LogIndex, Body), RpcError> {
-        let time = Time::new(0, request.hold_ms, self.now());
+        let time = TimeLimits::new(0, request.hold_ms, self.now());
         let end = self.now() + time.hold;
         let reply = self.parts.datacenters.ask(primary, request.clone()).await?;
         if let Some(rounds) = rounds {

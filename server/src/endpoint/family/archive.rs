@@ -13,11 +13,11 @@ use model::rpc::{ARCHIVE_TIME_MAX, Body, Consistency, Op, Reply, Request, RpcErr
 use net::retry_pause;
 use tokio::time::Instant;
 
-use crate::datacenters::Exchange;
-use crate::endpoint::admission::Entered;
-use crate::endpoint::route::{Caller, Route, Time, may_retry};
-use crate::endpoint::table::{Again, Rule, Target, rule};
-use crate::endpoint::{ANSWER_GRACE, Confirm, Endpoint, rejected};
+use crate::datacenters::ReplyWithBody;
+use crate::endpoint::admission::AdmittedRequest;
+use crate::endpoint::route::{Caller, Route, TimeLimits, may_retry};
+use crate::endpoint::table::{RetryPolicy, Rule, Target, rule};
+use crate::endpoint::{ANSWER_GRACE, Endpoint, ReadConfirmation, rejected};
 
 impl Endpoint {
     /// Handles a request that has a body or whose reply has one.
@@ -26,7 +26,7 @@ impl Endpoint {
         request: Request,
         caller: Caller,
         body: ByteStream,
-    ) -> Exchange {
+    ) -> ReplyWithBody {
         let rule = rule(&request.op);
         if rule.target != Target::Archive {
             return Err(rejected("this operation does not support a body"));
@@ -39,7 +39,7 @@ impl Endpoint {
         if let Some(datacenter) = elsewhere {
             return self.parts.datacenters.exchange(&datacenter, request, body).await;
         }
-        let mut time = Time::new(0, request.hold_ms, self.now());
+        let mut time = TimeLimits::new(0, request.hold_ms, self.now());
         let mut body = Some(body);
         let mut tries = 0_u32;
         loop {
@@ -50,7 +50,7 @@ impl Endpoint {
                 Ok(exchanged) => return Ok(exchanged),
                 Err(error) => error,
             };
-            let again = rule.again == Again::Harmless && self.retries(caller, &rule, &error);
+            let again = rule.again == RetryPolicy::Harmless && self.retries(caller, &rule, &error);
             let (true, Some(end)) = (again, time.failed(began, self.now())) else {
                 return Err(error);
             };
@@ -66,8 +66,8 @@ impl Endpoint {
         way: Route,
         request: &Request,
         body: ByteStream,
-        time: &Time,
-    ) -> Exchange {
+        time: &TimeLimits,
+    ) -> ReplyWithBody {
         match way {
             Route::Forward(leader) => {
                 let (_, hold_ms) = time.left_ms(self.now());
@@ -82,7 +82,7 @@ impl Endpoint {
                 // A new leader first applies all earlier log entries, because they can contain
                 // tokens and policies.
                 if self.parts.config.acl.enabled && request.consistency != Consistency::Stale {
-                    self.confirm(Confirm::Lease).await?;
+                    self.confirm(ReadConfirmation::Lease).await?;
                 }
                 // Authorise before reading any of the body.
                 self.authorize(request).await?;
@@ -107,8 +107,8 @@ impl Endpoint {
         rule: &Rule,
         request: &Request,
         caller: Caller,
-        time: &mut Time,
-        entered: &Entered,
+        time: &mut TimeLimits,
+        entered: &AdmittedRequest,
     ) -> Result<Route, RpcError> {
         let mut tries = 0_u32;
         loop {
@@ -128,7 +128,7 @@ impl Endpoint {
         }
     }
 
-    async fn save(&self, consistency: Consistency) -> Exchange {
+    async fn save(&self, consistency: Consistency) -> ReplyWithBody {
         if consistency != Consistency::Stale {
             // The archive must contain everything that was acknowledged before the request.
             self.parts.consensus.read_index().await?;
@@ -137,7 +137,7 @@ impl Endpoint {
         Ok((Reply { meta: self.meta(index, consistency), body: Body::Done }, archive))
     }
 
-    async fn restore(&self, archive: ByteStream) -> Exchange {
+    async fn restore(&self, archive: ByteStream) -> ReplyWithBody {
         let index = self.parts.consensus.restore(archive).await?;
         let meta = self.meta(index, Consistency::Default);
         Ok((Reply { meta, body: Body::Done }, Box::pin(stream::empty())))

@@ -6,7 +6,7 @@ use std::time::Duration;
 use model::gossip::event::Event;
 use model::gossip::members::{Member, MemberState, MembershipError};
 use model::row::{CoordinateV1, NodeCoordinateV1};
-use model::rpc::{Answer, Body, CoordinateMap, Op, RpcError};
+use model::rpc::{Body, CoordinateMap, Op, RpcError, RpcResult};
 use model::{LogIndex, Name, NodeId};
 use tokio::time::sleep;
 
@@ -20,7 +20,7 @@ const BUSY_PAUSE: Duration = Duration::from_millis(100);
 
 impl Endpoint {
     /// Handles operations that this server can answer immediately.
-    pub(in crate::endpoint) fn status(&self, op: &Op) -> Answer {
+    pub(in crate::endpoint) fn status(&self, op: &Op) -> RpcResult {
         let consensus = &self.parts.consensus;
         let body = match op {
             Op::StatusLeader => {
@@ -53,7 +53,7 @@ impl Endpoint {
 
     /// Passes a user event to gossip. If gossip has too many events, waits for up to `hold`, then
     /// rejects the event.
-    pub(in crate::endpoint) async fn fire_event(&self, op: &Op, hold: Duration) -> Answer {
+    pub(in crate::endpoint) async fn fire_event(&self, op: &Op, hold: Duration) -> RpcResult {
         let Op::EventFire(event) = op else {
             return Err(rejected("this operation is not an event"));
         };

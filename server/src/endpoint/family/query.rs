@@ -7,34 +7,38 @@ use model::catalog::protection::Threshold;
 use model::command::{Command, PreparedQueryCommandV1, RetryV1};
 use model::query::QueryWrite;
 use model::row::PreparedQueryV1;
-use model::rpc::{Answer, Meta, Reply, Request, RpcError};
+use model::rpc::{Meta, Reply, Request, RpcError, RpcResult};
 use model::{LogIndex, QueryId};
 use tokio::time::Instant;
 
-use crate::acl::{Need, Subject, has_acl_prefix};
+use crate::acl::{RequiredPermission, Subject, has_acl_prefix};
 use crate::endpoint::write::session;
 use crate::endpoint::{Endpoint, rejected};
 use crate::query::{self, QueryRunner};
 
 /// Returns the permission that is needed to write the new definition of a prepared query.
-pub(in crate::endpoint) fn need(write: &QueryWrite) -> Need<'_> {
+pub(in crate::endpoint) fn need(write: &QueryWrite) -> RequiredPermission<'_> {
     match write {
         QueryWrite::Create(row) | QueryWrite::Update(row) => need_to_write(row),
-        QueryWrite::Delete(_) => Need::ValidToken,
+        QueryWrite::Delete(_) => RequiredPermission::ValidToken,
     }
 }
 
-fn need_to_write(row: &PreparedQueryV1) -> Need<'_> {
+fn need_to_write(row: &PreparedQueryV1) -> RequiredPermission<'_> {
     match has_acl_prefix(row) {
-        true => Need::Permission(Resource::Query, Access::Write, row.name.as_bytes()),
-        false => Need::ValidToken,
+        true => RequiredPermission::Permission(Resource::Query, Access::Write, row.name.as_bytes()),
+        false => RequiredPermission::ValidToken,
     }
 }
 
 impl Endpoint {
     /// Runs or explains a prepared query. `end` is the end of the request's hold time, which is the
     /// time for finding a leader.
-    pub(in crate::endpoint) async fn run_query(&self, request: &Request, end: Instant) -> Answer {
+    pub(in crate::endpoint) async fn run_query(
+        &self,
+        request: &Request,
+        end: Instant,
+    ) -> RpcResult {
         let parts = &self.parts;
         let subject = self.authorize(request).await?;
         let runner = QueryRunner {

@@ -16,17 +16,17 @@ use std::time::Duration;
 use futures_util::stream;
 use model::backend::{BoxFuture, ByteStream};
 use model::gossip::members::Membership;
-use model::rpc::{ARCHIVE_TIME_MAX, Answer, Op, Request, RpcError};
+use model::rpc::{ARCHIVE_TIME_MAX, Op, Request, RpcError, RpcResult};
 use model::{LogIndex, Name};
 use rt::Clock;
 use tokio::time::Instant;
 
 use self::router::{Failures, RemoteServer, WanView};
 use super::rejected;
-use super::route::{Time, may_retry};
-use super::table::{Again, rule};
+use super::route::{TimeLimits, may_retry};
+use super::table::{RetryPolicy, rule};
 use crate::config::Config;
-use crate::datacenters::{Datacenters, Exchange, OVERTIME, UNREACHABLE};
+use crate::datacenters::{Datacenters, OVERTIME, ReplyWithBody, UNREACHABLE};
 use crate::peers::Peers;
 
 /// Maximum time for connecting to one server.
@@ -76,7 +76,7 @@ impl Datacenters for Federation {
         self.0.look(|view| view.nearest_first())
     }
 
-    fn ask(&self, dc: &Name, request: Request) -> BoxFuture<'static, Answer> {
+    fn ask(&self, dc: &Name, request: Request) -> BoxFuture<'static, RpcResult> {
         let (inner, dc) = (Arc::clone(&self.0), Name::clone(dc));
         Box::pin(async move { inner.ask(dc, request).await })
     }
@@ -86,7 +86,7 @@ impl Datacenters for Federation {
         dc: &Name,
         request: Request,
         body: ByteStream,
-    ) -> BoxFuture<'static, Exchange> {
+    ) -> BoxFuture<'static, ReplyWithBody> {
         let (inner, dc) = (Arc::clone(&self.0), Name::clone(dc));
         Box::pin(async move { inner.exchange(dc, request, body).await })
     }
@@ -177,7 +177,7 @@ impl Inner {
         tried.push(server.address);
     }
 
-    async fn ask(&self, dc: Name, request: Request) -> Answer {
+    async fn ask(&self, dc: Name, request: Request) -> RpcResult {
         let send = |server, request, limit| self.peers.ask(server, request, limit);
         self.try_servers(dc, request, send).await
     }
@@ -194,7 +194,7 @@ impl Inner {
         let again = rule(&request.op).again;
         let blocking = request.min_index > LogIndex::ZERO;
         let wait_ms = if blocking { request.wait_ms } else { 0 };
-        let mut time = Time::new(wait_ms, request.hold_ms, self.clock.now());
+        let mut time = TimeLimits::new(wait_ms, request.hold_ms, self.clock.now());
         request.dc = Name::clone(&dc);
         let mut tried = Vec::new();
         // The error to return if no server responds. Normally this is the error of the last
@@ -211,7 +211,8 @@ impl Inner {
             };
             let now = self.clock.now();
             let left = end.saturating_duration_since(now);
-            let (hold, limit) = attempt_time(time.hold, left, others && again != Again::Never);
+            let (hold, limit) =
+                attempt_time(time.hold, left, others && again != RetryPolicy::Never);
             let (wait_ms, _) = time.left_ms(now);
             (request.wait_ms, request.hold_ms) = (wait_ms, rt::millis(hold));
             let limit = Duration::from_millis(wait_ms) + limit;
@@ -253,10 +254,10 @@ impl Inner {
             // If repeating the request is harmless, a lost reply only means that the server could
             // not be reached.
             let error = match error {
-                RpcError::Broken(_) if again == Again::Harmless => rejected(UNREACHABLE),
+                RpcError::Broken(_) if again == RetryPolicy::Harmless => rejected(UNREACHABLE),
                 error => error,
             };
-            if !matches!(last, Some(RpcError::Broken(_))) || again == Again::Harmless {
+            if !matches!(last, Some(RpcError::Broken(_))) || again == RetryPolicy::Harmless {
                 last = Some(error);
             }
             if time.failed(began, self.clock.now()).is_none() {
@@ -265,7 +266,7 @@ impl Inner {
         }
     }
 
-    async fn exchange(&self, dc: Name, mut request: Request, body: ByteStream) -> Exchange {
+    async fn exchange(&self, dc: Name, mut request: Request, body: ByteStream) -> ReplyWithBody {
         if request.op == Op::SnapshotSave {
             // Only the response has a body, so the request can be repeated until a server responds.
             let send = |server, request, limit| {
@@ -276,7 +277,7 @@ impl Inner {
         // The body can be read only once. The request is therefore sent to the first server to
         // which a connection can be opened, and to no other.
         let now = self.clock.now();
-        let hold = Time::new(0, request.hold_ms, now).hold;
+        let hold = TimeLimits::new(0, request.hold_ms, now).hold;
         request.dc = Name::clone(&dc);
         let connected = self.connected(&dc, &mut Vec::new(), now + hold + OVERTIME).await?;
         let Some((server, _)) = connected else { return Err(rejected(UNREACHABLE)) };

@@ -15,11 +15,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use model::LogIndex;
-use model::rpc::{Answer, Body, Meta, Op, Reply, Request, RpcError};
+use model::rpc::{Body, Meta, Op, Reply, Request, RpcError, RpcResult};
 use state::{QueryResult, State, query, watch_keys};
 use tokio::time::Instant;
 
-use super::{Confirm, Endpoint, Entered, ReadProgress, rejected};
+use super::{AdmittedRequest, Endpoint, ReadConfirmation, ReadProgress, rejected};
 use crate::acl::{self, Subject};
 
 /// Time without a known leader after which this server sends the waiting `stale` reads of remote
@@ -37,11 +37,11 @@ impl Endpoint {
     pub(super) async fn read(
         &self,
         request: &mut Request,
-        confirm: Confirm,
+        confirm: ReadConfirmation,
         wait_end: Instant,
         progress: &mut ReadProgress,
-        entered: &mut Entered,
-    ) -> Answer {
+        entered: &mut AdmittedRequest,
+    ) -> RpcResult {
         if request.min_index == LogIndex::ZERO {
             self.confirm(confirm).await?;
             let subject = self.authorize(request).await?;
@@ -117,13 +117,13 @@ impl Endpoint {
         }
     }
 
-    pub(super) async fn confirm(&self, confirm: Confirm) -> Result<(), RpcError> {
+    pub(super) async fn confirm(&self, confirm: ReadConfirmation) -> Result<(), RpcError> {
         match confirm {
-            Confirm::No => Ok(()),
-            Confirm::Lease if self.parts.consensus.lease_holds() => Ok(()),
-            Confirm::Lease => self.rounds.lease(&self.parts).await,
-            Confirm::Round => self.rounds.read_index(&self.parts).await.map(drop),
-            Confirm::AskLeader => {
+            ReadConfirmation::No => Ok(()),
+            ReadConfirmation::Lease if self.parts.consensus.lease_holds() => Ok(()),
+            ReadConfirmation::Lease => self.rounds.lease(&self.parts).await,
+            ReadConfirmation::Round => self.rounds.read_index(&self.parts).await.map(drop),
+            ReadConfirmation::AskLeader => {
                 let index = self.rounds.ask_leader(&self.parts).await?;
                 self.parts.consensus.applied(index).await
             }
@@ -134,11 +134,11 @@ impl Endpoint {
     /// the leader, this server must also still be the leader.
     ///
     /// [`Endpoint::wake_all_on_leadership_loss`] wakes the read when this changes.
-    fn may_wait(&self, confirm: Confirm) -> Result<(), RpcError> {
+    fn may_wait(&self, confirm: ReadConfirmation) -> Result<(), RpcError> {
         if self.parts.stop.is_cancelled() {
             return Err(RpcError::Leaving);
         }
-        let counts_on_leader = matches!(confirm, Confirm::Lease | Confirm::Round);
+        let counts_on_leader = matches!(confirm, ReadConfirmation::Lease | ReadConfirmation::Round);
         if counts_on_leader && !self.leadership.get().is_leader {
             return Err(RpcError::NoLeader);
         }
@@ -184,7 +184,7 @@ impl Endpoint {
         }
     }
 
-    fn answer(&self, request: &Request, subject: &Subject, found: QueryResult) -> Answer {
+    fn answer(&self, request: &Request, subject: &Subject, found: QueryResult) -> RpcResult {
         let body = match (found.body, &request.op) {
             // No autopilot configuration has been written yet, so autopilot uses this server's
             // settings.

@@ -6,7 +6,7 @@ use super::*;
 
 #[tokio::test(start_paused = true)]
 async fn a_read_at_or_below_its_index_waits_and_a_change_wakes_it() {
-    let stage = Stage::leading();
+    let stage = TestEndpoint::leading();
     let index = put(&stage.consensus, "a");
     // With an index older than the current one, the read returns immediately.
     let reply = ask(&stage, blocking(get("a"), index.0 - 1, 60_000)).await.expect("answers");
@@ -30,7 +30,7 @@ async fn a_read_at_or_below_its_index_waits_and_a_change_wakes_it() {
 
 #[tokio::test(start_paused = true)]
 async fn clients_do_not_notice_spurious_wake_ups() {
-    let stage = Stage::leading();
+    let stage = TestEndpoint::leading();
     let index = put(&stage.consensus, "a");
     // The client's index may be in the future, for example after an archive was restored. In that
     // case, the read waits until its time is over.
@@ -50,7 +50,7 @@ async fn clients_do_not_notice_spurious_wake_ups() {
 
 #[tokio::test(start_paused = true)]
 async fn a_read_of_a_missing_key_keeps_waiting_while_the_key_is_missing() {
-    let stage = Stage::leading();
+    let stage = TestEndpoint::leading();
     let index = put(&stage.consensus, "a");
     let parked = spawn(&stage, blocking(get("no"), index.0, 60_000), Caller::Agent);
     settle().await;
@@ -68,7 +68,7 @@ async fn a_read_of_a_missing_key_keeps_waiting_while_the_key_is_missing() {
 
 #[tokio::test(start_paused = true)]
 async fn a_blocking_read_of_an_unknown_prepared_query_returns_immediately() {
-    let stage = Stage::leading();
+    let stage = TestEndpoint::leading();
     let index = put(&stage.consensus, "a");
     let read = Request::new(Op::PreparedQuery { id: NodeId([7; 16]).to_string().into() });
     let start = Instant::now();
@@ -79,7 +79,7 @@ async fn a_blocking_read_of_an_unknown_prepared_query_returns_immediately() {
 
 #[tokio::test(start_paused = true)]
 async fn the_wait_is_capped_and_a_read_without_index_never_waits() {
-    let stage = Stage::leading();
+    let stage = TestEndpoint::leading();
     let index = put(&stage.consensus, "a");
     let start = Instant::now();
     ask(&stage, blocking(get("a"), index.0, u64::MAX)).await.expect("answers");
@@ -91,7 +91,7 @@ async fn the_wait_is_capped_and_a_read_without_index_never_waits() {
 
 #[tokio::test(start_paused = true)]
 async fn the_index_is_at_least_one() {
-    let stage = Stage::leading();
+    let stage = TestEndpoint::leading();
     let reply = ask(&stage, Request::new(Op::SessionList)).await.expect("answers");
     assert_eq!(reply.meta.index, LogIndex(1));
 }
@@ -109,7 +109,7 @@ async fn a_parked_read_goes_on_at_the_new_leader() {
         body: Body::KvEntry(None),
     };
     let reply = answered.clone();
-    let stage = Stage::new(FakePeers::new(move |_, _| {
+    let stage = TestEndpoint::new(FakePeers::new(move |_, _| {
         let reply = reply.clone();
         Box::pin(async move {
             sleep(Duration::from_secs(5)).await;
@@ -138,7 +138,7 @@ async fn a_parked_read_goes_on_at_the_new_leader() {
 
 #[tokio::test(start_paused = true)]
 async fn without_a_new_leader_a_parked_read_fails_after_the_hold_time() {
-    let stage = Stage::leading();
+    let stage = TestEndpoint::leading();
     let index = put(&stage.consensus, "a");
     let parked = spawn(&stage, blocking(get("a"), index.0, 300_000), Caller::Agent);
     sleep(Duration::from_secs(30)).await;
@@ -151,7 +151,7 @@ async fn without_a_new_leader_a_parked_read_fails_after_the_hold_time() {
 
 #[tokio::test(start_paused = true)]
 async fn dropping_a_parked_read_unregisters_it() {
-    let stage = Stage::leading();
+    let stage = TestEndpoint::leading();
     let index = put(&stage.consensus, "a");
     let parked = spawn(&stage, blocking(get("a"), index.0, 60_000), Caller::Agent);
     settle().await;
@@ -169,7 +169,7 @@ fn stale(index: LogIndex) -> Request {
 
 #[tokio::test(start_paused = true)]
 async fn stale_reads_of_other_agents_are_sent_away_when_the_leader_is_lost() {
-    let stage = Stage::new(FakePeers::silent());
+    let stage = TestEndpoint::new(FakePeers::silent());
     stage.consensus.lead(Some(2));
     let index = put(&stage.consensus, "a");
     let client = spawn(&stage, stale(index), Caller::Client);
@@ -198,7 +198,7 @@ async fn stale_reads_of_other_agents_are_sent_away_when_the_leader_is_lost() {
 
 #[tokio::test(start_paused = true)]
 async fn stale_reads_park_and_answer_without_a_leader() {
-    let stage = Stage::new(FakePeers::silent());
+    let stage = TestEndpoint::new(FakePeers::silent());
     let index = put(&stage.consensus, "a");
     let parked = spawn(&stage, stale(index), Caller::Agent);
     settle().await;

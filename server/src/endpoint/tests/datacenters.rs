@@ -11,7 +11,7 @@ use super::super::fake::{address, member};
 use super::*;
 
 /// Returns an answer with the address of the server, so that a test can see which server answered.
-fn answered_by(server: SocketAddr) -> Answer {
+fn answered_by(server: SocketAddr) -> RpcResult {
     let meta = Meta {
         index: LogIndex(5),
         known_leader: true,
@@ -26,9 +26,9 @@ fn answered_by(server: SocketAddr) -> Answer {
 /// returns the responses of these servers.
 fn stage(
     servers: &[(u8, &str, MemberState)],
-    answer: impl Fn(SocketAddr, Request) -> Answer + Send + Sync + 'static,
-) -> Stage {
-    let stage = Stage::new(FakePeers::new(move |at, request| {
+    answer: impl Fn(SocketAddr, Request) -> RpcResult + Send + Sync + 'static,
+) -> TestEndpoint {
+    let stage = TestEndpoint::new(FakePeers::new(move |at, request| {
         let answer = answer(at, request);
         Box::pin(async move { answer })
     }));
@@ -45,7 +45,7 @@ fn in_dc(dc: &str, request: Request) -> Request {
     Request { dc: dc.into(), ..request }
 }
 
-fn asked(stage: &Stage) -> Vec<SocketAddr> {
+fn asked(stage: &TestEndpoint) -> Vec<SocketAddr> {
     stage.peers.asked.lock().expect("no panic").iter().map(|(at, _)| *at).collect()
 }
 
@@ -117,7 +117,7 @@ async fn a_failed_server_is_skipped_and_then_avoided() {
 #[tokio::test(start_paused = true)]
 async fn a_server_that_hangs_leaves_time_to_ask_another_one() {
     let first = std::sync::Mutex::new(None);
-    let stage = Stage::new(FakePeers::new(move |at, _| {
+    let stage = TestEndpoint::new(FakePeers::new(move |at, _| {
         let hangs = *first.lock().expect("no panic").get_or_insert(at) == at;
         Box::pin(async move { if hangs { std::future::pending().await } else { answered_by(at) } })
     }));
@@ -140,7 +140,7 @@ async fn a_request_ends_before_its_caller_gives_up() {
         .flat_map(|count| [0, 100, 3_000, 7_000].map(|hold_ms| (count, hold_ms)))
         .flat_map(|(count, hold_ms)| [true, false].map(|connects| (count, hold_ms, connects)))
     {
-        let stage = Stage::new(FakePeers::silent());
+        let stage = TestEndpoint::new(FakePeers::silent());
         let servers = 2..2 + count;
         let list = servers.clone().map(|n| member(n, MemberState::Alive, true, &[("dc", "dc2")]));
         stage.gossip.federate(list.collect());
@@ -265,14 +265,14 @@ async fn an_archive_is_saved_by_another_server_if_the_first_one_fails() {
 }
 
 /// Returns the server that is asked first.
-async fn asked_first(stage: &Stage) -> SocketAddr {
+async fn asked_first(stage: &TestEndpoint) -> SocketAddr {
     ask(stage, in_dc("dc2", get("a"))).await.expect("answers");
     asked(stage)[0]
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_blocking_read_waits_in_the_other_datacenter() {
-    let stage = Stage::new(FakePeers::new(|at, request| {
+    let stage = TestEndpoint::new(FakePeers::new(|at, request| {
         Box::pin(async move {
             sleep(Duration::from_millis(request.wait_ms)).await;
             answered_by(at)
@@ -289,7 +289,7 @@ async fn a_blocking_read_waits_in_the_other_datacenter() {
 
 #[tokio::test(start_paused = true)]
 async fn a_blocking_read_survives_restarts_of_all_servers_one_after_the_other() {
-    let stage = Stage::new(FakePeers::new(|at, request| {
+    let stage = TestEndpoint::new(FakePeers::new(|at, request| {
         Box::pin(async move {
             sleep(Duration::from_secs(30)).await;
             if request.wait_ms > 30_000 { Err(RpcError::Leaving) } else { answered_by(at) }
@@ -304,7 +304,7 @@ async fn a_blocking_read_survives_restarts_of_all_servers_one_after_the_other() 
 
 #[tokio::test(start_paused = true)]
 async fn a_waiting_request_leaves_a_server_that_gossip_considers_failed() {
-    let stage = Stage::new(FakePeers::new(|at, _| {
+    let stage = TestEndpoint::new(FakePeers::new(|at, _| {
         Box::pin(async move {
             if at == address(2) { std::future::pending().await } else { answered_by(at) }
         })
@@ -321,7 +321,7 @@ async fn a_waiting_request_leaves_a_server_that_gossip_considers_failed() {
 
 #[tokio::test(start_paused = true)]
 async fn datacenters_and_their_coordinates_are_listed_nearest_first() {
-    let stage = Stage::leading();
+    let stage = TestEndpoint::leading();
     let server = |n: u8, name: &str, dc: &str| {
         let mut member = (*member(n, MemberState::Alive, true, &[("dc", dc)])).clone();
         member.name = name.into();

@@ -25,7 +25,7 @@ fn fire(event: UserEvent) -> Request {
 #[tokio::test(start_paused = true)]
 async fn any_server_hands_events_to_gossip_once_they_are_checked() {
     // This server does not lead and knows no leader.
-    let stage = Stage::new(FakePeers::silent());
+    let stage = TestEndpoint::new(FakePeers::silent());
     let told = ask(&stage, fire(event("deploy", 3))).await.expect("told");
     assert_eq!(told.body, Body::Done);
     let fired = || stage.gossip.fired.lock().expect("no panic").clone();
@@ -42,7 +42,7 @@ async fn any_server_hands_events_to_gossip_once_they_are_checked() {
 
 #[tokio::test(start_paused = true)]
 async fn a_flood_of_events_is_held_back_and_then_refused() {
-    let stage = Stage::leading();
+    let stage = TestEndpoint::leading();
     stage.gossip.busy.store(true, Ordering::SeqCst);
     let start = Instant::now();
     let waits = spawn(&stage, fire(event("a", 0)), Caller::Agent);

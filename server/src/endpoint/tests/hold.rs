@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use super::*;
 
 /// Creates peers that return these responses, one after the other.
-fn answering(answers: Vec<Answer>) -> Arc<FakePeers> {
+fn answering(answers: Vec<RpcResult>) -> Arc<FakePeers> {
     let answers = Mutex::new(answers.into_iter());
     FakePeers::new(move |_, _| {
         let next = answers.lock().expect("no panic").next();
@@ -19,13 +19,13 @@ fn answering(answers: Vec<Answer>) -> Arc<FakePeers> {
     })
 }
 
-fn done() -> Answer {
+fn done() -> RpcResult {
     Ok(Reply { meta: meta(), body: Body::Done })
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_request_waits_for_the_end_of_an_election() {
-    let stage = Stage::new(FakePeers::silent());
+    let stage = TestEndpoint::new(FakePeers::silent());
     put(&stage.consensus, "a");
     let start = Instant::now();
     let held = spawn(&stage, get("a"), Caller::Agent);
@@ -39,7 +39,7 @@ async fn a_request_waits_for_the_end_of_an_election() {
 
 #[tokio::test(start_paused = true)]
 async fn refused_requests_continue_as_soon_as_there_is_a_new_leader() {
-    let stage = Stage::new(FakePeers::new(|at, _| {
+    let stage = TestEndpoint::new(FakePeers::new(|at, _| {
         let refuses = at == fake::address(2);
         Box::pin(async move { if refuses { Err(RpcError::NoLeader) } else { done() } })
     }));
@@ -64,7 +64,7 @@ async fn refused_requests_continue_as_soon_as_there_is_a_new_leader() {
 
 #[tokio::test(start_paused = true)]
 async fn without_a_leader_the_hold_time_is_the_limit() {
-    let stage = Stage::new(FakePeers::silent());
+    let stage = TestEndpoint::new(FakePeers::silent());
     for hold_ms in [0, 700, 7_000] {
         let mut request = get("a");
         request.hold_ms = hold_ms;
@@ -81,7 +81,7 @@ async fn without_a_leader_the_hold_time_is_the_limit() {
 
 #[tokio::test(start_paused = true)]
 async fn a_leader_that_hangs_is_reported_before_the_client_agent_gives_up() {
-    let stage = Stage::new(FakePeers::silent());
+    let stage = TestEndpoint::new(FakePeers::silent());
     stage.consensus.lead(Some(2));
     let request = Request { hold_ms: 3_000, ..get("a") };
     let start = Instant::now();
@@ -93,7 +93,7 @@ async fn a_leader_that_hangs_is_reported_before_the_client_agent_gives_up() {
 #[tokio::test(start_paused = true)]
 async fn saving_an_archive_survives_the_loss_of_the_leader() {
     for (op, attempts) in [(Op::SnapshotSave, 2), (Op::SnapshotRestore, 1)] {
-        let stage = Stage::new(answering(vec![Err(RpcError::Broken("cut".into())), done()]));
+        let stage = TestEndpoint::new(answering(vec![Err(RpcError::Broken("cut".into())), done()]));
         stage.consensus.lead(Some(2));
         let body = Box::pin(futures_util::stream::empty());
         let exchanged = stage.endpoint.exchange(Request::new(op), Caller::Client, body).await;
@@ -118,7 +118,7 @@ async fn a_lost_answer_is_asked_for_again_only_where_it_is_harmless() {
         (write(), 1, lost()),
         (transfer(), 1, lost()),
     ] {
-        let stage = Stage::new(answering(vec![lost(), done()]));
+        let stage = TestEndpoint::new(answering(vec![lost(), done()]));
         stage.consensus.lead(Some(2));
         assert_eq!(ask(&stage, request).await, answer);
         assert_eq!(stage.peers.asked.lock().expect("no panic").len(), asked);
@@ -131,7 +131,7 @@ async fn a_write_that_may_have_happened_says_so_in_the_end() {
     let answers = std::iter::once(Err(lost.clone()))
         .chain(std::iter::repeat_n(Err(RpcError::NoLeader), 100))
         .collect();
-    let stage = Stage::new(answering(answers));
+    let stage = TestEndpoint::new(answering(answers));
     stage.consensus.lead(Some(2));
     let retry = Some(RetryV1 { origin: NodeId([9; 16]), seq: 1, oldest_open: 1 });
     let op = Op::SessionDestroy { id: "x".into() };
@@ -140,7 +140,7 @@ async fn a_write_that_may_have_happened_says_so_in_the_end() {
 
 #[tokio::test(start_paused = true)]
 async fn a_leader_that_was_replaced_is_not_waited_for() {
-    let stage = Stage::new(FakePeers::new(|at, _| {
+    let stage = TestEndpoint::new(FakePeers::new(|at, _| {
         Box::pin(async move {
             if at == fake::address(2) { std::future::pending().await } else { done() }
         })
@@ -156,7 +156,7 @@ async fn a_leader_that_was_replaced_is_not_waited_for() {
 
 #[tokio::test(start_paused = true)]
 async fn a_busy_leader_is_not_asked_again() {
-    let stage = Stage::new(answering(vec![Err(RpcError::Busy)]));
+    let stage = TestEndpoint::new(answering(vec![Err(RpcError::Busy)]));
     stage.consensus.lead(Some(2));
     let start = Instant::now();
     assert_eq!(ask(&stage, get("a")).await, Err(RpcError::Busy));
@@ -165,7 +165,7 @@ async fn a_busy_leader_is_not_asked_again() {
 
 #[tokio::test(start_paused = true)]
 async fn each_attempt_carries_a_new_stamp() {
-    let stage = Stage::new(answering(vec![Err(RpcError::NoLeader), done()]));
+    let stage = TestEndpoint::new(answering(vec![Err(RpcError::NoLeader), done()]));
     stage.consensus.lead(Some(2));
     let oldest = AtomicU64::new(0);
     let restamp = || {
@@ -182,7 +182,7 @@ async fn each_attempt_carries_a_new_stamp() {
 
 #[tokio::test(start_paused = true)]
 async fn a_consistent_read_on_a_follower_waits_for_the_leaders_index() {
-    let stage = Stage::new(FakePeers::silent());
+    let stage = TestEndpoint::new(FakePeers::silent());
     stage.consensus.lead(Some(2));
     let index = put(&stage.consensus, "a");
     stage.peers.read_index.store(index.0 + 1, Ordering::SeqCst);
@@ -199,7 +199,7 @@ async fn a_consistent_read_on_a_follower_waits_for_the_leaders_index() {
 
 #[tokio::test(start_paused = true)]
 async fn the_only_remaining_server_answers_stale_reads_after_a_while() {
-    let stage = Stage::new(FakePeers::silent());
+    let stage = TestEndpoint::new(FakePeers::silent());
     put(&stage.consensus, "a");
     stage.consensus.ready.store(false, Ordering::SeqCst);
     let mut request = get("a");
@@ -215,7 +215,7 @@ async fn the_only_remaining_server_answers_stale_reads_after_a_while() {
 
 #[tokio::test(start_paused = true)]
 async fn other_datacenters_and_namespaces_are_refused() {
-    let stage = Stage::leading();
+    let stage = TestEndpoint::leading();
     let dc = |dc: &str| Request { dc: dc.into(), ..get("a") };
     assert_eq!(ask(&stage, dc("dc2")).await, Err(RpcError::NoPathToDatacenter));
     assert!(ask(&stage, dc("DC1")).await.is_ok());

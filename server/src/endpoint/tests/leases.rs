@@ -13,8 +13,8 @@ use super::*;
 
 const TTL_MS: u64 = 30_000;
 
-fn leading() -> (Stage, LocalBackend) {
-    let stage = Stage::leading();
+fn leading() -> (TestEndpoint, LocalBackend) {
+    let stage = TestEndpoint::leading();
     stage.duties.leases.begin(&[], Instant::now());
     let backend = LocalBackend::new(Arc::clone(&stage.endpoint), NodeId([8; 16]));
     (stage, backend)
@@ -53,7 +53,7 @@ async fn created(backend: &LocalBackend) -> LeaseId {
 
 /// Registers service `web` on a node, directly in the state. The node has an agent if it has the
 /// check `serfHealth`.
-fn registered(stage: &Stage, node: &str, has_agent: bool) {
+fn registered(stage: &TestEndpoint, node: &str, has_agent: bool) {
     let checks = if has_agent { vec![rows::check(node, "serfHealth", "")] } else { vec![] };
     let register = RegisterV1 {
         node: rows::node(node, 5),

@@ -7,11 +7,11 @@ use super::*;
 use crate::client_limits::{ClientLimitSettings, ClientLimits, LimitMode};
 
 /// Creates an endpoint that allows one read and one write in ten seconds.
-fn limited(mode: LimitMode, peers: Arc<FakePeers>) -> Stage {
+fn limited(mode: LimitMode, peers: Arc<FakePeers>) -> TestEndpoint {
     let rate = Some(Rate { per_second: 0.1, burst: 1.0 });
     let settings = ClientLimitSettings { mode, reads: rate, writes: rate, ..Default::default() };
     let client_limits = ClientLimits::new(&settings);
-    Stage::with(Config { client_limits, ..fake::config() }, peers)
+    TestEndpoint::with(Config { client_limits, ..fake::config() }, peers)
 }
 
 fn set(key: &'static str) -> Request {
@@ -64,7 +64,7 @@ async fn permissive_mode_rejects_nothing() {
 #[tokio::test(start_paused = true)]
 async fn follower_waits_until_the_leader_accepts_the_write() {
     let start = Instant::now();
-    let stage = Stage::new(FakePeers::new(move |_, _| {
+    let stage = TestEndpoint::new(FakePeers::new(move |_, _| {
         let accepted = Instant::now() - start >= Duration::from_secs(3);
         Box::pin(async move {
             match accepted {

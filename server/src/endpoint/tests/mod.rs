@@ -15,11 +15,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use model::command::{Command, KvCommandV1, KvPutV1, RetryV1};
-use model::rpc::{Answer, Body, Consistency, Op, Reply, Request, RpcError};
+use model::rpc::{Body, Consistency, Op, Reply, Request, RpcError, RpcResult};
 use model::{LogIndex, NodeId};
 use tokio::task::JoinHandle;
 
-use super::fake::{FakeConsensus, FakePeers, Stage};
+use super::fake::{FakeConsensus, FakePeers, TestEndpoint};
 use super::*;
 use crate::consensus::Proposal;
 
@@ -63,13 +63,13 @@ fn meta() -> Meta {
 }
 
 /// Sends a request in a separate task.
-fn spawn(stage: &Stage, request: Request, caller: Caller) -> JoinHandle<Answer> {
+fn spawn(stage: &TestEndpoint, request: Request, caller: Caller) -> JoinHandle<RpcResult> {
     let endpoint = Arc::clone(&stage.endpoint);
     #[expect(clippy::disallowed_methods, reason = "a test's own task, which it awaits")]
     tokio::spawn(async move { endpoint.ask(request, caller, || None).await })
 }
 
-async fn ask(stage: &Stage, request: Request) -> Answer {
+async fn ask(stage: &TestEndpoint, request: Request) -> RpcResult {
     stage.endpoint.ask(request, Caller::Agent, || None).await
 }
 
@@ -80,6 +80,6 @@ async fn settle() {
     }
 }
 
-fn found(answer: &Answer) -> bool {
+fn found(answer: &RpcResult) -> bool {
     matches!(answer, Ok(Reply { body: Body::KvEntry(Some(_)), .. }))
 }

@@ -43,7 +43,7 @@ async fn follow(endpoint: Arc<Endpoint>, op: Op) -> (u64, BTreeMap<Bytes, Bytes>
 /// the watchers that it affects.
 #[tokio::test(start_paused = true)]
 async fn random_writes_wake_only_affected_reads() {
-    let stage = Stage::leading();
+    let stage = TestEndpoint::leading();
     let rng = Rng::from_seed(9);
     let key = |n: u64| format!("{}/{n}", if n < KEYS / 2 { "a" } else { "b" });
     for n in 0..KEYS {
@@ -95,7 +95,7 @@ async fn random_writes_wake_only_affected_reads() {
 
 #[tokio::test(start_paused = true)]
 async fn reads_that_wake_together_share_one_confirmation() {
-    let stage = Stage::leading();
+    let stage = TestEndpoint::leading();
     let index = put(&stage.consensus, "a");
     let parked: Vec<_> = (0..200)
         .map(|_| spawn(&stage, blocking(get("a"), index.0, 60_000), Caller::Agent))
@@ -115,7 +115,7 @@ async fn reads_that_wake_together_share_one_confirmation() {
 /// missing, and an index in the future.
 #[tokio::test(start_paused = true)]
 async fn wake_ups_in_vain_are_counted() {
-    let stage = Stage::leading();
+    let stage = TestEndpoint::leading();
     let index = put(&stage.consensus, "a");
     let parked = spawn(&stage, blocking(get("a"), index.0 + 10, 60_000), Caller::Agent);
     settle().await;
@@ -135,7 +135,7 @@ async fn wake_ups_in_vain_are_counted() {
 /// so the future must be small.
 #[tokio::test(start_paused = true)]
 async fn a_parked_read_is_small() {
-    let stage = Stage::leading();
+    let stage = TestEndpoint::leading();
     let mut request = get("a");
     let reading = stage.endpoint.ask(&mut request, Caller::Agent, || None);
     let size = size_of_val(&reading);

@@ -11,7 +11,7 @@ use tokio::time::timeout;
 
 use super::super::fake::rows;
 use super::*;
-use crate::acl::Need;
+use crate::acl::RequiredPermission;
 use crate::consensus::Proposal;
 use crate::endpoint::write::txn;
 
@@ -37,8 +37,8 @@ fn registration(name: &str, n: u8) -> Op {
     }))
 }
 
-async fn backend() -> (Stage, LocalBackend) {
-    let stage = Stage::leading();
+async fn backend() -> (TestEndpoint, LocalBackend) {
+    let stage = TestEndpoint::leading();
     let backend = LocalBackend::new(Arc::clone(&stage.endpoint), NodeId([8; 16]));
     let registered = backend.ask(Request::new(registration("n1", 1))).await;
     assert!(matches!(registered, Ok(Reply { body: Body::Done, .. })), "{registered:?}");
@@ -88,7 +88,7 @@ async fn a_retried_creation_makes_one_session_and_answers_with_its_id() {
 /// registered the node.
 #[tokio::test(start_paused = true)]
 async fn a_session_waits_for_its_node_if_gossip_knows_it() {
-    let stage = Stage::leading();
+    let stage = TestEndpoint::leading();
     let backend = LocalBackend::new(Arc::clone(&stage.endpoint), NodeId([8; 16]));
     let of = |node: &str, checks: &[&str]| {
         let Op::SessionCreate(new) = new_session("") else { panic!("it is one") };
@@ -288,7 +288,7 @@ async fn status_and_configuration_are_answered() {
 
 #[tokio::test(start_paused = true)]
 async fn a_leaving_leader_hands_over_and_asks_to_be_removed() {
-    let stage = Stage::new(FakePeers::new(|_, _| {
+    let stage = TestEndpoint::new(FakePeers::new(|_, _| {
         Box::pin(async {
             let meta = Meta {
                 index: LogIndex(1),
@@ -316,7 +316,7 @@ async fn a_leaving_leader_hands_over_and_asks_to_be_removed() {
 
 #[tokio::test(start_paused = true)]
 async fn the_link_shows_how_long_there_has_been_no_leader() {
-    let stage = Stage::new(FakePeers::silent());
+    let stage = TestEndpoint::new(FakePeers::silent());
     let backend = LocalBackend::new(Arc::clone(&stage.endpoint), NodeId([8; 16]));
     sleep(Duration::from_secs(3)).await;
     let link = backend.link();
@@ -400,9 +400,9 @@ async fn a_lock_delay_is_reported_together_with_other_errors() {
 }
 
 /// Allows reading everything, but writing only the key `mine`.
-fn only_mine(need: &Need<'_>) -> Result<(), RpcError> {
+fn only_mine(need: &RequiredPermission<'_>) -> Result<(), RpcError> {
     match need {
-        Need::Permission(_, Access::Write, key) if *key != b"mine" => {
+        RequiredPermission::Permission(_, Access::Write, key) if *key != b"mine" => {
             Err(RpcError::PermissionDenied("lacks 'key:write'".into()))
         }
         _ => Ok(()),

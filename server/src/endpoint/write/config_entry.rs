@@ -5,7 +5,7 @@ use model::command::Command;
 use model::config_entry::ConfigEntryWrite;
 use model::rpc::{Body, Request, RpcError};
 
-use super::Frame;
+use super::WriteScope;
 use crate::acl::{Subject, primary_datacenter};
 use crate::config_entry::EntryChange;
 use crate::endpoint::Endpoint;
@@ -14,7 +14,7 @@ impl Endpoint {
     /// Checks and stores a change, or has the primary datacenter do it.
     pub(super) async fn write_config_entry(
         &self,
-        frame: &Frame<'_>,
+        frame: &WriteScope<'_>,
         subject: &Subject,
         request: &Request,
         write: &ConfigEntryWrite,

@@ -12,13 +12,13 @@ pub(super) const KEY_BYTES_MAX: usize = 64 << 10;
 
 /// Result of validating a write to a key.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Checked {
+pub(super) enum CheckedWrite {
     Propose(KvCommandV1),
     /// The result is known already, so no log entry is needed.
     Answer(bool),
 }
 
-pub(super) fn check(write: &KvWrite, value_bytes_max: usize) -> Result<Checked, RpcError> {
+pub(super) fn check(write: &KvWrite, value_bytes_max: usize) -> Result<CheckedWrite, RpcError> {
     let (key, value) = match write {
         KvWrite::Set { key, value, .. }
         | KvWrite::Cas { key, value, .. }
@@ -26,7 +26,7 @@ pub(super) fn check(write: &KvWrite, value_bytes_max: usize) -> Result<Checked, 
         | KvWrite::Release { key, value, .. } => (key, Some(value)),
         KvWrite::Delete { key } | KvWrite::DeleteCas { key, .. } => (key, None),
         KvWrite::DeleteTree { prefix } => {
-            return Ok(Checked::Propose(KvCommandV1::DeleteTree(prefix.clone())));
+            return Ok(CheckedWrite::Propose(KvCommandV1::DeleteTree(prefix.clone())));
         }
     };
     if key.is_empty() {
@@ -43,7 +43,7 @@ pub(super) fn check(write: &KvWrite, value_bytes_max: usize) -> Result<Checked, 
         value: value.clone(),
         flags,
     };
-    Ok(Checked::Propose(match write {
+    Ok(CheckedWrite::Propose(match write {
         KvWrite::Set { key, value, flags } => KvCommandV1::Set(put(key, value, *flags)),
         KvWrite::Cas { key, value, flags, index } => {
             KvCommandV1::Cas(put(key, value, *flags), *index)
@@ -58,7 +58,7 @@ pub(super) fn check(write: &KvWrite, value_bytes_max: usize) -> Result<Checked, 
         KvWrite::Release { key, value, flags, session } => {
             // As in Consul, it is no error to release a lock with an invalid session id. The result
             // is `false`, because no such session can hold the lock.
-            let Some(session) = parse(session)? else { return Ok(Checked::Answer(false)) };
+            let Some(session) = parse(session)? else { return Ok(CheckedWrite::Answer(false)) };
             KvCommandV1::Release(put(key, value, *flags), session)
         }
         KvWrite::Delete { key } => KvCommandV1::Delete(key.clone()),
@@ -104,7 +104,7 @@ mod tests {
             session: session.into(),
         };
         assert_eq!(refusal(release("")), "raft apply failed: missing session");
-        assert_eq!(check(&release("nonsense"), 8), Ok(Checked::Answer(false)));
+        assert_eq!(check(&release("nonsense"), 8), Ok(CheckedWrite::Answer(false)));
         assert_eq!(refusal(KvWrite::Delete { key: Bytes::new() }), "Must provide key");
         let value = Bytes::from_static(b"123456789");
         let long = KvWrite::Set { key: KEY, value, flags: 0 };
@@ -114,6 +114,9 @@ mod tests {
     #[test]
     fn an_empty_prefix_means_all_keys() {
         let all = KvWrite::DeleteTree { prefix: Bytes::new() };
-        assert_eq!(check(&all, 8), Ok(Checked::Propose(KvCommandV1::DeleteTree(Bytes::new()))));
+        assert_eq!(
+            check(&all, 8),
+            Ok(CheckedWrite::Propose(KvCommandV1::DeleteTree(Bytes::new())))
+        );
     }
 }

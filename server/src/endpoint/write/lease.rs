@@ -6,14 +6,14 @@ use model::row::{NodeV1, SERF_HEALTH};
 use model::rpc::{Body, Lease, NewLease, RpcError};
 use model::{LeaseId, LogIndex, Name};
 
-use super::{Frame, register, session};
+use super::{WriteScope, register, session};
 use crate::endpoint::{Endpoint, rejected};
 
 impl Endpoint {
     /// Registers services and checks with a new lease, which belongs to the token of the request.
     pub(super) async fn create_lease(
         &self,
-        frame: &Frame<'_>,
+        frame: &WriteScope<'_>,
         new: &NewLease,
     ) -> Result<(LogIndex, Body), RpcError> {
         let ttl_ms = new.ttl_ms;
@@ -67,7 +67,7 @@ impl Endpoint {
     /// Ends a lease and deregisters everything that belongs to it.
     pub(super) async fn revoke_lease(
         &self,
-        frame: &Frame<'_>,
+        frame: &WriteScope<'_>,
         text: &Name,
     ) -> Result<(LogIndex, Body), RpcError> {
         match text.parse::<LeaseId>() {
@@ -81,7 +81,7 @@ impl Endpoint {
     /// agent is not alive now, it removes the service when it returns.
     pub(super) async fn deregister_everywhere(
         &self,
-        frame: &Frame<'_>,
+        frame: &WriteScope<'_>,
         node: &Name,
         service_id: &Name,
     ) -> Result<(LogIndex, Body), RpcError> {

@@ -22,13 +22,13 @@ use model::command::{
     AutopilotCommandV1, CatalogWriteV1, Command, DeregisterV1, NodeWriteV1, Outcome, Rejection,
     RetryV1,
 };
-use model::rpc::{Answer, Body, CoordinateUpdate, Op, Request, RpcError};
+use model::rpc::{Body, CoordinateUpdate, Op, Request, RpcError, RpcResult};
 use model::{LogIndex, Name, NodeId, SessionId};
 
 use super::family::acl::actor;
 use super::table::{may_be_batched, need};
 use super::{Caller, Endpoint, rejected};
-use crate::acl::{self, Need, Subject};
+use crate::acl::{self, RequiredPermission, Subject};
 use crate::consensus::Proposal;
 
 /// Maximum number of operations in a batch.
@@ -36,7 +36,7 @@ const BATCH_MAX: usize = 1_024;
 
 /// Context of a write: namespace, permissions, and the retry stamp by which the log detects
 /// repetitions.
-pub(super) struct Frame<'a> {
+pub(super) struct WriteScope<'a> {
     pub(super) namespace: &'a Name,
     pub(super) subject: &'a Subject,
     pub(super) retry: Option<RetryV1>,
@@ -45,9 +45,9 @@ pub(super) struct Frame<'a> {
 }
 
 impl Endpoint {
-    pub(super) async fn write(&self, request: &Request, caller: Caller) -> Answer {
+    pub(super) async fn write(&self, request: &Request, caller: Caller) -> RpcResult {
         let subject = self.authorize_write(request, caller).await?;
-        let frame = Frame {
+        let frame = WriteScope {
             namespace: &request.namespace,
             subject: &subject,
             retry: request.retry,
@@ -59,7 +59,7 @@ impl Endpoint {
                 if !ops.iter().all(|op| matches!(op, Op::Register(_) | Op::Deregister { .. })) {
                     return Err(rejected("agents can only send registrations and deregistrations"));
                 }
-                self.batch(&Frame { agent: Some(*id), ..frame }, ops).await?
+                self.batch(&WriteScope { agent: Some(*id), ..frame }, ops).await?
             }
             Op::AclWrite(write) => {
                 let began = self.now();
@@ -78,14 +78,22 @@ impl Endpoint {
         self.reply(index, body)
     }
 
-    async fn write_one(&self, frame: &Frame<'_>, op: &Op) -> Result<(LogIndex, Body), RpcError> {
+    async fn write_one(
+        &self,
+        frame: &WriteScope<'_>,
+        op: &Op,
+    ) -> Result<(LogIndex, Body), RpcError> {
         let began = self.now();
         let written = self.write_any(frame, op).await;
         self.meters.wrote(op, self.now() - began);
         written
     }
 
-    async fn write_any(&self, frame: &Frame<'_>, op: &Op) -> Result<(LogIndex, Body), RpcError> {
+    async fn write_any(
+        &self,
+        frame: &WriteScope<'_>,
+        op: &Op,
+    ) -> Result<(LogIndex, Body), RpcError> {
         let config = &self.parts.config;
         match op {
             Op::Register(registration) => {
@@ -108,8 +116,10 @@ impl Endpoint {
                 self.write_catalog(frame, CatalogWriteV1::Deregister(gone)).await
             }
             Op::Kv(write) => match key::check(write, config.kv_value_bytes_max)? {
-                key::Checked::Propose(command) => self.propose(frame, Command::KvV1(command)).await,
-                key::Checked::Answer(held) => {
+                key::CheckedWrite::Propose(command) => {
+                    self.propose(frame, Command::KvV1(command)).await
+                }
+                key::CheckedWrite::Answer(held) => {
                     Ok((self.parts.consensus.state().applied(), Body::Bool(held)))
                 }
             },
@@ -149,7 +159,7 @@ impl Endpoint {
                 self.propose(frame, Command::AutopilotV1(command)).await
             }
             Op::PreparedQueryWrite(write) => {
-                let Frame { namespace, subject, retry, .. } = frame;
+                let WriteScope { namespace, subject, retry, .. } = frame;
                 let (id, command) = self.check_query(namespace, subject, *retry, write).await?;
                 let (index, _) = self.propose(frame, command).await?;
                 Ok((index, Body::PreparedQueryId(id)))
@@ -172,13 +182,17 @@ impl Endpoint {
 
     /// Applies each operation of a batch separately, in order. If leadership is lost before the
     /// end, the whole batch fails and is retried. Repeating these operations is harmless.
-    async fn batch(&self, frame: &Frame<'_>, ops: &[Op]) -> Result<(LogIndex, Body), RpcError> {
+    async fn batch(
+        &self,
+        frame: &WriteScope<'_>,
+        ops: &[Op],
+    ) -> Result<(LogIndex, Body), RpcError> {
         if ops.len() > BATCH_MAX {
             let text = format!("a batch of {} operations exceeds {BATCH_MAX}", ops.len());
             return Err(rejected(text));
         }
         // A retry stamp is only valid for a single log entry.
-        let frame = &Frame { retry: None, ..*frame };
+        let frame = &WriteScope { retry: None, ..*frame };
         let each = ops.iter().map(|op| async move {
             if !may_be_batched(op) {
                 return Err(rejected("this operation is not allowed in a batch"));
@@ -205,14 +219,14 @@ impl Endpoint {
     }
 
     /// Fails if the sender of a batch lacks the permission for one of its operations.
-    fn permit_in_batch(&self, frame: &Frame<'_>, op: &Op) -> Result<(), RpcError> {
+    fn permit_in_batch(&self, frame: &WriteScope<'_>, op: &Op) -> Result<(), RpcError> {
         let state = self.parts.consensus.state();
         let need = match op {
             Op::Register(asked)
                 if frame.agent.is_some()
                     && register::only_reports_failures(asked, &state, frame.namespace) =>
             {
-                Need::WriteOnNode(Resource::Node, &asked.node.name)
+                RequiredPermission::WriteOnNode(Resource::Node, &asked.node.name)
             }
             op => need(op),
         };
@@ -223,7 +237,7 @@ impl Endpoint {
     /// agent's node now belongs to another node.
     async fn write_catalog(
         &self,
-        frame: &Frame<'_>,
+        frame: &WriteScope<'_>,
         write: CatalogWriteV1,
     ) -> Result<(LogIndex, Body), RpcError> {
         let Some(id) = frame.agent else { return self.propose(frame, write.into()).await };
@@ -248,7 +262,7 @@ impl Endpoint {
 
     pub(super) async fn propose(
         &self,
-        frame: &Frame<'_>,
+        frame: &WriteScope<'_>,
         command: Command,
     ) -> Result<(LogIndex, Body), RpcError> {
         let proposal = Proposal {

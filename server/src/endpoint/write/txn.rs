@@ -9,8 +9,8 @@ use model::txn::{CatalogVerbV1, KvTxnV1, KvVerbV1, OPERATIONS_MAX, TxnErrorV1, T
 
 use super::key::KEY_BYTES_MAX;
 use super::register;
-use crate::acl::Need;
-use crate::endpoint::{Caller, Confirm, Endpoint, rejected};
+use crate::acl::RequiredPermission;
+use crate::endpoint::{Caller, Endpoint, ReadConfirmation, rejected};
 
 impl Endpoint {
     /// Checks a transaction before it runs. Fills in defaults and returns the errors of its
@@ -18,7 +18,7 @@ impl Endpoint {
     pub(in crate::endpoint) async fn check_txn(
         &self,
         request: &mut Request,
-        confirm: Confirm,
+        confirm: ReadConfirmation,
     ) -> Result<Vec<TxnErrorV1>, RpcError> {
         let subject = match request.op.is_write() {
             true => self.authorize_write(request, Caller::Client).await?,
@@ -32,7 +32,7 @@ impl Endpoint {
         let Request { op: Op::Txn(ops), namespace, .. } = request else { return Ok(Vec::new()) };
         let state = self.parts.consensus.state();
         let limit = self.parts.config.kv_value_bytes_max;
-        let permit = |need: &Need<'_>| need.check(&subject, &state, namespace);
+        let permit = |need: &RequiredPermission<'_>| need.check(&subject, &state, namespace);
         check(ops, limit, permit, |key| state.lock_delayed(namespace, key))
     }
 }
@@ -46,7 +46,7 @@ impl Endpoint {
 pub(in crate::endpoint) fn check(
     ops: &mut [TxnOp],
     value_bytes_max: usize,
-    permit: impl Fn(&Need<'_>) -> Result<(), RpcError>,
+    permit: impl Fn(&RequiredPermission<'_>) -> Result<(), RpcError>,
     delayed: impl Fn(&[u8]) -> bool,
 ) -> Result<Vec<TxnErrorV1>, RpcError> {
     if ops.len() > OPERATIONS_MAX {
@@ -144,33 +144,41 @@ fn check_key(op: &KvTxnV1, value_bytes_max: usize) -> Result<(), RpcError> {
 }
 
 /// Returns the permission that an operation needs. The results of reads are filtered instead.
-fn need(op: &TxnOpV1) -> Need<'_> {
+fn need(op: &TxnOpV1) -> RequiredPermission<'_> {
     match op {
         TxnOpV1::Kv(op) => match op.verb {
-            KvVerbV1::Get | KvVerbV1::GetOrEmpty | KvVerbV1::GetTree => Need::ValidToken,
-            KvVerbV1::CheckIndex | KvVerbV1::CheckSession => {
-                Need::Permission(Resource::Key, Access::Read, &op.key)
+            KvVerbV1::Get | KvVerbV1::GetOrEmpty | KvVerbV1::GetTree => {
+                RequiredPermission::ValidToken
             }
-            KvVerbV1::DeleteTree => Need::WriteKeysBelow(&op.key),
+            KvVerbV1::CheckIndex | KvVerbV1::CheckSession => {
+                RequiredPermission::Permission(Resource::Key, Access::Read, &op.key)
+            }
+            KvVerbV1::DeleteTree => RequiredPermission::WriteKeysBelow(&op.key),
             KvVerbV1::CheckNotExists
             | KvVerbV1::Set
             | KvVerbV1::Cas
             | KvVerbV1::Lock
             | KvVerbV1::Unlock
             | KvVerbV1::Delete
-            | KvVerbV1::DeleteCas => Need::Permission(Resource::Key, Access::Write, &op.key),
+            | KvVerbV1::DeleteCas => {
+                RequiredPermission::Permission(Resource::Key, Access::Write, &op.key)
+            }
         },
         TxnOpV1::Node(CatalogVerbV1::Get, _)
         | TxnOpV1::Service(CatalogVerbV1::Get, _)
-        | TxnOpV1::Check(CatalogVerbV1::Get, _) => Need::ValidToken,
-        TxnOpV1::Node(CatalogVerbV1::Set | CatalogVerbV1::Cas, row) => Need::WriteNode(row),
+        | TxnOpV1::Check(CatalogVerbV1::Get, _) => RequiredPermission::ValidToken,
+        TxnOpV1::Node(CatalogVerbV1::Set | CatalogVerbV1::Cas, row) => {
+            RequiredPermission::WriteNode(row)
+        }
         TxnOpV1::Node(CatalogVerbV1::Delete | CatalogVerbV1::DeleteCas, row) => {
-            Need::WriteOnNode(Resource::Node, &row.name)
+            RequiredPermission::WriteOnNode(Resource::Node, &row.name)
         }
-        TxnOpV1::Service(CatalogVerbV1::Set | CatalogVerbV1::Cas, row) => Need::StoreInstance(row),
+        TxnOpV1::Service(CatalogVerbV1::Set | CatalogVerbV1::Cas, row) => {
+            RequiredPermission::StoreInstance(row)
+        }
         TxnOpV1::Service(CatalogVerbV1::Delete | CatalogVerbV1::DeleteCas, row) => {
-            Need::WriteInstance { node: &row.node, id: &row.id, name: &row.name }
+            RequiredPermission::WriteInstance { node: &row.node, id: &row.id, name: &row.name }
         }
-        TxnOpV1::Check(_, row) => Need::WriteCheck(row),
+        TxnOpV1::Check(_, row) => RequiredPermission::WriteCheck(row),
     }
 }

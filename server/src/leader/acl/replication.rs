@@ -21,10 +21,10 @@ use model::acl::{AclRead, AclReplication, AclReply, TokenFilter};
 use model::backend::BoxFuture;
 use model::command::{AclCommandV1, Command};
 use model::row::{AclPolicyV1, AclRoleV1, AclTokenV1};
-use model::rpc::{Answer, Body, Op, Request, RpcError};
+use model::rpc::{Body, Op, Request, RpcError, RpcResult};
 use model::{LogIndex, Name};
 
-use self::changes::{Replicated, changes, replicated_tokens, surplus};
+use self::changes::{ReplicatedObject, changes, replicated_tokens, surplus};
 use crate::acl::{primary_datacenter, rejected, unexpected_response};
 use crate::config::Config;
 use crate::leader::LeaderContext;
@@ -131,7 +131,7 @@ pub(crate) fn log_deletions(kind: &str, mut names: Vec<String>, is_first: bool) 
     }
 }
 
-fn logged_changes<T: Replicated>(
+fn logged_changes<T: ReplicatedObject>(
     ours: &[Arc<T>],
     theirs: &[Arc<T>],
     is_first: bool,
@@ -140,7 +140,6 @@ fn logged_changes<T: Replicated>(
     changes(ours, theirs)
 }
 
-/// A kind of objects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ObjectKind {
     Policies,
@@ -190,7 +189,7 @@ enum Rows {
 }
 
 impl List {
-    fn new(answer: Answer) -> Result<Self, RpcError> {
+    fn new(answer: RpcResult) -> Result<Self, RpcError> {
         let reply = answer?;
         // A filtered list is incomplete. Using it would delete the missing objects in this
         // datacenter.
@@ -262,7 +261,7 @@ impl Replication<'_> {
 
     /// Reads all objects of one kind. If `after` is not zero, first waits until one of them has
     /// changed after this index, but at most for [`WAIT`].
-    fn read(&self, kind: ObjectKind, after: LogIndex) -> BoxFuture<'static, Answer> {
+    fn read(&self, kind: ObjectKind, after: LogIndex) -> BoxFuture<'static, RpcResult> {
         let request = Request {
             token: self.context.config.acl.tokens.get().replication.0,
             min_index: after,

@@ -11,7 +11,7 @@ use crate::consensus::PeerStats;
 
 /// A dead server to remove from gossip, from Raft, or from both.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Dead {
+pub(super) struct DeadServer {
     pub(super) id: NodeId,
     /// Name of the server, if gossip still lists it as failed.
     pub(super) failed: Option<Name>,
@@ -45,7 +45,7 @@ pub(super) struct CleanupInputs<'a> {
 ///
 /// A server that responds to the leader is never removed, even if gossip reports it as failed or
 /// does not know it. Gossip on a leader that was just restarted knows few members.
-pub(super) fn plan(facts: &CleanupInputs<'_>) -> Vec<Dead> {
+pub(super) fn plan(facts: &CleanupInputs<'_>) -> Vec<DeadServer> {
     if !facts.settings.cleanup_dead_servers {
         return Vec::new();
     }
@@ -62,16 +62,16 @@ pub(super) fn plan(facts: &CleanupInputs<'_>) -> Vec<Dead> {
             return None;
         }
         match members.get(&id) {
-            None => facts.settled.then_some(Dead { id, failed: None, in_raft }),
+            None => facts.settled.then_some(DeadServer { id, failed: None, in_raft }),
             Some(member) if member.state == MemberState::Failed => {
-                Some(Dead { id, failed: Some(member.name.clone()), in_raft })
+                Some(DeadServer { id, failed: Some(member.name.clone()), in_raft })
             }
             Some(_) => None,
         }
     };
     let in_raft = |voter: bool| {
         let servers = facts.servers.iter().filter(move |server| server.voter == voter);
-        servers.filter_map(|server| dead(server.id, true)).collect::<Vec<Dead>>()
+        servers.filter_map(|server| dead(server.id, true)).collect::<Vec<DeadServer>>()
     };
     let outside = members
         .keys()

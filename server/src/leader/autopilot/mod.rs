@@ -20,7 +20,7 @@ use model::row::AutopilotV1;
 use model::rpc::{AutopilotState, RaftServer, RpcError};
 use tokio::time::{Instant, sleep, timeout};
 
-use self::cleanup::{CleanupInputs, Dead};
+use self::cleanup::{CleanupInputs, DeadServer};
 use self::health::{Demotion, Health, HealthInputs, ObservedAt};
 use super::{LeaderContext, NAMESPACE, failed_node};
 use crate::consensus::PeerStats;
@@ -132,7 +132,7 @@ impl Autopilot {
         self.failed = failed.map(|member| (member.id, since(&member.id))).collect();
     }
 
-    fn is_dead(&self, context: &LeaderContext, dead: &Dead, now: Instant) -> bool {
+    fn is_dead(&self, context: &LeaderContext, dead: &DeadServer, now: Instant) -> bool {
         // Removing a server also removes its node, which would end its sessions early.
         let has_sessions = |name| failed_node::has_sessions(name, &context.consensus.state());
         let mut wait = DEAD_AFTER;
@@ -305,8 +305,8 @@ async fn promote(context: &LeaderContext, id: NodeId, servers: &[RaftServer]) {
 }
 
 /// Marks a dead server as `left` in gossip, and removes it from Raft.
-async fn remove(context: &LeaderContext, dead: Dead) {
-    let Dead { id, failed, in_raft } = dead;
+async fn remove(context: &LeaderContext, dead: DeadServer) {
+    let DeadServer { id, failed, in_raft } = dead;
     let name = failed.clone().unwrap_or_default();
     if let Some(name) = failed
         && let Err(error) = context.gossip.force_leave(&name, false).await

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use super::*;
 use crate::consensus::{Consensus as _, ServerReport, ServerStats};
 use crate::endpoint::fake::{self, FakeConsensus, FakeGossip, rows};
-use crate::leader::Duties;
+use crate::leader::LeaderState;
 
 pub(super) use crate::endpoint::fake::{member, raft_server};
 
@@ -42,7 +42,7 @@ pub(super) fn peer_stats(answering: &[u8], changes: &[(u8, Change)]) -> PeerStat
 struct Stage {
     consensus: Arc<FakeConsensus>,
     gossip: Arc<FakeGossip>,
-    duties: Arc<Duties>,
+    duties: Arc<LeaderState>,
     _tasks: Tasks,
 }
 
@@ -62,7 +62,7 @@ fn stage(count: u8) -> Stage {
 fn stage_with(count: u8, begin: impl FnOnce(LeaderContext, &Tasks)) -> Stage {
     let consensus = FakeConsensus::new();
     let gossip = FakeGossip::new(members(&vec![MemberState::Alive; count.into()]));
-    let (duties, tasks) = (Arc::new(Duties::default()), Tasks::new());
+    let (duties, tasks) = (Arc::new(LeaderState::default()), Tasks::new());
     *consensus.servers.lock().expect("no panic") =
         (1..=count).map(|n| raft_server(n, n < count)).collect();
     consensus.lead(Some(1));

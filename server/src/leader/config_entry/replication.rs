@@ -9,7 +9,7 @@ use std::time::Duration;
 use model::command::{Command, ConfigEntryCommandV1, ConfigEntryKeyV1};
 use model::config_entry::ConfigEntryRead;
 use model::row::ConfigEntryV1;
-use model::rpc::{Answer, Body, Op, Request, RpcError};
+use model::rpc::{Body, Op, Request, RpcError, RpcResult};
 use model::{LogIndex, Name};
 
 use crate::acl::{primary_datacenter, rejected, unexpected_response};
@@ -82,7 +82,7 @@ async fn follow(
 
 /// Reads all entries. If `after` is not zero, first waits until one of them has changed after this
 /// index, but at most for [`WAIT`].
-async fn read(context: &LeaderContext, primary: &Name, after: LogIndex) -> Answer {
+async fn read(context: &LeaderContext, primary: &Name, after: LogIndex) -> RpcResult {
     let request = Request {
         token: context.config.acl.tokens.get().replication.0,
         min_index: after,
@@ -96,7 +96,7 @@ async fn read(context: &LeaderContext, primary: &Name, after: LogIndex) -> Answe
 /// `is_first` says whether this is the first round since the start or an error.
 async fn store(
     context: &LeaderContext,
-    answer: Answer,
+    answer: RpcResult,
     is_first: bool,
 ) -> Result<LogIndex, RpcError> {
     let reply = answer?;

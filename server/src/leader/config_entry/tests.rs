@@ -8,7 +8,7 @@ use model::backend::BoxFuture;
 use model::command::ConfigEntryCommandV1;
 use model::config_entry::ConfigEntry;
 use model::row::ConfigEntryV1;
-use model::rpc::{Answer, Body, Consistency, Meta, Reply, Request, RpcError};
+use model::rpc::{Body, Consistency, Meta, Reply, Request, RpcError, RpcResult};
 use model::{LogIndex, Name};
 use rt::{Clock, Rng, Tasks};
 use serde_json::{Value, json};
@@ -19,8 +19,8 @@ use crate::config::Config;
 use crate::consensus::Consensus as _;
 use crate::datacenters::Datacenters;
 use crate::endpoint::fake::{self, FakeConsensus, FakeGossip};
-use crate::leader::{Duties, LeaderContext};
-use crate::watched::Changing;
+use crate::leader::{LeaderContext, LeaderState};
+use crate::watched::ValueSender;
 
 fn row(payload: &Value) -> ConfigEntryV1 {
     let entry = ConfigEntry::decode(payload).expect("valid").checked().expect("valid");
@@ -55,7 +55,7 @@ impl Datacenters for Primary {
         vec!["dc1".into()]
     }
 
-    fn ask(&self, dc: &Name, request: Request) -> BoxFuture<'static, Answer> {
+    fn ask(&self, dc: &Name, request: Request) -> BoxFuture<'static, RpcResult> {
         assert_eq!(&**dc, "dc1");
         let primary = self.clone();
         Box::pin(async move {
@@ -86,7 +86,7 @@ fn context(config: Config, primary: &Primary) -> (LeaderContext, Arc<FakeConsens
         consensus: consensus.clone(),
         gossip: FakeGossip::new(Vec::new()),
         datacenters: Arc::new(primary.clone()),
-        duties: Arc::new(Duties::default()),
+        duties: Arc::new(LeaderState::default()),
         clock: Clock::with_wall(Arc::new(1_000_u64.into())),
         rng: Rng::from_seed(1),
     };
@@ -145,7 +145,8 @@ async fn a_requested_round_begins_at_once() {
 async fn configured_entries_are_created_once() {
     let split = json!({"Kind": "service-splitter", "Name": "a", "Splits": [{"Weight": 100}]});
     let split = row(&split);
-    let settings = Changing::new(vec![protocol("b", "http"), split.clone(), protocol("a", "http")]);
+    let settings =
+        ValueSender::new(vec![protocol("b", "http"), split.clone(), protocol("a", "http")]);
     let mut config = fake::config();
     config.config_entries = settings.entry_source();
     let (context, consensus) = context(config, &Primary::default());
@@ -167,7 +168,7 @@ async fn configured_entries_are_created_once() {
 
 #[tokio::test(start_paused = true)]
 async fn a_proposal_that_fails_is_repeated() {
-    let settings = Changing::new(vec![protocol("a", "http")]);
+    let settings = ValueSender::new(vec![protocol("a", "http")]);
     let mut config = fake::config();
     config.config_entries = settings.entry_source();
     let (context, consensus) = context(config, &Primary::default());

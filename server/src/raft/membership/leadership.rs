@@ -19,7 +19,7 @@ use crate::raft::replication::inbound::{CatchUp, Contact};
 use crate::raft::replication::network::Addresses;
 use crate::raft::timing::Timing;
 use crate::raft::types::{Moment, RaftId, StoredMembership};
-use crate::watched::{Changing, Watched};
+use crate::watched::{ValueReceiver, ValueSender};
 
 /// Starts the task that watches openraft's metrics and publishes the leader.
 pub(in crate::raft) fn start(
@@ -29,8 +29,8 @@ pub(in crate::raft) fn start(
     catch_up: CatchUp,
     addresses: Addresses,
     tasks: &Tasks,
-) -> Watched<Leadership> {
-    let publish = Changing::new(Leadership::default());
+) -> ValueReceiver<Leadership> {
+    let publish = ValueSender::new(Leadership::default());
     let leadership = publish.watch();
     let (mut metrics, mut states) = (RoleMetrics::of(core), StateCounters::new());
     tasks.spawn_until_stop("raft leadership", async move {

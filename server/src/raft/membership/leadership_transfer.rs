@@ -116,9 +116,9 @@ impl Node {
 
 /// Another voter: its id, when it last responded, and the index of the last entry that it has
 /// stored.
-type Other = (RaftId, Option<Moment>, u64);
+type OtherVoter = (RaftId, Option<Moment>, u64);
 
-fn others(metrics: &RaftMetrics) -> Vec<Other> {
+fn others(metrics: &RaftMetrics) -> Vec<OtherVoter> {
     let matched = |id: &RaftId| metrics.replication.as_ref()?.get(id)?.as_ref().map(|at| at.index);
     let answered = |id: &RaftId| metrics.heartbeat.as_ref()?.get(id)?.as_deref().copied();
     let voters = metrics.membership_config.voter_ids().filter(|id| *id != metrics.id);
@@ -128,7 +128,11 @@ fn others(metrics: &RaftMetrics) -> Vec<Other> {
 /// Returns the other voters and whether they are ready to lead. If `wanted` is set, returns only
 /// that voter. `since` is the time since the transfer was requested. A voter that has not responded
 /// within this time is not ready.
-fn candidates(others: &[Other], wanted: Option<RaftId>, since: Duration) -> Vec<TransferCandidate> {
+fn candidates(
+    others: &[OtherVoter],
+    wanted: Option<RaftId>,
+    since: Duration,
+) -> Vec<TransferCandidate> {
     let able = others.iter().filter(|(id, ..)| wanted.is_none_or(|wanted| wanted == *id));
     able.map(|(id, answered, matched)| {
         let answers = answered.is_some_and(|at| at.elapsed() <= since);

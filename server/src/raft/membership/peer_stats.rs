@@ -5,7 +5,7 @@
 //! It determines which commands the log may contain. The leader raises the version once all voters
 //! support a newer one. Each command names the lowest version that allows it ([`Command::properties`]).
 //!
-//! [`Gate`] keeps commands of a newer version out of the log, because a voter that does not support
+//! [`VersionGate`] keeps commands of a newer version out of the log, because a voter that does not support
 //! a command would stop. No command bypasses the gate: only the proposer writes commands to the
 //! log, and it asks the gate first.
 
@@ -29,9 +29,9 @@ use crate::raft::replication::inbound::Inbound;
 use crate::raft::replication::proposer::Proposer;
 use crate::raft::replication::transport::{Transport, method};
 use crate::raft::storage::disk_space::SpaceLevel;
-use crate::raft::storage::machine::Published;
+use crate::raft::storage::machine::PublishedState;
 use crate::raft::types::{LogId, RaftId, StoredMembership};
-use crate::watched::{Changing, Watched};
+use crate::watched::{ValueReceiver, ValueSender};
 
 /// Interval between rounds of requests. Consul's autopilot also polls server health every 2 s.
 const ROUND_EVERY: Duration = Duration::from_secs(2);
@@ -76,7 +76,7 @@ pub(in crate::raft) struct PeerStatsCollector {
     pub(in crate::raft) inbound: Inbound,
     pub(in crate::raft) transport: Arc<dyn Transport>,
     pub(in crate::raft) proposer: Proposer,
-    pub(in crate::raft) publish: Changing<Arc<PeerStats>>,
+    pub(in crate::raft) publish: ValueSender<Arc<PeerStats>>,
 }
 
 /// The term in which this server leads, and the log id of the Raft configuration. `None` if this
@@ -253,17 +253,17 @@ fn common(peer_stats: &PeerStats, servers: &[(NodeId, SocketAddr, bool)]) -> Opt
 /// Rejects commands that the cluster's state version does not include yet, because a voter may not
 /// support them.
 #[derive(Clone)]
-pub(crate) struct Gate {
+pub(crate) struct VersionGate {
     core: Core,
-    published: Arc<Published>,
-    peer_stats: Watched<Arc<PeerStats>>,
+    published: Arc<PublishedState>,
+    peer_stats: ValueReceiver<Arc<PeerStats>>,
 }
 
-impl Gate {
+impl VersionGate {
     pub(in crate::raft) fn new(
         core: Core,
-        published: Arc<Published>,
-        peer_stats: Watched<Arc<PeerStats>>,
+        published: Arc<PublishedState>,
+        peer_stats: ValueReceiver<Arc<PeerStats>>,
     ) -> Self {
         Self { core, published, peer_stats }
     }

@@ -53,11 +53,11 @@ use crate::raft::metrics::{self, Metrics};
 use crate::raft::replication::inbound::{Inbound, broken};
 use crate::raft::replication::transport::{Transport, method};
 use crate::raft::storage::log::LogHandle;
-use crate::raft::storage::machine::Published;
+use crate::raft::storage::machine::PublishedState;
 use crate::raft::timing::Timing;
 use crate::raft::types::{LogId, RaftId, RaftNode, Vote};
 use crate::raft::{Core, Node, errors};
-use crate::watched::Watched;
+use crate::watched::ValueReceiver;
 
 /// Timeout of a request that permits a server to vote.
 ///
@@ -213,14 +213,14 @@ struct WaitingLearner {
 pub(in crate::raft) struct Readmission {
     pub(in crate::raft) core: Core,
     pub(in crate::raft) transport: Arc<dyn Transport>,
-    pub(in crate::raft) published: Arc<Published>,
+    pub(in crate::raft) published: Arc<PublishedState>,
     pub(in crate::raft) timing: Timing,
 }
 
 impl Readmission {
     /// Runs until the server stops. Permits waiting learners to vote after every round of
     /// [`PeerStats`] reports.
-    pub(in crate::raft) async fn run(self, mut peer_stats: Watched<Arc<PeerStats>>) {
+    pub(in crate::raft) async fn run(self, mut peer_stats: ValueReceiver<Arc<PeerStats>>) {
         let mut halfway = None;
         loop {
             let seen = peer_stats.get_new();

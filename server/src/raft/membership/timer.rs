@@ -23,7 +23,7 @@ use crate::raft::timing::Timing;
 
 /// What a server needs a timer for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Duty {
+enum TimerPurpose {
     /// The server leads, and there are no other servers.
     Nothing,
     /// The server leads, and must send heartbeats to the others. They may only be learners, but
@@ -35,7 +35,7 @@ enum Duty {
     OwnElection,
 }
 
-impl Duty {
+impl TimerPurpose {
     fn of(metrics: &RaftMetrics) -> Self {
         let configuration = &metrics.membership_config;
         if metrics.state != ServerState::Leader {
@@ -49,7 +49,7 @@ impl Duty {
 
 /// What to do now, and when to decide again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Plan {
+struct TimerPlan {
     /// Whether openraft's timer runs.
     ticks: bool,
     /// Whether to send a heartbeat now.
@@ -60,23 +60,32 @@ struct Plan {
 
 /// Decides what to do. `sent` and `received` are the times since this server last sent and received
 /// a heartbeat; `None` if it never did.
-fn plan(duty: Duty, sent: Option<Duration>, received: Option<Duration>, timing: Timing) -> Plan {
+fn plan(
+    duty: TimerPurpose,
+    sent: Option<Duration>,
+    received: Option<Duration>,
+    timing: Timing,
+) -> TimerPlan {
     let left = |since: Option<Duration>, limit: Duration| {
         since.and_then(|since| limit.checked_sub(since)).filter(|left| !left.is_zero())
     };
     let (every, quiet) = (Timing::HEARTBEAT_PAUSE, timing.election_min());
     match duty {
-        Duty::Nothing => Plan { ticks: false, heartbeat: false, pause: None },
-        Duty::Heartbeats => {
+        TimerPurpose::Nothing => TimerPlan { ticks: false, heartbeat: false, pause: None },
+        TimerPurpose::Heartbeats => {
             let left = left(sent, every);
             let pause = Some(left.unwrap_or(every));
-            Plan { ticks: false, heartbeat: left.is_none(), pause }
+            TimerPlan { ticks: false, heartbeat: left.is_none(), pause }
         }
-        Duty::Elections => {
+        TimerPurpose::Elections => {
             let left = left(received, quiet);
-            Plan { ticks: left.is_none(), heartbeat: false, pause: Some(left.unwrap_or(quiet)) }
+            TimerPlan {
+                ticks: left.is_none(),
+                heartbeat: false,
+                pause: Some(left.unwrap_or(quiet)),
+            }
         }
-        Duty::OwnElection => Plan { ticks: true, heartbeat: false, pause: None },
+        TimerPurpose::OwnElection => TimerPlan { ticks: true, heartbeat: false, pause: None },
     }
 }
 
@@ -88,7 +97,7 @@ pub(in crate::raft) async fn run(core: Core, contact: Contact, timing: Timing, c
         let now = clock.now();
         let since = |at: Instant| now.saturating_duration_since(at);
         let received = contact.last_heartbeat().map(since);
-        let plan = plan(metrics.look_new(Duty::of), sent.map(since), received, timing);
+        let plan = plan(metrics.look_new(TimerPurpose::of), sent.map(since), received, timing);
         if plan.ticks != ticks {
             core.runtime_config().tick(plan.ticks);
             ticks = plan.ticks;
@@ -121,20 +130,20 @@ mod tests {
     fn timers_run_only_when_they_are_needed() {
         let timing = Timing::new(1).expect("valid");
         let ms = Duration::from_millis;
-        let waits = |pause| Plan { ticks: false, heartbeat: false, pause };
-        let beats = Plan { ticks: false, heartbeat: true, pause: Some(ms(84)) };
-        let ticks = |pause| Plan { ticks: true, heartbeat: false, pause };
+        let waits = |pause| TimerPlan { ticks: false, heartbeat: false, pause };
+        let beats = TimerPlan { ticks: false, heartbeat: true, pause: Some(ms(84)) };
+        let ticks = |pause| TimerPlan { ticks: true, heartbeat: false, pause };
         // Columns: duty, milliseconds since the last heartbeat was sent and received, and the plan.
         for (duty, sent, received, expected) in [
-            (Duty::Nothing, Some(500), Some(500), waits(None)),
-            (Duty::Heartbeats, None, Some(10), beats),
-            (Duty::Heartbeats, Some(60), None, waits(Some(ms(24)))),
-            (Duty::Heartbeats, Some(84), None, beats),
-            (Duty::Heartbeats, Some(500), None, beats),
-            (Duty::Elections, Some(10), None, ticks(Some(ms(200)))),
-            (Duty::Elections, None, Some(90), waits(Some(ms(110)))),
-            (Duty::Elections, None, Some(200), ticks(Some(ms(200)))),
-            (Duty::OwnElection, None, Some(10), ticks(None)),
+            (TimerPurpose::Nothing, Some(500), Some(500), waits(None)),
+            (TimerPurpose::Heartbeats, None, Some(10), beats),
+            (TimerPurpose::Heartbeats, Some(60), None, waits(Some(ms(24)))),
+            (TimerPurpose::Heartbeats, Some(84), None, beats),
+            (TimerPurpose::Heartbeats, Some(500), None, beats),
+            (TimerPurpose::Elections, Some(10), None, ticks(Some(ms(200)))),
+            (TimerPurpose::Elections, None, Some(90), waits(Some(ms(110)))),
+            (TimerPurpose::Elections, None, Some(200), ticks(Some(ms(200)))),
+            (TimerPurpose::OwnElection, None, Some(10), ticks(None)),
         ] {
             let found = plan(duty, sent.map(ms), received.map(ms), timing);
             assert_eq!(found, expected, "{duty:?} {sent:?} {received:?}");

@@ -25,7 +25,7 @@ use openraft::storage::{
 use crate::raft::RaftConfig;
 use crate::raft::encoding::VotePermissionV1;
 use crate::raft::fault::StartError;
-use crate::raft::storage::log::{Stepping, raft_directory};
+use crate::raft::storage::log::{ThreadMode, raft_directory};
 use crate::raft::storage::machine::off_runtime;
 use crate::raft::storage::open::OpenedStorage;
 use crate::raft::types::{RaftId, RaftMembership, RaftNode};
@@ -64,7 +64,7 @@ pub(in crate::raft) struct PeersFile {
 /// Reads `peers.json`, if there is one, before the log is opened.
 pub(in crate::raft) async fn read(
     data_dir: Option<&Path>,
-    stepping: Stepping,
+    stepping: ThreadMode,
 ) -> Result<Option<PeersFile>, StartError> {
     let Some(data_dir) = data_dir.map(Path::to_owned) else { return Ok(None) };
     on_thread(stepping, move || read_in(&raft_directory(&data_dir))).await
@@ -104,7 +104,7 @@ pub(in crate::raft) async fn apply(
     file: PeersFile,
     opened: &mut OpenedStorage,
     config: &RaftConfig,
-    stepping: Stepping,
+    stepping: ThreadMode,
 ) -> Result<(), StartError> {
     let OpenedStorage { store, log, machine, .. } = opened;
     let refused = |what: String| StartError::Recovery { path: file.path.clone(), what };
@@ -190,7 +190,7 @@ fn membership(
 /// Creates `peers.info` at the first start of a data directory.
 pub(in crate::raft) async fn write_info(
     data_dir: Option<&Path>,
-    stepping: Stepping,
+    stepping: ThreadMode,
 ) -> Result<(), StartError> {
     let Some(data_dir) = data_dir.map(Path::to_owned) else { return Ok(()) };
     on_thread(stepping, move || {
@@ -211,7 +211,7 @@ fn move_away(directory: &Path, from: &Path, to: &Path) -> Result<(), StartError>
 }
 
 async fn on_thread<T: Send + 'static>(
-    stepping: Stepping,
+    stepping: ThreadMode,
     work: impl FnOnce() -> Result<T, StartError> + Send + 'static,
 ) -> Result<T, StartError> {
     off_runtime(stepping, "raft-recovery", work)

@@ -15,7 +15,7 @@ use crate::raft::metrics;
 use crate::raft::replication::inbound::Inbound;
 use crate::raft::replication::transport::{Transport, method};
 use crate::raft::storage::checkpoint::{Checkpoint, Comparison, compare};
-use crate::raft::storage::machine::Published;
+use crate::raft::storage::machine::PublishedState;
 use crate::raft::types::RaftId;
 
 /// Interval at which the leader looks for a new checkpoint, which is a hash of the state at a
@@ -163,7 +163,7 @@ impl ReplicaCheck {
 /// checkpoint at this index, or if the checkpoint has the same hash as the other servers.
 pub(in crate::raft) fn handle_difference(
     difference: &DifferenceV1,
-    published: &Published,
+    published: &PublishedState,
     on_fault: &OnFault,
 ) {
     let DifferenceV1 { index, hash, agreeing, voters, decided } = difference;

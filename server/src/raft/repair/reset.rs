@@ -216,7 +216,7 @@ fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> ResetE
 mod tests {
     use super::*;
     use crate::raft::fault::OnFault;
-    use crate::raft::storage::log::{Disk, LogStore, Stepping};
+    use crate::raft::storage::log::{Disk, LogStore, ThreadMode};
 
     const OWNER_ID: NodeId = NodeId([7; 16]);
 
@@ -301,7 +301,7 @@ mod tests {
         let dir = directory.path();
         let disk = Disk::Directory(dir.to_owned());
         let tasks = rt::Tasks::new();
-        let opened = LogStore::open(disk, OWNER_ID, Stepping::Inline, OnFault::fatal(), &tasks);
+        let opened = LogStore::open(disk, OWNER_ID, ThreadMode::Inline, OnFault::fatal(), &tasks);
         let (store, handle) = opened.expect("opens");
         let refused = reset(dir, false).expect_err("in use").to_string();
         assert!(refused.contains("in use"), "{refused}");

@@ -27,7 +27,7 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use crate::consensus::Proposal;
 use crate::raft::membership::rejected;
 use crate::raft::replication::inbound::off;
-use crate::raft::storage::log::{Stepping, raft_directory};
+use crate::raft::storage::log::{ThreadMode, raft_directory};
 use crate::raft::storage::snapshot::archive::{self, ArchiveError, ArchiveMeta};
 use crate::raft::types::{SnapshotMeta, StoredMembership};
 use crate::raft::{Node, errors, metrics};
@@ -51,7 +51,7 @@ const PROPOSE_MAX: Duration = Duration::from_secs(30);
 const BUSY_PAUSE: Duration = Duration::from_millis(50);
 
 /// A checked archive in an unnamed temporary file. The file disappears when the process ends.
-struct Spooled {
+struct SpooledArchive {
     file: File,
     /// Total bytes of all chunks. `sha256` is the checksum of these bytes.
     length: u64,
@@ -111,7 +111,7 @@ impl Node {
     }
 
     /// Receives an archive and checks all of it.
-    async fn spool(&self, mut archive: ByteStream) -> Result<Spooled, RpcError> {
+    async fn spool(&self, mut archive: ByteStream) -> Result<SpooledArchive, RpcError> {
         let stepping = self.inbound.stepping;
         let directory = self.config.data_dir.as_deref().map(raft_directory);
         let mut file = off(stepping, move || unnamed(directory.as_deref()))
@@ -163,10 +163,10 @@ impl Node {
     /// Proposes the chunks of a checked archive, then the command that replaces the tables.
     async fn replay(
         &self,
-        spooled: Spooled,
+        spooled: SpooledArchive,
         _one: OwnedSemaphorePermit,
     ) -> Result<LogIndex, RpcError> {
-        let Spooled { file, length, sha256, version: _ } = spooled;
+        let SpooledArchive { file, length, sha256, version: _ } = spooled;
         let id = self.restore_id(&sha256);
         // A client or a former leader may have left an earlier restore unfinished. Abort that
         // restore, because it would block this one for ten minutes.
@@ -264,7 +264,7 @@ fn unnamed(directory: Option<&Path>) -> io::Result<File> {
 
 /// Reads the whole archive in the same way as the restore does later. Also builds a state from it
 /// to check that this works.
-fn check(mut file: File) -> Result<Spooled, ArchiveError> {
+fn check(mut file: File) -> Result<SpooledArchive, ArchiveError> {
     let unreadable = |cause: io::Error| ArchiveError::Content(cause.to_string());
     file.rewind().map_err(unreadable)?;
     let (mut loader, mut sha256, mut length) = (Loader::new(), Sha256::new(), 0_u64);
@@ -283,7 +283,7 @@ fn check(mut file: File) -> Result<Spooled, ArchiveError> {
     let state = loader.finish().map_err(|cause| ArchiveError::Content(cause.to_string()))?;
     state.verify().map_err(ArchiveError::Content)?;
     let (version, sha256) = (state.version(), sha256.finalize().into());
-    Ok(Spooled { file, length, sha256, version })
+    Ok(SpooledArchive { file, length, sha256, version })
 }
 
 /// Splits the blocks of a checked archive into chunks.
@@ -316,9 +316,9 @@ fn cut(mut file: &File, mut take: impl FnMut(Bytes) -> bool) -> Result<(), Archi
 }
 
 /// Returns the chunks of the archive as a stream. A thread reads the chunks slightly in advance.
-fn pieces(stepping: Stepping, file: File) -> Result<ByteStream, RpcError> {
+fn pieces(stepping: ThreadMode, file: File) -> Result<ByteStream, RpcError> {
     let broken = |cause: ArchiveError| RpcError::Broken(cause.to_string());
-    if stepping == Stepping::Inline {
+    if stepping == ThreadMode::Inline {
         let mut all = Vec::new();
         let cut = cut(&file, |piece| {
             all.push(Ok(piece));
@@ -339,19 +339,19 @@ fn pieces(stepping: Stepping, file: File) -> Result<ByteStream, RpcError> {
 /// Runs `work` on a thread and returns its output as a stream. The thread runs slightly ahead of
 /// the reader, and releases the permit when it has finished.
 fn written(
-    stepping: Stepping,
+    stepping: ThreadMode,
     permit: OwnedSemaphorePermit,
     work: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static,
 ) -> Result<ByteStream, RpcError> {
     let failed = |cause: io::Error| RpcError::Broken(format!("cannot write the archive: {cause}"));
-    if stepping == Stepping::Inline {
+    if stepping == ThreadMode::Inline {
         let mut all = Vec::new();
         work(&mut all).map_err(failed)?;
         return Ok(Box::pin(stream::iter([Ok(Bytes::from(all))])));
     }
     let (sender, messages) = mpsc::channel(MESSAGES_AHEAD);
     on_thread("raft-archive", move || {
-        let mut out = Messages { sender, message: Vec::with_capacity(MESSAGE_BYTES) };
+        let mut out = MessageWriter { sender, message: Vec::with_capacity(MESSAGE_BYTES) };
         let done = work(&mut out).and_then(|()| out.flush());
         let last = done.map(|()| Bytes::new()).map_err(failed);
         let _ = out.sender.blocking_send(last);
@@ -381,12 +381,12 @@ fn received(messages: mpsc::Receiver<Result<Bytes, RpcError>>) -> ByteStream {
 }
 
 /// Writes bytes as messages to a bounded queue.
-struct Messages {
+struct MessageWriter {
     sender: mpsc::Sender<Result<Bytes, RpcError>>,
     message: Vec<u8>,
 }
 
-impl Write for Messages {
+impl Write for MessageWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let count = bytes.len().min(MESSAGE_BYTES - self.message.len());
         self.message.extend_from_slice(&bytes[..count]);

@@ -41,9 +41,9 @@ pub(in crate::raft) type Answer = Result<StreamAppendResult<TypeConfig>, RPCErro
 
 /// Unanswered requests, oldest first. `true` stands for a request without entries.
 #[derive(Debug, Default)]
-struct Unanswered(VecDeque<bool>);
+struct UnansweredRequests(VecDeque<bool>);
 
-impl Unanswered {
+impl UnansweredRequests {
     fn sent(&mut self, request: &Request) {
         self.0.push_back(request.entries.is_empty());
     }
@@ -61,7 +61,7 @@ pub(in crate::raft) struct Appends<S, A> {
     /// Requests from openraft, and the queue to which they are sent. `None` after the last request.
     requests: Option<(S, mpsc::Sender<Request>)>,
     answers: A,
-    unanswered: Unanswered,
+    unanswered: UnansweredRequests,
     pacing: Pacing,
     /// Last log index that the follower has.
     acknowledged: Arc<AtomicU64>,
@@ -75,7 +75,7 @@ pub(in crate::raft) fn begin(
     first: Request,
 ) -> (Opening, impl Stream<Item = Request> + Send + 'static) {
     let (way, taken) = mpsc::channel(AHEAD);
-    let mut unanswered = Unanswered::default();
+    let mut unanswered = UnansweredRequests::default();
     unanswered.sent(&first);
     let acknowledged = first.prev_log_id.map_or(0, |before| before.index);
     let rest = stream::unfold(taken, |mut taken| async { Some((taken.recv().await?, taken)) });
@@ -86,7 +86,7 @@ pub(in crate::raft) fn begin(
 /// A stream of requests that is not connected to its responses yet.
 pub(in crate::raft) struct Opening {
     way: mpsc::Sender<Request>,
-    unanswered: Unanswered,
+    unanswered: UnansweredRequests,
     /// Index of the last entry before those in the first request.
     acknowledged: u64,
 }

@@ -8,7 +8,7 @@ use openraft::EntryPayload;
 use super::appends::Request;
 use super::pacing::{Pacing, Progress};
 use crate::raft::types::{Entry, Vote, log_id};
-use crate::watched::Changing;
+use crate::watched::ValueSender;
 
 pub(super) fn vote() -> Vote {
     Vote::new_committed(1, 1.into())
@@ -28,9 +28,9 @@ pub(super) fn request(entries: u64, last: u64) -> Request {
 /// A leader with one follower.
 #[derive(Default)]
 pub(super) struct Leader {
-    pub(super) appended: Changing<u64>,
+    pub(super) appended: ValueSender<u64>,
     pub(super) committed: Arc<AtomicU64>,
-    pub(super) read_index: Changing<u64>,
+    pub(super) read_index: ValueSender<u64>,
 }
 
 impl Leader {

@@ -32,8 +32,8 @@ use crate::raft::fault::OnFault;
 use crate::raft::repair::replica_check;
 use crate::raft::runtime::RaftRuntime;
 use crate::raft::storage::disk_space::DiskSpace;
-use crate::raft::storage::log::{LogHandle, Stepping};
-use crate::raft::storage::machine::{Machine, Published};
+use crate::raft::storage::log::{LogHandle, ThreadMode};
+use crate::raft::storage::machine::{PublishedState, StateMachine};
 use crate::raft::storage::snapshot::SnapshotStore;
 use crate::raft::types::{LogId, TypeConfig};
 use crate::raft::{errors, metrics};
@@ -136,10 +136,10 @@ impl CatchUp {
 #[derive(Clone)]
 pub(crate) struct Inbound {
     pub(crate) us: NodeId,
-    pub(crate) raft: Raft<TypeConfig, Machine>,
+    pub(crate) raft: Raft<TypeConfig, StateMachine>,
     pub(crate) log: LogHandle,
     pub(crate) snapshots: SnapshotStore,
-    pub(crate) published: Arc<Published>,
+    pub(crate) published: Arc<PublishedState>,
     pub(crate) on_fault: OnFault,
     pub(crate) contact: Contact,
     pub(crate) catch_up: CatchUp,
@@ -148,7 +148,7 @@ pub(crate) struct Inbound {
     /// may have acknowledged a leader whose lease is still valid. `None` if log and vote were empty
     /// at start.
     pub(crate) mute_until: Option<Instant>,
-    pub(crate) stepping: Stepping,
+    pub(crate) stepping: ThreadMode,
     pub(in crate::raft) disk_space: DiskSpace,
     /// Newest version of the replicated state's format that this server supports. The leader uses
     /// it to decide which commands the log may contain.
@@ -328,15 +328,15 @@ impl Inbound {
 
 /// Runs short file operations on a thread for blocking work. In a simulation, runs them directly.
 pub(in crate::raft) async fn off<T: Send + 'static>(
-    stepping: Stepping,
+    stepping: ThreadMode,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, RpcError> {
     match stepping {
         #[cfg(feature = "sim")]
-        Stepping::Inline => Ok(crate::raft::sim::stepped(work).await),
+        ThreadMode::Inline => Ok(crate::raft::sim::stepped(work).await),
         #[cfg(not(feature = "sim"))]
-        Stepping::Inline => Ok(work()),
-        Stepping::Threads => tokio::task::spawn_blocking(work).await.map_err(broken),
+        ThreadMode::Inline => Ok(work()),
+        ThreadMode::Threads => tokio::task::spawn_blocking(work).await.map_err(broken),
     }
 }
 

@@ -17,7 +17,7 @@ use std::time::Duration;
 use rt::Clock;
 use tokio::time::Instant;
 
-use crate::watched::Changing;
+use crate::watched::ValueSender;
 
 /// How long the log entries that follow a snapshot are still kept after its transfer has ended.
 /// openraft begins to send these entries within this time, and then keeps them by itself.
@@ -27,7 +27,7 @@ const AFTER_TRANSFER: Duration = Duration::from_secs(1);
 #[derive(Clone, Default)]
 pub(in crate::raft) struct FollowerLag {
     /// Followers that lack the entry with this index get no further entries.
-    left_behind: Changing<u64>,
+    left_behind: ValueSender<u64>,
     /// Snapshots that followers receive or have just received, by the number of the transfer.
     snapshots: Arc<Mutex<BTreeMap<u64, SentSnapshot>>>,
 }

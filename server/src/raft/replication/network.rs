@@ -36,8 +36,8 @@ use crate::raft::encoding::{
     read_message,
 };
 use crate::raft::membership::lease::AnnouncedCommit;
-use crate::raft::storage::log::Stepping;
-use crate::raft::storage::snapshot::{Readable, SnapshotError, Stored};
+use crate::raft::storage::log::ThreadMode;
+use crate::raft::storage::snapshot::{ReadableFile, SnapshotError, StoredSnapshot};
 use crate::raft::types::{RaftId, RaftNode, TypeConfig, Vote};
 
 /// Bytes of a snapshot per message.
@@ -94,7 +94,7 @@ impl Addresses {
 #[derive(Clone)]
 pub(crate) struct Network {
     pub(crate) transport: Arc<dyn Transport>,
-    pub(crate) stepping: Stepping,
+    pub(crate) stepping: ThreadMode,
     pub(crate) addresses: Addresses,
     pub(in crate::raft) announced: AnnouncedCommit,
     pub(in crate::raft) lag: FollowerLag,
@@ -104,7 +104,7 @@ pub(crate) struct Network {
 /// Sends messages to one server. All links share the connections of `transport`.
 pub(crate) struct Link {
     transport: Arc<dyn Transport>,
-    stepping: Stepping,
+    stepping: ThreadMode,
     target: RaftId,
     /// Address that the server had when this link was created.
     was_at: SocketAddr,
@@ -159,7 +159,7 @@ impl Link {
     async fn send_snapshot(
         &self,
         vote: Vote,
-        snapshot: SnapshotOf<TypeConfig, Stored>,
+        snapshot: SnapshotOf<TypeConfig, StoredSnapshot>,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let (stored, bytes) = (snapshot.snapshot.clone(), snapshot.snapshot.bytes());
         let opened = off(self.stepping, move || Ok((stored.read()?, stored.outline()?))).await;
@@ -242,7 +242,7 @@ type AppendResults<'s> =
     BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
 
 impl RaftNetworkV2<TypeConfig> for Link {
-    type SnapshotData = Stored;
+    type SnapshotData = StoredSnapshot;
 
     async fn append_entries(
         &mut self,
@@ -321,7 +321,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
     async fn full_snapshot(
         &mut self,
         vote: Vote,
-        snapshot: SnapshotOf<TypeConfig, Stored>,
+        snapshot: SnapshotOf<TypeConfig, StoredSnapshot>,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
@@ -361,9 +361,9 @@ fn unreadable(cause: io::Error) -> RpcError {
 /// Waits until the receiver has requested an offset, then streams the snapshot file from there in
 /// messages. If the receiver never requests an offset, the stream is empty.
 fn outgoing(
-    mut file: Box<dyn Readable>,
+    mut file: Box<dyn ReadableFile>,
     from: oneshot::Receiver<u64>,
-    stepping: Stepping,
+    stepping: ThreadMode,
 ) -> ByteStream {
     let opening = async move {
         let from = from.await.ok()?;
@@ -376,8 +376,11 @@ fn outgoing(
 }
 
 /// Streams the rest of the file. A thread reads the file a few messages ahead of the connection.
-fn file_stream(mut file: Box<dyn Readable>, stepping: Stepping) -> Result<ByteStream, RpcError> {
-    if stepping == Stepping::Inline {
+fn file_stream(
+    mut file: Box<dyn ReadableFile>,
+    stepping: ThreadMode,
+) -> Result<ByteStream, RpcError> {
+    if stepping == ThreadMode::Inline {
         return Ok(Box::pin(stream::unfold(file, |mut file| async {
             let block = next_block(&mut file)?;
             Some((block, file))

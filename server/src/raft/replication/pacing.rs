@@ -22,7 +22,7 @@ use rt::Clock;
 use tokio::time::Instant;
 
 use super::appends::Request;
-use crate::watched::Watched;
+use crate::watched::ValueReceiver;
 
 /// If two requests with entries are sent within this time, a third one is expected within the same
 /// time. No request waits longer than this after the previous one.
@@ -32,16 +32,16 @@ const CLOSE: Duration = Duration::from_millis(3);
 #[derive(Clone)]
 pub(in crate::raft) struct Progress {
     /// The entry that was last appended to the log.
-    pub(in crate::raft) appended: Watched<u64>,
+    pub(in crate::raft) appended: ValueReceiver<u64>,
     /// The last entry that is committed.
     pub(in crate::raft) committed: Arc<AtomicU64>,
     /// The last read index. A follower may be waiting to apply this entry, to answer a read.
-    pub(in crate::raft) read_index: Watched<u64>,
+    pub(in crate::raft) read_index: ValueReceiver<u64>,
 }
 
 /// The last request with entries.
 #[derive(Clone, Copy)]
-struct Sent {
+struct SentRequest {
     at: Instant,
     /// Index of its last entry.
     last: u64,
@@ -52,7 +52,7 @@ struct Sent {
 /// Decides when to take the next request for one follower from openraft.
 pub(in crate::raft) struct Pacing {
     progress: Progress,
-    sent: Option<Sent>,
+    sent: Option<SentRequest>,
     /// The last index that the follower was told to be committed.
     announced: u64,
     /// Whether further entries are expected within [`CLOSE`] after `sent`.
@@ -75,7 +75,8 @@ impl Pacing {
         // The time in which entries were collected was no pause between writes.
         let limit = if self.collects() { CLOSE * 2 } else { CLOSE };
         self.is_busy = self.sent.is_some_and(|sent| now < sent.at + limit);
-        self.sent = Some(Sent { at: now, last, is_complete: last >= self.progress.appended.get() });
+        self.sent =
+            Some(SentRequest { at: now, last, is_complete: last >= self.progress.appended.get() });
     }
 
     /// Records that the follower has acknowledged further entries, up to this index.

@@ -22,9 +22,9 @@ use crate::consensus::Proposal;
 use crate::delays::{DelayCause, Delays};
 use crate::raft::encoding::ENTRY_BYTES_MAX;
 use crate::raft::errors;
-use crate::raft::membership::peer_stats::Gate;
+use crate::raft::membership::peer_stats::VersionGate;
 use crate::raft::storage::disk_space::DiskSpace;
-use crate::raft::storage::machine::{Machine, Published};
+use crate::raft::storage::machine::{PublishedState, StateMachine};
 use crate::raft::types::{Payload, Reply, TypeConfig};
 
 /// Maximum bytes of commands that the leader has accepted but not applied yet. Above this limit,
@@ -50,14 +50,14 @@ const BATCH_MAX: usize = 1_024;
 struct BytesInFlight(Arc<AtomicUsize>);
 
 /// The size of an accepted command. Its bytes count as in flight until this value is dropped.
-struct Admitted {
+struct AdmittedBytes {
     bytes: usize,
     total: Arc<AtomicUsize>,
 }
 
 impl BytesInFlight {
     /// Counts a command of this size. Returns `None` if there are too many bytes in flight.
-    fn admit(&self, bytes: usize, is_urgent: bool) -> Option<Admitted> {
+    fn admit(&self, bytes: usize, is_urgent: bool) -> Option<AdmittedBytes> {
         let bytes_max = UNCOMMITTED_BYTES_MAX + if is_urgent { BYTES_RESERVED } else { 0 };
         let add = |total: usize| {
             // If nothing else is in flight, accept a command of any size. Other code limits the
@@ -66,46 +66,46 @@ impl BytesInFlight {
             (total == 0 || after <= bytes_max).then_some(after)
         };
         self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).ok()?;
-        Some(Admitted { bytes, total: Arc::clone(&self.0) })
+        Some(AdmittedBytes { bytes, total: Arc::clone(&self.0) })
     }
 }
 
-impl Admitted {
+impl AdmittedBytes {
     /// Returns whether no other command is in flight.
     fn is_alone(&self) -> bool {
         self.total.load(Ordering::Relaxed) == self.bytes
     }
 }
 
-impl Drop for Admitted {
+impl Drop for AdmittedBytes {
     fn drop(&mut self) {
         self.total.fetch_sub(self.bytes, Ordering::Relaxed);
     }
 }
 
-type Applied = Result<(LogIndex, Outcome), RpcError>;
+type ApplyResult = Result<(LogIndex, Outcome), RpcError>;
 
-struct Pending {
+struct PendingProposal {
     envelope: EnvelopeV1,
-    admitted: Admitted,
-    answer: oneshot::Sender<Applied>,
+    admitted: AdmittedBytes,
+    answer: oneshot::Sender<ApplyResult>,
     queued: Instant,
 }
 
 /// Submits proposals to the proposer's task.
 #[derive(Clone)]
 pub(crate) struct Proposer {
-    queue: mpsc::Sender<Pending>,
+    queue: mpsc::Sender<PendingProposal>,
     in_flight: BytesInFlight,
-    gate: Gate,
+    gate: VersionGate,
     disk_space: DiskSpace,
 }
 
 /// Everything that the proposer's task needs to add time stamps to commands and to pass them to
 /// openraft.
-pub(crate) struct Stamping {
-    pub(crate) raft: openraft::Raft<TypeConfig, Machine>,
-    pub(crate) published: Arc<Published>,
+pub(crate) struct StampingContext {
+    pub(crate) raft: openraft::Raft<TypeConfig, StateMachine>,
+    pub(crate) published: Arc<PublishedState>,
     pub(crate) clock: Clock,
     /// Maximum time that a new leader may take to apply the entries that were already in its log
     /// when it was elected. It cannot compute cluster time before it has applied them.
@@ -122,8 +122,8 @@ struct ProposalMeters {
 impl Proposer {
     /// Starts the proposer's task.
     pub(crate) fn start(
-        stamping: Stamping,
-        gate: Gate,
+        stamping: StampingContext,
+        gate: VersionGate,
         disk_space: DiskSpace,
         tasks: &rt::Tasks,
     ) -> Self {
@@ -133,12 +133,12 @@ impl Proposer {
     }
 
     /// Returns the gate, which decides which commands the log may contain.
-    pub(crate) fn gate(&self) -> &Gate {
+    pub(crate) fn gate(&self) -> &VersionGate {
         &self.gate
     }
 
     /// Proposes a command and waits until it is applied on this server.
-    pub(crate) async fn propose(&self, proposal: Proposal) -> Applied {
+    pub(crate) async fn propose(&self, proposal: Proposal) -> ApplyResult {
         let Proposal { namespace, retry, actor, reason, command } = proposal;
         self.gate.admit(&command)?;
         self.disk_space.admit(&command)?;
@@ -152,7 +152,7 @@ impl Proposer {
         let envelope =
             EnvelopeV1 { namespace, retry, actor, reason, cluster_time_ms, wall_ms, command };
         let (answer, applied) = oneshot::channel();
-        let pending = Pending { envelope, admitted, answer, queued: Clock::system().now() };
+        let pending = PendingProposal { envelope, admitted, answer, queued: Clock::system().now() };
         self.queue.try_send(pending).map_err(|refused| match refused {
             mpsc::error::TrySendError::Full(_) => RpcError::Busy,
             mpsc::error::TrySendError::Closed(_) => RpcError::Leaving,
@@ -181,7 +181,7 @@ struct TermClock {
     since: tokio::time::Instant,
 }
 
-async fn run(stamping: Stamping, mut pending: mpsc::Receiver<Pending>) {
+async fn run(stamping: StampingContext, mut pending: mpsc::Receiver<PendingProposal>) {
     let mut current: Option<TermClock> = None;
     let mut batch = Vec::new();
     let meters = ProposalMeters {
@@ -211,7 +211,7 @@ async fn run(stamping: Stamping, mut pending: mpsc::Receiver<Pending>) {
                 Some(term)
             }
             Err(refusal) => {
-                for Pending { answer, .. } in batch.drain(..) {
+                for PendingProposal { answer, .. } in batch.drain(..) {
                     let _ = answer.send(Err(refusal.clone()));
                 }
                 None
@@ -221,10 +221,10 @@ async fn run(stamping: Stamping, mut pending: mpsc::Receiver<Pending>) {
     }
 }
 
-impl Stamping {
+impl StampingContext {
     /// Adds the time stamps to a proposal and passes it to openraft.
-    async fn submit(&self, pending: Pending, term: &TermClock, meters: &ProposalMeters) {
-        let Pending { mut envelope, admitted, answer, queued: _ } = pending;
+    async fn submit(&self, pending: PendingProposal, term: &TermClock, meters: &ProposalMeters) {
+        let PendingProposal { mut envelope, admitted, answer, queued: _ } = pending;
         if answer.is_closed() {
             // The caller no longer waits for the result, so skip the proposal. Other proposals can
             // use the capacity.

@@ -12,8 +12,8 @@ use openraft::storage::Snapshot;
 
 use super::inbound::{Inbound, broken, convert, off};
 use crate::raft::encoding::{SnapshotAnswerV1, SnapshotOpenV1, message};
-use crate::raft::storage::log::Stepping;
-use crate::raft::storage::snapshot::{Announced, Incoming, SnapshotStore};
+use crate::raft::storage::log::ThreadMode;
+use crate::raft::storage::snapshot::{IncomingSnapshot, SnapshotAnnouncement, SnapshotStore};
 use crate::raft::types::{SnapshotMeta, TypeConfig, Vote};
 use crate::raft::{errors, metrics};
 
@@ -23,7 +23,7 @@ use crate::raft::{errors, metrics};
 const KEPT_TIME: Duration = Duration::from_secs(300);
 
 /// Periodically removes the partial snapshots of transfers that were not resumed.
-pub(in crate::raft) async fn sweep(snapshots: SnapshotStore, stepping: Stepping) {
+pub(in crate::raft) async fn sweep(snapshots: SnapshotStore, stepping: ThreadMode) {
     loop {
         tokio::time::sleep(KEPT_TIME).await;
         let swept = {
@@ -40,15 +40,15 @@ pub(in crate::raft) async fn sweep(snapshots: SnapshotStore, stepping: Stepping)
 /// The next step of a transfer.
 enum ReceiveStep {
     Open { inbound: Inbound, first: Bytes, incoming: ByteStream },
-    Receive { inbound: Inbound, accepted: Box<Accepted>, incoming: ByteStream },
+    Receive { inbound: Inbound, accepted: Box<AcceptedSnapshot>, incoming: ByteStream },
     End,
 }
 
 /// A snapshot that was accepted and is being received.
-struct Accepted {
+struct AcceptedSnapshot {
     vote: Vote,
     meta: SnapshotMeta,
-    sink: Incoming,
+    sink: IncomingSnapshot,
 }
 
 impl Inbound {
@@ -61,7 +61,7 @@ impl Inbound {
 
     /// Accepts the snapshot, unless this server has voted for a newer leader. In that case, returns
     /// the vote for the newer leader.
-    async fn open(&self, first: Bytes) -> Result<Result<Box<Accepted>, Vote>, RpcError> {
+    async fn open(&self, first: Bytes) -> Result<Result<Box<AcceptedSnapshot>, Vote>, RpcError> {
         let open: SnapshotOpenV1 = self.read(&first).map_err(RpcError::from)?;
         let vote = Vote::from(open.vote);
         let meta: SnapshotMeta = convert(open.meta).map_err(RpcError::from)?;
@@ -76,7 +76,7 @@ impl Inbound {
         let number = self.snapshots_received.fetch_add(1, Ordering::Relaxed);
         let snapshots = self.snapshots.clone();
         let (bytes, outline) = (open.bytes, open.outline);
-        let announced = Announced { meta: meta.clone(), bytes, outline };
+        let announced = SnapshotAnnouncement { meta: meta.clone(), bytes, outline };
         let sink = self
             .off(move || snapshots.begin(announced, &format!("received-{number}")))
             .await?
@@ -88,20 +88,20 @@ impl Inbound {
                 "resuming the interrupted transfer of a snapshot to this server"
             );
         }
-        Ok(Ok(Box::new(Accepted { vote, meta, sink })))
+        Ok(Ok(Box::new(AcceptedSnapshot { vote, meta, sink })))
     }
 
     /// Receives and installs the snapshot. If the transfer is interrupted, the received bytes are
     /// kept for the next transfer.
     async fn receive(
         self,
-        accepted: Box<Accepted>,
+        accepted: Box<AcceptedSnapshot>,
         mut incoming: ByteStream,
     ) -> Result<SnapshotResponse<TypeConfig>, RpcError> {
-        let Accepted { vote, meta, mut sink } = *accepted;
+        let AcceptedSnapshot { vote, meta, mut sink } = *accepted;
         while let Some(block) = incoming.next().await {
             let block = block?;
-            let pushed: Result<Incoming, _> =
+            let pushed: Result<IncomingSnapshot, _> =
                 self.off(move || sink.push(&block).map(|()| sink)).await?;
             sink = pushed.map_err(broken)?;
             // Receiving a snapshot can take longer than an election timeout. The received data
@@ -118,7 +118,7 @@ impl Inbound {
         let installed = self.raft.install_full_snapshot(vote, snapshot).await;
         // openraft rejects the snapshot if this server has newer data by now. In that case,
         // dropping the snapshot here frees the memory of a whole state.
-        if self.stepping == Stepping::Threads {
+        if self.stepping == ThreadMode::Threads {
             self.off(|| drop(stored)).await?;
         }
         installed.map_err(|fatal| errors::of_fatal(&fatal))

@@ -6,20 +6,20 @@ mod steps;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(super) use self::runtime::Drifting;
+pub(super) use self::runtime::DriftingRuntime;
 pub use self::steps::step;
 pub(super) use self::steps::stepped;
 pub(crate) use super::Parts;
 pub(crate) use super::fault::OnFault;
 pub(crate) use super::metrics::{RaftMetrics, look};
 pub use super::replication::transport::Transport;
-use super::storage::log::{Disk, Pace, Stepping};
+use super::storage::log::{CommitDelay, Disk, ThreadMode};
 pub(crate) use super::storage::log::{SharedBackend, WitnessMemory};
-pub use super::storage::snapshot::files::{Files, Readable, Writable};
+pub use super::storage::snapshot::files::{Files, ReadableFile, WritableFile};
 pub(crate) use super::types::{LogId, Runtime};
 
 /// Runs everything on the caller's async runtime, without extra threads.
-pub(crate) const INLINE: Stepping = Stepping::Inline;
+pub(crate) const INLINE: ThreadMode = ThreadMode::Inline;
 
 /// Returns a simulated disk.
 pub(crate) fn disk(
@@ -28,5 +28,5 @@ pub(crate) fn disk(
     pace: Arc<dyn Fn() -> Duration + Send + Sync>,
     files: Arc<dyn Files>,
 ) -> Disk {
-    Disk::Simulated { backend, journal, witness, pace: Pace(Some(pace)), files }
+    Disk::Simulated { backend, journal, witness, pace: CommitDelay(Some(pace)), files }
 }

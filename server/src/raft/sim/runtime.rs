@@ -7,15 +7,15 @@ use std::ops::{Add, AddAssign, Sub, SubAssign};
 use std::time::Duration;
 
 use openraft::rt::{AsyncRuntime, Instant as RaftInstant, OptionalSend};
-use rt::host::{self, Host, Hosted};
+use rt::host::{self, Host, HostedFuture};
 use tokio::time::Instant;
 
 type Tokio = openraft::TokioRuntime;
 
 /// Tokio with the clock of a simulated server.
-pub(crate) struct Drifting(Tokio);
+pub(crate) struct DriftingRuntime(Tokio);
 
-impl fmt::Debug for Drifting {
+impl fmt::Debug for DriftingRuntime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)
     }
@@ -64,7 +64,7 @@ impl RaftInstant for OwnInstant {
     }
 }
 
-impl AsyncRuntime for Drifting {
+impl AsyncRuntime for DriftingRuntime {
     type JoinError = <Tokio as AsyncRuntime>::JoinError;
     type JoinHandle<T: OptionalSend + 'static> = <Tokio as AsyncRuntime>::JoinHandle<T>;
     type Sleep = <Tokio as AsyncRuntime>::Sleep;
@@ -78,7 +78,7 @@ impl AsyncRuntime for Drifting {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        Tokio::spawn(Hosted::new(Host::current(), future))
+        Tokio::spawn(HostedFuture::new(Host::current(), future))
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {

@@ -40,19 +40,19 @@ pub fn step(takes: Duration) -> io::Result<()> {
 }
 
 /// The simulation's side of its connection to the thread.
-struct Stepped<T> {
+struct SteppedThread<T> {
     grant: Option<SyncSender<()>>,
     thread: Option<JoinHandle<T>>,
 }
 
-impl<T> Stepped<T> {
+impl<T> SteppedThread<T> {
     fn join(&mut self) -> Option<std::thread::Result<T>> {
         self.grant = None;
         self.thread.take().map(JoinHandle::join)
     }
 }
 
-impl<T> Drop for Stepped<T> {
+impl<T> Drop for SteppedThread<T> {
     fn drop(&mut self) {
         // Wait until the thread has ended, so that it never runs at the same time as the
         // simulation.
@@ -73,7 +73,7 @@ pub(crate) async fn stepped<T: Send + 'static>(work: impl FnOnce() -> T + Send +
         result
     });
     let thread = thread.expect("a thread");
-    let mut stepped = Stepped { grant: Some(grant), thread: Some(thread) };
+    let mut stepped = SteppedThread { grant: Some(grant), thread: Some(thread) };
     // `recv` blocks the simulation until the thread requests time or ends. So the thread and the
     // simulation never run at the same time.
     while let Ok(takes) = asked.recv() {

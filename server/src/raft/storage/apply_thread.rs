@@ -9,19 +9,19 @@ use std::io;
 
 use tokio::sync::{mpsc, oneshot};
 
-use super::log::Stepping;
+use super::log::ThreadMode;
 
 type Job = Box<dyn FnOnce() + Send>;
 
 /// A thread that starts when it is first needed, and ends when this value is dropped.
 pub(super) struct ApplyThread {
-    stepping: Stepping,
+    stepping: ThreadMode,
     /// `None` until the thread runs. Callers wait while the queue is full.
     jobs: Option<mpsc::Sender<Job>>,
 }
 
 impl ApplyThread {
-    pub(super) fn new(stepping: Stepping) -> Self {
+    pub(super) fn new(stepping: ThreadMode) -> Self {
         Self { stepping, jobs: None }
     }
 
@@ -31,7 +31,7 @@ impl ApplyThread {
         &mut self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> io::Result<T> {
-        if self.jobs.is_none() && self.stepping == Stepping::Threads {
+        if self.jobs.is_none() && self.stepping == ThreadMode::Threads {
             self.jobs = start()
                 .inspect_err(|error| {
                     tracing::warn!(%error, "cannot start a thread; heartbeats may be delayed");
@@ -70,17 +70,17 @@ mod tests {
 
     #[tokio::test]
     async fn all_work_runs_on_one_other_thread_except_in_simulations() {
-        let (mut thread, id) = (ApplyThread::new(Stepping::Threads), || current().id());
+        let (mut thread, id) = (ApplyThread::new(ThreadMode::Threads), || current().id());
         let first = thread.run(id).await.expect("done");
         assert_ne!(first, current().id());
         assert_eq!(thread.run(id).await.expect("done"), first);
-        let simulated = ApplyThread::new(Stepping::Inline).run(id).await;
+        let simulated = ApplyThread::new(ThreadMode::Inline).run(id).await;
         assert_eq!(simulated.expect("done"), current().id());
     }
 
     #[tokio::test]
     async fn other_tasks_run_during_the_work() {
-        let mut thread = ApplyThread::new(Stepping::Threads);
+        let mut thread = ApplyThread::new(ThreadMode::Threads);
         let (send, sent) = channel();
         let long = thread.run(move || sent.recv_timeout(Duration::from_secs(60)));
         let (long, _) = tokio::join!(biased; long, async { send.send(7) });

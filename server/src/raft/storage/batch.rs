@@ -12,7 +12,7 @@ use openraft::EntryPayload;
 use openraft::storage::{ApplyResponder, EntryResponder};
 use state::{Changes, State};
 
-use super::machine::Published;
+use super::machine::PublishedState;
 use super::{checkpoint, wakes};
 use crate::planted::{Bug, planted};
 use crate::raft::encoding::ENTRY_BYTES_MAX;
@@ -22,11 +22,11 @@ use crate::raft::types::{LogId, TypeConfig};
 #[derive(Default)]
 pub(super) struct Batch {
     pub(super) commands: Vec<(LogIndex, EnvelopeV1)>,
-    entries: Vec<Waiting>,
+    entries: Vec<WaitingEntry>,
 }
 
 /// An entry, and the writer that waits for its outcome.
-struct Waiting {
+struct WaitingEntry {
     id: LogId,
     is_command: bool,
     responder: Option<ApplyResponder<TypeConfig>>,
@@ -48,7 +48,7 @@ pub(super) fn divide(entries: Vec<EntryResponder<TypeConfig>>) -> Vec<Batch> {
             EntryPayload::Blank | EntryPayload::Membership(_) => None,
         };
         let is_last = matches!(envelope, Some(EnvelopeV1 { command: Command::TxnV1(_), .. }));
-        batch.entries.push(Waiting { id, is_command: envelope.is_some(), responder });
+        batch.entries.push(WaitingEntry { id, is_command: envelope.is_some(), responder });
         batch.commands.extend(envelope.map(|envelope| (index, envelope)));
         if is_last {
             batches.push(std::mem::take(&mut batch));
@@ -62,7 +62,7 @@ pub(super) fn divide(entries: Vec<EntryResponder<TypeConfig>>) -> Vec<Batch> {
 
 impl Batch {
     /// Applies the entries, publishes the state, responds to the writers and wakes blocking queries.
-    pub(super) fn finish(self, state: &mut State, published: &Published) {
+    pub(super) fn finish(self, state: &mut State, published: &PublishedState) {
         let Some(last) = self.entries.last().map(|last| last.id) else { return };
         let epoch = state.epoch();
         let results =
@@ -81,7 +81,7 @@ impl Batch {
         }
         published.applied.set(Some(last));
         let mut outcomes = outcomes.into_iter();
-        for Waiting { id, is_command, responder } in self.entries {
+        for WaitingEntry { id, is_command, responder } in self.entries {
             let outcome = if is_command { outcomes.next() } else { None };
             if let Some(responder) = responder {
                 responder.send((LogIndex(id.index), outcome.unwrap_or(Outcome::Done)));
@@ -106,7 +106,7 @@ impl Batch {
     fn apply(
         &self,
         state: &mut State,
-        published: &Published,
+        published: &PublishedState,
         last: u64,
     ) -> Vec<(Outcome, Changes)> {
         let (mut results, mut rest) = (Vec::with_capacity(self.commands.len()), &self.commands[..]);

@@ -12,30 +12,30 @@ use state::{Registry, State};
 
 use super::apply_thread::ApplyThread;
 use super::checkpoint::{Checkpoint, Checkpoints};
-use super::log::{LogHandle, Stepping};
-use super::snapshot::{SnapshotError, SnapshotStore, Stored};
+use super::log::{LogHandle, ThreadMode};
+use super::snapshot::{SnapshotError, SnapshotStore, StoredSnapshot};
 use super::wakes::WakeQueue;
 use super::{batch, long_commands};
 use crate::planted::{Bug, planted};
 use crate::raft::types::{
     LogId, RaftMembership, SnapshotMeta, StoredMembership, TypeConfig, entry_bytes,
 };
-use crate::watched::{Changing, Watched};
+use crate::watched::{ValueReceiver, ValueSender};
 
 /// Maximum number of entries that are applied before the new state is published.
 const BATCH_ENTRIES: usize = 1_024;
 
 /// The published state, which the rest of the server reads.
-pub(crate) struct Published {
+pub(crate) struct PublishedState {
     pub(super) state: ArcSwap<State>,
     registry: Arc<Registry>,
-    pub(super) applied: Changing<Option<LogId>>,
-    pub(super) epoch: Changing<u64>,
+    pub(super) applied: ValueSender<Option<LogId>>,
+    pub(super) epoch: ValueSender<u64>,
     checkpoints: Mutex<Checkpoints>,
     pub(super) wakes: WakeQueue,
 }
 
-impl Published {
+impl PublishedState {
     /// Wakes blocking queries after changes, for as long as the server runs.
     pub(in crate::raft) async fn wake(self: Arc<Self>) {
         self.wakes.run(&self.registry).await;
@@ -63,7 +63,7 @@ impl Published {
 
     /// Watches the epoch of the state, which is the number of restored archives. A new epoch means
     /// that the tables were replaced.
-    pub(crate) fn watch_epoch(&self) -> Watched<u64> {
+    pub(crate) fn watch_epoch(&self) -> ValueReceiver<u64> {
         self.epoch.watch()
     }
 
@@ -82,40 +82,40 @@ impl Published {
     }
 
     /// Watches the last applied entry. It changes with each batch of applied entries.
-    pub(crate) fn watch_applied(&self) -> Watched<Option<LogId>> {
+    pub(crate) fn watch_applied(&self) -> ValueReceiver<Option<LogId>> {
         self.applied.watch()
     }
 }
 
 /// The state machine that openraft drives.
-pub(crate) struct Machine {
+pub(crate) struct StateMachine {
     state: State,
     applied: Option<LogId>,
     membership: StoredMembership,
-    published: Arc<Published>,
+    published: Arc<PublishedState>,
     snapshots: SnapshotStore,
     log: LogHandle,
-    stepping: Stepping,
+    stepping: ThreadMode,
     apply_thread: ApplyThread,
     /// The state before the last batch of entries was applied. Only set if the simulator must find
     /// the deliberate bug [`Bug::SnapshotWithoutLast`].
     before: Option<State>,
 }
 
-impl Machine {
+impl StateMachine {
     /// Creates the state machine from the newest snapshot. Without a snapshot, the state is empty.
     pub(crate) fn new(
         snapshots: SnapshotStore,
         loaded: Option<(SnapshotMeta, State)>,
         log: LogHandle,
-        stepping: Stepping,
-    ) -> (Self, Arc<Published>) {
+        stepping: ThreadMode,
+    ) -> (Self, Arc<PublishedState>) {
         let (meta, state) = loaded.unwrap_or_default();
-        let published = Arc::new(Published {
+        let published = Arc::new(PublishedState {
             state: ArcSwap::from_pointee(state.clone()),
             registry: Arc::default(),
-            applied: Changing::new(meta.last_log_id),
-            epoch: Changing::new(state.epoch()),
+            applied: ValueSender::new(meta.last_log_id),
+            epoch: ValueSender::new(state.epoch()),
             checkpoints: Mutex::default(),
             wakes: WakeQueue::default(),
         });
@@ -194,8 +194,8 @@ impl Machine {
     }
 }
 
-impl RaftStateMachine<TypeConfig> for Machine {
-    type SnapshotData = Stored;
+impl RaftStateMachine<TypeConfig> for StateMachine {
+    type SnapshotData = StoredSnapshot;
     type SnapshotBuilder = Builder;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
@@ -234,7 +234,11 @@ impl RaftStateMachine<TypeConfig> for Machine {
         }
     }
 
-    async fn install_snapshot(&mut self, meta: &SnapshotMeta, stored: Stored) -> io::Result<()> {
+    async fn install_snapshot(
+        &mut self,
+        meta: &SnapshotMeta,
+        stored: StoredSnapshot,
+    ) -> io::Result<()> {
         // openraft has truncated log entries that contradict the snapshot, but the writer may not
         // have deleted them on disk yet. Wait for this deletion. Otherwise a power failure could
         // leave both the entries and the snapshot on disk, and the next start would reject such a
@@ -259,7 +263,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
 
     async fn get_current_snapshot(
         &mut self,
-    ) -> io::Result<Option<openraft::alias::SnapshotOf<TypeConfig, Stored>>> {
+    ) -> io::Result<Option<openraft::alias::SnapshotOf<TypeConfig, StoredSnapshot>>> {
         let current = self.snapshots.current();
         Ok(current.map(|stored| Snapshot { meta: stored.meta.clone(), snapshot: stored }))
     }
@@ -272,22 +276,22 @@ pub(crate) struct Builder {
     /// `None` after `build_snapshot` was called.
     state: Option<State>,
     snapshots: SnapshotStore,
-    stepping: Stepping,
+    stepping: ThreadMode,
 }
 
 impl RaftSnapshotBuilder<TypeConfig> for Builder {
-    type SnapshotData = Stored;
+    type SnapshotData = StoredSnapshot;
 
     async fn build_snapshot(
         &mut self,
-    ) -> io::Result<openraft::alias::SnapshotOf<TypeConfig, Stored>> {
+    ) -> io::Result<openraft::alias::SnapshotOf<TypeConfig, StoredSnapshot>> {
         // The thread that writes the snapshot must also drop the state. This frees all rows that
         // were replaced or deleted in the meantime, which takes long if there are many.
         let Some(state) = self.state.take() else {
             return Err(io::Error::other("this snapshot was written already"));
         };
         let (snapshots, meta) = (self.snapshots.clone(), self.meta.clone());
-        let dumped: Result<Stored, SnapshotError> =
+        let dumped: Result<StoredSnapshot, SnapshotError> =
             off_runtime(self.stepping, "raft-snapshot", move || snapshots.dump(meta, &state))
                 .await?;
         let stored = dumped.map_err(io::Error::other)?;
@@ -297,11 +301,11 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
 
 /// Runs CPU-intensive work on a separate thread. In a simulation, runs it directly.
 pub(crate) async fn off_runtime<T: Send + 'static>(
-    stepping: Stepping,
+    stepping: ThreadMode,
     name: &'static str,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> io::Result<T> {
-    if stepping == Stepping::Inline {
+    if stepping == ThreadMode::Inline {
         #[cfg(feature = "sim")]
         return Ok(crate::raft::sim::stepped(work).await);
         #[cfg(not(feature = "sim"))]
@@ -328,7 +332,7 @@ mod tests {
             last_log_id: Some(log_id(1, 1)),
             last_membership: StoredMembership::default(),
         };
-        let (state, stepping) = (Some(State::default()), Stepping::Threads);
+        let (state, stepping) = (Some(State::default()), ThreadMode::Threads);
         let mut builder = Builder { meta, state, snapshots, stepping };
         let written = builder.build_snapshot().await.expect("written");
         assert_eq!(written.meta.last_log_id, Some(log_id(1, 1)));

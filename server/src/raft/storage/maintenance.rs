@@ -9,9 +9,9 @@ use rt::{Clock, Tasks, Tunable};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::log::LogHandle;
-use super::machine::Published;
+use super::machine::PublishedState;
 use super::policy::{SnapshotInputs, is_too_long, purge_upto};
-use super::snapshot::{SnapshotStore, Stored};
+use super::snapshot::{SnapshotStore, StoredSnapshot};
 use crate::raft::fault::OnFault;
 use crate::raft::metrics::{Metrics, RaftMetrics, RoleMetrics};
 use crate::raft::replication::inbound::Inbound;
@@ -65,7 +65,7 @@ pub(in crate::raft) fn start(
 /// entries, or both.
 struct Maintenance {
     core: Core,
-    published: Arc<Published>,
+    published: Arc<PublishedState>,
     log: LogHandle,
     snapshots: SnapshotStore,
     threshold: Tunable,
@@ -78,17 +78,17 @@ struct Maintenance {
 }
 
 /// openraft's core has stopped.
-struct Stopped;
+struct CoreStopped;
 
 impl Maintenance {
-    async fn run(mut self) -> Result<(), Stopped> {
+    async fn run(mut self) -> Result<(), CoreStopped> {
         let mut applied = self.published.watch_applied();
         let mut metrics = Metrics::of(&self.core);
         loop {
             let next_check = Instant::now() + CHECK_EVERY;
             let (snapshot, purged) =
                 metrics.look_new(|metrics| (taken(metrics), index(metrics.purged)));
-            let snapshot_bytes = self.snapshots.current().as_ref().map_or(0, Stored::bytes);
+            let snapshot_bytes = self.snapshots.current().as_ref().map_or(0, StoredSnapshot::bytes);
             self.purge(snapshot, purged, snapshot_bytes).await?;
             let facts = SnapshotInputs {
                 applied: index(applied.get_new()),
@@ -100,7 +100,7 @@ impl Maintenance {
             if facts.is_due() {
                 self.take_snapshot(&mut metrics, snapshot).await?;
             } else {
-                applied.changed().await.map_err(|_| Stopped)?;
+                applied.changed().await.map_err(|_| CoreStopped)?;
                 // A timer costs more than a check, so only use one if writes follow each other
                 // quickly.
                 if Instant::now() < next_check {
@@ -116,7 +116,7 @@ impl Maintenance {
         snapshot: u64,
         purged: u64,
         snapshot_bytes: u64,
-    ) -> Result<(), Stopped> {
+    ) -> Result<(), CoreStopped> {
         let is_too_long = || {
             let log_bytes = self.log.bytes_after(purged);
             is_too_long(log_bytes, self.lag_bytes_max.get(), snapshot_bytes)
@@ -133,21 +133,21 @@ impl Maintenance {
         let upto = needed.map_or(upto, |needed| upto.min(needed));
         if upto > done {
             self.purge_requested = upto;
-            self.core.trigger().purge_log(upto).await.map_err(|_| Stopped)?;
+            self.core.trigger().purge_log(upto).await.map_err(|_| CoreStopped)?;
         }
         Ok(())
     }
 
     /// Takes a snapshot, and waits until the newest snapshot covers entries after the index
     /// `before`.
-    async fn take_snapshot(&self, metrics: &mut Metrics, before: u64) -> Result<(), Stopped> {
+    async fn take_snapshot(&self, metrics: &mut Metrics, before: u64) -> Result<(), CoreStopped> {
         loop {
-            self.core.trigger().snapshot().await.map_err(|_| Stopped)?;
+            self.core.trigger().snapshot().await.map_err(|_| CoreStopped)?;
             let newer = async {
                 while metrics.look_new(taken) <= before {
-                    metrics.changed().await.map_err(|_| Stopped)?;
+                    metrics.changed().await.map_err(|_| CoreStopped)?;
                 }
-                Ok::<_, Stopped>(())
+                Ok::<_, CoreStopped>(())
             };
             if let Ok(done) = timeout(SNAPSHOT_AGAIN, newer).await {
                 return done;

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use model::NodeId;
 use rt::Tasks;
 
-use super::log::{Disk, LogHandle, LogStore, Stepping, raft_directory};
-use super::machine::{Machine, Published};
+use super::log::{Disk, LogHandle, LogStore, ThreadMode, raft_directory};
+use super::machine::{PublishedState, StateMachine};
 use super::snapshot::SnapshotStore;
 use crate::raft::fault::{OnFault, StartError};
 use crate::raft::types::LogId;
@@ -17,8 +17,8 @@ pub(in crate::raft) struct OpenedStorage {
     pub(in crate::raft) store: LogStore,
     pub(in crate::raft) log: LogHandle,
     pub(in crate::raft) snapshots: SnapshotStore,
-    pub(in crate::raft) machine: Machine,
-    pub(in crate::raft) published: Arc<Published>,
+    pub(in crate::raft) machine: StateMachine,
+    pub(in crate::raft) published: Arc<PublishedState>,
 }
 
 /// Opens the storage of the server `owner`. Creates the storage if it does not exist.
@@ -26,7 +26,7 @@ pub(in crate::raft) fn open_storage(
     disk: Disk,
     data_dir: Option<&Path>,
     owner: NodeId,
-    stepping: Stepping,
+    stepping: ThreadMode,
     on_fault: OnFault,
     tasks: &Tasks,
 ) -> Result<OpenedStorage, StartError> {
@@ -41,7 +41,7 @@ pub(in crate::raft) fn open_storage(
     };
     let covered = loaded.as_ref().and_then(|(meta, _)| meta.last_log_id);
     must_meet(log.bounds().last_purged_log_id, covered, data_dir)?;
-    let (machine, published) = Machine::new(snapshots.clone(), loaded, log.clone(), stepping);
+    let (machine, published) = StateMachine::new(snapshots.clone(), loaded, log.clone(), stepping);
     Ok(OpenedStorage { store, log, snapshots, machine, published })
 }
 

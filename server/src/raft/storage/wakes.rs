@@ -113,8 +113,8 @@ mod tests {
     use super::*;
     use crate::endpoint::fake::envelope;
     use crate::raft::fault::OnFault;
-    use crate::raft::storage::log::{Disk, LogStore, Stepping};
-    use crate::raft::storage::machine::Machine;
+    use crate::raft::storage::log::{Disk, LogStore, ThreadMode};
+    use crate::raft::storage::machine::StateMachine;
     use crate::raft::storage::snapshot::SnapshotStore;
     use crate::raft::types::{Entry, Payload, log_id};
 
@@ -131,10 +131,10 @@ mod tests {
         let tasks = rt::Tasks::new();
         let owner = NodeId([1; 16]);
         let opened =
-            LogStore::open(Disk::Memory, owner, Stepping::Inline, OnFault::fatal(), &tasks);
+            LogStore::open(Disk::Memory, owner, ThreadMode::Inline, OnFault::fatal(), &tasks);
         let (_store, log) = opened.expect("opens");
         let (snapshots, _) = SnapshotStore::open(None).expect("in memory");
-        let (mut machine, published) = Machine::new(snapshots, None, log, Stepping::Inline);
+        let (mut machine, published) = StateMachine::new(snapshots, None, log, ThreadMode::Inline);
         let parked = |key: &str| {
             let op = Op::KvGet { key: key.as_bytes().to_vec().into() };
             published.registry().register(&state::watch_keys("default", &op))

@@ -21,7 +21,7 @@ use crate::consensus::{Consensus as _, Proposal};
 use crate::raft::fault::{OnFault, StartError};
 use crate::raft::replication::inbound::Inbound;
 use crate::raft::replication::transport::{Transport, method};
-use crate::raft::storage::log::{Disk, Stepping};
+use crate::raft::storage::log::{Disk, ThreadMode};
 use crate::raft::{LAG_BYTES_MAX, Parts, Raft, RaftConfig};
 
 /// Maximum duration of a test in real time.
@@ -369,7 +369,7 @@ impl Server {
         let parts = Parts {
             transport: Arc::new(Wire { hub: hub.clone(), from: address }),
             disk: Disk::Directory(directory.path().to_owned()),
-            stepping: Stepping::Inline,
+            stepping: ThreadMode::Inline,
             on_fault: hub.on_fault(node_id(number)),
         };
         let raft = Raft::assemble(config, parts, Clock::system(), &Tasks::new()).await?;

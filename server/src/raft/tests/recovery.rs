@@ -11,7 +11,7 @@ use super::hub::{Hub, Server, address, cluster, config, leader, node_id};
 use crate::consensus::Consensus as _;
 use crate::raft::fault::OnFault;
 use crate::raft::repair::recovery;
-use crate::raft::storage::log::{Disk, Stepping};
+use crate::raft::storage::log::{Disk, ThreadMode};
 use crate::raft::storage::open::open_storage;
 
 fn file(directory: &tempfile::TempDir, name: &str) -> PathBuf {
@@ -133,7 +133,7 @@ async fn a_recovery_that_crashed_before_renaming_the_file_only_renames_it() {
         order(&directory, &[entry(number, true)]);
         let tasks = Tasks::new();
         let disk = Disk::Directory(directory.path().to_owned());
-        let (id, stepping) = (node_id(number), Stepping::Inline);
+        let (id, stepping) = (node_id(number), ThreadMode::Inline);
         let fault = OnFault::new(|what, place, _| panic!("{place}: {what}"));
         let mut opened =
             open_storage(disk, data_dir, id, stepping, fault, &tasks).expect("it opens");

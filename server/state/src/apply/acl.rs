@@ -10,7 +10,7 @@ use model::row::AclTokenV1;
 use model::text::duration::quote;
 use model::{AclId, LogIndex, Name};
 
-use super::Work;
+use super::ApplyContext;
 use crate::change::{Changes, Row};
 use crate::fold::fold;
 use crate::state::State;
@@ -42,7 +42,7 @@ pub(super) fn bootstrap(
     done
 }
 
-impl Work<'_> {
+impl ApplyContext<'_> {
     pub(super) fn acl(&mut self, command: &AclCommandV1) -> Result<Outcome, Rejection> {
         match command {
             AclCommandV1::Bootstrap { token, reset } => self.put_first_token(token, *reset)?,

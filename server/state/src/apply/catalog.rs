@@ -6,12 +6,12 @@ use model::command::{DeregisterV1, Outcome, Rejection};
 use model::row::{CheckV1, NodeV1, ServiceV1};
 use model::{Name, NodeId};
 
-use super::Work;
-use crate::change::{Raised, Table};
+use super::ApplyContext;
+use crate::change::{RaisedIndexes, Table};
 use crate::fold::fold;
-use crate::table::{Leased, Record, connect_target};
+use crate::table::{LeasedRow, Record, connect_target};
 
-impl Work<'_> {
+impl ApplyContext<'_> {
     pub(super) fn deregister(&mut self, gone: &DeregisterV1) -> Result<Outcome, Rejection> {
         let node = fold(&gone.node);
         let named = |id: &Option<Name>| id.as_ref().filter(|id| !id.is_empty()).map(fold);
@@ -115,7 +115,7 @@ impl Work<'_> {
         let mut raised = self.raise_instance(node);
         self.raise_or_extinguish(&old, &mut raised);
         self.changed(Some(old), None, Some(raised));
-        self.leave_lease(Leased::Service(Name::clone(node), Name::clone(id)));
+        self.leave_lease(LeasedRow::Service(Name::clone(node), Name::clone(id)));
     }
 
     /// Stores a check, and returns its row.
@@ -147,18 +147,18 @@ impl Work<'_> {
         }
         self.changed(Some(old), None, Some(raised));
         self.end_sessions_of_check(node, id);
-        self.leave_lease(Leased::Check(Name::clone(node), Name::clone(id)));
+        self.leave_lease(LeasedRow::Check(Name::clone(node), Name::clone(id)));
     }
 
-    fn raised_on(&self, node: &Name) -> Raised {
+    fn raised_on(&self, node: &Name) -> RaisedIndexes {
         let node_id: Option<NodeId> = self.space.nodes.get(node).and_then(|row| row.id);
-        Raised { node_id, ..Raised::default() }
+        RaisedIndexes { node_id, ..RaisedIndexes::default() }
     }
 
     /// Raises the indexes that every change of an instance affects: the indexes of the services
     /// table, of the nodes table and of the instance's node. The caller raises the index of the
     /// service.
-    fn raise_instance(&mut self, node: &Name) -> Raised {
+    fn raise_instance(&mut self, node: &Name) -> RaisedIndexes {
         self.raise(Table::Services);
         self.raise(Table::Nodes);
         self.space.indexes.raise_node(node, self.index);
@@ -167,7 +167,7 @@ impl Work<'_> {
 
     /// Raises the index of the check's service. For a node-level check, raises the indexes of all
     /// services on the node.
-    fn raise_checked(&mut self, check: &CheckV1, node: &Name, raised: &mut Raised) {
+    fn raise_checked(&mut self, check: &CheckV1, node: &Name, raised: &mut RaisedIndexes) {
         if check.service_id.is_empty() {
             return self.raise_hosted(node, raised);
         }
@@ -179,7 +179,7 @@ impl Work<'_> {
     }
 
     /// Raises the indexes of all services on a node.
-    fn raise_hosted(&mut self, node: &Name, raised: &mut Raised) {
+    fn raise_hosted(&mut self, node: &Name, raised: &mut RaisedIndexes) {
         let mut names: Vec<Name> =
             self.space.services.on_node(node).map(|row| fold(&row.name)).collect();
         names.sort_unstable();
@@ -191,13 +191,13 @@ impl Work<'_> {
         names.iter().for_each(|name| self.raise_new_service(name, raised));
     }
 
-    fn raise_service(&mut self, name: &Name, raised: &mut Raised) {
+    fn raise_service(&mut self, name: &Name, raised: &mut RaisedIndexes) {
         if !raised.services.contains(name) {
             self.raise_new_service(name, raised);
         }
     }
 
-    fn raise_new_service(&mut self, name: &Name, raised: &mut Raised) {
+    fn raise_new_service(&mut self, name: &Name, raised: &mut RaisedIndexes) {
         self.space.indexes.raise_service(name, self.index);
         raised.services.push(Name::clone(name));
         for target in self.space.services.targets_of(name) {
@@ -211,7 +211,7 @@ impl Work<'_> {
     /// Raises the index of the service that `old` belonged to, after `old` was replaced or removed.
     /// If `old` was the last instance of the service, removes the index of the service and raises
     /// the extinction index instead.
-    fn raise_or_extinguish(&mut self, old: &ServiceV1, raised: &mut Raised) {
+    fn raise_or_extinguish(&mut self, old: &ServiceV1, raised: &mut RaisedIndexes) {
         let name = fold(&old.name);
         if self.has_instances(&name) {
             self.raise_service(&name, raised);

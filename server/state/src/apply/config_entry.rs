@@ -6,11 +6,11 @@ use model::LogIndex;
 use model::command::{ConfigEntryCommandV1, ConfigEntryKeyV1, Outcome};
 use model::row::ConfigEntryV1;
 
-use super::Work;
+use super::ApplyContext;
 use crate::change::Table;
 use crate::table::Record;
 
-impl Work<'_> {
+impl ApplyContext<'_> {
     pub(super) fn config_entry(&mut self, command: &ConfigEntryCommandV1) -> Outcome {
         match command {
             ConfigEntryCommandV1::Put(row, cas) => Outcome::Bool(self.put_config_entry(row, *cas)),

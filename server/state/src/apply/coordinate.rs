@@ -5,12 +5,12 @@ use std::sync::Arc;
 use model::Name;
 use model::row::NodeCoordinateV1;
 
-use super::Work;
+use super::ApplyContext;
 use crate::change::Table;
 use crate::fold::fold;
 use crate::table::Record;
 
-impl Work<'_> {
+impl ApplyContext<'_> {
     /// Stores a coordinate. Ignores a coordinate whose node does not exist, and a coordinate that
     /// contains an infinite number or NaN. An unchanged coordinate raises no index.
     pub(super) fn put_coordinate(&mut self, row: &NodeCoordinateV1) {

@@ -6,7 +6,7 @@ use model::command::{KvCommandV1, KvPutV1, Outcome, Rejection};
 use model::txn::KvTxnV1;
 use model::{LogIndex, SessionId};
 
-use super::Work;
+use super::ApplyContext;
 use crate::change::Table;
 use crate::kv_row::{KvNumbers, KvRow};
 
@@ -30,7 +30,7 @@ impl<'a> From<&'a KvTxnV1> for Put<'a> {
     }
 }
 
-impl Work<'_> {
+impl ApplyContext<'_> {
     pub(super) fn kv(&mut self, command: &KvCommandV1) -> Result<Outcome, Rejection> {
         let held = match command {
             KvCommandV1::Set(put) => {

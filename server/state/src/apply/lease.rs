@@ -12,12 +12,12 @@ use model::command::{LeaseCommandV1, Outcome, RegisterV1, Rejection};
 use model::row::{LeaseV1, NodeV1};
 use model::{LeaseId, LogIndex, Name};
 
-use super::Work;
+use super::ApplyContext;
 use crate::change::Table;
 use crate::fold::fold;
-use crate::table::{Leased, Record};
+use crate::table::{LeasedRow, Record};
 
-impl Work<'_> {
+impl ApplyContext<'_> {
     pub(super) fn lease(&mut self, command: &LeaseCommandV1) -> Result<Outcome, Rejection> {
         match command {
             LeaseCommandV1::Create { id, ttl_ms, owner, register } => {
@@ -59,12 +59,12 @@ impl Work<'_> {
         let node = fold(&row.node);
         for service in &register.services {
             let id = fold(&service.id);
-            self.leave_lease(Leased::Service(Name::clone(&node), Name::clone(&id)));
+            self.leave_lease(LeasedRow::Service(Name::clone(&node), Name::clone(&id)));
             row.services.insert(id);
         }
         for check in &register.checks {
             let id = fold(&check.id);
-            self.leave_lease(Leased::Check(Name::clone(&node), Name::clone(&id)));
+            self.leave_lease(LeasedRow::Check(Name::clone(&node), Name::clone(&id)));
             // The checks of a service are removed together with the service, so the lease only
             // lists the service.
             if row.services.contains(&fold(&check.service_id)) {
@@ -95,12 +95,12 @@ impl Work<'_> {
 
     /// Removes a service or check from its lease, because it was deregistered or belongs to another
     /// lease now.
-    pub(super) fn leave_lease(&mut self, object: Leased) {
+    pub(super) fn leave_lease(&mut self, object: LeasedRow) {
         let Some(row) = self.space.leases.of(&object) else { return };
         let mut row = LeaseV1::clone(row);
         match &object {
-            Leased::Service(_, id) => row.services.remove(id),
-            Leased::Check(_, id) => row.checks.remove(id),
+            LeasedRow::Service(_, id) => row.services.remove(id),
+            LeasedRow::Check(_, id) => row.checks.remove(id),
         };
         row.modify_index = self.index;
         if row.is_empty() {

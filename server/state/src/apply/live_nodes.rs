@@ -10,12 +10,12 @@ use std::sync::Arc;
 use model::Name;
 use model::row::{CheckV1, LeaseV1, NodeV1, RemovedServiceV1, SERF_HEALTH, ServiceV1, Status};
 
-use super::Work;
+use super::ApplyContext;
 use crate::fold::fold;
 use crate::state::Space;
-use crate::table::Leased;
+use crate::table::LeasedRow;
 
-impl Work<'_> {
+impl ApplyContext<'_> {
     /// Copies rows into the restored tables: the live nodes with their services, checks and
     /// coordinates, and the catalog leases with everything that belongs to them. `before` contains
     /// the tables before the restore. The copied rows replace what the snapshot has about the same
@@ -117,11 +117,11 @@ impl Work<'_> {
         }
         for id in &lease.services {
             let Some(service) = before.services.get(&key, id) else { continue };
-            self.leave_lease(Leased::Service(Name::clone(&key), Name::clone(id)));
+            self.leave_lease(LeasedRow::Service(Name::clone(&key), Name::clone(id)));
             self.put_service(ServiceV1::clone(service));
             let kept: Vec<_> = before.checks.of_instance(&key, id).cloned().collect();
             for check in &kept {
-                self.leave_lease(Leased::Check(Name::clone(&key), fold(&check.id)));
+                self.leave_lease(LeasedRow::Check(Name::clone(&key), fold(&check.id)));
             }
             let restored = self.space.checks.of_instance(&key, id).cloned().collect();
             self.replace_checks(&key, restored, kept);
@@ -140,7 +140,7 @@ impl Work<'_> {
             // If the service of the check has no lease, the service exists only if the snapshot
             // contains it. Do not keep a check whose service is missing.
             if service.is_empty() || self.space.services.get(&key, &service).is_some() {
-                self.leave_lease(Leased::Check(Name::clone(&key), Name::clone(id)));
+                self.leave_lease(LeasedRow::Check(Name::clone(&key), Name::clone(id)));
                 self.register_check(&node, check);
                 checks.insert(Name::clone(id));
             }

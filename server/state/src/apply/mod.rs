@@ -23,7 +23,7 @@ use std::sync::Arc;
 use model::command::{AclCommandV1, Command, EnvelopeV1, Outcome, Rejection};
 use model::{LeaseId, LogIndex, Name};
 
-use crate::change::{Change, Changes, Raised, Row, Table};
+use crate::change::{Change, Changes, RaisedIndexes, Row, Table};
 use crate::hash::{RunningHash, encoded_content};
 use crate::intern::Interner;
 use crate::retries::{KeptOutcome, RetryDecision};
@@ -130,12 +130,12 @@ fn in_namespace(state: &mut State, index: LogIndex, envelope: &EnvelopeV1) -> (O
     if let Some((known, space)) = state.spaces.get_key_value_mut(&envelope.namespace) {
         let namespace = Name::clone(known);
         let space = Arc::make_mut(space);
-        let work = Work::new(space, &state.names, namespace, index, now_ms);
+        let work = ApplyContext::new(space, &state.names, namespace, index, now_ms);
         return work.command(&envelope.command);
     }
     let mut space = Space::default();
     state.names.name(&mut namespace);
-    let work = Work::new(&mut space, &state.names, Name::clone(&namespace), index, now_ms);
+    let work = ApplyContext::new(&mut space, &state.names, Name::clone(&namespace), index, now_ms);
     let done = work.command(&envelope.command);
     if space.touched() {
         state.spaces.insert(namespace, Arc::new(space));
@@ -153,7 +153,7 @@ pub(crate) fn keep_live_nodes(
     now_ms: u64,
 ) {
     // All blocking reads wake after a restore, so the list of changes is not needed.
-    let mut work = Work::new(restored, names, Name::default(), index, now_ms);
+    let mut work = ApplyContext::new(restored, names, Name::default(), index, now_ms);
     work.keep_live_nodes(before);
     work.end_empty_leases();
 }
@@ -163,7 +163,7 @@ fn silent(done: Result<(), Rejection>) -> (Outcome, Changes) {
 }
 
 /// Context for applying one entry to one namespace.
-struct Work<'a> {
+struct ApplyContext<'a> {
     space: &'a mut Space,
     names: &'a Interner,
     namespace: Name,
@@ -174,7 +174,7 @@ struct Work<'a> {
     empty_leases: Vec<LeaseId>,
 }
 
-impl<'a> Work<'a> {
+impl<'a> ApplyContext<'a> {
     fn new(
         space: &'a mut Space,
         names: &'a Interner,
@@ -231,7 +231,7 @@ impl<'a> Work<'a> {
         &mut self,
         before: Option<R>,
         after: Option<R>,
-        raised: Option<Raised>,
+        raised: Option<RaisedIndexes>,
     ) {
         let (before, after) = (before.map(Into::into), after.map(Into::into));
         let Some(table) = after.as_ref().or(before.as_ref()).map(Row::table) else { return };

@@ -6,12 +6,12 @@ use model::command::{Outcome, PreparedQueryCommandV1, Rejection};
 use model::row::PreparedQueryV1;
 use model::{LogIndex, QueryId};
 
-use super::Work;
+use super::ApplyContext;
 use crate::change::Table;
 use crate::fold::fold;
 use crate::table::Record;
 
-impl Work<'_> {
+impl ApplyContext<'_> {
     pub(super) fn prepared_query(
         &mut self,
         command: &PreparedQueryCommandV1,

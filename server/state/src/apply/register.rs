@@ -7,11 +7,11 @@
 use std::sync::Arc;
 
 use model::Name;
-use model::catalog::compare::{Except, same_check, same_node, same_service};
+use model::catalog::compare::{IgnoredParts, same_check, same_node, same_service};
 use model::command::{CatalogWriteV1, NodeWriteV1, Outcome, RegisterV1, Rejection};
 use model::row::{CheckV1, NodeV1, SERF_HEALTH, ServiceV1, Status};
 
-use super::Work;
+use super::ApplyContext;
 use crate::fold::{fold, same};
 
 /// How a registration changes the record of the node.
@@ -25,7 +25,7 @@ struct NodePlan {
     name: Name,
 }
 
-impl Work<'_> {
+impl ApplyContext<'_> {
     /// Applies a catalog write for one machine. The request identifies the machine by its node id.
     /// The write comes from the machine's own agent or from the leader.
     ///
@@ -178,7 +178,7 @@ impl Work<'_> {
         self.register_check_of(service.as_deref(), node, wanted)
     }
 
-    /// Like [`Work::register_check`]. `service` is what [`Work::service_of_check`] returns for this
+    /// Like [`ApplyContext::register_check`]. `service` is what [`ApplyContext::service_of_check`] returns for this
     /// check.
     pub(super) fn register_check_of(
         &mut self,
@@ -196,8 +196,9 @@ impl Work<'_> {
         row.service_tags = service.map(|service| service.tags.clone()).unwrap_or_default();
         let old = self.space.checks.get(&node_key, &id);
         row.create_index = old.map_or(self.index, |old| old.create_index);
-        let is_same =
-            |old: &CheckV1| same(&row.node, &old.node) && same_check(&row, old, Except::default());
+        let is_same = |old: &CheckV1| {
+            same(&row.node, &old.node) && same_check(&row, old, IgnoredParts::default())
+        };
         let written = match old.filter(|old| is_same(old)).cloned() {
             Some(old) => old,
             None => self.put_check(row),

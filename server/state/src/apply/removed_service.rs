@@ -11,12 +11,12 @@ use model::command::{DeregisterEverywhereV1, Outcome, RegisterV1, Rejection};
 use model::row::{RemovedServiceV1, SERF_HEALTH};
 use model::{Name, NodeId};
 
-use super::Work;
+use super::ApplyContext;
 use crate::change::Table;
 use crate::fold::fold;
 use crate::table::Record;
 
-impl Work<'_> {
+impl ApplyContext<'_> {
     pub(super) fn deregister_everywhere(
         &mut self,
         gone: &DeregisterEverywhereV1,

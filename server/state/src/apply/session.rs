@@ -8,7 +8,7 @@ use model::command::{Outcome, Rejection};
 use model::row::{SessionBehavior, SessionV1, Status};
 use model::{Name, SessionId};
 
-use super::Work;
+use super::ApplyContext;
 use crate::change::Table;
 use crate::fold::fold;
 use crate::table::Record;
@@ -17,7 +17,7 @@ use crate::table::Record;
 /// longer lock-delay, but the delay is shortened to this maximum when it starts.
 pub(crate) const LOCK_DELAY_MS_MAX: u64 = 60_000;
 
-impl Work<'_> {
+impl ApplyContext<'_> {
     pub(super) fn session_create(&mut self, session: &SessionV1) -> Result<Outcome, Rejection> {
         if self.space.sessions.get(session.id).is_some() {
             return Err(Rejection::Other(format!("session {} exists already", session.id)));

@@ -10,16 +10,16 @@ use model::row::{CheckV1, NodeV1, ServiceV1};
 use model::text::duration::quote;
 use model::txn::{CatalogVerbV1, KvTxnV1, KvVerbV1, TxnErrorV1, TxnOpV1, TxnResultV1};
 
-use super::Work;
+use super::ApplyContext;
 use crate::fold::fold;
 use crate::kv_row::KvNumbers;
 use crate::txn::{TxnResults, quoted, read_one};
 
 /// Result of an operation that writes: `Some` with the written row, `None` after a deletion, or
 /// Consul's error text.
-type Written = Result<Option<TxnResultV1>, String>;
+type WriteResult = Result<Option<TxnResultV1>, String>;
 
-impl Work<'_> {
+impl ApplyContext<'_> {
     pub(super) fn transaction(&mut self, ops: &[TxnOpV1]) -> Outcome {
         let delayed = self.lock_delays_of(ops);
         if !delayed.is_empty() {
@@ -59,7 +59,7 @@ impl Work<'_> {
         errors
     }
 
-    fn operate(&mut self, op: &TxnOpV1) -> Written {
+    fn operate(&mut self, op: &TxnOpV1) -> WriteResult {
         match op {
             TxnOpV1::Kv(op) => self.write_key(op),
             TxnOpV1::Node(verb, row) => self.write_node(*verb, row),
@@ -68,7 +68,7 @@ impl Work<'_> {
         }
     }
 
-    fn write_key(&mut self, op: &KvTxnV1) -> Written {
+    fn write_key(&mut self, op: &KvTxnV1) -> WriteResult {
         let key = || quoted(&op.key);
         let written = match op.verb {
             KvVerbV1::Set => self.set(op.into()),
@@ -120,7 +120,7 @@ impl Work<'_> {
         Ok(written.map(|numbers| TxnResultV1::Kv(Arc::new(row(numbers)))))
     }
 
-    fn write_node(&mut self, verb: CatalogVerbV1, row: &NodeV1) -> Written {
+    fn write_node(&mut self, verb: CatalogVerbV1, row: &NodeV1) -> WriteResult {
         // As in Consul, writes find the node only by its name. Reads can also find it by its id.
         let key = fold(&row.name);
         let old = self.space.nodes.get(&key).map(|old| old.modify_index);
@@ -153,7 +153,7 @@ impl Work<'_> {
         }
     }
 
-    fn write_service(&mut self, verb: CatalogVerbV1, row: &ServiceV1) -> Written {
+    fn write_service(&mut self, verb: CatalogVerbV1, row: &ServiceV1) -> WriteResult {
         let (node, id) = (fold(&row.node), fold(&row.id));
         let old = || self.space.services.get(&node, &id).map(|old| old.modify_index);
         let place = || format!("service {} on node {}", quote(&row.id), quote(&row.node));
@@ -177,7 +177,7 @@ impl Work<'_> {
         }
     }
 
-    fn write_check(&mut self, verb: CatalogVerbV1, row: &CheckV1) -> Written {
+    fn write_check(&mut self, verb: CatalogVerbV1, row: &CheckV1) -> WriteResult {
         let (node, id) = (fold(&row.node), fold(&row.id));
         let old = || self.space.checks.get(&node, &id).map(|old| old.modify_index);
         let place = || format!("check {} on node {}", quote(&row.id), quote(&row.node));

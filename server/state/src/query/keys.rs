@@ -10,7 +10,7 @@ use model::{Name, SessionId};
 use super::acl::tables_of;
 use crate::change::Table;
 use crate::fold::fold;
-use crate::watch::{WatchKey, Watched};
+use crate::watch::{WatchKey, WatchedData};
 
 /// Returns the keys whose changes wake a blocking read of this operation.
 ///
@@ -29,69 +29,69 @@ pub fn watch_keys(namespace: &str, op: &Op) -> Vec<WatchKey> {
         .collect()
 }
 
-fn watched(op: &Op) -> Vec<Watched> {
+fn watched(op: &Op) -> Vec<WatchedData> {
     match op {
-        Op::KvGet { key } => vec![Watched::KvKey(key.clone())],
+        Op::KvGet { key } => vec![WatchedData::KvKey(key.clone())],
         Op::KvList { prefix } | Op::KvKeys { prefix, .. } => {
-            vec![Watched::KvPrefix(prefix.clone())]
+            vec![WatchedData::KvPrefix(prefix.clone())]
         }
-        Op::LockedKeys { .. } => vec![Watched::Locks],
+        Op::LockedKeys { .. } => vec![WatchedData::Locks],
         Op::SessionGet { id } => {
-            id.parse::<SessionId>().map(Watched::Session).into_iter().collect()
+            id.parse::<SessionId>().map(WatchedData::Session).into_iter().collect()
         }
-        Op::ConnectRoots => vec![Watched::ConnectRoots],
-        Op::Coordinates => vec![Watched::Table(Table::Coordinates)],
-        Op::CoordinatesOfNode { node } => vec![Watched::NodeCoordinates(fold(node))],
+        Op::ConnectRoots => vec![WatchedData::ConnectRoots],
+        Op::Coordinates => vec![WatchedData::Table(Table::Coordinates)],
+        Op::CoordinatesOfNode { node } => vec![WatchedData::NodeCoordinates(fold(node))],
         // `Op::Nearest` wakes when the wrapped read would wake. It does not wake when only
         // distances have changed.
         Op::Nearest { op, .. } => watched(op),
-        Op::PreparedQueries => vec![Watched::Table(Table::PreparedQueries)],
-        Op::PreparedQuery { id } => id.parse().map(Watched::PreparedQuery).into_iter().collect(),
-        Op::AclRead(read) => tables_of(read).iter().map(|table| Watched::Table(*table)).collect(),
+        Op::PreparedQueries => vec![WatchedData::Table(Table::PreparedQueries)],
+        Op::PreparedQuery { id } => id.parse().map(WatchedData::PreparedQuery).into_iter().collect(),
+        Op::AclRead(read) => tables_of(read).iter().map(|table| WatchedData::Table(*table)).collect(),
         Op::ConfigEntryRead(read) => vec![match read {
             ConfigEntryRead::One { kind, name } => {
-                Watched::ConfigEntry(Name::clone(kind), fold(name))
+                WatchedData::ConfigEntry(Name::clone(kind), fold(name))
             }
-            ConfigEntryRead::Kind(kind) => Watched::ConfigKind(Name::clone(kind)),
-            ConfigEntryRead::All => Watched::Table(Table::ConfigEntries),
+            ConfigEntryRead::Kind(kind) => WatchedData::ConfigKind(Name::clone(kind)),
+            ConfigEntryRead::All => WatchedData::Table(Table::ConfigEntries),
         }],
-        Op::SessionList => vec![Watched::Table(Table::Sessions)],
-        Op::SessionsOfNode { node } => vec![Watched::NodeSessions(fold(node))],
-        Op::Nodes { .. } => vec![Watched::Table(Table::Nodes)],
-        Op::Services { meta } => with_nodes(meta, Watched::Table(Table::Services)),
+        Op::SessionList => vec![WatchedData::Table(Table::Sessions)],
+        Op::SessionsOfNode { node } => vec![WatchedData::NodeSessions(fold(node))],
+        Op::Nodes { .. } => vec![WatchedData::Table(Table::Nodes)],
+        Op::Services { meta } => with_nodes(meta, WatchedData::Table(Table::Services)),
         // The responses to these reads contain or count nodes.
         Op::AllInstances { .. } | Op::Usage => {
-            vec![Watched::Table(Table::Services), Watched::Table(Table::Nodes)]
+            vec![WatchedData::Table(Table::Services), WatchedData::Table(Table::Nodes)]
         }
         Op::FullNodes { node: None } | Op::CatalogHealth => {
-            [Table::Nodes, Table::Services, Table::Checks].map(Watched::Table).into()
+            [Table::Nodes, Table::Services, Table::Checks].map(WatchedData::Table).into()
         }
         Op::FullNodes { node: Some(node) } => {
-            vec![Watched::Node(fold(node)), Watched::NodeChecks(fold(node))]
+            vec![WatchedData::Node(fold(node)), WatchedData::NodeChecks(fold(node))]
         }
-        Op::AddressOwner { address } => vec![Watched::Address(address.to_canonical())],
+        Op::AddressOwner { address } => vec![WatchedData::Address(address.to_canonical())],
         Op::ServiceNodes { service, connect, .. } | Op::HealthService { service, connect, .. } => {
             let service = fold(service);
-            vec![if *connect { Watched::Connect(service) } else { Watched::Service(service) }]
+            vec![if *connect { WatchedData::Connect(service) } else { WatchedData::Service(service) }]
         }
         Op::NodeServices { node } => {
-            let mut keys = vec![Watched::Node(fold(node))];
-            keys.extend(id_prefix(node).map(Watched::NodeIdPrefix));
+            let mut keys = vec![WatchedData::Node(fold(node))];
+            keys.extend(id_prefix(node).map(WatchedData::NodeIdPrefix));
             keys
         }
-        Op::HealthNode { node } => vec![Watched::NodeChecks(fold(node))],
+        Op::HealthNode { node } => vec![WatchedData::NodeChecks(fold(node))],
         // If the read filters by metadata of nodes, the response has the index of the service.
         // Changes of the service's nodes raise this index too.
         Op::HealthChecks { service, meta } => {
             let service = fold(service);
             vec![match meta.is_empty() {
-                true => Watched::ServiceChecks(service),
-                false => Watched::Service(service),
+                true => WatchedData::ServiceChecks(service),
+                false => WatchedData::Service(service),
             }]
         }
-        Op::HealthState { state: None, meta } => with_nodes(meta, Watched::Table(Table::Checks)),
+        Op::HealthState { state: None, meta } => with_nodes(meta, WatchedData::Table(Table::Checks)),
         Op::HealthState { state: Some(CheckStateFilter::Only(status)), meta } => {
-            with_nodes(meta, Watched::Status(*status))
+            with_nodes(meta, WatchedData::Status(*status))
         }
         Op::HealthState { state: Some(CheckStateFilter::Nothing), .. }
         | Op::StatusLeader
@@ -134,10 +134,10 @@ fn watched(op: &Op) -> Vec<Watched> {
 
 /// Returns this key. Also returns the key of the nodes table if the read filters by metadata of
 /// nodes.
-fn with_nodes(meta: &NameMap, key: Watched) -> Vec<Watched> {
+fn with_nodes(meta: &NameMap, key: WatchedData) -> Vec<WatchedData> {
     match meta.is_empty() {
         true => vec![key],
-        false => vec![key, Watched::Table(Table::Nodes)],
+        false => vec![key, WatchedData::Table(Table::Nodes)],
     }
 }
 

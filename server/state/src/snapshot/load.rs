@@ -10,7 +10,7 @@ use super::item::{BLOCK_BYTES_MAX, BlockV1, FIRST, IndexesV1, ItemV1, OriginV1, 
 use crate::change::{Row, Table};
 use crate::indexes::Indexes;
 use crate::retries::{KeptOutcome, Origin};
-use crate::stage::Stage;
+use crate::stage::StagedRestore;
 use crate::state::{Space, State};
 use crate::table::Filler;
 
@@ -197,7 +197,7 @@ impl Loader {
                 self.state.acl_bootstrap = index;
             }
             ItemV1::Stage(StageV1 { id, last_ms }) => {
-                self.state.stage = Some(Stage::new(id, last_ms).into());
+                self.state.stage = Some(StagedRestore::new(id, last_ms).into());
             }
             ItemV1::Piece(bytes) => {
                 let stage = self.state.stage.as_mut().ok_or(OUT_OF_ORDER)?;

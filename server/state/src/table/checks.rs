@@ -13,7 +13,7 @@ use crate::fold::{empty, fold};
 use crate::hash::RunningHash;
 use crate::intern::Interner;
 use crate::state::Space;
-use crate::watch::{Touched, Watched};
+use crate::watch::{AffectedData, WatchedData};
 
 /// The default id of an instance's only check is this text, followed by the id of the instance.
 const DEFAULT_ID: &str = "service:";
@@ -254,17 +254,17 @@ impl Record for Arc<CheckV1> {
         cap_both(&mut row.create_index, &mut row.modify_index, cap);
     }
 
-    fn touch(&self, change: &Change, touched: &mut Touched) {
-        touched.key(change, Watched::NodeChecks(fold(&self.node)));
+    fn touch(&self, change: &Change, touched: &mut AffectedData) {
+        touched.key(change, WatchedData::NodeChecks(fold(&self.node)));
         for row in change.rows() {
             let Row::Check(row) = row else { continue };
-            touched.key(change, Watched::Status(row.status));
+            touched.key(change, WatchedData::Status(row.status));
             if !row.service_id.is_empty() {
-                touched.key(change, Watched::ServiceChecks(fold(&row.service_name)));
+                touched.key(change, WatchedData::ServiceChecks(fold(&row.service_name)));
             } else if change.after.is_none() {
                 // Removing a node-level check also raises the index of the services table, so the
                 // reads that depend on that table must wake.
-                touched.key(change, Watched::Table(Table::Services));
+                touched.key(change, WatchedData::Table(Table::Services));
             }
         }
     }

@@ -13,7 +13,7 @@ use crate::fold::{empty, fold};
 use crate::hash::RunningHash;
 use crate::intern::Interner;
 use crate::state::Space;
-use crate::watch::{Touched, Watched};
+use crate::watch::{AffectedData, WatchedData};
 
 /// Rows by kind and lower-case name.
 #[derive(Debug, Clone, Default)]
@@ -104,9 +104,9 @@ impl Record for Arc<ConfigEntryV1> {
         cap_both(&mut row.create_index, &mut row.modify_index, cap);
     }
 
-    fn touch(&self, change: &Change, touched: &mut Touched) {
-        touched.key(change, Watched::ConfigKind(Name::clone(&self.kind)));
-        touched.key(change, Watched::ConfigEntry(Name::clone(&self.kind), fold(&self.name)));
+    fn touch(&self, change: &Change, touched: &mut AffectedData) {
+        touched.key(change, WatchedData::ConfigKind(Name::clone(&self.kind)));
+        touched.key(change, WatchedData::ConfigEntry(Name::clone(&self.kind), fold(&self.name)));
     }
 
     fn admit(&self, _: &Space) -> Result<(), &'static str> {

@@ -12,7 +12,7 @@ use crate::fold::{empty, fold};
 use crate::hash::RunningHash;
 use crate::intern::Interner;
 use crate::state::Space;
-use crate::watch::{Touched, Watched};
+use crate::watch::{AffectedData, WatchedData};
 
 /// Rows by lower-case node and segment.
 #[derive(Debug, Clone, Default)]
@@ -69,8 +69,8 @@ impl Record for Arc<NodeCoordinateV1> {
     /// Does nothing, because coordinates have no create or modify index.
     fn cap_indexes(&mut self, _: LogIndex) {}
 
-    fn touch(&self, change: &Change, touched: &mut Touched) {
-        touched.key(change, Watched::NodeCoordinates(fold(&self.node)));
+    fn touch(&self, change: &Change, touched: &mut AffectedData) {
+        touched.key(change, WatchedData::NodeCoordinates(fold(&self.node)));
     }
 
     fn admit(&self, space: &Space) -> Result<(), &'static str> {

@@ -15,7 +15,7 @@ use crate::hash::RunningHash;
 use crate::intern::Interner;
 use crate::kv_row::KvRow;
 use crate::state::Space;
-use crate::watch::{Touched, Watched};
+use crate::watch::{AffectedData, WatchedData};
 
 /// Rows by key.
 #[derive(Debug, Clone, Default)]
@@ -167,16 +167,16 @@ impl Record for KvRow {
         *self = self.with_numbers(&numbers);
     }
 
-    fn touch(&self, change: &Change, touched: &mut Touched) {
+    fn touch(&self, change: &Change, touched: &mut AffectedData) {
         let key = self.key_bytes();
-        touched.key(change, Watched::KvKey(key.clone()));
+        touched.key(change, WatchedData::KvKey(key.clone()));
         touched.kv.insert((Name::clone(&change.namespace), key));
         let [before, after] = [&change.before, &change.after].map(|row| match row {
             Some(Row::Kv(row)) => row.session(),
             _ => None,
         });
         if before != after {
-            touched.key(change, Watched::Locks);
+            touched.key(change, WatchedData::Locks);
         }
     }
 

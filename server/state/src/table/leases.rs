@@ -17,13 +17,13 @@ use crate::fold::fold;
 use crate::hash::RunningHash;
 use crate::intern::Interner;
 use crate::state::Space;
-use crate::watch::Touched;
+use crate::watch::AffectedData;
 
 const FIRST: LeaseId = LeaseId([0; 16]);
 
 /// A service or check that can belong to a lease. The names of nodes and the ids are in lower case.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Leased {
+pub(crate) enum LeasedRow {
     /// Node and id of a service.
     Service(Name, Name),
     /// Node and id of a check.
@@ -35,17 +35,17 @@ pub(crate) enum Leased {
 pub(crate) struct Leases {
     rows: OrdMap<LeaseId, Arc<LeaseV1>>,
     by_node: OrdSet<(Name, LeaseId)>,
-    by_object: OrdMap<Leased, LeaseId>,
+    by_object: OrdMap<LeasedRow, LeaseId>,
 }
 
 /// Returns the services and checks that belong to a lease.
-fn objects(row: &LeaseV1) -> impl Iterator<Item = Leased> {
+fn objects(row: &LeaseV1) -> impl Iterator<Item = LeasedRow> {
     let node = fold(&row.node);
     let services = row.services.iter().map(|id| (true, id));
     let checks = row.checks.iter().map(|id| (false, id));
     services.chain(checks).map(move |(is_service, id)| {
         let (node, id) = (Name::clone(&node), Name::clone(id));
-        if is_service { Leased::Service(node, id) } else { Leased::Check(node, id) }
+        if is_service { LeasedRow::Service(node, id) } else { LeasedRow::Check(node, id) }
     })
 }
 
@@ -55,7 +55,7 @@ impl Leases {
     }
 
     /// Returns the lease that a service or check belongs to.
-    pub(crate) fn of(&self, object: &Leased) -> Option<&Arc<LeaseV1>> {
+    pub(crate) fn of(&self, object: &LeasedRow) -> Option<&Arc<LeaseV1>> {
         self.rows.get(self.by_object.get(object)?)
     }
 
@@ -141,7 +141,7 @@ impl Record for Arc<LeaseV1> {
     }
 
     /// Does nothing, because clients cannot watch leases. The leader's timers watch the table.
-    fn touch(&self, _: &Change, _: &mut Touched) {}
+    fn touch(&self, _: &Change, _: &mut AffectedData) {}
 
     fn admit(&self, space: &Space) -> Result<(), &'static str> {
         on_node(space, &self.node)?;
@@ -188,9 +188,9 @@ impl Record for Arc<LeaseV1> {
     }
 }
 
-fn exists(space: &Space, object: &Leased) -> bool {
+fn exists(space: &Space, object: &LeasedRow) -> bool {
     match object {
-        Leased::Service(node, id) => space.services.get(node, id).is_some(),
-        Leased::Check(node, id) => space.checks.get(node, id).is_some(),
+        LeasedRow::Service(node, id) => space.services.get(node, id).is_some(),
+        LeasedRow::Check(node, id) => space.checks.get(node, id).is_some(),
     }
 }

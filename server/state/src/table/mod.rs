@@ -26,7 +26,7 @@ pub(crate) use config_entries::ConfigEntries;
 pub(crate) use coordinates::Coordinates;
 pub(crate) use filler::Filler;
 pub(crate) use kv::Kv;
-pub(crate) use leases::{Leased, Leases};
+pub(crate) use leases::{LeasedRow, Leases};
 pub(crate) use lock_delays::LockDelays;
 pub(crate) use nodes::Nodes;
 pub(crate) use prepared_queries::PreparedQueries;

@@ -13,7 +13,7 @@ use crate::fold::{empty, fold, ip};
 use crate::hash::RunningHash;
 use crate::intern::Interner;
 use crate::state::Space;
-use crate::watch::Touched;
+use crate::watch::AffectedData;
 
 /// Rows by lower-case name.
 #[derive(Debug, Clone, Default)]
@@ -157,7 +157,7 @@ impl Record for Arc<NodeV1> {
         cap_both(&mut row.create_index, &mut row.modify_index, cap);
     }
 
-    fn touch(&self, change: &Change, touched: &mut Touched) {
+    fn touch(&self, change: &Change, touched: &mut AffectedData) {
         touched.addresses(change);
         touched.node(change, &self.name);
     }

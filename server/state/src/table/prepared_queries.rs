@@ -14,7 +14,7 @@ use crate::fold::fold;
 use crate::hash::RunningHash;
 use crate::intern::Interner;
 use crate::state::Space;
-use crate::watch::{Touched, Watched};
+use crate::watch::{AffectedData, WatchedData};
 
 const FIRST: QueryId = QueryId([0; 16]);
 
@@ -169,8 +169,8 @@ impl Record for Arc<PreparedQueryV1> {
         cap_both(&mut row.create_index, &mut row.modify_index, cap);
     }
 
-    fn touch(&self, change: &Change, touched: &mut Touched) {
-        touched.key(change, Watched::PreparedQuery(self.id));
+    fn touch(&self, change: &Change, touched: &mut AffectedData) {
+        touched.key(change, WatchedData::PreparedQuery(self.id));
     }
 
     fn admit(&self, space: &Space) -> Result<(), &'static str> {

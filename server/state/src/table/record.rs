@@ -8,7 +8,7 @@ use crate::fold::fold;
 use crate::hash::RunningHash;
 use crate::intern::Interner;
 use crate::state::Space;
-use crate::watch::Touched;
+use crate::watch::AffectedData;
 
 /// An iterator over the rows of a table. It owns a copy, so later changes do not affect it.
 pub(crate) type Rows = Box<dyn Iterator<Item = Row> + Send>;
@@ -41,7 +41,7 @@ pub(crate) trait Record {
 
     /// Adds to `touched` the keys of all blocking reads that this change affects, except the key of
     /// the table itself. `self` is the row after the change, or the deleted row.
-    fn touch(&self, change: &Change, touched: &mut Touched);
+    fn touch(&self, change: &Change, touched: &mut AffectedData);
 
     /// Checks whether a row from a snapshot can be added to the state loaded so far. Fails if an
     /// object that the row refers to is missing.

@@ -13,7 +13,7 @@ use crate::change::{Change, Table};
 use crate::hash::RunningHash;
 use crate::intern::Interner;
 use crate::state::Space;
-use crate::watch::Touched;
+use crate::watch::AffectedData;
 
 /// Maximum number of rows. A row remains until the agent of the node has removed the service too,
 /// which never happens if the machine is gone for good.
@@ -84,7 +84,7 @@ impl Record for Arc<RemovedServiceV1> {
     }
 
     /// Does nothing, because clients cannot read these rows.
-    fn touch(&self, _: &Change, _: &mut Touched) {}
+    fn touch(&self, _: &Change, _: &mut AffectedData) {}
 
     /// Accepts every row, even if its node is missing: a row remains when its node is removed from
     /// the catalog.

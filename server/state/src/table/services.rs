@@ -17,7 +17,7 @@ use crate::fold::{empty, fold, fold_str, ip};
 use crate::hash::RunningHash;
 use crate::intern::Interner;
 use crate::state::Space;
-use crate::watch::{Touched, Watched};
+use crate::watch::{AffectedData, WatchedData};
 
 /// Rows by node and id.
 #[derive(Debug, Clone, Default)]
@@ -284,11 +284,11 @@ impl Record for Arc<ServiceV1> {
         cap_both(&mut row.create_index, &mut row.modify_index, cap);
     }
 
-    fn touch(&self, change: &Change, touched: &mut Touched) {
+    fn touch(&self, change: &Change, touched: &mut AffectedData) {
         touched.addresses(change);
         // Changes of services also raise the index of their node and of the nodes table, so the
         // reads that depend on these indexes must wake.
-        touched.key(change, Watched::Table(Table::Nodes));
+        touched.key(change, WatchedData::Table(Table::Nodes));
         touched.node(change, &self.node);
     }
 

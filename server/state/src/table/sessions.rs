@@ -12,7 +12,7 @@ use crate::fold::{empty, fold};
 use crate::hash::RunningHash;
 use crate::intern::Interner;
 use crate::state::Space;
-use crate::watch::{Touched, Watched};
+use crate::watch::{AffectedData, WatchedData};
 
 const FIRST: SessionId = SessionId([0; 16]);
 
@@ -136,11 +136,11 @@ impl Record for Arc<SessionV1> {
         cap_both(&mut row.create_index, &mut row.modify_index, cap);
     }
 
-    fn touch(&self, change: &Change, touched: &mut Touched) {
-        touched.key(change, Watched::Session(self.id));
+    fn touch(&self, change: &Change, touched: &mut AffectedData) {
+        touched.key(change, WatchedData::Session(self.id));
         for row in change.rows() {
             if let Row::Session(row) = row {
-                touched.key(change, Watched::NodeSessions(fold(&row.node)));
+                touched.key(change, WatchedData::NodeSessions(fold(&row.node)));
             }
         }
     }

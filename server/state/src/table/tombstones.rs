@@ -14,7 +14,7 @@ use crate::change::{Change, Table};
 use crate::hash::RunningHash;
 use crate::intern::Interner;
 use crate::state::Space;
-use crate::watch::Touched;
+use crate::watch::AffectedData;
 
 /// Maximum number of rows in a block. The index of a list is computed from the summaries of all
 /// blocks below the prefix and the rows of at most two blocks. With 100,000 tombstones, these are a
@@ -202,7 +202,7 @@ impl Record for TombstoneV1 {
     fn cap_indexes(&mut self, _: LogIndex) {}
 
     /// Does nothing, because reads depend on the deleted keys and not on their tombstones.
-    fn touch(&self, _: &Change, _: &mut Touched) {}
+    fn touch(&self, _: &Change, _: &mut AffectedData) {}
 
     fn admit(&self, _: &Space) -> Result<(), &'static str> {
         Ok(())

@@ -16,12 +16,12 @@ pub struct WatchKey {
     /// Namespace that the read is in.
     pub namespace: Name,
     /// What the read depends on.
-    pub watched: Watched,
+    pub watched: WatchedData,
 }
 
 /// The data that a blocking read depends on, without its namespace. All names are in lower case.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Watched {
+pub enum WatchedData {
     /// Any change of a table.
     Table(Table),
     /// A single key of the key-value store.
@@ -75,25 +75,25 @@ pub(crate) fn group(table: Table) -> Table {
     }
 }
 
-impl Watched {
+impl WatchedData {
     /// Returns the [`group`] of tables that the read depends on. `None` if no change wakes the read.
     pub(crate) fn group(&self) -> Option<Table> {
         Some(match self {
-            Watched::Table(table) => group(*table),
-            Watched::KvKey(_) | Watched::KvPrefix(_) | Watched::Locks => Table::Kv,
-            Watched::Service(_)
-            | Watched::Connect(_)
-            | Watched::Node(_)
-            | Watched::NodeIdPrefix(_)
-            | Watched::NodeChecks(_)
-            | Watched::ServiceChecks(_)
-            | Watched::Status(_)
-            | Watched::Address(_) => Table::Nodes,
-            Watched::Session(_) | Watched::NodeSessions(_) => Table::Sessions,
-            Watched::NodeCoordinates(_) => Table::Coordinates,
-            Watched::PreparedQuery(_) => Table::PreparedQueries,
-            Watched::ConfigEntry(..) | Watched::ConfigKind(_) => Table::ConfigEntries,
-            Watched::ConnectRoots => return None,
+            WatchedData::Table(table) => group(*table),
+            WatchedData::KvKey(_) | WatchedData::KvPrefix(_) | WatchedData::Locks => Table::Kv,
+            WatchedData::Service(_)
+            | WatchedData::Connect(_)
+            | WatchedData::Node(_)
+            | WatchedData::NodeIdPrefix(_)
+            | WatchedData::NodeChecks(_)
+            | WatchedData::ServiceChecks(_)
+            | WatchedData::Status(_)
+            | WatchedData::Address(_) => Table::Nodes,
+            WatchedData::Session(_) | WatchedData::NodeSessions(_) => Table::Sessions,
+            WatchedData::NodeCoordinates(_) => Table::Coordinates,
+            WatchedData::PreparedQuery(_) => Table::PreparedQueries,
+            WatchedData::ConfigEntry(..) | WatchedData::ConfigKind(_) => Table::ConfigEntries,
+            WatchedData::ConnectRoots => return None,
         })
     }
 }
@@ -102,14 +102,14 @@ impl Watched {
 /// the registry. The other fields contain texts, and every read that watches a prefix of such a
 /// text is woken.
 #[derive(Debug, Default)]
-pub(crate) struct Touched {
+pub(crate) struct AffectedData {
     pub(crate) keys: BTreeSet<WatchKey>,
     /// Changed keys of the key-value store, by namespace. They wake reads of all their prefixes.
     pub(crate) kv: BTreeSet<(Name, Bytes)>,
     pub(crate) ids: BTreeSet<(Name, NodeId)>,
 }
 
-impl Touched {
+impl AffectedData {
     pub(crate) fn by(changes: &[Change]) -> Self {
         let mut touched = Self::default();
         changes.iter().for_each(|change| touched.add(change));
@@ -117,16 +117,16 @@ impl Touched {
     }
 
     fn add(&mut self, change: &Change) {
-        self.key(change, Watched::Table(change.table));
+        self.key(change, WatchedData::Table(change.table));
         if let Some(row) = change.rows().last() {
             row.record().touch(change, self);
         }
         if let Some(raised) = &change.raised {
             for name in &raised.services {
-                self.key(change, Watched::Service(Name::clone(name)));
+                self.key(change, WatchedData::Service(Name::clone(name)));
             }
             for name in &raised.connects {
-                self.key(change, Watched::Connect(Name::clone(name)));
+                self.key(change, WatchedData::Connect(Name::clone(name)));
             }
         }
     }
@@ -142,13 +142,13 @@ impl Touched {
         if before != after {
             let both = before.into_iter().chain(after);
             let addresses: BTreeSet<IpAddr> = both.filter_map(|(address, _)| ip(address)).collect();
-            addresses.into_iter().for_each(|ip| self.key(change, Watched::Address(ip)));
+            addresses.into_iter().for_each(|ip| self.key(change, WatchedData::Address(ip)));
         }
     }
 
     /// Adds the name of a node, and the ids that the node had before and after the change.
     pub(crate) fn node(&mut self, change: &Change, name: &Name) {
-        self.key(change, Watched::Node(fold(name)));
+        self.key(change, WatchedData::Node(fold(name)));
         let mut ids = vec![change.raised.as_ref().and_then(|raised| raised.node_id)];
         for row in change.rows() {
             if let Row::Node(row) = row {
@@ -160,7 +160,7 @@ impl Touched {
         }
     }
 
-    pub(crate) fn key(&mut self, change: &Change, watched: Watched) {
+    pub(crate) fn key(&mut self, change: &Change, watched: WatchedData) {
         self.keys.insert(WatchKey { namespace: Name::clone(&change.namespace), watched });
     }
 }

@@ -9,6 +9,6 @@ mod key;
 mod prefixes;
 mod registry;
 
-pub(crate) use key::Touched;
-pub use key::{WatchKey, Watched};
+pub(crate) use key::AffectedData;
+pub use key::{WatchKey, WatchedData};
 pub use registry::{Registry, Waiter};

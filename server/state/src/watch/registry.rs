@@ -10,7 +10,7 @@ use std::task::{Context, Poll, Waker};
 
 use model::{Name, NodeId};
 
-use super::key::{Touched, WatchKey, Watched, group};
+use super::key::{AffectedData, WatchKey, WatchedData, group};
 use super::prefixes::Prefixes;
 use crate::change::{Change, Table};
 use crate::hash::RunningHash;
@@ -23,8 +23,8 @@ const SHARDS: usize = 64;
 #[derive(Debug)]
 pub struct Registry {
     shards: Box<[Mutex<Shard>]>,
-    kv_prefixes: Mutex<BTreeMap<Name, Prefixes<Arc<Parked>>>>,
-    id_prefixes: Mutex<BTreeMap<Name, Prefixes<Arc<Parked>>>>,
+    kv_prefixes: Mutex<BTreeMap<Name, Prefixes<Arc<ParkedRead>>>>,
+    id_prefixes: Mutex<BTreeMap<Name, Prefixes<Arc<ParkedRead>>>>,
     parked: AtomicUsize,
     /// Number of keys of waiting reads, by the [`group`] of tables that they depend on.
     watched: [AtomicUsize; Table::ALL.len()],
@@ -33,10 +33,10 @@ pub struct Registry {
 
 /// Waiting reads, first by the key that wakes them, then by their registration number. A change can
 /// therefore remove all reads of a key at once.
-type Shard = BTreeMap<WatchKey, BTreeMap<u64, Arc<Parked>>>;
+type Shard = BTreeMap<WatchKey, BTreeMap<u64, Arc<ParkedRead>>>;
 
 #[derive(Debug, Default)]
-struct Parked {
+struct ParkedRead {
     woken: AtomicBool,
     waker: Mutex<Option<Waker>>,
 }
@@ -47,7 +47,7 @@ struct Parked {
 #[must_use = "dropping a waiter removes its registration"]
 pub struct Waiter {
     registry: Arc<Registry>,
-    parked: Arc<Parked>,
+    parked: Arc<ParkedRead>,
     number: u64,
     keys: Box<[WatchKey]>,
 }
@@ -82,12 +82,12 @@ impl Registry {
             }
             let parked = Arc::clone(&waiter.parked);
             match &key.watched {
-                Watched::KvPrefix(prefix) => {
+                WatchedData::KvPrefix(prefix) => {
                     let mut trees = lock(&self.kv_prefixes);
                     let tree = trees.entry(Name::clone(&key.namespace)).or_default();
                     tree.insert(prefix, waiter.number, parked);
                 }
-                Watched::NodeIdPrefix(prefix) => {
+                WatchedData::NodeIdPrefix(prefix) => {
                     let mut trees = lock(&self.id_prefixes);
                     let tree = trees.entry(Name::clone(&key.namespace)).or_default();
                     tree.insert(prefix.as_bytes(), waiter.number, parked);
@@ -110,7 +110,7 @@ impl Registry {
         if !self.may_concern(changes) {
             return;
         }
-        let touched = Touched::by(changes);
+        let touched = AffectedData::by(changes);
         let mut found = Vec::new();
         for key in touched.keys {
             let all = lock(self.shard(&key)).remove(&key).unwrap_or_default();
@@ -146,7 +146,7 @@ impl Registry {
         if !self.may_concern(changes) {
             return false;
         }
-        let Touched { keys, kv, ids } = Touched::by(changes);
+        let AffectedData { keys, kv, ids } = AffectedData::by(changes);
         keys.iter().any(|key| is_locked_or(self.shard(key), |shard| shard.contains_key(key)))
             || kv.iter().any(|(namespace, key)| has_prefix_of(&self.kv_prefixes, namespace, key))
             || ids.iter().any(|(namespace, id)| {
@@ -196,10 +196,10 @@ impl Registry {
                 self.watched[table as usize].fetch_sub(1, Ordering::SeqCst);
             }
             match &key.watched {
-                Watched::KvPrefix(prefix) => {
+                WatchedData::KvPrefix(prefix) => {
                     leave(&self.kv_prefixes, &key.namespace, prefix, waiter.number);
                 }
-                Watched::NodeIdPrefix(prefix) => {
+                WatchedData::NodeIdPrefix(prefix) => {
                     leave(&self.id_prefixes, &key.namespace, prefix.as_bytes(), waiter.number);
                 }
                 _ => {
@@ -217,7 +217,7 @@ impl Registry {
     }
 }
 
-/// Returns the hexadecimal digits of a node id, as in [`Watched::NodeIdPrefix`].
+/// Returns the hexadecimal digits of a node id, as in [`WatchedData::NodeIdPrefix`].
 fn digits(id: NodeId) -> String {
     id.to_string().replace('-', "")
 }
@@ -225,7 +225,7 @@ fn digits(id: NodeId) -> String {
 /// Returns whether a read waits for a prefix of this text, or whether another thread uses the
 /// prefixes.
 fn has_prefix_of(
-    trees: &Mutex<BTreeMap<Name, Prefixes<Arc<Parked>>>>,
+    trees: &Mutex<BTreeMap<Name, Prefixes<Arc<ParkedRead>>>>,
     namespace: &Name,
     text: &[u8],
 ) -> bool {
@@ -235,7 +235,7 @@ fn has_prefix_of(
 }
 
 fn leave(
-    trees: &Mutex<BTreeMap<Name, Prefixes<Arc<Parked>>>>,
+    trees: &Mutex<BTreeMap<Name, Prefixes<Arc<ParkedRead>>>>,
     namespace: &Name,
     prefix: &[u8],
     number: u64,
@@ -249,7 +249,7 @@ fn leave(
     }
 }
 
-impl Parked {
+impl ParkedRead {
     fn woken(&self) -> bool {
         self.woken.load(Ordering::SeqCst)
     }
@@ -334,7 +334,7 @@ mod tests {
     #[test]
     fn changes_may_affect_a_read_while_the_registry_is_in_use() {
         let registry: Arc<Registry> = Arc::default();
-        let watched = Watched::NodeIdPrefix("ff".into());
+        let watched = WatchedData::NodeIdPrefix("ff".into());
         let waiter = registry.register(&[WatchKey { namespace: "default".into(), watched }]);
         let node = NodeV1 { name: "a".into(), id: Some(NodeId([1; 16])), ..NodeV1::default() };
         let changes = [Change {

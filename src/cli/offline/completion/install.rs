@@ -4,7 +4,7 @@ use std::fs::{self, OpenOptions};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-use crate::cli::Done;
+use crate::cli::CommandResult;
 use crate::cli::console::{input, out};
 
 /// Files that bash reads at its start. Only the first one that exists is changed.
@@ -19,7 +19,7 @@ struct ShellFile {
 }
 
 /// Adds the completion to all shells that have a configuration file.
-pub(in crate::cli) fn install() -> Done {
+pub(in crate::cli) fn install() -> CommandResult {
     let places = places(&Directories::from_environment()?);
     if places.is_empty() {
         return Err("no configuration file of bash, zsh or fish was found".into());
@@ -34,7 +34,7 @@ pub(in crate::cli) fn install() -> Done {
 }
 
 /// Removes the completion from all shells.
-pub(in crate::cli) fn uninstall() -> Done {
+pub(in crate::cli) fn uninstall() -> CommandResult {
     for place in places(&Directories::from_environment()?) {
         if place.remove()? {
             out::line(format!("{}: removed from {}", place.shell, place.file.display()));

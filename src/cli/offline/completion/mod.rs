@@ -7,9 +7,9 @@
 
 mod install;
 
-use crate::cli::console::flags::{Given, Kind};
+use crate::cli::console::flags::{Kind, ParsedArgs};
 use crate::cli::console::out;
-use crate::cli::{Command, Done, first_line, flag_groups};
+use crate::cli::{Command, CommandResult, first_line, flag_groups};
 
 pub(in crate::cli) use install::{install, uninstall};
 
@@ -62,7 +62,7 @@ end
 complete -c muster -f -a '(__muster_complete)'
 "#;
 
-fn run(given: &Given) -> Done {
+fn run(given: &ParsedArgs) -> CommandResult {
     let script = match given.rest.as_slice() {
         [shell] if shell == "bash" => BASH,
         [shell] if shell == "zsh" => ZSH,
@@ -92,7 +92,7 @@ impl CommandLine {
     }
 
     /// Prints the completions of the last word, one per line, in the format of the shell.
-    pub(crate) fn answer(&self, commands: &[Command]) -> Done {
+    pub(crate) fn answer(&self, commands: &[Command]) -> CommandResult {
         // The first word is the name of this program.
         let mut words: Vec<&str> = self.text.split_whitespace().skip(1).collect();
         if self.text.ends_with(char::is_whitespace) {

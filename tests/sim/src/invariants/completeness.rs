@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use server::sim::Look;
+use server::sim::RaftStatus;
 
 use super::{Ledger, Sight, next};
 
@@ -13,7 +13,7 @@ pub(super) struct Completeness(BTreeSet<(u8, u64)>);
 impl Completeness {
     /// Returns whether the whole log of this server must be read. This is the case if the server
     /// leads a term that this invariant has not checked yet.
-    pub(super) fn wants_all(&self, server: u8, look: &Look) -> bool {
+    pub(super) fn wants_all(&self, server: u8, look: &RaftStatus) -> bool {
         look.leads && !self.0.contains(&(server, look.term))
     }
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use server::sim::{At, LoggedEntry};
+use server::sim::{LogPosition, LoggedEntry};
 
 use super::Sight;
 
@@ -15,7 +15,7 @@ pub(super) struct Matching {
     before: BTreeMap<(u64, u64), u64>,
 }
 
-fn key((term, index): At) -> (u64, u64) {
+fn key((term, index): LogPosition) -> (u64, u64) {
     (index, term)
 }
 

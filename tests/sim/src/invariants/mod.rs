@@ -15,7 +15,7 @@ pub(crate) mod restores;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use server::sim::{At, LoggedEntry, Look};
+use server::sim::{LogPosition, LoggedEntry, RaftStatus};
 use state::State;
 
 pub(crate) use self::committed::Ledger;
@@ -29,7 +29,7 @@ pub(crate) struct Sight {
     pub(crate) now_us: u64,
     /// Whether the server's process is paused.
     pub(crate) stopped: bool,
-    pub(crate) look: Look,
+    pub(crate) look: RaftStatus,
     /// The server's log entries, beginning at the index that [`Invariants::read_from`] returned.
     pub(crate) entries: Vec<LoggedEntry>,
     pub(crate) state: Arc<State>,
@@ -52,17 +52,17 @@ pub(crate) struct Invariants {
     read: BTreeMap<(u8, u64), u64>,
 }
 
-fn index(at: Option<At>) -> u64 {
+fn index(at: Option<LogPosition>) -> u64 {
     at.map_or(0, |(_, index)| index)
 }
 
-fn next(at: Option<At>) -> u64 {
+fn next(at: Option<LogPosition>) -> u64 {
     at.map_or(0, |(_, index)| index + 1)
 }
 
 impl Invariants {
     /// Returns the index from which the server's log must be read for the next check.
-    pub(crate) fn read_from(&self, server: u8, start: u64, look: &Look) -> u64 {
+    pub(crate) fn read_from(&self, server: u8, start: u64, look: &RaftStatus) -> u64 {
         // If nothing was purged yet, the log begins with index 0.
         let first = next(look.purged);
         if self.completeness.wants_all(server, look) {

@@ -7,12 +7,12 @@
 use std::collections::BTreeMap;
 
 use model::NodeId;
-use server::sim::At;
+use server::sim::LogPosition;
 
 use super::{Sight, index};
 
 /// How far a server has got: term, last committed entry, last applied entry.
-type Reached = (u64, Option<At>, Option<At>);
+type Reached = (u64, Option<LogPosition>, Option<LogPosition>);
 
 #[derive(Default)]
 pub(super) struct Monotone {

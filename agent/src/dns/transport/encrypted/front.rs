@@ -17,7 +17,7 @@ use tokio::runtime::Handle;
 use tokio::time::timeout;
 
 use super::super::tcp::{ERROR_PAUSE, connection_limit};
-use super::{Carrier, IDLE_TIME, INTERNAL_BUFFER};
+use super::{EncryptedProtocol, IDLE_TIME, INTERNAL_BUFFER};
 
 /// Number of sockets that the agent uses for DNS over TLS: one to the client, and both
 /// ends of the internal connection to hickory-server. For this reason, fewer encrypted connections
@@ -51,7 +51,7 @@ pub(super) fn client_limit(files: usize) -> ConnectionLimit {
 /// Accepts connections until the task is cancelled. `serve` gets each connection with the address
 /// of its client.
 pub(super) async fn accept<F: Future<Output = io::Result<()>> + Send + 'static>(
-    carrier: Carrier,
+    carrier: EncryptedProtocol,
     listener: TcpListener,
     connections: ConnectionLimit,
     tasks: Tasks,
@@ -94,7 +94,7 @@ pub(super) struct EncryptedClient {
 }
 
 /// Counts one unanswered query of a client for as long as this value exists.
-pub(super) struct Unanswered(Arc<EncryptedClient>);
+pub(super) struct OpenQueryGuard(Arc<EncryptedClient>);
 
 impl EncryptedClient {
     pub(super) fn new(address: IpAddr) -> Arc<Self> {
@@ -103,9 +103,9 @@ impl EncryptedClient {
 
     /// Counts a query as unanswered until the returned value is dropped. A connection with
     /// unanswered queries is not idle.
-    pub(super) fn begin(self: &Arc<Self>) -> Unanswered {
+    pub(super) fn begin(self: &Arc<Self>) -> OpenQueryGuard {
         self.unanswered.fetch_add(1, Ordering::Relaxed);
-        Unanswered(Arc::clone(self))
+        OpenQueryGuard(Arc::clone(self))
     }
 
     pub(super) fn waits(&self) -> bool {
@@ -113,7 +113,7 @@ impl EncryptedClient {
     }
 }
 
-impl Drop for Unanswered {
+impl Drop for OpenQueryGuard {
     fn drop(&mut self) {
         self.0.unanswered.fetch_sub(1, Ordering::Relaxed);
     }
@@ -140,18 +140,18 @@ impl Clients {
         let local = server.local_addr()?.port();
         let state = EncryptedClient::new(from);
         rt::lock(&self.0).insert(local, Arc::clone(&state));
-        let _registered = Registered { clients: self, local };
+        let _registered = ConnectionGuard { clients: self, local };
         copy(client, server, &state).await
     }
 }
 
 /// Removes a connection from [`Clients`] when dropped.
-struct Registered<'a> {
+struct ConnectionGuard<'a> {
     clients: &'a Clients,
     local: u16,
 }
 
-impl Drop for Registered<'_> {
+impl Drop for ConnectionGuard<'_> {
     fn drop(&mut self) {
         rt::lock(&self.clients.0).remove(&self.local);
     }

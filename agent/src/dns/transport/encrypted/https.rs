@@ -26,7 +26,7 @@ use tokio_rustls::TlsAcceptor;
 
 use super::certificate::CurrentCertificate;
 use super::front::EncryptedClient;
-use super::{Carrier, EncryptedQuery, IDLE_TIME};
+use super::{EncryptedProtocol, EncryptedQuery, IDLE_TIME};
 
 const PATH: &str = "/dns-query";
 const MEDIA_TYPE: &str = "application/dns-message";
@@ -79,7 +79,7 @@ impl HttpsServer {
             acceptor: TlsAcceptor::from(Arc::new(config)),
             queries,
             requests: Semaphore::new(REQUESTS_MAX),
-            received: metrics::counter!("muster.dns.questions", "network" => Carrier::Https.label()),
+            received: metrics::counter!("muster.dns.questions", "network" => EncryptedProtocol::Https.label()),
             tasks,
         }))
     }

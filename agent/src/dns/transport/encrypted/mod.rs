@@ -67,14 +67,14 @@ struct EncryptedQuery {
 
 /// Protocol for encrypted DNS.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Carrier {
+pub enum EncryptedProtocol {
     /// DNS over TLS.
     Tls,
     /// DNS over HTTPS.
     Https,
 }
 
-impl Carrier {
+impl EncryptedProtocol {
     /// Returns the value of the label `network` in metrics.
     fn label(self) -> &'static str {
         match self {
@@ -86,7 +86,7 @@ impl Carrier {
 
 /// Starts to serve these listeners, until `tasks` are stopped.
 pub(crate) fn start(
-    listeners: Vec<(Carrier, TcpListener)>,
+    listeners: Vec<(EncryptedProtocol, TcpListener)>,
     settings: watch::Receiver<Arc<DnsSettings>>,
     responder: Responder,
     tasks: &Tasks,
@@ -137,7 +137,7 @@ async fn answer(mut received: mpsc::Receiver<EncryptedQuery>, responder: Respond
 }
 
 async fn serve(
-    listeners: Vec<(Carrier, TcpListener)>,
+    listeners: Vec<(EncryptedProtocol, TcpListener)>,
     settings: watch::Receiver<Arc<DnsSettings>>,
     queries: mpsc::Sender<EncryptedQuery>,
     tasks: Tasks,
@@ -146,8 +146,8 @@ async fn serve(
     let (mut tls, mut https) = (Vec::new(), Vec::new());
     for (carrier, listener) in listeners {
         match (tokio::net::TcpListener::from_std(listener), carrier) {
-            (Ok(listener), Carrier::Tls) => tls.push(listener),
-            (Ok(listener), Carrier::Https) => https.push(listener),
+            (Ok(listener), EncryptedProtocol::Tls) => tls.push(listener),
+            (Ok(listener), EncryptedProtocol::Https) => https.push(listener),
             (Err(error), _) => tracing::error!(%error, protocol = ?carrier,
                 "dns: cannot use a listener for encrypted DNS; restart the agent to try again"),
         }
@@ -161,7 +161,8 @@ async fn serve(
                 let server = Arc::clone(&server);
                 let serve = move |stream, from| Arc::clone(&server).serve(stream, from);
                 let (connections, own_tasks) = (connections.clone(), tasks.clone());
-                let accepting = accept(Carrier::Https, listener, connections, own_tasks, serve);
+                let accepting =
+                    accept(EncryptedProtocol::Https, listener, connections, own_tasks, serve);
                 tasks.spawn_until_stop("dns-front", accepting);
             }
         }
@@ -187,11 +188,12 @@ fn serve_tls(
             let (clients, port) = (Arc::clone(&clients), port.load(Ordering::Acquire));
             async move { clients.connect(stream, from, port).await }
         };
-        let accepting = accept(Carrier::Tls, listener, connections, tasks_of_it, connect);
+        let accepting = accept(EncryptedProtocol::Tls, listener, connections, tasks_of_it, connect);
         tasks.spawn_until_stop("dns-front", accepting);
     }
     let certificate = Arc::new(CurrentCertificate(settings.clone()));
-    let received = metrics::counter!("muster.dns.questions", "network" => Carrier::Tls.label());
+    let received =
+        metrics::counter!("muster.dns.questions", "network" => EncryptedProtocol::Tls.label());
     let (queries, settings) = (queries.clone(), settings.clone());
     let handler = QueryHandler { queries, clients, settings, tasks: tasks.clone(), received };
     tasks.spawn_until_stop("dns-hickory", async move {

@@ -4,7 +4,7 @@
 use cluster::acl::Caller;
 use http::Method;
 use model::acl::{AclRead, AclReply, Authority};
-use model::api::acl::authorize::{QUESTIONS_MAX, Question, answers, questions};
+use model::api::acl::authorize::{AccessQuestion, QUESTIONS_MAX, answers, questions};
 use model::api::input;
 use model::rpc::{Body, Op};
 
@@ -44,6 +44,9 @@ async fn authorize(call: Call) -> Result<ApiResponse, ApiError> {
     }
 }
 
-fn answer(questions: &[Question<'_>], authority: &Authority) -> Result<ApiResponse, ApiError> {
+fn answer(
+    questions: &[AccessQuestion<'_>],
+    authority: &Authority,
+) -> Result<ApiResponse, ApiError> {
     answers(questions, authority).map(ApiResponse::json).map_err(ApiError::BadRequest)
 }

@@ -13,9 +13,9 @@ use crate::http::Route;
 use crate::http::call::{Call, decode_failed};
 use crate::http::error::ApiError;
 use crate::http::response::ApiResponse;
-use crate::local::{Local, Source};
+use crate::local::{LocalRegistry, Source};
 
-pub(super) fn routes(local: &Arc<Local>) -> Vec<Route> {
+pub(super) fn routes(local: &Arc<LocalRegistry>) -> Vec<Route> {
     let report = |pattern, status: Status| {
         Route::put(pattern, with(local, move |local, call| report_status(local, call, status)))
     };
@@ -32,7 +32,7 @@ pub(super) fn routes(local: &Arc<Local>) -> Vec<Route> {
     .into()
 }
 
-async fn checks(local: Arc<Local>, call: Call) -> Result<ApiResponse, ApiError> {
+async fn checks(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, ApiError> {
     open(&call)?;
     let filter = filter(&call, &filters::CHECK)?;
     let caller = call.caller().await?;
@@ -53,7 +53,7 @@ async fn checks(local: Arc<Local>, call: Call) -> Result<ApiResponse, ApiError> 
     Ok(call.filtered(hidden, ApiResponse::json(out.into_bytes())))
 }
 
-async fn register(local: Arc<Local>, call: Call) -> Result<ApiResponse, ApiError> {
+async fn register(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, ApiError> {
     open(&call)?;
     let mut definition = parse_api_check(&call.bytes()?)?;
     permission::to_register_check(&local, &call, &definition.check).await?;
@@ -63,7 +63,7 @@ async fn register(local: Arc<Local>, call: Call) -> Result<ApiResponse, ApiError
     Ok(ApiResponse::empty())
 }
 
-async fn deregister(local: Arc<Local>, call: Call) -> Result<ApiResponse, ApiError> {
+async fn deregister(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, ApiError> {
     open(&call)?;
     let id = call.rest_text();
     permission::to_change_check(&local, &call, &id).await?;
@@ -73,7 +73,7 @@ async fn deregister(local: Arc<Local>, call: Call) -> Result<ApiResponse, ApiErr
 }
 
 async fn report_status(
-    local: Arc<Local>,
+    local: Arc<LocalRegistry>,
     call: Call,
     status: Status,
 ) -> Result<ApiResponse, ApiError> {
@@ -82,7 +82,7 @@ async fn report_status(
     update_ttl(&local, &call, status, &note).await
 }
 
-async fn update(local: Arc<Local>, call: Call) -> Result<ApiResponse, ApiError> {
+async fn update(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, ApiError> {
     open(&call)?;
     let body = input::first_value(&call.bytes()?).map_err(decode_failed)?;
     let mut fields = Object::new(&body, "checkUpdate").map_err(decode_failed)?;
@@ -98,7 +98,7 @@ async fn update(local: Arc<Local>, call: Call) -> Result<ApiResponse, ApiError> 
 /// Updates a TTL check. If the update changes the status, waits until the change has been sent to
 /// the servers. Other updates do not wait, because every service may send one every few seconds.
 async fn update_ttl(
-    local: &Local,
+    local: &LocalRegistry,
     call: &Call,
     status: Status,
     output: &str,

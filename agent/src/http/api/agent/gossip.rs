@@ -1,8 +1,8 @@
 //! `/v1/agent/gossip`: this node's member table, with the reason for each status. Consul has no
 //! such endpoint.
 
-use model::api::json::{Fields, Json};
-use model::gossip::inspect::Inspected;
+use model::api::json::{Json, ObjectWriter};
+use model::gossip::inspect::InspectedMember;
 
 use super::open;
 use crate::http::Route;
@@ -34,7 +34,7 @@ async fn gossip(call: Call) -> Result<ApiResponse, ApiError> {
 }
 
 /// Writes one member. Durations are in milliseconds; unknown values are null.
-fn write(fields: &mut Fields<'_>, seen: &Inspected) {
+fn write(fields: &mut ObjectWriter<'_>, seen: &InspectedMember) {
     let member = &seen.member;
     fields.text("Name", &member.name);
     fields.name("ID").plain(member.id);

@@ -14,11 +14,11 @@ use crate::http::Route;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::response::ApiResponse;
-use crate::local::Local;
+use crate::local::LocalRegistry;
 
 const REASON: HeaderName = HeaderName::from_static("x-consul-reason");
 
-pub(super) fn routes(local: &Arc<Local>) -> Vec<Route> {
+pub(super) fn routes(local: &Arc<LocalRegistry>) -> Vec<Route> {
     [
         Route::get("/v1/agent/health/service/id/", with(local, by_id)),
         Route::get("/v1/agent/health/service/name/", with(local, by_name)),
@@ -71,7 +71,7 @@ impl InstanceHealth {
     }
 }
 
-async fn by_id(local: Arc<Local>, call: Call) -> Result<ApiResponse, ApiError> {
+async fn by_id(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, ApiError> {
     open(&call)?;
     let id = call.rest_text().into_owned();
     if id.is_empty() {
@@ -91,7 +91,7 @@ async fn by_id(local: Arc<Local>, call: Call) -> Result<ApiResponse, ApiError> {
     Ok(answer(&call, health.code(), health.as_str(), out.into_bytes()))
 }
 
-async fn by_name(local: Arc<Local>, call: Call) -> Result<ApiResponse, ApiError> {
+async fn by_name(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, ApiError> {
     open(&call)?;
     let name = call.rest_text().into_owned();
     if name.is_empty() {

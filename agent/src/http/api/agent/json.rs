@@ -1,6 +1,6 @@
 //! JSON of this node's services and checks.
 
-use model::api::json::{Fields, Json};
+use model::api::json::{Json, ObjectWriter};
 use model::row::{CheckV1, NameMap, ServiceV1};
 use serde_json::Value;
 
@@ -81,7 +81,7 @@ pub(super) fn health_check(json: &mut Json, row: &CheckV1) {
 
 const EMPTY_DEFINITION: &str = r#"{"HTTP":"","TLSServerName":"","TLSSkipVerify":false,"Header":null,"Method":"","Body":"","DisableRedirects":false,"TCP":"","TCPUseTLS":false,"UDP":"","H2PING":"","OSService":"","H2PingUseTLS":false,"GRPC":"","GRPCUseTLS":false,"AliasNode":"","AliasService":"","ScriptArgs":null,"DockerContainerID":"","Shell":"","OutputMaxSize":0,"Interval":"0s","Timeout":"0s","DeregisterCriticalServiceAfter":"0s"}"#;
 
-fn head(fields: &mut Fields<'_>, row: &CheckV1) {
+fn head(fields: &mut ObjectWriter<'_>, row: &CheckV1) {
     fields.text("Node", &row.node);
     fields.text("CheckID", &row.id);
     fields.text("Name", &row.name);
@@ -94,7 +94,7 @@ fn head(fields: &mut Fields<'_>, row: &CheckV1) {
 }
 
 /// Writes a map, or `{}` if there is none, because clients do not expect null.
-pub(super) fn map(fields: &mut Fields<'_>, name: &str, map: Option<&NameMap>) {
+pub(super) fn map(fields: &mut ObjectWriter<'_>, name: &str, map: Option<&NameMap>) {
     fields.name(name).object(|fields| {
         for (key, value) in map.into_iter().flatten() {
             fields.key(key).text(value);

@@ -27,13 +27,13 @@ use crate::http::call::Call;
 use crate::http::context::Permission;
 use crate::http::error::ApiError;
 use crate::http::request::options;
-use crate::local::{Local, LocalError};
+use crate::local::{LocalError, LocalRegistry};
 
 pub(crate) use token::routes as token_routes;
 
 /// Returns the routes of `/v1/agent`, except `/v1/agent/token`. `local` holds this node's services
 /// and checks.
-pub fn routes(local: &Arc<Local>) -> Vec<Route> {
+pub fn routes(local: &Arc<LocalRegistry>) -> Vec<Route> {
     [
         node::routes(local),
         members::routes(),
@@ -50,11 +50,11 @@ pub fn routes(local: &Arc<Local>) -> Vec<Route> {
 
 /// Wraps a handler that needs this node's services and checks in addition to the call.
 fn with<F, Fut>(
-    local: &Arc<Local>,
+    local: &Arc<LocalRegistry>,
     handler: F,
 ) -> impl Fn(Call) -> Fut + Send + Sync + 'static + use<F, Fut>
 where
-    F: Fn(Arc<Local>, Call) -> Fut + Send + Sync + 'static,
+    F: Fn(Arc<LocalRegistry>, Call) -> Fut + Send + Sync + 'static,
 {
     let local = Arc::clone(local);
     move |call| handler(Arc::clone(&local), call)

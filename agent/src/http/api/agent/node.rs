@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::api::json::{Fields, Json};
+use model::api::json::{Json, ObjectWriter};
 use model::api::{self};
 
 use super::{enable, json, members, open, with};
@@ -13,12 +13,12 @@ use crate::http::call::Call;
 use crate::http::context::{Control, Permission};
 use crate::http::error::ApiError;
 use crate::http::response::ApiResponse;
-use crate::local::Local;
+use crate::local::LocalRegistry;
 
 /// Placeholder for the build date that Consul reports. Clients only need a valid time.
 const BUILD_DATE: &str = "1970-01-01T00:00:01Z";
 
-pub(super) fn routes(local: &Arc<Local>) -> Vec<Route> {
+pub(super) fn routes(local: &Arc<LocalRegistry>) -> Vec<Route> {
     vec![
         Route::get("/v1/agent/self", with(local, myself)).needs(Permission::AgentRead),
         Route::get("/v1/agent/version", version).needs(Permission::Open),
@@ -30,7 +30,7 @@ pub(super) fn routes(local: &Arc<Local>) -> Vec<Route> {
 
 /// Answers `/v1/agent/self`. Every top-level value is an object, because the Go client decodes the
 /// response into a map of maps.
-async fn myself(local: Arc<Local>, call: Call) -> Result<ApiResponse, ApiError> {
+async fn myself(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, ApiError> {
     open(&call)?;
     let config = &call.context.config;
     let members = call.context.gossip.members();
@@ -94,7 +94,7 @@ async fn myself(local: Arc<Local>, call: Call) -> Result<ApiResponse, ApiError> 
 
 /// Writes the addresses and the port of the listeners for a protocol. The port is -1 if there are
 /// no listeners, as in the settings.
-fn listeners(fields: &mut Fields<'_>, protocol: &str, listeners: &[HttpListen]) {
+fn listeners(fields: &mut ObjectWriter<'_>, protocol: &str, listeners: &[HttpListen]) {
     let port = listeners.iter().find_map(|listen| match listen {
         HttpListen::Tcp(address) => Some(i32::from(address.port())),
         HttpListen::Unix(_) => None,
@@ -107,7 +107,7 @@ fn listeners(fields: &mut Fields<'_>, protocol: &str, listeners: &[HttpListen]) 
     fields.name(&format!("{protocol}Addrs")).texts(addresses);
 }
 
-fn write_stats(stats: &mut Fields<'_>, groups: &BTreeMap<String, BTreeMap<String, String>>) {
+fn write_stats(stats: &mut ObjectWriter<'_>, groups: &BTreeMap<String, BTreeMap<String, String>>) {
     for (group, values) in groups {
         stats.key(group).object(|fields| {
             for (key, value) in values {
@@ -117,7 +117,7 @@ fn write_stats(stats: &mut Fields<'_>, groups: &BTreeMap<String, BTreeMap<String
     }
 }
 
-fn stats_of(local: &Local, call: &Call) -> BTreeMap<String, BTreeMap<String, String>> {
+fn stats_of(local: &LocalRegistry, call: &Call) -> BTreeMap<String, BTreeMap<String, String>> {
     let texts = |pairs: &[(&str, String)]| {
         pairs.iter().map(|(key, value)| ((*key).to_owned(), value.clone())).collect()
     };
@@ -257,7 +257,7 @@ async fn reload(call: Call) -> Result<ApiResponse, ApiError> {
     members::send_control(&call, Control::Reload).await
 }
 
-async fn maintenance(local: Arc<Local>, call: Call) -> Result<ApiResponse, ApiError> {
+async fn maintenance(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, ApiError> {
     open(&call)?;
     let enable = enable(&call)?;
     let reason = call.params.text("reason");

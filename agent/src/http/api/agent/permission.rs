@@ -7,7 +7,7 @@ use model::row::CheckV1;
 use crate::definition::ServiceDefinition;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
-use crate::local::{Local, LocalError};
+use crate::local::{LocalError, LocalRegistry};
 
 /// Whether the caller may see a check. Checks of services need `service:read`, others `node:read`.
 pub(super) fn sees_check(caller: &Caller, check: &CheckV1) -> bool {
@@ -21,7 +21,7 @@ pub(super) fn sees_check(caller: &Caller, check: &CheckV1) -> bool {
 /// service that it replaces, and for the destination if it is a proxy. Also requires the permission
 /// to change the checks that its checks replace.
 pub(super) async fn to_register(
-    local: &Local,
+    local: &LocalRegistry,
     call: &Call,
     definition: &ServiceDefinition,
 ) -> Result<(), ApiError> {
@@ -46,7 +46,7 @@ pub(super) async fn to_register(
 
 /// Requires the permission to change a registered service.
 pub(super) async fn to_change_service(
-    local: &Local,
+    local: &LocalRegistry,
     call: &Call,
     id: &str,
 ) -> Result<(), ApiError> {
@@ -60,7 +60,7 @@ pub(super) async fn to_change_service(
 
 /// Requires the permission to register a check, and to change the check that it replaces.
 pub(super) async fn to_register_check(
-    local: &Local,
+    local: &LocalRegistry,
     call: &Call,
     check: &CheckV1,
 ) -> Result<(), ApiError> {
@@ -84,7 +84,11 @@ pub(super) async fn to_register_check(
 }
 
 /// Requires the permission to change a registered check.
-pub(super) async fn to_change_check(local: &Local, call: &Call, id: &str) -> Result<(), ApiError> {
+pub(super) async fn to_change_check(
+    local: &LocalRegistry,
+    call: &Call,
+    id: &str,
+) -> Result<(), ApiError> {
     if !call.context.config.acl.enabled {
         return Ok(());
     }

@@ -15,11 +15,11 @@ use crate::http::call::{Call, CallToken};
 use crate::http::error::ApiError;
 use crate::http::request::options;
 use crate::http::response::ApiResponse;
-use crate::local::{Local, Source};
+use crate::local::{LocalRegistry, Source};
 
 const CONTENT_HASH: HeaderName = HeaderName::from_static("x-consul-contenthash");
 
-pub(super) fn routes(local: &Arc<Local>) -> Vec<Route> {
+pub(super) fn routes(local: &Arc<LocalRegistry>) -> Vec<Route> {
     [
         Route::get("/v1/agent/services", with(local, services)),
         Route::watch("/v1/agent/service/", with(local, service)),
@@ -31,7 +31,7 @@ pub(super) fn routes(local: &Arc<Local>) -> Vec<Route> {
     .into()
 }
 
-async fn services(local: Arc<Local>, call: Call) -> Result<ApiResponse, ApiError> {
+async fn services(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, ApiError> {
     open(&call)?;
     let filter = filter(&call, &filters::SERVICE)?;
     let caller = call.caller().await?;
@@ -57,7 +57,7 @@ async fn services(local: Arc<Local>, call: Call) -> Result<ApiResponse, ApiError
 }
 
 /// Returns one service. With `hash`, blocks while the service still has this content hash.
-async fn service(local: Arc<Local>, call: Call) -> Result<ApiResponse, ApiError> {
+async fn service(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, ApiError> {
     open(&call)?;
     let id = call.rest_text().into_owned();
     let known = call.params.text("hash").into_owned();
@@ -89,7 +89,7 @@ async fn changes_before(changed: &mut tokio::sync::watch::Receiver<u64>, at: Ins
     matches!(tokio::time::timeout_at(at, changed.changed()).await, Ok(Ok(())))
 }
 
-async fn register(local: Arc<Local>, mut call: Call) -> Result<ApiResponse, ApiError> {
+async fn register(local: Arc<LocalRegistry>, mut call: Call) -> Result<ApiResponse, ApiError> {
     open(&call)?;
     let mut definition = parse_api_service(&call.bytes()?)?;
     permission::to_register(&local, &call, &definition).await?;
@@ -119,7 +119,7 @@ async fn register(local: Arc<Local>, mut call: Call) -> Result<ApiResponse, ApiE
     Ok(ApiResponse::empty())
 }
 
-async fn deregister(local: Arc<Local>, call: Call) -> Result<ApiResponse, ApiError> {
+async fn deregister(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, ApiError> {
     open(&call)?;
     let id = call.rest_text();
     permission::to_change_service(&local, &call, &id).await?;
@@ -128,7 +128,7 @@ async fn deregister(local: Arc<Local>, call: Call) -> Result<ApiResponse, ApiErr
     Ok(ApiResponse::empty())
 }
 
-async fn maintenance(local: Arc<Local>, call: Call) -> Result<ApiResponse, ApiError> {
+async fn maintenance(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, ApiError> {
     open(&call)?;
     let id = call.named("Missing service ID")?;
     let enable = enable(&call)?;

@@ -18,7 +18,7 @@ struct TestAgent {
     base: String,
     client: reqwest::Client,
     servers: Arc<CatalogServers>,
-    local: Arc<Local>,
+    local: Arc<LocalRegistry>,
     control: mpsc::Receiver<Control>,
     metrics: Arc<Telemetry>,
     /// Unix time in milliseconds, as the metrics see it.

@@ -29,7 +29,7 @@ const BYTES_MAX: usize = 96 << 20;
 /// Maximum size of an answer and its list, in bytes.
 const ANSWER_BYTES_MAX: usize = 1 << 20;
 
-/// Estimated size of a [`KeptAnswer`] and its [`Question`], in bytes.
+/// Estimated size of a [`KeptAnswer`] and its [`HealthQuery`], in bytes.
 const ENTRY_BYTES: usize = 200;
 
 /// The encoded answers about popular services.
@@ -38,7 +38,7 @@ pub(super) struct PopularAnswers(Mutex<Answers>);
 
 #[derive(Default)]
 struct Answers {
-    by_question: HashMap<Question, KeptAnswer>,
+    by_question: HashMap<HealthQuery, KeptAnswer>,
     /// Sum of [`KeptAnswer::size`].
     bytes: usize,
 }
@@ -46,7 +46,7 @@ struct Answers {
 /// What a client wants to know. The answer also depends on the list of instances and on the
 /// threshold.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(super) struct Question {
+pub(super) struct HealthQuery {
     pub(super) service: Name,
     pub(super) connect: bool,
     /// Whether the client wants only healthy instances.
@@ -109,7 +109,7 @@ impl PopularAnswers {
     /// kept. `encode` may depend only on the other arguments.
     pub(super) fn get_or_encode(
         &self,
-        question: Question,
+        question: HealthQuery,
         list: &Arc<[Instance]>,
         threshold: Threshold,
         encode: impl FnOnce() -> EncodedAnswer,
@@ -141,7 +141,7 @@ impl PopularAnswers {
 }
 
 impl Answers {
-    fn keep(&mut self, question: Question, kept: KeptAnswer) {
+    fn keep(&mut self, question: HealthQuery, kept: KeptAnswer) {
         if self.bytes + kept.size() > BYTES_MAX {
             // Drop all answers. Those that are still popular will soon be kept again, and the
             // others, such as answers about removed services, no longer take memory.
@@ -166,8 +166,8 @@ mod tests {
         vec![Instance { node, service, checks: Vec::new() }; instances].into()
     }
 
-    fn question(service: usize, passing: bool) -> Question {
-        Question { service: service.to_string().as_str().into(), connect: false, passing }
+    fn question(service: usize, passing: bool) -> HealthQuery {
+        HealthQuery { service: service.to_string().as_str().into(), connect: false, passing }
     }
 
     #[test]

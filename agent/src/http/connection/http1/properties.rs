@@ -58,7 +58,7 @@ async fn meaning(request: Request<Body>) -> Meaning {
 /// the handler has completed, and the number of responses.
 async fn exchange(sent: &str, piece: usize, only_hyper: bool) -> (Vec<Meaning>, usize) {
     let (server, client) = tokio::io::duplex(piece);
-    let stream = Box::new(Guarded::new(server, Bytes::new(), Arc::default()));
+    let stream = Box::new(GuardedStream::new(server, Bytes::new(), Arc::default()));
     let (stopping, handled) = (AtomicBool::new(false), Mutex::new(Vec::new()));
     let (list, activity) = (&handled, stream.activity());
     let answer = move |request: Request<Body>| {

@@ -7,7 +7,7 @@ use model::acl::{
     builtin_policies,
 };
 use model::row::{AclAuthMethodV1, AclBindingRuleV1, AclPolicyV1, AclRoleV1, AclTokenV1, SecretV1};
-use model::rpc::{Answer, Body, Op, Request, RpcError};
+use model::rpc::{Body, Op, Request, RpcError, RpcResult};
 use model::{AclId, LogIndex};
 
 use super::super::fixture::{TestServer, config, open_with, reply};
@@ -86,7 +86,7 @@ fn binding_rule() -> Arc<AclBindingRuleV1> {
 
 /// Answers a request like servers that have one object of each kind. Each object has the id [`ID`]
 /// or the name `m`.
-pub(super) fn servers(request: &Request) -> Answer {
+pub(super) fn servers(request: &Request) -> RpcResult {
     let names = AclNames::default;
     let tokens = |exists: bool| AclReply::Tokens(exists.then(token).into_iter().collect(), names());
     let policies = |exists: bool| AclReply::Policies(exists.then(policy).into_iter().collect());
@@ -148,7 +148,7 @@ pub(super) fn servers(request: &Request) -> Answer {
 }
 
 /// The token `reader` may read ACLs, and write keys below `a/`. Other tokens do not exist.
-fn identity(request: &Request) -> Answer {
+fn identity(request: &Request) -> RpcResult {
     let rules = match &*request.token {
         "" => "",
         "reader" => "acl = \"read\"\nkey_prefix \"a/\" { policy = \"write\" }",

@@ -139,7 +139,7 @@ async fn an_agent_that_returns_removes_the_service_unless_it_is_registered_again
 #[tokio::test(start_paused = true)]
 async fn a_service_of_a_configuration_file_stays() {
     let service = parse_file_service(&json!({"name": "web"})).expect("valid");
-    let files = Reloadable { services: vec![service], ..fake::reloadable() };
+    let files = ReloadableSettings { services: vec![service], ..fake::reloadable() };
     for is_reload in [false, true] {
         let servers = CatalogServers::new(true);
         servers.catalog().deregister_everywhere("web");

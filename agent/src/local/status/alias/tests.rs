@@ -8,12 +8,12 @@ use tokio::time::Instant;
 use super::*;
 use crate::definition::{parse_api_check, parse_api_service};
 use crate::local::Source;
-use crate::local::state::Rules;
+use crate::local::state::LocalSettings;
 
 /// Returns the state of node `n1` with the services `web`, `db` and `shop`, and with these checks.
 fn state(checks: &[Value]) -> LocalState {
     let node = NodeV1 { name: "n1".into(), ..NodeV1::default() };
-    let rules = Rules {
+    let rules = LocalSettings {
         server: false,
         check_update_interval: Duration::from_secs(300),
         output_bytes_max: 4096,

@@ -192,7 +192,7 @@ proptest! {
         }
         for (id, entry) in state.checks.iter() {
             let output = entry.deferred.is_some();
-            let except = Except { output, service_tags: false, probe: true };
+            let except = IgnoredParts { output, service_tags: false, probe: true };
             let same = same_check(&entry.row, &catalog.checks[id], except);
             prop_assert!(same, "{id}: {:?} here, {:?} there", entry.row, catalog.checks[id]);
         }

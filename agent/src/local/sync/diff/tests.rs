@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use super::*;
 use crate::definition::{parse_api_check, parse_api_service};
 use crate::local::Source;
-use crate::local::state::Rules;
+use crate::local::state::LocalSettings;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -22,7 +22,7 @@ pub(super) fn state(server: bool) -> LocalState {
         locality: None,
         ..NodeV1::default()
     };
-    let rules = Rules {
+    let rules = LocalSettings {
         server,
         check_update_interval: 300 * SECOND,
         output_bytes_max: 4096,

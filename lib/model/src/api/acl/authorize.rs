@@ -14,7 +14,7 @@ pub const QUESTIONS_MAX: usize = 64;
 /// A question: does the token allow this access? The response repeats the three texts as the client
 /// wrote them.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Question<'a> {
+pub struct AccessQuestion<'a> {
     resource: &'a str,
     access: &'a str,
     /// Name of the object; empty for resources without names.
@@ -22,7 +22,7 @@ pub struct Question<'a> {
 }
 
 /// Parses the body of a request.
-pub fn questions(body: &Value) -> Result<Vec<Question<'_>>, InputError> {
+pub fn questions(body: &Value) -> Result<Vec<AccessQuestion<'_>>, InputError> {
     let items = match body {
         Value::Null => return Ok(Vec::new()),
         Value::Array(items) => items,
@@ -33,7 +33,7 @@ pub fn questions(body: &Value) -> Result<Vec<Question<'_>>, InputError> {
     };
     let question = |item| {
         let mut object = Object::new(item, "ACLAuthorizationRequest")?;
-        let read = Question {
+        let read = AccessQuestion {
             resource: object.text(&["Resource"])?,
             access: object.text(&["Access"])?,
             segment: object.text(&["Segment"])?,
@@ -47,7 +47,7 @@ pub fn questions(body: &Value) -> Result<Vec<Question<'_>>, InputError> {
 
 /// Answers the questions in JSON. Returns an error if a question names an unknown resource or
 /// access.
-pub fn answers(questions: &[Question<'_>], authority: &Authority) -> Result<Vec<u8>, String> {
+pub fn answers(questions: &[AccessQuestion<'_>], authority: &Authority) -> Result<Vec<u8>, String> {
     let answers: Vec<_> =
         questions.iter().map(|question| question.answer(authority)).collect::<Result<_, _>>()?;
     let mut json = Json::default();
@@ -62,7 +62,7 @@ pub fn answers(questions: &[Question<'_>], authority: &Authority) -> Result<Vec<
     Ok(json.into_bytes())
 }
 
-impl Question<'_> {
+impl AccessQuestion<'_> {
     fn answer(&self, authority: &Authority) -> Result<bool, String> {
         let name = self.segment.as_bytes();
         let resource = Resource::parse(self.resource)
@@ -138,7 +138,7 @@ mod tests {
             ("service", "list", "Invalid access level for service resource: list"),
             ("key", "", "Invalid access level for key resource: "),
         ] {
-            let question = Question { resource, access, segment: "" };
+            let question = AccessQuestion { resource, access, segment: "" };
             assert_eq!(answers(&[question], &authority()), Err(text.to_owned()));
         }
         for (body, text) in [

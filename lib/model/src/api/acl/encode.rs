@@ -9,7 +9,7 @@ use std::sync::Arc;
 use super::hash;
 use crate::acl::{AclNames, AclReplication, ExpandedToken, Template, template, templates};
 use crate::api::input;
-use crate::api::json::{Fields, Json};
+use crate::api::json::{Json, ObjectWriter};
 use crate::id::{AclId, LogIndex, Name};
 use crate::row::{
     AclAuthMethodV1, AclBindingRuleV1, AclPolicyV1, AclRoleV1, AclTokenV1, NodeIdentityV1,
@@ -170,19 +170,19 @@ pub fn policy_template(template: &Template) -> Vec<u8> {
     object(|fields| template_fields(fields, template))
 }
 
-fn object(fill: impl FnOnce(&mut Fields<'_>)) -> Vec<u8> {
+fn object(fill: impl FnOnce(&mut ObjectWriter<'_>)) -> Vec<u8> {
     let mut json = Json::default();
     json.object(fill);
     json.into_bytes()
 }
 
-fn list<T>(rows: &[Arc<T>], mut fill: impl FnMut(&mut Fields<'_>, &T)) -> Vec<u8> {
+fn list<T>(rows: &[Arc<T>], mut fill: impl FnMut(&mut ObjectWriter<'_>, &T)) -> Vec<u8> {
     let mut json = Json::with_capacity(2 + rows.len() * 400);
     json.array(rows, |json, row| json.object(|fields| fill(fields, row)));
     json.into_bytes()
 }
 
-fn token_fields(fields: &mut Fields<'_>, row: &AclTokenV1, names: &AclNames) {
+fn token_fields(fields: &mut ObjectWriter<'_>, row: &AclTokenV1, names: &AclNames) {
     fields.text("AccessorID", &row.accessor_text());
     fields.text("SecretID", &row.secret.0);
     fields.text("Description", &row.description);
@@ -199,7 +199,7 @@ fn token_fields(fields: &mut Fields<'_>, row: &AclTokenV1, names: &AclNames) {
     indexes(fields, row.create_index, row.modify_index);
 }
 
-fn policy_fields(fields: &mut Fields<'_>, row: &AclPolicyV1) {
+fn policy_fields(fields: &mut ObjectWriter<'_>, row: &AclPolicyV1) {
     fields.name("ID").plain(row.id);
     fields.text("Name", &row.name);
     fields.text("Description", &row.description);
@@ -209,7 +209,7 @@ fn policy_fields(fields: &mut Fields<'_>, row: &AclPolicyV1) {
     indexes(fields, row.create_index, row.modify_index);
 }
 
-fn role_fields(fields: &mut Fields<'_>, row: &AclRoleV1, names: &AclNames) {
+fn role_fields(fields: &mut ObjectWriter<'_>, row: &AclRoleV1, names: &AclNames) {
     fields.name("ID").plain(row.id);
     fields.text("Name", &row.name);
     fields.text("Description", &row.description);
@@ -219,7 +219,7 @@ fn role_fields(fields: &mut Fields<'_>, row: &AclRoleV1, names: &AclNames) {
     indexes(fields, row.create_index, row.modify_index);
 }
 
-fn method_fields(fields: &mut Fields<'_>, row: &AclAuthMethodV1) {
+fn method_fields(fields: &mut ObjectWriter<'_>, row: &AclAuthMethodV1) {
     fields.text("Name", &row.name);
     fields.text("Type", &row.kind);
     fields.text_unless_empty("DisplayName", &row.display_name);
@@ -231,7 +231,7 @@ fn method_fields(fields: &mut Fields<'_>, row: &AclAuthMethodV1) {
     fields.text_unless_empty("TokenLocality", &row.token_locality);
 }
 
-fn rule_fields(fields: &mut Fields<'_>, row: &AclBindingRuleV1) {
+fn rule_fields(fields: &mut ObjectWriter<'_>, row: &AclBindingRuleV1) {
     fields.name("ID").plain(row.id);
     fields.text("Description", &row.description);
     fields.text("AuthMethod", &row.auth_method);
@@ -248,7 +248,7 @@ fn rule_fields(fields: &mut Fields<'_>, row: &AclBindingRuleV1) {
     indexes(fields, row.create_index, row.modify_index);
 }
 
-fn template_fields(fields: &mut Fields<'_>, template: &Template) {
+fn template_fields(fields: &mut ObjectWriter<'_>, template: &Template) {
     fields.text("TemplateName", template.name);
     fields.text("Schema", &template.schema());
     fields.text("Template", template.text);
@@ -256,7 +256,7 @@ fn template_fields(fields: &mut Fields<'_>, template: &Template) {
 }
 
 /// Writes links to policies or roles, except those to objects that no longer exist.
-fn links(fields: &mut Fields<'_>, field: &str, ids: &[AclId], names: &BTreeMap<AclId, Name>) {
+fn links(fields: &mut ObjectWriter<'_>, field: &str, ids: &[AclId], names: &BTreeMap<AclId, Name>) {
     let found: Vec<_> = ids.iter().filter_map(|id| names.get_key_value(id)).collect();
     if found.is_empty() {
         return;
@@ -271,7 +271,7 @@ fn links(fields: &mut Fields<'_>, field: &str, ids: &[AclId], names: &BTreeMap<A
 
 /// Writes the identities and templated policies of a token or role.
 fn grants(
-    fields: &mut Fields<'_>,
+    fields: &mut ObjectWriter<'_>,
     services: &[ServiceIdentityV1],
     nodes: &[NodeIdentityV1],
     templated: &[TemplatedPolicyV1],
@@ -299,7 +299,7 @@ fn grants(
     }
 }
 
-fn templated_fields(fields: &mut Fields<'_>, policy: &TemplatedPolicyV1) {
+fn templated_fields(fields: &mut ObjectWriter<'_>, policy: &TemplatedPolicyV1) {
     if let Some(template) = template(&policy.template) {
         fields.name("TemplateID").plain(template.id());
     }
@@ -310,13 +310,13 @@ fn templated_fields(fields: &mut Fields<'_>, policy: &TemplatedPolicyV1) {
     datacenters(fields, &policy.datacenters);
 }
 
-fn datacenters(fields: &mut Fields<'_>, datacenters: &[Name]) {
+fn datacenters(fields: &mut ObjectWriter<'_>, datacenters: &[Name]) {
     if !datacenters.is_empty() {
         fields.name("Datacenters").texts(datacenters);
     }
 }
 
-fn indexes(fields: &mut Fields<'_>, create: LogIndex, modify: LogIndex) {
+fn indexes(fields: &mut ObjectWriter<'_>, create: LogIndex, modify: LogIndex) {
     fields.number("CreateIndex", create.0);
     fields.number("ModifyIndex", modify.0);
 }

@@ -13,7 +13,7 @@ type Hash = [u8; 32];
 /// Hashes the description, the scope and the permissions of a token. The names of its policies are
 /// not included, so renaming a policy does not change the hash.
 pub(super) fn token(row: &AclTokenV1) -> Hash {
-    let mut content = Content::default();
+    let mut content = FieldHasher::default();
     content.text(&row.description);
     content.text(if row.local { "local" } else { "global" });
     content.ids(&row.policies);
@@ -24,7 +24,7 @@ pub(super) fn token(row: &AclTokenV1) -> Hash {
 
 /// Hashes everything that operators write into a policy.
 pub(super) fn policy(row: &AclPolicyV1) -> Hash {
-    let mut content = Content::default();
+    let mut content = FieldHasher::default();
     content.text(&row.name);
     content.text(&row.description);
     content.text(&row.rules);
@@ -34,7 +34,7 @@ pub(super) fn policy(row: &AclPolicyV1) -> Hash {
 
 /// Hashes everything that operators write into a role.
 pub(super) fn role(row: &AclRoleV1) -> Hash {
-    let mut content = Content::default();
+    let mut content = FieldHasher::default();
     content.text(&row.name);
     content.text(&row.description);
     content.ids(&row.policies);
@@ -45,9 +45,9 @@ pub(super) fn role(row: &AclRoleV1) -> Hash {
 /// Hashes fields. The length of each text and list is hashed before its content, so that different
 /// fields never result in the same bytes.
 #[derive(Default)]
-struct Content(Sha256);
+struct FieldHasher(Sha256);
 
-impl Content {
+impl FieldHasher {
     fn length(&mut self, length: usize) {
         self.0.update((length as u64).to_le_bytes());
     }

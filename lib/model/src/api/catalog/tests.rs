@@ -6,7 +6,7 @@ use crate::row::{ServiceAddressV1, Status};
 const TEXTS: [&str; 2] = ["web-1", "<\u{e9}\u{2028}\"\n"];
 
 /// Encodes an object field by field.
-fn encoded(fill: impl FnOnce(&mut Fields<'_>)) -> String {
+fn encoded(fill: impl FnOnce(&mut ObjectWriter<'_>)) -> String {
     let mut json = Json::default();
     json.object(fill);
     text_of(json)

@@ -13,7 +13,7 @@ pub trait JsonValue: Sized {
     fn null() -> Self;
 
     /// Returns the type of the value and its content. The fields of an object are not included.
-    fn view(&self) -> View<'_, Self>;
+    fn view(&self) -> JsonView<'_, Self>;
 
     /// Returns the fields of an object in the order of the text. Other values have no fields.
     fn fields(&self) -> impl Iterator<Item = (&str, &Self)>;
@@ -24,7 +24,7 @@ pub trait JsonValue: Sized {
 
 /// Type and content of a JSON value `V`.
 #[derive(Debug)]
-pub enum View<'a, V> {
+pub enum JsonView<'a, V> {
     /// `null`.
     Null,
     /// `true` or `false`.
@@ -44,14 +44,14 @@ impl JsonValue for Value {
         Value::Null
     }
 
-    fn view(&self) -> View<'_, Self> {
+    fn view(&self) -> JsonView<'_, Self> {
         match self {
-            Value::Null => View::Null,
-            Value::Bool(value) => View::Bool(*value),
-            Value::Number(number) => View::Number(number),
-            Value::String(text) => View::Text(text),
-            Value::Array(items) => View::List(items),
-            Value::Object(_) => View::Object,
+            Value::Null => JsonView::Null,
+            Value::Bool(value) => JsonView::Bool(*value),
+            Value::Number(number) => JsonView::Number(number),
+            Value::String(text) => JsonView::Text(text),
+            Value::Array(items) => JsonView::List(items),
+            Value::Object(_) => JsonView::Object,
         }
     }
 
@@ -89,14 +89,14 @@ impl JsonValue for BodyValue<'_> {
         BodyValue::Null
     }
 
-    fn view(&self) -> View<'_, Self> {
+    fn view(&self) -> JsonView<'_, Self> {
         match self {
-            BodyValue::Null => View::Null,
-            BodyValue::Bool(value) => View::Bool(*value),
-            BodyValue::Number(number) => View::Number(number),
-            BodyValue::Text(text) => View::Text(text),
-            BodyValue::List(items) => View::List(items),
-            BodyValue::Object(_) => View::Object,
+            BodyValue::Null => JsonView::Null,
+            BodyValue::Bool(value) => JsonView::Bool(*value),
+            BodyValue::Number(number) => JsonView::Number(number),
+            BodyValue::Text(text) => JsonView::Text(text),
+            BodyValue::List(items) => JsonView::List(items),
+            BodyValue::Object(_) => JsonView::Object,
         }
     }
 

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::super::schema::{int, list, object, set, text, texts};
 use super::gateway::is_domain_name;
-use super::{Checked, check_tls_versions, ensure};
+use super::{RuleResult, check_tls_versions, ensure};
 use crate::text::duration::quote;
 
 pub(super) fn complete_gateway(entry: &mut Value) {
@@ -17,7 +17,7 @@ pub(super) fn complete_gateway(entry: &mut Value) {
     }
 }
 
-pub(super) fn check_gateway(entry: &Value) -> Checked {
+pub(super) fn check_gateway(entry: &Value) -> RuleResult {
     let mut names = BTreeSet::new();
     for (i, listener) in list(entry, "Listeners").iter().enumerate() {
         let (name, protocol) = (text(listener, "Name"), text(listener, "Protocol"));
@@ -54,7 +54,7 @@ pub(super) fn check_gateway(entry: &Value) -> Checked {
     Ok(())
 }
 
-fn check_parents(entry: &Value) -> Checked {
+fn check_parents(entry: &Value) -> RuleResult {
     for (i, parent) in list(entry, "Parents").iter().enumerate() {
         let kind = text(parent, "Kind");
         ensure(matches!(kind, "" | "api-gateway"), || {
@@ -65,7 +65,7 @@ fn check_parents(entry: &Value) -> Checked {
     Ok(())
 }
 
-pub(super) fn check_http_route(entry: &Value) -> Checked {
+pub(super) fn check_http_route(entry: &Value) -> RuleResult {
     check_parents(entry)?;
     for host in texts(entry, "Hostnames") {
         ensure(host == "*" || is_domain_name(host), || {
@@ -85,7 +85,7 @@ pub(super) fn check_http_route(entry: &Value) -> Checked {
     Ok(())
 }
 
-fn check_http_match(condition: &Value, place: &str) -> Checked {
+fn check_http_match(condition: &Value, place: &str) -> RuleResult {
     for (field, kinds) in [
         ("Headers", &["exact", "prefix", "suffix", "present", "regex"][..]),
         ("Query", &["exact", "present", "regex"]),
@@ -110,7 +110,7 @@ fn check_http_match(condition: &Value, place: &str) -> Checked {
     })
 }
 
-pub(super) fn check_tcp_route(entry: &Value) -> Checked {
+pub(super) fn check_tcp_route(entry: &Value) -> RuleResult {
     let services = list(entry, "Services");
     ensure(services.len() <= 1, || "tcp-route currently only supports one service".to_owned())?;
     for service in services {
@@ -119,7 +119,7 @@ pub(super) fn check_tcp_route(entry: &Value) -> Checked {
     check_parents(entry)
 }
 
-pub(super) fn check_certificate(entry: &Value) -> Checked {
+pub(super) fn check_certificate(entry: &Value) -> RuleResult {
     for field in ["Certificate", "PrivateKey"] {
         ensure(!text(entry, field).is_empty(), || format!("{field} is required"))?;
     }

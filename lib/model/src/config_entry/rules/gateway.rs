@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::super::schema::{flag, int, list, object, set, text, texts};
 use super::service::check_passive_health_check;
-use super::{Checked, WILDCARD, check_tls_versions, ensure};
+use super::{RuleResult, WILDCARD, check_tls_versions, ensure};
 use crate::text::duration::quote;
 
 const TLS_VERSIONS: [&str; 2] = ["TLSMinVersion", "TLSMaxVersion"];
@@ -22,7 +22,7 @@ pub(super) fn complete_ingress(entry: &mut Value) {
     }
 }
 
-pub(super) fn check_ingress(entry: &Value) -> Checked {
+pub(super) fn check_ingress(entry: &Value) -> RuleResult {
     let tls = object(entry, "TLS");
     tls.map_or(Ok(()), |tls| check_tls_versions(tls, TLS_VERSIONS, "TLS"))?;
     if let Some(defaults) = object(entry, "Defaults") {
@@ -39,7 +39,7 @@ pub(super) fn check_ingress(entry: &Value) -> Checked {
     Ok(())
 }
 
-fn check_listener(listener: &Value, port: i64, uses_tls: bool) -> Checked {
+fn check_listener(listener: &Value, port: i64, uses_tls: bool) -> RuleResult {
     let protocol = text(listener, "Protocol");
     ensure(matches!(protocol, "tcp" | "http" | "http2" | "grpc"), || {
         format!(
@@ -78,7 +78,7 @@ fn check_listener(listener: &Value, port: i64, uses_tls: bool) -> Checked {
     Ok(())
 }
 
-fn check_service(service: &Value, protocol: &str, port: i64) -> Checked {
+fn check_service(service: &Value, protocol: &str, port: i64) -> RuleResult {
     let name = text(service, "Name");
     let has_hosts = !list(service, "Hosts").is_empty();
     ensure(protocol != "tcp" || name != WILDCARD, || {
@@ -102,7 +102,7 @@ fn check_service(service: &Value, protocol: &str, port: i64) -> Checked {
     check.map_or(Ok(()), |check| check_passive_health_check(check, name))
 }
 
-fn check_host(host: &str, uses_tls: bool) -> Checked {
+fn check_host(host: &str, uses_tls: bool) -> RuleResult {
     if host == WILDCARD {
         return ensure(!uses_tls, || {
             "Host '*' is not allowed when TLS is enabled, all hosts must be valid DNS records to \
@@ -130,7 +130,7 @@ pub(super) fn is_domain_name(text: &str) -> bool {
     name.len() <= 253 && name.split('.').all(is_label)
 }
 
-pub(super) fn check_terminating(entry: &Value) -> Checked {
+pub(super) fn check_terminating(entry: &Value) -> RuleResult {
     let mut seen = BTreeSet::new();
     for service in list(entry, "Services") {
         let name = text(service, "Name");

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::super::schema::{int, list, object, set, text};
 use super::routing::{check_headers, check_methods, check_paths};
-use super::{Checked, WILDCARD, ensure};
+use super::{RuleResult, WILDCARD, ensure};
 use crate::text::duration::quote;
 
 const DESCRIPTION_BYTES_MAX: usize = 512;
@@ -44,7 +44,7 @@ fn precedence(is_source_exact: bool, is_destination_exact: bool) -> i64 {
     }
 }
 
-pub(super) fn check(entry: &Value) -> Checked {
+pub(super) fn check(entry: &Value) -> RuleResult {
     let destination = text(entry, "Name");
     check_wildcard(destination, "Name")?;
     let sources = list(entry, "Sources");
@@ -73,13 +73,13 @@ pub(super) fn check(entry: &Value) -> Checked {
     Ok(())
 }
 
-fn check_wildcard(name: &str, place: &str) -> Checked {
+fn check_wildcard(name: &str, place: &str) -> RuleResult {
     ensure(name == WILDCARD || !name.contains(WILDCARD), || {
         format!("{place}: wildcard character '*' cannot be used with partial values")
     })
 }
 
-fn check_source(source: &Value, place: &str) -> Checked {
+fn check_source(source: &Value, place: &str) -> RuleResult {
     let name = text(source, "Name");
     ensure(!name.is_empty(), || format!("{place}.Name is required"))?;
     check_wildcard(name, &format!("{place}.Name"))?;
@@ -97,13 +97,13 @@ fn check_source(source: &Value, place: &str) -> Checked {
     })
 }
 
-fn check_action(action: &str, place: &str) -> Checked {
+fn check_action(action: &str, place: &str) -> RuleResult {
     ensure(matches!(action, "allow" | "deny"), || {
         format!("{place}.Action must be set to 'allow' or 'deny'")
     })
 }
 
-fn check_permission(permission: &Value, place: &str) -> Checked {
+fn check_permission(permission: &Value, place: &str) -> RuleResult {
     check_action(text(permission, "Action"), place)?;
     let Some(http) = object(permission, "HTTP") else {
         return ensure(object(permission, "JWT").is_some(), || {

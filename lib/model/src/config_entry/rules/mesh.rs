@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::super::schema::{int, list, object, text};
-use super::{Checked, check_tls_versions, ensure};
+use super::{RuleResult, check_tls_versions, ensure};
 use crate::text::duration::quote;
 
-pub(super) fn check_mesh(entry: &Value) -> Checked {
+pub(super) fn check_mesh(entry: &Value) -> RuleResult {
     let Some(tls) = object(entry, "TLS") else { return Ok(()) };
     for direction in ["Incoming", "Outgoing"] {
         if let Some(versions) = object(tls, direction) {
@@ -19,7 +19,7 @@ pub(super) fn check_mesh(entry: &Value) -> Checked {
     Ok(())
 }
 
-pub(super) fn check_exported_services(entry: &Value) -> Checked {
+pub(super) fn check_exported_services(entry: &Value) -> RuleResult {
     ensure(text(entry, "Name") == "default", || {
         "exported-services Name must be \"default\"".to_owned()
     })?;
@@ -43,7 +43,7 @@ pub(super) fn check_exported_services(entry: &Value) -> Checked {
     Ok(())
 }
 
-pub(super) fn check_jwt_provider(entry: &Value) -> Checked {
+pub(super) fn check_jwt_provider(entry: &Value) -> RuleResult {
     let keys = object(entry, "JSONWebKeySet");
     let local = keys.and_then(|keys| object(keys, "Local"));
     let remote = keys.and_then(|keys| object(keys, "Remote"));

@@ -35,10 +35,10 @@ const META_KEY_BYTES_MAX: usize = 128;
 const META_VALUE_BYTES_MAX: usize = 512;
 
 /// Outcome of checking a rule.
-type Checked = Result<(), InvalidEntry>;
+type RuleResult = Result<(), InvalidEntry>;
 
 /// Returns an error with this text unless the condition is fulfilled.
-fn ensure(condition: bool, error: impl FnOnce() -> String) -> Checked {
+fn ensure(condition: bool, error: impl FnOnce() -> String) -> RuleResult {
     if condition { Ok(()) } else { Err(InvalidEntry(error())) }
 }
 
@@ -56,7 +56,7 @@ pub(super) fn complete(kind: ConfigKind, entry: &mut Value) {
 }
 
 /// Checks the rules for an entry. `complete` must have filled in the defaults before.
-pub(super) fn check(kind: ConfigKind, entry: &Value) -> Checked {
+pub(super) fn check(kind: ConfigKind, entry: &Value) -> RuleResult {
     let name = text(entry, "Name");
     ensure(name.len() <= NAME_BYTES_MAX, || {
         format!("Name of {} bytes exceeds {NAME_BYTES_MAX}", name.len())
@@ -98,7 +98,7 @@ pub(super) fn destinations(kind: ConfigKind, entry: &Value) -> Vec<&str> {
     }
 }
 
-fn check_meta(entry: &Value) -> Checked {
+fn check_meta(entry: &Value) -> RuleResult {
     ensure(map(entry, "Meta").count() <= META_PAIRS_MAX, || {
         format!("Meta exceeds maximum element count {META_PAIRS_MAX}")
     })?;
@@ -115,7 +115,7 @@ fn check_meta(entry: &Value) -> Checked {
 }
 
 /// Checks the fields that set the versions of TLS. `place` names the object in errors.
-fn check_tls_versions(object: &Value, [min, max]: [&str; 2], place: &str) -> Checked {
+fn check_tls_versions(object: &Value, [min, max]: [&str; 2], place: &str) -> RuleResult {
     const VERSIONS: [&str; 6] = ["", "TLS_AUTO", "TLSv1_0", "TLSv1_1", "TLSv1_2", "TLSv1_3"];
     let number = |field: &str| VERSIONS.iter().position(|version| *version == text(object, field));
     for field in [min, max] {

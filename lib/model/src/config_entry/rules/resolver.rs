@@ -5,14 +5,14 @@ use serde_json::Value;
 use super::super::InvalidEntry;
 use super::super::schema::{flag, int, list, map, object, text, texts};
 use super::service::{check_failover_policy, check_locality};
-use super::{Checked, WILDCARD, ensure};
+use super::{RuleResult, WILDCARD, ensure};
 use crate::text::duration::quote;
 use crate::text::filter;
 
 /// Maximum length of a subset's name, which becomes a label in DNS names.
 const SUBSET_BYTES_MAX: usize = 63;
 
-pub(super) fn check(entry: &Value) -> Checked {
+pub(super) fn check(entry: &Value) -> RuleResult {
     for (name, subset) in map(entry, "Subsets") {
         check_subset(name, subset)?;
     }
@@ -41,7 +41,7 @@ fn is_subset(entry: &Value, name: &str) -> bool {
     map(entry, "Subsets").any(|(subset, _)| subset == name)
 }
 
-fn check_subset(name: &str, subset: &Value) -> Checked {
+fn check_subset(name: &str, subset: &Value) -> RuleResult {
     ensure(!name.is_empty(), || "Subset defined with empty name".to_owned())?;
     let is_valid = name.len() <= SUBSET_BYTES_MAX
         && name.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
@@ -64,7 +64,7 @@ fn check_subset(name: &str, subset: &Value) -> Checked {
     })
 }
 
-fn check_redirect(entry: &Value, redirect: &Value) -> Checked {
+fn check_redirect(entry: &Value, redirect: &Value) -> RuleResult {
     let [service, subset, datacenter, peer] =
         ["Service", "ServiceSubset", "Datacenter", "Peer"].map(|field| text(redirect, field));
     let is_empty = [service, subset, datacenter, peer].iter().all(|value| value.is_empty());
@@ -84,7 +84,7 @@ fn check_redirect(entry: &Value, redirect: &Value) -> Checked {
     })
 }
 
-fn check_failover(entry: &Value, subset: &str, failover: &Value) -> Checked {
+fn check_failover(entry: &Value, subset: &str, failover: &Value) -> RuleResult {
     let place = format!("Bad Failover[{}]", quote(subset));
     ensure(subset == WILDCARD || is_subset(entry, subset), || {
         format!("{place}: not a valid subset")
@@ -122,7 +122,7 @@ fn check_failover(entry: &Value, subset: &str, failover: &Value) -> Checked {
 }
 
 /// Checks the subset to which a failover leads, if it belongs to the same service.
-fn check_failover_subset(entry: &Value, service: &str, subset: &str, place: &str) -> Checked {
+fn check_failover_subset(entry: &Value, service: &str, subset: &str, place: &str) -> RuleResult {
     let is_own = service.is_empty() || service == text(entry, "Name");
     ensure(!is_own || subset.is_empty() || is_subset(entry, subset), || {
         let (subset, service) = (quote(subset), quote(text(entry, "Name")));
@@ -130,7 +130,7 @@ fn check_failover_subset(entry: &Value, service: &str, subset: &str, place: &str
     })
 }
 
-fn check_load_balancer(balancer: &Value) -> Checked {
+fn check_load_balancer(balancer: &Value) -> RuleResult {
     let policy = text(balancer, "Policy");
     let policies = ["", "random", "round_robin", "least_request", "ring_hash", "maglev"];
     ensure(policies.contains(&policy), || {
@@ -160,7 +160,7 @@ fn check_load_balancer(balancer: &Value) -> Checked {
     Ok(())
 }
 
-fn check_hash_policy(rule: &Value, place: &str) -> Checked {
+fn check_hash_policy(rule: &Value, place: &str) -> RuleResult {
     let (field, value) = (text(rule, "Field"), text(rule, "FieldValue"));
     if flag(rule, "SourceIP") {
         return ensure(field.is_empty() && value.is_empty(), || {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::super::schema::{flag, list, object, text, texts};
-use super::{Checked, ensure};
+use super::{RuleResult, ensure};
 use crate::text::duration::quote;
 
 pub(super) fn complete_router(entry: &mut Value) {
@@ -18,7 +18,7 @@ pub(super) fn complete_router(entry: &mut Value) {
     }
 }
 
-pub(super) fn check_router(entry: &Value) -> Checked {
+pub(super) fn check_router(entry: &Value) -> RuleResult {
     for (i, route) in list(entry, "Routes").iter().enumerate() {
         let place = format!("Route[{i}]");
         let http = object(route, "Match").and_then(|condition| object(condition, "HTTP"));
@@ -45,7 +45,7 @@ pub(super) fn check_router(entry: &Value) -> Checked {
 
 /// Checks the conditions for the path of a request. Here and in the next functions, `place` names
 /// the object in error texts.
-pub(super) fn check_paths(http: &Value, place: &str) -> Checked {
+pub(super) fn check_paths(http: &Value, place: &str) -> RuleResult {
     for field in ["PathExact", "PathPrefix"] {
         let path = text(http, field);
         ensure(path.is_empty() || path.starts_with('/'), || {
@@ -59,7 +59,7 @@ pub(super) fn check_paths(http: &Value, place: &str) -> Checked {
 }
 
 /// Checks the conditions for headers.
-pub(super) fn check_headers(http: &Value, place: &str) -> Checked {
+pub(super) fn check_headers(http: &Value, place: &str) -> RuleResult {
     for (j, header) in list(http, "Header").iter().enumerate() {
         ensure(!text(header, "Name").is_empty(), || {
             format!("{place} Header[{j}] missing required Name field")
@@ -78,7 +78,7 @@ pub(super) fn check_headers(http: &Value, place: &str) -> Checked {
     Ok(())
 }
 
-fn check_parameters(http: &Value, place: &str) -> Checked {
+fn check_parameters(http: &Value, place: &str) -> RuleResult {
     for (j, parameter) in list(http, "QueryParam").iter().enumerate() {
         ensure(!text(parameter, "Name").is_empty(), || {
             format!("{place} QueryParam[{j}] missing required Name field")
@@ -98,7 +98,7 @@ fn conditions(object: &Value, texts: &[&str]) -> usize {
 }
 
 /// Checks that no method occurs twice.
-pub(super) fn check_methods(http: &Value, place: &str) -> Checked {
+pub(super) fn check_methods(http: &Value, place: &str) -> RuleResult {
     let mut seen = BTreeSet::new();
     for method in texts(http, "Methods") {
         ensure(seen.insert(method), || {
@@ -114,7 +114,7 @@ pub(super) fn router_destinations(entry: &Value) -> Vec<&str> {
     destinations.map(|destination| text(destination, "Service")).collect()
 }
 
-pub(super) fn check_splitter(entry: &Value) -> Checked {
+pub(super) fn check_splitter(entry: &Value) -> RuleResult {
     let splits = list(entry, "Splits");
     ensure(!splits.is_empty(), || "no splits configured".to_owned())?;
     let mut seen = BTreeSet::new();

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use serde_json::Value;
 
 use super::super::schema::{int, list, object, set, text, texts};
-use super::{Checked, WILDCARD, ensure};
+use super::{RuleResult, WILDCARD, ensure};
 use crate::text::duration::quote;
 
 /// Name of the only entry of the kind `proxy-defaults`.
@@ -35,7 +35,7 @@ pub(super) fn complete_proxy_defaults(entry: &mut Value) {
     }
 }
 
-pub(super) fn check_service_defaults(entry: &Value) -> Checked {
+pub(super) fn check_service_defaults(entry: &Value) -> RuleResult {
     ensure(text(entry, "Name") != WILDCARD, || {
         "service-defaults name must be the name of a service, and not a wildcard".to_owned()
     })?;
@@ -58,7 +58,7 @@ pub(super) fn check_service_defaults(entry: &Value) -> Checked {
     check_extensions(entry)
 }
 
-fn check_mutual_tls_mode(entry: &Value) -> Checked {
+fn check_mutual_tls_mode(entry: &Value) -> RuleResult {
     let mode = text(entry, "MutualTLSMode");
     ensure(matches!(mode, "" | "strict" | "permissive"), || {
         let mode = quote(mode);
@@ -66,7 +66,7 @@ fn check_mutual_tls_mode(entry: &Value) -> Checked {
     })
 }
 
-fn check_upstreams(upstreams: &Value) -> Checked {
+fn check_upstreams(upstreams: &Value) -> RuleResult {
     for (i, upstream) in list(upstreams, "Overrides").iter().enumerate() {
         let place = format!("UpstreamConfig.Overrides[{i}]");
         let name = text(upstream, "Name");
@@ -81,7 +81,7 @@ fn check_upstreams(upstreams: &Value) -> Checked {
     check_upstream(defaults, "UpstreamConfig.Defaults")
 }
 
-fn check_upstream(upstream: &Value, place: &str) -> Checked {
+fn check_upstream(upstream: &Value, place: &str) -> RuleResult {
     let balance = text(upstream, "BalanceOutboundConnections");
     ensure(matches!(balance, "" | "exact_balance"), || {
         format!("{place}: invalid value for balance_outbound_connections: {balance}")
@@ -92,7 +92,7 @@ fn check_upstream(upstream: &Value, place: &str) -> Checked {
 
 /// Checks the settings for taking failing instances out of use for a while. `place` names the
 /// object that contains them.
-pub(super) fn check_passive_health_check(check: &Value, place: &str) -> Checked {
+pub(super) fn check_passive_health_check(check: &Value, place: &str) -> RuleResult {
     for field in ["Interval", "BaseEjectionTime"] {
         ensure(int(check, field) >= 0, || {
             format!("{place}.PassiveHealthCheck: {field} cannot be negative")
@@ -106,7 +106,7 @@ pub(super) fn check_passive_health_check(check: &Value, place: &str) -> Checked 
     Ok(())
 }
 
-fn check_destination(destination: &Value) -> Checked {
+fn check_destination(destination: &Value) -> RuleResult {
     ensure(texts(destination, "Addresses").next().is_some(), || {
         "Destination: at least one address is required".to_owned()
     })?;
@@ -131,7 +131,7 @@ fn is_host_name(text: &str) -> bool {
     !ends_with_number && !text.contains(WILDCARD) && super::gateway::is_domain_name(text)
 }
 
-pub(super) fn check_proxy_defaults(entry: &Value) -> Checked {
+pub(super) fn check_proxy_defaults(entry: &Value) -> RuleResult {
     check_mutual_tls_mode(entry)?;
     check_failover_policy(object(entry, "FailoverPolicy"), "FailoverPolicy")?;
     check_locality(entry)?;
@@ -141,7 +141,7 @@ pub(super) fn check_proxy_defaults(entry: &Value) -> Checked {
     check_extensions(entry)
 }
 
-fn check_access_logs(logs: &Value) -> Checked {
+fn check_access_logs(logs: &Value) -> RuleResult {
     let (kind, path) = (text(logs, "Type"), text(logs, "Path"));
     ensure(matches!(kind, "" | "file" | "stdout" | "stderr"), || {
         format!("invalid access log type: {kind}")
@@ -161,7 +161,7 @@ fn check_access_logs(logs: &Value) -> Checked {
 }
 
 /// Checks a policy that chooses the order of instances after a failure.
-pub(super) fn check_failover_policy(policy: Option<&Value>, place: &str) -> Checked {
+pub(super) fn check_failover_policy(policy: Option<&Value>, place: &str) -> RuleResult {
     let mode = policy.map_or("", |policy| text(policy, "Mode"));
     ensure(matches!(mode, "" | "sequential" | "order-by-locality"), || {
         let mode = quote(mode);
@@ -170,7 +170,7 @@ pub(super) fn check_failover_policy(policy: Option<&Value>, place: &str) -> Chec
 }
 
 /// Checks the field `PrioritizeByLocality`.
-pub(super) fn check_locality(entry: &Value) -> Checked {
+pub(super) fn check_locality(entry: &Value) -> RuleResult {
     let mode = object(entry, "PrioritizeByLocality").map_or("", |policy| text(policy, "Mode"));
     ensure(matches!(mode, "" | "none" | "failover"), || {
         let mode = quote(mode);
@@ -178,7 +178,7 @@ pub(super) fn check_locality(entry: &Value) -> Checked {
     })
 }
 
-fn check_extensions(entry: &Value) -> Checked {
+fn check_extensions(entry: &Value) -> RuleResult {
     for (i, extension) in list(entry, "EnvoyExtensions").iter().enumerate() {
         ensure(!text(extension, "Name").is_empty(), || {
             format!("invalid EnvoyExtensions[{i}]: Name is required")

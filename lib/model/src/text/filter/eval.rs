@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use super::FilterError;
-use super::parse::{Operator, Parsed, parse};
+use super::parse::{Operator, ParsedExpression, parse};
 use super::record::{Address, Record, Value};
 use super::schema::{FieldType, Schema};
 use crate::text::regexp::{Matcher, RegexBudget};
@@ -53,18 +53,20 @@ impl Filter {
 }
 
 fn compile(
-    parsed: Parsed,
+    parsed: ParsedExpression,
     schema: &'static Schema,
     budget: &mut RegexBudget,
 ) -> Result<Condition, FilterError> {
-    let mut all = |parts: Vec<Parsed>| {
+    let mut all = |parts: Vec<ParsedExpression>| {
         parts.into_iter().map(|part| compile(part, schema, budget)).collect::<Result<Vec<_>, _>>()
     };
     match parsed {
-        Parsed::Or(parts) => all(parts).map(Condition::Or),
-        Parsed::And(parts) => all(parts).map(Condition::And),
-        Parsed::Not(inner) => Ok(Condition::Not(Box::new(compile(*inner, schema, budget)?))),
-        Parsed::Match { selector, operator, value } => {
+        ParsedExpression::Or(parts) => all(parts).map(Condition::Or),
+        ParsedExpression::And(parts) => all(parts).map(Condition::And),
+        ParsedExpression::Not(inner) => {
+            Ok(Condition::Not(Box::new(compile(*inner, schema, budget)?)))
+        }
+        ParsedExpression::Match { selector, operator, value } => {
             let path = resolve(&selector, schema)?;
             let kind = path.last().map_or(&FieldType::Text, |step| step.kind);
             let test = test(kind, operator, value, selector.join("."), budget)?;

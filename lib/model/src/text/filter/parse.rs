@@ -4,24 +4,23 @@
 
 use super::{DEPTH_MAX, EXPRESSION_BYTES_MAX, FilterError};
 
-/// A parsed expression.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Parsed {
-    Or(Vec<Parsed>),
-    And(Vec<Parsed>),
-    Not(Box<Parsed>),
+pub(crate) enum ParsedExpression {
+    Or(Vec<ParsedExpression>),
+    And(Vec<ParsedExpression>),
+    Not(Box<ParsedExpression>),
     Match { selector: Vec<String>, operator: Operator, value: String },
 }
 
-impl Parsed {
+impl ParsedExpression {
     /// Returns the number of regular expressions.
     pub(crate) fn regular_expressions(&self) -> usize {
         match self {
-            Parsed::Or(parts) | Parsed::And(parts) => {
-                parts.iter().map(Parsed::regular_expressions).sum()
+            ParsedExpression::Or(parts) | ParsedExpression::And(parts) => {
+                parts.iter().map(ParsedExpression::regular_expressions).sum()
             }
-            Parsed::Not(inner) => inner.regular_expressions(),
-            Parsed::Match { operator, .. } => {
+            ParsedExpression::Not(inner) => inner.regular_expressions(),
+            ParsedExpression::Match { operator, .. } => {
                 usize::from(matches!(operator, Operator::Matches | Operator::NotMatches))
             }
         }
@@ -65,7 +64,7 @@ impl Operator {
 }
 
 /// Parses a whole expression.
-pub(crate) fn parse(text: &str) -> Result<Parsed, FilterError> {
+pub(crate) fn parse(text: &str) -> Result<ParsedExpression, FilterError> {
     if text.len() > EXPRESSION_BYTES_MAX {
         return Err(FilterError::TooLong(text.len()));
     }
@@ -149,20 +148,20 @@ impl<'a> FilterParser<'a> {
         })
     }
 
-    fn or(&mut self) -> Option<Parsed> {
-        self.chain("or", Self::and, Parsed::Or)
+    fn or(&mut self) -> Option<ParsedExpression> {
+        self.chain("or", Self::and, ParsedExpression::Or)
     }
 
-    fn and(&mut self) -> Option<Parsed> {
-        self.chain("and", Self::not, Parsed::And)
+    fn and(&mut self) -> Option<ParsedExpression> {
+        self.chain("and", Self::not, ParsedExpression::And)
     }
 
     fn chain(
         &mut self,
         word: &str,
-        part: fn(&mut Self) -> Option<Parsed>,
-        join: fn(Vec<Parsed>) -> Parsed,
-    ) -> Option<Parsed> {
+        part: fn(&mut Self) -> Option<ParsedExpression>,
+        join: fn(Vec<ParsedExpression>) -> ParsedExpression,
+    ) -> Option<ParsedExpression> {
         let first = part(self)?;
         let mut parts = vec![first];
         while let Some(next) = self.attempt(|parser| {
@@ -174,7 +173,7 @@ impl<'a> FilterParser<'a> {
         if parts.len() == 1 { parts.pop() } else { Some(join(parts)) }
     }
 
-    fn not(&mut self) -> Option<Parsed> {
+    fn not(&mut self) -> Option<ParsedExpression> {
         if self.depth == DEPTH_MAX {
             self.too_deep = true;
             return None;
@@ -185,14 +184,14 @@ impl<'a> FilterParser<'a> {
         found
     }
 
-    fn not_inner(&mut self) -> Option<Parsed> {
+    fn not_inner(&mut self) -> Option<ParsedExpression> {
         let negated = self.attempt(|parser| {
             parser.literal("not")?;
             parser.gap()?;
             parser.not()
         });
         if let Some(inner) = negated {
-            return Some(Parsed::Not(Box::new(inner)));
+            return Some(ParsedExpression::Not(Box::new(inner)));
         }
         if self.too_deep {
             return None;
@@ -210,11 +209,11 @@ impl<'a> FilterParser<'a> {
         self.matching()
     }
 
-    fn matching(&mut self) -> Option<Parsed> {
+    fn matching(&mut self) -> Option<ParsedExpression> {
         self.attempt(Self::selector_first).or_else(|| self.attempt(Self::value_first))
     }
 
-    fn selector_first(&mut self) -> Option<Parsed> {
+    fn selector_first(&mut self) -> Option<ParsedExpression> {
         let selector = self.selector()?;
         let compared = self.attempt(|parser| {
             parser.space();
@@ -228,7 +227,7 @@ impl<'a> FilterParser<'a> {
             Some((operator, parser.value()?))
         });
         let (operator, value) = compared.or_else(|| self.attempt(Self::worded_operator))?;
-        Some(Parsed::Match { selector, operator, value })
+        Some(ParsedExpression::Match { selector, operator, value })
     }
 
     fn worded_operator(&mut self) -> Option<(Operator, String)> {
@@ -258,7 +257,7 @@ impl<'a> FilterParser<'a> {
         Some((operator, self.value()?))
     }
 
-    fn value_first(&mut self) -> Option<Parsed> {
+    fn value_first(&mut self) -> Option<ParsedExpression> {
         let value = self.value()?;
         self.gap()?;
         let negated = self
@@ -271,7 +270,7 @@ impl<'a> FilterParser<'a> {
         self.gap()?;
         let selector = self.selector()?;
         let operator = if negated { Operator::NotIn } else { Operator::In };
-        Some(Parsed::Match { selector, operator, value })
+        Some(ParsedExpression::Match { selector, operator, value })
     }
 
     fn identifier(&mut self) -> Option<String> {

@@ -19,7 +19,7 @@ const COMMAND_BYTES_MAX: usize = 256 << 10;
 const DELETED_MAX: usize = 4_096;
 
 /// An object that is copied.
-pub(super) trait Replicated: Clone + PartialEq {
+pub(super) trait ReplicatedObject: Clone + PartialEq {
     /// Name of this kind of objects in the log.
     const PLURAL: &str;
 
@@ -37,7 +37,7 @@ pub(super) trait Replicated: Clone + PartialEq {
     fn key(id: AclId) -> AclKeyV1;
 }
 
-impl Replicated for AclPolicyV1 {
+impl ReplicatedObject for AclPolicyV1 {
     const PLURAL: &str = "policies";
 
     fn label(&self) -> String {
@@ -69,7 +69,7 @@ impl Replicated for AclPolicyV1 {
     }
 }
 
-impl Replicated for AclRoleV1 {
+impl ReplicatedObject for AclRoleV1 {
     const PLURAL: &str = "roles";
 
     fn label(&self) -> String {
@@ -103,7 +103,7 @@ impl Replicated for AclRoleV1 {
     }
 }
 
-impl Replicated for AclTokenV1 {
+impl ReplicatedObject for AclTokenV1 {
     const PLURAL: &str = "tokens";
 
     fn label(&self) -> String {
@@ -184,7 +184,7 @@ pub(super) fn replicated_tokens(
 }
 
 /// Returns our objects that must be deleted, because the primary datacenter does not have them.
-pub(super) fn surplus<'a, T: Replicated>(
+pub(super) fn surplus<'a, T: ReplicatedObject>(
     ours: &'a [Arc<T>],
     theirs: &[Arc<T>],
 ) -> impl Iterator<Item = &'a Arc<T>> {
@@ -195,7 +195,10 @@ pub(super) fn surplus<'a, T: Replicated>(
 }
 
 /// Returns the commands that make our objects equal to theirs.
-pub(super) fn changes<T: Replicated>(ours: &[Arc<T>], theirs: &[Arc<T>]) -> Vec<AclCommandV1> {
+pub(super) fn changes<T: ReplicatedObject>(
+    ours: &[Arc<T>],
+    theirs: &[Arc<T>],
+) -> Vec<AclCommandV1> {
     let known: BTreeMap<AclId, &Arc<T>> = ours.iter().map(|row| (row.id(), row)).collect();
     let gone: Vec<AclId> = surplus(ours, theirs).map(|row| row.id()).collect();
     let deletions = gone
@@ -211,7 +214,7 @@ pub(super) fn changes<T: Replicated>(ours: &[Arc<T>], theirs: &[Arc<T>]) -> Vec<
     deletions.chain(puts(changed, ours)).collect()
 }
 
-fn without_indexes<T: Replicated>(row: &Arc<T>) -> T {
+fn without_indexes<T: ReplicatedObject>(row: &Arc<T>) -> T {
     let mut row = T::clone(row);
     row.indexes().into_iter().for_each(|index| *index = LogIndex::ZERO);
     row
@@ -222,7 +225,10 @@ fn without_indexes<T: Replicated>(row: &Arc<T>) -> T {
 /// If an object takes over the name of another object, the other object is renamed in the same
 /// command or in an earlier one. One command can even swap two names, because it replaces all of
 /// its objects at once.
-fn puts<T: Replicated>(mut changed: BTreeMap<AclId, T>, ours: &[Arc<T>]) -> Vec<AclCommandV1> {
+fn puts<T: ReplicatedObject>(
+    mut changed: BTreeMap<AclId, T>,
+    ours: &[Arc<T>],
+) -> Vec<AclCommandV1> {
     let holders: BTreeMap<String, AclId> =
         ours.iter().map(|row| (row.unique(), row.id())).collect();
     let (mut commands, mut rows, mut bytes) = (Vec::new(), Vec::new(), 0);

@@ -15,7 +15,7 @@ use crate::acl::HIDDEN;
 use crate::consensus::{Consensus as _, Proposal};
 use crate::datacenters::Datacenters;
 use crate::endpoint::fake::{self, FakeConsensus, FakeGossip};
-use crate::leader::Duties;
+use crate::leader::LeaderState;
 
 /// Wall time in the tests.
 const NOW_MS: u64 = 1_000;
@@ -43,7 +43,7 @@ impl Primary {
         change(&mut data);
     }
 
-    fn answer(&self, op: &Op) -> Answer {
+    fn answer(&self, op: &Op) -> RpcResult {
         let mut data = rt::lock(&self.0).clone();
         if data.is_down {
             return Err(RpcError::NoPathToDatacenter);
@@ -75,7 +75,7 @@ impl Datacenters for Primary {
         vec!["dc1".into()]
     }
 
-    fn ask(&self, dc: &Name, request: Request) -> BoxFuture<'static, Answer> {
+    fn ask(&self, dc: &Name, request: Request) -> BoxFuture<'static, RpcResult> {
         assert_eq!((&**dc, &*request.token), ("dc1", "replicator"));
         rt::lock(&self.0).asked += 1;
         let primary = self.clone();
@@ -96,7 +96,7 @@ struct Stage {
     primary: Primary,
     consensus: Arc<FakeConsensus>,
     config: Arc<Config>,
-    duties: Arc<Duties>,
+    duties: Arc<LeaderState>,
     tasks: Tasks,
 }
 
@@ -109,7 +109,7 @@ impl Stage {
         config.acl.tokens = crate::watched::TokenSource::with_replication_token("replicator");
         let (consensus, config) = (FakeConsensus::new(), Arc::new(config));
         consensus.lead(Some(1));
-        let (duties, tasks) = (Arc::new(Duties::default()), Tasks::new());
+        let (duties, tasks) = (Arc::new(LeaderState::default()), Tasks::new());
         Self { primary, consensus, config, duties, tasks }
     }
 

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::record;
-use super::tail::Riders;
+use super::tail::DeferredWrites;
 use super::writer::{Job, Work};
 use crate::raft::encoding::{LogIdV1, VoteV1};
 
@@ -27,7 +27,7 @@ pub(super) struct ChangesV1 {
 impl ChangesV1 {
     /// Merges the changes that these jobs make to the log.
     pub(super) fn of(jobs: &[Job]) -> Self {
-        let (mut changes, mut riders) = (Self::default(), Riders::default());
+        let (mut changes, mut riders) = (Self::default(), DeferredWrites::default());
         for job in jobs {
             riders.purged = job.riders.purged.max(riders.purged);
             riders.committed = job.riders.committed.or(riders.committed);

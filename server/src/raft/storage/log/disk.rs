@@ -28,7 +28,7 @@ pub(crate) enum Disk {
         /// Content of the witness file, which stores the number of the last commit.
         witness: WitnessMemory,
         /// Delay of each commit.
-        pace: Pace,
+        pace: CommitDelay,
         /// The other files, such as snapshots.
         files: Arc<dyn Files>,
     },
@@ -36,9 +36,9 @@ pub(crate) enum Disk {
 
 /// The delay of each commit to a simulated disk. `None` means no delay.
 #[derive(Clone, Default)]
-pub(crate) struct Pace(pub(crate) Option<Arc<dyn Fn() -> Duration + Send + Sync>>);
+pub(crate) struct CommitDelay(pub(crate) Option<Arc<dyn Fn() -> Duration + Send + Sync>>);
 
-impl Pace {
+impl CommitDelay {
     /// Waits for the duration of one commit.
     pub(super) async fn commit(&self) {
         if let Some(takes) = &self.0 {
@@ -47,9 +47,9 @@ impl Pace {
     }
 }
 
-impl std::fmt::Debug for Pace {
+impl std::fmt::Debug for CommitDelay {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Pace")
+        f.write_str("CommitDelay")
     }
 }
 

@@ -15,10 +15,10 @@ use serde::{Deserialize, Serialize};
 use super::changes::ChangesV1;
 use super::disk::{Disk, SharedBackend};
 use super::journal::{self, Journal, JournalError};
-use super::owner::{OWNER, Owned, read_owner, write_owner};
+use super::owner::{OWNER, OwnerRecord, read_owner, write_owner};
 use super::record;
 use super::sizes::Sizes;
-use super::tail::Found;
+use super::tail::RecoveredLog;
 use super::transfer::take_over;
 use super::witness::{self, Witness, WitnessError, WitnessFile};
 use crate::raft::encoding::{LogIdV1, VotePermissionV1, VoteV1};
@@ -65,15 +65,14 @@ struct FormatV1 {
     owner: NodeId,
 }
 
-/// An opened log.
-pub(super) struct Opened {
+pub(super) struct OpenedLog {
     pub(super) db: Database,
     /// Path of the log, for error messages.
     pub(super) place: String,
     pub(super) witness: Option<Box<dyn Witness>>,
     pub(super) journal: Journal,
     pub(super) sequence: u64,
-    pub(super) found: Found,
+    pub(super) found: RecoveredLog,
 }
 
 /// Returns the directory `raft` of a data directory.
@@ -85,7 +84,7 @@ pub(crate) fn raft_directory(data_dir: &Path) -> PathBuf {
 ///
 /// redb may panic when it opens or reads a damaged file. This function returns such a panic as an
 /// error.
-pub(super) fn open(disk: Disk, owner: NodeId) -> Result<Opened, StartError> {
+pub(super) fn open(disk: Disk, owner: NodeId) -> Result<OpenedLog, StartError> {
     let path = match &disk {
         Disk::Directory(data_dir) => raft_directory(data_dir).join(FILE),
         _ => PathBuf::from(FILE),
@@ -95,7 +94,7 @@ pub(super) fn open(disk: Disk, owner: NodeId) -> Result<Opened, StartError> {
     })
 }
 
-fn open_disk(disk: Disk, owner: NodeId) -> Result<Opened, StartError> {
+fn open_disk(disk: Disk, owner: NodeId) -> Result<OpenedLog, StartError> {
     match disk {
         Disk::Directory(data_dir) => {
             let directory = raft_directory(&data_dir);
@@ -105,16 +104,16 @@ fn open_disk(disk: Disk, owner: NodeId) -> Result<Opened, StartError> {
             let owned_by = read_owner(&data_dir)?;
             if is_new(&directory)? {
                 match owned_by {
-                    Owned::Missing => {}
+                    OwnerRecord::Missing => {}
                     // The owner file was written before a reset and still names the old id. The
                     // server now has a new id, so this is not an error.
-                    Owned::By(other) if other != owner => {}
-                    Owned::By(_) => {
+                    OwnerRecord::By(other) if other != owner => {}
+                    OwnerRecord::By(_) => {
                         let what =
                             "it is missing or empty, though this server had a Raft log in it";
                         return Err(StartError::damaged(&directory, what));
                     }
-                    Owned::Unreadable => {
+                    OwnerRecord::Unreadable => {
                         let what = "it contains no server id, and the Raft log is missing";
                         return Err(StartError::damaged(&data_dir.join(OWNER), what));
                     }
@@ -122,7 +121,7 @@ fn open_disk(disk: Disk, owner: NodeId) -> Result<Opened, StartError> {
                 create(&data_dir, owner)?;
             }
             let opened = open_directory(&directory, owner)?;
-            if owned_by != Owned::By(owner) {
+            if owned_by != OwnerRecord::By(owner) {
                 write_owner(&data_dir, owner)?;
             }
             Ok(opened)
@@ -240,7 +239,7 @@ pub(super) fn sync_directory(directory: &Path) -> Result<(), StartError> {
         .map_err(|cause| StartError::io("sync", directory, cause))
 }
 
-fn open_directory(directory: &Path, owner: NodeId) -> Result<Opened, StartError> {
+fn open_directory(directory: &Path, owner: NodeId) -> Result<OpenedLog, StartError> {
     let path = directory.join(FILE);
     match fs::metadata(&path) {
         Ok(found) if found.len() == 0 => {
@@ -419,7 +418,7 @@ fn whole(
     journal: (SharedBackend, &Path),
     witness: Option<(Box<dyn Witness>, [u8; witness::WITNESS_BYTES])>,
     owner: NodeId,
-) -> Result<Opened, StartError> {
+) -> Result<OpenedLog, StartError> {
     let (journal, sequence) = replay(&db, path, journal, &head(&db, path, owner)?)?;
     let witness = match witness {
         None => None,
@@ -452,10 +451,10 @@ fn whole(
     // server may continue to vote.
     let used = vote.is_some() || last.is_some();
     let vote_permission = told.or(used.then_some(VotePermissionV1::New));
-    let found = Found { vote, committed, purged, last, vote_permission, sizes };
+    let found = RecoveredLog { vote, committed, purged, last, vote_permission, sizes };
     drop((table, log, read));
     let place = path.display().to_string();
-    Ok(Opened { db, place, witness, journal, sequence, found })
+    Ok(OpenedLog { db, place, witness, journal, sequence, found })
 }
 
 /// Reads and checks all records that are not purged. Returns the id of the last entry, and the

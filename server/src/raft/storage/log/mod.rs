@@ -38,11 +38,11 @@ use tokio::sync::{mpsc, oneshot};
 use self::changes::ChangesV1;
 #[cfg(feature = "sim")]
 pub(crate) use self::disk::SharedBackend;
-pub(crate) use self::disk::{Disk, Pace};
-use self::file::Opened;
+pub(crate) use self::disk::{CommitDelay, Disk};
+use self::file::OpenedLog;
 pub(crate) use self::file::raft_directory;
 pub(crate) use self::owner::OWNER;
-use self::tail::{Plan, Tail};
+use self::tail::{ReadPlan, Tail};
 use self::transfer::Transfers;
 #[cfg(feature = "sim")]
 pub(crate) use self::witness::WitnessMemory;
@@ -52,7 +52,7 @@ use crate::planted::{Bug, planted};
 use crate::raft::encoding::VotePermissionV1;
 use crate::raft::fault::{OnFault, StartError};
 use crate::raft::types::{Entry, LogId, TypeConfig, Vote, entry_bytes};
-use crate::watched::{Changing, Watched};
+use crate::watched::{ValueReceiver, ValueSender};
 
 /// See [`crate::raft::fuzz_log_record`].
 #[cfg(any(test, fuzzing))]
@@ -86,7 +86,7 @@ pub(crate) fn examine(data_dir: &Path, owner: NodeId) -> Result<Option<LogId>, S
 
 /// Determines which threads run the log's writer, reads from disk and other blocking work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Stepping {
+pub(crate) enum ThreadMode {
     /// The log's writer has two threads of its own. Reads from disk and other blocking work also
     /// run on separate threads.
     Threads,
@@ -106,11 +106,11 @@ struct Shared {
     db: Database,
     /// Path of the log, for error messages.
     place: String,
-    stepping: Stepping,
+    stepping: ThreadMode,
     /// Commits that took long.
     delays: Delays,
     /// Index of the entry that was last appended. It may not be on disk yet.
-    appended: Changing<u64>,
+    appended: ValueSender<u64>,
     /// Index of the last entry that was committed since the log was opened.
     committed: Arc<AtomicU64>,
 }
@@ -139,23 +139,23 @@ impl LogStore {
     pub(crate) fn open(
         disk: Disk,
         owner: NodeId,
-        stepping: Stepping,
+        stepping: ThreadMode,
         on_fault: OnFault,
         tasks: &rt::Tasks,
     ) -> Result<(Self, LogHandle), StartError> {
         let pace = match &disk {
             Disk::Simulated { pace, .. } => pace.clone(),
-            Disk::Directory(_) | Disk::Memory => Pace::default(),
+            Disk::Directory(_) | Disk::Memory => CommitDelay::default(),
         };
-        let Opened { db, place, witness, journal, sequence, found } = file::open(disk, owner)?;
+        let OpenedLog { db, place, witness, journal, sequence, found } = file::open(disk, owner)?;
         let purged_below = found.purged.map_or(0, |purged| purged.index + 1);
         let (tail, delays) = (Mutex::new(Tail::new(found)), Delays::default());
-        let (appended, committed) = (Changing::default(), Arc::default());
+        let (appended, committed) = (ValueSender::default(), Arc::default());
         let shared = Arc::new(Shared { tail, db, place, stepping, delays, appended, committed });
         let no_thread = |cause| StartError::io("start the writer of", shared.place.as_ref(), cause);
         let transfers = match stepping {
-            Stepping::Threads => Transfers::on_thread(Arc::clone(&shared), on_fault.clone()),
-            Stepping::Inline => Ok(Transfers::Deferred(None)),
+            ThreadMode::Threads => Transfers::on_thread(Arc::clone(&shared), on_fault.clone()),
+            ThreadMode::Inline => Ok(Transfers::Deferred(None)),
         };
         let writer = Writer {
             shared: Arc::clone(&shared),
@@ -175,8 +175,8 @@ impl LogStore {
             forget_uncommitted(&mut shared.tail(), &jobs);
         }
         match stepping {
-            Stepping::Threads => writer::on_thread(writer, queue).map_err(no_thread)?,
-            Stepping::Inline => {
+            ThreadMode::Threads => writer::on_thread(writer, queue).map_err(no_thread)?,
+            ThreadMode::Inline => {
                 tasks.spawn("raft log writer", writer::stepped(writer, queue, pace))
             }
         }
@@ -207,7 +207,7 @@ impl LogHandle {
     }
 
     /// Watches the index of the entry that was last appended. It is 0 until the first append.
-    pub(crate) fn watch_appended(&self) -> Watched<u64> {
+    pub(crate) fn watch_appended(&self) -> ValueReceiver<u64> {
         self.shared.appended.watch()
     }
 
@@ -437,8 +437,13 @@ impl LogReader {
 
     /// Returns the entries that were read from disk, followed by those from memory. Fails if an
     /// entry is missing on disk.
-    fn joined(&self, plan: Plan, read: Read, bytes_max: usize) -> io::Result<Vec<Entry>> {
-        let Read { mut entries, mut bytes, cut } = read;
+    fn joined(
+        &self,
+        plan: ReadPlan,
+        read: ReadEntries,
+        bytes_max: usize,
+    ) -> io::Result<Vec<Entry>> {
+        let ReadEntries { mut entries, mut bytes, cut } = read;
         let follows = entries.windows(2).all(|w| w[0].log_id.index + 1 == w[1].log_id.index);
         let reached = entries.last().map(|last| last.log_id.index + 1);
         if !follows || (!cut && reached.is_some_and(|reached| reached != plan.disk.end)) {
@@ -458,12 +463,12 @@ impl LogReader {
         Ok(entries)
     }
 
-    async fn read_disk(&self, range: Range<u64>, bytes_max: usize) -> io::Result<Read> {
+    async fn read_disk(&self, range: Range<u64>, bytes_max: usize) -> io::Result<ReadEntries> {
         let shared = Arc::clone(&self.shared);
         let read = move || read_range(&shared, range, bytes_max);
         match self.shared.stepping {
-            Stepping::Inline => read(),
-            Stepping::Threads => {
+            ThreadMode::Inline => read(),
+            ThreadMode::Threads => {
                 tokio::task::spawn_blocking(read).await.map_err(io::Error::other)?
             }
         }
@@ -471,7 +476,7 @@ impl LogReader {
 }
 
 /// The entries that were read from disk.
-struct Read {
+struct ReadEntries {
     entries: Vec<Entry>,
     bytes: usize,
     /// Whether reading stopped because of the byte limit.
@@ -479,7 +484,7 @@ struct Read {
 }
 
 /// Reads entries from disk until the next one would exceed the limit.
-fn read_range(shared: &Shared, range: Range<u64>, bytes_max: usize) -> io::Result<Read> {
+fn read_range(shared: &Shared, range: Range<u64>, bytes_max: usize) -> io::Result<ReadEntries> {
     let Shared { db, place, .. } = shared;
     let failed = |cause: redb::Error| io::Error::other(format!("{place}: {cause}"));
     let read = db.begin_read().map_err(|e| failed(e.into()))?;
@@ -493,12 +498,12 @@ fn read_range(shared: &Shared, range: Range<u64>, bytes_max: usize) -> io::Resul
         })?;
         let with_it = bytes.saturating_add(entry_bytes(&entry));
         if with_it > bytes_max && !entries.is_empty() {
-            return Ok(Read { entries, bytes, cut: true });
+            return Ok(ReadEntries { entries, bytes, cut: true });
         }
         bytes = with_it;
         entries.push(entry);
     }
-    Ok(Read { entries, bytes, cut: false })
+    Ok(ReadEntries { entries, bytes, cut: false })
 }
 
 /// Drops the log entries after the committed index. This is a deliberate bug, which the simulator

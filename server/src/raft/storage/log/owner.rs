@@ -18,7 +18,7 @@ pub(crate) const OWNER: &str = "raft-owner";
 
 /// The content of the file [`OWNER`].
 #[derive(PartialEq, Eq)]
-pub(super) enum Owned {
+pub(super) enum OwnerRecord {
     /// The owner file does not exist.
     Missing,
     By(NodeId),
@@ -27,14 +27,14 @@ pub(super) enum Owned {
     Unreadable,
 }
 
-pub(super) fn read_owner(data_dir: &Path) -> Result<Owned, StartError> {
+pub(super) fn read_owner(data_dir: &Path) -> Result<OwnerRecord, StartError> {
     let path = data_dir.join(OWNER);
     match fs::read(&path) {
         Ok(bytes) => Ok(std::str::from_utf8(&bytes)
             .ok()
             .and_then(|text| text.trim().parse().ok())
-            .map_or(Owned::Unreadable, Owned::By)),
-        Err(cause) if cause.kind() == io::ErrorKind::NotFound => Ok(Owned::Missing),
+            .map_or(OwnerRecord::Unreadable, OwnerRecord::By)),
+        Err(cause) if cause.kind() == io::ErrorKind::NotFound => Ok(OwnerRecord::Missing),
         Err(cause) => Err(StartError::io("read", &path, cause)),
     }
 }

@@ -17,7 +17,7 @@ const TAIL_BYTES_MAX: usize = 8 << 20;
 /// The pending purge and committed index. They need no commit of their own, and are written
 /// together with the next job of the log's writer.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Riders {
+pub(super) struct DeferredWrites {
     pub(super) purged: Option<LogId>,
     pub(super) committed: Option<LogId>,
 }
@@ -35,7 +35,7 @@ pub(super) struct Tail {
     last: Option<LogId>,
     vote_permission: Option<VotePermissionV1>,
     start: u64,
-    entries: VecDeque<Held>,
+    entries: VecDeque<HeldEntry>,
     bytes: usize,
     /// Number of appends so far. The number of an append is its ticket. [`Tail::done`] gets this
     /// ticket when redb has stored the append. Only then may the entries of the append be dropped
@@ -45,12 +45,12 @@ pub(super) struct Tail {
     /// Number of truncations and purges so far. If this number changes while entries are read from
     /// disk, the read is repeated.
     cuts: u64,
-    riders: Riders,
+    riders: DeferredWrites,
     sizes: Sizes,
 }
 
 #[derive(Debug)]
-struct Held {
+struct HeldEntry {
     entry: Entry,
     bytes: usize,
     ticket: u64,
@@ -58,7 +58,7 @@ struct Held {
 
 /// Says which entries of a range must be read from disk, and contains those that are in memory.
 #[derive(Debug, PartialEq)]
-pub(super) struct Plan {
+pub(super) struct ReadPlan {
     /// Indexes of the entries that must be read from disk. They come before the entries in
     /// `memory`. The range may be empty.
     pub(super) disk: Range<u64>,
@@ -70,7 +70,7 @@ pub(super) struct Plan {
 
 /// The content of the files when the log was opened.
 #[derive(Debug, Default)]
-pub(super) struct Found {
+pub(super) struct RecoveredLog {
     pub(super) vote: Option<Vote>,
     pub(super) committed: Option<LogId>,
     pub(super) purged: Option<LogId>,
@@ -85,7 +85,7 @@ fn next(id: Option<&LogId>) -> u64 {
 }
 
 impl Tail {
-    pub(super) fn new(found: Found) -> Self {
+    pub(super) fn new(found: RecoveredLog) -> Self {
         let start = next(found.last.as_ref()).max(next(found.purged.as_ref()));
         Self {
             vote: found.vote,
@@ -145,7 +145,7 @@ impl Tail {
 
     /// Takes the pending purge and committed index, to write them with the job that is about to be
     /// queued.
-    pub(super) fn take_riders(&mut self) -> Riders {
+    pub(super) fn take_riders(&mut self) -> DeferredWrites {
         std::mem::take(&mut self.riders)
     }
 
@@ -165,7 +165,7 @@ impl Tail {
             self.bytes += bytes;
             self.sizes.push(index, bytes);
             self.last = Some(entry.log_id);
-            self.entries.push_back(Held { entry: entry.clone(), bytes, ticket: self.tickets });
+            self.entries.push_back(HeldEntry { entry: entry.clone(), bytes, ticket: self.tickets });
         }
         Ok(self.tickets)
     }
@@ -227,7 +227,7 @@ impl Tail {
     /// Returns which entries of this range must be read from disk, and also the entries that are in
     /// memory. The entries from memory have at most `bytes_max` bytes in total, unless a single
     /// entry is larger.
-    pub(super) fn plan(&self, wanted: Range<u64>, bytes_max: usize) -> Plan {
+    pub(super) fn plan(&self, wanted: Range<u64>, bytes_max: usize) -> ReadPlan {
         let first = next(self.purged.as_ref());
         let end = next(self.last.as_ref());
         let wanted = wanted.start.max(first)..wanted.end.min(end);
@@ -243,11 +243,11 @@ impl Tail {
             }
             memory.push(held.entry.clone());
         }
-        Plan { disk, cuts: self.cuts, memory }
+        ReadPlan { disk, cuts: self.cuts, memory }
     }
 
     /// Returns whether the plan is still valid.
-    pub(super) fn holds(&self, plan: &Plan) -> bool {
+    pub(super) fn holds(&self, plan: &ReadPlan) -> bool {
         self.cuts == plan.cuts
     }
 }

@@ -19,7 +19,7 @@ use state::State;
 use super::disk::SharedBackend;
 use super::witness::WitnessMemory;
 use super::*;
-use crate::raft::storage::machine::Machine;
+use crate::raft::storage::machine::StateMachine;
 use crate::raft::storage::snapshot::SnapshotStore;
 use crate::raft::storage::snapshot::files::SystemFiles;
 use crate::raft::types::{Payload, RaftId, SnapshotMeta, log_id};
@@ -28,7 +28,7 @@ const OWNER: NodeId = NodeId([7; 16]);
 
 fn open_at(data_dir: &Path, tasks: &Tasks) -> Result<(LogStore, LogHandle), StartError> {
     let disk = Disk::Directory(data_dir.to_owned());
-    LogStore::open(disk, OWNER, Stepping::Threads, OnFault::fatal(), tasks)
+    LogStore::open(disk, OWNER, ThreadMode::Threads, OnFault::fatal(), tasks)
 }
 
 fn entry(term: u64, index: u64, bytes: usize) -> Entry {
@@ -54,16 +54,18 @@ fn crashed_copy(data_dir: &Path) -> tempfile::TempDir {
 
 struct InTemporary;
 
-impl StoreBuilder<TypeConfig, LogStore, Machine, (tempfile::TempDir, Tasks)> for InTemporary {
+impl StoreBuilder<TypeConfig, LogStore, StateMachine, (tempfile::TempDir, Tasks)> for InTemporary {
     async fn build(
         &self,
-    ) -> Result<((tempfile::TempDir, Tasks), LogStore, Machine), openraft::StorageError<TypeConfig>>
-    {
+    ) -> Result<
+        ((tempfile::TempDir, Tasks), LogStore, StateMachine),
+        openraft::StorageError<TypeConfig>,
+    > {
         let directory = tempfile::tempdir().expect("temporary directory");
         let tasks = Tasks::new();
         let (store, log) = open_at(directory.path(), &tasks).expect("opens");
         let (snapshots, loaded) = SnapshotStore::open(Some(directory.path())).expect("opens");
-        let (machine, _) = Machine::new(snapshots, loaded, log, Stepping::Threads);
+        let (machine, _) = StateMachine::new(snapshots, loaded, log, ThreadMode::Threads);
         Ok(((directory, tasks), store, machine))
     }
 }
@@ -249,7 +251,7 @@ async fn the_log_of_another_server_is_refused() {
     let whole = filled().await;
     let disk = Disk::Directory(whole.path().to_owned());
     let opened =
-        LogStore::open(disk, NodeId([8; 16]), Stepping::Threads, OnFault::fatal(), &Tasks::new());
+        LogStore::open(disk, NodeId([8; 16]), ThreadMode::Threads, OnFault::fatal(), &Tasks::new());
     assert!(matches!(opened.map(|_| ()), Err(StartError::Foreign { .. })));
 }
 
@@ -408,12 +410,12 @@ async fn after_a_failed_sync_nothing_is_acknowledged() {
         backend: SharedBackend(Arc::new(InMemoryBackend::new())),
         journal: SharedBackend(Arc::new(backend)),
         witness: WitnessMemory::default(),
-        pace: Pace::default(),
+        pace: CommitDelay::default(),
         files: Arc::new(SystemFiles),
     };
     let tasks = Tasks::new();
     let (mut store, handle) =
-        LogStore::open(disk, OWNER, Stepping::Inline, on_fault, &tasks).expect("opens");
+        LogStore::open(disk, OWNER, ThreadMode::Inline, on_fault, &tasks).expect("opens");
     store.blocking_append([entry(1, 1, 10)]).await.expect("appended");
     fail.store(true, Ordering::Relaxed);
     assert!(store.blocking_append([entry(1, 2, 10)]).await.is_err());
@@ -432,12 +434,12 @@ async fn a_snapshot_is_installed_after_the_queued_truncation() {
         journal: SharedBackend(Arc::new(InMemoryBackend::new())),
         witness: WitnessMemory::default(),
         // Commits are slow here, so that a call which does not wait for them finishes first.
-        pace: Pace(Some(Arc::new(|| std::time::Duration::from_secs(1)))),
+        pace: CommitDelay(Some(Arc::new(|| std::time::Duration::from_secs(1)))),
         files: Arc::new(SystemFiles),
     };
     let tasks = Tasks::new();
     let open = || {
-        LogStore::open(disk.clone(), OWNER, Stepping::Inline, OnFault::fatal(), &tasks)
+        LogStore::open(disk.clone(), OWNER, ThreadMode::Inline, OnFault::fatal(), &tasks)
             .expect("opens")
     };
     let (mut store, handle) = open();
@@ -446,7 +448,7 @@ async fn a_snapshot_is_installed_after_the_queued_truncation() {
     let last_log_id = Some(log_id(2, 10));
     let meta = SnapshotMeta { last_log_id, ..SnapshotMeta::default() };
     let snapshot = snapshots.dump(meta.clone(), &State::default()).expect("written");
-    let (mut machine, _) = Machine::new(snapshots, None, handle, Stepping::Inline);
+    let (mut machine, _) = StateMachine::new(snapshots, None, handle, ThreadMode::Inline);
     store.truncate_after(Some(log_id(1, 5))).await.expect("queued");
     machine.install_snapshot(&meta, snapshot).await.expect("installed");
     // Reopen the log with the content that a power failure would leave at this moment.

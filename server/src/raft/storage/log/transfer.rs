@@ -14,7 +14,7 @@ use redb::{Database, ReadableTable as _, Table};
 
 use super::changes::ChangesV1;
 use super::file::{LOG, META, meta};
-use super::writer::Failed;
+use super::writer::WriteFailure;
 use super::{Shared, record};
 use crate::raft::fault::OnFault;
 
@@ -39,7 +39,7 @@ pub(super) struct Transfer {
 }
 
 impl Transfer {
-    fn run(self, shared: &Shared) -> Result<(), Failed> {
+    fn run(self, shared: &Shared) -> Result<(), WriteFailure> {
         let started = rt::Clock::system().now();
         take_over(&shared.db, &self.changes, self.sequence, self.purged_below)?;
         shared.tail().done(self.ticket);
@@ -77,9 +77,13 @@ impl Transfers {
     }
 
     /// Waits until the current transfer is complete, and then starts the next one if there is one.
-    pub(super) fn start(&mut self, next: Option<Transfer>, shared: &Shared) -> Result<(), Failed> {
+    pub(super) fn start(
+        &mut self,
+        next: Option<Transfer>,
+        shared: &Shared,
+    ) -> Result<(), WriteFailure> {
         match self {
-            Self::Thread(sender, _) => sender.send(next).map_err(|_| Failed::stopped()),
+            Self::Thread(sender, _) => sender.send(next).map_err(|_| WriteFailure::stopped()),
             Self::Deferred(current) => match std::mem::replace(current, next) {
                 Some(current) => current.run(shared),
                 None => Ok(()),

@@ -13,10 +13,10 @@ use redb::Database;
 use tokio::sync::{mpsc, oneshot};
 
 use super::changes::ChangesV1;
-use super::disk::Pace;
+use super::disk::CommitDelay;
 use super::file::{FILE, JOURNAL, META, WITNESS, meta};
 use super::journal::Journal;
-use super::tail::Riders;
+use super::tail::DeferredWrites;
 use super::transfer::{Transfer, Transfers};
 use super::witness::{self, Witness};
 use super::{Shared, record};
@@ -35,7 +35,7 @@ const COMMIT_BYTES_MAX: usize = 8 << 20;
 
 /// A job for the writer. Jobs are processed in order.
 pub(super) struct Job {
-    pub(super) riders: Riders,
+    pub(super) riders: DeferredWrites,
     pub(super) work: Work,
 }
 
@@ -106,13 +106,13 @@ impl Default for LogMeters {
 /// An I/O error of one of the log's files.
 #[derive(Debug, thiserror::Error)]
 #[error("{what}")]
-pub(super) struct Failed {
+pub(super) struct WriteFailure {
     /// Name of the file.
     file: &'static str,
     what: String,
 }
 
-impl Failed {
+impl WriteFailure {
     fn of(file: &'static str) -> impl Fn(io::Error) -> Self {
         move |cause| Self { file, what: cause.to_string() }
     }
@@ -132,7 +132,7 @@ impl Failed {
     }
 }
 
-impl<E: Into<redb::Error>> From<E> for Failed {
+impl<E: Into<redb::Error>> From<E> for WriteFailure {
     fn from(cause: E) -> Self {
         Self { file: FILE, what: cause.into().to_string() }
     }
@@ -182,7 +182,7 @@ impl Writer {
     /// Runs a write operation. Once an operation has failed, no further one is run.
     fn attempt(
         &mut self,
-        write: impl FnOnce(&mut Self) -> Result<(), Failed>,
+        write: impl FnOnce(&mut Self) -> Result<(), WriteFailure>,
     ) -> Result<(), String> {
         if self.failed {
             return Err("an earlier write to the log has failed".to_owned());
@@ -194,15 +194,16 @@ impl Writer {
         })
     }
 
-    fn commit(&mut self, jobs: &[Job]) -> Result<(), Failed> {
+    fn commit(&mut self, jobs: &[Job]) -> Result<(), WriteFailure> {
         let started = rt::Clock::system().now();
         self.shared.delays.begin(DelayCause::Disk, started);
         let changes = ChangesV1::of(jobs);
         let number = self.sequence + 1;
-        let mut written = self.journal.append(number, &changes).map_err(Failed::of(JOURNAL))?;
+        let mut written =
+            self.journal.append(number, &changes).map_err(WriteFailure::of(JOURNAL))?;
         if !written && self.journal.fits(&changes) {
             self.hand_over()?;
-            written = self.journal.append(number, &changes).map_err(Failed::of(JOURNAL))?;
+            written = self.journal.append(number, &changes).map_err(WriteFailure::of(JOURNAL))?;
         }
         self.pending.add(changes);
         self.sequence = number;
@@ -217,7 +218,7 @@ impl Writer {
         }
         if let Some(witness) = &mut self.witness {
             let bytes = witness::encode(self.sequence);
-            witness.write(&bytes).map_err(Failed::of(WITNESS))?;
+            witness.write(&bytes).map_err(WriteFailure::of(WITNESS))?;
         }
         let ended = rt::Clock::system().now();
         self.shared.delays.end(DelayCause::Disk, ended);
@@ -230,7 +231,7 @@ impl Writer {
 
     /// Starts to move the commits of the journal's current half to redb. The next commits are
     /// written to the other half.
-    fn hand_over(&mut self) -> Result<(), Failed> {
+    fn hand_over(&mut self) -> Result<(), WriteFailure> {
         let changes = std::mem::take(&mut self.pending);
         if let Some(purged) = changes.purged {
             self.purged_below = LogId::from(purged).index + 1;
@@ -248,12 +249,12 @@ impl Writer {
     }
 
     /// Waits until redb has stored all commits that were handed over.
-    fn finish_transfer(&mut self) -> Result<(), Failed> {
+    fn finish_transfer(&mut self) -> Result<(), WriteFailure> {
         self.transfers.start(None, &self.shared)
     }
 
     /// Moves all commits from the journal to redb, and waits until redb has stored them.
-    fn settle(&mut self) -> Result<(), Failed> {
+    fn settle(&mut self) -> Result<(), WriteFailure> {
         self.hand_over()?;
         self.finish_transfer()
     }
@@ -297,7 +298,7 @@ pub(super) fn on_thread(mut writer: Writer, mut jobs: mpsc::Receiver<Job>) -> io
 
 /// Runs the writer as a future, for simulations. A transfer to redb takes until no job arrives for
 /// the duration of a commit, or until the writer needs the other half of the journal.
-pub(super) async fn stepped(mut writer: Writer, mut jobs: mpsc::Receiver<Job>, pace: Pace) {
+pub(super) async fn stepped(mut writer: Writer, mut jobs: mpsc::Receiver<Job>, pace: CommitDelay) {
     loop {
         let transferring = writer.transfers.is_deferred() && !writer.failed;
         let first = tokio::select! {

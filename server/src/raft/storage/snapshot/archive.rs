@@ -138,7 +138,7 @@ impl Contents {
 /// # Errors
 /// The archive is damaged, or was not written by Muster.
 pub fn inspect(archive: impl Read) -> Result<Contents, ArchiveError> {
-    let mut counted = Counted::new();
+    let mut counted = CountingLoader::new();
     let meta = read(archive, |block| counted.push(&block))?;
     counted.contents(meta)
 }
@@ -178,7 +178,7 @@ pub fn inspect_state(
     described.iter().try_for_each(|meta| meta.must_fit(size))?;
     let mut source = state_source(state)?;
     let meta = source.meta().map_err(content)?;
-    let mut counted = Counted::new();
+    let mut counted = CountingLoader::new();
     blocks(&mut source, &mut |block| counted.push(&block))?;
     counted.contents(described.unwrap_or_else(|| ArchiveMeta::of(&meta, size)))
 }
@@ -225,12 +225,12 @@ impl ArchiveMeta {
 }
 
 /// Loads a state and counts the objects in it.
-struct Counted {
+struct CountingLoader {
     loader: Loader,
     bytes: u64,
 }
 
-impl Counted {
+impl CountingLoader {
     fn new() -> Self {
         Self { loader: Loader::counting(), bytes: 0 }
     }
@@ -324,7 +324,7 @@ pub(crate) fn read(
     archive: impl Read,
     mut block: impl FnMut(Vec<u8>) -> Result<(), ArchiveError>,
 ) -> Result<ArchiveMeta, ArchiveError> {
-    let mut archive = Unpacked { bytes: GzDecoder::new(archive), failed: None };
+    let mut archive = UnpackingReader { bytes: GzDecoder::new(archive), failed: None };
     let read = members(&mut archive, &mut block);
     // The tar reader reports a decompression error as its own error, with another text. Return the
     // original decompression error instead.
@@ -335,12 +335,12 @@ pub(crate) fn read(
 }
 
 /// Reads decompressed data and remembers the first decompression error.
-struct Unpacked<R> {
+struct UnpackingReader<R> {
     bytes: R,
     failed: Option<io::Error>,
 }
 
-impl<R: Read> Read for Unpacked<R> {
+impl<R: Read> Read for UnpackingReader<R> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         self.bytes.read(out).inspect_err(|cause| {
             if cause.kind() != io::ErrorKind::Interrupted {
@@ -351,7 +351,7 @@ impl<R: Read> Read for Unpacked<R> {
 }
 
 fn members<R: Read>(
-    archive: &mut Unpacked<R>,
+    archive: &mut UnpackingReader<R>,
     block: &mut impl FnMut(Vec<u8>) -> Result<(), ArchiveError>,
 ) -> Result<ArchiveMeta, ArchiveError> {
     let mut tar = tar::Archive::new(&mut *archive);
@@ -371,7 +371,7 @@ fn members<R: Read>(
     let meta = ArchiveMeta::read(&description)?;
     let entry = next(STATE)?;
     meta.must_fit(entry.size())?;
-    let mut state = Measured { bytes: entry, sha256: Sha256::new() };
+    let mut state = MeasuredStream { bytes: entry, sha256: Sha256::new() };
     let mut source = state_source(&mut state)?;
     source.meta().map_err(content)?;
     blocks(&mut source, block)?;
@@ -433,12 +433,12 @@ fn small(mut entry: impl Read, name: &str) -> Result<Vec<u8>, ArchiveError> {
     Ok(bytes)
 }
 
-struct Measured<R> {
+struct MeasuredStream<R> {
     bytes: R,
     sha256: Sha256,
 }
 
-impl<R: Read> Read for Measured<R> {
+impl<R: Read> Read for MeasuredStream<R> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         let count = self.bytes.read(out)?;
         self.sha256.update(&out[..count]);

@@ -10,12 +10,12 @@ use std::io::{self, Read, Seek, Write};
 use std::path::Path;
 
 /// Content of a snapshot that can be read from any position.
-pub trait Readable: Read + Seek + Send {}
+pub trait ReadableFile: Read + Seek + Send {}
 
-impl<T: Read + Seek + Send> Readable for T {}
+impl<T: Read + Seek + Send> ReadableFile for T {}
 
 /// A file that can be written.
-pub trait Writable: Readable + Write {
+pub trait WritableFile: ReadableFile + Write {
     /// Truncates the file, or extends it with zeros, to this many bytes.
     ///
     /// # Errors
@@ -31,7 +31,7 @@ pub trait Writable: Readable + Write {
     fn sync(&mut self) -> io::Result<()>;
 }
 
-impl Writable for fs::File {
+impl WritableFile for fs::File {
     fn set_len(&mut self, bytes: u64) -> io::Result<()> {
         fs::File::set_len(self, bytes)
     }
@@ -59,13 +59,13 @@ pub trait Files: std::fmt::Debug + Send + Sync + 'static {
     ///
     /// # Errors
     /// The error of the operating system.
-    fn create(&self, path: &Path) -> io::Result<Box<dyn Writable>>;
+    fn create(&self, path: &Path) -> io::Result<Box<dyn WritableFile>>;
 
     /// Opens a file. The opened file stays readable when it is renamed or removed.
     ///
     /// # Errors
     /// The error of the operating system.
-    fn open(&self, path: &Path) -> io::Result<Box<dyn Writable>>;
+    fn open(&self, path: &Path) -> io::Result<Box<dyn WritableFile>>;
 
     /// Renames a directory. The new name must not exist.
     ///
@@ -99,11 +99,11 @@ impl Files for SystemFiles {
         fs::read_dir(directory)?.map(|item| item.map(|item| item.file_name())).collect()
     }
 
-    fn create(&self, path: &Path) -> io::Result<Box<dyn Writable>> {
+    fn create(&self, path: &Path) -> io::Result<Box<dyn WritableFile>> {
         Ok(Box::new(fs::File::create_new(path)?))
     }
 
-    fn open(&self, path: &Path) -> io::Result<Box<dyn Writable>> {
+    fn open(&self, path: &Path) -> io::Result<Box<dyn WritableFile>> {
         Ok(Box::new(fs::File::open(path)?))
     }
 

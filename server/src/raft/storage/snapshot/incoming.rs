@@ -5,14 +5,14 @@ use std::io::{self, BufReader, Seek as _, SeekFrom, Write as _};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
-use super::files::{Files, Writable};
+use super::files::{Files, WritableFile};
 use super::format::{self, Outline, SnapshotError, Source};
 use super::store::{BUFFER_BYTES, Claim, io_error};
 use crate::raft::types::SnapshotMeta;
 
 /// The sender's description of a snapshot. Snapshots with equal descriptions have the same bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Announced {
+pub(crate) struct SnapshotAnnouncement {
     pub(crate) meta: SnapshotMeta,
     /// Size of the file.
     pub(crate) bytes: u64,
@@ -21,16 +21,16 @@ pub(crate) struct Announced {
 
 /// A snapshot that is being received. If it is dropped before it is complete, the received bytes
 /// stay in `kept` for the next transfer.
-pub(crate) struct Incoming {
+pub(crate) struct IncomingSnapshot {
     /// The part of the snapshot received so far. `None` once the snapshot is complete or an error
     /// has occurred.
     part: Option<Part>,
-    kept: Slot,
+    kept: ResumeSlot,
 }
 
 /// The received part of a snapshot.
 pub(super) struct Part {
-    pub(super) announced: Announced,
+    pub(super) announced: SnapshotAnnouncement,
     pub(super) sink: Sink,
     pub(super) left: u64,
     pub(super) path: PathBuf,
@@ -38,14 +38,14 @@ pub(super) struct Part {
 }
 
 pub(super) enum Sink {
-    File { files: Arc<dyn Files>, file: Box<dyn Writable>, directory: PathBuf },
+    File { files: Arc<dyn Files>, file: Box<dyn WritableFile>, directory: PathBuf },
     Memory(Vec<u8>),
 }
 
 /// The received part of a snapshot whose transfer was interrupted. At most one such part is kept.
-pub(super) type Slot = Arc<Mutex<Option<Kept>>>;
+pub(super) type ResumeSlot = Arc<Mutex<Option<KeptPart>>>;
 
-pub(super) struct Kept {
+pub(super) struct KeptPart {
     part: Part,
     /// Whether [`age`] was called since this part was kept. If so, the next call discards the part.
     passed: bool,
@@ -53,14 +53,14 @@ pub(super) struct Kept {
 
 /// Takes the kept part if it belongs to the announced snapshot. Discards the part if it belongs to
 /// another one.
-pub(super) fn take(slot: &Slot, announced: &Announced) -> Option<Part> {
+pub(super) fn take(slot: &ResumeSlot, announced: &SnapshotAnnouncement) -> Option<Part> {
     let kept = rt::lock(slot).take()?;
     (kept.part.announced == *announced).then_some(kept.part)
 }
 
 /// Discards the kept part if it was already there at the previous call. Periodic calls therefore
 /// remove the data of transfers that are not resumed.
-pub(super) fn age(slot: &Slot) {
+pub(super) fn age(slot: &ResumeSlot) {
     let given_up = {
         let mut slot = rt::lock(slot);
         match &mut *slot {
@@ -101,8 +101,8 @@ impl Part {
     }
 }
 
-impl Incoming {
-    pub(super) fn new(part: Part, kept: &Slot) -> Self {
+impl IncomingSnapshot {
+    pub(super) fn new(part: Part, kept: &ResumeSlot) -> Self {
         Self { part: Some(part), kept: Arc::clone(kept) }
     }
 
@@ -148,13 +148,13 @@ impl Incoming {
     }
 }
 
-impl Drop for Incoming {
+impl Drop for IncomingSnapshot {
     /// Keeps the received bytes for the next transfer, without doing any I/O. At most one part is
     /// kept. The file of the previous part is removed when the next snapshot begins.
     fn drop(&mut self) {
         let came = self.held();
         if let Some(part) = self.part.take().filter(|_| came > 0) {
-            let former = rt::lock(&self.kept).replace(Kept { part, passed: false });
+            let former = rt::lock(&self.kept).replace(KeptPart { part, passed: false });
             // Drop the previous part after unlocking, because dropping it closes a file.
             drop(former);
         }

@@ -11,7 +11,7 @@ mod store;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use self::files::Readable;
+pub(crate) use self::files::ReadableFile;
 pub(crate) use self::format::SnapshotError;
-pub(crate) use self::incoming::{Announced, Incoming};
-pub(crate) use self::store::{SnapshotStore, Stored};
+pub(crate) use self::incoming::{IncomingSnapshot, SnapshotAnnouncement};
+pub(crate) use self::store::{SnapshotStore, StoredSnapshot};

@@ -12,9 +12,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use bytes::Bytes;
 use state::State;
 
-use super::files::{Files, Readable, SystemFiles, Writable};
+use super::files::{Files, ReadableFile, SystemFiles, WritableFile};
 use super::format::{self, Outline, SnapshotError, Source};
-use super::incoming::{self, Announced, Incoming, Part, Sink, Slot};
+use super::incoming::{self, IncomingSnapshot, Part, ResumeSlot, Sink, SnapshotAnnouncement};
 use crate::planted::{Bug, planted};
 use crate::raft::storage::log::raft_directory;
 use crate::raft::types::SnapshotMeta;
@@ -31,10 +31,10 @@ pub(super) const BUFFER_BYTES: usize = 1 << 20;
 #[derive(Clone)]
 pub(crate) struct SnapshotStore {
     location: Location,
-    newest: Arc<Mutex<Option<Stored>>>,
+    newest: Arc<Mutex<Option<StoredSnapshot>>>,
     claims: Claims,
     /// The received part of a snapshot whose transfer was interrupted.
-    kept: Slot,
+    kept: ResumeSlot,
 }
 
 /// Unfinished directories that are still in use and must not be removed.
@@ -68,12 +68,12 @@ enum Location {
 }
 
 /// An opened store and the newest snapshot that was found in it.
-pub(crate) type Loaded = (SnapshotStore, Option<(SnapshotMeta, State)>);
+pub(crate) type LoadedStore = (SnapshotStore, Option<(SnapshotMeta, State)>);
 
 /// A complete snapshot. This value is only a handle. The content stays on disk, or in memory if the
 /// store is in memory.
 #[derive(Clone)]
-pub(crate) struct Stored {
+pub(crate) struct StoredSnapshot {
     pub(crate) meta: SnapshotMeta,
     data: Data,
     bytes: u64,
@@ -90,7 +90,7 @@ enum Data {
     Memory(Bytes),
 }
 
-impl std::fmt::Debug for Stored {
+impl std::fmt::Debug for StoredSnapshot {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "snapshot of {} bytes: {}", self.bytes, self.meta)
     }
@@ -99,7 +99,7 @@ impl std::fmt::Debug for Stored {
 impl SnapshotStore {
     /// Opens the snapshot store of a data directory, or a store in memory. Removes unfinished
     /// snapshots, then reads and checks the newest complete one.
-    pub(crate) fn open(data_dir: Option<&Path>) -> Result<Loaded, SnapshotError> {
+    pub(crate) fn open(data_dir: Option<&Path>) -> Result<LoadedStore, SnapshotError> {
         match data_dir {
             Some(data_dir) => {
                 let raft = raft_directory(data_dir);
@@ -115,7 +115,7 @@ impl SnapshotStore {
     pub(crate) fn open_on(
         files: Arc<dyn Files>,
         directory: PathBuf,
-    ) -> Result<Loaded, SnapshotError> {
+    ) -> Result<LoadedStore, SnapshotError> {
         match files.make_directory(&directory) {
             Ok(()) => {
                 // Sync the name of the new directory too. Otherwise a power failure could remove
@@ -136,19 +136,19 @@ impl SnapshotStore {
         // failure must therefore not undo the renaming.
         sync_names(&*files, &path)?;
         sync_names(&*files, &directory)?;
-        let stored = Stored::file(&files, path.join(FILE))?;
+        let stored = StoredSnapshot::file(&files, path.join(FILE))?;
         let (meta, state) = stored.load()?;
-        let stored = Stored { meta: meta.clone(), ..stored };
+        let stored = StoredSnapshot { meta: meta.clone(), ..stored };
         *snapshots.newest() = Some(stored);
         Ok((snapshots, Some((meta, state))))
     }
 
     fn at(location: Location) -> Self {
-        let (newest, claims, kept) = (Arc::default(), Claims::default(), Slot::default());
+        let (newest, claims, kept) = (Arc::default(), Claims::default(), ResumeSlot::default());
         Self { location, newest, claims, kept }
     }
 
-    fn newest(&self) -> MutexGuard<'_, Option<Stored>> {
+    fn newest(&self) -> MutexGuard<'_, Option<StoredSnapshot>> {
         rt::lock(&self.newest)
     }
 
@@ -165,13 +165,17 @@ impl SnapshotStore {
     }
 
     /// Returns the newest complete snapshot.
-    pub(crate) fn current(&self) -> Option<Stored> {
+    pub(crate) fn current(&self) -> Option<StoredSnapshot> {
         self.newest().clone()
     }
 
     /// Writes the state as a snapshot. Call this on a thread of its own, because it reads and sorts
     /// the whole state.
-    pub(crate) fn dump(&self, meta: SnapshotMeta, state: &State) -> Result<Stored, SnapshotError> {
+    pub(crate) fn dump(
+        &self,
+        meta: SnapshotMeta,
+        state: &State,
+    ) -> Result<StoredSnapshot, SnapshotError> {
         let blocks = state::snapshot::dump(state);
         let (mut sink, path, _claim) = self.sink(&format!("dump-{}", name(&meta)))?;
         match &mut sink {
@@ -191,12 +195,12 @@ impl SnapshotStore {
     /// that part is checked and the transfer continues after it.
     pub(crate) fn begin(
         &self,
-        announced: Announced,
+        announced: SnapshotAnnouncement,
         name: &str,
-    ) -> Result<Incoming, SnapshotError> {
+    ) -> Result<IncomingSnapshot, SnapshotError> {
         if let Some(part) = incoming::take(&self.kept, &announced) {
             match part.trim() {
-                Ok(part) => return Ok(Incoming::new(part, &self.kept)),
+                Ok(part) => return Ok(IncomingSnapshot::new(part, &self.kept)),
                 Err(cause) => {
                     tracing::warn!(%cause,
                         "cannot resume the interrupted transfer of a snapshot; receiving the \
@@ -206,7 +210,7 @@ impl SnapshotStore {
         }
         let (sink, path, claim) = self.sink(name)?;
         let left = announced.bytes;
-        Ok(Incoming::new(Part { announced, sink, left, path, claim }, &self.kept))
+        Ok(IncomingSnapshot::new(Part { announced, sink, left, path, claim }, &self.kept))
     }
 
     /// Creates a file for a new snapshot.
@@ -239,13 +243,16 @@ impl SnapshotStore {
 
     /// Verifies a received snapshot by loading it. The snapshot only becomes the store's newest one
     /// when it is installed.
-    pub(crate) fn verify(&self, incoming: Incoming) -> Result<Stored, SnapshotError> {
+    pub(crate) fn verify(
+        &self,
+        incoming: IncomingSnapshot,
+    ) -> Result<StoredSnapshot, SnapshotError> {
         let Part { announced, sink, path, claim, .. } = incoming.whole()?;
         let stored = match sink {
-            Sink::Memory(bytes) => Stored::memory(bytes.into())?,
+            Sink::Memory(bytes) => StoredSnapshot::memory(bytes.into())?,
             Sink::File { files, mut file, .. } => {
                 file.sync().map_err(io_error("sync", &path))?;
-                Stored::file(&files, path.clone())?
+                StoredSnapshot::file(&files, path.clone())?
             }
         };
         // Compare the whole snapshot with the announced one. The checksum of each block may be
@@ -255,11 +262,11 @@ impl SnapshotStore {
             return Err(SnapshotError::Damaged { path, what });
         }
         let (meta, state) = stored.load()?;
-        Ok(Stored { meta, loaded: Some(Arc::new(state)), _claim: claim, ..stored })
+        Ok(StoredSnapshot { meta, loaded: Some(Arc::new(state)), _claim: claim, ..stored })
     }
 
     /// Records a verified snapshot as the newest one of the store. Returns the state in it.
-    pub(crate) fn install(&self, stored: Stored) -> Result<State, SnapshotError> {
+    pub(crate) fn install(&self, stored: StoredSnapshot) -> Result<State, SnapshotError> {
         let state = match &stored.loaded {
             Some(state) => State::clone(state),
             None => stored.load()?.1,
@@ -274,7 +281,7 @@ impl SnapshotStore {
             return Ok(state);
         }
         match stored.data {
-            Data::Memory(bytes) => self.record(Stored::memory(bytes)?),
+            Data::Memory(bytes) => self.record(StoredSnapshot::memory(bytes)?),
             Data::File(files, path) => {
                 let directory = path.parent().unwrap_or(&path).to_owned();
                 let file = files.open(&path).map_err(io_error("open", &path))?;
@@ -286,7 +293,7 @@ impl SnapshotStore {
 
     /// Records a complete snapshot as the newest one, unless there is a newer one. While this server
     /// writes a snapshot, it may receive a newer one from the leader and purge its log up to there.
-    fn record(&self, stored: Stored) {
+    fn record(&self, stored: StoredSnapshot) {
         let mut newest = self.newest();
         if newest.as_ref().is_none_or(|known| known.meta.last_log_id <= stored.meta.last_log_id) {
             *newest = Some(stored);
@@ -294,9 +301,14 @@ impl SnapshotStore {
     }
 
     /// Syncs a written snapshot and gives it its final name. Then removes older snapshots.
-    fn settle(&self, sink: Sink, path: &Path, meta: SnapshotMeta) -> Result<Stored, SnapshotError> {
+    fn settle(
+        &self,
+        sink: Sink,
+        path: &Path,
+        meta: SnapshotMeta,
+    ) -> Result<StoredSnapshot, SnapshotError> {
         let stored = match (sink, &self.location) {
-            (Sink::Memory(bytes), _) => Stored::memory(bytes.into())?,
+            (Sink::Memory(bytes), _) => StoredSnapshot::memory(bytes.into())?,
             (Sink::File { .. }, Location::Memory) => {
                 let what = "a store in memory cannot hold files".to_owned();
                 return Err(SnapshotError::Damaged { path: path.to_owned(), what });
@@ -304,7 +316,7 @@ impl SnapshotStore {
             (Sink::File { files, file, directory }, Location::Directory(_, snapshots)) => {
                 let target = snapshots.join(name(&meta));
                 publish(&*files, file, &directory, &target)?;
-                Stored { meta, ..Stored::file(&files, target.join(FILE))? }
+                StoredSnapshot { meta, ..StoredSnapshot::file(&files, target.join(FILE))? }
             }
         };
         self.record(stored.clone());
@@ -320,7 +332,7 @@ impl SnapshotStore {
     }
 }
 
-impl Stored {
+impl StoredSnapshot {
     fn file(files: &Arc<dyn Files>, path: PathBuf) -> Result<Self, SnapshotError> {
         let mut file = files.open(&path).map_err(io_error("read", &path))?;
         let bytes = file.seek(SeekFrom::End(0)).map_err(io_error("read", &path))?;
@@ -346,7 +358,7 @@ impl Stored {
 
     /// Opens the snapshot for sending. The opened snapshot stays readable even if its file is
     /// removed meanwhile.
-    pub(crate) fn read(&self) -> Result<Box<dyn Readable>, SnapshotError> {
+    pub(crate) fn read(&self) -> Result<Box<dyn ReadableFile>, SnapshotError> {
         Ok(match &self.data {
             Data::Memory(bytes) => Box::new(io::Cursor::new(bytes.clone())),
             Data::File(files, path) => files.open(path).map_err(io_error("read", path))?,
@@ -388,7 +400,7 @@ pub(super) fn io_error(
 /// directory.
 fn publish(
     files: &dyn Files,
-    mut file: Box<dyn Writable>,
+    mut file: Box<dyn WritableFile>,
     directory: &Path,
     target: &Path,
 ) -> Result<(), SnapshotError> {

@@ -46,21 +46,21 @@ fn directories(data_dir: &Path) -> Vec<String> {
     names
 }
 
-fn read(stored: &Stored) -> Vec<u8> {
+fn read(stored: &StoredSnapshot) -> Vec<u8> {
     let mut bytes = Vec::new();
     stored.read().expect("open").read_to_end(&mut bytes).expect("read");
     bytes
 }
 
-fn announced(stored: &Stored) -> Announced {
+fn announced(stored: &StoredSnapshot) -> SnapshotAnnouncement {
     let (meta, bytes) = (stored.meta.clone(), stored.bytes());
-    Announced { meta, bytes, outline: stored.outline().expect("read") }
+    SnapshotAnnouncement { meta, bytes, outline: stored.outline().expect("read") }
 }
 
 /// Creates the announcement of a snapshot that does not exist. Announcements with different sizes
 /// belong to different snapshots.
-fn some(bytes: u64) -> Announced {
-    Announced { meta: meta(1), bytes, outline: [0; 32] }
+fn some(bytes: u64) -> SnapshotAnnouncement {
+    SnapshotAnnouncement { meta: meta(1), bytes, outline: [0; 32] }
 }
 
 #[test]
@@ -227,7 +227,7 @@ fn a_partial_snapshot_is_not_used_if_damaged_or_different() {
     let stored = from.dump(meta(3_000), &filled(3_000)).expect("dumped");
     let (bytes, all) = (read(&stored), announced(&stored));
     let (to, _) = SnapshotStore::open(Some(directory.path())).expect("opens");
-    let cut = |announced: &Announced, name: &str| {
+    let cut = |announced: &SnapshotAnnouncement, name: &str| {
         let mut cut = to.begin(announced.clone(), name).expect("begun");
         cut.push(&bytes[..2_500_000]).expect("pushed");
     };
@@ -243,9 +243,9 @@ fn a_partial_snapshot_is_not_used_if_damaged_or_different() {
     // Announcements of three other snapshots. Each differs from the kept snapshot in one value: the
     // content hash, the last log entry or the size.
     let others = [
-        Announced { outline: [7; 32], ..all.clone() },
-        Announced { meta: meta(2_999), ..all.clone() },
-        Announced { bytes: all.bytes + 1, ..all.clone() },
+        SnapshotAnnouncement { outline: [7; 32], ..all.clone() },
+        SnapshotAnnouncement { meta: meta(2_999), ..all.clone() },
+        SnapshotAnnouncement { bytes: all.bytes + 1, ..all.clone() },
     ];
     for other in others {
         cut(&other, "c");
@@ -253,7 +253,7 @@ fn a_partial_snapshot_is_not_used_if_damaged_or_different() {
         assert_eq!(directories(directory.path()), ["next.tmp"]);
     }
     // The received snapshot is complete and valid, but it is not the announced one.
-    let other = Announced { outline: [7; 32], ..all.clone() };
+    let other = SnapshotAnnouncement { outline: [7; 32], ..all.clone() };
     let mut whole = to.begin(other, "d").expect("begun");
     whole.push(&bytes).expect("pushed");
     let refused = to.verify(whole).expect_err("another").to_string();
@@ -305,7 +305,7 @@ mod steps {
     use std::path::Path;
     use std::sync::{Arc, Mutex};
 
-    use super::super::files::{Files, SystemFiles, Writable};
+    use super::super::files::{Files, SystemFiles, WritableFile};
     use super::*;
 
     /// The real file system with a limit. It records each operation. After a given number of
@@ -338,11 +338,11 @@ mod steps {
         fn list(&self, directory: &Path) -> io::Result<Vec<OsString>> {
             SystemFiles.list(directory)
         }
-        fn create(&self, path: &Path) -> io::Result<Box<dyn Writable>> {
+        fn create(&self, path: &Path) -> io::Result<Box<dyn WritableFile>> {
             self.step("create", path)?;
             SystemFiles.create(path)
         }
-        fn open(&self, path: &Path) -> io::Result<Box<dyn Writable>> {
+        fn open(&self, path: &Path) -> io::Result<Box<dyn WritableFile>> {
             SystemFiles.open(path)
         }
         fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {

@@ -12,7 +12,7 @@ use crate::hash::RunningHash;
 use crate::intern::Interner;
 use crate::state::Space;
 use crate::table::record::{Record, Rows, cap_both};
-use crate::watch::Touched;
+use crate::watch::AffectedData;
 
 /// Rows by lower-case name.
 #[derive(Debug, Clone, Default)]
@@ -75,7 +75,7 @@ impl Record for Arc<AclAuthMethodV1> {
     }
 
     /// Adds no keys: a blocking read of auth methods waits for changes of the whole table.
-    fn touch(&self, _: &Change, _: &mut Touched) {}
+    fn touch(&self, _: &Change, _: &mut AffectedData) {}
 
     fn admit(&self, _: &Space) -> Result<(), &'static str> {
         Ok(())

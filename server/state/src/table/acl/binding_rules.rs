@@ -13,7 +13,7 @@ use crate::hash::RunningHash;
 use crate::intern::Interner;
 use crate::state::Space;
 use crate::table::record::{Record, Rows, cap_both};
-use crate::watch::Touched;
+use crate::watch::AffectedData;
 
 /// Rows by id.
 #[derive(Debug, Clone, Default)]
@@ -91,7 +91,7 @@ impl Record for Arc<AclBindingRuleV1> {
     }
 
     /// Adds no keys: a blocking read of binding rules waits for changes of the whole table.
-    fn touch(&self, _: &Change, _: &mut Touched) {}
+    fn touch(&self, _: &Change, _: &mut AffectedData) {}
 
     fn admit(&self, space: &Space) -> Result<(), &'static str> {
         match space.acl.auth_methods.get(&fold(&self.auth_method)) {

@@ -13,7 +13,7 @@ use crate::hash::RunningHash;
 use crate::intern::Interner;
 use crate::state::Space;
 use crate::table::record::{Record, Rows, cap_both};
-use crate::watch::Touched;
+use crate::watch::AffectedData;
 
 impl NamedRow for AclRoleV1 {
     fn id(&self) -> AclId {
@@ -62,7 +62,7 @@ impl Record for Arc<AclRoleV1> {
     }
 
     /// Adds no keys: a blocking read of roles waits for changes of the whole table.
-    fn touch(&self, _: &Change, _: &mut Touched) {}
+    fn touch(&self, _: &Change, _: &mut AffectedData) {}
 
     fn admit(&self, space: &Space) -> Result<(), &'static str> {
         match space.acl.roles.named(&fold(&self.name)) {

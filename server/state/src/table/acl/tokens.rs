@@ -14,7 +14,7 @@ use crate::hash::RunningHash;
 use crate::intern::Interner;
 use crate::state::Space;
 use crate::table::record::{Record, Rows, cap_both};
-use crate::watch::Touched;
+use crate::watch::AffectedData;
 
 /// Rows by accessor id.
 #[derive(Clone, Default)]
@@ -151,7 +151,7 @@ impl Record for Arc<AclTokenV1> {
     }
 
     /// Adds no keys: a blocking read of tokens waits for changes of the whole table.
-    fn touch(&self, _: &Change, _: &mut Touched) {}
+    fn touch(&self, _: &Change, _: &mut AffectedData) {}
 
     /// Does not check that the token's auth method exists. If the token comes from the primary
     /// datacenter, its auth method exists only in that datacenter.

@@ -56,11 +56,11 @@ async fn run_steps(steps: Vec<Step>) {
         backend: SharedBackend(Arc::new(InMemoryBackend::new())),
         journal: SharedBackend(Arc::new(InMemoryBackend::new())),
         witness: WitnessMemory::default(),
-        pace: Pace::default(),
+        pace: CommitDelay::default(),
         files: Arc::new(SystemFiles),
     };
     let open = || {
-        LogStore::open(disk.clone(), OWNER, Stepping::Inline, OnFault::fatal(), &tasks)
+        LogStore::open(disk.clone(), OWNER, ThreadMode::Inline, OnFault::fatal(), &tasks)
             .expect("opens")
     };
     let (mut store, mut handle) = open();
