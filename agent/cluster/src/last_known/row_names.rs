@@ -18,6 +18,9 @@ pub(crate) fn names_hash(body: &Body) -> u64 {
         Body::Node(Some((node, services))) => {
             sum(services.iter().map(|service| &service.id).chain([&node.name]))
         }
+        Body::FullNodes(rows) => sum(rows
+            .iter()
+            .map(|row| (&row.node.name, sum(row.services.iter().map(|service| &service.id))))),
         Body::AddressOwner(Some(AddressOwner::Node(name) | AddressOwner::Service(name))) => {
             sum([name])
         }
@@ -31,4 +34,27 @@ fn sum(names: impl IntoIterator<Item: Hash>) -> u64 {
         name.hash(&mut hasher);
         sum.wrapping_add(hasher.finish())
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use model::catalog::overview::FullNode;
+    use model::row::ServiceV1;
+
+    use super::*;
+
+    #[test]
+    fn full_nodes_differ_by_their_services() {
+        let hash = |ids: &[&str]| {
+            let service =
+                |id: &&str| Arc::new(ServiceV1 { id: (*id).into(), ..Default::default() });
+            let services = ids.iter().map(service).collect();
+            let node = FullNode { node: Arc::default(), services, checks: Vec::new() };
+            names_hash(&Body::FullNodes(vec![node]))
+        };
+        assert_eq!(hash(&["db", "web"]), hash(&["web", "db"]));
+        assert_ne!(hash(&["db", "web"]), hash(&["web"]));
+    }
 }
