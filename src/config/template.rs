@@ -8,9 +8,12 @@ use std::cmp::Ordering;
 use std::net::IpAddr;
 
 use model::text::network::Network;
-use regex::Regex;
+use model::text::regexp;
 
 use super::interface::{Interface, flag};
+
+/// Maximum memory for a compiled regular expression, in bytes.
+const REGEX_BYTES_MAX: usize = 1 << 20;
 
 /// Maximum length of a template, in bytes.
 const LENGTH_MAX: usize = 4_096;
@@ -231,7 +234,7 @@ fn select(
 }
 
 fn matches(one: &Interface, by: &str, wanted: &str) -> Result<bool, String> {
-    let regex = || Regex::new(wanted).map_err(|error| format!("{wanted:?}: {error}"));
+    let regex = || regexp::compile(wanted, REGEX_BYTES_MAX);
     let mut any = false;
     match by.to_ascii_lowercase().as_str() {
         "address" => return Ok(regex()?.is_match(&one.ip.to_string())),

@@ -96,7 +96,7 @@ fn errors_name_the_part_that_is_wrong() {
         ("{{ GetPrivateInterfaces }}", "attr \"address\""),
         ("{{ range GetAllInterfaces }}", "range is not a go-sockaddr function"),
         (r#"{{ GetInterfaceIP "eth0 }}"#, "no closing quote"),
-        (r#"{{ GetInterfaceIP "(" }}"#, "regex"),
+        (r#"{{ GetInterfaceIP "(" }}"#, "missing closing )"),
         (r#"{{ GetAllInterfaces | attr "colour" }}"#, "no attribute \"colour\""),
         (r#"{{ GetAllInterfaces | sort "colour" | attr "name" }}"#, "sort by \"colour\""),
         (r#"{{ GetAllInterfaces | include "colour" "x" | attr "name" }}"#, "choose by \"colour\""),
