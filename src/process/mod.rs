@@ -81,7 +81,7 @@ pub(crate) fn run(
         let ended = serve(settings, &rng, log, reloader, manager, &tasks).await;
         let stopped = tasks.stop_and_wait(STOP_MAX).await;
         if !stopped.unfinished.is_empty() {
-            tracing::warn!(unfinished = ?stopped.unfinished,
+            tracing::warn!(unfinished = %stopped.names(),
                 "some tasks did not stop in time; exiting without waiting for them");
         }
         ended

@@ -183,6 +183,29 @@ fn every_metric_is_explained() {
     );
 }
 
+/// Operators read the log, so it has no values in Rust's debug format, and says "non-voter" as the
+/// manual does. Durations are the exception, because their debug format is the usual one: `1.5s`.
+#[test]
+fn logs_use_the_words_of_the_manual() {
+    // The arguments of a call consist of strings, nested parentheses and other characters.
+    let (string, nested) = (r#""(?:[^"\\]|\\(?s:.))*""#, r"\((?:[^()]|\([^()]*\))*\)");
+    let call = format!(r#"\b(?:trace|debug|info|warn|error)!\((?:{string}|{nested}|[^"()])*"#);
+    let call = Regex::new(&call).expect("a pattern");
+    let wrong = Regex::new(r"[(,=]\s*\?([\w.]+)|:#?\?\}|learner").expect("a pattern");
+    let durations = ["took", "pause", "silence", "limit", "LEAVE_MAX", "READY_MAX"];
+    for path in sources().iter().filter(|path| !path.starts_with(root().join("tests"))) {
+        let text = read(path);
+        let text = text.split("mod tests {").next().unwrap_or_default();
+        for call in call.find_iter(text).map(|call| call.as_str()) {
+            for found in wrong.captures_iter(call) {
+                let is_duration =
+                    found.get(1).is_some_and(|name| durations.contains(&name.as_str()));
+                assert!(is_duration, "{}: {call}", path.display());
+            }
+        }
+    }
+}
+
 /// Borrowing the value of a watch channel takes a lock, and two borrows at once can deadlock.
 /// Therefore, only two files of the server may use watch channels: server/src/watched.rs and
 /// server/src/raft/metrics.rs. Their functions never return a borrow.

@@ -85,7 +85,8 @@ impl Acceptor {
             Err(_) => "the client did not respond in time".to_owned(),
         };
         metrics::counter!("muster.http.tls_handshakes_failed").increment(1);
-        tracing::debug!(?peer, %error, "TLS handshake with an HTTPS client failed");
+        tracing::debug!(peer = peer.map(tracing::field::display), %error,
+            "TLS handshake with an HTTPS client failed");
         None
     }
 

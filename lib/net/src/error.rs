@@ -57,7 +57,9 @@ pub enum NetError {
 impl NetError {
     /// Returns the error with which a handler answers if a method is unknown on this channel.
     pub fn unknown_method(channel: Channel, method: u16) -> Self {
-        Self::Remote(RpcError::Protocol(format!("method {method} is unknown on {channel:?}")))
+        Self::Remote(RpcError::Protocol(format!(
+            "method {method} is unknown on a connection for {channel}"
+        )))
     }
 
     /// Returns whether it is certain that no handler received the request.
@@ -133,7 +135,7 @@ pub enum Refusal {
         theirs: String,
     },
     /// Only servers may open this channel.
-    #[error("a node of role {role:?} may not open a connection for {channel:?}")]
+    #[error("a {role} may not open a connection for {channel}")]
     Role {
         /// The role that the peer claimed.
         role: Role,

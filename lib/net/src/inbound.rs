@@ -5,6 +5,7 @@
 //! set, which the same task polls.
 
 use std::collections::HashMap;
+use std::fmt;
 use std::future::{Future, poll_fn};
 use std::io;
 use std::pin::pin;
@@ -42,7 +43,6 @@ const TIMEOUT_GRACE: Duration = Duration::from_secs(1);
 
 /// Why a connection ended.
 #[derive(Debug)]
-#[expect(dead_code, reason = "the fields are for the log")]
 pub(crate) enum CloseReason {
     /// The peer closed the connection.
     Closed,
@@ -52,6 +52,17 @@ pub(crate) enum CloseReason {
     Io(io::Error),
     /// The peer sent a valid frame that the protocol does not allow at this point.
     Violation(&'static str),
+}
+
+impl fmt::Display for CloseReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Closed => f.write_str("closed by the peer"),
+            Self::Stopped => f.write_str("this agent stops"),
+            Self::Io(cause) => write!(f, "{cause}"),
+            Self::Violation(what) => write!(f, "protocol violation: {what}"),
+        }
+    }
 }
 
 /// Serves the connection until it ends.

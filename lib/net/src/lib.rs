@@ -49,6 +49,7 @@ mod secure;
 pub mod sim;
 mod socket;
 
+use std::fmt;
 use std::net::SocketAddr;
 
 use bytes::Bytes;
@@ -85,6 +86,18 @@ pub enum Channel {
     Certificate,
 }
 
+impl fmt::Display for Channel {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Rpc => "requests",
+            Self::RaftControl => "heartbeats",
+            Self::RaftLog => "replication",
+            Self::Snapshot => "snapshots",
+            Self::Certificate => "certificates",
+        })
+    }
+}
+
 /// The role of a process in its datacenter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Role {
@@ -92,6 +105,15 @@ pub enum Role {
     Server,
     /// A client agent, which sends requests to servers.
     Client,
+}
+
+impl fmt::Display for Role {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Server => "server",
+            Self::Client => "client agent",
+        })
+    }
 }
 
 /// How this process introduces itself to its peers.

@@ -53,7 +53,11 @@ pub async fn serve(
             Ok(permit) => OpenConnection::new(permit),
             Err(reached) => {
                 refused("too_many");
-                tracing::debug!(%address, limit = ?reached,
+                let limit = match reached {
+                    rt::TooManyConnections::FromAddress => "per address",
+                    rt::TooManyConnections::InTotal => "total",
+                };
+                tracing::debug!(%address, limit,
                     "RPC connection rejected: too many are open from this address or in total");
                 continue;
             }
@@ -146,7 +150,7 @@ async fn connection(
         tracing::debug!(%address, %cause, "RPC connection closed: cannot set socket options");
         return;
     }
-    tracing::debug!(%address, node = %peer.node_id, ?channel, "RPC connection accepted");
+    tracing::debug!(%address, node = %peer.node_id, %channel, "RPC connection accepted");
     let Some(threads) = shared.handler.threads(channel) else {
         return serve_connection(shared, connection, peer, channel, stop, open).await;
     };
@@ -176,7 +180,7 @@ async fn serve_connection(
     let end =
         inbound::run(connection, peer.clone(), channel, &shared.handler, &shared.limits, stop)
             .await;
-    tracing::debug!(address = %peer.address, ?channel, reason = ?end, "RPC connection ended");
+    tracing::debug!(address = %peer.address, %channel, reason = %end, "RPC connection ended");
     if !matches!(end, CloseReason::Stopped) {
         shared.handler.lost(&peer);
     }

@@ -360,20 +360,25 @@ impl PoolInner {
                 if let NetError::Refused { reason, .. } = &error {
                     log_refusal(address, channel, reason);
                 } else if error.is_tls() {
-                    tracing::warn!(%address, ?channel, %error,
+                    tracing::warn!(%address, %channel, %error,
                         "cannot connect to a server; the next request to that server tries again");
                 } else {
-                    tracing::debug!(%address, ?channel, %error,
+                    tracing::debug!(%address, %channel, %error,
                         "cannot connect to a server; the next request to that server tries again");
                 }
                 self.fail(slot, failures + 1, error);
             }
             Ok((outbound, connection)) => {
-                tracing::debug!(%address, ?channel, node = %outbound.node_id,
+                tracing::debug!(%address, %channel, node = %outbound.node_id,
                     "connected to a server");
                 slot.send_replace(State::Ready(Arc::clone(&outbound)));
                 let end = outbound.run(connection).await;
-                tracing::debug!(%address, ?channel, reason = ?end, "connection to a server closed");
+                let reason = match &end {
+                    Ok(CleanClose::Closed) => "closed by the server".to_owned(),
+                    Ok(CleanClose::Idle) => "not used".to_owned(),
+                    Err(cause) => cause.to_string(),
+                };
+                tracing::debug!(%address, %channel, %reason, "connection to a server closed");
                 self.fail(slot, 0, NetError::Closed(address));
                 if !matches!(end, Ok(CleanClose::Idle)) {
                     metrics::counter!("muster.rpc.connections_lost").increment(1);
@@ -421,7 +426,7 @@ impl Drop for PanicGuard<'_> {
 
 fn log_refusal(address: SocketAddr, channel: Channel, reason: &Refusal) {
     metrics::counter!("muster.rpc.handshakes_refused").increment(1);
-    tracing::warn!(%address, ?channel, %reason,
+    tracing::warn!(%address, %channel, %reason,
         "a server rejected this node's RPC connection; requests to that server fail until the \
          reason is fixed");
 }

@@ -32,6 +32,14 @@ pub struct StopReport {
     pub unfinished: Vec<(&'static str, usize)>,
 }
 
+impl StopReport {
+    /// Names the unfinished tasks for the log, such as `dns (2), gossip (1)`.
+    pub fn names(&self) -> String {
+        let names = self.unfinished.iter().map(|(name, count)| format!("{name} ({count})"));
+        names.collect::<Vec<_>>().join(", ")
+    }
+}
+
 impl Default for Tasks {
     fn default() -> Self {
         Self::new()
@@ -173,6 +181,7 @@ mod tests {
         tasks.spawn("stubborn", std::future::pending());
         let stopped = tasks.stop_and_wait(Duration::from_secs(10)).await;
         assert_eq!(stopped.unfinished, [("stubborn", 1)]);
+        assert_eq!(stopped.names(), "stubborn (1)");
     }
 
     #[tokio::test(start_paused = true)]

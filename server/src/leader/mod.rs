@@ -192,8 +192,8 @@ impl LeaderTasks {
 async fn wait_for(duties: &Tasks) {
     let stopped = duties.stop_and_wait(STOP_MAX).await;
     if !stopped.unfinished.is_empty() {
-        let unfinished = stopped.unfinished;
-        tracing::warn!(?unfinished, "some leader tasks did not stop in time; not waiting for them");
+        let unfinished = stopped.names();
+        tracing::warn!(%unfinished, "some leader tasks did not stop in time; not waiting for them");
     }
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::id::LogIndex;
-use model::rpc::{Reply, Request, RpcError};
+use model::rpc::{Op, Reply, Request, RpcError};
 use model::wire;
 
 use super::entry::CacheEntry;
@@ -102,7 +102,7 @@ pub(super) async fn follow(guard: &EntryGuard, hold: Duration) {
             }
             Err(error) if is_outage(&error) => {
                 if !entry.is_broken() {
-                    tracing::debug!(request = ?entry.question.op, %error,
+                    tracing::debug!(request = %subject(&entry.question.op), %error,
                         "cannot update cached catalog data; retrying");
                 }
                 entry.set_broken(confirmed_ms);
@@ -181,4 +181,18 @@ fn longer(pause: Duration) -> Duration {
 /// limit does not count as a refusal, because it says nothing about the data.
 pub fn is_outage(error: &RpcError) -> bool {
     error.may_retry() || error.is_limited() || matches!(error, RpcError::NoServers)
+}
+
+/// Names the data that a read asks for, for the log.
+fn subject(op: &Op) -> String {
+    match op.unordered() {
+        Op::HealthService { service, .. } | Op::ServiceNodes { service, .. } => {
+            format!("instances of {service}")
+        }
+        Op::NodeServices { node } => format!("services of {node}"),
+        Op::AllInstances { .. } => "all instances".to_owned(),
+        Op::Services { .. } => "services".to_owned(),
+        Op::Nodes { .. } => "nodes".to_owned(),
+        _ => "other data".to_owned(),
+    }
 }

@@ -312,9 +312,11 @@ impl Resolver<'_> {
             return self.row_cache.host(host).to_vec();
         }
         let Some(depth) = self.depth.checked_sub(1) else {
-            tracing::warn!(name = ?name_text(&name),
+            tracing::warn!(
+                name = name_text(&name).as_str(),
                 "dns: host name not looked up, because the chain of host names that leads to it is \
-                 too long; check whether addresses of services or nodes refer to each other");
+                 too long; check whether addresses of services or nodes refer to each other"
+            );
             return Vec::new();
         };
         let mut inner = Resolver {

@@ -47,6 +47,18 @@ pub(crate) struct Push {
     pub(crate) covers: Vec<(SyncTarget, u64)>,
 }
 
+impl Push {
+    /// Names the changes for the log, such as `service web, check service:web`.
+    pub(crate) fn changes(&self) -> String {
+        let names = self.covers.iter().map(|(target, _)| match target {
+            SyncTarget::Node => "node".to_owned(),
+            SyncTarget::Service(id) => format!("service {id}"),
+            SyncTarget::Check(id) => format!("check {id}"),
+        });
+        names.collect::<Vec<_>>().join(", ")
+    }
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PushOutcome {
     /// The catalog is up to date.

@@ -299,17 +299,17 @@ impl Syncer {
         let outcome = PushOutcome::of(&push.op, &result);
         self.local.state().settle(push, outcome);
         let Err(error) = result else {
-            tracing::debug!(changes = ?push.covers, "changes written to the catalog");
+            tracing::debug!(changes = %push.changes(), "changes written to the catalog");
             return Ok(outcome);
         };
         match outcome {
             PushOutcome::Done => {}
             PushOutcome::Refused => {
-                tracing::warn!(changes = ?push.covers, %error,
+                tracing::warn!(changes = %push.changes(), %error,
                     "changes not written to the catalog: their ACL token lacks the permission");
             }
             PushOutcome::Failed => {
-                tracing::warn!(changes = ?push.covers, %error,
+                tracing::warn!(changes = %push.changes(), %error,
                     "changes not written to the catalog: the servers rejected them; retrying");
                 failed.extend(push.covers.iter().map(|(target, _)| target.clone()));
                 return Err(error);

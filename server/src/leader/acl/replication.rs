@@ -119,13 +119,13 @@ pub(crate) fn log_deletions(kind: &str, mut names: Vec<String>, is_first: bool) 
         (0, _) => {}
         (_, true) => tracing::warn!(
             number,
-            ?names,
+            names = %names.join(", "),
             "deleting {kind} that the primary datacenter does not have; a secondary datacenter \
              keeps only copies of the primary one's {kind}"
         ),
         (_, false) => tracing::info!(
             number,
-            ?names,
+            names = %names.join(", "),
             "deleting {kind} that the primary datacenter no longer has"
         ),
     }

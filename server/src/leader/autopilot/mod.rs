@@ -280,10 +280,10 @@ async fn demote(context: &LeaderContext, id: NodeId, servers: &[RaftServer], why
     let name = name_of(&id, servers);
     match context.consensus.demote(id).await {
         Ok(()) => {
-            tracing::info!(server = %name, %id, reason = why, "voter demoted to learner");
+            tracing::info!(server = %name, %id, reason = why, "voter demoted to non-voter");
         }
         Err(error) => tracing::warn!(server = %name, %id, reason = why, %error,
-            "cannot demote a voter to learner; retrying"),
+            "cannot demote a voter to non-voter; retrying"),
     }
 }
 

@@ -216,7 +216,7 @@ impl Node {
         }
         let matched = matched.ok_or(RpcError::NoLeader)?.get(&id).copied();
         if matched.is_none_or(|matched| matched + CAUGHT_UP_ENTRIES < last.unwrap_or(0)) {
-            return Err(rejected(format!("server {id} has not caught up; it stays a learner")));
+            return Err(rejected(format!("server {id} has not caught up; it stays a non-voter")));
         }
         self.change(ChangeMembers::AddVoterIds(BTreeSet::from([id])), true).await
     }

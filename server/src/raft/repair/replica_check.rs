@@ -113,8 +113,9 @@ impl ReplicaCheck {
                 let ours = self.inbound.published.checkpoint_at(index).unwrap_or_default();
                 let agreeing = groups.get(&ours).map_or(0, Vec::len);
                 for (hash, ids) in groups.iter().filter(|(hash, _)| **hash != ours) {
+                    let names: Vec<String> = ids.iter().map(|id| id.0.to_string()).collect();
                     tracing::error!(
-                        servers = ?ids, index, hash, ours,
+                        servers = %names.join(", "), index, hash, ours,
                         "the states of the servers differ, and no state has a majority. It is \
                          therefore unknown which servers are wrong, and all of them keep running. \
                          This is a bug: please report it"

@@ -61,7 +61,7 @@ pub(super) async fn accept<F: Future<Output = io::Result<()>> + Send + 'static>(
         let (client, from) = match listener.accept().await {
             Ok(accepted) => accepted,
             Err(error) => {
-                tracing::warn!(%error, protocol = ?carrier,
+                tracing::warn!(%error, protocol = carrier.label(),
                     "dns: cannot accept a connection; retrying");
                 tokio::time::sleep(ERROR_PAUSE).await;
                 continue;

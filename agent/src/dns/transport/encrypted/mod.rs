@@ -75,7 +75,7 @@ pub enum EncryptedProtocol {
 }
 
 impl EncryptedProtocol {
-    /// Returns the value of the label `network` in metrics.
+    /// Returns the value of the label `network` in metrics, which the log also uses.
     fn label(self) -> &'static str {
         match self {
             Self::Tls => "tls",
@@ -148,7 +148,7 @@ async fn serve(
         match (tokio::net::TcpListener::from_std(listener), carrier) {
             (Ok(listener), EncryptedProtocol::Tls) => tls.push(listener),
             (Ok(listener), EncryptedProtocol::Https) => https.push(listener),
-            (Err(error), _) => tracing::error!(%error, protocol = ?carrier,
+            (Err(error), _) => tracing::error!(%error, protocol = carrier.label(),
                 "dns: cannot use a listener for encrypted DNS; restart the agent to try again"),
         }
     }
