@@ -10,7 +10,7 @@ use super::client::{self, Agent, parse};
 use super::console::flags::{Flag, Kind, ParsedArgs, flag};
 use super::console::out;
 use super::kv::verbatim;
-use super::session::indented;
+use super::session::{FORMAT, indented, wants_json};
 use super::{Command, CommandResult, Failure, no_arguments};
 use crate::config::EntryFile;
 
@@ -36,7 +36,7 @@ pub(super) const COMMANDS: [Command; 4] = [
         name: "config list",
         summary: "Lists the names of the config entries of a kind.",
         arguments: "",
-        flags: || vec![KIND, FILTER],
+        flags: || vec![KIND, FILTER, FORMAT],
         client: true,
         run: list,
     },
@@ -96,6 +96,7 @@ fn read(given: &ParsedArgs) -> CommandResult {
 fn list(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let kind = required(given, "kind")?;
+    let json = wants_json(given)?;
     let path = format!("/v1/config/{}", client::escape(kind));
     let filter = given.get("filter").map(|filter| ("filter", filter));
     let answer = Agent::new(given)?.ok(Method::GET, &path, filter.as_slice(), None);
@@ -103,6 +104,10 @@ fn list(given: &ParsedArgs) -> CommandResult {
         verbatim(format!("Error listing config entries for kind \"{kind}\": {error}"))
     };
     let entries: Vec<Value> = parse(&answer.map_err(failed)?)?;
+    if json {
+        out::value(&Value::Array(entries));
+        return Ok(());
+    }
     for entry in entries {
         // The only entry of the kind `mesh` has no name.
         out::line(entry.get("Name").and_then(Value::as_str).unwrap_or(kind));

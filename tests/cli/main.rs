@@ -15,6 +15,7 @@ mod exec;
 mod input;
 mod kv;
 mod lease;
+mod lists;
 mod lock;
 mod login_proxy;
 mod logs;

@@ -2,12 +2,17 @@
 //! device that never ends.
 
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::{self, BufRead as _, IsTerminal as _, Read};
 use std::path::Path;
+
+use super::out;
 
 /// Maximum size in bytes of a file that a command reads into memory. This is more than the largest
 /// value in base64, and more than any request that an agent accepts.
 pub(crate) const BYTES_MAX: u64 = 16 << 20;
+
+/// Number of bytes that are read of the answer to a question.
+const ANSWER_BYTES_MAX: u64 = 64;
 
 /// Reads all of `source`. Fails as soon as it has more than `bytes_max` bytes.
 pub(crate) fn read(source: impl Read, bytes_max: u64) -> io::Result<Vec<u8>> {
@@ -30,6 +35,18 @@ pub(crate) fn beginning(source: impl Read, length: usize) -> io::Result<Vec<u8>>
     let mut bytes = Vec::new();
     source.take(length as u64).read_to_end(&mut bytes)?;
     Ok(bytes)
+}
+
+/// Asks a question on the terminal, and returns whether the answer is anything other than yes.
+/// Without a terminal it asks nothing and returns false, so that scripts never wait.
+pub(crate) fn user_declines(question: &str) -> bool {
+    if !io::stdin().is_terminal() || !io::stderr().is_terminal() {
+        return false;
+    }
+    out::error(format!("{question} [y/N]"));
+    let mut answer = String::new();
+    let read = io::stdin().lock().take(ANSWER_BYTES_MAX).read_line(&mut answer);
+    read.is_err() || !matches!(answer.trim().to_lowercase().as_str(), "y" | "yes")
 }
 
 #[cfg(test)]

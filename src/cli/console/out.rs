@@ -73,6 +73,11 @@ pub(crate) fn json(json: impl AsRef<[u8]>) {
     raw(format!("{}{end}", escape::json(&json)).as_bytes());
 }
 
+/// Prints a value to stdout as indented JSON.
+pub(crate) fn value(value: &serde_json::Value) {
+    json(model::api::json::indented(value.to_string().as_bytes()));
+}
+
 /// Writes bytes to stdout unchanged. Only for values of keys, and for text that no user chooses.
 pub(crate) fn raw(bytes: &[u8]) {
     // `Stdout` remembers the error in `FAILED`, so ignore it here.

@@ -10,6 +10,7 @@ use serde::Deserialize;
 use crate::cli::client::Agent;
 use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::cli::console::out;
+use crate::cli::session::{FORMAT, wants_json};
 use crate::cli::{Command, CommandResult, Failure, no_arguments};
 
 const PATH: &str = "/v1/operator/keyring";
@@ -50,7 +51,7 @@ pub(crate) const COMMANDS: [Command; 2] = [
         summary: "Lists or changes the gossip encryption keys of all members.\n\nTo replace a key: \
                   -install the new one, -use it, -remove the old one.",
         arguments: "",
-        flags: || KEYRING.to_vec(),
+        flags: || [KEYRING, &[FORMAT]].concat(),
         client: true,
         run: keyring,
     },
@@ -107,6 +108,13 @@ fn keyring(given: &ParsedArgs) -> CommandResult {
         query.push(("local-only", "true"));
     }
     let agent = Agent::new(given)?;
+    if wants_json(given)? {
+        if !lists.iter().any(|(flag, _)| given.is(flag)) {
+            return Err("-format=json needs -list or -list-primary".into());
+        }
+        out::value(&agent.get::<serde_json::Value>(PATH, &query)?);
+        return Ok(());
+    }
     if let Some((flag, doing)) = lists.iter().find(|(flag, _)| given.is(flag)) {
         out::line(format!("==> {doing}"));
         let pools: Vec<Pool> = agent.get(PATH, &query)?;

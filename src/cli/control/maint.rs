@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 
 use model::text::duration::quote;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
 
 use crate::cli::client::{self, Agent};
 use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::cli::console::out;
+use crate::cli::session::{FORMAT, wants_json};
 use crate::cli::{Command, CommandResult, Failure, no_arguments};
 
 static FLAGS: &[Flag] = &[
@@ -29,7 +31,7 @@ Without flags, shows what is under maintenance.
     muster maint -enable -reason='new disk'
     muster maint -disable -service=web-1",
     arguments: "",
-    flags: || FLAGS.to_vec(),
+    flags: || [FLAGS, &[FORMAT]].concat(),
     client: true,
     run,
 };
@@ -48,10 +50,14 @@ fn run(given: &ParsedArgs) -> CommandResult {
     if !enable && !disable && service.is_some() {
         return wrong("Service requires either -enable or -disable");
     }
+    let json = wants_json(given)?;
+    if json && (enable || disable) {
+        return Err("-format=json is for the list; leave out -enable and -disable".into());
+    }
     let agent = Agent::new(given)?;
     match enable || disable {
         true => set(&agent, enable, service, reason.unwrap_or_default()),
-        false => list(&agent),
+        false => list(&agent, json),
     }
 }
 
@@ -76,7 +82,7 @@ fn set(agent: &Agent, enable: bool, service: Option<&str>, reason: &str) -> Comm
 }
 
 /// A check as `/v1/agent/checks` returns it.
-#[derive(Deserialize)]
+#[derive(Deserialize, Serialize)]
 struct Check {
     #[serde(rename = "Node")]
     node: String,
@@ -87,15 +93,20 @@ struct Check {
 }
 
 /// Shows what is under maintenance. As in Consul, a check with a certain id marks a maintenance.
-fn list(agent: &Agent) -> CommandResult {
-    let checks: BTreeMap<String, Check> = agent
+fn list(agent: &Agent, json: bool) -> CommandResult {
+    let mut checks: BTreeMap<String, Check> = agent
         .get("/v1/agent/checks", &[])
         .map_err(|error| Failure::Verbatim(format!("Error getting checks: {error}")))?;
+    checks.retain(|id, _| id == "_node_maintenance" || id.starts_with("_service_maintenance:"));
+    if json {
+        out::value(&json!(Vec::from_iter(checks.values())));
+        return Ok(());
+    }
     for (id, Check { node, notes, service_id }) in checks {
         let reason = format!("  Reason: {notes}");
         if id == "_node_maintenance" {
             out::lines(["Node:", &format!("  Name:   {node}"), &reason, ""]);
-        } else if id.starts_with("_service_maintenance:") {
+        } else {
             out::lines(["Service:", &format!("  ID:     {service_id}"), &reason, ""]);
         }
     }

@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 
 use regex::Regex;
-use serde::Deserialize;
 use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 use crate::cli::client::Agent;
 use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::cli::console::out;
+use crate::cli::session::{FORMAT, wants_json};
 use crate::cli::{Command, CommandResult, Failure, no_arguments};
 
 pub(crate) const COMMAND: Command = Command {
@@ -18,7 +20,7 @@ With ACLs, it shows only members for which your token has node:read.
 
 Exit code: 0; 1 after an error; 2 if there is no member to show.",
     arguments: "",
-    flags: || FLAGS.to_vec(),
+    flags: || [FLAGS, &[FORMAT]].concat(),
     client: true,
     run,
 };
@@ -79,6 +81,13 @@ impl Member {
         }
     }
 
+    fn to_json(&self) -> Value {
+        json!({
+            "Name": self.name, "Addr": self.address, "Port": self.port,
+            "Status": self.status(), "Type": self.kind(), "Tags": self.tags,
+        })
+    }
+
     fn place(&self) -> String {
         match self.address.parse() {
             Ok(ip) => std::net::SocketAddr::new(ip, self.port).to_string(),
@@ -88,7 +97,7 @@ impl Member {
 }
 
 /// A member as `/v1/agent/gossip` returns it.
-#[derive(Deserialize)]
+#[derive(Deserialize, Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct Inspected {
     name: String,
@@ -158,21 +167,28 @@ fn nothing_to_show(agent: &Agent) -> Failure {
     Failure::Code(2)
 }
 
-fn debug(agent: &Agent, wanted: Option<&Regex>) -> CommandResult {
-    let seen: Inspection = agent.get("/v1/agent/gossip", &[])?;
-    let names = ["Node", "Address", "Status", "For", "Heard", "RTT", "Run", "Why"];
-    let mut rows = vec![names.map(str::to_owned).to_vec()];
-    let wanted = |member: &&Inspected| wanted.is_none_or(|wanted| wanted.is_match(&member.status));
-    rows.extend(seen.members.iter().filter(wanted).map(Inspected::row));
-    if rows.len() == 1 {
+fn debug(agent: &Agent, wanted: Option<&Regex>, json: bool) -> CommandResult {
+    let mut seen: Inspection = agent.get("/v1/agent/gossip", &[])?;
+    seen.members.retain(|member| wanted.is_none_or(|wanted| wanted.is_match(&member.status)));
+    if json {
+        out::value(&json!(seen.members));
+    }
+    if seen.members.is_empty() {
         return Err(nothing_to_show(agent));
     }
+    if json {
+        return Ok(());
+    }
+    let names = ["Node", "Address", "Status", "For", "Heard", "RTT", "Run", "Why"];
+    let mut rows = vec![names.map(str::to_owned).to_vec()];
+    rows.extend(seen.members.iter().map(Inspected::row));
     out::lines(out::table(&rows));
     Ok(())
 }
 
 fn run(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
+    let json = wants_json(given)?;
     let wanted = given.get("status").map(Regex::new).transpose();
     let wanted = wanted.map_err(|error| {
         // The last line of the error has the cause. The others repeat the expression.
@@ -182,7 +198,7 @@ fn run(given: &ParsedArgs) -> CommandResult {
     })?;
     let agent = &Agent::new(given)?;
     if given.is("debug") {
-        return debug(agent, wanted.as_ref());
+        return debug(agent, wanted.as_ref(), json);
     }
     let mut query = Vec::new();
     if given.is("wan") {
@@ -195,15 +211,24 @@ fn run(given: &ParsedArgs) -> CommandResult {
         if given.is("wan") {
             out::error("only servers know the members of the WAN pool; ask one with -http-addr");
         }
+        if json {
+            out::json("[]");
+        }
         return Err(Failure::Code(2));
     };
     if let Some(wanted) = wanted {
         members.retain(|member| wanted.is_match(member.status()));
     }
+    members.sort_by(|a, b| (a.kind() != "server", &a.name).cmp(&(b.kind() != "server", &b.name)));
+    if json {
+        out::value(&members.iter().map(Member::to_json).collect());
+    }
     if members.is_empty() {
         return Err(nothing_to_show(agent));
     }
-    members.sort_by(|a, b| (a.kind() != "server", &a.name).cmp(&(b.kind() != "server", &b.name)));
+    if json {
+        return Ok(());
+    }
     let detailed = given.is("detailed");
     let mut rows = vec![header(detailed)];
     rows.extend(members.iter().map(|member| row(member, detailed)));

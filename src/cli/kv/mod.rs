@@ -7,11 +7,13 @@ mod tree;
 use std::borrow::Cow;
 
 use reqwest::{Method, StatusCode};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 use super::client::{self, Agent, parse};
 use super::console::flags::{Flag, Kind, ParsedArgs, flag};
 use super::console::{input, out};
+use super::session::{FORMAT, wants_json};
 use super::{Command, CommandResult, Failure};
 use crate::escape;
 
@@ -33,6 +35,7 @@ static PUT: &[Flag] = &[
 ];
 static DELETE: &[Flag] = &[
     flag("cas", Kind::Bool, "Delete only if the key still has -modify-index."),
+    flag("force", Kind::Bool, "Do not ask before deleting all keys."),
     flag("modify-index", Kind::Value, "Index for -cas."),
     flag("recurse", Kind::Bool, "Delete all keys that begin with the argument."),
 ];
@@ -42,12 +45,13 @@ pub(super) const COMMANDS: [Command; 3] = [
         name: "kv get",
         summary: "Prints the value of a key.
 With -recurse or -keys the argument is a prefix, which may be left out to mean all keys.
+With -format=json, values are in base64.
 
     muster kv get -detailed web/limit
     muster kv get -recurse web/
     muster kv get -keys -separator=/ web/",
         arguments: "[<key or prefix>]",
-        flags: || GET.to_vec(),
+        flags: || [GET, &[FORMAT]].concat(),
         client: true,
         run: get,
     },
@@ -67,7 +71,8 @@ Without a value, the key is written with an empty one.
     },
     Command {
         name: "kv delete",
-        summary: "Deletes a key, or all keys with a prefix.",
+        summary: "Deletes a key, or all keys with a prefix.
+With -recurse and no prefix, it deletes all keys. On a terminal, it asks first.",
         arguments: "<key or prefix>",
         flags: || DELETE.to_vec(),
         client: true,
@@ -75,7 +80,7 @@ Without a value, the key is written with an empty one.
     },
 ];
 
-#[derive(Deserialize)]
+#[derive(Deserialize, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Entry {
     pub(super) key: String,
@@ -155,9 +160,13 @@ fn get(given: &ParsedArgs) -> CommandResult {
     if key.is_empty() && !given.is("recurse") && !given.is("keys") {
         return Err(consul_error("Missing KEY argument"));
     }
+    let json = wants_json(given)?;
     let agent = Agent::new(given)?;
     if given.is("keys") {
-        return list_keys(given, &agent, key);
+        return list_keys(given, &agent, key, json);
+    }
+    if json && given.is("recurse") {
+        return print_tree_as_json(&agent, key);
     }
     let (base64, detailed) = (given.is("base64"), given.is("detailed"));
     if given.is("recurse") {
@@ -177,12 +186,35 @@ fn get(given: &ParsedArgs) -> CommandResult {
         StatusCode::NOT_FOUND => return Err(consul_error(format!("No key exists at: {key}"))),
         _ => return Err(not_answered(answer.refusal())),
     };
+    if json {
+        out::value(&json!(entries.first()));
+        return Ok(());
+    }
     entries.iter().try_for_each(|entry| entry.print(base64, detailed, b""))
+}
+
+/// Prints the entries with a prefix as a JSON array, one per line, while they are read.
+fn print_tree_as_json(agent: &Agent, prefix: &str) -> CommandResult {
+    let keys = tree::keys(agent, prefix)?;
+    out::line("[");
+    // Hold back one entry, because the last one gets no comma.
+    let mut last: Option<Value> = None;
+    tree::read(agent, prefix, keys, |entry| {
+        if let Some(previous) = last.replace(json!(entry)) {
+            out::json(format!("    {previous},"));
+        }
+        out::written()
+    })?;
+    if let Some(last) = last {
+        out::json(format!("    {last}"));
+    }
+    out::line("]");
+    Ok(())
 }
 
 /// Prints the keys that begin with a prefix. With `-recurse`, prints whole keys. Without it, prints
 /// each key only up to the next separator.
-fn list_keys(given: &ParsedArgs, agent: &Agent, prefix: &str) -> CommandResult {
+fn list_keys(given: &ParsedArgs, agent: &Agent, prefix: &str, json: bool) -> CommandResult {
     let separator = given.get("separator").unwrap_or("/");
     let mut query = vec![("keys", "")];
     if !given.is("recurse") && !separator.is_empty() {
@@ -194,7 +226,10 @@ fn list_keys(given: &ParsedArgs, agent: &Agent, prefix: &str) -> CommandResult {
         StatusCode::NOT_FOUND => Vec::new(),
         _ => return Err(not_answered(answer.refusal())),
     };
-    out::lines(keys);
+    match json {
+        true => out::value(&json!(keys)),
+        false => out::lines(keys),
+    }
     Ok(())
 }
 
@@ -319,6 +354,10 @@ fn delete(given: &ParsedArgs) -> CommandResult {
     }
     if recurse && cas {
         return Err(verbatim("Cannot specify both -cas and -recurse!"));
+    }
+    let question = "There is no prefix. Delete ALL keys?";
+    if key.is_empty() && !given.is("force") && input::user_declines(question) {
+        return Err("not confirmed; no key was deleted".into());
     }
     let index = index.to_string();
     let query: &[(&str, &str)] = match (recurse, cas) {

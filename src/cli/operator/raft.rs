@@ -1,12 +1,14 @@
 //! `operator raft`: shows and changes the Raft configuration.
 
 use reqwest::Method;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
 
 use super::super::client::Agent;
 use super::super::{Command, CommandResult, Failure, no_arguments};
 use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::cli::console::out;
+use crate::cli::session::{FORMAT, wants_json};
 
 static ID: Flag = flag("id", Kind::Value, "Id of the server.");
 static ADDRESS: Flag = flag("address", Kind::Value, "Address of the server, ip:port.");
@@ -16,7 +18,7 @@ pub(in crate::cli) const COMMANDS: [Command; 3] = [
         name: "operator raft list-peers",
         summary: "Lists the servers of the Raft configuration.",
         arguments: "",
-        flags: Vec::new,
+        flags: || vec![FORMAT],
         client: true,
         run: list_peers,
     },
@@ -44,7 +46,7 @@ struct RaftConfiguration {
     servers: Vec<RaftServer>,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct RaftServer {
     #[serde(rename = "ID")]
@@ -60,9 +62,14 @@ struct RaftServer {
 
 fn list_peers(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
+    let json = wants_json(given)?;
     let configuration: RaftConfiguration = Agent::new(given)?
         .get("/v1/operator/raft/configuration", &[])
         .map_err(|error| Failure::Verbatim(format!("Error getting peers: {error}")))?;
+    if json {
+        out::value(&json!(configuration.servers));
+        return Ok(());
+    }
     let leader_index =
         configuration.servers.iter().find(|server| server.leader).map(|server| server.last_index);
     let header = [

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
 
 use super::super::client::Agent;
 use super::super::{Command, CommandResult, Failure, no_arguments};
 use crate::cli::console::flags::{Kind, ParsedArgs, flag};
 use crate::cli::console::out;
+use crate::cli::session::{FORMAT, wants_json};
 
 /// Spaces between columns.
 const GAP: usize = 6;
@@ -21,6 +23,7 @@ pub(in crate::cli) const COMMAND: Command = Command {
             flag("billable", Kind::Bool, "Show only billable service instances and nodes."),
             flag("connect", Kind::Bool, "Show only service mesh instances."),
             flag("all-datacenters", Kind::Bool, "Include all known datacenters."),
+            FORMAT,
         ]
     },
     client: true,
@@ -34,7 +37,7 @@ struct Answer {
     usage: BTreeMap<String, Usage>,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct Usage {
     services: u64,
@@ -49,12 +52,17 @@ fn instances(given: &ParsedArgs) -> CommandResult {
     if billable && connect {
         return Err(Failure::Verbatim("Cannot specify both -billable and -connect flags".into()));
     }
+    let json = wants_json(given)?;
     let all = given.is("all-datacenters");
     let query: &[(&str, &str)] = if all { &[("global", "")] } else { &[] };
     let found: Answer = Agent::new(given)?
         .get("/v1/operator/usage", query)
         .map_err(|error| Failure::Verbatim(format!("Error fetching usage information: {error}")))?;
     let usage = found.usage;
+    if json {
+        out::value(&json!(usage));
+        return Ok(());
+    }
     if !connect {
         let sum: u64 = usage.values().map(|usage| usage.billable_service_instances).sum();
         out::line(format!("Billable Service Instances Total: {sum}"));

@@ -174,12 +174,12 @@ fn exported(given: &ParsedArgs) -> CommandResult {
         false => BTreeMap::new(),
     };
     let list = resolve(&entries, &known.into_keys().collect(), given.get("consumerPeer"));
-    if list.is_empty() {
-        out::line("No exported services found");
-        return Ok(());
-    }
     if format == "json" {
         out::json(pretty_json(&list));
+        return Ok(());
+    }
+    if list.is_empty() {
+        out::line("No exported services found");
         return Ok(());
     }
     let mut rows = vec![vec!["Service".to_owned(), "Consumer".to_owned()]];
