@@ -23,11 +23,13 @@ mod watch;
 
 use std::process::ExitCode;
 
+use model::text::suggest;
+
 use self::console::flags::{Flag, ParsedArgs};
-use self::console::{flags, out, suggest};
+use self::console::{flags, out};
 use self::control::{event, info, keyring, maint, members, membership, monitor, rtt};
 use self::kv::transfer;
-use self::offline::{completion, man, tls, validate, version};
+use self::offline::{completion, help, man, tls, validate, version};
 use self::operator::raft_reset;
 use self::services::exports;
 use crate::log;
@@ -78,7 +80,7 @@ fn commands() -> Vec<Command> {
         vec![agent::COMMAND, info::COMMAND, members::COMMAND, validate::COMMAND, version::COMMAND];
     commands.extend([event::COMMAND, lock::COMMAND, watch::COMMAND]);
     commands.extend([debug::COMMAND, exec::COMMAND, maint::COMMAND, monitor::COMMAND]);
-    commands.extend([completion::COMMAND, man::COMMAND]);
+    commands.extend([completion::COMMAND, help::COMMAND, man::COMMAND]);
     commands.extend(acl::commands());
     commands.extend(catalog::COMMANDS);
     commands.extend(config_entry::COMMANDS);
@@ -110,8 +112,8 @@ pub(crate) fn run(args: &[String]) -> ExitCode {
         Some("-v" | "--version" | "-version") => {
             return finish(version::run(&ParsedArgs::default()));
         }
-        Some("-h" | "--help" | "-help" | "help") => {
-            out::lines(overview(&commands, ""));
+        Some("-h" | "--help" | "-help") => {
+            out::lines(help::overview(&commands));
             return finish(Ok(()));
         }
         Some("-autocomplete-install" | "--autocomplete-install") => {
@@ -132,20 +134,20 @@ pub(crate) fn run(args: &[String]) -> ExitCode {
         }
         if commands.iter().any(|command| in_group(command, &name)) {
             if args[count..].iter().any(|arg| asks_for_help(arg)) {
-                out::lines(overview(&commands, &name));
+                out::lines(help::group(&commands, &name));
                 return finish(Ok(()));
             }
             // Print the help to stderr, because a script expects a value on stdout.
             match words.get(count) {
                 Some(word) => out::error(unknown(&commands, &format!("{name} "), word)),
-                None => out::errors(overview(&commands, &name)),
+                None => out::errors(help::group(&commands, &name)),
             }
             return ExitCode::from(1);
         }
     }
     match words.first() {
         Some(word) => out::error(unknown(&commands, "", word)),
-        None => out::errors(overview(&commands, "")),
+        None => out::errors(help::overview(&commands)),
     }
     ExitCode::from(127)
 }
@@ -193,7 +195,8 @@ fn flag_groups(command: &Command) -> Vec<(&'static str, Vec<Flag>)> {
 fn one(command: &Command, args: &[String]) -> ExitCode {
     let groups = flag_groups(command);
     if args.iter().take_while(|arg| *arg != "--").any(|arg| asks_for_help(arg)) {
-        return help(command, &groups);
+        out::lines(help::usage(command));
+        return finish(Ok(()));
     }
     let known: Vec<&[Flag]> = groups.iter().map(|(_, flags)| flags.as_slice()).collect();
     let given = match flags::parse(&known, args) {
@@ -208,6 +211,15 @@ fn one(command: &Command, args: &[String]) -> ExitCode {
             return ExitCode::from(1);
         }
     };
+    // Flags among the arguments are intended after `--`, and if they are those of another program.
+    let is_intended = args.iter().any(|arg| arg == "--") || command.arguments.contains("<program>");
+    if !is_intended && let Some(name) = flags::misplaced(&known, &given.rest) {
+        // Leave out the value, which may be a secret.
+        out::error(format!(
+            "warning: -{name} is used as an argument, not as an option; options come first: {}",
+            help::synopsis(command)
+        ));
+    }
     finish((command.run)(&given))
 }
 
@@ -215,12 +227,6 @@ fn one(command: &Command, args: &[String]) -> ExitCode {
 /// position.
 fn asks_for_help(arg: &str) -> bool {
     matches!(arg, "-h" | "--help" | "-help")
-}
-
-fn help(command: &Command, groups: &[(&str, Vec<Flag>)]) -> ExitCode {
-    let line = format!("muster {} [options] {}", command.name, command.arguments);
-    out::lines(flags::usage(line.trim_end(), command.summary, groups).split('\n'));
-    finish(Ok(()))
 }
 
 /// Returns the exit code of a command. The command fails if its output could not be written.
@@ -241,21 +247,6 @@ fn finish(done: CommandResult) -> ExitCode {
 
 fn first_line(text: &str) -> String {
     text.lines().next().unwrap_or_default().to_owned()
-}
-
-/// Returns the lines that list all commands, or those in one group.
-fn overview(commands: &[Command], group: &str) -> Vec<String> {
-    let prefix = if group.is_empty() { String::new() } else { format!("{group} ") };
-    let usage = format!("Usage: muster {prefix}<command> [options] [arguments]");
-    let rows: Vec<Vec<String>> = commands
-        .iter()
-        .filter(|command| group.is_empty() || in_group(command, group))
-        .map(|command| vec![command.name.to_owned(), first_line(command.summary)])
-        .collect();
-    let mut lines = vec![usage, String::new(), "Commands:".to_owned()];
-    lines.extend(out::table(&rows).iter().map(|row| format!("  {row}")));
-    lines.extend([String::new(), "Every command takes -help.".to_owned()]);
-    lines
 }
 
 /// Fails if there are arguments after the flags.

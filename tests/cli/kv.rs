@@ -298,3 +298,47 @@ fn an_answer_of_the_agent_can_be_imported() {
     let copy = dev.json("/v1/kv/copy/app/a");
     assert_eq!((copy[0]["Flags"].as_u64(), copy[0]["Value"].as_str()), (Some(7), Some("MQ==")));
 }
+
+#[test]
+fn option_after_the_key_is_stored_with_a_warning() {
+    let (_dir, dev) = dev();
+    let (code, _, err) = run(&dev, &["kv", "put"], &["foo", "-token=s3cret"]);
+    assert!(code == 0 && err.contains("options come first") && !err.contains("s3cret"), "{err}");
+    assert_eq!(done(&dev, "get", &["foo"]), "-token=s3cret\n");
+    // These cause no warning.
+    done(&dev, "put", &["foo", "-5"]);
+    done(&dev, "put", &["--", "foo", "-token=x"]);
+}
+
+#[test]
+fn deleting_all_keys_needs_a_yes_on_a_terminal_only() {
+    let (_dir, dev) = dev();
+    for (rest, typed, is_asked, is_deleted) in [
+        ("", "\n", true, false),
+        ("/", "no\n", true, false),
+        ("", "yes\n", true, true),
+        ("-force", "", false, true),
+        ("app/", "", false, true),
+        ("</dev/null", "", false, true),
+    ] {
+        done(&dev, "put", &["app/a", "1"]);
+        let command =
+            format!("{} kv delete -http-addr={} -recurse {rest}", program(), dev.address());
+        let mut terminal = Command::new("script")
+            .args(["--quiet", "--return", "--command", &command, "/dev/null"])
+            .env("SHELL", "/bin/sh")
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .expect("script runs");
+        terminal.stdin.take().expect("piped").write_all(typed.as_bytes()).expect("typed");
+        let output = terminal.wait_with_output().expect("it ends");
+        let screen = String::from_utf8_lossy(&output.stdout);
+        let is_gone = done(&dev, "get", &["-keys"]).is_empty();
+        assert_eq!(
+            (screen.contains("Delete ALL keys?"), output.status.success(), is_gone),
+            (is_asked, is_deleted, is_deleted),
+            "{rest} {typed}: {screen}"
+        );
+    }
+}

@@ -37,7 +37,9 @@ use support::{Muster, Network, eventually};
 fn exit_codes_and_help() {
     let (code, _, err) = cli(&[]);
     assert_eq!(code, 127);
-    assert!(err.contains("Commands:"), "{err}");
+    assert!(err.contains("Everyday commands:"), "{err}");
+    assert_eq!(cli(&["help", "kv"]), cli(&["kv", "-help"]));
+    assert_eq!(cli(&["help", "kv", "get"]), cli(&["kv", "get", "-help"]));
     assert_eq!(cli(&["bogus"]).0, 127);
     assert_eq!(cli(&["kv"]).0, 1);
     assert_eq!(cli(&["--help"]).0, 0);

@@ -6,8 +6,7 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use model::text::duration::GoDuration;
-
-use super::suggest;
+use model::text::suggest;
 
 /// A flag that a command accepts.
 #[derive(Debug, Clone, Copy)]
@@ -106,6 +105,16 @@ pub(crate) fn parse(known: &[&[Flag]], args: &[String]) -> Result<ParsedArgs, St
     Ok(given)
 }
 
+/// Returns the name of the first argument that is spelled like a known flag. The user probably meant
+/// the flag, and does not know that flags must come first.
+pub(crate) fn misplaced(known: &[&[Flag]], arguments: &[String]) -> Option<&'static str> {
+    arguments.iter().find_map(|argument| {
+        let body = argument.strip_prefix("--").or_else(|| argument.strip_prefix('-'))?;
+        let name = body.split('=').next()?;
+        known.iter().copied().flatten().map(|flag| flag.name).find(|known| *known == name)
+    })
+}
+
 /// Parses a boolean in any of Go's spellings.
 pub(crate) fn parse_bool(text: &str) -> Option<bool> {
     match text {
@@ -201,6 +210,20 @@ mod tests {
         assert_eq!(given.get("node"), Some("n1"));
         assert_eq!(given.list("retry-join"), ["a", "b"]);
         assert_eq!(given.rest, ["x", "-dev=false"]);
+    }
+
+    #[test]
+    fn only_known_flags_count_as_misplaced() {
+        for (argument, wanted) in [
+            ("-node=x", Some("node")),
+            ("--dev", Some("dev")),
+            ("node", None),
+            ("-5", None),
+            ("-", None),
+            ("-nodes", None),
+        ] {
+            assert_eq!(misplaced(&[FLAGS], &["key".to_owned(), argument.to_owned()]), wanted);
+        }
     }
 
     #[test]

@@ -5,4 +5,3 @@ pub(super) mod input;
 pub(super) mod out;
 pub(super) mod progress;
 pub(super) mod signals;
-pub(super) mod suggest;

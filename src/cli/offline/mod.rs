@@ -1,6 +1,7 @@
 //! Commands that need no running agent.
 
 pub(super) mod completion;
+pub(super) mod help;
 pub(super) mod man;
 pub(super) mod tls;
 pub(super) mod validate;

@@ -120,6 +120,8 @@ struct Candidate {
 /// Returns the completions of the last word. If there are none, the shell completes file names.
 fn candidates(commands: &[Command], words: &[&str]) -> Vec<Candidate> {
     let Some((last, before)) = words.split_last() else { return Vec::new() };
+    // The arguments of `help` are the names of commands.
+    let before = before.strip_prefix(&["help"]).unwrap_or(before);
     let names: Vec<&str> =
         before.iter().copied().take_while(|word| !word.starts_with('-')).collect();
     for count in (1..=names.len()).rev() {
@@ -185,6 +187,7 @@ mod tests {
             ("memb", &["members"][..]),
             ("kv ", &["delete", "export", "get", "import", "put"]),
             ("kv ge", &["get"]),
+            ("help kv ge", &["get"]),
             ("operator raft l", &["list-peers"]),
             ("kv get -rec", &["-recurse"]),
             ("kv get --rec", &["-recurse"]),
