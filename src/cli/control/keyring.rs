@@ -59,10 +59,15 @@ pub(crate) const COMMANDS: [Command; 2] = [
 
 fn keygen(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
+    out::line(new_key()?);
+    Ok(())
+}
+
+/// Returns a random gossip key of 32 bytes, in base64.
+pub(crate) fn new_key() -> Result<String, String> {
     let rng = Rng::from_os();
     let key = GossipKey::new(&[rng.bytes16(), rng.bytes16()].concat());
-    out::line(key.map_err(|error| error.to_string())?.to_base64());
-    Ok(())
+    Ok(key.map_err(|error| error.to_string())?.to_base64())
 }
 
 /// Keys of one gossip pool, as `/v1/operator/keyring` returns them.

@@ -1,5 +1,6 @@
 //! Commands that need no running agent.
 
+pub(super) mod certificates;
 pub(super) mod completion;
 pub(super) mod help;
 pub(super) mod man;

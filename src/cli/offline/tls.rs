@@ -1,30 +1,18 @@
 //! `tls ca create` and `tls cert create`: create a certificate authority, and certificates for
 //! agents and users. Nothing is sent to an agent.
 
-use std::fs::{File, OpenOptions, Permissions};
-use std::io::{self, Write as _};
-use std::net::{IpAddr, Ipv6Addr};
-use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
+use std::net::Ipv6Addr;
 use std::path::Path;
-use std::time::Duration;
 
 use rcgen::string::Ia5String;
-use rcgen::{
-    BasicConstraints, CertificateParams, CidrSubnet, DistinguishedName, DnType,
-    ExtendedKeyUsagePurpose, GeneralSubtree, IsCa, KeyPair, KeyUsagePurpose, NameConstraints,
-    PKCS_ECDSA_P256_SHA256, SanType, SerialNumber,
-};
-use rt::{Clock, Rng};
-use rustls::pki_types::{ServerName, UnixTime};
+use rcgen::{CidrSubnet, GeneralSubtree, NameConstraints, SanType};
 use tls::CertificateIssuer;
 
+use super::certificates::{self, CA_DAYS, CERTIFICATE_DAYS, CertificateWithKey, failed, write_new};
 use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::cli::console::out;
 use crate::cli::{Command, CommandResult, Failure, no_arguments};
 
-/// The validity of a certificate begins this long before its creation, because the clocks of other
-/// machines may be behind.
-const SKEW: Duration = Duration::from_secs(600);
 /// Longest validity of a certificate in days.
 const DAYS_MAX: u64 = 36_500;
 /// Highest number in the name of a certificate's file.
@@ -97,19 +85,8 @@ fn create_ca(given: &ParsedArgs) -> CommandResult {
             return Err(Failure::Verbatim(format!("{path} already exists.")));
         }
     }
-    let mut params = params(given, 1_825)?;
     let name = given.get("common-name").filter(|name| !name.is_empty());
-    // Make the default name unique, because authorities with the same name would be confused with
-    // each other.
-    let unique = || format!("Muster Agent CA {}", Rng::from_os().u64());
-    let name = name.map_or_else(unique, str::to_owned);
-    params.distinguished_name.push(DnType::CommonName, name);
-    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    params.key_usages = vec![
-        KeyUsagePurpose::KeyCertSign,
-        KeyUsagePurpose::CrlSign,
-        KeyUsagePurpose::DigitalSignature,
-    ];
+    let mut params = certificates::authority(days(given, CA_DAYS)?, name);
     if given.is("name-constraint") {
         let more = given.list("additional-name-constraint").iter().map(String::as_str);
         let names = more.chain([&*domain, "localhost"]).filter(|name| !name.is_empty());
@@ -128,9 +105,7 @@ fn create_ca(given: &ParsedArgs) -> CommandResult {
         let uri = Ia5String::try_from(format!("spiffe://{id}.{domain}")).map_err(failed)?;
         params.subject_alt_names.push(SanType::URI(uri));
     }
-    let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(failed)?;
-    let certificate = params.self_signed(&key).map_err(failed)?;
-    save(&file, &certificate.pem(), &key_file, &key)
+    save(&file, &key_file, &certificates::self_signed(&params)?)
 }
 
 fn create_certificate(given: &ParsedArgs) -> CommandResult {
@@ -146,16 +121,10 @@ fn create_certificate(given: &ParsedArgs) -> CommandResult {
     }
     let (dc, domain) = (label(given, "dc", "dc1")?, label(given, "domain", "consul")?);
     let name = format!("{role}.{dc}.{domain}");
-    let mut params = params(given, 365)?;
-    params.subject_alt_names = names(given, role, &name)?;
-    params.distinguished_name.push(DnType::CommonName, name.as_str());
-    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-    if role != "cli" {
-        // Permit the use as a server and as a client, because an agent accepts connections and also
-        // connects to servers.
-        params.extended_key_usages =
-            vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-    }
+    let mut dns_names = given.list("additional-dnsname").to_vec();
+    dns_names.extend(given.get("node").map(|node| format!("{node}.{name}")));
+    let (days, addresses) = (days(given, CERTIFICATE_DAYS)?, given.list("additional-ipaddress"));
+    let params = certificates::leaf(days, role, &name, &dns_names, addresses)?;
     let file = |flag: &str, default: &str| {
         given.get(flag).map_or_else(|| format!("{domain}-{default}.pem"), str::to_owned)
     };
@@ -169,60 +138,18 @@ fn create_certificate(given: &ParsedArgs) -> CommandResult {
         ]);
     }
     out::line(format!("==> Using {ca_file} and {ca_key_file}"));
-    let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(failed)?;
-    let certificate = ca
-        .sign(params, &key, UnixTime::since_unix_epoch(Clock::system().wall()))
-        .map_err(|why| format!("the authority cannot sign this certificate: {why}"))?;
+    let created = certificates::signed(params, &ca)?;
     let (file, key_file) = free_files(&format!("{dc}-{role}-{domain}"))?;
-    save(&file, &certificate, &key_file, &key)
+    save(&file, &key_file, &created)
 }
 
-/// Returns the parts that all certificates have in common. `days` is the default validity.
-fn params(given: &ParsedArgs, days: u64) -> Result<CertificateParams, String> {
-    let days = given.number("days")?.unwrap_or(days);
-    if !(1..=DAYS_MAX).contains(&days) {
-        return Err(format!("-days {days} must be between 1 and {DAYS_MAX}"));
+/// Returns the validity in days that `-days` sets.
+fn days(given: &ParsedArgs, default: u64) -> Result<u64, String> {
+    let days = given.number("days")?.unwrap_or(default);
+    match (1..=DAYS_MAX).contains(&days) {
+        true => Ok(days),
+        false => Err(format!("-days {days} must be between 1 and {DAYS_MAX}")),
     }
-    let now = Duration::from_secs(Clock::system().wall().as_secs());
-    let epoch = rcgen::date_time_ymd(1970, 1, 1);
-    let mut params = CertificateParams::default();
-    params.distinguished_name = DistinguishedName::new();
-    params.not_before = epoch + now.saturating_sub(SKEW);
-    params.not_after = epoch + now + Duration::from_secs(days * 24 * 3_600);
-    params.serial_number = Some(SerialNumber::from_slice(&positive(Rng::from_os().bytes16())));
-    Ok(params)
-}
-
-/// Changes random bytes so that they are a valid serial number, which must be positive (RFC 5280
-/// §4.1.2.2).
-fn positive(mut bytes: [u8; 16]) -> [u8; 16] {
-    if let Some(first) = bytes.first_mut() {
-        *first = (*first & 0x3f) | 0x40;
-    }
-    bytes
-}
-
-/// Returns the names and addresses for which a certificate is valid.
-fn names(given: &ParsedArgs, role: &str, name: &str) -> Result<Vec<SanType>, String> {
-    let mut dns: Vec<String> = given.list("additional-dnsname").to_vec();
-    dns.extend(given.get("node").map(|node| format!("{node}.{name}")));
-    dns.extend([name.to_owned(), "localhost".to_owned()]);
-    let mut names = Vec::new();
-    for name in dns.iter().map(|name| name.trim()).filter(|name| !name.is_empty()) {
-        // The TLS library knows which names are valid, but it does not accept wildcards here.
-        let checked = name.strip_prefix("*.").unwrap_or(name);
-        if !matches!(ServerName::try_from(checked), Ok(ServerName::DnsName(_))) {
-            return Err(format!("\"{name}\" is not a DNS name"));
-        }
-        names.push(SanType::DnsName(Ia5String::try_from(name).map_err(failed)?));
-    }
-    let local = (role != "cli").then(|| "127.0.0.1".to_owned());
-    let more = given.list("additional-ipaddress").iter().cloned();
-    for text in more.chain(local).filter(|text| !text.trim().is_empty()) {
-        let ip: Result<IpAddr, _> = text.trim().parse();
-        names.push(SanType::IpAddress(ip.map_err(|_| format!("\"{text}\" is not an IP address"))?));
-    }
-    Ok(names)
 }
 
 /// Returns the value of a flag that becomes part of DNS names and file names.
@@ -245,41 +172,14 @@ fn free_files(prefix: &str) -> Result<(String, String), String> {
         .ok_or_else(|| format!("there are already {FILES_MAX} certificates {prefix}-….pem here"))
 }
 
-/// Writes a certificate in PEM format and its key to new files.
-fn save(file: &str, certificate: &str, key_file: &str, key: &KeyPair) -> CommandResult {
-    write_new(key_file, &key.serialize_pem(), 0o600)?;
-    if let Err(error) = write_new(file, certificate, 0o644) {
+/// Writes a certificate and its key to new files.
+fn save(file: &str, key_file: &str, created: &CertificateWithKey) -> CommandResult {
+    write_new(Path::new(key_file), &created.key, 0o600)?;
+    if let Err(error) = write_new(Path::new(file), &created.certificate, 0o644) {
         // Remove the key, because it is useless without its certificate.
         let _ = std::fs::remove_file(key_file);
         return Err(error.into());
     }
     out::lines([file, key_file].map(|file| format!("==> Saved {file}")));
     Ok(())
-}
-
-fn write_new(path: &str, text: &str, mode: u32) -> Result<(), String> {
-    let failed = |error: io::Error| format!("cannot write {path}: {error}");
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(path);
-    let written = match &mut file {
-        Ok(file) => fill(file, text, mode),
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
-            return Err(format!("{path} already exists."));
-        }
-        Err(_) => return file.map(|_| ()).map_err(failed),
-    };
-    written.map_err(|error| {
-        let _ = std::fs::remove_file(path);
-        failed(error)
-    })
-}
-
-fn fill(file: &mut File, text: &str, mode: u32) -> io::Result<()> {
-    // Set the permissions again, because the umask may have removed some of them.
-    file.set_permissions(Permissions::from_mode(mode))?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()
-}
-
-fn failed(error: rcgen::Error) -> String {
-    format!("cannot create the certificate: {error}")
 }
