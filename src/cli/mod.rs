@@ -10,6 +10,7 @@ pub(crate) mod console;
 mod control;
 mod debug;
 mod exec;
+mod init;
 mod kv;
 mod lock;
 mod offline;
@@ -97,6 +98,7 @@ fn commands() -> Vec<Command> {
     commands.extend(snapshot::COMMANDS);
     commands.extend(tls::COMMANDS);
     commands.push(top::COMMAND);
+    commands.push(init::COMMAND);
     commands.extend(transfer::COMMANDS);
     commands.sort_by_key(|command| command.name);
     commands

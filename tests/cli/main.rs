@@ -23,6 +23,7 @@ mod maintenance;
 mod output;
 mod process;
 mod query;
+mod secure_setup;
 mod session;
 mod shell;
 mod tls;

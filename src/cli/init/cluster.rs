@@ -1,0 +1,218 @@
+//! The servers and secrets of a new cluster, and the permissions of its tokens.
+
+use std::net::{IpAddr, SocketAddr};
+
+use model::AclId;
+use rt::Rng;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::cli::control::keyring;
+
+/// Folder for all client agents. No server can have this name.
+pub(super) const CLIENTS: &str = "clients";
+/// Folder for the administrator. No server can have this name.
+pub(super) const ADMIN: &str = "admin";
+/// Port on which the servers accept HTTPS.
+pub(super) const HTTPS_PORT: u16 = 8501;
+/// Name of the policy for client agents.
+const CLIENT_POLICY: &str = "client-agents";
+/// Maximum number of servers.
+const SERVERS_MAX: usize = 9;
+/// Maximum length of the name of a server or a datacenter, which is a label in DNS names (RFC 1035
+/// §2.3.4).
+const NAME_BYTES_MAX: usize = 63;
+
+/// A cluster that does not run yet. Tokens are represented by their secrets.
+pub(super) struct NewCluster {
+    pub(super) datacenter: String,
+    pub(super) servers: Vec<NewServer>,
+    pub(super) gossip_key: String,
+    pub(super) management_token: String,
+    /// Token that all client agents use for their own requests.
+    pub(super) client_token: String,
+    /// Token with which all agents answer DNS queries.
+    pub(super) dns_token: String,
+}
+
+pub(super) struct NewServer {
+    /// Name of the node, and of its folder.
+    pub(super) name: String,
+    pub(super) address: IpAddr,
+    /// Token that the server's agent uses for its own requests.
+    pub(super) token: String,
+}
+
+/// The objects that `init -finish` creates, as bodies of requests to the HTTP API.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct AclSetup {
+    /// HTTPS addresses of the servers.
+    pub(super) servers: Vec<SocketAddr>,
+    pub(super) policies: Vec<Value>,
+    pub(super) tokens: Vec<Value>,
+}
+
+impl NewCluster {
+    /// Checks the arguments, which have the form `[name=]address`, and chooses random secrets.
+    pub(super) fn new(datacenter: &str, arguments: &[String]) -> Result<Self, String> {
+        if !(1..=SERVERS_MAX).contains(&arguments.len()) {
+            return Err(format!(
+                "expected the addresses of 1 to {SERVERS_MAX} servers, got {}; for example: muster \
+                 init 10.0.0.1 10.0.0.2 10.0.0.3",
+                arguments.len()
+            ));
+        }
+        let mut servers: Vec<NewServer> = Vec::new();
+        for (number, argument) in (1..).zip(arguments) {
+            let server = NewServer::parse(argument, number)?;
+            servers.iter().try_for_each(|other| server.check_against(other))?;
+            servers.push(server);
+        }
+        Ok(Self {
+            datacenter: label("datacenter", datacenter)?,
+            servers,
+            gossip_key: keyring::new_key()?,
+            management_token: random_id(),
+            client_token: random_id(),
+            dns_token: random_id(),
+        })
+    }
+
+    /// Returns the policy and the tokens that the agents need.
+    pub(super) fn acl_setup(&self) -> AclSetup {
+        let token = |description: &str, secret: &str, field: &str, permission: Value| {
+            json!({"AccessorID": random_id(), "SecretID": secret, "Description": description,
+                field: [permission]})
+        };
+        let mut tokens = Vec::new();
+        for NewServer { name, token: secret, .. } in &self.servers {
+            let identity = json!({"NodeName": name, "Datacenter": self.datacenter});
+            tokens.push(token(&format!("agent of {name}"), secret, "NodeIdentities", identity));
+        }
+        let link = json!({"Name": CLIENT_POLICY});
+        tokens.push(token("client agents", &self.client_token, "Policies", link));
+        let template = json!({"TemplateName": "builtin/dns"});
+        tokens.push(token("DNS", &self.dns_token, "TemplatedPolicies", template));
+        let policy = json!({"Name": CLIENT_POLICY, "Rules": self.client_rules(),
+            "Description": "Lets an agent register any node except the servers"});
+        let servers = self.servers.iter().map(NewServer::https_address).collect();
+        AclSetup { servers, policies: vec![policy], tokens }
+    }
+
+    /// Returns the rules for client agents. Their names are not known yet, so the rules allow all
+    /// names except those of the servers.
+    fn client_rules(&self) -> String {
+        let mut rules = vec![
+            "service_prefix \"\" { policy = \"read\" }\n".to_owned(),
+            "node_prefix \"\" { policy = \"write\" }\n".to_owned(),
+        ];
+        let names = self.servers.iter().map(|server| &server.name);
+        rules.extend(names.map(|name| format!("node \"{name}\" {{ policy = \"read\" }}\n")));
+        rules.concat()
+    }
+}
+
+impl NewServer {
+    /// Parses `[name=]address`. The default name ends with `number`.
+    fn parse(argument: &str, number: u32) -> Result<Self, String> {
+        if argument.starts_with('-') {
+            return Err(format!("put the option {argument} before the addresses"));
+        }
+        let (name, text) = match argument.split_once('=') {
+            Some((name, text)) => (label("server name", name)?, text),
+            None => (format!("server-{number}"), argument),
+        };
+        if [CLIENTS, ADMIN].contains(&name.as_str()) {
+            return Err(format!("a server cannot be named {name}: another folder has this name"));
+        }
+        let address = text.parse::<IpAddr>().map(|address| address.to_canonical());
+        let address = address.map_err(|_| {
+            format!("\"{text}\" is not an IP address; host names and ports are not supported")
+        })?;
+        if address.is_unspecified() || address.is_multicast() {
+            return Err(format!("{address} is not the address of one machine"));
+        }
+        Ok(Self { name, address, token: random_id() })
+    }
+
+    /// Checks that both servers can be in one cluster.
+    fn check_against(&self, other: &Self) -> Result<(), String> {
+        if self.name == other.name {
+            return Err(format!("two servers have the name {}", self.name));
+        }
+        if self.address == other.address {
+            return Err(format!("two servers have the address {}", self.address));
+        }
+        if self.address.is_ipv4() != other.address.is_ipv4() {
+            return Err("the servers must all have IPv4 addresses, or all IPv6".to_owned());
+        }
+        Ok(())
+    }
+
+    pub(super) fn https_address(&self) -> SocketAddr {
+        SocketAddr::new(self.address, HTTPS_PORT)
+    }
+}
+
+/// Returns a name in lower case, if it can be a part of DNS names. Such a name also needs no quoting
+/// in HCL, in paths and in shell commands.
+fn label(what: &str, text: &str) -> Result<String, String> {
+    let is_valid = (1..=NAME_BYTES_MAX).contains(&text.len())
+        && text.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')
+        && text.trim_matches('-') == text;
+    match is_valid {
+        true => Ok(text.to_ascii_lowercase()),
+        false => Err(format!(
+            "{what} \"{text}\" must consist of 1 to {NAME_BYTES_MAX} letters, digits and hyphens, \
+             without a hyphen at either end"
+        )),
+    }
+}
+
+fn random_id() -> String {
+    AclId::from_random(Rng::from_os().bytes16()).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn cluster(datacenter: &str, arguments: &str) -> Result<NewCluster, String> {
+        let arguments: Vec<String> = arguments.split_whitespace().map(str::to_owned).collect();
+        NewCluster::new(datacenter, &arguments)
+    }
+
+    #[test]
+    fn servers_are_named_by_argument_or_position() {
+        let cluster = cluster("Paris", "fd00::1 Ada=fd00::2 fd00::3").expect("valid");
+        let names: Vec<&str> = cluster.servers.iter().map(|server| &*server.name).collect();
+        assert_eq!(names, ["server-1", "ada", "server-3"]);
+        assert_eq!(cluster.datacenter, "paris");
+        assert_eq!(cluster.servers[1].https_address().to_string(), "[fd00::2]:8501");
+    }
+
+    #[test]
+    fn wrong_arguments_are_refused() {
+        let (ten, long) = ("10.0.0.1 ".repeat(10), "d".repeat(64));
+        for (datacenter, arguments, said) in [
+            ("dc1", "", "1 to 9 servers, got 0"),
+            ("dc1", ten.as_str(), "1 to 9 servers, got 10"),
+            ("dc1", "a.example", "\"a.example\" is not an IP address"),
+            ("dc1", "10.0.0.1:8301", "is not an IP address"),
+            ("dc1", "0.0.0.0", "not the address of one machine"),
+            ("dc1", "10.0.0.1 ::ffff:10.0.0.1", "two servers have the address 10.0.0.1"),
+            ("dc1", "Server-2=10.0.0.1 10.0.0.2", "two servers have the name server-2"),
+            ("dc1", "10.0.0.1 fd00::1", "all have IPv4"),
+            ("dc1", "admin=10.0.0.1", "cannot be named admin"),
+            ("dc1", "../a=10.0.0.1", "server name \"../a\" must consist of"),
+            ("dc1", "=10.0.0.1", "server name \"\" must consist of"),
+            ("dc1", "10.0.0.1 -dir=x", "put the option -dir=x before"),
+            ("a-", "10.0.0.1", "datacenter \"a-\" must consist of"),
+            (long.as_str(), "10.0.0.1", "1 to 63 letters"),
+        ] {
+            let error = cluster(datacenter, arguments).err().expect(said);
+            assert!(error.contains(said), "{error}");
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! The commands that remain for the user after `init` has written the folders.
+
+use std::path::Path;
+
+use super::cluster::{ADMIN, CLIENTS, NewCluster};
+use super::config::CONFIG_DIR;
+use super::folders::ENV_FILE;
+
+/// Returns the instructions for the folders in `dir`. Lines for a shell are indented.
+pub(super) fn text(dir: &str, cluster: &NewCluster) -> String {
+    let servers = cluster.servers.iter();
+    let servers: Vec<String> =
+        servers.map(|one| format!("    # on {}\n    {}", one.address, start(&one.name))).collect();
+    let (servers, clients) = (servers.join("\n"), start(CLIENTS));
+    let option = if dir == super::DIR { String::new() } else { format!(" -dir={}", quoted(dir)) };
+    // Begin a relative path with `./`, so that it cannot look like an option.
+    let env = quoted(&Path::new(".").join(dir).join(ADMIN).join(ENV_FILE).to_string_lossy());
+    format!(
+        "Wrote the folders to {dir}. All of them contain secrets. Keep the folder {ADMIN} off the
+machines of the cluster: it has the key of the certificate authority.
+
+1. Install the package on all machines. Copy each server's folder to its machine, and start the server:
+
+{servers}
+
+2. On this machine, create the tokens of the agents:
+
+    muster init -finish{option}
+
+3. Copy the folder {CLIENTS} to every other machine, and start its agent:
+
+    # on each client
+    {clients}
+
+4. On this machine, use the cluster with all permissions:
+
+    . {env}
+    muster members"
+    )
+}
+
+/// Returns the command that installs the files of a folder and starts the package's service with
+/// them. Files that are replaced remain as backups, which the agent does not read.
+fn start(folder: &str) -> String {
+    // Do not wait for a server, because it is not ready before the others have started.
+    let option = if folder == CLIENTS { "" } else { " --no-block" };
+    let install = format!("sudo install -b -o muster -m 600 -t {CONFIG_DIR} {folder}/*");
+    format!("{install} && sudo systemctl restart{option} muster")
+}
+
+/// Returns a text as one word for a POSIX shell.
+pub(super) fn quoted(text: &str) -> String {
+    match text.chars().all(|c| c.is_ascii_alphanumeric() || "-_./:".contains(c)) {
+        true => text.to_owned(),
+        false => format!("'{}'", text.replace('\'', r"'\''")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn words_are_quoted_only_if_a_shell_would_change_them() {
+        for (text, word) in [
+            ("./a-b/env", "./a-b/env"),
+            ("my cluster", "'my cluster'"),
+            ("https://[::1]:8501", "'https://[::1]:8501'"),
+            ("it's $HOME", r"'it'\''s $HOME'"),
+        ] {
+            assert_eq!(super::quoted(text), word);
+        }
+    }
+}

@@ -1,0 +1,244 @@
+//! Follows the instructions for a secure setup: those that `init` prints, and the example for HTTPS
+//! in the manual. A temporary folder stands for each machine.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use crate::support::process::{cli, program};
+use crate::support::{Muster, Network, dns, eventually};
+
+const CONFIG_DIR: &str = "/etc/muster.d";
+const RESTART: &str = "sudo systemctl restart muster";
+
+/// Runs shell commands in `dir`. Returns their output, or their error if one of them fails.
+fn shell(dir: &Path, script: &str) -> Result<String, String> {
+    let bin = Path::new(program()).parent().expect("a folder");
+    let done = Command::new("sh")
+        .args(["-e", "-c", script])
+        .current_dir(dir)
+        .env_clear()
+        .env("PATH", format!("{}:/usr/local/bin:/usr/bin:/bin", bin.display()))
+        .stdin(Stdio::null())
+        .output()
+        .expect("sh runs");
+    match done.status.success() {
+        true => Ok(String::from_utf8_lossy(&done.stdout).into_owned()),
+        false => Err(format!("{script}: {}", String::from_utf8_lossy(&done.stderr))),
+    }
+}
+
+/// Returns the blocks of indented lines in a text, without the indentation and without code in
+/// fences.
+fn command_blocks(text: &str) -> Vec<String> {
+    let blocks = text.split("\n\n").filter(|block| block.starts_with("    "));
+    blocks.map(|block| block.lines().map(str::trim).collect::<Vec<_>>().join("\n")).collect()
+}
+
+fn repository_file(path: &str) -> String {
+    fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(path)).expect(path)
+}
+
+fn files(dir: &Path) -> Vec<PathBuf> {
+    fs::read_dir(dir).expect("a folder").map(|entry| entry.expect("an entry").path()).collect()
+}
+
+/// A machine on which the package is installed.
+struct Machine {
+    ip: String,
+    root: PathBuf,
+    /// Stands for [`CONFIG_DIR`].
+    config_dir: String,
+}
+
+impl Machine {
+    fn new(dir: &Path, ip: &str) -> Self {
+        let root = dir.join(ip);
+        let config_dir = format!("{}/etc", root.display());
+        fs::create_dir_all(&config_dir).expect("a folder");
+        let machine = Self { ip: ip.to_owned(), root, config_dir };
+        machine.write("muster.hcl", &repository_file("packaging/muster.hcl"));
+        machine
+    }
+
+    /// Writes a configuration file, with the paths of this machine.
+    fn write(&self, name: &str, text: &str) {
+        let data = format!("{}/data", self.root.display());
+        let text = text.replace(CONFIG_DIR, &self.config_dir).replace("/var/lib/muster", &data);
+        fs::write(Path::new(&self.config_dir).join(name), text).expect("written");
+    }
+
+    /// Runs a command that installs files from `from` and then restarts the service.
+    fn start(&self, from: &Path, command: &str, args: &[&str]) -> Muster {
+        let command = command.replace(" --no-block", "");
+        let install = command.strip_suffix(RESTART).expect("a restart");
+        let install = install.replace("sudo ", "").replace("-o muster ", "");
+        let install = install.replace(CONFIG_DIR, &self.config_dir);
+        shell(from, &format!("{install} true")).expect("installed");
+        let installed = fs::read_to_string(Path::new(&self.config_dir).join("muster.hcl"));
+        self.write("muster.hcl", &installed.expect("a file"));
+
+        let unit = repository_file("packaging/systemd/muster.service");
+        assert!(unit.contains(&format!("/muster agent -config-dir={CONFIG_DIR}\n")), "{unit}");
+        // The machines of this test cannot all listen on 127.0.0.1.
+        let mut all =
+            vec![format!("-config-dir={}", self.config_dir), format!("-client={}", self.ip)];
+        all.extend(args.iter().map(|arg| (*arg).to_owned()));
+        let mut agent = Muster::prepare(&self.root, &self.ip, "agent", all);
+        agent.start();
+        agent
+    }
+}
+
+#[test]
+fn the_commands_that_init_prints_start_a_secure_cluster() {
+    let (temporary, network) = (tempfile::tempdir().expect("a directory"), Network::new());
+    let dir = temporary.path();
+    let [a, b, c, client_ip] = [1, 2, 3, 4].map(|n| network.ip(n));
+    let init = format!("muster init -dir='my cluster' -datacenter=paris {a} ada={b} {c}");
+    let printed = shell(dir, &init).expect("written");
+    let blocks = command_blocks(&printed);
+    let [on_servers, finish, on_clients, usage] = &blocks[..] else { panic!("{printed}") };
+    let folders = dir.join("my cluster");
+
+    let early = shell(dir, &format!("{finish} -wait=0s")).expect_err("no server runs");
+    assert!(early.contains("start all servers and repeat this command"), "{early}");
+
+    let mut agents = Vec::new();
+    for step in on_servers.split("# on ").skip(1) {
+        let (ip, command) = step.trim().split_once('\n').expect("an address and a command");
+        agents.push(Machine::new(dir, ip).start(&folders, command, &[]));
+    }
+    assert_eq!(agents.len(), 3);
+    let created = shell(dir, finish).expect("the tokens are created");
+    assert!(created.contains("Created the token \"agent of ada\"\n"), "{created}");
+    assert_eq!(shell(dir, finish).expect("repeated"), "All tokens of the agents exist.\n");
+    let command = on_clients.lines().last().expect("a command");
+    let args = ["-node=web-1", &format!("-bind={client_ip}")];
+    agents.push(Machine::new(dir, &client_ip).start(&folders, command, &args));
+
+    // All nodes are members and in the catalog, and the command line shows them over HTTPS.
+    let source = usage.lines().next().expect("a command");
+    let admin = |command: &str| shell(dir, &format!("{source}\n{command}"));
+    assert_eq!(admin("echo $MUSTER_HTTP_ADDR"), Ok(format!("https://{a}:8501\n")));
+    for script in [usage.clone(), format!("{source}\nmuster catalog nodes")] {
+        eventually("all nodes", || {
+            let listed = shell(dir, &script)?;
+            let names = ["server-1", "ada", "server-3", "web-1"];
+            if names.iter().all(|name| listed.contains(name)) { Ok(()) } else { Err(listed) }
+        });
+    }
+    eventually("all agents have the gossip key", || {
+        let keys = admin("muster keyring -list")?;
+        if keys.contains("[4/4]") { Ok(()) } else { Err(keys) }
+    });
+
+    for agent in &agents {
+        let log = fs::read_to_string(&agent.log).expect("a log");
+        assert!(!log.contains("neither .json nor .hcl"), "a warning about installed files: {log}");
+    }
+
+    // A service with a token is registered, and all agents find it over DNS.
+    let token = admin("muster acl token create -service-identity=web | sed -n 's/^SecretID: *//p'");
+    let token = token.expect("a token");
+    let register = format!("muster services register -http-addr={client_ip}:8500 -name=web");
+    eventually("the registration", || shell(dir, &format!("{register} -token={token}")));
+    for agent in &agents {
+        eventually("the service in DNS", || {
+            let found = dns::short(&agent.ip, &["web.service.consul"]);
+            if found == [client_ip.as_str()] { Ok(()) } else { Err(format!("{found:?}")) }
+        });
+    }
+
+    // Requests without a token are denied.
+    assert!(shell(dir, &register).expect_err("no token").contains("Permission denied"));
+    let anonymous = admin("unset MUSTER_HTTP_TOKEN_FILE; muster kv put a b");
+    assert!(anonymous.expect_err("no token").contains("Permission denied"));
+    for agent in &agents {
+        assert_eq!(agent.get("/v1/kv/a").status, 403);
+        assert_eq!(agent.json("/v1/catalog/nodes"), serde_json::json!([]));
+    }
+
+    // The agents' tokens allow their work, and no more.
+    for (folder, kind, permission, verdict) in [
+        ("ada", "agent", "node:write ada", "Allowed"),
+        ("ada", "agent", "node:write server-1", "Denied"),
+        ("clients", "agent", "node:write web-2", "Allowed"),
+        ("clients", "agent", "node:write ada", "Denied"),
+        ("clients", "agent", "service:write web", "Denied"),
+        ("clients", "agent", "key:read a", "Denied"),
+        ("clients", "dns", "node:write web-1", "Denied"),
+    ] {
+        let file = folders.join(folder).join("muster.hcl");
+        let secret = format!("$(awk -F'\"' '/^ +{kind} +=/ {{print $2}}' '{}')", file.display());
+        let explain = format!("muster acl explain -token={secret} {permission} || true");
+        let said = admin(&explain).expect("an explanation");
+        assert!(said.starts_with(verdict), "{kind} of {folder}, {permission}: {said}");
+    }
+}
+
+#[test]
+fn init_keeps_secrets_private_and_overwrites_nothing() {
+    let temporary = tempfile::tempdir().expect("a directory");
+    let dir = temporary.path().join("cluster");
+    let option = format!("-dir={}", dir.display());
+    assert_eq!(cli(&["init", &option, "10.0.0.1", "10.0.0.1"]).0, 1);
+    assert!(!dir.exists());
+    let (code, printed, error) = cli(&["init", &option, "10.0.0.1"]);
+    assert_eq!(code, 0, "{error}");
+
+    let read = |path: &Path| fs::read_to_string(path).expect("a file");
+    let mode = |path: &Path| fs::metadata(path).expect("it exists").permissions().mode() & 0o777;
+    let all: Vec<PathBuf> = files(&dir).iter().flat_map(|folder| files(folder)).collect();
+    assert_eq!(mode(&dir), 0o700);
+    for file in &all {
+        assert_eq!((mode(file.parent().expect("a folder")), mode(file)), (0o700, 0o600));
+    }
+    for (secret, expected) in [
+        ("admin/consul-agent-ca-key.pem", &["admin"][..]),
+        ("admin/management.token", &["admin", "server-1"]),
+        ("server-1/server-key.pem", &["server-1"]),
+    ] {
+        let text = read(&dir.join(secret));
+        assert!(!printed.contains(text.trim()), "{secret} is printed");
+        let holders = all.iter().filter(|file| read(file).contains(text.trim()));
+        let mut found: Vec<_> = holders.filter_map(|file| file.parent()?.file_name()).collect();
+        found.sort();
+        assert_eq!(found, expected, "{secret}");
+    }
+    // The administrator's folder has the authority under the names that `tls cert create` expects.
+    shell(&dir.join("admin"), "muster tls cert create -server").expect("a new certificate");
+
+    let before: Vec<String> = all.iter().map(|file| read(file)).collect();
+    let (code, _, error) = cli(&["init", &option, "10.0.0.2"]);
+    assert!(code == 1 && error.contains("already exists"), "{error}");
+    assert_eq!(all.iter().map(|file| read(file)).collect::<Vec<_>>(), before);
+}
+
+#[test]
+fn the_example_for_https_works_as_printed() {
+    let (temporary, ip) = (tempfile::tempdir().expect("a directory"), Network::new().ip(1));
+    let dir = temporary.path();
+    let page = repository_file("docs/tls.md").replace("10.0.0.1", &ip);
+    for command in page.lines().filter_map(|line| line.strip_prefix("$ muster tls ")) {
+        shell(dir, &format!("muster tls {command}")).expect("created");
+    }
+    let (_, section) = page.split_once("\n## HTTPS\n").expect("the section");
+    let (section, _) = section.split_once("\n## ").expect("the next section");
+    let (_, settings) = section.split_once("```json\n").expect("the settings");
+    let (settings, _) = settings.split_once("```").expect("their end");
+    let blocks = command_blocks(section);
+    let [start, usage] = &blocks[..] else { panic!("{blocks:?}") };
+
+    // Plain HTTP gets another address, so that HTTPS cannot depend on `-client`.
+    let (network, _) = ip.rsplit_once('.').expect("an IPv4 address");
+    let machine = Machine::new(dir, &format!("{network}.2"));
+    machine.write("tls.json", settings);
+    let _agent = machine.start(dir, start, &["-node=n1", &format!("-bind={ip}")]);
+    eventually("the member and the leader", || {
+        let said = shell(dir, usage)?;
+        let is_complete = said.contains("n1") && said.contains(&format!("\"{ip}:8300\""));
+        if is_complete { Ok(()) } else { Err(said) }
+    });
+}
