@@ -332,6 +332,11 @@ fn the_page_on_encryption_is_true() {
 }
 
 #[test]
+fn the_page_on_security_is_true() {
+    follow("docs/security.md", 1);
+}
+
+#[test]
 fn the_page_on_tls_is_true() {
     follow("docs/tls.md", 5);
 }
