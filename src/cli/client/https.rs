@@ -9,16 +9,19 @@ use rustls::pki_types::ServerName;
 use rustls::{AlertDescription, CertificateError, ClientConfig, InvalidMessage};
 use tls::{Credentials, Settings};
 
-use super::environment;
+use super::VariableLookup;
 use crate::cli::console::flags::{ParsedArgs, parse_bool};
 
 /// Whether the environment asks for HTTPS.
-pub(crate) fn is_wanted() -> bool {
+pub(crate) fn is_wanted(environment: VariableLookup) -> bool {
     environment("HTTP_SSL").is_some_and(|on| parse_bool(&on) == Some(true))
 }
 
 /// Reads the TLS settings from the flags and the environment.
-pub(crate) async fn settings(given: &ParsedArgs) -> Result<Arc<ClientConfig>, String> {
+pub(crate) async fn settings(
+    given: &ParsedArgs,
+    environment: VariableLookup,
+) -> Result<Arc<ClientConfig>, String> {
     let value = |flag: &str, variable: &str| {
         given.get(flag).map(str::to_owned).or_else(|| environment(variable))
     };

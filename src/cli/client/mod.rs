@@ -71,6 +71,9 @@ const TOKEN_FILE_BYTES_MAX: u64 = 1 << 20;
 /// Bytes of a file that are read and sent at a time.
 const UPLOAD_PART_BYTES: usize = 256 << 10;
 
+/// Returns the value of a variable, as [`environment`] does.
+pub(super) type VariableLookup = fn(&str) -> Option<String>;
+
 /// HTTP client for the requests of one command.
 pub(super) struct Agent {
     client: Client,
@@ -92,6 +95,14 @@ pub(super) struct AgentResponse {
 impl Agent {
     /// Creates a client from the flags and the environment.
     pub(super) fn new(given: &ParsedArgs) -> Result<Self, String> {
+        Self::with_environment(given, environment)
+    }
+
+    /// Like [`Agent::new`], but looks up variables with this function.
+    pub(super) fn with_environment(
+        given: &ParsedArgs,
+        environment: VariableLookup,
+    ) -> Result<Self, String> {
         let address = given
             .get("http-addr")
             .map(str::to_owned)
@@ -104,11 +115,11 @@ impl Agent {
         let builder = Client::builder().connect_timeout(Duration::from_secs(10));
         let (builder, base) = match address.strip_prefix("unix://") {
             Some(path) => (builder.unix_socket(path), "http://localhost".to_owned()),
-            None => (builder, address::base(&address, https::is_wanted())),
+            None => (builder, address::base(&address, https::is_wanted(environment))),
         };
         let builder = match base.starts_with("https://") {
             true => {
-                let tls = runtime.block_on(https::settings(given))?;
+                let tls = runtime.block_on(https::settings(given, environment))?;
                 builder.tls_backend_preconfigured(ClientConfig::clone(&tls))
             }
             // Plain HTTP needs no certificates, and small containers have none to load.
@@ -139,7 +150,12 @@ impl Agent {
             Some((user, password)) => (user.to_owned(), Some(password.to_owned())),
             None => (text, None),
         });
-        Ok(Self { client, base, token: token(given)?, auth, query, runtime })
+        Ok(Self { client, base, token: token(given, environment)?, auth, query, runtime })
+    }
+
+    /// Sets the token of the following requests, and returns the previous one.
+    pub(super) fn replace_token(&mut self, token: Option<String>) -> Option<String> {
+        std::mem::replace(&mut self.token, token)
     }
 
     /// Sends a request and waits for the response. `path` begins with `/v1/` and is already
@@ -442,7 +458,7 @@ pub(crate) fn escape(text: &str) -> String {
     out
 }
 
-fn token(given: &ParsedArgs) -> Result<Option<String>, String> {
+fn token(given: &ParsedArgs, environment: VariableLookup) -> Result<Option<String>, String> {
     let read = |path: &str| {
         let fail = |why: String| format!("cannot read token file {path}: {why}");
         let bytes =
