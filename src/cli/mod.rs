@@ -13,6 +13,7 @@ mod exec;
 mod init;
 mod kv;
 mod lock;
+mod migrate;
 mod offline;
 mod operator;
 mod query;
@@ -97,6 +98,7 @@ fn commands() -> Vec<Command> {
     commands.extend(session::COMMANDS);
     commands.extend(snapshot::COMMANDS);
     commands.extend(tls::COMMANDS);
+    commands.push(migrate::COMMAND);
     commands.push(top::COMMAND);
     commands.push(init::COMMAND);
     commands.extend(transfer::COMMANDS);

@@ -21,8 +21,6 @@ use crate::{Muster, Network, dev_with, eventually, run};
 
 /// Address of the agent on the pages. The test replaces it by the address of its own agent.
 const LOOPBACK: &str = "127.0.0.1";
-/// Secret of a token with all permissions.
-const ROOT: &str = "5f3a1c9e-0b7d-4c52-9a61-2d8e4f7b6a10";
 
 /// A command in a page.
 struct Step {
@@ -346,53 +344,6 @@ fn the_page_on_access_control_is_true() {
     let dir = tempfile::tempdir().expect("a directory");
     let dev = secured(dir.path(), &Network::new().ip(1), "");
     follow_on(&dev, dir.path(), "docs/access-control.md", 11);
-}
-
-/// Runs the commands that copy tokens and policies from Consul. A second Muster process takes the
-/// role of Consul. This is possible because the commands use only the HTTP API.
-#[test]
-fn tokens_and_policies_are_copied_as_the_page_on_migration_says() {
-    let (dir, network) = (tempfile::tempdir().expect("a directory"), Network::new());
-    let root = format!("acl {{ tokens {{ initial_management = \"{ROOT}\" }} }}");
-    let [old, new] = [1, 2].map(|n| {
-        let folder = dir.path().join(n.to_string());
-        std::fs::create_dir(&folder).expect("made");
-        secured(&folder, &network.ip(n), &root)
-    });
-    let token = format!("-token={ROOT}");
-    let acl = |agent: &Muster, words: &[&str], rest: &[&str]| {
-        run(agent, &[&["acl"], words].concat(), &[&[token.as_str()], rest].concat())
-    };
-    for agent in [&old, &new] {
-        eventually("the first token", || match acl(agent, &["token", "read"], &["-self"]) {
-            (0, ..) => Ok(()),
-            (_, _, error) => Err(error),
-        });
-    }
-    let secret = "0c1f8a52-6d3e-4b7a-8e90-5a2b7c4d1e6f";
-    let rules = "-rules=key_prefix \"app/\" {\n  policy = \"write\"\n}\n";
-    for (words, rest) in [
-        (["policy", "create"], &["-name=app", rules][..]),
-        (["role", "create"], &["-name=ops", "-policy-name=app"]),
-        (["token", "create"], &["-role-name=ops", &format!("-secret={secret}")]),
-    ] {
-        let (code, _, error) = acl(&old, &words, rest);
-        assert_eq!(code, 0, "{words:?}: {error}");
-    }
-
-    let script = first_block("docs/migrating-from-consul.md", "bash")
-        .replace("127.0.0.1:8500", &old.address())
-        .replace("127.0.0.1:9500", &new.address());
-    let done = Command::new("bash")
-        .args(["-e", "-o", "pipefail", "-c", &script])
-        .env("CONSUL_HTTP_TOKEN", ROOT)
-        .output()
-        .expect("bash runs");
-    assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
-    let copied = format!("-token={secret}");
-    let (code, _, error) = run(&new, &["kv", "put"], &[&copied, "app/x", "1"]);
-    assert_eq!(code, 0, "{error}");
-    assert_eq!(run(&new, &["kv", "put"], &[&copied, "x", "1"]).0, 1, "other keys");
 }
 
 #[test]

@@ -1,10 +1,8 @@
-//! Tests the migration from Consul. Muster must refuse Consul's data directory, and the commands in
-//! the documentation must work.
+//! Tests the parts of a migration that need no Consul. `scripts/test-migration` moves a real
+//! cluster.
 
-use std::process::Command;
-
-use crate::support::process::{Muster, cli, program};
-use crate::support::{Network, eventually};
+use crate::support::Network;
+use crate::support::process::{Muster, cli};
 
 #[test]
 fn an_agent_and_a_reset_leave_consuls_data_alone() {
@@ -28,46 +26,55 @@ fn an_agent_and_a_reset_leave_consuls_data_alone() {
     assert_eq!(left, 1, "nothing was added");
 }
 
-/// Runs the commands of the documentation. A second Muster process takes the role of Consul. This
-/// is possible because the commands use only the HTTP API.
 #[test]
-fn the_documented_commands_migrate_services_and_keys() {
-    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/migrating-from-consul.md");
-    let page = std::fs::read_to_string(page).expect("the page");
-    let blocks = page.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
-    let script = blocks.collect::<String>();
-    assert!(script.contains("kv import") && script.contains("services register"));
+fn migrate_refuses_wrong_flags_and_the_same_cluster_on_both_sides() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let agent = Muster::dev(dir.path(), &Network::new().ip(1), &[]);
+    agent.wait_for_leader();
+    let [from, to] = ["from", "http-addr"].map(|flag| format!("-{flag}={}", agent.address()));
+    let empty = format!("-from-data-dir={}", dir.path().join("empty").display());
+    for (args, said) in [
+        (&[from.as_str()][..], "name the same cluster"),
+        (&[from.as_str(), "-follow", "-dry-run"], "cannot be used together"),
+        (&[empty.as_str()], "is not the data directory of a Consul agent"),
+        (&[], "name a Consul agent"),
+    ] {
+        let (code, _, err) = cli(&[&["migrate", to.as_str()][..], args].concat());
+        assert!(code == 1 && err.contains(said), "{args:?}: {err}");
+    }
+}
 
-    let (dir, network) = (tempfile::tempdir().expect("a directory"), Network::new());
-    let [old, new] = [1, 2].map(|n| {
-        let folder = dir.path().join(n.to_string());
-        std::fs::create_dir(&folder).expect("made");
-        Muster::dev(&folder, &network.ip(n), &[])
-    });
-    old.wait_for_leader();
-    new.wait_for_leader();
-    old.put("/v1/agent/service/register", r#"{"Name": "web", "Port": 80, "Tags": ["a"]}"#);
-    old.put("/v1/agent/service/register", r#"{"ID": "db1", "Name": "db", "Meta": {"k": "v"}}"#);
-    old.put("/v1/kv/app/limit?flags=7", "10");
-
-    let bin = dir.path().join("bin");
-    std::fs::create_dir(&bin).expect("made");
-    std::os::unix::fs::symlink(program(), bin.join("muster")).expect("a link");
-    let script =
-        script.replace("127.0.0.1:8500", &old.address()).replace("127.0.0.1:9500", &new.address());
-    let done = Command::new("bash")
-        .args(["-e", "-o", "pipefail", "-c", &script])
-        .current_dir(dir.path())
-        .env("PATH", format!("{}:/usr/local/bin:/usr/bin:/bin", bin.display()))
-        .output()
-        .expect("bash runs");
-    assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
-    assert_eq!(new.get("/v1/kv/app/limit?raw").text(), "10");
-    eventually("both services are there", || {
-        let services = new.json("/v1/agent/services");
-        let fits = services["web"]["Port"] == 80
-            && services["web"]["Tags"][0] == "a"
-            && services["db1"]["Meta"]["k"] == "v";
-        if fits { Ok(()) } else { Err(services.to_string()) }
-    });
+/// The files are shortened from those of Consul 1.8.7.
+#[test]
+fn agent_takes_over_stored_services_despite_a_damaged_file() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let data = dir.path().join("consul");
+    let service = r#"{"Token":"","Service":{"ID":"w1","Service":"web","Tags":null,"Port":80,
+        "Weights":{"Passing":3,"Warning":1},"Proxy":{"MeshGateway":{},"Expose":{}},"Connect":{}}}"#;
+    let check = r#"{"Check":{"CheckID":"beat","Name":"beat","Status":"critical","ServiceID":"w1"},
+        "ChkType":{"CheckID":"","ScriptArgs":null,"HTTP":"","Interval":0,"TTL":600000000000}}"#;
+    let state = r#"{"CheckID":"beat","Output":"fine","Status":"passing","Expires":99999999999}"#;
+    for folder in ["services", "checks/state"] {
+        std::fs::create_dir_all(data.join(folder)).expect("made");
+    }
+    for (file, text) in [
+        ("node-id", ""),
+        ("services/a", service),
+        ("services/damaged", "{"),
+        ("checks/b", check),
+        ("checks/state/b", state),
+    ] {
+        std::fs::write(data.join(file), text).expect("written");
+    }
+    let agent = Muster::dev(dir.path(), &Network::new().ip(1), &[]);
+    agent.wait_for_leader();
+    let from = format!("-from-data-dir={}", data.display());
+    let (code, _, err) = cli(&["migrate", &from, &format!("-http-addr={}", agent.address())]);
+    assert!(code == 1 && err.contains("services/damaged"), "{err}");
+    assert_eq!(agent.json("/v1/agent/services")["w1"]["Weights"]["Passing"], 3, "{err}");
+    let checks = agent.json("/v1/agent/checks");
+    assert!(
+        checks["beat"]["Status"] == "passing" && checks["beat"]["Output"] == "fine",
+        "{checks}"
+    );
 }

@@ -1,0 +1,27 @@
+//! `migrate -compare`: lists the differences between the clusters.
+
+use super::cluster::ClusterPair;
+use super::copy::{ObjectSurvey, read_keys};
+use super::inventory::Omission;
+use super::plan::{keys, nodes};
+use super::read;
+use crate::cli::console::out;
+use crate::cli::{CommandResult, Failure};
+
+pub(super) fn run(pair: &ClusterPair) -> CommandResult {
+    let ObjectSurvey { mut comparison, omissions, source_secret } = ObjectSurvey::read(pair)?;
+    if let Some(secret) = source_secret {
+        comparison.ignore_token(&secret);
+    }
+    let mut lines = comparison.differences();
+    lines.extend(omissions.iter().filter(|omission| omission.is_error).map(Omission::line));
+    let (source, target, _) = read_keys(pair)?;
+    lines.extend(keys::differences(&source, &target));
+    lines.extend(nodes::differences(&read::nodes(&pair.source)?, &read::nodes(&pair.target)?));
+    if lines.is_empty() {
+        out::line("No differences");
+        return Ok(());
+    }
+    out::lines(lines);
+    Err(Failure::Code(1))
+}

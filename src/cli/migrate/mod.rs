@@ -1,0 +1,96 @@
+//! `migrate`: moves a running Consul cluster to Muster.
+//!
+//! `read` turns the responses of a cluster into the types of `inventory`. `plan` compares two
+//! inventories without any I/O, and `write` carries out the result. `copy`, `compare` and `follow`
+//! combine these steps. `data_dir` is separate: it works on one machine, with files.
+
+mod cluster;
+mod compare;
+mod copy;
+mod data_dir;
+mod fields;
+mod follow;
+mod inventory;
+mod plan;
+mod read;
+mod write;
+
+use self::cluster::ClusterPair;
+use super::console::flags::{Flag, Kind, ParsedArgs, flag};
+use super::{Command, CommandResult, no_arguments};
+
+static FLAGS: &[Flag] = &[
+    flag(
+        "from",
+        Kind::Value,
+        "Address of a Consul agent: host:port, http://…, https://… or unix://….",
+    ),
+    flag("dry-run", Kind::Bool, "Print what would be copied, and change nothing."),
+    flag("compare", Kind::Bool, "List the differences. The exit code is 0 only if there are none."),
+    flag(
+        "follow",
+        Kind::Bool,
+        "Keep running. Mirror instances in both directions, and keys from Consul to Muster.",
+    ),
+    flag(
+        "cleanup",
+        Kind::Bool,
+        "Remove the mirrors and records of -follow from Muster, and with -from also from Consul.",
+    ),
+    flag(
+        "from-data-dir",
+        Kind::Value,
+        "Data directory of this machine's Consul agent. Registers its services and checks with the Muster agent.",
+    ),
+    flag("from-token", Kind::Value, "Token for Consul, with the policy global-management."),
+    flag("from-token-file", Kind::Value, "File that holds this token."),
+    flag("from-ca-file", Kind::Value, "Like -ca-file, for Consul."),
+    flag("from-ca-path", Kind::Value, "Like -ca-path, for Consul."),
+    flag("from-client-cert", Kind::Value, "Like -client-cert, for Consul."),
+    flag("from-client-key", Kind::Value, "Like -client-key, for Consul."),
+    flag("from-tls-server-name", Kind::Value, "Like -tls-server-name, for Consul."),
+];
+
+pub(super) const COMMAND: Command = Command {
+    name: "migrate",
+    summary: "Moves a running Consul cluster to Muster.
+
+Copies keys, policies, roles, tokens with their secrets, auth methods, binding rules,
+prepared queries, config entries and external nodes, and names what it cannot copy.
+It can be run again. Environment variables apply only to Muster.
+
+    muster migrate -from=http://consul:8500 -from-token-file=consul.token -dry-run
+    muster migrate -from=http://consul:8500 -from-token-file=consul.token -follow
+    muster migrate -from-data-dir=/opt/consul",
+    arguments: "",
+    flags: || FLAGS.to_vec(),
+    client: true,
+    run,
+};
+
+fn run(given: &ParsedArgs) -> CommandResult {
+    no_arguments(given)?;
+    let modes = ["dry-run", "compare", "follow", "cleanup"];
+    let modes: Vec<&str> = modes.into_iter().filter(|mode| given.is(mode)).collect();
+    if let [first, second, ..] = modes[..] {
+        return Err(format!("-{first} and -{second} cannot be used together").into());
+    }
+    if given.is("stale") {
+        return Err("-stale cannot be used: a migration needs current data".into());
+    }
+    let mode = modes.first().copied();
+    match (given.get("from"), given.get("from-data-dir"), mode) {
+        (Some(_), Some(_), _) => Err("-from and -from-data-dir cannot be used together".into()),
+        (None, Some(dir), None | Some("dry-run")) => data_dir::run(given, dir, mode.is_some()),
+        (None, Some(_), Some(mode)) => {
+            Err(format!("-{mode} does not work with -from-data-dir").into())
+        }
+        (_, None, Some("cleanup")) => follow::clean_up(given),
+        (None, None, _) => {
+            Err("name a Consul agent with -from, or its data with -from-data-dir".into())
+        }
+        (Some(_), None, Some("follow")) => follow::run(given),
+        (Some(_), None, Some("compare")) => compare::run(&ClusterPair::connect(given)?),
+        (Some(_), None, _) => copy::run(&ClusterPair::connect(given)?, mode.is_some()),
+    }
+}

@@ -1,0 +1,36 @@
+//! Compares the contents of two clusters and decides what to write (no I/O).
+
+pub(super) mod keys;
+pub(super) mod nodes;
+pub(super) mod objects;
+
+/// The way in which something differs between the source and the target.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Difference {
+    OnlyInSource,
+    OnlyInTarget,
+    /// Names of the fields that differ.
+    Fields(Vec<String>),
+}
+
+impl Difference {
+    /// Returns `None` if no field differs.
+    fn in_fields(names: Vec<String>) -> Option<Self> {
+        (!names.is_empty()).then_some(Self::Fields(names))
+    }
+
+    pub(super) fn line(&self, what: &str) -> String {
+        match self {
+            Self::OnlyInSource => format!("only in Consul: {what}"),
+            Self::OnlyInTarget => format!("only in Muster: {what}"),
+            Self::Fields(names) => format!("different: {what}: {}", names.join(", ")),
+        }
+    }
+}
+
+/// Returns the 64-bit FNV-1a hash. Results are stored, so the function must never change.
+fn stable_hash<'a>(bytes: impl IntoIterator<Item = &'a u8>) -> u64 {
+    bytes.into_iter().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
+        (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
+    })
+}

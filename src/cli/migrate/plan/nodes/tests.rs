@@ -1,0 +1,124 @@
+use super::Direction::{ToConsul, ToMuster};
+use super::*;
+use crate::cli::migrate::read::nodes_of;
+
+/// Returns a node with an instance of `web` that has this status.
+fn external(name: &str, status: &str) -> Value {
+    json!({"Node": name, "Address": "10.0.0.1",
+        "Services": [{"ID": "web", "Service": "web", "Weights": {"Passing": 5, "Warning": 0}}],
+        "Checks": [{"CheckID": "c", "Status": status, "ServiceID": "web", "Definition": {"TCP": "a:1"}}]})
+}
+
+fn agent(name: &str, status: &str) -> Value {
+    let mut node = external(name, status);
+    node["ID"] = "7".into();
+    let checks = node["Checks"].as_array_mut().expect("a list");
+    checks.push(json!({"CheckID": "serfHealth", "Status": "passing"}));
+    node
+}
+
+/// Returns a planned node as a cluster would list it.
+fn listed(node: &CatalogNode) -> Value {
+    let mut listed = node.row.clone();
+    listed["Services"] = node.services.values().cloned().collect();
+    listed["Checks"] = node.checks.values().cloned().collect();
+    listed
+}
+
+fn one(listed: Value) -> CatalogNode {
+    nodes_of(&[listed]).into_values().next().expect("a node")
+}
+
+/// Returns both mirrors of the agent `a` in Muster.
+fn mirrored(status: &str) -> Vec<Value> {
+    let node = one(agent("a", status));
+    vec![listed(&mirror_of(&node, ToMuster)), listed(&empty_mirror_of(&node, "a"))]
+}
+
+fn planned(from: &[Value], to: &[Value], direction: Direction) -> String {
+    let changes = mirrors(&nodes_of(from), &nodes_of(to), direction, &mut Vec::new());
+    let words =
+        changes.iter().map(|change| format!("{} {}", change.verb, text(&change.row, "Node")));
+    words.collect::<Vec<_>>().join(", ")
+}
+
+#[test]
+fn mirrors_follow_their_originals_and_leave_real_nodes_alone() {
+    let (a, x) = (|| vec![agent("a", "passing")], || vec![external("x", "passing")]);
+    let server = json!({"Node": "s", "Services": [{"ID": "consul", "Service": "consul"}]});
+    let copy = || vec![listed(&copy_of(&one(external("x", "passing"))))];
+    let mut taken_over = agent("a", "passing");
+    taken_over["Meta"] = json!({MIRROR_MARK: "a"});
+    for (from, to, direction, wanted) in [
+        (a(), vec![], ToMuster, "create a-via-consul, create a"),
+        (a(), mirrored("passing"), ToMuster, ""),
+        (a(), mirrored("critical"), ToMuster, "update a-via-consul"),
+        (a(), vec![agent("A", "passing")], ToConsul, "create a-via-muster"),
+        (vec![], mirrored("passing"), ToMuster, "delete a, delete a-via-consul"),
+        (vec![], vec![taken_over], ToMuster, ""),
+        (mirrored("passing"), vec![], ToConsul, ""),
+        (vec![server], vec![], ToMuster, ""),
+        (x(), vec![], ToMuster, "create x"),
+        (x(), copy(), ToMuster, ""),
+        (x(), x(), ToMuster, ""),
+        (x(), vec![external("x", "critical")], ToMuster, "create x-via-consul"),
+        (x(), vec![], ToConsul, "create x-via-muster, create x"),
+        (copy(), vec![], ToConsul, ""),
+        (vec![], copy(), ToMuster, "delete x"),
+    ] {
+        assert_eq!(planned(&from, &to, direction), wanted, "{from:?} to {to:?}");
+    }
+}
+
+#[test]
+fn mirror_gets_its_checks_no_later_than_its_service_and_does_not_look_like_a_member() {
+    let mirror = mirror_of(&one(agent("a", "critical")), ToMuster);
+    assert_eq!(mirror.row.get("ID"), None);
+    let wanted = [
+        NodeStep::SetRow,
+        NodeStep::SetChecks(vec![json!({"CheckID": "mirror:serfHealth", "Status": "passing"})]),
+        NodeStep::SetService(
+            json!({"ID": "web", "Service": "web", "Weights": {"Passing": 5, "Warning": 0}}),
+            vec![json!({"CheckID": "c", "Status": "critical", "ServiceID": "web"})],
+        ),
+    ];
+    assert_eq!(steps(&mirror, None), wanted);
+    let emptied =
+        CatalogNode { services: BTreeMap::new(), checks: BTreeMap::new(), ..mirror.clone() };
+    let wanted = [
+        NodeStep::RemoveService("web".to_owned()),
+        NodeStep::RemoveCheck("mirror:serfHealth".to_owned()),
+    ];
+    assert_eq!(steps(&emptied, Some(&mirror)), wanted);
+}
+
+#[test]
+fn copy_does_not_replace_a_node_of_the_target() {
+    let (source, target) =
+        (nodes_of(&[external("x", "passing")]), nodes_of(&[agent("x", "passing")]));
+    let mut omissions = Vec::new();
+    assert!(copies(&source, &target, &mut omissions).is_empty());
+    assert!(omissions.len() == 1 && omissions[0].is_error);
+}
+
+#[test]
+fn long_names_of_mirrors_fit_into_dns_and_stay_different() {
+    let [one, other] =
+        ["1", "2"].map(|end| mirror_name(&format!("{}{end}", "n".repeat(60)), ToMuster));
+    assert_eq!(one.len(), LABEL_BYTES_MAX);
+    assert_ne!(one, other);
+}
+
+#[test]
+fn instances_are_compared_whether_they_are_mirrored_or_real() {
+    let source = nodes_of(&[agent("a", "passing")]);
+    for (target, wanted) in [
+        (mirrored("passing"), ""),
+        (vec![agent("a", "passing")], ""),
+        (mirrored("critical"), "different: instance \"web\" of node \"a\": Health"),
+        (vec![], "only in Consul: instance \"web\" of node \"a\""),
+        (vec![agent("a", "passing"), external("x", "passing")], "only in Muster: node \"x\""),
+    ] {
+        assert_eq!(differences(&source, &nodes_of(&target)).join("\n"), wanted);
+    }
+}
