@@ -1,7 +1,7 @@
 //! Sends a request to every endpoint with tokens that may do different things, and compares the
 //! responses with the table of permissions. Does the same for DNS and the command line.
 
-mod requests;
+pub(crate) mod requests;
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use crate::support::{Muster, Network, eventually};
 const TABLE: &str = include_str!("../../agent/src/http/permissions.txt");
 
 /// Token that may do everything.
-const ROOT: &str = "11111111-1111-1111-1111-111111111111";
+pub(crate) const ROOT: &str = "11111111-1111-1111-1111-111111111111";
 /// Token that may read everything, including tokens and policies.
 const READER: &str = "22222222-2222-2222-2222-222222222222";
 /// Token that may write everything except tokens and policies. It cannot read tokens and policies
@@ -67,8 +67,8 @@ fn statuses(row: &str, permission: &str) -> [u16; 5] {
 }
 
 /// An agent with everything that the requests need.
-struct Setup {
-    muster: Muster,
+pub(crate) struct Setup {
+    pub(crate) muster: Muster,
     /// Names and values of the variables in requests.
     variables: Vec<(&'static str, String)>,
     archive: Vec<u8>,
@@ -77,7 +77,7 @@ struct Setup {
 
 impl Setup {
     /// Starts a server and creates the tokens.
-    fn start() -> Self {
+    pub(crate) fn start() -> Self {
         let dir = tempfile::tempdir().expect("a directory");
         let file = dir.path().join("acl.json");
         let tokens = json!({"initial_management": ROOT, "agent": ROOT});
@@ -128,7 +128,7 @@ impl Setup {
     }
 
     /// Creates what the requests read, change and delete.
-    fn create_objects(&mut self) {
+    pub(crate) fn create_objects(&mut self) {
         let id = |created: &Value| match created["ID"].as_str().or(created["AccessorID"].as_str()) {
             Some(id) => id.to_owned(),
             None => panic!("no id: {created}"),
@@ -204,7 +204,7 @@ impl Setup {
 
     /// Replaces the variables in a path or body. `$n` is 2 for the management token and 1 for all
     /// others, so that each of the two tokens that may delete objects has its own object to delete.
-    fn fill(&self, text: &str, token: &str) -> String {
+    pub(crate) fn fill(&self, text: &str, token: &str) -> String {
         let mut text = text.replace("$n", if token == ROOT { "2" } else { "1" });
         for (name, value) in &self.variables {
             text = text.replace(name, value);
@@ -214,7 +214,7 @@ impl Setup {
 
     /// Sends a request. An empty token is not sent.
     #[track_caller]
-    fn send(&self, token: &str, method: &str, path: &str, body: &[u8]) -> Answer {
+    pub(crate) fn send(&self, token: &str, method: &str, path: &str, body: &[u8]) -> Answer {
         let headers = [("X-Consul-Token", token)];
         let headers = if token.is_empty() { &headers[..0] } else { &headers[..] };
         let limit = Duration::from_secs(20);
@@ -230,14 +230,24 @@ impl Setup {
         answer.json()
     }
 
-    /// Sends one of [`REQUESTS`] with a token.
-    fn ask(&self, token: &str, (row, argument, body): (&str, &str, &str)) -> Answer {
+    /// Returns the method, and the path with its query, of one of [`REQUESTS`].
+    pub(crate) fn target<'a>(
+        &self,
+        token: &str,
+        row: &'a str,
+        argument: &str,
+    ) -> (&'a str, String) {
         let (method, path) = row.split_once(' ').expect(row);
-        let path = match path.split_once('<').zip(path.split_once('>')) {
+        let path = match path.split_once('<').zip(path.rsplit_once('>')) {
             Some(((before, _), (_, after))) => format!("{before}{argument}{after}"),
             None => format!("{path}{argument}"),
         };
-        let path = self.fill(&path, token);
+        (method, self.fill(&path, token))
+    }
+
+    /// Sends one of [`REQUESTS`] with a token.
+    pub(crate) fn ask(&self, token: &str, (row, argument, body): (&str, &str, &str)) -> Answer {
+        let (method, path) = self.target(token, row, argument);
         match body {
             "$archive" if token == ROOT => self.send(token, method, &path, &self.archive),
             // The token is checked before the body is read.

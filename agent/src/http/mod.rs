@@ -10,6 +10,7 @@
 //! | `reads` | caches reads, and shares them between requests that wait for the same data |
 //! | `response`, `error` | results of handlers, and their encoding |
 //! | `api` | the endpoints, one file per family |
+//! | `openapi` | describes the endpoints, and serves the OpenAPI document |
 //! | `ui` | serves the files of the web UI |
 //!
 //! A handler turns a [`Call`] into an operation for the servers, and their reply into an
@@ -26,6 +27,7 @@ mod dispatcher;
 mod error;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
+mod openapi;
 mod reads;
 mod request;
 mod response;
@@ -61,8 +63,9 @@ pub fn start(
     tasks: &Tasks,
 ) -> ConnectionLimit {
     let mut routes = api::routes(&context.config);
-    routes.extend(ui::routes(&context.config));
     routes.extend(more);
+    routes.push(openapi::route(&routes));
+    routes.extend(ui::routes(&context.config));
     let config = Arc::clone(&context.config);
     let reloadable = context.reloadable.clone();
     let tls =

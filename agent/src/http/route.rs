@@ -24,8 +24,8 @@ pub(crate) type Handler =
 /// The handler for one method and path, with its requirements and limits.
 #[derive(Clone)]
 pub struct Route {
-    method: Method,
-    pattern: &'static str,
+    pub(crate) method: Method,
+    pub(crate) pattern: &'static str,
     pub(crate) permission: Permission,
     pub(crate) body_max: usize,
     pub(crate) blocking: bool,

@@ -6,9 +6,10 @@ pub(super) const ANY: u16 = 0;
 /// Valid requests for all rows of the table, in the order in which they are sent: the row, the
 /// value of the parameter in its path, and the body. For a path without a parameter, the second
 /// value is appended. `$` marks a variable (see `Setup::fill`).
-pub(super) const REQUESTS: &[(&str, &str, &str)] = &[
+pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
     ("GET /v1/status/leader", "", ""),
     ("GET /v1/status/peers", "", ""),
+    ("GET /v1/openapi.json", "", ""),
     ("GET /v1/agent/version", "", ""),
     ("GET /v1/agent/self", "", ""),
     ("GET /v1/agent/host", "", ""),
@@ -79,8 +80,8 @@ pub(super) const REQUESTS: &[(&str, &str, &str)] = &[
     // Config entries.
     ("PUT /v1/config", "", r#"{"Kind": "service-defaults", "Name": "new$n"}"#),
     ("GET /v1/config/<kind>", "service-defaults", ""),
-    ("GET /v1/config/<entry>", "service-defaults/db", ""),
-    ("DELETE /v1/config/<entry>", "service-defaults/new$n", ""),
+    ("GET /v1/config/<kind>/<name>", "service-defaults/db", ""),
+    ("DELETE /v1/config/<kind>/<name>", "service-defaults/new$n", ""),
     // Services and checks.
     ("PUT /v1/agent/service/register", "", r#"{"Name": "new", "Port": 80}"#),
     ("PUT /v1/agent/service/maintenance/<id>", "web?enable=false", ""),
@@ -167,7 +168,7 @@ pub(super) const REQUESTS: &[(&str, &str, &str)] = &[
 ];
 
 /// Requests that are only sent with tokens that lack the permission, and why.
-pub(super) const ONLY_REFUSED: [(&str, &str); 7] = [
+pub(crate) const ONLY_REFUSED: [(&str, &str); 7] = [
     ("GET /v1/catalog/lease/keepalive/<id>", "the response only ends with the lease"),
     ("GET /v1/agent/monitor", "its response has no end"),
     ("GET /v1/agent/metrics/stream", "its response has no end"),
@@ -179,7 +180,7 @@ pub(super) const ONLY_REFUSED: [(&str, &str); 7] = [
 
 /// Statuses that do not follow from the permission, for the valid tokens from the least to the most
 /// powerful.
-pub(super) const STATUSES: [(&str, [u16; 5]); 13] = [
+pub(crate) const STATUSES: [(&str, [u16; 5]); 13] = [
     // If a token may not read an object, the response is the same as for an object that does not
     // exist.
     ("GET /v1/coordinate/node/<node>", [404, 404, 200, 200, 200]),

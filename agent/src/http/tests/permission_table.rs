@@ -7,7 +7,7 @@ use rt::{Clock, Rng, Tasks};
 
 use super::fixture::config;
 use crate::fake::{CatalogServers, FakeMembership};
-use crate::http::{Permission, Route, api};
+use crate::http::{Permission, Route, api, openapi};
 
 /// Returns all routes of the agent.
 async fn routes() -> Vec<Route> {
@@ -17,7 +17,8 @@ async fn routes() -> Vec<Route> {
     let local = crate::run::start_local(&config, servers, gossip, clock, rng, &tasks);
     let local = local.await.expect("it starts");
     tasks.stop();
-    [api::routes(&config), api::node_routes(&local, &Arc::default())].concat()
+    let own = vec![openapi::route(&[])];
+    [api::routes(&config), api::node_routes(&local, &Arc::default()), own].concat()
 }
 
 /// Returns the permissions in the table, by route. Several rows can belong to the same route.
