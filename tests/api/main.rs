@@ -21,6 +21,7 @@ mod limits;
 mod metrics;
 mod permissions;
 mod query;
+mod reference;
 mod restart;
 mod revoked_tokens;
 mod services;

@@ -41,7 +41,7 @@ fn files() -> Vec<PathBuf> {
 }
 
 #[expect(clippy::disallowed_methods, reason = "these variables are arguments of the tests")]
-fn asked(variable: &str) -> Option<String> {
+pub(crate) fn asked(variable: &str) -> Option<String> {
     std::env::var(variable).ok().filter(|value| !value.is_empty())
 }
 
