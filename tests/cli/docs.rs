@@ -259,6 +259,11 @@ fn follow_on(dev: &Muster, dir: &Path, page: &str, least: usize) {
 }
 
 #[test]
+fn the_page_on_services_is_true() {
+    follow("docs/services.md", 25);
+}
+
+#[test]
 fn the_page_on_keys_is_true() {
     follow("docs/kv.md", 25);
 }
