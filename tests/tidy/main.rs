@@ -9,10 +9,12 @@
 //! | `crates` | which crate may use which |
 //! | `circles` | the modules of a crate import each other in no circle |
 //! | `imports` | finds the imports between the modules of a crate |
+//! | `links` | the links in Markdown files lead to files and headings that exist |
 
 mod circles;
 mod crates;
 mod imports;
+mod links;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
