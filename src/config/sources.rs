@@ -396,10 +396,13 @@ fn merge_path(tree: &mut Tree, path: &Path, format: Option<Format>) -> Result<()
             continue;
         }
         if format.is_none() && !matches!(extension(&file).as_str(), "json" | "hcl") {
-            tree.warnings.push(format!(
-                "skipped {}: its name ends in neither .json nor .hcl",
-                file.display()
-            ));
+            // Certificates and backups are expected next to the configuration.
+            if extension(&file) != "pem" && !file.to_string_lossy().ends_with('~') {
+                tree.warnings.push(format!(
+                    "skipped {}: its name ends in neither .json nor .hcl",
+                    file.display()
+                ));
+            }
             continue;
         }
         merge_file(tree, &file, format)?;
