@@ -1,4 +1,4 @@
-# Alerts for Prometheus. docs/troubleshooting.md says what to do about most of them.
+# Alerts for Prometheus. docs/operating/troubleshooting.md says what to do about most of them.
 #
 # Scrape each agent at /v1/agent/metrics?format=prometheus. All agents of a datacenter must have the
 # same label "job", and each datacenter needs its own label.

@@ -197,7 +197,8 @@ fn first_block(page: &str, kind: &str) -> String {
 /// additional settings in HCL. Waits until the built-in policies and tokens exist.
 fn secured(dir: &Path, ip: &str, settings: &str) -> Muster {
     let config = dir.join("acl.hcl");
-    std::fs::write(&config, first_block("docs/access-control.md", "hcl")).expect("written");
+    std::fs::write(&config, first_block("docs/operating/access-control.md", "hcl"))
+        .expect("written");
     let (config, settings) =
         (format!("-config-file={}", config.display()), format!("-hcl={settings}"));
     let dev = Muster::dev(dir, ip, &["-node=n", &config, &settings]);
@@ -260,95 +261,95 @@ fn follow_on(dev: &Muster, dir: &Path, page: &str, least: usize) {
 
 #[test]
 fn the_page_on_services_is_true() {
-    follow("docs/services.md", 25);
+    follow("docs/using/services.md", 25);
 }
 
 #[test]
 fn the_page_on_keys_is_true() {
-    follow("docs/kv.md", 25);
+    follow("docs/using/kv.md", 25);
 }
 
 #[test]
 fn the_page_on_locks_is_true() {
-    follow("docs/locks.md", 25);
+    follow("docs/using/locks.md", 25);
 }
 
 #[test]
 fn the_page_on_leases_is_true() {
-    follow("docs/leases.md", 16);
+    follow("docs/using/leases.md", 16);
 }
 
 #[test]
 fn the_page_on_transactions_is_true() {
-    follow("docs/transactions.md", 8);
+    follow("docs/using/transactions.md", 8);
 }
 
 #[test]
 fn the_page_on_watching_is_true() {
-    follow("docs/watching.md", 12);
+    follow("docs/using/watching.md", 12);
 }
 
 #[test]
 fn the_page_on_distances_is_true() {
-    follow("docs/coordinates.md", 5);
+    follow("docs/using/coordinates.md", 5);
 }
 
 #[test]
 fn the_page_on_prepared_queries_is_true() {
-    follow("docs/prepared-queries.md", 19);
+    follow("docs/using/prepared-queries.md", 19);
 }
 
 #[test]
 fn the_page_on_config_entries_is_true() {
-    follow("docs/config-entries.md", 9);
+    follow("docs/using/config-entries.md", 9);
 }
 
 #[test]
 fn the_page_on_events_is_true() {
-    follow("docs/events.md", 11);
+    follow("docs/using/events.md", 11);
 }
 
 #[test]
 fn the_page_on_members_is_true() {
-    follow("docs/members.md", 8);
+    follow("docs/operating/members.md", 8);
 }
 
 #[test]
 fn the_page_on_datacenters_is_true() {
-    follow("docs/datacenters.md", 12);
+    follow("docs/operating/datacenters.md", 12);
 }
 
 #[test]
 fn the_page_on_dns_is_true() {
-    follow("docs/dns.md", 5);
+    follow("docs/using/dns.md", 5);
 }
 
 #[test]
 fn the_page_on_backups_is_true() {
-    follow("docs/backup.md", 7);
+    follow("docs/operating/backup.md", 7);
 }
 
 #[test]
 fn the_page_on_encryption_is_true() {
     let key = "-encrypt=AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
-    follow_with(&[key], "docs/encryption.md", 7);
+    follow_with(&[key], "docs/operating/encryption.md", 7);
 }
 
 #[test]
 fn the_page_on_security_is_true() {
-    follow("docs/security.md", 1);
+    follow("docs/operating/security.md", 1);
 }
 
 #[test]
 fn the_page_on_tls_is_true() {
-    follow("docs/tls.md", 5);
+    follow("docs/operating/tls.md", 5);
 }
 
 #[test]
 fn the_page_on_access_control_is_true() {
     let dir = tempfile::tempdir().expect("a directory");
     let dev = secured(dir.path(), &Network::new().ip(1), "");
-    follow_on(&dev, dir.path(), "docs/access-control.md", 11);
+    follow_on(&dev, dir.path(), "docs/operating/access-control.md", 11);
 }
 
 #[test]

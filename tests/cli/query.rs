@@ -1,4 +1,4 @@
-//! Tests `query`. The examples of `docs/prepared-queries.md` are tests, too.
+//! Tests `query`. The examples of `docs/using/prepared-queries.md` are tests, too.
 
 use serde_json::{Value, json};
 

@@ -220,7 +220,7 @@ fn init_keeps_secrets_private_and_overwrites_nothing() {
 fn the_example_for_https_works_as_printed() {
     let (temporary, ip) = (tempfile::tempdir().expect("a directory"), Network::new().ip(1));
     let dir = temporary.path();
-    let page = repository_file("docs/tls.md").replace("10.0.0.1", &ip);
+    let page = repository_file("docs/operating/tls.md").replace("10.0.0.1", &ip);
     for command in page.lines().filter_map(|line| line.strip_prefix("$ muster tls ")) {
         shell(dir, &format!("muster tls {command}")).expect("created");
     }

@@ -1,5 +1,6 @@
-//! Resolvers that forward queries to an agent. They run with the configuration that `docs/dns.md`
-//! recommends, so that this page stays correct. `scripts/test` installs the programs.
+//! Resolvers that forward queries to an agent. They run with the configuration that
+//! `docs/using/dns.md` recommends, so that this page stays correct. `scripts/test` installs the
+//! programs.
 
 use std::fs::File;
 use std::path::Path;
@@ -17,10 +18,10 @@ const PORT: &str = "5300";
 const ROOT_KEY: &str =
     ". DS 20326 8 2 E06D44B80B8F1D39A95C0B0D7C65D08458E880409BBC683457104237C7F8EC8D";
 
-/// Returns the block of `docs/dns.md` that contains `mark`. In the block, the agent's address `ip`
-/// replaces 127.0.0.1.
+/// Returns the block of `docs/using/dns.md` that contains `mark`. In the block, the agent's
+/// address `ip` replaces 127.0.0.1.
 fn recipe(mark: &str, ip: &str) -> String {
-    let page = format!("{}/docs/dns.md", env!("CARGO_MANIFEST_DIR"));
+    let page = format!("{}/docs/using/dns.md", env!("CARGO_MANIFEST_DIR"));
     let page = std::fs::read_to_string(page).expect("the page exists");
     let mut blocks = page.split("```").skip(1).step_by(2);
     let block = blocks.find(|block| block.contains(mark)).expect("the page has this block");

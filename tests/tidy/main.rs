@@ -154,7 +154,7 @@ fn by_path(path: &Path) -> bool {
         .any(|main| main.exists() && read(&main).contains(&line))
 }
 
-/// The metrics in the sources and in docs/metrics.md must be the same.
+/// The metrics in the sources and in docs/reference/metrics.md must be the same.
 #[test]
 fn every_metric_is_explained() {
     let call = Regex::new(r#"(?:counter|gauge|histogram)!\(\s*"([^"]+)""#).expect("a pattern");
@@ -164,7 +164,7 @@ fn every_metric_is_explained() {
         let text = text.split("mod tests {").next().unwrap_or_default();
         counted.extend(call.captures_iter(text).map(|found| found[1].replace(['.', '-'], "_")));
     }
-    let page = read(&root().join("docs/metrics.md"));
+    let page = read(&root().join("docs/reference/metrics.md"));
     let row = Regex::new(r"(?m)^\| `([A-Za-z_]+)`").expect("a pattern");
     let rows: Vec<String> = row
         .captures_iter(&page)
@@ -176,12 +176,16 @@ fn every_metric_is_explained() {
         })
         .collect();
     let explained = BTreeSet::from_iter(rows.clone());
-    assert_eq!(explained.len(), rows.len(), "docs/metrics.md has one of these twice: {rows:?}");
+    assert_eq!(
+        explained.len(),
+        rows.len(),
+        "docs/reference/metrics.md has one of these twice: {rows:?}"
+    );
     let missing: Vec<_> = counted.difference(&explained).collect();
     let gone: Vec<_> = explained.difference(&counted).collect();
     assert!(
         missing.is_empty() && gone.is_empty(),
-        "docs/metrics.md lacks {missing:?}, has {gone:?}"
+        "docs/reference/metrics.md lacks {missing:?}, has {gone:?}"
     );
 }
 

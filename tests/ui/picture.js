@@ -82,5 +82,5 @@ test('picture', async (t) => {
   await report('search-2', 'critical', 'the index is damaged and is being rebuilt, 40% done');
   await changes.getByText('is critical').waitFor();
   await page.getByText('40% done').waitFor();
-  await page.screenshot({ path: 'docs/web-ui.png' });
+  await page.screenshot({ path: 'docs/using/web-ui.png' });
 });

@@ -1,6 +1,6 @@
 //! Samples metrics at most once per second: the lengths of the queues, and the number of members by
-//! state. Counters are not sampled, but updated when events happen. docs/metrics.md lists all
-//! metrics.
+//! state. Counters are not sampled, but updated when events happen. docs/reference/metrics.md lists
+//! all metrics.
 
 use model::gossip::members::MemberState;
 

@@ -17,7 +17,7 @@ use crate::permissions::{ROOT, Setup};
 use crate::support::http::Answer;
 use crate::support::{Muster, Network, http};
 
-const PAGE: &str = "docs/api.md";
+const PAGE: &str = "docs/reference/api.md";
 
 /// Shared parameters, each with a query that fails if and only if the handler reads the parameter.
 const REFUSED_QUERIES: [(&str, &str); 3] =

@@ -1,5 +1,5 @@
 //! Benchmarks real servers of this release, and for comparison Consul, etcd and Redis if they are
-//! installed. docs/benchmarks.md explains the figures.
+//! installed. docs/reference/benchmarks.md explains the figures.
 
 #![expect(clippy::print_stdout, reason = "the tables are what this program is for")]
 

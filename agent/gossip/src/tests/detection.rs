@@ -232,7 +232,7 @@ fn an_isolated_node_marks_all_others_failed_only_after_a_minute() {
 
 #[test]
 fn an_idle_member_sends_little() {
-    // The documentation in docs/failure-detection.md contains these figures.
+    // The page docs/operating/failure-detection.md contains these figures.
     for (keys, limit) in [(&[][..], 100), (&[1], 140)] {
         let mut sim = Sim::joined_with_keys(3, 20, keys);
         sim.run(SECOND * 60);

@@ -8,7 +8,7 @@ use super::{by_topic, synopsis};
 use crate::cli::console::flags::Flag;
 use crate::cli::{Command, client, commands};
 
-const PAGE: &str = "docs/commands.md";
+const PAGE: &str = "docs/reference/commands.md";
 
 const INTRODUCTION: &str = "# Commands
 
