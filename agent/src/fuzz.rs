@@ -38,9 +38,10 @@ pub fn txn_body(bytes: &[u8]) {
 /// Parses a configuration file in HCL. An error must name a line of the file.
 pub fn hcl(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
+    let lines = text.replace("\r\n", "\n").split(['\n', '\r']).count();
     match model::text::hcl::parse(&text) {
         Ok(document) => _ = document.root.to_json(),
-        Err(error) => assert!((1..=text.split('\n').count()).contains(&error.line), "{error}"),
+        Err(error) => assert!((1..=lines).contains(&error.line), "{error}"),
     }
 }
 
