@@ -63,8 +63,7 @@ pub(super) async fn extend_start(manager: &ServiceManager) -> Infallible {
 /// server that it has joined.
 ///
 /// A server answers stale reads once it has caught up and heard from a leader, or has found no
-/// leader for 30 s. Because of this limit, the first server of a new cluster becomes ready even if
-/// the others start only after it.
+/// leader for 30 s. A server without any data always waits for a leader.
 ///
 /// A server that refuses the agent's token is ready too, because operators cannot create this token
 /// before the cluster runs.
