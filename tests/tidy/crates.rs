@@ -9,26 +9,28 @@ use crate::{manifests, read};
 /// it must not use.
 const RULES: &[(&str, &[&str], &[&str])] = &[
     ("model", &[], &["tokio", "foca", "openraft", "redb", "axum"]),
+    ("formats", &["model"], &["tokio"]),
+    ("template", &["model", "formats"], &["tokio"]),
     ("rt", &[], &[]),
     ("tls", &["model"], &[]),
     ("net", &["model", "rt", "tls"], &["openraft", "redb"]),
     ("state", &["model"], &["tokio", "openraft", "redb", "rand"]),
-    ("server", &["model", "rt", "tls", "net", "state"], &["axum", "hickory-proto"]),
+    ("server", &["model", "formats", "rt", "tls", "net", "state"], &["axum", "hickory-proto"]),
     ("gossip", &["model", "rt"], &["openraft", "redb", "axum"]),
     ("cluster", &["model", "rt", "tls"], &["openraft", "foca", "axum"]),
     ("listener", &["model", "rt", "tls"], &["openraft", "foca"]),
     (
         "agent",
-        &["model", "rt", "tls", "net", "gossip", "cluster", "listener"],
+        &["model", "formats", "rt", "tls", "net", "gossip", "cluster", "listener", "template"],
         &["openraft", "foca"],
     ),
     (
         "muster",
-        &["model", "rt", "tls", "net", "gossip", "cluster", "listener", "agent", "server"],
+        &["model", "rt", "tls", "net", "gossip", "cluster", "listener", "agent", "server", "formats", "template"],
         &[],
     ),
     ("sim", &["model", "rt", "tls", "net", "gossip", "state", "server"], &[]),
-    ("fuzz", &["net", "gossip", "cluster", "listener", "agent", "server"], &[]),
+    ("fuzz", &["formats", "template", "net", "gossip", "cluster", "listener", "agent", "server"], &[]),
     ("base2histogram", &[], &[]),
 ];
 

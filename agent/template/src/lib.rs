@@ -1,0 +1,1 @@
+//! Renders Go templates, without I/O.

@@ -1,0 +1,1 @@
+//! Checks and compares the contents of configuration files.
