@@ -49,20 +49,10 @@ pub(crate) use build::{
 pub(crate) use changes::{Effect, SettingChange, Trigger, compare};
 pub(crate) use definitions::all as definitions;
 pub(crate) use entry::EntryFile;
+pub(crate) use model::text::shortened;
 pub(crate) use sources::{flags, load, services};
 pub(crate) use stamps::{FileStamps, certificates};
 pub(crate) use tree::Tree;
 
 /// Maximum number of mistakes of one kind that are reported for a file.
 pub(crate) const LISTED_MAX: usize = 20;
-
-/// Maximum number of characters of a key that a message quotes.
-const QUOTED_CHARS_MAX: usize = 200;
-
-/// Shortens a text from a file for a message.
-pub(crate) fn shortened(text: &str) -> String {
-    match text.char_indices().nth(QUOTED_CHARS_MAX) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None => text.to_owned(),
-    }
-}

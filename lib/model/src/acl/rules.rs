@@ -6,14 +6,12 @@ use std::collections::btree_map::Entry;
 use super::authority::Resource;
 use super::item::Item;
 use crate::text::duration::quote;
-use crate::text::hcl;
+use crate::text::{hcl, shortened};
 
 /// Maximum size of the rules of one policy, in bytes.
 pub(crate) const RULES_BYTES_MAX: usize = 512 << 10;
 /// Maximum number of unknown rules and settings that get a warning of their own.
 const WARNINGS_MAX: usize = 20;
-/// Maximum number of characters of a name in a warning.
-const SHOWN_CHARS_MAX: usize = 128;
 
 /// What a rule allows.
 ///
@@ -163,7 +161,7 @@ impl RulesParser {
         };
         let Some(resource) = Resource::with_names(word) else {
             let line = self.lines.get(key).map(|line| format!("line {line}: ")).unwrap_or_default();
-            self.warn(|| format!("{line}the unknown rule {}", shortened(key)));
+            self.warn(|| format!("{line}the unknown rule {}", quote(&shortened(key))));
             return Ok(());
         };
         // Tools that generate JSON write `null` for a list without elements.
@@ -223,7 +221,7 @@ impl RulesParser {
                 || (label.resource == Resource::Service && key.eq_ignore_ascii_case("intentions"))
         };
         for (key, _) in body.iter().filter(|(key, _)| !is_known(key)) {
-            let (name, key) = (shortened(&label.name), shortened(key));
+            let (name, key) = (quote(&shortened(&label.name)), quote(&shortened(key)));
             self.warn(|| format!("{rule} {name}: the unknown setting {key}"));
         }
         self.put(label, policy);
@@ -254,11 +252,6 @@ impl RulesParser {
             Entry::Occupied(mut entry) => *entry.get_mut() = level.max(*entry.get()),
         }
     }
-}
-
-/// Quotes the beginning of a name for a warning.
-fn shortened(name: &str) -> String {
-    quote(&name.chars().take(SHOWN_CHARS_MAX).collect::<String>())
 }
 
 fn syntax(text: String) -> RulesError {

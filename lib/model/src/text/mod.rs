@@ -21,3 +21,14 @@ pub mod network;
 pub mod regexp;
 pub mod strconv;
 pub mod suggest;
+
+/// Maximum number of characters of a user's text that a message quotes.
+const QUOTED_CHARS_MAX: usize = 200;
+
+/// Shortens a user's text for a message.
+pub fn shortened(text: &str) -> String {
+    match text.char_indices().nth(QUOTED_CHARS_MAX) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text.to_owned(),
+    }
+}
