@@ -31,6 +31,7 @@ const FILES: &[&str] = &[
     include_str!("families/events.txt"),
     include_str!("families/coordinates.txt"),
     include_str!("families/agent.txt"),
+    include_str!("families/containers.txt"),
     include_str!("families/operator.txt"),
     include_str!("families/acl.txt"),
     include_str!("families/logins.txt"),
