@@ -26,6 +26,7 @@ const FILES: &[&str] = &[
     include_str!("families/health.txt"),
     include_str!("families/catalog.txt"),
     include_str!("families/kv.txt"),
+    include_str!("families/appconfig.txt"),
     include_str!("families/sessions.txt"),
     include_str!("families/queries.txt"),
     include_str!("families/events.txt"),
