@@ -6,6 +6,7 @@
 
 mod error;
 mod properties;
+mod protocol;
 mod reply;
 
 use std::cell::Cell;
@@ -31,6 +32,7 @@ use crate::txn::TxnOpV1;
 
 pub use self::error::RpcError;
 pub use self::properties::OpProperties;
+pub use self::protocol::ClientProtocol;
 pub use self::reply::{
     AddressOwner, AutopilotServer, AutopilotState, Body, ConnectRoot, ConnectRoots, CoordinateMap,
     Instance, LockedKey, Meta, RaftServer, Reply, RpcResult, Usage,
@@ -90,6 +92,9 @@ pub struct Request {
     /// not send this field. Version 2 sends it in front of the encoded request.
     #[serde(skip)]
     pub client: Option<IpAddr>,
+    /// Protocol in which the client has asked the agent. It is sent like `client`.
+    #[serde(skip)]
+    pub protocol: ClientProtocol,
 }
 
 impl Request {
@@ -108,6 +113,7 @@ impl Request {
             trace_id: 0,
             op,
             client: None,
+            protocol: ClientProtocol::RPC,
         }
     }
 }

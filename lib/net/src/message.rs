@@ -12,7 +12,7 @@
 use std::net::IpAddr;
 
 use bytes::Bytes;
-use model::rpc::{Body, Reply, Request, RpcError, RpcResult};
+use model::rpc::{Body, ClientProtocol, Reply, Request, RpcError, RpcResult};
 use model::wire::{self, Kind, WireError};
 
 use crate::Limits;
@@ -68,6 +68,9 @@ pub fn encode_request(request: &Request, forwarded: bool) -> Bytes {
             head.extend(ip.octets());
         }
     }
+    if request.protocol != ClientProtocol::RPC {
+        head.push(request.protocol.0);
+    }
     wire::append(prefixed(Kind::Request, &head), Kind::Request, request).into()
 }
 
@@ -79,8 +82,11 @@ pub fn decode_request(bytes: &[u8]) -> Result<ReceivedRequest, RpcError> {
         let Some(head) = head else {
             return Ok(ReceivedRequest { request, forwarded: false, version: MessageVersion::V1 });
         };
-        let (flags, client) = head.split_first().unwrap_or((&0, &[]));
-        let request = Request { client: address(client)?, ..request };
+        let (flags, rest) = head.split_first().unwrap_or((&0, &[]));
+        // The protocol follows the address, which begins with its length.
+        let protocol = rest.first().and_then(|length| rest.get(1 + usize::from(*length)));
+        let protocol = ClientProtocol(protocol.copied().unwrap_or(0));
+        let request = Request { client: address(rest)?, protocol, ..request };
         let forwarded = flags & FORWARDED != 0;
         Ok(ReceivedRequest { request, forwarded, version: MessageVersion::V2 })
     });
@@ -224,6 +230,19 @@ mod tests {
         }
         assert_eq!(hex(&encode_answer(&answer(true), MessageVersion::V1)), plain);
         assert_eq!(decode_answer(&encode_answer(&answer(true), MessageVersion::V1)), answer(false));
+    }
+
+    #[test]
+    fn protocol_of_the_client_follows_its_address() {
+        for (client, protocol, head) in [
+            (None, ClientProtocol::HTTP, "020203000001"),
+            (Some("10.0.0.7"), ClientProtocol(200), "02020700040a000007c8"),
+        ] {
+            let sent = Request { protocol, ..request(client) };
+            let bytes = encode_request(&sent, false);
+            assert!(hex(&bytes).starts_with(head), "{}", hex(&bytes));
+            assert_eq!(decode_request(&bytes).expect("decodes").request, sent);
+        }
     }
 
     #[test]

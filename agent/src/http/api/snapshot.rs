@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::stream;
-use model::rpc::{Consistency, Op};
+use model::rpc::{Consistency, Op, Request};
 
 use crate::http::call::Call;
 use crate::http::error::ApiError;
@@ -26,6 +26,7 @@ fn options(call: &Call) -> Result<Options, ApiError> {
 async fn save(call: Call) -> Result<ApiResponse, ApiError> {
     let options = options(&call)?;
     let request = options.request(Op::SnapshotSave, Duration::ZERO, call.trace_id);
+    let request = Request { client: call.client, ..request };
     let (reply, archive) = call.context.backend.stream(request, Box::pin(stream::empty())).await?;
     Ok(ApiResponse::stream(archive, "application/x-gzip").meta(&reply.meta))
 }
@@ -33,6 +34,7 @@ async fn save(call: Call) -> Result<ApiResponse, ApiError> {
 async fn restore(call: Call) -> Result<ApiResponse, ApiError> {
     let options = options(&call)?;
     let request = options.request(Op::SnapshotRestore, Duration::ZERO, call.trace_id);
+    let request = Request { client: call.client, ..request };
     // `stream` returns a reply and a stream of data. For a restore, the stream is empty.
     let (_, _rest) = call.context.backend.stream(request, call.upload()).await?;
     Ok(ApiResponse::empty())

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use http::header::{AUTHORIZATION, HeaderMap, HeaderName};
-use model::rpc::{Consistency, Op, Request};
+use model::rpc::{ClientProtocol, Consistency, Op, Request};
 use model::text::duration::{GoDuration, quote};
 use model::{LogIndex, Name};
 
@@ -76,6 +76,7 @@ impl Options {
             trace_id,
             op,
             client: None,
+            protocol: ClientProtocol::HTTP,
         }
     }
 }
