@@ -288,9 +288,15 @@ static KEYS: &[Key] = &[
     key("default_query_time", Duration, Built),
     key("max_query_time", Duration, Built),
     key("discovery_max_stale", Duration, Built),
-    // Consul does not have the next two settings.
+    // Consul does not have the next eight settings.
     key("discovery.protection_threshold", Number, Built),
     key("last_known_good_max_age", Duration, Built),
+    key("discovery.cache_max_answers", Int, Built),
+    key("discovery.cache_max_bytes", Int, Built),
+    key("appconfig.cache_max_answers", Int, Built),
+    key("appconfig.cache_max_bytes", Int, Built),
+    key("appconfig.cache_secrets", Bool, Built),
+    key("http_config.trusted_proxies", Texts, Built),
     key("ui_config.enabled", Bool, Built),
     key("ui_config.dir", Text, Built),
     key("ui_config.content_path", Text, Built),

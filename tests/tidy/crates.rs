@@ -26,11 +26,18 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
     ),
     (
         "muster",
-        &["model", "rt", "tls", "net", "gossip", "cluster", "listener", "agent", "server", "formats", "template"],
+        &[
+            "model", "rt", "tls", "net", "gossip", "cluster", "listener", "agent", "server",
+            "formats", "template",
+        ],
         &[],
     ),
     ("sim", &["model", "rt", "tls", "net", "gossip", "state", "server"], &[]),
-    ("fuzz", &["formats", "template", "net", "gossip", "cluster", "listener", "agent", "server"], &[]),
+    (
+        "fuzz",
+        &["formats", "template", "net", "gossip", "cluster", "listener", "agent", "server"],
+        &[],
+    ),
     ("base2histogram", &[], &[]),
 ];
 

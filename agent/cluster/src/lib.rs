@@ -24,4 +24,4 @@ mod settings;
 pub mod view;
 
 pub use rpc_limits::{LimitedBackend, RpcLimits};
-pub use settings::{AclSettings, ClusterSettings};
+pub use settings::{AclSettings, ClusterSettings, LastKnownSettings, ShareLimits};

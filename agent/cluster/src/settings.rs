@@ -18,8 +18,40 @@ pub struct ClusterSettings {
     /// Maximum age of the stored answers that a client agent returns while no server can be
     /// reached. 0 if the agent stores none.
     pub last_known_good_max_age: Duration,
+    /// What a client agent stores for the time in which no server can be reached.
+    pub last_known: LastKnownSettings,
     /// Settings of access control.
     pub acl: AclSettings,
+}
+
+/// What a client agent stores for the time in which no server can be reached.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LastKnownSettings {
+    /// Limits for the answers about services and nodes.
+    pub discovery: ShareLimits,
+    /// Limits for configuration files, and for the keys that templates read.
+    pub configuration: ShareLimits,
+    /// Whether the contents of secret files are written to disk.
+    pub cache_secrets: bool,
+}
+
+/// Limits for one kind of stored answers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ShareLimits {
+    /// Maximum number of answers.
+    pub answers: usize,
+    /// Maximum size of all answers on disk together, in bytes.
+    pub bytes: usize,
+}
+
+impl Default for LastKnownSettings {
+    fn default() -> Self {
+        Self {
+            discovery: ShareLimits { answers: 4_096, bytes: 32 << 20 },
+            configuration: ShareLimits { answers: 16_384, bytes: 64 << 20 },
+            cache_secrets: false,
+        }
+    }
 }
 
 /// Settings of access control that concern all agents.

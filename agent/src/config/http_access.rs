@@ -14,6 +14,8 @@ pub struct HttpAccess {
     /// Networks whose clients may write. If the list is empty, all clients may write. Clients of a
     /// Unix socket are limited only by the permissions of the socket file.
     pub allow_write_from: Vec<Network>,
+    /// Networks of the proxies whose header `X-Forwarded-For` counts for grey rules.
+    pub trusted_proxies: Vec<Network>,
     /// Owner and permissions of socket files.
     pub socket: SocketFile,
     /// Maximum number of connections, of all clients together.
@@ -25,6 +27,7 @@ impl Default for HttpAccess {
         Self {
             block_endpoints: Vec::new(),
             allow_write_from: Vec::new(),
+            trusted_proxies: Vec::new(),
             socket: SocketFile::default(),
             connections_max: usize::MAX,
         }

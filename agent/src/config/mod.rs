@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use cluster::AclSettings;
+pub use cluster::{AclSettings, LastKnownSettings, ShareLimits};
 use cluster::{ClusterSettings, RpcLimits};
 pub use gossip::Join;
 use gossip::{Security, Timing};
@@ -125,6 +125,8 @@ pub struct Config {
     /// While no server can be reached, a client agent answers from stored data. This is the maximum
     /// age of that data. 0 if the agent stores none.
     pub last_known_good_max_age: Duration,
+    /// How much of that data a client agent stores.
+    pub last_known: LastKnownSettings,
     /// Whether unprintable characters are allowed in keys and paths.
     pub disable_http_unprintable_char_filter: bool,
     /// Whether to disable network coordinates. The agent then sends none to the servers, and does
@@ -152,6 +154,7 @@ impl Config {
             server: self.server,
             data_dir: self.data_dir.clone(),
             last_known_good_max_age: self.last_known_good_max_age,
+            last_known: self.last_known,
             acl: self.acl,
         }
     }

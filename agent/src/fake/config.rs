@@ -42,6 +42,7 @@ pub(crate) fn config() -> Config {
         join: Join { addresses: Vec::new(), interval: Duration::from_secs(30), attempts_max: 0 },
         rejoin_after_leave: false,
         reconnect_timeout: Duration::from_secs(72 * 3600),
+        last_known: crate::config::LastKnownSettings::default(),
         enable_script_checks: false,
         enable_local_script_checks: false,
         docker_host: String::new(),

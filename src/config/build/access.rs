@@ -10,15 +10,10 @@ use crate::config::tree::Tree;
 
 /// Reads the settings that control access to HTTP.
 pub(super) fn read(tree: &Tree, open_files: usize) -> Result<HttpAccess, String> {
-    const WRITE_FROM: &str = "http_config.allow_write_http_from";
-    let allow_write_from = tree
-        .words(WRITE_FROM)
-        .iter()
-        .map(|text| text.parse::<Network>().map_err(|error| format!("{WRITE_FROM}: {error}")))
-        .collect::<Result<_, _>>()?;
     Ok(HttpAccess {
         block_endpoints: tree.words("http_config.block_endpoints"),
-        allow_write_from,
+        allow_write_from: networks(tree, "http_config.allow_write_http_from")?,
+        trusted_proxies: networks(tree, "http_config.trusted_proxies")?,
         socket: SocketFile {
             user: id(tree, "unix_sockets.user", "/etc/passwd")?,
             group: id(tree, "unix_sockets.group", "/etc/group")?,
@@ -26,6 +21,11 @@ pub(super) fn read(tree: &Tree, open_files: usize) -> Result<HttpAccess, String>
         },
         connections_max: FileShares::of(open_files).http,
     })
+}
+
+fn networks(tree: &Tree, setting: &str) -> Result<Vec<Network>, String> {
+    let parse = |text: &String| text.parse().map_err(|error| format!("{setting}: {error}"));
+    tree.words(setting).iter().map(parse).collect()
 }
 
 /// Raises the limit of open files to the allowed maximum, and returns the new limit.

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use ::gossip::Security;
-use agent::config::{Join, ReloadableSettings, TlsListeners};
+use agent::config::{Join, LastKnownSettings, ReloadableSettings, ShareLimits, TlsListeners};
 use server::Bootstrap;
 
 use super::node::{self, NodeSettings};
@@ -94,6 +94,7 @@ pub(super) fn read(
         rpc_handshake_timeout: limits.rpc_handshake_timeout,
         discovery_max_stale: tree.seconds("discovery_max_stale", 0),
         last_known_good_max_age: tree.seconds("last_known_good_max_age", LAST_KNOWN_GOOD_SECONDS),
+        last_known: last_known(tree)?,
         disable_http_unprintable_char_filter: tree.is_on("disable_http_unprintable_char_filter"),
         disable_coordinates: tree.is_on("disable_coordinates"),
         remote_exec: remote_exec(tree, warnings),
@@ -105,6 +106,22 @@ pub(super) fn read(
             handshake_timeout: limits.https_handshake_timeout,
         },
         reloadable,
+    })
+}
+
+/// Reads what a client agent stores for the time in which no server can be reached.
+fn last_known(tree: &Tree) -> Result<LastKnownSettings, String> {
+    let limits = |block: &str, default: ShareLimits| -> Result<ShareLimits, String> {
+        Ok(ShareLimits {
+            answers: tree.positive(&format!("{block}.cache_max_answers"), default.answers)?,
+            bytes: tree.positive(&format!("{block}.cache_max_bytes"), default.bytes)?,
+        })
+    };
+    let default = LastKnownSettings::default();
+    Ok(LastKnownSettings {
+        discovery: limits("discovery", default.discovery)?,
+        configuration: limits("appconfig", default.configuration)?,
+        cache_secrets: tree.is_on("appconfig.cache_secrets"),
     })
 }
 

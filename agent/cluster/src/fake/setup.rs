@@ -14,7 +14,7 @@ use tokio::time::sleep;
 use super::FakeMembership;
 use crate::acl::{Authorizer, TokenStore};
 use crate::last_known::{FILE, OutagePolicy};
-use crate::settings::{AclSettings, ClusterSettings};
+use crate::settings::{AclSettings, ClusterSettings, LastKnownSettings};
 
 /// Returns the settings of the server `n1`.
 pub fn settings() -> ClusterSettings {
@@ -23,6 +23,7 @@ pub fn settings() -> ClusterSettings {
         server: true,
         data_dir: None,
         last_known_good_max_age: Duration::from_secs(72 * 3600),
+        last_known: LastKnownSettings::default(),
         acl: AclSettings::default(),
     }
 }

@@ -1,5 +1,7 @@
 //! If no server can be reached, the agent still answers requests for services and nodes, and
-//! executes prepared queries. For this, it uses the last answers that it got from the servers.
+//! executes prepared queries. For this, it uses the last answers that it got from the servers. The
+//! same holds for configuration files, and for keys that are read through the view, as templates
+//! do. Clients' reads of keys do not pass the view, and are not stored.
 //!
 //! Each answer of a server is passed to `LastKnown::checked`. A background task writes new
 //! answers to disk, so that they survive a restart. A read that may be answered in this way passes
@@ -12,6 +14,7 @@
 //! | `premature` | recognises wrong answers just after an outage (no I/O) |
 //! | `read_key` | identifies the reads whose answers are stored (no I/O) |
 //! | `row_names` | tells apart answers that were filtered for other permissions (no I/O) |
+//! | `share` | separates configuration from discovery, each with its own limits (no I/O) |
 //! | `stored_answers` | decides which answers are stored, written and deleted (no I/O) |
 //! | `file` | the file `last-known.redb` |
 //! | `writer` | the task that writes the file |
@@ -21,6 +24,7 @@ mod file;
 mod premature;
 mod read_key;
 mod row_names;
+mod share;
 mod stored_answers;
 #[cfg(test)]
 mod tests;
@@ -28,7 +32,7 @@ mod writer;
 
 use std::future::Future;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use model::acl::DownPolicy;
@@ -45,7 +49,8 @@ use self::file::AnswerFile;
 use self::premature::is_premature;
 pub use self::read_key::ReadKey;
 pub(crate) use self::row_names::names_hash;
-use self::stored_answers::{AnswerInfo, StoredAnswers};
+use self::share::Share;
+use self::stored_answers::{AnswerInfo, ROW_BYTES, StoredAnswers};
 use crate::acl::Authorizer;
 use crate::settings::ClusterSettings;
 
@@ -115,7 +120,8 @@ pub struct LastKnown {
     lost: AtomicBool,
     /// Whether `contact` is [`ServerContact::Normal`]. Can be read without a lock.
     calm: AtomicBool,
-    answers: Mutex<StoredAnswers>,
+    /// The answers of each [`Share`].
+    shares: [Mutex<StoredAnswers>; 2],
     file: Arc<AnswerFile>,
     /// Whether the answers of earlier runs have been read from disk.
     loaded: watch::Sender<bool>,
@@ -151,6 +157,8 @@ impl OutagePolicy {
             });
             return unused;
         }
+        let age_max_ms = rt::millis(config.last_known_good_max_age);
+        let empty = |share: Share| StoredAnswers::new(age_max_ms, share.limits(&config.last_known));
         let last_known = Arc::new(LastKnown {
             backend,
             gossip,
@@ -161,7 +169,7 @@ impl OutagePolicy {
             contact: Mutex::new(ServerContact::Starting),
             lost: AtomicBool::new(false),
             calm: AtomicBool::new(false),
-            answers: Mutex::new(StoredAnswers::new(rt::millis(config.last_known_good_max_age))),
+            shares: Share::ALL.map(empty).map(Mutex::new),
             file: Arc::new(AnswerFile::new(path)),
             loaded: watch::Sender::new(false),
             unsaved: Notify::new(),
@@ -185,12 +193,14 @@ impl LastKnown {
             Ok(reply) if self.is_worse(read, reply) => return Err(RpcError::NotReady),
             Ok(reply) => self.store(read, reply),
             Err(RpcError::AclNotFound) => {
-                rt::lock(&self.answers).remove_all(read.token_part());
+                for share in Share::ALL {
+                    self.answers(share).remove_all(&[share.prefix(), read.token_part()].concat());
+                }
                 // Wake the writer, which then deletes the answers from the disk, too.
                 self.unsaved.notify_one();
             }
             Err(RpcError::PermissionDenied(_) | RpcError::Forbidden(_) | RpcError::NotFound(_)) => {
-                rt::lock(&self.answers).remove(&read.bytes);
+                self.answers(read.share()).remove(&read.bytes);
                 self.unsaved.notify_one();
             }
             Err(_) => {}
@@ -206,7 +216,7 @@ impl LastKnown {
         if has_leader && self.calm.load(Ordering::Relaxed) {
             return false;
         }
-        let known = rt::lock(&self.answers).get(&read.bytes, self.clock.wall_ms());
+        let known = self.answers(read.share()).get(&read.bytes, self.clock.wall_ms());
         let Some((known, _)) = known.filter(|_| read.is_local) else { return false };
         if !has_leader {
             return has_index(&reply.body) && reply.meta.index < known.index;
@@ -229,7 +239,7 @@ impl LastKnown {
         let may_lag = reply.meta.consistency == Consistency::Stale;
         // A change of permissions changes the rows, but not their index.
         let names_hash = if self.acl { names_hash(&reply.body) } else { 0 };
-        let mut answers = rt::lock(&self.answers);
+        let mut answers = self.answers(read.share());
         let replaced = self.acl.then(|| answers.with_other_rows(&read.bytes, names_hash)).flatten();
         // A server without a leader may have older data than the last known answer. Its answer only
         // replaces rows that the token may have lost the permission for.
@@ -251,7 +261,7 @@ impl LastKnown {
         };
         // Copy the rows before taking the lock, because there may be thousands.
         let body = Arc::new(reply.body.clone());
-        rt::lock(&self.answers).put(read, info, body);
+        self.answers(read.share()).put(read, info, body);
         self.unsaved.notify_one();
     }
 
@@ -352,8 +362,7 @@ impl LastKnown {
         self.lost.store(after == ServerContact::Lost, Ordering::Relaxed);
         self.calm.store(after == ServerContact::Normal, Ordering::Relaxed);
         drop(contact);
-        let mut answers = rt::lock(&self.answers);
-        if answers.is_empty() {
+        if self.is_empty() {
             return after;
         }
         if after == ServerContact::Lost {
@@ -365,20 +374,30 @@ impl LastKnown {
             tracing::info!(
                 "a server responds again: requests for services and nodes go to the servers again"
             );
-            answers.forget_saved();
+            for share in Share::ALL {
+                self.answers(share).forget_saved();
+            }
         }
         after
     }
 
+    fn answers(&self, share: Share) -> MutexGuard<'_, StoredAnswers> {
+        rt::lock(&self.shares[share as usize])
+    }
+
+    fn is_empty(&self) -> bool {
+        Share::ALL.into_iter().all(|share| self.answers(share).is_empty())
+    }
+
     /// Whether the agent answers from the last known data now.
     pub fn is_answering(&self) -> bool {
-        self.servers_lost(Duration::MAX) && !rt::lock(&self.answers).is_empty()
+        self.servers_lost(Duration::MAX) && !self.is_empty()
     }
 
     /// Whether there may be a last known answer.
     pub(crate) fn may_have(&self, read: &ReadKey) -> bool {
         !*self.loaded.borrow()
-            || rt::lock(&self.answers).get(&read.bytes, self.clock.wall_ms()).is_some()
+            || self.answers(read.share()).get(&read.bytes, self.clock.wall_ms()).is_some()
     }
 
     /// Returns the last known answer, unless it is older than `age_max`. Returns `None` if the
@@ -399,14 +418,14 @@ impl LastKnown {
             return None;
         }
         let now_ms = self.clock.wall_ms();
-        let (info, body) = rt::lock(&self.answers).get(&read.bytes, now_ms)?;
+        let (info, body) = self.answers(read.share()).get(&read.bytes, now_ms)?;
         let body = match body {
             Some(body) => body,
             None => {
                 let (file, key) = (Arc::clone(&self.file), Arc::clone(&read.bytes));
                 let found = tokio::task::spawn_blocking(move || file.read(&key)).await;
                 let body = Arc::new(found.ok()??);
-                rt::lock(&self.answers).remember(&read.bytes, &body);
+                self.answers(read.share()).remember(&read.bytes, &body);
                 body
             }
         };
@@ -433,8 +452,16 @@ fn rows(body: &Body) -> Option<usize> {
         Body::FullNodes(nodes) => nodes.iter().map(|node| 1 + node.services.len()).sum(),
         Body::AddressOwner(owner) => usize::from(owner.is_some()),
         Body::PreparedQueryOutcome(outcome) => outcome.instances.len(),
+        Body::KvEntry(row) => row.iter().map(|row| rows_of(row.value.len())).sum(),
+        Body::KvEntries(rows) => rows.iter().map(|row| rows_of(row.value.len())).sum(),
+        Body::Keys(keys) => keys.iter().map(|key| key.len()).sum::<usize>().div_ceil(ROW_BYTES),
         _ => return None,
     })
+}
+
+/// Returns the number of rows that a key or file with this many bytes counts as.
+fn rows_of(bytes: usize) -> usize {
+    1 + bytes / ROW_BYTES
 }
 
 /// Whether the index of an answer tells if its rows have changed.

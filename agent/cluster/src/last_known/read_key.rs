@@ -7,6 +7,8 @@ use model::rpc::Op;
 use model::wire::{self, Kind};
 use sha2::{Digest as _, Sha256};
 
+use super::share::Share;
+
 /// Maximum size of a key in bytes. Answers to reads with a longer key are not stored.
 const KEY_BYTES_MAX: usize = 1_024;
 
@@ -28,21 +30,25 @@ impl ReadKey {
     /// Returns the key of a read. `None` if its answers are not stored. `dc` is empty for our
     /// datacenter. Without access control (`acl`), the token makes no difference.
     pub(super) fn new(op: &Op, dc: &str, token: &Name, acl: bool) -> Option<Self> {
-        if !op.properties().is_discovery {
-            return None;
-        }
+        let share = Share::of(op)?;
         let hash: [u8; 32] = if acl { Sha256::digest(token.as_bytes()).into() } else { [0; 32] };
         let bytes = wire::encode(Kind::AgentRecord, &(hash, dc, op));
         (bytes.len() <= KEY_BYTES_MAX).then(|| Self {
-            bytes: bytes.into(),
+            bytes: [share.prefix(), &bytes].concat().into(),
             token: Name::clone(token),
             is_local: dc.is_empty(),
         })
     }
 
-    /// Returns the part that the keys of all reads with this token begin with.
+    pub(super) fn share(&self) -> Share {
+        Share::of_key(&self.bytes)
+    }
+
+    /// Returns the part that follows the prefix of the share in the keys of all reads with this
+    /// token.
     pub(super) fn token_part(&self) -> &[u8] {
-        self.bytes.get(..TOKEN_PART).unwrap_or(&self.bytes)
+        let start = self.share().prefix().len();
+        self.bytes.get(start..start + TOKEN_PART).unwrap_or(&self.bytes)
     }
 }
 
@@ -87,14 +93,14 @@ mod tests {
     }
 
     #[test]
-    fn only_short_discovery_reads_are_stored() {
+    fn only_short_reads_of_discovery_and_configuration_are_stored() {
         let near = |op| Op::Nearest { to: "n1".into(), op: Box::new(op) };
         let checks = |node: &str| Op::HealthNode { node: node.into() };
         for (op, stored) in [
             (checks("a"), true),
             (near(checks("a")), true),
             (checks(&"a".repeat(KEY_BYTES_MAX)), false),
-            (Op::KvGet { key: "a".into() }, false),
+            (Op::KvGet { key: "a".into() }, true),
             (Op::SessionList, false),
             (near(Op::Coordinates), false),
             (Op::PreparedQueries, false),

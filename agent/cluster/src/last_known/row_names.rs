@@ -10,6 +10,8 @@ pub(crate) fn names_hash(body: &Body) -> u64 {
         Body::Nodes(rows) => sum(rows.iter().map(|node| &node.name)),
         Body::Services(rows) => sum(rows.iter().map(|(name, _)| name)),
         Body::Names(rows) => sum(rows),
+        Body::KvEntries(rows) => sum(rows.iter().map(|row| &row.key)),
+        Body::Keys(keys) => sum(keys),
         Body::Checks(rows) => sum(rows.iter().map(|check| (&check.node, &check.id))),
         Body::Instances(rows) => sum(rows.iter().map(|row| (&row.node.name, &row.service.id))),
         Body::PreparedQueryOutcome(outcome) => {

@@ -9,16 +9,11 @@ use model::rpc::Body;
 use serde::{Deserialize, Serialize};
 
 use super::read_key::ReadKey;
+use crate::settings::ShareLimits;
 
-/// Maximum number of answers.
-pub(super) const ANSWERS_MAX: usize = 4_096;
-
-/// Maximum size of all answers on disk together, in bytes.
-pub(super) const BYTES_MAX: u64 = 32 << 20;
-
-/// Maximum number of rows in memory: nodes, instances or checks, which take 1 to 2 KiB each. An
-/// answer with more rows is not stored.
-pub(super) const ROWS_MAX: usize = 20_000;
+/// Memory that one row stands for, in bytes. Nodes, instances and checks take about this much. Keys
+/// and files count as one more row for each such part of their size.
+pub(super) const ROW_BYTES: usize = 1_600;
 
 /// Number of rows after which no further answer is added to a write.
 const ROWS_PER_WRITE: usize = 2_000;
@@ -84,10 +79,11 @@ impl StoredAnswer {
     }
 }
 
-/// The stored answers by key.
+/// The stored answers of one share, by key.
 #[derive(Debug)]
 pub(super) struct StoredAnswers {
     age_max_ms: u64,
+    limits: ShareLimits,
     answers: BTreeMap<Arc<[u8]>, StoredAnswer>,
     /// Answers to write, with the oldest first.
     queue: VecDeque<ReadKey>,
@@ -104,9 +100,10 @@ pub(super) struct StoredAnswers {
 impl StoredAnswers {
     /// Creates an empty table. Answers are dropped if they have not been confirmed for
     /// `age_max_ms`.
-    pub(super) fn new(age_max_ms: u64) -> Self {
+    pub(super) fn new(age_max_ms: u64, limits: ShareLimits) -> Self {
         Self {
             age_max_ms,
+            limits,
             answers: BTreeMap::new(),
             queue: VecDeque::new(),
             removed: Vec::new(),
@@ -118,6 +115,11 @@ impl StoredAnswers {
 
     pub(super) fn is_empty(&self) -> bool {
         self.answers.is_empty()
+    }
+
+    /// Returns the maximum number of rows in memory. An answer with more rows is not stored.
+    fn rows_max(&self) -> usize {
+        self.limits.bytes / ROW_BYTES
     }
 
     /// Whether there are answers to write.
@@ -171,16 +173,16 @@ impl StoredAnswers {
     /// the disk and the token are ignored.
     pub(super) fn put(&mut self, read: &ReadKey, info: AnswerInfo, body: Arc<Body>) {
         let rows = info.rows as usize;
-        if rows > ROWS_MAX {
+        if rows > self.rows_max() {
             // The previous answer is outdated, so it must not be used either.
             return self.remove(&read.bytes);
         }
         let replaced = self.answers.get(&read.bytes).map_or(0, StoredAnswer::rows_in_memory);
-        if self.rows - replaced + rows > ROWS_MAX {
+        if self.rows - replaced + rows > self.rows_max() {
             self.forget_saved();
         }
         let replaced = self.answers.get(&read.bytes).map_or(0, StoredAnswer::rows_in_memory);
-        if self.rows - replaced + rows > ROWS_MAX {
+        if self.rows - replaced + rows > self.rows_max() {
             // The disk does not keep up. The next request for the same data tries again. Until then,
             // the previous answer is better than none, unless the token may have lost permissions.
             if self
@@ -219,10 +221,10 @@ impl StoredAnswers {
     /// Keeps rows in memory after they were read from disk, if there is space.
     pub(super) fn remember(&mut self, key: &[u8], body: &Arc<Body>) {
         let rows = self.answers.get(key).map_or(0, |answer| answer.info.rows as usize);
-        if self.rows + rows > ROWS_MAX {
+        if self.rows + rows > self.rows_max() {
             self.forget_saved();
         }
-        if self.rows + rows <= ROWS_MAX
+        if self.rows + rows <= self.rows_max()
             && let Some(answer) = self.answers.get_mut(key)
             && answer.body.is_none()
         {
@@ -383,9 +385,10 @@ impl StoredAnswers {
     }
 
     /// Whether the answers take at most this many sixteenths of the limits.
-    fn fits(&self, sixteenths: u32) -> bool {
-        self.answers.len() <= ANSWERS_MAX / 16 * sixteenths as usize
-            && self.bytes <= BYTES_MAX / 16 * u64::from(sixteenths)
+    fn fits(&self, sixteenths: usize) -> bool {
+        let part = |limit: usize| limit - limit / 16 * (16 - sixteenths);
+        self.answers.len() <= part(self.limits.answers)
+            && self.bytes <= part(self.limits.bytes) as u64
     }
 }
 

@@ -133,7 +133,7 @@ impl Fixture {
     async fn written(&self, token: &str) {
         let read = self.read(token);
         let is_written = || {
-            let answer = rt::lock(&self.last_known.answers).get(&read.bytes, 0);
+            let answer = self.last_known.answers(read.share()).get(&read.bytes, 0);
             answer.is_some_and(|(info, rows)| info.bytes > 0 && rows.is_none())
         };
         while !is_written() {

@@ -11,6 +11,7 @@ use model::wire::{self, Kind};
 use tokio_util::sync::CancellationToken;
 
 use super::file::FileChanges;
+use super::share::Share;
 use super::{LastKnown, ReadKey};
 use crate::record::{self, RECORD_BYTES_MAX};
 
@@ -62,8 +63,8 @@ pub(super) async fn run(last_known: Arc<LastKnown>, stop: CancellationToken) {
         };
         if stopping {
             for _ in 0..LAST_WRITES {
-                let written = last_known.write_next(&mut expiries, true, true).await;
-                if written.is_none() || !rt::lock(&last_known.answers).has_unsaved() {
+                let written = last_known.write_shares(&mut expiries, true, true).await;
+                if written.is_none() || !last_known.has_unsaved() {
                     break;
                 }
             }
@@ -74,11 +75,11 @@ pub(super) async fn run(last_known: Arc<LastKnown>, stop: CancellationToken) {
         if with_infos {
             infos_due = now + INFOS_EVERY;
         }
-        pause = match last_known.write_next(&mut expiries, with_infos, false).await {
+        pause = match last_known.write_shares(&mut expiries, with_infos, false).await {
             Some(bytes) => PAUSE.max(Duration::from_secs((bytes / BYTES_PER_SECOND) as u64)),
             None => RETRY,
         };
-        if rt::lock(&last_known.answers).has_unsaved() {
+        if last_known.has_unsaved() {
             last_known.unsaved.notify_one();
         }
     }
@@ -89,7 +90,12 @@ impl LastKnown {
     async fn load(&self) {
         let file = Arc::clone(&self.file);
         match tokio::task::spawn_blocking(move || file.open()).await {
-            Ok(Ok(found)) => rt::lock(&self.answers).load(found, self.clock.wall_ms()),
+            Ok(Ok(found)) => {
+                for share in Share::ALL {
+                    let own = found.iter().filter(|(key, _)| Share::of_key(key) == share);
+                    self.answers(share).load(own.cloned().collect(), self.clock.wall_ms());
+                }
+            }
             Ok(Err(cause)) => tracing::warn!(%cause,
                 "cannot open the file with the last known answers of the servers; after a restart, \
                  this agent answers requests for services only when a server responds"),
@@ -98,40 +104,59 @@ impl LastKnown {
         self.loaded.send_replace(true);
     }
 
-    /// Writes the next answers. With `with_infos`, also updates the times at which all other
-    /// answers were last confirmed. Returns the number of bytes written, or `None` if the write
-    /// failed.
-    async fn write_next(
+    fn has_unsaved(&self) -> bool {
+        Share::ALL.into_iter().any(|share| self.answers(share).has_unsaved())
+    }
+
+    /// Calls [`LastKnown::write_next`] for each share, and returns the sum of the results.
+    async fn write_shares(
         self: &Arc<Self>,
         expiries: &mut BTreeMap<Name, u64>,
         with_infos: bool,
         stopping: bool,
     ) -> Option<usize> {
-        let next = rt::lock(&self.answers).next_unsaved();
+        let mut bytes = 0;
+        for share in Share::ALL {
+            bytes += self.write_next(share, expiries, with_infos, stopping).await?;
+        }
+        Some(bytes)
+    }
+
+    /// Writes the next answers. With `with_infos`, also updates the times at which all other
+    /// answers were last confirmed. Returns the number of bytes written, or `None` if the write
+    /// failed.
+    async fn write_next(
+        self: &Arc<Self>,
+        share: Share,
+        expiries: &mut BTreeMap<Name, u64>,
+        with_infos: bool,
+        stopping: bool,
+    ) -> Option<usize> {
+        let next = self.answers(share).next_unsaved();
         let mut unsaved = Vec::with_capacity(next.len());
         let mut are_busy = false;
         for (read, body) in next {
             if are_busy {
-                rt::lock(&self.answers).requeue(read);
+                self.answers(share).requeue(read);
                 continue;
             }
             match self.expiry(&read.token, expiries, stopping).await {
                 Ok(Some(expires_ms)) => unsaved.push(UnsavedAnswer { read, body, expires_ms }),
                 Ok(None) if stopping => {}
                 Ok(None) if !self.servers_lost(Duration::MAX) => {
-                    rt::lock(&self.answers).remove(&read.bytes);
+                    self.answers(share).remove(&read.bytes);
                 }
-                Ok(None) => rt::lock(&self.answers).requeue(read),
+                Ok(None) => self.answers(share).requeue(read),
                 // The servers are too busy to answer. Do not ask them about the other tokens now,
                 // because each request would add to their load.
                 Err(_) => {
                     are_busy = true;
-                    rt::lock(&self.answers).requeue(read);
+                    self.answers(share).requeue(read);
                 }
             }
         }
         let this = Arc::clone(self);
-        let writing = tokio::task::spawn_blocking(move || this.write(&unsaved, with_infos));
+        let writing = tokio::task::spawn_blocking(move || this.write(share, &unsaved, with_infos));
         writing.await.ok().flatten()
     }
 
@@ -163,7 +188,7 @@ impl LastKnown {
 
     /// Encodes and writes answers. Rows that are equal to those on disk are not written again.
     /// Blocks the thread. Returns the number of bytes written, or `None` if this failed.
-    fn write(&self, unsaved: &[UnsavedAnswer], with_infos: bool) -> Option<usize> {
+    fn write(&self, share: Share, unsaved: &[UnsavedAnswer], with_infos: bool) -> Option<usize> {
         let encode = |answer: &UnsavedAnswer| {
             let record = record::encode(&*answer.body);
             let size = u32::try_from(record.len()).unwrap_or(u32::MAX);
@@ -173,7 +198,7 @@ impl LastKnown {
         // Encode before taking the lock, because this may take milliseconds.
         let encoded: Vec<_> = unsaved.iter().map(encode).collect();
         let mut changes = FileChanges::default();
-        let mut answers = rt::lock(&self.answers);
+        let mut answers = self.answers(share);
         for (answer, (record, identity)) in unsaved.iter().zip(encoded) {
             let key = &answer.read.bytes;
             if record.len() > RECORD_BYTES_MAX {
@@ -195,7 +220,7 @@ impl LastKnown {
             return Some(0);
         }
         let written = self.file.write(&changes);
-        let mut answers = rt::lock(&self.answers);
+        let mut answers = self.answers(share);
         if let Err(cause) = written {
             tracing::warn!(%cause,
                 "cannot write the last known answers of the servers to disk; retrying");

@@ -18,7 +18,8 @@
 //! While the servers cannot be reached ([`View::outage`]), cached answers are still returned, with
 //! their age ([`EntryHandle::age`]). None of them is dropped for lack of use. A question without a
 //! cached answer gets the last answer that the agent has on disk ([`LastKnown`]), or fails at once.
-//! [`OutagePolicy`] can change this.
+//! [`OutagePolicy`] can change this. Reads of keys are stored on disk if and only if they pass the
+//! view, so use it only for keys that must survive an outage, such as those of templates.
 
 mod entry;
 mod follow;

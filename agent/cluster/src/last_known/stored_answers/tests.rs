@@ -5,6 +5,9 @@ use super::*;
 /// Age limit in these tests, in milliseconds.
 const AGE_MAX: u64 = 1_000_000;
 
+const LIMITS: ShareLimits = ShareLimits { answers: 4_096, bytes: ROWS_MAX * ROW_BYTES };
+const ROWS_MAX: usize = 20_000;
+
 fn read(node: &str, token: &str) -> ReadKey {
     let op = Op::HealthNode { node: node.into() };
     ReadKey::new(&op, "", &token.into(), true).expect("a discovery read")
@@ -37,7 +40,7 @@ fn is_known(answers: &StoredAnswers, read: &ReadKey, now_ms: u64) -> bool {
 
 #[test]
 fn equal_answers_are_stored_again_only_after_a_while_and_never_written_again() {
-    let mut answers = StoredAnswers::new(AGE_MAX);
+    let mut answers = StoredAnswers::new(AGE_MAX, LIMITS);
     let read = read("a", "");
     let index = |index| Some(LogIndex(index));
     assert!(!answers.confirm(&read.bytes, index(5), 0));
@@ -61,7 +64,7 @@ fn equal_answers_are_stored_again_only_after_a_while_and_never_written_again() {
 
 #[test]
 fn newest_rows_stay_in_memory_until_they_are_written() {
-    let mut answers = StoredAnswers::new(AGE_MAX);
+    let mut answers = StoredAnswers::new(AGE_MAX, LIMITS);
     let read = read("a", "");
     answers.put(&read, info(1, 1, 0), body("old"));
     let taken = answers.next_unsaved();
@@ -91,7 +94,7 @@ fn newest_rows_stay_in_memory_until_they_are_written() {
 
 #[test]
 fn old_answers_and_those_of_expired_or_refused_tokens_are_not_returned() {
-    let mut answers = StoredAnswers::new(AGE_MAX);
+    let mut answers = StoredAnswers::new(AGE_MAX, LIMITS);
     let (a, b, other) = (read("a", "t"), read("b", "t"), read("a", "u"));
     for read in [&a, &b, &other] {
         answers.put(read, info(1, 1, 5), body("x"));
@@ -105,7 +108,7 @@ fn old_answers_and_those_of_expired_or_refused_tokens_are_not_returned() {
     assert!(is_known(&answers, &other, 5));
     assert_eq!(answers.take_removed().len(), 2);
 
-    let mut answers = StoredAnswers::new(AGE_MAX);
+    let mut answers = StoredAnswers::new(AGE_MAX, LIMITS);
     answers.put(&a, info(1, 1, 5), body("x"));
     assert!(is_known(&answers, &a, AGE_MAX + 5) && !is_known(&answers, &a, AGE_MAX + 6));
     answers.expire(AGE_MAX + 6);
@@ -115,7 +118,7 @@ fn old_answers_and_those_of_expired_or_refused_tokens_are_not_returned() {
 
 #[test]
 fn old_answers_without_rows_are_not_returned() {
-    let mut answers = StoredAnswers::new(AGE_MAX);
+    let mut answers = StoredAnswers::new(AGE_MAX, LIMITS);
     let [missing, web, other] = ["missing", "web", "other"].map(|name| read(name, ""));
     answers.put(&missing, info(1, 0, 0), body(""));
     answers.put(&web, info(1, 1, 0), body("x"));
@@ -129,7 +132,7 @@ fn old_answers_without_rows_are_not_returned() {
 
 #[test]
 fn answers_of_servers_that_lag_are_recognised_for_a_while() {
-    let mut answers = StoredAnswers::new(AGE_MAX);
+    let mut answers = StoredAnswers::new(AGE_MAX, LIMITS);
     let read = read("a", "");
     answers.put(&read, info(5, 1, 0), body("x"));
     for (index, now_ms, wanted) in [
@@ -146,7 +149,7 @@ fn answers_of_servers_that_lag_are_recognised_for_a_while() {
 
 #[test]
 fn answers_from_disk_do_not_replace_newer_ones() {
-    let mut answers = StoredAnswers::new(AGE_MAX);
+    let mut answers = StoredAnswers::new(AGE_MAX, LIMITS);
     let (new, old, expired) = (read("new", ""), read("old", ""), read("expired", ""));
     answers.put(&new, info(9, 1, AGE_MAX), body("x"));
     let on_disk = |confirmed_ms| AnswerInfo { bytes: 10, checksum: 1, ..info(3, 1, confirmed_ms) };
@@ -164,14 +167,14 @@ fn answers_from_disk_do_not_replace_newer_ones() {
 
 #[test]
 fn names_that_do_not_exist_do_not_displace_services() {
-    let mut answers = StoredAnswers::new(AGE_MAX);
+    let mut answers = StoredAnswers::new(AGE_MAX, LIMITS);
     let services: Vec<_> = (0..1_000).map(|n| read(&format!("s{n}"), "")).collect();
     for service in &services {
         answers.put(service, info(1, 1, 0), body("x"));
     }
-    for n in 0..3 * ANSWERS_MAX {
+    for n in 0..3 * LIMITS.answers {
         answers.put(&read(&n.to_string(), ""), info(1, 0, 1), body(""));
-        assert!(answers.answers.len() <= ANSWERS_MAX);
+        assert!(answers.answers.len() <= LIMITS.answers);
     }
     assert!(services.iter().all(|service| is_known(&answers, service, 1)));
     write(&mut answers, (10, 1));
@@ -180,17 +183,17 @@ fn names_that_do_not_exist_do_not_displace_services() {
 
 #[test]
 fn size_on_disk_and_rows_in_memory_are_limited() {
-    let mut answers = StoredAnswers::new(AGE_MAX);
+    let mut answers = StoredAnswers::new(AGE_MAX, LIMITS);
     let size = 4 << 20;
     for n in 0..20 {
         answers.put(&read(&n.to_string(), ""), info(1, 1, n), body("x"));
         write(&mut answers, (size, n as u32));
-        assert!(answers.bytes <= BYTES_MAX);
+        assert!(answers.bytes <= LIMITS.bytes as u64);
     }
     assert!(is_known(&answers, &read("19", ""), 20) && !is_known(&answers, &read("0", ""), 20));
 
     // While nothing can be written, new answers are stored only as long as there is space.
-    let mut answers = StoredAnswers::new(AGE_MAX);
+    let mut answers = StoredAnswers::new(AGE_MAX, LIMITS);
     let large = u32::try_from(ROWS_MAX / 2).expect("fits");
     for n in 0..5 {
         answers.put(&read(&n.to_string(), ""), info(1, large, n), body("x"));

@@ -1,0 +1,50 @@
+//! The two parts of the stored answers (no I/O).
+
+use model::rpc::Op;
+
+use crate::settings::{LastKnownSettings, ShareLimits};
+
+/// The first byte of the keys of [`Share::Configuration`]. No other key begins with it.
+const CONFIGURATION: &[u8] = b"c";
+
+/// A part of the stored answers with limits of its own, so that large files cannot displace the
+/// answers about services.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Share {
+    /// Services, nodes and prepared queries.
+    Discovery,
+    /// Configuration files, and the keys that are read through the view.
+    Configuration,
+}
+
+impl Share {
+    pub(super) const ALL: [Share; 2] = [Share::Discovery, Share::Configuration];
+
+    /// Returns the share for the answers to a read; `None` if they are not stored.
+    pub(super) fn of(op: &Op) -> Option<Self> {
+        match op {
+            Op::KvGet { .. } | Op::KvList { .. } | Op::KvKeys { .. } => Some(Self::Configuration),
+            op => op.properties().is_discovery.then_some(Self::Discovery),
+        }
+    }
+
+    /// Returns the share of the answer with this key.
+    pub(super) fn of_key(key: &[u8]) -> Self {
+        if key.starts_with(CONFIGURATION) { Self::Configuration } else { Self::Discovery }
+    }
+
+    /// Returns the bytes that the keys of this share begin with.
+    pub(super) fn prefix(self) -> &'static [u8] {
+        match self {
+            Self::Discovery => b"",
+            Self::Configuration => CONFIGURATION,
+        }
+    }
+
+    pub(super) fn limits(self, settings: &LastKnownSettings) -> ShareLimits {
+        match self {
+            Self::Discovery => settings.discovery,
+            Self::Configuration => settings.configuration,
+        }
+    }
+}
