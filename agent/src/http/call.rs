@@ -12,7 +12,7 @@ use model::acl::ANONYMOUS_SECRET;
 use model::api::input;
 use model::backend::{BoxFuture, ByteStream};
 use model::rpc::{Body, Consistency, Op, Reply, Request, RpcError, RpcResult, datacenter_name};
-use model::{LogIndex, Name};
+use model::{DEFAULT_NAMESPACE, LogIndex, Name};
 use serde_json::Value;
 
 use super::context::ApiContext;
@@ -21,6 +21,7 @@ use super::error::ApiError;
 use super::reads::shared_reads::SharedReads;
 use super::reads::wan_address;
 use super::reads::watch_groups::WatchGroupRef;
+use super::request::namespace::{self, NamespaceUse};
 use super::request::options::{self, Options};
 use super::request::params::Params;
 use super::response::ApiResponse;
@@ -43,6 +44,10 @@ pub struct Call {
     /// Headers. A request that may block keeps only the headers for token, cache control,
     /// namespace, partition and the client's address.
     pub headers: HeaderMap,
+    /// Namespace of the request, in lower case. Functions that return [`Options`] check it, and
+    /// send the request to this namespace; see [`Route::namespaced`](super::Route::namespaced).
+    pub namespace: Name,
+    pub(crate) namespace_use: NamespaceUse,
     /// Address of the client; `None` for a client of a Unix socket.
     pub client: Option<IpAddr>,
     /// Identifies the request in the logs of this agent and of the servers.
@@ -126,11 +131,27 @@ impl Call {
         if self.token.is_default { "" } else { &self.token.secret }
     }
 
-    /// Returns what the caller's token may do, for handlers that check permissions themselves. An
-    /// unknown token is an error. Without ACLs, the caller may do everything, and this function
-    /// neither waits nor allocates.
+    /// Returns what the caller's token may do in the namespace of the request, for handlers that
+    /// check permissions themselves. An unknown token is an error. Without ACLs, the caller may do
+    /// everything, and this function does not wait.
     pub async fn caller(&self) -> Result<Arc<Caller>, ApiError> {
-        Ok(self.context.authorizer.resolve(&self.token.secret).await?)
+        let caller = self.context.authorizer.resolve(&self.token.secret).await?;
+        Ok(match self.namespace_use {
+            NamespaceUse::Selected => caller.in_namespace(&self.namespace),
+            NamespaceUse::Refused | NamespaceUse::Ignored => caller,
+        })
+    }
+
+    /// Fails if the request names a partition, a namespace that the route does not support, or a
+    /// name that no namespace can have.
+    pub(crate) fn check_namespace(&self) -> Result<(), ApiError> {
+        if &*self.namespace != DEFAULT_NAMESPACE {
+            model::namespace::check_name(&self.namespace).map_err(ApiError::BadRequest)?;
+            if self.namespace_use == NamespaceUse::Refused {
+                return Err(ApiError::OnlyInDefault("This endpoint exists"));
+            }
+        }
+        namespace::refuse_partition(&self.params, &self.headers)
     }
 
     /// If results are `hidden` from the client, adds the header that says so. Anonymous clients
@@ -169,9 +190,10 @@ impl Call {
         let min_index = options::min_index(&self.params)?;
         options::cache_control(&self.headers)?;
         let (consistency, mode_named, max_stale) = options::consistency(&self.params)?;
-        options::refuse_enterprise(&self.params, &self.headers)?;
+        self.check_namespace()?;
         Ok(Options {
             dc: self.dc()?,
+            namespace: Name::clone(&self.namespace),
             token: self.token(),
             consistency,
             mode_named,
@@ -202,9 +224,10 @@ impl Call {
 
     /// Parses the options of a request that is always for our datacenter: only the token.
     pub(crate) fn own_options(&self) -> Result<Options, ApiError> {
-        options::refuse_enterprise(&self.params, &self.headers)?;
+        self.check_namespace()?;
         Ok(Options {
             dc: options::empty_name(),
+            namespace: Name::clone(&self.namespace),
             token: self.token(),
             consistency: Consistency::Default,
             mode_named: false,

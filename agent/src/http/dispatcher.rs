@@ -30,6 +30,7 @@ use super::call::{Call, CallToken};
 use super::context::{ApiContext, Permission};
 use super::error::ApiError;
 use super::reads::watch_groups::WatchGroups;
+use super::request::namespace::{self, NamespaceUse};
 use super::request::params::Params;
 use super::request::{body, path};
 use super::response::ApiResponse;
@@ -270,8 +271,12 @@ impl Dispatcher {
         };
         let route = &served.route;
         let parks = route.blocking && (params.has("index") || params.has("hash"));
+        let namespace = match route.namespace_use {
+            NamespaceUse::Ignored => namespace::default_name(),
+            _ => namespace::named(&params, &parts.headers),
+        };
         let watch = parks.then(|| {
-            let mut key = params.watch_key(served.pattern(), &rest);
+            let mut key = params.watch_key(served.pattern(), &namespace, &rest);
             // Answers about services depend on the protection threshold, too, and a reload can
             // change it.
             key.extend(self.context.protection_threshold().millionths().to_le_bytes());
@@ -298,6 +303,8 @@ impl Dispatcher {
             method: parts.method,
             params,
             headers,
+            namespace,
+            namespace_use: route.namespace_use,
             client: self.client,
             trace_id: self.trace.fetch_add(1, Ordering::Relaxed),
             token,

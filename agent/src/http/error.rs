@@ -11,6 +11,10 @@ pub enum ApiError {
     /// The request is invalid.
     #[error("{0}")]
     BadRequest(String),
+    /// The request needs something that only the namespace `default` has. Contains the beginning of
+    /// the text.
+    #[error("{0} only in the namespace \"default\"; send the request without a namespace")]
+    OnlyInDefault(&'static str),
     /// The endpoint needs ACLs, which are off.
     #[error("{0}")]
     Unauthorized(String),
@@ -68,7 +72,9 @@ impl ApiError {
     /// Returns the HTTP status of this error.
     pub fn status(&self) -> StatusCode {
         match self {
-            ApiError::BadRequest(_) | ApiError::BrokenBody(_) => StatusCode::BAD_REQUEST,
+            ApiError::BadRequest(_) | ApiError::OnlyInDefault(_) | ApiError::BrokenBody(_) => {
+                StatusCode::BAD_REQUEST
+            }
             ApiError::Unauthorized(_) => StatusCode::UNAUTHORIZED,
             ApiError::Forbidden(_) => StatusCode::FORBIDDEN,
             ApiError::NotFound(_) => StatusCode::NOT_FOUND,
@@ -127,6 +133,8 @@ fn rpc_status(error: &RpcError) -> StatusCode {
             StatusCode::TOO_MANY_REQUESTS
         }
         RpcError::NotFound(_) => StatusCode::NOT_FOUND,
+        // With the status 404, clients would conclude that the key or service does not exist.
+        RpcError::Rejected(_) if error.is_missing_namespace() => StatusCode::BAD_REQUEST,
         RpcError::Rejected(rejection) => text_status(&rejection.to_string()),
         RpcError::NoLeader
         | RpcError::NoServers

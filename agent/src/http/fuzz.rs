@@ -7,7 +7,7 @@ use http::HeaderMap;
 
 use super::connection::small_messages;
 use super::request::params::Params;
-use super::request::{options, path};
+use super::request::{namespace, options, path};
 
 /// Checks the functions that decode and clean a raw path.
 pub fn path(bytes: &[u8]) {
@@ -51,8 +51,9 @@ pub fn query(bytes: &[u8]) {
         assert!(params.all(name).eq(again.all(name)), "{name}");
     }
     let rest = Bytes::from_static(b"k");
-    let key = params.watch_key("/v1/kv/", &rest);
-    assert!(key.starts_with(b"\x07\0\0\0/v1/kv/\x01\0\0\0k"), "the path comes first");
+    let key = params.watch_key("/v1/kv/", "default", &rest);
+    let path = b"\x07\0\0\0/v1/kv/\x07\0\0\0default\x01\0\0\0k";
+    assert!(key.starts_with(path), "the path and its namespace come first");
 }
 
 /// Splits a request line in the same way as the HTTP server, and checks the parts.
@@ -77,7 +78,8 @@ pub fn request(bytes: &[u8]) {
     let _ = options::min_index(&params);
     let _ = options::wait(&params, Duration::from_secs(300), Duration::from_secs(600));
     let _ = options::consistency(&params);
-    let _ = options::refuse_enterprise(&params, &HeaderMap::new());
+    let _ = namespace::named(&params, &HeaderMap::new());
+    let _ = namespace::refuse_partition(&params, &HeaderMap::new());
     let _ = options::token(&params, &HeaderMap::new());
     let _ = options::parse_u64(&params.text("flags"));
 }

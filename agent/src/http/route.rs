@@ -12,6 +12,7 @@ use model::backend::BoxFuture;
 use super::call::Call;
 use super::context::Permission;
 use super::error::ApiError;
+use super::request::namespace::NamespaceUse;
 use super::response::ApiResponse;
 
 /// Maximum size of a JSON body in bytes. Consul has no limit here. The largest sensible
@@ -27,6 +28,7 @@ pub struct Route {
     pub(crate) method: Method,
     pub(crate) pattern: &'static str,
     pub(crate) permission: Permission,
+    pub(crate) namespace_use: NamespaceUse,
     pub(crate) body_max: usize,
     pub(crate) blocking: bool,
     /// Whether the handler reads the body as a stream.
@@ -50,6 +52,7 @@ impl Route {
             method,
             pattern,
             permission: Permission::ByServer,
+            namespace_use: NamespaceUse::Refused,
             body_max: 0,
             blocking: false,
             uploads: false,
@@ -101,6 +104,21 @@ impl Route {
     #[must_use]
     pub fn meta_on_success(mut self) -> Self {
         self.meta_always = false;
+        self
+    }
+
+    /// Lets requests choose a namespace, which the handler finds in [`Call::namespace`] and in its
+    /// options. Without this, all namespaces except `default` are refused.
+    #[must_use]
+    pub fn namespaced(mut self) -> Self {
+        self.namespace_use = NamespaceUse::Selected;
+        self
+    }
+
+    /// Ignores the namespace of requests, because the route is about the agent or the whole cluster.
+    #[must_use]
+    pub fn in_any_namespace(mut self) -> Self {
+        self.namespace_use = NamespaceUse::Ignored;
         self
     }
 

@@ -43,7 +43,7 @@ pub const OPEN_RETRIES_MAX: usize = 4_096;
 /// A log entry: a command with its timestamps and the identity of the caller.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EnvelopeV1 {
-    /// Namespace that the command applies to. Always `default`, because there are no others yet.
+    /// Namespace that the command applies to. The command is rejected if it does not exist.
     pub namespace: Name,
     /// Identifies the write if it came from a client, so that it is applied only once.
     pub retry: Option<RetryV1>,
@@ -151,7 +151,7 @@ impl RestoreCommitV1 {
 }
 
 /// Highest version of the replicated state's format that this release supports.
-pub const STATE_VERSION: u32 = 8;
+pub const STATE_VERSION: u32 = 9;
 
 /// Body of [`Command::AutopilotV1`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -23,6 +23,7 @@
 //! | [`command`] | commands of the Raft log and their outcomes |
 //! | [`catalog`] | rules about nodes, services and checks |
 //! | [`config_entry`] | config entries: kinds, fields and rules, and requests for them |
+//! | [`namespace`] | names of namespaces, and requests for them |
 //! | [`txn`] | operations of a transaction and their results |
 //! | [`query`] | requests to write and run prepared queries |
 //! | [`rpc`] | requests and replies between agents and servers |
@@ -39,6 +40,7 @@ pub mod command;
 pub mod config_entry;
 pub mod gossip;
 pub mod id;
+pub mod namespace;
 pub mod query;
 pub mod row;
 pub mod rpc;
@@ -47,6 +49,7 @@ pub mod txn;
 pub mod wire;
 
 pub use id::{AclId, EventId, LeaseId, LogIndex, Name, NodeId, QueryId, SessionId};
+pub use namespace::DEFAULT_NAMESPACE;
 
 /// Consul release whose API Muster implements. Agents report it as their version, because clients
 /// check the version.

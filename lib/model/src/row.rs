@@ -8,6 +8,7 @@
 mod acl;
 mod config_entry;
 mod lease;
+mod namespace;
 mod prepared_query;
 mod removed_service;
 mod sorted_map;
@@ -23,6 +24,7 @@ pub use acl::{
 };
 pub use config_entry::ConfigEntryV1;
 pub use lease::LeaseV1;
+pub use namespace::{NamespaceLimitsV1, NamespaceV1};
 pub use prepared_query::{
     PreparedQueryV1, QueryFailoverV1, QueryServiceV1, QueryTargetV1, QueryTemplateV1,
 };

@@ -69,7 +69,7 @@ pub struct Request {
     pub token: Name,
     /// Target datacenter. Empty means the datacenter of the server that receives the request.
     pub dc: Name,
-    /// Namespace of the request. Always `default`, because there are no others yet.
+    /// Namespace of the request, in lower case.
     pub namespace: Name,
     /// Consistency mode of a read.
     pub consistency: Consistency,

@@ -1,18 +1,17 @@
 //! A token with its permissions.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
-use model::acl::{
-    ANONYMOUS_ACCESSOR, Access, AclIdentity, Authority, Resource, SharedRules, denied,
-};
+use model::acl::{ANONYMOUS_ACCESSOR, Access, AclIdentity, Authority, Resource, SharedRules};
 use model::rpc::RpcError;
+use model::{DEFAULT_NAMESPACE, Name};
 
 use super::rejected;
 
 /// Resources whose objects are listed in responses.
 const LISTED: [Resource; 4] = [Resource::Key, Resource::Node, Resource::Service, Resource::Session];
 
-/// The token of a request, and what it may do. Clones share their data.
+/// The token of a request, and what it may do in one namespace. Clones share their data.
 #[derive(Debug, Clone)]
 pub(crate) struct Subject(
     /// `None` if everything is allowed, because ACLs are disabled.
@@ -24,7 +23,7 @@ struct Grant {
     identity: AclIdentity,
     authority: Authority,
     /// The resources in [`LISTED`] of which the token may read all objects.
-    readable: Vec<Resource>,
+    readable: OnceLock<Vec<Resource>>,
     /// Whether listing keys needs the level `list`.
     key_list_policy: bool,
 }
@@ -44,9 +43,21 @@ impl Subject {
     ) -> Result<Self, RpcError> {
         let authority =
             rules.compile(&mut identity).map_err(|error| rejected(error.to_string()))?;
-        let mut readable = LISTED.to_vec();
-        readable.retain(|resource| authority.allows_read_all(*resource));
+        let readable = OnceLock::new();
         Ok(Self(Some(Arc::new(Grant { identity, authority, readable, key_list_policy }))))
+    }
+
+    /// Returns what the token may do in a namespace. `self` must be for `default`, as a new subject
+    /// is.
+    pub(crate) fn in_namespace(self, namespace: &Name) -> Self {
+        let grant = self.0.as_deref().filter(|_| &**namespace != DEFAULT_NAMESPACE);
+        let Some(grant) = grant else { return self };
+        Self(Some(Arc::new(Grant {
+            identity: grant.identity.clone(),
+            authority: grant.authority.in_namespace(namespace),
+            readable: OnceLock::new(),
+            key_list_policy: grant.key_list_policy,
+        })))
     }
 
     /// Returns the token's accessor id and policies. `None` if ACLs are disabled.
@@ -87,7 +98,11 @@ impl Subject {
 
     /// Whether the token may read all objects of a resource, so that lists need no filter.
     pub(crate) fn reads_all(&self, resource: Resource) -> bool {
-        self.0.as_deref().is_none_or(|grant| grant.readable.contains(&resource))
+        self.0.as_deref().is_none_or(|grant| {
+            let is_readable = |listed: &Resource| grant.authority.allows_read_all(*listed);
+            let find = || LISTED.into_iter().filter(is_readable).collect();
+            grant.readable.get_or_init(find).contains(&resource)
+        })
     }
 
     /// Whether the token may change tokens and policies. Such a token can get every permission.
@@ -123,9 +138,11 @@ impl Subject {
     }
 
     fn refusal(&self, resource: Resource, access: Access, name: &[u8]) -> RpcError {
-        let accessor = self.identity().map(|identity| identity.accessor);
-        let accessor = accessor.filter(|accessor| *accessor != ANONYMOUS_ACCESSOR);
         let name = resource.has_names().then_some(name);
-        RpcError::PermissionDenied(denied(accessor, resource, access, name))
+        let text = self.0.as_deref().map(|grant| {
+            let accessor = (!self.is_anonymous()).then_some(grant.identity.accessor);
+            grant.authority.denied(accessor, resource, access, name)
+        });
+        RpcError::PermissionDenied(text.unwrap_or_default())
     }
 }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use model::row::{
     AclAuthMethodV1, AclBindingRuleV1, AclPolicyV1, AclRoleV1, AclTokenV1, CheckV1, ConfigEntryV1,
-    LeaseV1, NodeCoordinateV1, NodeV1, PreparedQueryV1, RemovedServiceV1, ServiceV1, SessionV1,
-    TombstoneV1,
+    LeaseV1, NamespaceV1, NodeCoordinateV1, NodeV1, PreparedQueryV1, RemovedServiceV1, ServiceV1,
+    SessionV1, TombstoneV1,
 };
 use model::wire::{self, Kind};
 use model::{LogIndex, Name, NodeId};
@@ -142,6 +142,8 @@ tables! {
     Leases: Lease(Arc<LeaseV1>),
     /// Services that were deregistered everywhere.
     RemovedServices: RemovedService(Arc<RemovedServiceV1>),
+    /// The row that describes the namespace.
+    Namespaces: Namespace(Arc<NamespaceV1>),
 }
 
 /// The nodes and services whose own indexes were raised by a change of the catalog. The indexes of

@@ -4,8 +4,8 @@ use std::sync::{Arc, LazyLock};
 
 use imbl::OrdMap;
 use model::row::{
-    AutopilotV1, CheckV1, ConnectCaV1, KvV1, LeaseV1, NodeCoordinateV1, NodeV1, ServiceV1,
-    SessionV1,
+    AutopilotV1, CheckV1, ConnectCaV1, KvV1, LeaseV1, NamespaceLimitsV1, NamespaceV1,
+    NodeCoordinateV1, NodeV1, ServiceV1, SessionV1,
 };
 use model::{LeaseId, LogIndex, Name, NodeId, SessionId};
 
@@ -62,6 +62,8 @@ pub struct State {
 /// The tables of one namespace.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Space {
+    /// Only the namespace `default` can be without its row.
+    pub(crate) namespace: Option<Arc<NamespaceV1>>,
     pub(crate) nodes: Nodes,
     pub(crate) services: Services,
     pub(crate) checks: Checks,
@@ -150,9 +152,14 @@ impl State {
         self.spaces.values().filter_map(|space| space.tombstones.max()).max()
     }
 
-    /// Names of all namespaces that were ever written to.
+    /// Names of all namespaces. `default` is missing until something is written to it.
     pub fn namespaces(&self) -> impl Iterator<Item = &Name> {
         self.spaces.keys()
+    }
+
+    /// Returns the limits of a namespace.
+    pub fn limits(&self, namespace: &str) -> NamespaceLimitsV1 {
+        self.space(namespace).limits()
     }
 
     /// Index of the last change of a table.
@@ -257,6 +264,10 @@ impl State {
 }
 
 impl Space {
+    pub(crate) fn limits(&self) -> NamespaceLimitsV1 {
+        self.namespace.as_ref().map_or(NamespaceLimitsV1::DEFAULT, |row| row.limits)
+    }
+
     /// Adapts the tables after a restore. Sets every index to the index of the log entry that
     /// completed the restore. So no index falls, and every blocking read wakes. Lock-delays keep
     /// their remaining time.

@@ -57,7 +57,7 @@ pub(super) static FLAGS: &[Flag] = &[
     ),
     flag("datacenter", Kind::Value, "Datacenter to query."),
     flag("stale", Kind::Bool, "Allow any server to answer, possibly with stale data."),
-    flag("namespace", Kind::Value, "Only the namespace default exists; others are rejected."),
+    flag("namespace", Kind::Value, "Namespace to use. Default: MUSTER_NAMESPACE, else default."),
     flag("partition", Kind::Value, "Only the partition default exists; others are rejected."),
 ];
 
@@ -138,8 +138,7 @@ impl Agent {
         if given.is("stale") {
             query.push(("stale".to_owned(), String::new()));
         }
-        // Pass the values on unchecked: the agent rejects any namespace or partition other than
-        // `default`.
+        // Pass the values on unchecked: the agent rejects unknown namespaces and partitions.
         for (flag, variable, name) in
             [("namespace", "NAMESPACE", "ns"), ("partition", "PARTITION", "partition")]
         {

@@ -1,14 +1,16 @@
 //! What the token of a request may do.
 
+use std::sync::Arc;
+
 use model::acl::{
-    ANONYMOUS_ACCESSOR, Access, AclIdentity, Authority, Resource, Rules, SharedRules, denied,
+    ANONYMOUS_ACCESSOR, Access, AclIdentity, Authority, Resource, Rules, SharedRules,
 };
-use model::id::AclId;
+use model::{AclId, DEFAULT_NAMESPACE, Name};
 use serde_json::json;
 
 use super::AclError;
 
-/// The sender of a request, with the permissions of its token.
+/// The sender of a request, with the permissions of its token in one namespace.
 #[derive(Debug)]
 pub struct Caller {
     authority: Authority,
@@ -69,6 +71,15 @@ impl Caller {
         Ok(Self { authority, token })
     }
 
+    /// Returns the same caller with its permissions in a namespace. `self` must be for `default`, as
+    /// a new caller is.
+    pub fn in_namespace(self: Arc<Self>, namespace: &Name) -> Arc<Self> {
+        if &**namespace == DEFAULT_NAMESPACE {
+            return self;
+        }
+        Arc::new(Self { authority: self.authority.in_namespace(namespace), token: self.token })
+    }
+
     /// Returns the permissions of the caller.
     #[inline]
     pub fn authority(&self) -> &Authority {
@@ -94,9 +105,10 @@ impl Caller {
         let bytes = name.map(str::as_bytes);
         let on = name.map(|name| format!(" on {name:?}")).unwrap_or_default();
         let (resource_word, access_word) = (resource.word(), access.word());
+        let denied = |accessor| self.authority.denied(accessor, resource, access, bytes);
         let text = match self.token {
-            TokenName::Anonymous => denied(None, resource, access, bytes),
-            TokenName::Accessor(accessor) => denied(Some(accessor), resource, access, bytes),
+            TokenName::Anonymous => denied(None),
+            TokenName::Accessor(accessor) => denied(Some(accessor)),
             TokenName::Recovery => format!(
                 "the agent recovery token lacks permission '{resource_word}:{access_word}'{on}"
             ),

@@ -55,7 +55,7 @@ async fn fire(call: Call) -> Result<ApiResponse, ApiError> {
 /// derived from event ids and have no order, so any other value means that the client has not seen
 /// the latest event.
 async fn list(events: Arc<Events>, call: Call) -> Result<ApiResponse, ApiError> {
-    options::refuse_enterprise(&call.params, &call.headers)?;
+    call.check_namespace()?;
     let longest = call.context.config.max_query_time;
     let wait = options::wait(&call.params, longest, longest)?;
     let seen = options::min_index(&call.params)?.0;

@@ -227,7 +227,7 @@ impl Call {
             op,
             dc: options.dc.clone(),
             token: options.token.clone(),
-            namespace: options::namespace(),
+            namespace: options.namespace.clone(),
             client: None,
             consistency: Consistency::Stale,
         };

@@ -1,5 +1,4 @@
-//! Parses the options that all requests share: datacenter, token, consistency and wait. Rejects the
-//! namespaces and partitions of Consul Enterprise.
+//! Parses the options that all requests share: datacenter, token, consistency and wait.
 
 use std::time::Duration;
 
@@ -16,10 +15,9 @@ use crate::http::error::ApiError;
 pub(crate) const JITTER_FRACTION: u32 = 16;
 
 thread_local! {
-    // Each request clones these names several times. Each thread has its own copies, because
+    // Each request clones this name several times. Each thread has its own copy, because
     // threads that change the reference count of the same name slow each other down.
     static EMPTY: Name = "".into();
-    static DEFAULT_NAMESPACE: Name = "default".into();
 }
 
 /// Returns the empty name, without allocation.
@@ -32,16 +30,13 @@ pub(crate) fn name(text: &str) -> Name {
     if text.is_empty() { empty_name() } else { text.into() }
 }
 
-/// Returns the name of the only namespace, without allocation.
-pub(crate) fn namespace() -> Name {
-    DEFAULT_NAMESPACE.with(Name::clone)
-}
-
 /// Options of a request: where to send it, how fresh the answer must be, and how long to wait.
 #[derive(Debug, Clone)]
 pub struct Options {
     /// Datacenter to ask; empty for ours.
     pub dc: Name,
+    /// Namespace of the data.
+    pub namespace: Name,
     /// Secret of the caller's token; empty for an anonymous caller.
     pub token: Name,
     /// Consistency mode.
@@ -67,7 +62,7 @@ impl Options {
         Request {
             token: Name::clone(&self.token),
             dc: Name::clone(&self.dc),
-            namespace: namespace(),
+            namespace: Name::clone(&self.namespace),
             consistency: self.consistency,
             min_index: self.min_index,
             wait_ms,
@@ -177,31 +172,6 @@ pub(crate) fn cache_control(headers: &HeaderMap) -> Result<(), ApiError> {
     }
 }
 
-/// Rejects namespaces and partitions, which are not supported: ignoring them would mix the data of
-/// tenants. Accepts empty values and `default`.
-pub(crate) fn refuse_enterprise(params: &Params, headers: &HeaderMap) -> Result<(), ApiError> {
-    static NAMESPACE: HeaderName = HeaderName::from_static("x-consul-namespace");
-    static PARTITION: HeaderName = HeaderName::from_static("x-consul-partition");
-    for (what, param, header, name) in [
-        ("Namespaces", "ns", "X-Consul-Namespace", &NAMESPACE),
-        ("Partitions", "partition", "X-Consul-Partition", &PARTITION),
-    ] {
-        let fine = |value: &str| value.is_empty() || value == "default";
-        if !fine(&params.text(param)) {
-            return Err(ApiError::BadRequest(format!(
-                "Invalid query parameter: \"{param}\" - {what} are a Consul Enterprise feature"
-            )));
-        }
-        let given = headers.get(name).map(|value| String::from_utf8_lossy(value.as_bytes()));
-        if !given.is_none_or(|value| fine(&value)) {
-            return Err(ApiError::BadRequest(format!(
-                "Invalid header: \"{header}\" - {what} are a Consul Enterprise feature"
-            )));
-        }
-    }
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -272,32 +242,6 @@ mod tests {
         headers.clear();
         headers.insert("authorization", "Basic c".parse().expect("valid"));
         assert_eq!(&*token(&params(""), &headers), "");
-    }
-
-    #[test]
-    fn names_of_consul_enterprise_are_rejected() {
-        let mut headers = HeaderMap::new();
-        for query in ["", "ns=&partition=", "ns=default&partition=default"] {
-            assert_eq!(refuse_enterprise(&params(query), &headers), Ok(()));
-        }
-        for (query, text) in [
-            (
-                "ns=x",
-                "Invalid query parameter: \"ns\" - Namespaces are a Consul Enterprise feature",
-            ),
-            (
-                "partition=x",
-                "Invalid query parameter: \"partition\" - Partitions are a Consul Enterprise feature",
-            ),
-        ] {
-            let error = refuse_enterprise(&params(query), &headers).expect_err(query);
-            assert_eq!(error.to_string(), text);
-        }
-        headers.insert("x-consul-namespace", "x".parse().expect("valid"));
-        assert_eq!(
-            refuse_enterprise(&params(""), &headers).expect_err("refused").to_string(),
-            "Invalid header: \"X-Consul-Namespace\" - Namespaces are a Consul Enterprise feature"
-        );
     }
 
     #[test]

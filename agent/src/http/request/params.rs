@@ -74,12 +74,12 @@ impl Params {
             .map(|(_, value)| String::from_utf8_lossy(value))
     }
 
-    /// Returns a key for the path and the parameters of a request. Requests with equal keys may
-    /// share an answer.
+    /// Returns a key for the path, the namespace and the parameters of a request. Requests with
+    /// equal keys may share an answer.
     ///
     /// The key contains the parameters in the order of the query string. It omits the parameters
     /// for the token, the wait time, the freshness of the data and the indentation.
-    pub(crate) fn watch_key(&self, pattern: &str, rest: &[u8]) -> Vec<u8> {
+    pub(crate) fn watch_key(&self, pattern: &str, namespace: &str, rest: &[u8]) -> Vec<u8> {
         const APART: [&[u8]; 9] = [
             b"index",
             b"wait",
@@ -91,7 +91,7 @@ impl Params {
             b"cached",
             b"pretty",
         ];
-        let mut key = Vec::with_capacity(pattern.len() + rest.len() + self.bytes.len() + 16);
+        let mut key = Vec::with_capacity(pattern.len() + rest.len() + self.bytes.len() + 32);
         let mut part = |bytes: &[u8]| {
             // Write the length before each part. Otherwise, different lists of parts could result
             // in the same key.
@@ -99,6 +99,7 @@ impl Params {
             key.extend_from_slice(bytes);
         };
         part(pattern.as_bytes());
+        part(namespace.as_bytes());
         part(rest);
         for (name, value) in self.pairs().filter(|(name, _)| !APART.contains(name)) {
             part(name);

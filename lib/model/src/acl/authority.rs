@@ -8,11 +8,12 @@ use super::layer::{LayeredTable, RuleLayer};
 use super::rules::{Level, Rules};
 use super::table::FoundRule;
 use crate::id::{AclId, Name};
+use crate::namespace::DEFAULT_NAMESPACE;
 use crate::text::duration::quote;
 
 /// The kind of object that a permission is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[expect(missing_docs, reason = "named like Consul's rules")]
+#[expect(missing_docs, reason = "named like the rules")]
 pub enum Resource {
     Acl,
     Agent,
@@ -27,11 +28,14 @@ pub enum Resource {
     Query,
     Service,
     Session,
+    AppConfig,
+    AppConfigDraft,
+    AppConfigSecret,
 }
 
 impl Resource {
     /// All resources, in the order of their declaration.
-    pub const ALL: [Resource; 13] = [
+    pub const ALL: [Resource; 16] = [
         Resource::Acl,
         Resource::Agent,
         Resource::Event,
@@ -45,6 +49,9 @@ impl Resource {
         Resource::Query,
         Resource::Service,
         Resource::Session,
+        Resource::AppConfig,
+        Resource::AppConfigDraft,
+        Resource::AppConfigSecret,
     ];
 
     /// The name of the resource in rules and in errors.
@@ -63,6 +70,9 @@ impl Resource {
             Resource::Query => "query",
             Resource::Service => "service",
             Resource::Session => "session",
+            Resource::AppConfig => "appconfig",
+            Resource::AppConfigDraft => "appconfig_draft",
+            Resource::AppConfigSecret => "appconfig_secret",
         }
     }
 
@@ -82,6 +92,12 @@ impl Resource {
                 | Resource::Operator
                 | Resource::Peering
         )
+    }
+
+    /// Whether each namespace has its own rules for this resource. The rules for all other
+    /// resources apply to the whole cluster.
+    pub fn is_namespaced(self) -> bool {
+        self.has_names() && !matches!(self, Resource::Agent | Resource::Event | Resource::Query)
     }
 
     /// Returns the resource of a rule such as `operator = "read"`.
@@ -145,10 +161,16 @@ pub struct Decision {
     pub policy: Name,
 }
 
-/// What a token may do.
+/// What a token may do in one namespace. A new authority is for `default`; see
+/// [`Authority::in_namespace`].
 #[derive(Debug, Clone)]
 pub struct Authority {
+    /// All rules of the token.
     layers: Vec<Arc<RuleLayer>>,
+    /// The rules that apply to the objects of the namespace.
+    scoped: Vec<Arc<RuleLayer>>,
+    /// `None` for `default`.
+    namespace: Option<Name>,
     default_allow: bool,
     /// Whether everything is allowed, because ACLs are disabled.
     unlimited: bool,
@@ -164,12 +186,35 @@ impl Authority {
     }
 
     pub(super) fn of_layers(layers: Vec<Arc<RuleLayer>>, default_allow: bool) -> Self {
-        Self { layers, default_allow, unlimited: false }
+        let scoped = RuleLayer::in_namespace(&layers, DEFAULT_NAMESPACE);
+        Self { layers, scoped, namespace: None, default_allow, unlimited: false }
     }
 
     /// Returns an authority that allows everything, for clusters without ACLs.
     pub fn unlimited() -> Self {
-        Self { layers: Vec::new(), default_allow: true, unlimited: true }
+        Self { unlimited: true, ..Self::of_layers(Vec::new(), true) }
+    }
+
+    /// Returns what the same token may do in a namespace.
+    ///
+    /// The rules of a `namespace` block come first, then those of the `namespace_prefix` blocks from
+    /// the longest prefix to the shortest. The first block with a rule for an object decides. Rules
+    /// outside of blocks belong to `namespace "default"`.
+    #[must_use]
+    pub fn in_namespace(&self, namespace: &Name) -> Self {
+        Self {
+            layers: self.layers.clone(),
+            scoped: RuleLayer::in_namespace(&self.layers, namespace),
+            namespace: (&**namespace != DEFAULT_NAMESPACE).then(|| Name::clone(namespace)),
+            default_allow: self.default_allow,
+            unlimited: self.unlimited,
+        }
+    }
+
+    /// Whether at least one object of the namespace may be read.
+    pub fn allows_reading_something(&self) -> bool {
+        let mut resources = Resource::ALL.into_iter().filter(|resource| resource.is_namespaced());
+        resources.any(|resource| self.allows_some(resource, Access::Read))
     }
 
     /// Whether an access is allowed. Resources without names ignore `name`. The name `*` of an
@@ -242,7 +287,8 @@ impl Authority {
     }
 
     fn table(&self, resource: Resource) -> LayeredTable<'_> {
-        LayeredTable::new(&self.layers, resource)
+        let layers = if resource.is_namespaced() { &self.scoped } else { &self.layers };
+        LayeredTable::new(layers, resource)
     }
 
     /// Returns the rule that decides about an access to an object.
@@ -284,31 +330,36 @@ impl Authority {
             .find(|rule| !access.is_allowed_by(rule.entry.level))
             .or_else(|| table.covering(resource, prefix))
     }
-}
 
-/// Returns the text of a refusal, without the leading `Permission denied: `. `accessor` is `None`
-/// for the anonymous token, and `name` is `None` for resources without names. The text omits an
-/// empty name, such as the prefix of all keys. The texts are Consul's.
-pub fn denied(
-    accessor: Option<AclId>,
-    resource: Resource,
-    access: Access,
-    name: Option<&[u8]>,
-) -> String {
-    let mut text = match accessor {
-        Some(UNCHECKED_ACCESSOR) => "token with AccessorID 'primary-dc-down'".to_owned(),
-        Some(accessor) => format!("token with AccessorID '{accessor}'"),
-        None => "anonymous token".to_owned(),
-    };
-    // Writing to a string cannot fail.
-    let _ = write!(text, " lacks permission '{}:{}'", resource.word(), access.word());
-    if let Some(name) = name.filter(|name| !name.is_empty()) {
-        let _ = write!(text, " on {}", quote(&String::from_utf8_lossy(name)));
+    /// Returns the text of a refusal, without the leading `Permission denied: `. `accessor` is
+    /// `None` for the anonymous token, and `name` is `None` for resources without names. The text
+    /// omits an empty name, such as the prefix of all keys, and the namespace `default`. The texts
+    /// are Consul's.
+    pub fn denied(
+        &self,
+        accessor: Option<AclId>,
+        resource: Resource,
+        access: Access,
+        name: Option<&[u8]>,
+    ) -> String {
+        let mut text = match accessor {
+            Some(UNCHECKED_ACCESSOR) => "token with AccessorID 'primary-dc-down'".to_owned(),
+            Some(accessor) => format!("token with AccessorID '{accessor}'"),
+            None => "anonymous token".to_owned(),
+        };
+        // Writing to a string cannot fail.
+        let _ = write!(text, " lacks permission '{}:{}'", resource.word(), access.word());
+        if let Some(name) = name.filter(|name| !name.is_empty()) {
+            let _ = write!(text, " on {}", quote(&String::from_utf8_lossy(name)));
+        }
+        if let Some(namespace) = self.namespace.as_ref().filter(|_| resource.is_namespaced()) {
+            let _ = write!(text, " in namespace {}", quote(namespace));
+        }
+        if accessor.is_none() {
+            text.push_str(
+                ". The anonymous token is used implicitly when a request does not specify a token.",
+            );
+        }
+        text
     }
-    if accessor.is_none() {
-        text.push_str(
-            ". The anonymous token is used implicitly when a request does not specify a token.",
-        );
-    }
-    text
 }

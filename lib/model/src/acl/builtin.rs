@@ -3,6 +3,7 @@
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 
+use super::authority::Resource;
 use crate::id::{AclId, LogIndex, Name};
 use crate::row::{AclPolicyV1, NodeIdentityV1, ServiceIdentityV1, TemplatedPolicyV1};
 
@@ -17,7 +18,7 @@ pub const UNCHECKED_ACCESSOR: AclId = reserved(0);
 pub const ANONYMOUS_SECRET: &str = "anonymous";
 /// Id of the policy that allows everything.
 pub const GLOBAL_MANAGEMENT: AclId = reserved(1);
-/// Id of the policy that allows reading everything.
+/// Id of the policy that allows reading everything except secrets.
 pub const GLOBAL_READ_ONLY: AclId = reserved(2);
 
 const fn reserved(number: u8) -> AclId {
@@ -29,28 +30,52 @@ const fn reserved(number: u8) -> AclId {
 /// Resources in the built-in policies. Their objects have no names.
 const PLAIN: [&str; 5] = ["acl", "keyring", "operator", "mesh", "peering"];
 /// Resources in the built-in policies. Their objects have names.
-const NAMED: [&str; 7] = ["agent", "event", "key", "node", "query", "service", "session"];
+const NAMED: [Resource; 10] = [
+    Resource::Agent,
+    Resource::Event,
+    Resource::Key,
+    Resource::Node,
+    Resource::Query,
+    Resource::Service,
+    Resource::Session,
+    Resource::AppConfig,
+    Resource::AppConfigDraft,
+    Resource::AppConfigSecret,
+];
+
+/// Returns rules that give this level for everything, in all namespaces.
+fn rules_for_everything(level: &str) -> String {
+    let mut rules: String = PLAIN.iter().map(|rule| format!("{rule} = \"{level}\"\n")).collect();
+    let mut block = String::new();
+    for resource in NAMED {
+        // Reading secret files must be granted on purpose, like reading the secrets of tokens.
+        if resource == Resource::AppConfigSecret && level != "write" {
+            continue;
+        }
+        let more = match resource {
+            Resource::Service => format!("\n  intentions = \"{level}\""),
+            _ => String::new(),
+        };
+        let rule =
+            format!("{}_prefix \"\" {{\n  policy = \"{level}\"{more}\n}}\n", resource.word());
+        if resource.is_namespaced() {
+            block.extend(rule.lines().flat_map(|line| ["  ", line, "\n"]));
+        }
+        rules.push_str(&rule);
+    }
+    format!("{rules}namespace_prefix \"\" {{\n{block}}}\n")
+}
 
 /// Returns the two built-in policies.
 pub fn builtin_policies() -> [AclPolicyV1; 2] {
-    let policy = |id, name: &str, description: &str, level: &str| {
-        let plain = PLAIN.iter().map(|rule| format!("{rule} = \"{level}\"\n"));
-        let named = NAMED.iter().map(|rule| {
-            let more = match *rule {
-                "service" => format!("\n  intentions = \"{level}\""),
-                _ => String::new(),
-            };
-            format!("{rule}_prefix \"\" {{\n  policy = \"{level}\"{more}\n}}\n")
-        });
-        AclPolicyV1 {
-            id,
-            name: name.into(),
-            description: description.into(),
-            rules: plain.chain(named).collect::<String>().into(),
-            datacenters: Vec::new(),
-            create_index: LogIndex::ZERO,
-            modify_index: LogIndex::ZERO,
-        }
+    let policy = |id, name: &str, description: &str, level: &str| AclPolicyV1 {
+        id,
+        name: name.into(),
+        description: description.into(),
+        rules: rules_for_everything(level).into(),
+        datacenters: Vec::new(),
+        create_index: LogIndex::ZERO,
+        modify_index: LogIndex::ZERO,
     };
     [
         policy(
@@ -123,7 +148,10 @@ static TEMPLATES: [Template; 6] = [
         description: "Gives the token or role permissions to answer DNS queries",
         text: "node_prefix \"\" {\n  policy = \"read\"\n}\n\
                service_prefix \"\" {\n  policy = \"read\"\n}\n\
-               query_prefix \"\" {\n  policy = \"read\"\n}\n",
+               query_prefix \"\" {\n  policy = \"read\"\n}\n\
+               namespace_prefix \"\" {\n  \
+               node_prefix \"\" {\n    policy = \"read\"\n  }\n  \
+               service_prefix \"\" {\n    policy = \"read\"\n  }\n}\n",
     },
     Template {
         number: 6,

@@ -5,51 +5,106 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::authority::Resource;
-use super::rules::{Label, Level, Rules};
+use super::rules::{Label, Level, NamespaceBlock, Rules};
 use super::shared::LayerSource;
 use super::table::{FoundRule, MergedRule, RuleTable, RuleTableBuilder};
 use crate::id::Name;
+use crate::namespace::{DEFAULT_NAMESPACE, NAME_BYTES_MAX};
 
-/// The combined rules of one or more policies.
+/// The combined rules of one or more policies, or of their blocks for the same namespaces.
 #[derive(Debug)]
 pub(super) struct RuleLayer {
-    /// The rules for each resource, in the order of [`Resource::ALL`].
-    tables: [RuleTable; Resource::ALL.len()],
+    /// The rules for each resource, in the order of [`Resource::ALL`]. A table without rules takes
+    /// little memory, because a policy can have thousands of small blocks.
+    tables: [Option<Box<RuleTable>>; Resource::ALL.len()],
+    /// The rules of `namespace` blocks, by name.
+    namespaces: BTreeMap<String, Arc<RuleLayer>>,
+    /// The rules of `namespace_prefix` blocks, by prefix.
+    prefixes: BTreeMap<String, Arc<RuleLayer>>,
     /// Empty unless the layer is shared.
     pub(super) source: LayerSource,
 }
 
+type MergedRules = BTreeMap<Label, MergedRule>;
+
 impl RuleLayer {
     /// Combines policies, each given by its name and its rules.
     pub(super) fn new(policies: impl IntoIterator<Item = (Name, Rules)>) -> Self {
-        let mut merged: BTreeMap<Label, MergedRule> = BTreeMap::new();
+        let mut outer = MergedRules::new();
+        let mut blocks: BTreeMap<Arc<NamespaceBlock>, MergedRules> = BTreeMap::new();
         for (policy, rules) in policies {
-            for (label, level) in rules.0 {
-                let new = MergedRule { level, derived_from: None, policy: Name::clone(&policy) };
-                match merged.get_mut(&label) {
-                    Some(old) if old.level >= level => {}
-                    Some(old) => *old = new,
-                    None => _ = merged.insert(label, new),
-                }
+            merge(&mut outer, rules.outer, &policy, None);
+            for (block, rules) in rules.blocks {
+                let block = Arc::new(block);
+                merge(blocks.entry(Arc::clone(&block)).or_default(), rules, &policy, Some(&block));
             }
         }
-        derive_intentions(&mut merged);
-        let mut builders: [RuleTableBuilder; Resource::ALL.len()] = Default::default();
-        for (label, entry) in merged {
-            builders[label.resource as usize].add(label.prefix, label.name, entry);
+        let mut layer = Self::without_blocks(outer);
+        for (block, rules) in blocks {
+            let by_name = if block.prefix { &mut layer.prefixes } else { &mut layer.namespaces };
+            by_name.insert(block.name.clone(), Arc::new(Self::without_blocks(rules)));
         }
-        Self { tables: builders.map(RuleTableBuilder::build), source: LayerSource::default() }
+        layer
+    }
+
+    fn without_blocks(mut merged: MergedRules) -> Self {
+        derive_intentions(&mut merged);
+        let mut builders: [Option<RuleTableBuilder>; Resource::ALL.len()] = Default::default();
+        for (label, entry) in merged {
+            let builder = builders[label.resource as usize].get_or_insert_default();
+            builder.add(label.prefix, label.name, entry);
+        }
+        Self {
+            tables: builders.map(|builder| builder.map(|builder| Box::new(builder.build()))),
+            namespaces: BTreeMap::new(),
+            prefixes: BTreeMap::new(),
+            source: LayerSource::default(),
+        }
+    }
+
+    /// Returns those of these layers and of their blocks that apply to a namespace.
+    pub(super) fn in_namespace(layers: &[Arc<Self>], namespace: &str) -> Vec<Arc<Self>> {
+        let lengths = 0..=namespace.len().min(NAME_BYTES_MAX);
+        let mut found = Vec::new();
+        for layer in layers {
+            found.extend(match namespace {
+                DEFAULT_NAMESPACE => Some(Arc::clone(layer)),
+                name => layer.namespaces.get(name).cloned(),
+            });
+            let prefixes = lengths.clone().filter_map(|length| namespace.get(..length));
+            found.extend(prefixes.filter_map(|prefix| layer.prefixes.get(prefix)).cloned());
+        }
+        found
     }
 
     /// Approximate memory of the rules, in bytes.
     pub(super) fn bytes(&self) -> usize {
-        size_of::<Self>() + self.tables.iter().map(RuleTable::bytes).sum::<usize>()
+        let tables = self.tables.iter().flatten();
+        let blocks = self.namespaces.iter().chain(&self.prefixes);
+        size_of::<Self>()
+            + tables.map(|table| size_of::<RuleTable>() + table.bytes()).sum::<usize>()
+            + blocks.map(|(name, block)| 2 * name.len() + block.bytes()).sum::<usize>()
+    }
+}
+
+/// Adds the rules of a policy. Of two rules with the same label, the stronger one counts.
+fn merge(
+    merged: &mut MergedRules,
+    rules: BTreeMap<Label, Level>,
+    policy: &Name,
+    block: Option<&Arc<NamespaceBlock>>,
+) {
+    for (label, level) in rules {
+        if merged.get(&label).is_none_or(|old| old.level < level) {
+            let (policy, block) = (Name::clone(policy), block.cloned());
+            merged.insert(label, MergedRule { level, derived_from: None, policy, block });
+        }
     }
 }
 
 /// Adds the missing rules for intentions. They follow from the rules for services: a token that may
 /// read a service may also read its intentions.
-fn derive_intentions(rules: &mut BTreeMap<Label, MergedRule>) {
+fn derive_intentions(rules: &mut MergedRules) {
     let services = rules.iter().filter(|(label, _)| label.resource == Resource::Service);
     let derived: Vec<(Label, MergedRule)> = services
         .map(|(label, entry)| {
@@ -106,6 +161,6 @@ impl<'a> LayeredTable<'a> {
     }
 
     fn tables(self) -> impl Iterator<Item = &'a RuleTable> {
-        self.layers.iter().map(move |layer| &layer.tables[self.resource as usize])
+        self.layers.iter().filter_map(move |layer| layer.tables[self.resource as usize].as_deref())
     }
 }

@@ -27,7 +27,7 @@ mod table;
 mod tests;
 mod tokens;
 
-pub use authority::{Access, Authority, Decision, Resource, denied};
+pub use authority::{Access, Authority, Decision, Resource};
 pub use builtin::{
     ANONYMOUS_ACCESSOR, ANONYMOUS_SECRET, GLOBAL_MANAGEMENT, GLOBAL_READ_ONLY, RESERVED_PREFIX,
     Template, TemplateError, UNCHECKED_ACCESSOR, builtin_policies, is_identity_name,

@@ -5,6 +5,7 @@ use std::collections::btree_map::Entry;
 
 use super::authority::Resource;
 use super::item::Item;
+use crate::namespace::{DEFAULT_NAMESPACE, NAME_BYTES_MAX};
 use crate::text::duration::quote;
 use crate::text::{hcl, shortened};
 
@@ -73,9 +74,23 @@ pub(super) struct Label {
     pub(super) name: String,
 }
 
+/// The head of a block `namespace "name" { … }` or `namespace_prefix "name" { … }`.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct NamespaceBlock {
+    /// Whether the block is for all namespaces whose names begin with `name`.
+    pub(super) prefix: bool,
+    /// In lower case.
+    pub(super) name: String,
+}
+
 /// The rules of one policy.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Rules(pub(super) BTreeMap<Label, Level>);
+pub struct Rules {
+    /// The rules outside of blocks, and those of `namespace "default"`.
+    pub(super) outer: BTreeMap<Label, Level>,
+    /// The rules of all other blocks.
+    pub(super) blocks: BTreeMap<NamespaceBlock, BTreeMap<Label, Level>>,
+}
 
 impl Rules {
     /// Parses the rules of a new policy. A setting that is given twice is an error.
@@ -100,7 +115,9 @@ impl Rules {
 struct RulesParser {
     /// Whether a setting that is given twice is an error.
     strict: bool,
-    rules: BTreeMap<Label, Level>,
+    rules: Rules,
+    /// The block whose rules are being read; `None` for those of [`Rules::outer`].
+    block: Option<NamespaceBlock>,
     /// The line on which each name of a rule first occurs. Empty for JSON.
     lines: BTreeMap<String, usize>,
     /// Warnings about the first [`WARNINGS_MAX`] unknown rules and settings.
@@ -137,7 +154,7 @@ impl RulesParser {
         if let more @ 1.. = self.unknown - self.warnings.len() {
             self.warnings.push(format!("{more} more unknown rules or settings have no effect"));
         }
-        Ok((Rules(self.rules), self.warnings))
+        Ok((self.rules, self.warnings))
     }
 
     /// Records an unknown rule or setting. `what` says what it is and where.
@@ -155,15 +172,73 @@ impl RulesParser {
         if let Some(resource) = Resource::without_names(rule) {
             return self.add_plain(rule, resource, value);
         }
-        let (word, prefix) = match rule.strip_suffix("_prefix") {
-            Some(word) => (word, true),
-            None => (rule, false),
-        };
-        let Some(resource) = Resource::with_names(word) else {
-            let line = self.lines.get(key).map(|line| format!("line {line}: ")).unwrap_or_default();
-            self.warn(|| format!("{line}the unknown rule {}", quote(&shortened(key))));
+        let (word, prefix) = split_prefix(rule);
+        match Resource::with_names(word) {
+            Some(resource) if word.starts_with("appconfig") => {
+                let added = self.add_named(rule, resource, prefix, value);
+                self.unless_stored(added)
+            }
+            Some(resource) => self.add_named(rule, resource, prefix, value),
+            None if word == "namespace" => {
+                let added = self.add_namespaces(rule, prefix, value);
+                self.block = None;
+                self.unless_stored(added)
+            }
+            None => {
+                let line = self.lines.get(key).map(|line| format!("line {line}: "));
+                let line = line.unwrap_or_default();
+                self.warn(|| format!("{line}the unknown rule {}", quote(&shortened(key))));
+                Ok(())
+            }
+        }
+    }
+
+    /// Drops an error in a stored rule of a kind that earlier releases accepted without reading it.
+    /// Otherwise, an upgrade would make all tokens with such a policy unusable.
+    fn unless_stored(&self, added: Result<(), RulesError>) -> Result<(), RulesError> {
+        if self.strict { added } else { Ok(()) }
+    }
+
+    /// Adds blocks such as `namespace "dev" { … }`.
+    fn add_namespaces(&mut self, rule: &str, prefix: bool, value: &Item) -> Result<(), RulesError> {
+        if matches!(value, Item::Null) {
             return Ok(());
-        };
+        }
+        for (name, bodies) in objects(rule, value)?.into_iter().flatten() {
+            if name.len() > NAME_BYTES_MAX {
+                self.warn(|| {
+                    format!("{rule} {}, whose name is too long,", quote(&shortened(name)))
+                });
+                continue;
+            }
+            let block = NamespaceBlock { prefix, name: name.to_ascii_lowercase() };
+            self.block = (prefix || block.name != DEFAULT_NAMESPACE).then_some(block);
+            for (key, value) in objects(rule, bodies)?.into_iter().flatten() {
+                let inner = &*key.to_ascii_lowercase();
+                let (word, prefix) = split_prefix(inner);
+                match Resource::with_names(word).filter(|resource| resource.is_namespaced()) {
+                    Some(resource) => {
+                        let added = self.add_named(inner, resource, prefix, value);
+                        self.unless_stored(added)?;
+                    }
+                    None => self.warn(|| {
+                        let (name, key) = (quote(name), quote(&shortened(key)));
+                        format!("{rule} {name}: inside a namespace, the rule {key}")
+                    }),
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the rules for a resource whose objects have names.
+    fn add_named(
+        &mut self,
+        rule: &str,
+        resource: Resource,
+        prefix: bool,
+        value: &Item,
+    ) -> Result<(), RulesError> {
         // Tools that generate JSON write `null` for a list without elements.
         if matches!(value, Item::Null) {
             return Ok(());
@@ -188,12 +263,12 @@ impl RulesParser {
             .text()
             .ok_or_else(|| syntax(format!("{rule}: expected a text such as \"read\"")))?;
         let label = Label { resource, prefix: false, name: String::new() };
-        if self.strict && self.rules.contains_key(&label) {
+        if self.strict && self.rules.outer.contains_key(&label) {
             return Err(repeated("", rule));
         }
         match text {
-            "" => _ = self.rules.remove(&label),
-            text => _ = self.rules.insert(label, level(rule, None, text, false)?),
+            "" => _ = self.rules.outer.remove(&label),
+            text => _ = self.rules.outer.insert(label, level(rule, None, text, false)?),
         }
         Ok(())
     }
@@ -247,11 +322,20 @@ impl RulesParser {
 
     /// Adds a rule. If there is one with the same label, the stronger level counts.
     fn put(&mut self, label: Label, level: Level) {
-        match self.rules.entry(label) {
+        let rules = match &self.block {
+            Some(block) => self.rules.blocks.entry(block.clone()).or_default(),
+            None => &mut self.rules.outer,
+        };
+        match rules.entry(label) {
             Entry::Vacant(entry) => _ = entry.insert(level),
             Entry::Occupied(mut entry) => *entry.get_mut() = level.max(*entry.get()),
         }
     }
+}
+
+/// Returns the name of a rule without the suffix `_prefix`, and whether it has this suffix.
+fn split_prefix(rule: &str) -> (&str, bool) {
+    rule.strip_suffix("_prefix").map_or((rule, false), |word| (word, true))
 }
 
 fn syntax(text: String) -> RulesError {

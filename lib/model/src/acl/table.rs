@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
+use std::sync::Arc;
 
 use super::authority::Resource;
-use super::rules::Level;
+use super::rules::{Level, NamespaceBlock};
 use crate::id::Name;
 use crate::text::duration::quote;
 
@@ -16,9 +17,17 @@ pub(super) struct MergedRule {
     pub(super) derived_from: Option<Level>,
     /// Name of the policy that contains the rule.
     pub(super) policy: Name,
+    /// The block for namespaces that contains the rule, if any.
+    pub(super) block: Option<Arc<NamespaceBlock>>,
 }
 
 impl MergedRule {
+    /// Orders the rules that apply to the same namespace, by how closely their block names it.
+    fn rank(&self) -> usize {
+        let block = self.block.as_deref().filter(|block| block.prefix);
+        block.map_or(usize::MAX, |block| block.name.len())
+    }
+
     /// Orders the rules with the same label: the highest one counts. A rule that was written for
     /// intentions counts before one that was derived.
     fn strength(&self) -> (bool, Level) {
@@ -38,7 +47,7 @@ pub(super) struct FoundRule<'a> {
 impl FoundRule<'_> {
     /// Orders the rules that apply to the same name: the highest one decides.
     pub(super) fn precedence(&self) -> impl Ord + use<> {
-        (!self.prefix, self.label.len(), self.entry.strength())
+        (self.entry.rank(), !self.prefix, self.label.len(), self.entry.strength())
     }
 
     /// Returns the rule as it would be written in HCL.
@@ -52,11 +61,19 @@ impl FoundRule<'_> {
         if !self.resource.has_names() {
             return format!("{word} = \"{level}\"");
         }
-        let suffix = if self.prefix { "_prefix" } else { "" };
-        // In HCL, `${` begins an expression, so write it with an escape.
-        let label = quote(self.label).replace("${", "\\x24{");
-        format!("{word}{suffix} {label} {{ {setting} = \"{level}\" }}")
+        let rule = hcl_block(word, self.prefix, self.label, &format!("{setting} = \"{level}\""));
+        match &self.entry.block {
+            Some(block) => hcl_block("namespace", block.prefix, &block.name, &rule),
+            None => rule,
+        }
     }
+}
+
+fn hcl_block(word: &str, prefix: bool, label: &str, body: &str) -> String {
+    let suffix = if prefix { "_prefix" } else { "" };
+    // In HCL, `${` begins an expression, so write it with an escape.
+    let label = quote(label).replace("${", "\\x24{");
+    format!("{word}{suffix} {label} {{ {body} }}")
 }
 
 /// The rules with the same label.
@@ -173,11 +190,14 @@ impl RuleTable {
         self.search(name).1?.found(resource, true)
     }
 
-    /// Whether this table has a stronger rule for the same objects as a rule of another table.
+    /// Whether a rule of another table has no effect: this table has a stronger rule for the same
+    /// objects, or covers them in a block that names the namespace more closely.
     pub(super) fn overrules(&self, other: &FoundRule<'_>) -> bool {
-        let rules = self.search(other.label.as_bytes()).0;
-        let own = rules.and_then(|rules| rules.found(other.resource, other.prefix));
-        own.is_some_and(|own| own.entry.strength() > other.entry.strength())
+        let (same, covering) = self.search(other.label.as_bytes());
+        let same = same.and_then(|rules| rules.found(other.resource, other.prefix));
+        let covering = covering.and_then(|rules| rules.found(other.resource, true));
+        same.is_some_and(|own| own.precedence() > other.precedence())
+            || covering.is_some_and(|own| own.entry.rank() > other.entry.rank())
     }
 
     /// Approximate memory that the table has allocated, in bytes.

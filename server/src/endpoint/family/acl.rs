@@ -21,7 +21,7 @@ use crate::leader::CopyRounds;
 
 impl Endpoint {
     /// Checks the token of a request and the permission that its operation needs. Returns what the
-    /// token may do.
+    /// token may do in the namespace of the request.
     pub(in crate::endpoint) async fn authorize(
         &self,
         request: &Request,
@@ -38,7 +38,7 @@ impl Endpoint {
     async fn authorize_once(&self, request: &Request) -> Result<Subject, RpcError> {
         let need = need(&request.op);
         let secret = if matches!(need, RequiredPermission::Nothing) { "" } else { &*request.token };
-        let subject = self.resolver.resolve(secret).await?;
+        let subject = self.resolver.resolve(secret).await?.in_namespace(&request.namespace);
         need.check(&subject, &self.parts.consensus.state(), &request.namespace)?;
         Ok(subject)
     }

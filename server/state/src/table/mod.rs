@@ -10,6 +10,7 @@ mod filler;
 mod kv;
 mod leases;
 mod lock_delays;
+mod namespace;
 mod nodes;
 mod prepared_queries;
 mod record;

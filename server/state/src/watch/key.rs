@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use bytes::Bytes;
 use model::row::Status;
-use model::{Name, NodeId, QueryId, SessionId};
+use model::{DEFAULT_NAMESPACE, Name, NodeId, QueryId, SessionId};
 
 use crate::change::{Change, Row, Table};
 use crate::fold::{fold, ip};
@@ -17,6 +17,17 @@ pub struct WatchKey {
     pub namespace: Name,
     /// What the read depends on.
     pub watched: WatchedData,
+}
+
+/// Stands for all namespaces except `default` in a [`WatchKey`]. No namespace has this name.
+const OTHER_NAMESPACES: &str = "*";
+
+impl WatchKey {
+    /// Returns the keys that wake a read after any change of a table, in whichever namespace.
+    pub fn in_all_namespaces(table: Table) -> [Self; 2] {
+        [DEFAULT_NAMESPACE, OTHER_NAMESPACES]
+            .map(|name| Self { namespace: name.into(), watched: WatchedData::Table(table) })
+    }
 }
 
 /// The data that a blocking read depends on, without its namespace. All names are in lower case.
@@ -60,6 +71,9 @@ pub enum WatchedData {
     ConfigEntry(Name, Name),
     /// The config entries of a kind.
     ConfigKind(Name),
+    /// The deletion of the namespace. It lists no changes of the namespace's other rows, so every
+    /// read outside of `default` also waits for this.
+    NamespaceDeletion,
     /// The certificate authority. No command changes an existing authority, so a read of it wakes
     /// only when a restore or a snapshot replaces the whole state.
     ConnectRoots,
@@ -93,6 +107,7 @@ impl WatchedData {
             WatchedData::NodeCoordinates(_) => Table::Coordinates,
             WatchedData::PreparedQuery(_) => Table::PreparedQueries,
             WatchedData::ConfigEntry(..) | WatchedData::ConfigKind(_) => Table::ConfigEntries,
+            WatchedData::NamespaceDeletion => Table::Namespaces,
             WatchedData::ConnectRoots => return None,
         })
     }
@@ -118,6 +133,10 @@ impl AffectedData {
 
     fn add(&mut self, change: &Change) {
         self.key(change, WatchedData::Table(change.table));
+        if &*change.namespace != DEFAULT_NAMESPACE {
+            let watched = WatchedData::Table(change.table);
+            self.keys.insert(WatchKey { namespace: OTHER_NAMESPACES.into(), watched });
+        }
         if let Some(row) = change.rows().last() {
             row.record().touch(change, self);
         }

@@ -26,7 +26,6 @@ use crate::http::Route;
 use crate::http::call::Call;
 use crate::http::context::Permission;
 use crate::http::error::ApiError;
-use crate::http::request::options;
 use crate::local::{LocalError, LocalRegistry};
 
 pub(crate) use token::routes as token_routes;
@@ -60,9 +59,9 @@ where
     move |call| handler(Arc::clone(&local), call)
 }
 
-/// Rejects parameters and headers that only Consul Enterprise supports.
+/// Rejects namespaces and partitions that the route does not support.
 fn open(call: &Call) -> Result<(), ApiError> {
-    options::refuse_enterprise(&call.params, &call.headers)
+    call.check_namespace()
 }
 
 /// Compiles the filter of the request; `None` without one.

@@ -64,7 +64,7 @@ fn empty_text_and_unknown_rules_are_no_rules() {
         "# nothing",
         "{}",
         "acl = \"\"",
-        "partition \"a\" { policy = \"x\" }\nnamespace_prefix \"\" { key \"a\" {} }\n\
+        "partition \"a\" { policy = \"x\" }\nnamespace_prefix \"\" { policy = \"x\" }\n\
          identity \"i\" { policy = \"read\" }\nidentity_prefix \"\" {}\nfoo = 1",
         r#"{"sentinel": [1], "intention": {"a": {"policy": "read"}}, "operator_prefix": 1}"#,
     ] {
@@ -353,22 +353,26 @@ fn refusals_have_consuls_texts() {
              implicitly when a request does not specify a token.",
         ),
     ] {
-        assert_eq!(denied(accessor, resource, access, name.map(str::as_bytes)), text);
+        let name = name.map(str::as_bytes);
+        assert_eq!(authority(false, &[]).denied(accessor, resource, access, name), text);
     }
 }
 
 #[test]
 fn builtin_policies_cover_every_resource() {
     let [management, read_only] = builtin_policies();
-    let all = |rules: &str| Authority::new([("p".into(), self::rules(rules))], false);
-    let (management, read_only) = (all(&management.rules), all(&read_only.rules));
-    for resource in Resource::ALL {
-        assert!(management.allows(resource, WRITE, b"x"), "{resource:?}");
-        assert!(read_only.allows(resource, READ, b"x"), "{resource:?}");
-        assert!(!read_only.allows(resource, WRITE, b"x"), "{resource:?}");
-        assert_eq!(Resource::parse(resource.word()), Some(resource));
+    for namespace in ["default", "dev"] {
+        let all = |rules: &str| authority(false, &[rules]).in_namespace(&namespace.into());
+        let (management, read_only) = (all(&management.rules), all(&read_only.rules));
+        for resource in Resource::ALL {
+            assert!(management.allows(resource, WRITE, b"x"), "{resource:?}");
+            let is_secret = resource == Resource::AppConfigSecret;
+            assert_eq!(read_only.allows(resource, READ, b"x"), !is_secret, "{resource:?}");
+            assert!(!read_only.allows(resource, WRITE, b"x"), "{resource:?}");
+            assert_eq!(Resource::parse(resource.word()), Some(resource));
+        }
+        assert!(management.allows_write_below(Resource::Key, b""));
     }
-    assert!(management.allows_write_below(Resource::Key, b""));
 }
 
 #[test]
