@@ -1,7 +1,9 @@
 //! Settings of a server. The binary has already parsed and checked them and filled in the defaults.
 
+use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use model::NodeId;
@@ -80,6 +82,14 @@ pub struct Config {
     pub config_entries: ConfigEntrySource,
     /// TLS for RPC. A reload changes it.
     pub tls: RpcTlsSource,
+    /// Gets the lines of the audit log. `None` turns it off.
+    pub audit: Option<Arc<dyn AuditSink>>,
+}
+
+/// The destination of the audit log.
+pub trait AuditSink: fmt::Debug + Send + Sync + 'static {
+    /// Takes one JSON object, without a line break. Must not block.
+    fn write(&self, line: &str);
 }
 
 /// Settings of access control.

@@ -10,6 +10,7 @@
 //! | [`config`] | settings |
 //! | `config_entry` | checks changes of config entries |
 //! | `acl` | access control |
+//! | `audit` | the lines of the audit log |
 //! | `bootstrap` | creates the first Raft configuration |
 //! | `client_limits` | rates of requests and number of connections, which a reload can change |
 //! | `endpoint` | handles requests |
@@ -29,6 +30,7 @@
 //! | `sim` | interfaces for the simulator in `tests/sim` (feature `sim`) |
 
 mod acl;
+mod audit;
 mod bootstrap;
 mod client_limits;
 pub mod config;
@@ -55,6 +57,7 @@ mod watched;
 
 pub use client_limits::{ClientLimitSettings, ClientLimits, LimitMode};
 pub use config::{
-    AclConfig, Bootstrap, Config, ConfigEntrySource, Connect, SnapshotSchedule, TokenSource,
+    AclConfig, AuditSink, Bootstrap, Config, ConfigEntrySource, Connect, SnapshotSchedule,
+    TokenSource,
 };
 pub use start::{StartError, start};

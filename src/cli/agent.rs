@@ -40,9 +40,12 @@ fn serve(given: &ParsedArgs, json: &mut bool) -> CommandResult {
     no_arguments(given)?;
     let rng = Rng::from_os();
     // Keep the lock of the data directory until the process ends.
-    let (settings, started, _lock) = settings(given, &rng, json)?;
+    let (mut settings, started, _lock) = settings(given, &rng, json)?;
     let level = &settings.agent.reloadable.log_level;
-    let log = log::start(level, settings.log_json, &settings.log_outputs);
+    let mut log = log::start(level, settings.log_json, &settings.log_outputs);
+    if let Some((server, file)) = settings.server.as_mut().zip(settings.audit_file.take()) {
+        server.audit = Some(log.start_audit(file)?);
+    }
     for warning in &settings.warnings {
         tracing::warn!("{warning}");
     }

@@ -4,7 +4,7 @@
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
 
 use rt::Clock;
@@ -23,6 +23,8 @@ const RETRY_AFTER: Duration = Duration::from_secs(60);
 pub(crate) struct FileSettings {
     /// Path of the file, or of a directory if it ends with `/`.
     pub(crate) path: String,
+    /// Permissions of a new file.
+    pub(crate) mode: u32,
     /// Size in bytes at which the file is replaced. `None` if there is no limit.
     pub(crate) bytes_max: Option<u64>,
     /// Age at which the file is replaced.
@@ -54,10 +56,6 @@ impl FileSettings {
     }
 }
 
-fn open(path: &Path) -> io::Result<File> {
-    OpenOptions::new().create(true).append(true).mode(0o640).open(path)
-}
-
 pub(super) struct LogFile {
     settings: FileSettings,
     clock: Clock,
@@ -82,7 +80,8 @@ impl LogFile {
     }
 
     fn open(&self) -> io::Result<OpenFile> {
-        let file = open(&self.settings.file())?;
+        let (path, mode) = (self.settings.file(), self.settings.mode);
+        let file = OpenOptions::new().create(true).append(true).mode(mode).open(path)?;
         let about = file.metadata()?;
         // Some file systems do not know when a file was created.
         let created = about.created().or_else(|_| about.modified());
@@ -178,6 +177,7 @@ impl LogOutput for LogFile {
 
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
     use std::sync::Arc;
     use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -186,6 +186,7 @@ mod tests {
     fn settings(path: &str) -> FileSettings {
         FileSettings {
             path: path.to_owned(),
+            mode: 0o640,
             bytes_max: None,
             age_max: Duration::from_secs(24 * 3600),
             keep: None,

@@ -4,7 +4,9 @@
 //! The lines go to stdout. They can also go to a file ([`file`](mod@file)) and to syslog
 //! ([`syslog`]), through queues ([`queue`]) and threads ([`outputs`]), so that logging never waits for
 //! a disk. Each event is one line: the formatters escape control characters for all outputs.
+//! The audit log ([`audit`]) is a further file with lines of its own.
 
+mod audit;
 mod file;
 mod monitor;
 mod outputs;
@@ -16,6 +18,7 @@ use std::sync::Arc;
 
 use rt::Clock;
 use serde_json::{Map, Value};
+use server::AuditSink;
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::filter::LevelFilter;
@@ -26,6 +29,7 @@ use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{EnvFilter, Layer, Registry, reload};
 
+use self::audit::AuditFile;
 pub(crate) use self::file::FileSettings;
 pub(crate) use self::monitor::Log;
 pub(crate) use self::outputs::OutputSettings;
@@ -43,6 +47,7 @@ const CRATES: [&str; 11] = [
 pub(crate) struct LogHandle {
     level: reload::Handle<EnvFilter, Registry>,
     outputs: Arc<Outputs>,
+    audit: Option<Arc<AuditFile>>,
 }
 
 impl LogHandle {
@@ -53,9 +58,21 @@ impl LogHandle {
         }
     }
 
-    /// Changes all outputs except stdout. Also reopens the log file, because a program such as
-    /// logrotate may have renamed it.
+    /// Starts to write the audit log to this file. Returns where the server sends its lines.
+    pub(crate) fn start_audit(&mut self, file: FileSettings) -> Result<Arc<dyn AuditSink>, String> {
+        let audit = AuditFile::start(file).map(Arc::new).map_err(|error| {
+            format!("cannot start the thread that writes the audit log: {error}")
+        })?;
+        self.audit = Some(Arc::clone(&audit));
+        Ok(audit)
+    }
+
+    /// Changes all outputs except stdout. Also reopens the log file and the audit log, because a
+    /// program such as logrotate may have renamed them.
     pub(crate) fn set_outputs(&self, settings: &OutputSettings) {
+        if let Some(audit) = &self.audit {
+            audit.reopen();
+        }
         if let Err(error) = self.outputs.set(settings) {
             tracing::warn!(%error,
                 "cannot start the thread that writes the log to log_file or syslog; run \
@@ -66,6 +83,9 @@ impl LogHandle {
 
 impl Drop for LogHandle {
     fn drop(&mut self) {
+        if let Some(audit) = &self.audit {
+            audit.finish();
+        }
         self.outputs.finish();
     }
 }
@@ -84,7 +104,7 @@ pub(crate) fn start(level: &str, json: bool, settings: &OutputSettings) -> LogHa
     let mut layers = monitor::layers();
     layers.push(layer.with_filter(filter).boxed());
     tracing_subscriber::registry().with(layers).init();
-    let log = LogHandle { level: handle, outputs };
+    let log = LogHandle { level: handle, outputs, audit: None };
     log.set_outputs(settings);
     log
 }

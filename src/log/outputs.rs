@@ -14,7 +14,7 @@ use super::queue::Queue;
 use super::syslog::{Facility, Syslog};
 
 /// Maximum time that the process waits at its end until an output has written all lines.
-const FINISH_MAX: Duration = Duration::from_secs(2);
+pub(super) const FINISH_MAX: Duration = Duration::from_secs(2);
 
 /// Maximum time that the process waits after a fatal error until an output has written all lines.
 const FATAL_MAX: Duration = Duration::from_millis(500);
@@ -96,7 +96,7 @@ fn replace(old: &mut Option<Arc<Queue>>, new: Option<Arc<Queue>>) {
 }
 
 /// Starts the thread of an output. The thread ends after the queue is closed.
-fn start(name: &'static str, output: impl LogOutput) -> io::Result<Arc<Queue>> {
+pub(super) fn start(name: &'static str, output: impl LogOutput) -> io::Result<Arc<Queue>> {
     let queue = Arc::new(Queue::new(name));
     let lines = Arc::clone(&queue);
     std::thread::Builder::new().name(format!("log {name}")).spawn(move || run(&lines, output))?;
@@ -239,6 +239,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         let file = |name: &str| FileSettings {
             path: dir.path().join(name).display().to_string(),
+            mode: 0o640,
             bytes_max: None,
             age_max: Duration::from_secs(3_600),
             keep: None,

@@ -41,7 +41,7 @@ pub(crate) use self::filter::{filter, has_acl_prefix, needs_whole_keys};
 pub(crate) use self::login::{LoginClient, OidcLogins, verify};
 pub(crate) use self::need::RequiredPermission;
 pub(crate) use self::read::{check_id, is_expired, look, owner_of_read, present};
-pub(crate) use self::resolver::Resolver;
+pub(crate) use self::resolver::{Resolver, TokenHolder};
 pub(crate) use self::subject::Subject;
 pub(crate) use self::write::{
     Change, Credentials, LoginWay, OwningDatacenter, WriteContext, bootstrap, check_sizes,

@@ -8,7 +8,7 @@ use metrics::Histogram;
 use model::acl::{ANONYMOUS_ACCESSOR, ANONYMOUS_SECRET, AclIdentity, SharedRules};
 use model::row::AclPolicyV1;
 use model::rpc::RpcError;
-use model::{LogIndex, Name};
+use model::{AclId, LogIndex, Name};
 use rt::{Clock, Tasks};
 use state::AclTables;
 
@@ -28,6 +28,18 @@ const ROOT_SECRETS: [&str; 3] = ["allow", "deny", "manage"];
 /// Consul's error text for an unknown token if nobody has created the cluster's first token yet.
 const NOT_BOOTSTRAPPED: &str = "ACL system must be bootstrapped before making any requests that \
                                 require authorization: ACL not found";
+
+/// Maximum number of characters of a token's description that stand for its user.
+const USER_CHARS_MAX: usize = 128;
+
+/// Who has sent a request, for the audit log and the history of releases.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct TokenHolder {
+    pub(crate) accessor: AclId,
+    /// The beginning of the token's description. Empty if it has none, or if only the primary
+    /// datacenter has the token.
+    pub(crate) user: Name,
+}
 
 /// Finds out what the tokens of requests may do.
 #[derive(Default)]
@@ -83,6 +95,19 @@ impl Resolver {
         };
         enabled.timer.record(enabled.clock.now() - began);
         found
+    }
+
+    /// Returns who holds the token with this secret, even if it has expired. Returns `None` if ACLs
+    /// are disabled or this server does not know the token.
+    pub(crate) fn holder(&self, secret: &str) -> Option<TokenHolder> {
+        let enabled = self.0.as_ref()?;
+        let secret = if secret.is_empty() { ANONYMOUS_SECRET } else { secret };
+        if let Some(token) = enabled.consensus.state().acl().token_by_secret(secret) {
+            let user: String = token.description.chars().take(USER_CHARS_MAX).collect();
+            return Some(TokenHolder { accessor: token.accessor, user: user.into() });
+        }
+        let subject = enabled.known(secret)?.ok()?;
+        Some(TokenHolder { accessor: subject.identity()?.accessor, user: Name::default() })
     }
 }
 

@@ -66,6 +66,7 @@ pub(crate) fn config() -> Config {
         acl: crate::config::AclConfig::default(),
         config_entries: crate::config::ConfigEntrySource::default(),
         tls: tls::RpcTls::off(),
+        audit: None,
     }
 }
 

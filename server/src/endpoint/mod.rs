@@ -12,10 +12,12 @@
 //! | `write/` | writes: validation, defaults, proposals |
 //! | `family/` | operations with steps of their own: ACLs, prepared queries, archives, certificates, status |
 //! | `federation/` | requests to other datacenters, and the choice of the server there |
+//! | `audit` | lines of the audit log |
 //! | `meters` | metrics of requests; slow requests in the log |
 //! | `backend`, `handler` | access for the local agent and from the network |
 
 mod admission;
+mod audit;
 mod backend;
 mod family;
 mod federation;
@@ -244,7 +246,20 @@ impl Endpoint {
                 request.retry = Some(stamp);
             }
             let before = self.leadership.get();
-            let answer = self.attempt(request, rule, caller, &time, &mut progress, entered).await;
+            let answer = match self.find_route(rule, request.consistency, caller) {
+                Ok(route) => {
+                    let is_audited =
+                        self.parts.config.audit.is_some() && matches!(route, Route::Here(_));
+                    let line = if is_audited { self.begin_audit(request) } else { None };
+                    let (way, progress) = ((rule, route), &mut progress);
+                    let answer = self.attempt(request, way, caller, &time, progress, entered).await;
+                    if is_audited {
+                        self.end_audit(line, request, answer.as_ref());
+                    }
+                    answer
+                }
+                Err(error) => Err(error),
+            };
             let error = match answer {
                 Ok(reply) => return Ok(reply),
                 Err(error) => error,
@@ -277,13 +292,13 @@ impl Endpoint {
     async fn attempt(
         &self,
         request: &mut Request,
-        rule: &Rule,
+        (rule, route): (&Rule, Route),
         caller: Caller,
         time: &TimeLimits,
         progress: &mut ReadProgress,
         entered: &mut AdmittedRequest,
     ) -> RpcResult {
-        match self.find_route(rule, request.consistency, caller)? {
+        match route {
             Route::Forward(leader) => {
                 if request.min_index > LogIndex::ZERO {
                     entered.park()?;

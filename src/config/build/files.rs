@@ -19,11 +19,7 @@ pub(super) fn check<'a>(
     log_file: Option<&Path>,
     listeners: impl IntoIterator<Item = &'a HttpListen>,
 ) -> Result<(), String> {
-    let data_dir = tree.filled("data_dir").map(Path::new);
-    // If the data directory does not exist yet, the agent creates it later. So paths in it cannot
-    // be checked now.
-    let is_in_new =
-        |path: &Path| data_dir.is_some_and(|dir| !dir.exists() && path.starts_with(dir));
+    let is_in_new = |path: &Path| is_in_new_data_dir(tree, path);
     let pid_file = tree.filled("pid_file").map(Path::new);
     for (setting, path) in [("pid_file", pid_file), ("log_file", log_file)] {
         if let Some(path) = path.filter(|path| !is_in_new(path)) {
@@ -52,6 +48,29 @@ pub(super) fn check<'a>(
         }
     }
     Ok(())
+}
+
+/// Checks the path of the audit log.
+pub(super) fn check_audit_log(
+    tree: &Tree,
+    path: &Path,
+    log_file: Option<&Path>,
+) -> Result<(), String> {
+    let refusal = |why: String| format!("audit.sink {}: {why}", path.display());
+    if log_file == Some(path) {
+        return Err(refusal("the audit log needs another file than log_file".to_owned()));
+    }
+    if is_in_new_data_dir(tree, path) {
+        return Ok(());
+    }
+    writable(path).map_err(|why| refusal(format!("cannot write this file: {why}")))
+}
+
+/// If the data directory does not exist yet, the agent creates it later. So paths in it cannot be
+/// checked now.
+fn is_in_new_data_dir(tree: &Tree, path: &Path) -> bool {
+    let data_dir = tree.filled("data_dir").map(Path::new);
+    data_dir.is_some_and(|dir| !dir.exists() && path.starts_with(dir))
 }
 
 /// Returns an error if a file cannot be written. Ignores errors of the disk, for example if it is

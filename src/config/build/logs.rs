@@ -5,21 +5,18 @@ use std::time::Duration;
 use crate::config::tree::Tree;
 use crate::log::{Facility, FileSettings, OutputSettings};
 
-/// Age at which the log file is replaced if `log_rotate_duration` is not set.
-const AGE_MAX: Duration = Duration::from_secs(24 * 3600);
+/// Age at which a log file is replaced if no setting names another.
+pub(super) const AGE_MAX: Duration = Duration::from_secs(24 * 3600);
 
 /// Reads the settings that say where the log is written besides stdout.
 pub(super) fn outputs(tree: &Tree) -> Result<OutputSettings, String> {
     let file = tree.filled("log_file").map(|path| FileSettings {
         path: path.to_owned(),
+        mode: 0o640,
         // As in Consul, 0 means no limit for the size, and the default for the age.
         bytes_max: tree.int("log_rotate_bytes").and_then(|bytes| u64::try_from(bytes).ok()),
         age_max: tree.duration("log_rotate_duration").unwrap_or_default(),
-        // As in Consul, 0 keeps all replaced files, and a negative number keeps none.
-        keep: match tree.int("log_rotate_max_files").unwrap_or(0) {
-            0 => None,
-            files => Some(usize::try_from(files).unwrap_or(0)),
-        },
+        keep: files_to_keep(tree.int("log_rotate_max_files").unwrap_or(0)),
     });
     let file = file.map(|file| FileSettings {
         bytes_max: file.bytes_max.filter(|bytes| *bytes > 0),
@@ -31,6 +28,11 @@ pub(super) fn outputs(tree: &Tree) -> Result<OutputSettings, String> {
         tree.locate_at(&["syslog_facility"], format!("invalid syslog facility: {name}"))
     })?;
     Ok(OutputSettings { file, syslog: tree.is_on("enable_syslog").then_some(facility) })
+}
+
+/// Returns how many replaced files are kept. As in Consul, 0 keeps all, and a negative number none.
+pub(super) fn files_to_keep(setting: i64) -> Option<usize> {
+    (setting != 0).then(|| usize::try_from(setting).unwrap_or(0))
 }
 
 #[cfg(test)]

@@ -24,6 +24,7 @@
 //! | [`tls`] | `tls`: certificates of RPC, HTTPS and checks |
 //! | [`files`] | paths of files that the agent creates |
 //! | [`logs`] | the log file and syslog |
+//! | [`audit`] | `audit`: the file of the audit log |
 //! | [`telemetry`] | names of metrics, and the systems that they are sent to |
 //! | [`tunables`] | numbers that a reload changes while other tasks use them |
 //! | [`schedule`] | `snapshot_schedule` |
@@ -34,6 +35,7 @@ mod access;
 mod acl;
 mod addresses;
 mod agent_config;
+mod audit;
 mod auto_encrypt;
 mod config_entries;
 mod connect;
@@ -141,6 +143,8 @@ pub(crate) struct Settings {
     pub(crate) log_json: bool,
     /// Where the log is written besides stdout.
     pub(crate) log_outputs: OutputSettings,
+    /// The file of the server's audit log.
+    pub(crate) audit_file: Option<FileSettings>,
     /// Names of the metrics.
     pub(crate) naming: Naming,
     /// Systems that get the metrics.
@@ -207,6 +211,10 @@ fn read(
     let log_outputs = logs::outputs(tree)?;
     let log_file = log_outputs.file.as_ref().map(FileSettings::file);
     files::check(tree, log_file.as_deref(), agent.http.iter().chain(&agent.tls.https))?;
+    let audit_file = audit::read(tree, node.role.server, &mut warnings)?;
+    if let Some(file) = &audit_file {
+        files::check_audit_log(tree, &file.file(), log_file.as_deref())?;
+    }
     let naming = telemetry::naming(tree, &mut warnings);
     let metrics_destinations = telemetry::destinations(tree)?;
     agent.node_id = node_id(node::configured_id(tree)?)?;
@@ -226,6 +234,7 @@ fn read(
         skip_leave_on_interrupt: tree.bool("skip_leave_on_interrupt").unwrap_or(node.role.server),
         log_json: tree.is_on("log_json"),
         log_outputs,
+        audit_file,
         naming,
         metrics_destinations,
         tunables: node.tunables,

@@ -68,8 +68,9 @@ pub(super) fn read(
         acl: acl::server(tree, node)?,
         // Placeholder. The function `build` replaces it.
         config_entries: server::ConfigEntrySource::default(),
-        // Placeholder. The process replaces it when it starts.
+        // Placeholders. The process replaces them when it starts.
         tls: tls::RpcTls::off(),
+        audit: None,
     }))
 }
 

@@ -268,6 +268,7 @@ impl World {
             acl: server::AclConfig::default(),
             config_entries: server::ConfigEntrySource::default(),
             tls: tls::RpcTls::off(),
+            audit: None,
             snapshot_schedule: None,
         }
     }

@@ -1,5 +1,6 @@
 //! Tests of access control, through the endpoint of a server with a real state machine.
 
+mod audit;
 mod catalog;
 mod config_entries;
 mod filters;

@@ -99,7 +99,11 @@ impl Endpoint {
     ) -> Result<(), RpcError> {
         let us = self.parts.config.node_id;
         if request.op == (Op::RemovePeer { id: us }) && caller.needs_token() {
-            self.authorize(request).await?;
+            let refusal = self.authorize(request).await.err();
+            if let Some(refusal) = refusal {
+                self.end_audit(None, request, Err(&refusal));
+                return Err(refusal);
+            }
         }
         Ok(())
     }
@@ -262,6 +266,18 @@ impl Endpoint {
             rounds.catch_up(end.saturating_duration_since(self.now()) * 3 / 4).await;
         }
         Ok((reply.meta.index, reply.body))
+    }
+
+    /// Whether this datacenter passes a write on to the primary one.
+    pub(in crate::endpoint) fn is_for_primary(&self, request: &Request) -> bool {
+        match &request.op {
+            Op::ConfigEntryWrite(_) => acl::primary_datacenter(&self.parts.config).is_some(),
+            Op::AclWrite(write) => {
+                let owner = acl::owner_of_write(write, &self.write_context(request));
+                matches!(owner, Ok(OwningDatacenter::Primary(_)))
+            }
+            _ => false,
+        }
     }
 
     fn write_context<'a>(&'a self, request: &'a Request) -> WriteContext<'a> {

@@ -79,18 +79,25 @@ impl Endpoint {
                 self.parts.peers.exchange(leader, request, body, limit).await
             }
             Route::Here(_) => {
-                // A new leader first applies all earlier log entries, because they can contain
-                // tokens and policies.
-                if self.parts.config.acl.enabled && request.consistency != Consistency::Stale {
-                    self.confirm(ReadConfirmation::Lease).await?;
-                }
-                // Authorise before reading any of the body.
-                self.authorize(request).await?;
-                match request.op {
-                    Op::SnapshotRestore => self.restore(body).await,
-                    _ => self.save(request.consistency).await,
-                }
+                let line = self.begin_audit(request);
+                let exchanged = self.exchange_here(request, body).await;
+                self.end_audit(line, request, exchanged.as_ref().map(|(reply, _)| reply));
+                exchanged
             }
+        }
+    }
+
+    async fn exchange_here(&self, request: &Request, body: ByteStream) -> ReplyWithBody {
+        // A new leader first applies all earlier log entries, because they can contain tokens and
+        // policies.
+        if self.parts.config.acl.enabled && request.consistency != Consistency::Stale {
+            self.confirm(ReadConfirmation::Lease).await?;
+        }
+        // Authorise before reading any of the body.
+        self.authorize(request).await?;
+        match request.op {
+            Op::SnapshotRestore => self.restore(body).await,
+            _ => self.save(request.consistency).await,
         }
     }
 

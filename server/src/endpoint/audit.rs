@@ -1,0 +1,60 @@
+//! Writes the lines of [`crate::audit`] for the requests that this server carries out.
+
+use std::sync::Arc;
+
+use model::rpc::{Op, Reply, Request, RpcError};
+
+use super::Endpoint;
+use crate::audit::{AuditLine, AuditResult, is_audited_write, reveals_secret};
+
+impl Endpoint {
+    /// Opens the line of a write, before the write can delete its own token. Other requests get
+    /// their line at their end, if at all. So do writes that the primary datacenter carries out.
+    pub(super) fn begin_audit(&self, request: &Request) -> Option<Box<AuditLine>> {
+        self.parts.config.audit.as_ref()?;
+        if !is_audited_write(&request.op) || self.is_for_primary(request) {
+            return None;
+        }
+        self.audit_line(request).map(Box::new)
+    }
+
+    /// Writes the line of a request, if it needs one. `open` comes from [`Endpoint::begin_audit`].
+    pub(super) fn end_audit(
+        &self,
+        open: Option<Box<AuditLine>>,
+        request: &Request,
+        answer: Result<&Reply, &RpcError>,
+    ) {
+        let Some(result) = AuditResult::of(answer) else {
+            if let Some(line) = open {
+                line.discard();
+            }
+            return;
+        };
+        let is_needed = || {
+            result == AuditResult::Denied
+                || answer.is_ok_and(|reply| reveals_secret(&request.op, &reply.body))
+        };
+        let line = match open {
+            Some(line) => Some(*line),
+            None if is_needed() => self.audit_line(request),
+            None => None,
+        };
+        if let Some(mut line) = line {
+            // A new leader, or a secondary datacenter, may have learnt of the token only now.
+            line.identify(|| self.resolver.holder(&request.token));
+            line.finish(result, answer);
+        }
+    }
+
+    fn audit_line(&self, request: &Request) -> Option<AuditLine> {
+        let sink = Arc::clone(self.parts.config.audit.as_ref()?);
+        let mut line = AuditLine::new(sink, request, self.parts.clock.wall_ms());
+        line.identify(|| self.resolver.holder(&request.token));
+        if matches!(request.op, Op::AclRead(_) | Op::AclWrite(_)) {
+            let tables = self.parts.consensus.state().acl();
+            line.hide_secrets(|id| tables.token_by_secret(id).is_some());
+        }
+        Some(line)
+    }
+}
