@@ -38,6 +38,8 @@ pub(super) struct CacheEntry {
     asked_again: AtomicBool,
     /// Number of requests that wait for a change.
     watchers: AtomicUsize,
+    /// Number of [subscriptions](super::Subscription).
+    subscriptions: AtomicUsize,
     /// Time at which the answer was last known to be current, in milliseconds since the table was
     /// created. [`WORKS`] while the servers can be reached.
     broken_ms: AtomicU64,
@@ -61,6 +63,7 @@ impl CacheEntry {
             used_ms: AtomicU64::new(now_ms),
             asked_again: AtomicBool::new(false),
             watchers: AtomicUsize::new(0),
+            subscriptions: AtomicUsize::new(0),
             broken_ms: AtomicU64::new(WORKS),
             paused_ms: AtomicU64::new(WORKS),
             server_age_ms: AtomicU64::new(0),
@@ -111,7 +114,21 @@ impl CacheEntry {
     /// A request for the first answer counts only until the answer arrives. After that, it can read
     /// the answer even if the entry has ended.
     pub(super) fn is_awaited(&self) -> bool {
-        self.watchers.load(Ordering::Relaxed) > 0 || matches!(*self.state.borrow(), State::Asking)
+        self.is_watched() || matches!(*self.state.borrow(), State::Asking)
+    }
+
+    fn is_watched(&self) -> bool {
+        self.watchers.load(Ordering::Relaxed) > 0 || self.subscriptions.load(Ordering::Relaxed) > 0
+    }
+
+    /// Counts a subscription. Returns its receiver, and whether it is the only one.
+    pub(super) fn subscribe(&self) -> (watch::Receiver<State>, bool) {
+        (self.state.subscribe(), self.subscriptions.fetch_add(1, Ordering::Relaxed) == 0)
+    }
+
+    /// Ends a subscription. Returns whether it was the last one.
+    pub(super) fn unsubscribe(&self) -> bool {
+        self.subscriptions.fetch_sub(1, Ordering::Relaxed) == 1
     }
 
     /// Counts a request that waits for a change, until the guard is dropped.
@@ -153,7 +170,7 @@ impl CacheEntry {
     /// Returns the time since the last use. An entry is in use as long as a request waits for a
     /// change.
     pub(super) fn idle(&self, now_ms: u64) -> Duration {
-        if self.watchers.load(Ordering::Relaxed) > 0 {
+        if self.is_watched() {
             self.touch(now_ms);
         }
         Duration::from_millis(now_ms.saturating_sub(self.used_ms.load(Ordering::Relaxed)))
@@ -214,15 +231,18 @@ impl CacheEntry {
     /// answer.
     pub(super) fn end(&self) {
         self.version.store(ENDED, Ordering::Release);
-        // Requests that still wait for the first answer must not wait forever.
-        self.state.send_if_modified(|state| {
-            let waiting = matches!(state, State::Asking);
-            if waiting {
+        // Subscriptions, and requests that still wait for the first answer, must not wait forever.
+        self.state.send_modify(|state| {
+            if matches!(state, State::Asking) {
                 *state = State::Failed(ViewError::Stopping);
             }
-            waiting
         });
         self.end.cancel();
+    }
+
+    /// Whether the entry gets no more answers.
+    pub(super) fn has_ended(&self) -> bool {
+        self.version.load(Ordering::Acquire) == ENDED
     }
 
     pub(super) async fn ended(&self) {

@@ -25,6 +25,7 @@ mod entry;
 mod follow;
 mod permissions;
 mod size;
+mod subscription;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -46,6 +47,7 @@ use crate::last_known::{AnswerWithOrigin, LastKnown, OutagePolicy};
 pub use entry::EntryHandle;
 pub use follow::is_outage;
 pub use permissions::PermissionWatch;
+pub use subscription::Subscription;
 
 /// Maximum number of questions in the cache. For each of them, a blocking read waits at a server.
 /// The limit is half of the 16,384 calls that a connection can carry. The other half is left for
@@ -269,6 +271,11 @@ impl View {
     /// Returns the number of questions in the cache.
     pub fn len(&self) -> usize {
         self.table.len()
+    }
+
+    /// Returns the number of questions that have a [`Subscription`]. They are never evicted.
+    pub fn subscribed(&self) -> usize {
+        self.table.subscribed()
     }
 
     /// Whether the cache is empty.

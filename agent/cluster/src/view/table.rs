@@ -55,6 +55,8 @@ struct Entries {
     by_question: HashMap<ViewQuery, Arc<CacheEntry>>,
     /// Number of entries with an answer.
     answered: usize,
+    /// Number of entries with a subscription.
+    subscribed: usize,
     /// Memory of the entries with an answer, in bytes.
     bytes: usize,
     /// Number of new answers to store before the next attempt to evict entries. This is above 0
@@ -97,6 +99,19 @@ impl EntryTable {
 
     pub(super) fn len(&self) -> usize {
         self.lock().by_question.len()
+    }
+
+    pub(super) fn subscribed(&self) -> usize {
+        self.lock().subscribed
+    }
+
+    /// Records that an entry has got its first subscription, or has lost its last one.
+    pub(super) fn count_subscribed(&self, is_subscribed: bool) {
+        let mut entries = self.lock();
+        match is_subscribed {
+            true => entries.subscribed += 1,
+            false => entries.subscribed -= 1,
+        }
     }
 
     #[cfg(test)]
@@ -232,10 +247,12 @@ impl Entries {
     ///
     /// `awaited` is the size in bytes of the entries that requests wait for. These entries cannot
     /// be evicted, so at most half of the memory limit is counted for them. Otherwise, a few large
-    /// ones would cause all other entries to be evicted.
+    /// ones would cause all other entries to be evicted. The same holds for the number of entries
+    /// with a subscription.
     fn fit(&self, sixteenths: usize, awaited: usize) -> bool {
         let excess = awaited.saturating_sub(HELD_BYTES_MAX / 2);
-        self.answered <= ENTRIES_MAX / 16 * sixteenths
+        let uncounted = self.subscribed.saturating_sub(ENTRIES_MAX / 2);
+        self.answered.saturating_sub(uncounted) <= ENTRIES_MAX / 16 * sixteenths
             && self.bytes.saturating_sub(excess) <= HELD_BYTES_MAX / 16 * sixteenths
     }
 
