@@ -39,6 +39,6 @@ pub use request::{
     AclRoleInput, AclTokenInput, AclWrite, BindingRuleInput, ExpandedToken, OidcCallback,
     OidcStart, TokenFilter,
 };
-pub use rules::{Level, Rules, RulesError};
+pub use rules::{Level, ListedRule, Rules, RulesError};
 pub use shared::{SharedRules, UnreadablePolicy};
 pub use tokens::AgentTokens;

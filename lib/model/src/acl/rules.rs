@@ -92,7 +92,34 @@ pub struct Rules {
     pub(super) blocks: BTreeMap<NamespaceBlock, BTreeMap<Label, Level>>,
 }
 
+/// One rule of a policy, for showing it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ListedRule<'a> {
+    /// The name of the block that has the rule, and whether this is a block `namespace_prefix`.
+    pub namespace: Option<(&'a str, bool)>,
+    /// The kind of objects that the rule is for.
+    pub resource: Resource,
+    /// Whether the rule is for all names that begin with `name`.
+    pub prefix: bool,
+    /// Empty if the resource has no names.
+    pub name: &'a str,
+    /// What the rule allows.
+    pub level: Level,
+}
+
 impl Rules {
+    /// Returns all rules, first those outside of namespace blocks.
+    pub fn list(&self) -> impl Iterator<Item = ListedRule<'_>> {
+        let blocks = self.blocks.iter();
+        let blocks = blocks.map(|(block, rules)| (Some((&*block.name, block.prefix)), rules));
+        std::iter::once((None, &self.outer)).chain(blocks).flat_map(|(namespace, rules)| {
+            rules.iter().map(move |(label, &level)| {
+                let Label { resource, prefix, ref name } = *label;
+                ListedRule { namespace, resource, prefix, name, level }
+            })
+        })
+    }
+
     /// Parses the rules of a new policy. A setting that is given twice is an error.
     pub fn parse(text: &str) -> Result<Self, RulesError> {
         Self::parse_with_warnings(text).map(|(rules, _)| rules)
