@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::outcome::{Outcome, Rejection};
 pub use self::properties::{CommandProperties, DataGrowth};
+use crate::appconfig::AppCommandV1;
 use crate::id::{AclId, LeaseId, LogIndex, Name, NodeId, QueryId, SessionId};
 use crate::row::{
     AclAuthMethodV1, AclBindingRuleV1, AclPolicyV1, AclRoleV1, AclTokenV1, AutopilotV1, CheckV1,
@@ -112,6 +113,8 @@ pub enum Command {
     LeaseV1(LeaseCommandV1),
     /// Remove a service from the catalog, and keep the agent of its node from registering it again.
     DeregisterEverywhereV1(DeregisterEverywhereV1),
+    /// Change files, drafts, tags, policies or data keys of the configuration centre.
+    AppConfigV1(Box<AppCommandV1>),
 }
 
 /// Identifies one restore; chosen by the leader.

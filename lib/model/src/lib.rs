@@ -24,6 +24,7 @@
 //! | [`catalog`] | rules about nodes, services and checks |
 //! | [`config_entry`] | config entries: kinds, fields and rules, and requests for them |
 //! | [`namespace`] | names of namespaces, and requests for them |
+//! | [`appconfig`] | the configuration centre: its command, requests, limits and grey rules |
 //! | [`txn`] | operations of a transaction and their results |
 //! | [`query`] | requests to write and run prepared queries |
 //! | [`rpc`] | requests and replies between agents and servers |
@@ -34,6 +35,7 @@
 
 pub mod acl;
 pub mod api;
+pub mod appconfig;
 pub mod backend;
 pub mod catalog;
 pub mod command;

@@ -6,6 +6,7 @@
 //! decodes bytes written by each release.
 
 mod acl;
+mod appconfig;
 mod config_entry;
 mod lease;
 mod namespace;
@@ -21,6 +22,11 @@ use crate::id::{LogIndex, Name, NodeId, SessionId};
 pub use acl::{
     AclAuthMethodV1, AclBindingRuleV1, AclPolicyV1, AclRoleV1, AclTokenV1, NodeIdentityV1,
     ServiceIdentityV1, TemplatedPolicyV1,
+};
+pub use appconfig::{
+    AppAuthorV1, AppConditionV1, AppContentV1, AppDataKeyV1, AppDraftV1, AppFileIdV1, AppFileV1,
+    AppFormatV1, AppNetworkV1, AppPolicyV1, AppReleaseInfoV1, AppReleaseKindV1, AppReleaseV1,
+    AppRetentionV1, AppRuleV1, AppTagV1,
 };
 pub use config_entry::ConfigEntryV1;
 pub use lease::LeaseV1;

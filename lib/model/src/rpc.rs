@@ -19,6 +19,7 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::acl::{AclRead, AclWrite};
+use crate::appconfig::AppOp;
 use crate::command::RetryV1;
 use crate::config_entry::{ConfigEntryRead, ConfigEntryWrite};
 use crate::gossip::event::UserEvent;
@@ -295,6 +296,8 @@ pub enum Op {
     /// that the token may read. A blocking read wakes when a key is locked or unlocked. There is no
     /// fallback for older servers.
     LockedKeys { holders: LockHolders, limit: u32 },
+    /// Reads or changes the configuration centre. There is no fallback for older servers.
+    AppConfig(Box<AppOp>),
 }
 
 /// Decodes the operations inside another operation. They cannot contain further operations, so that

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::appconfig::{AppOutcomeV1, AppRejectionV1};
 use crate::id::NodeId;
 use crate::txn::TxnOutcomeV1;
 
@@ -16,6 +17,8 @@ pub enum Outcome {
     Rejected(Rejection),
     /// Results of a transaction. If there are errors, nothing was changed.
     Txn(TxnOutcomeV1),
+    /// What a command of the configuration centre changed.
+    AppConfig(Box<AppOutcomeV1>),
 }
 
 /// Reasons for rejecting a command. The error texts are Consul's, because clients match them.
@@ -55,6 +58,9 @@ pub enum Rejection {
     /// Any other reason.
     #[error("{0}")]
     Other(String),
+    /// The configuration centre rejected the request.
+    #[error("{0}")]
+    AppConfig(Box<AppRejectionV1>),
 }
 
 /// End of the text of [`Rejection::deregistered_everywhere`].

@@ -38,6 +38,7 @@ impl Op {
             | Op::PreparedQueryExecute(_) => DISCOVERY,
             // Servers refuse anything but a read inside this operation.
             Op::Nearest { op, .. } => OpProperties { is_write: false, ..op.properties() },
+            Op::AppConfig(op) => OpProperties { is_write: op.is_write(), ..OTHER },
             Op::Txn(ops) if ops.iter().any(TxnOp::is_write) => WRITE,
             Op::Register(_)
             | Op::Deregister { .. }

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::acl::AclReply;
+use crate::appconfig::AppReply;
 use crate::catalog::overview::{CatalogHealth, FullNode};
 use crate::id::{LogIndex, Name, NodeId, QueryId, SessionId};
 use crate::query::QueryOutcome;
@@ -153,6 +154,8 @@ pub enum Body {
     CatalogHealth(Box<CatalogHealth>),
     /// `LockedKeys`: sorted by session, then key.
     LockedKeys(Vec<LockedKey>),
+    /// `AppConfig`.
+    AppConfig(Box<AppReply>),
 }
 
 /// A key that a session has locked.

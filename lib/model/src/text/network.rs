@@ -16,6 +16,11 @@ pub struct Network {
 pub struct ParseNetworkError(String);
 
 impl Network {
+    /// Creates a network. Returns `None` if the prefix is longer than the address.
+    pub fn new(address: IpAddr, bits: u32) -> Option<Self> {
+        (bits <= if address.is_ipv4() { 32 } else { 128 }).then_some(Self { address, bits })
+    }
+
     /// Whether a list of allowed networks contains an address. An empty list allows all.
     pub fn allow(networks: &[Network], address: IpAddr) -> bool {
         networks.is_empty() || networks.iter().any(|network| network.contains(address))
@@ -44,10 +49,9 @@ impl FromStr for Network {
         let bad = || ParseNetworkError(text.to_owned());
         let (address, bits) = text.split_once('/').ok_or_else(bad)?;
         let address: IpAddr = address.parse().map_err(|_| bad())?;
-        let most = if address.is_ipv4() { 32 } else { 128 };
         let digits = !bits.is_empty() && bits.bytes().all(|b| b.is_ascii_digit());
-        let bits = bits.parse().ok().filter(|bits| digits && *bits <= most).ok_or_else(bad)?;
-        Ok(Self { address, bits })
+        let bits = bits.parse().ok().filter(|_| digits);
+        bits.and_then(|bits| Self::new(address, bits)).ok_or_else(bad)
     }
 }
 

@@ -1,0 +1,44 @@
+//! The configuration centre: files of applications with releases, drafts, tags and grey rules. Its
+//! rows are in [`crate::row`], beginning with [`AppFileV1`](crate::row::AppFileV1).
+//!
+//! | module | contents |
+//! |---|---|
+//! | `names` | valid names of apps and files; names of formats and kinds of releases |
+//! | `command` | the one command: a list of changes, which are applied all or not at all |
+//! | `outcome` | what a command did, or why it was rejected |
+//! | `request`, `reply` | the operations of RPC and their results |
+//! | [`limits`] | the limits, and the check of a request against them |
+//! | `grey` | chooses the grey rule for a client |
+//!
+//! A write takes three steps:
+//!
+//! 1. The agent sends an [`AppWrite`]: changes with [`PlainText`].
+//! 2. The leader calls [`AppWrite::validate`], and checks permissions, formats and the namespace's
+//!    limit for the size of a file. With [`AppChangeV1::map_content`] it hashes or encrypts each
+//!    content. It fills in the other fields of [`AppCommandV1`], and proposes it.
+//! 3. The state checks existence, conditions, the numbers of files and the budget, and assigns numbers
+//!    and times. It also finds the files that a tag or a rollback of a whole app concerns.
+
+mod command;
+mod grey;
+pub mod limits;
+mod names;
+mod outcome;
+mod reply;
+mod request;
+
+pub use command::{
+    AppAttributesV1, AppChangeV1, AppCommandV1, AppEditV1, FileEditV1, OldReleasesV1,
+    PolicyUpdateV1, RuleUpdateV1, WrappedKeyV1,
+};
+pub use grey::AppClient;
+pub use names::{check_file_name, check_short_name};
+pub use outcome::{AppOutcomeV1, AppRejectionV1, ConflictKindV1, FileOutcomeV1, FormatProblemV1};
+pub use reply::{
+    AppReply, AppSummary, ContentBody, ContentView, DataKeySummary, DraftView, FileSummary,
+    FileView, ReleaseView, SubscriberList, TagSummary,
+};
+pub use request::{
+    AppOp, AppRead, AppWrite, PlainText, ReleaseSelector, SubscribedFile, Subscriber,
+    SubscriberReport,
+};
