@@ -42,7 +42,7 @@ pub struct Call {
     /// Query parameters.
     pub params: Params,
     /// Headers. A request that may block keeps only the headers for token, cache control,
-    /// namespace, partition and the client's address.
+    /// namespace, partition, and the client's address and description.
     pub headers: HeaderMap,
     /// Namespace of the request, in lower case. Functions that return [`Options`] check it, and
     /// send the request to this namespace; see [`Route::namespaced`](super::Route::namespaced).
@@ -345,6 +345,17 @@ impl Call {
             Some(watch) => watch.answer(body, encode),
             None => encode(body),
         }
+    }
+
+    /// Runs work that may take many milliseconds on another thread. Only a few such jobs run at
+    /// once, so that they leave processor time for other requests.
+    pub(crate) async fn computed<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, ApiError> {
+        let turn = self.context.computing_turn().await.ok_or(RpcError::Leaving)?;
+        let running = tokio::task::spawn_blocking(move || (work(), turn).0);
+        running.await.map_err(|error| ApiError::Internal(error.to_string()))
     }
 
     /// Sends a write, or another operation that does not block, to the servers.

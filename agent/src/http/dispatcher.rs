@@ -23,6 +23,7 @@ use http::{Method, StatusCode, Uri, Version};
 use hyper::body::Body as _;
 use model::backend::BoxFuture;
 use model::rpc::RpcError;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 use tracing::Level;
 
@@ -41,6 +42,9 @@ use super::route::{Route, RouteMatch, RouteTable};
 /// request cannot block, it is also logged.
 const SLOW: Duration = Duration::from_secs(1);
 
+/// Maximum number of requests that check or compare texts at the same time. Others wait.
+const COMPUTING_MAX: usize = 2;
+
 /// Response header that tells clients that the agent replaces addresses in answers about other
 /// datacenters (`translate_wan_addrs`).
 const TRANSLATES: HeaderName = HeaderName::from_static("x-consul-translate-addresses");
@@ -58,6 +62,8 @@ pub(crate) struct Dispatcher {
     /// The next [`Call::trace_id`].
     trace: AtomicU64,
     watch_groups: Arc<WatchGroups>,
+    /// Limits the jobs of [`Call::computed`].
+    computing: Arc<Semaphore>,
     /// Cancelled when the agent stops; ends blocked reads.
     stop: CancellationToken,
 }
@@ -65,6 +71,13 @@ pub(crate) struct Dispatcher {
 /// The [`ApiContext`] of a request.
 #[derive(Clone)]
 pub struct ContextRef(Arc<Dispatcher>);
+
+impl ContextRef {
+    /// Waits until fewer than [`COMPUTING_MAX`] requests compute on other threads.
+    pub(super) async fn computing_turn(&self) -> Option<OwnedSemaphorePermit> {
+        Arc::clone(&self.0.computing).acquire_owned().await.ok()
+    }
+}
 
 impl Deref for ContextRef {
     type Target = ApiContext;
@@ -125,6 +138,7 @@ impl Dispatcher {
             client: None,
             trace: AtomicU64::new(0),
             watch_groups: Arc::default(),
+            computing: Arc::new(Semaphore::new(COMPUTING_MAX)),
             stop,
         }
     }
@@ -138,6 +152,7 @@ impl Dispatcher {
             client,
             trace: AtomicU64::new(self.context.rng.u64()),
             watch_groups: Arc::clone(&self.watch_groups),
+            computing: Arc::clone(&self.computing),
             stop: self.stop.clone(),
         }))
     }
@@ -226,7 +241,7 @@ impl Dispatcher {
                 return Err(self.unknown(&parts.method, &decoded));
             }
         };
-        let writes = !matches!(parts.method, Method::GET | Method::HEAD);
+        let writes = !self.table.route(route).route.only_reads;
         if writes && !access.may_write(self.client) {
             return Err(refused("Access is restricted"));
         }
@@ -267,7 +282,7 @@ impl Dispatcher {
         let form = BodyFormat {
             pretty: params.has("pretty"),
             pretty_structures: self.context.config.dev,
-            gzip: finish::accepts_gzip(&parts.headers),
+            gzip: served.route.compresses && finish::accepts_gzip(&parts.headers),
         };
         let route = &served.route;
         let parks = route.blocking && (params.has("index") || params.has("hash"));
@@ -450,12 +465,14 @@ fn bad_host(parts: &Parts) -> Option<&'static str> {
 }
 
 /// Returns the headers that a read needs: those for token, cache control, namespace, partition and
-/// the client's address. They are copied, because the originals keep the connection's read buffer
+/// the client's address and description. They are copied, because the originals keep the connection's read buffer
 /// in memory, and a read may block for minutes.
 fn kept(headers: &HeaderMap) -> HeaderMap {
-    static KEPT: [HeaderName; 6] = [
+    static KEPT: [HeaderName; 8] = [
         header::AUTHORIZATION,
         header::CACHE_CONTROL,
+        header::IF_NONE_MATCH,
+        HeaderName::from_static("x-muster-client"),
         HeaderName::from_static("x-consul-token"),
         HeaderName::from_static("x-consul-namespace"),
         HeaderName::from_static("x-consul-partition"),

@@ -31,6 +31,10 @@ pub struct Route {
     pub(crate) namespace_use: NamespaceUse,
     pub(crate) body_max: usize,
     pub(crate) blocking: bool,
+    /// Whether the route changes nothing, so that clients who may not write can use it.
+    pub(crate) only_reads: bool,
+    /// Whether responses are compressed for clients that accept it.
+    pub(crate) compresses: bool,
     /// Whether the handler reads the body as a stream.
     pub(crate) uploads: bool,
     /// Whether error responses also have the headers of a read, such as the index. In an error
@@ -49,12 +53,14 @@ impl Route {
         Fut: Future<Output = Result<ApiResponse, ApiError>> + Send + 'static,
     {
         Self {
+            only_reads: method == Method::GET,
             method,
             pattern,
             permission: Permission::ByServer,
             namespace_use: NamespaceUse::Refused,
             body_max: 0,
             blocking: false,
+            compresses: true,
             uploads: false,
             meta_always: false,
             handler: Arc::new(move |call| Box::pin(handler(call))),
@@ -79,6 +85,15 @@ impl Route {
         Fut: Future<Output = Result<ApiResponse, ApiError>> + Send + 'static,
     {
         Self { blocking: true, meta_always: true, ..Self::new(Method::GET, pattern, handler) }
+    }
+
+    /// Creates a route for `POST` that changes nothing. It has this method only for its body.
+    pub fn query<F, Fut>(pattern: &'static str, handler: F) -> Self
+    where
+        F: Fn(Call) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = Result<ApiResponse, ApiError>> + Send + 'static,
+    {
+        Self { only_reads: true, ..Self::new(Method::POST, pattern, handler) }
     }
 
     /// Creates a route for `PUT` whose handler reads the body as a stream, with [`Call::upload`].
@@ -119,6 +134,14 @@ impl Route {
     #[must_use]
     pub fn in_any_namespace(mut self) -> Self {
         self.namespace_use = NamespaceUse::Ignored;
+        self
+    }
+
+    /// Never compresses responses. A compressor takes hundreds of kilobytes, which is too much for
+    /// streams that thousands of clients keep open.
+    #[must_use]
+    pub fn uncompressed(mut self) -> Self {
+        self.compresses = false;
         self
     }
 

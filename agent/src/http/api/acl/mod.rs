@@ -9,6 +9,7 @@
 //! | `oidc` | logins at an OpenID Connect provider |
 //! | `template` | templates for policies, which the agent answers itself |
 //! | `authorize` | questions about permissions |
+//! | `check` | reads the rules of a policy for editors |
 //!
 //! The servers check permissions and values. The handlers check the form of a request. If an object
 //! does not exist, they respond with Consul's status code, which depends on the kind of object.
@@ -16,6 +17,7 @@
 mod auth_method;
 mod authorize;
 mod binding_rule;
+mod check;
 mod login;
 mod oidc;
 mod policy;
@@ -45,6 +47,7 @@ pub(crate) fn routes() -> Vec<Route> {
         auth_method::routes(),
         authorize::routes(),
         binding_rule::routes(),
+        check::routes(),
         login::routes(),
         oidc::routes(),
         policy::routes(),
