@@ -27,7 +27,7 @@ fn seconds(unix_ms: u64) -> String {
 
 /// Converts days since 1970-01-01 into year, month and day (Howard Hinnant, "chrono-compatible
 /// low-level date algorithms", civil_from_days).
-fn civil(days: u64) -> (u64, u64, u64) {
+pub fn civil(days: u64) -> (u64, u64, u64) {
     let z = days + 719_468;
     let (era, of_era) = (z / 146_097, z % 146_097);
     let year_of_era = (of_era - of_era / 1_460 + of_era / 36_524 - of_era / 146_096) / 365;
