@@ -203,7 +203,7 @@ pub struct DiskStats {
 /// A command to propose. The leader adds the time stamps.
 #[derive(Debug, Clone)]
 pub struct Proposal {
-    /// Namespace of the command: `default`, the only one so far.
+    /// Namespace of the command.
     pub namespace: Name,
     /// Identifies retries of the same write, see [`RetryV1`]. `None` for the leader's own commands.
     pub retry: Option<RetryV1>,

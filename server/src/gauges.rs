@@ -27,6 +27,7 @@ struct Gauges {
     instances: Gauge,
     keys: Gauge,
     locks: Gauge,
+    namespaces: Gauge,
     sessions: Gauge,
 }
 
@@ -45,6 +46,7 @@ impl Gauges {
             instances: metrics::gauge!("state.service_instances", "datacenter" => datacenter()),
             keys: metrics::gauge!("state.kv_entries", "datacenter" => datacenter()),
             locks: metrics::gauge!("muster.state.locks", "datacenter" => datacenter()),
+            namespaces: metrics::gauge!("muster.state.namespaces", "datacenter" => datacenter()),
             sessions: metrics::gauge!("session_ttl.active"),
         }
     }
@@ -86,6 +88,7 @@ fn measure(gauges: &Gauges, consensus: &dyn Consensus, gossip: &dyn Membership, 
         (&gauges.instances, sizes.instances),
         (&gauges.keys, sizes.keys),
         (&gauges.locks, sizes.locks),
+        (&gauges.namespaces, state.namespace_count()),
     ] {
         gauge.set(size as f64);
     }

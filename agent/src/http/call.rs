@@ -9,7 +9,8 @@ use bytes::Bytes;
 use cluster::acl::{Caller, TokenStore};
 use http::{HeaderMap, Method};
 use model::acl::ANONYMOUS_SECRET;
-use model::api::input;
+use model::api;
+use model::api::input::{self, BodyValue, InputError};
 use model::backend::{BoxFuture, ByteStream};
 use model::rpc::{Body, Consistency, Op, Reply, Request, RpcError, RpcResult, datacenter_name};
 use model::{DEFAULT_NAMESPACE, LogIndex, Name};
@@ -140,6 +141,16 @@ impl Call {
             NamespaceUse::Selected => caller.in_namespace(&self.namespace),
             NamespaceUse::Refused | NamespaceUse::Ignored => caller,
         })
+    }
+
+    /// Moves the request to the namespace that its body names, if it names one. Call this before
+    /// the options are parsed.
+    pub(crate) fn use_namespace_of(&mut self, body: &BodyValue<'_>) -> Result<(), InputError> {
+        let named = api::namespace::of_body(body, &self.namespace)?;
+        if named != &*self.namespace {
+            self.namespace = named.to_ascii_lowercase().into();
+        }
+        Ok(())
     }
 
     /// Fails if the request names a partition, a namespace that the route does not support, or a
@@ -369,7 +380,7 @@ impl Call {
 }
 
 /// Returns the error 400 for a body that cannot be decoded.
-pub(crate) fn decode_failed(error: input::InputError) -> ApiError {
+pub(crate) fn decode_failed(error: InputError) -> ApiError {
     ApiError::BadRequest(format!("Request decode failed: {error}"))
 }
 

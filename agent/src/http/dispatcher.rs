@@ -21,6 +21,7 @@ use http::header::{self, HeaderMap, HeaderName, HeaderValue};
 use http::request::Parts;
 use http::{Method, StatusCode, Uri, Version};
 use hyper::body::Body as _;
+use model::DEFAULT_NAMESPACE;
 use model::backend::BoxFuture;
 use model::rpc::RpcError;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -30,6 +31,7 @@ use tracing::Level;
 use super::call::{Call, CallToken};
 use super::context::{ApiContext, Permission};
 use super::error::ApiError;
+use super::namespace_errors;
 use super::reads::watch_groups::WatchGroups;
 use super::request::namespace::{self, NamespaceUse};
 use super::request::params::Params;
@@ -435,8 +437,16 @@ fn panic_again(panic: Box<dyn Any + Send>) -> Response {
     resume_unwind(panic)
 }
 
-/// Runs the handler if the token has the permission.
+/// Answers a request whose body has been read.
 fn handle(route: &Route, call: Call) -> BoxFuture<'static, Result<ApiResponse, ApiError>> {
+    if &*call.namespace == DEFAULT_NAMESPACE {
+        return if_permitted(route, call);
+    }
+    namespace_errors::replaced(call, route.pattern, |call| if_permitted(route, call))
+}
+
+/// Runs the handler if the token has the permission.
+fn if_permitted(route: &Route, call: Call) -> BoxFuture<'static, Result<ApiResponse, ApiError>> {
     let permission = route.permission;
     if !call.context.config.acl.enabled || permission.access("").is_none() {
         return (route.handler)(call);

@@ -9,6 +9,7 @@
 //! | `call`, `context` | a request as its handler sees it, and the dependencies of handlers |
 //! | `reads` | caches reads, and shares them between requests that wait for the same data |
 //! | `response`, `error` | results of handlers, and their encoding |
+//! | `namespace_errors` | the errors for requests that name a namespace |
 //! | `api` | the endpoints, one file per family |
 //! | `openapi` | describes the endpoints, and serves the OpenAPI document |
 //! | `ui` | serves the files of the web UI |
@@ -27,6 +28,7 @@ mod dispatcher;
 mod error;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
+mod namespace_errors;
 mod openapi;
 mod reads;
 mod request;

@@ -4,12 +4,14 @@
 //! before proposing it, so that applying it needs no clock and no random source. Released types
 //! never change; new variants are only appended.
 
+mod namespace;
 mod outcome;
 mod properties;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+pub use self::namespace::{NamespaceCommandV1, NamespaceSettingsV1};
 pub use self::outcome::{Outcome, Rejection};
 pub use self::properties::{CommandProperties, DataGrowth};
 use crate::appconfig::AppCommandV1;
@@ -113,6 +115,8 @@ pub enum Command {
     LeaseV1(LeaseCommandV1),
     /// Remove a service from the catalog, and keep the agent of its node from registering it again.
     DeregisterEverywhereV1(DeregisterEverywhereV1),
+    /// Create, change or delete a namespace.
+    NamespaceV1(Box<NamespaceCommandV1>),
     /// Change files, drafts, tags, policies or data keys of the configuration centre.
     AppConfigV1(Box<AppCommandV1>),
 }

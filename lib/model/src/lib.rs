@@ -23,7 +23,7 @@
 //! | [`command`] | commands of the Raft log and their outcomes |
 //! | [`catalog`] | rules about nodes, services and checks |
 //! | [`config_entry`] | config entries: kinds, fields and rules, and requests for them |
-//! | [`namespace`] | names of namespaces, and requests for them |
+//! | [`namespace`] | names and limits of namespaces |
 //! | [`appconfig`] | the configuration centre: its command, requests, limits and grey rules |
 //! | [`txn`] | operations of a transaction and their results |
 //! | [`query`] | requests to write and run prepared queries |

@@ -1,6 +1,8 @@
-//! Namespaces: their names, and the errors of requests that name one.
+//! Namespaces: their names and limits, and the errors of requests that name one.
 
-use crate::command::Rejection;
+use crate::api::metadata::{self, ReservedKeys};
+use crate::command::{NamespaceCommandV1, NamespaceSettingsV1, Rejection};
+use crate::row::NamespaceLimitsV1;
 use crate::rpc::RpcError;
 
 /// Name of the namespace that always exists. Requests that name no namespace belong to it.
@@ -8,6 +10,15 @@ pub const DEFAULT_NAMESPACE: &str = "default";
 
 /// Maximum length of a name in bytes, which is that of a DNS label (RFC 1035 §2.3.4).
 pub const NAME_BYTES_MAX: usize = 63;
+
+/// Maximum number of namespaces, including `default`. Applying commands depends on this number.
+pub const NAMESPACES_MAX: usize = 1_024;
+
+/// Maximum size of a description in bytes.
+const DESCRIPTION_BYTES_MAX: usize = 4 << 10;
+
+/// Highest value of [`NamespaceLimitsV1::appconfig_bytes_max`]. A larger state cannot be restored.
+const APPCONFIG_BYTES_CEILING: u64 = 16 << 30;
 
 /// Fails unless a namespace can have this name. It must be a DNS label in lower case.
 pub fn check_name(name: &str) -> Result<(), String> {
@@ -19,11 +30,57 @@ pub fn check_name(name: &str) -> Result<(), String> {
     if is_valid {
         return Ok(());
     }
-    let shown: String = name.chars().take(NAME_BYTES_MAX + 1).collect();
+    let shown = crate::text::shortened(name);
     Err(format!(
         "Invalid namespace name {shown:?}: use 1 to {NAME_BYTES_MAX} letters, digits and hyphens, \
          with a letter or digit at both ends"
     ))
+}
+
+impl NamespaceCommandV1 {
+    /// Returns the name of the namespace that the command changes.
+    pub fn name(&self) -> &crate::Name {
+        match self {
+            Self::Create(settings) | Self::Put(settings) => &settings.name,
+            Self::Delete(name) => name,
+        }
+    }
+
+    /// Fails if the command must not be proposed. The error is for the client.
+    pub fn check(&self) -> Result<(), String> {
+        check_name(self.name())?;
+        match self {
+            Self::Create(settings) | Self::Put(settings) => settings.check(),
+            Self::Delete(name) if &**name == DEFAULT_NAMESPACE => {
+                Err("The namespace \"default\" cannot be deleted".to_owned())
+            }
+            Self::Delete(_) => Ok(()),
+        }
+    }
+}
+
+impl NamespaceSettingsV1 {
+    fn check(&self) -> Result<(), String> {
+        let bytes = self.description.len();
+        if bytes > DESCRIPTION_BYTES_MAX {
+            return Err(format!("Description of {bytes} bytes exceeds {DESCRIPTION_BYTES_MAX}"));
+        }
+        if self.meta.len() > metadata::PAIRS_MAX {
+            return Err(format!("Meta cannot have more than {} keys", metadata::PAIRS_MAX));
+        }
+        let pairs = self.meta.iter().map(|(key, value)| (&**key, &**value));
+        metadata::validate(pairs, ReservedKeys::Allowed)?;
+        let file_ceiling = NamespaceLimitsV1::FILE_BYTES_CEILING;
+        for (field, given, ceiling) in [
+            ("AppConfigBytes", self.appconfig_bytes_max, APPCONFIG_BYTES_CEILING),
+            ("AppConfigFileBytes", self.appconfig_file_bytes_max, file_ceiling),
+        ] {
+            if given.is_some_and(|bytes| !(1..=ceiling).contains(&bytes)) {
+                return Err(format!("Limits.{field} must be between 1 and {ceiling}"));
+            }
+        }
+        Ok(())
+    }
 }
 
 /// The text of [`Rejection::missing_namespace`] before and after the name.
@@ -68,8 +125,26 @@ mod tests {
             assert_eq!(check_name(name), Ok(()));
         }
         for name in ["", "Dev", "-a", "a-", "a.b", "a_b", "*", "\u{e9}", &"a".repeat(1 << 20)] {
-            assert!(check_name(name).is_err_and(|text| text.len() < 200), "{name}");
+            assert!(check_name(name).is_err_and(|text| text.len() < 1_000), "{name}");
         }
+    }
+
+    #[test]
+    fn commands_are_checked() {
+        let dev = || NamespaceSettingsV1 { name: "dev".into(), ..NamespaceSettingsV1::default() };
+        let most = NamespaceSettingsV1 { appconfig_file_bytes_max: Some(8 << 20), ..dev() };
+        assert_eq!(NamespaceCommandV1::Put(most).check(), Ok(()));
+        for (settings, said) in [
+            (NamespaceSettingsV1::default(), "Invalid namespace name"),
+            (NamespaceSettingsV1 { description: "x".repeat(5_000).into(), ..dev() }, "Description"),
+            (NamespaceSettingsV1 { meta: [("a.b".into(), "".into())].into(), ..dev() }, "Couldn't"),
+            (NamespaceSettingsV1 { appconfig_bytes_max: Some(0), ..dev() }, "Limits"),
+            (NamespaceSettingsV1 { appconfig_file_bytes_max: Some(9 << 20), ..dev() }, "Limits"),
+        ] {
+            let text = NamespaceCommandV1::Create(settings).check().expect_err(said);
+            assert!(text.starts_with(said), "{text}");
+        }
+        assert!(NamespaceCommandV1::Delete("default".into()).check().is_err());
     }
 
     #[test]

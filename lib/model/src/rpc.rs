@@ -20,7 +20,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::acl::{AclRead, AclWrite};
 use crate::appconfig::AppOp;
-use crate::command::RetryV1;
+use crate::command::{NamespaceCommandV1, RetryV1};
 use crate::config_entry::{ConfigEntryRead, ConfigEntryWrite};
 use crate::gossip::event::UserEvent;
 use crate::id::{LeaseId, LogIndex, Name, NodeId, SessionId};
@@ -296,6 +296,11 @@ pub enum Op {
     /// that the token may read. A blocking read wakes when a key is locked or unlocked. There is no
     /// fallback for older servers.
     LockedKeys { holders: LockHolders, limit: u32 },
+    /// Lists all namespaces, or only the one with this name. For this operation and the next one,
+    /// there is no fallback for older servers.
+    Namespaces { name: Option<Name> },
+    /// Creates, changes or deletes a namespace.
+    NamespaceWrite(Box<NamespaceCommandV1>),
     /// Reads or changes the configuration centre. There is no fallback for older servers.
     AppConfig(Box<AppOp>),
 }

@@ -96,6 +96,11 @@ pub(crate) fn filter(subject: &Subject, op: &Op, mut body: Body) -> Result<(Body
             }
             !readable
         }
+        Body::Namespaces(rows) => {
+            let before = rows.len();
+            rows.retain(|row| subject.sees_namespace(&row.name));
+            rows.len() < before
+        }
         Body::PreparedQueries(rows) => filter_queries(subject, op, rows)?,
         Body::ConfigEntries(rows) => {
             let before = rows.len();

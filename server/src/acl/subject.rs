@@ -105,6 +105,16 @@ impl Subject {
         })
     }
 
+    /// Whether lists show a namespace to the token: `default`, those in which it may read something,
+    /// and all if it has `operator:read`.
+    pub(crate) fn sees_namespace(&self, name: &Name) -> bool {
+        let reads_there =
+            |grant: &Grant| grant.authority.in_namespace(name).allows_reading_something();
+        &**name == DEFAULT_NAMESPACE
+            || self.allows(Resource::Operator, Access::Read, b"")
+            || self.0.as_deref().is_none_or(reads_there)
+    }
+
     /// Whether the token may change tokens and policies. Such a token can get every permission.
     pub(crate) fn manages(&self) -> bool {
         self.allows(Resource::Acl, Access::Write, b"")

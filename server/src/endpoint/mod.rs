@@ -203,6 +203,7 @@ impl Endpoint {
     ) -> Result<(Option<Name>, RequestClass, AdmittedRequest), RpcError> {
         let is_leader = || self.leadership.get().is_leader;
         self.parts.config.client_limits.admit(rule.kind, is_leader, &self.parts.clock)?;
+        self.admit_namespace(request)?;
         let elsewhere = self.other_datacenter(request, caller)?;
         let class = match rule.class {
             RequestClass::Read if request.min_index > LogIndex::ZERO => RequestClass::Watch,
@@ -422,15 +423,12 @@ impl Endpoint {
     }
 
     /// Returns the datacenter to which the request must be sent. Returns `None` if it is this
-    /// server's datacenter. Rejects unknown namespaces.
+    /// server's datacenter.
     fn other_datacenter(
         &self,
         request: &Request,
         caller: Caller,
     ) -> Result<Option<Name>, RpcError> {
-        if &*request.namespace != "default" {
-            return Err(rejected(format!("unknown namespace \"{}\"", request.namespace)));
-        }
         let dc = &request.dc;
         if dc.is_empty() || dc.eq_ignore_ascii_case(&self.parts.config.datacenter) {
             return Ok(None);

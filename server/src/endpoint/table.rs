@@ -129,6 +129,7 @@ pub(crate) fn rule(op: &Op) -> Rule {
         | Op::FullNodes { .. }
         | Op::CatalogHealth
         | Op::LockedKeys { .. }
+        | Op::Namespaces { .. }
         | Op::ConnectRoots => Rule::read(),
         // Agents ask for the permissions of their clients' tokens. Without a response, they would
         // use old permissions or the default policy.
@@ -155,6 +156,7 @@ pub(crate) fn rule(op: &Op) -> Rule {
         | Op::PreparedQueryWrite(_)
         | Op::AclWrite(_)
         | Op::ConfigEntryWrite(_)
+        | Op::NamespaceWrite(_)
         | Op::LeaseCreate(_)
         | Op::DeregisterEverywhere { .. } => Rule::write(),
         Op::SessionCreate(_) | Op::SessionDestroy { .. } | Op::LeaseRevoke { .. } => {
@@ -218,6 +220,7 @@ pub(crate) fn need(op: &Op) -> RequiredPermission<'_> {
         | Op::AddressOwner { .. }
         | Op::FullNodes { .. }
         | Op::LockedKeys { .. }
+        | Op::Namespaces { .. }
         | Op::Coordinates
         | Op::CoordinatesOfNode { .. }
         | Op::PreparedQueries
@@ -243,6 +246,7 @@ pub(crate) fn need(op: &Op) -> RequiredPermission<'_> {
         | Op::CatalogHealth
         | Op::AutopilotState
         | Op::RaftConfiguration => operator(Access::Read),
+        Op::NamespaceWrite(_) => operator(Access::Write),
         Op::AutopilotConfigure { .. } | Op::TransferLeader { .. } | Op::RemovePeer { .. } => {
             operator(Access::Write)
         }
@@ -296,6 +300,38 @@ pub(crate) fn need(op: &Op) -> RequiredPermission<'_> {
             _ => RequiredPermission::MANAGEMENT,
         },
     }
+}
+
+/// Whether an operation may run in a namespace other than `default`. Agents, sessions, prepared
+/// queries, config entries and the objects of access control exist only there.
+pub(crate) fn is_namespaced(op: &Op) -> bool {
+    matches!(
+        op.unordered(),
+        Op::KvGet { .. }
+            | Op::KvList { .. }
+            | Op::KvKeys { .. }
+            | Op::LockedKeys { .. }
+            | Op::Kv(_)
+            | Op::Txn(_)
+            | Op::Nodes { .. }
+            | Op::Services { .. }
+            | Op::AllInstances { .. }
+            | Op::ServiceNodes { .. }
+            | Op::NodeServices { .. }
+            | Op::FullNodes { .. }
+            | Op::HealthService { .. }
+            | Op::HealthNode { .. }
+            | Op::HealthChecks { .. }
+            | Op::HealthState { .. }
+            | Op::CatalogHealth
+            | Op::Usage
+            | Op::Register(_)
+            | Op::Deregister { .. }
+            | Op::DeregisterEverywhere { .. }
+            | Op::LeaseCreate(_)
+            | Op::LeaseRenew { .. }
+            | Op::LeaseRevoke { .. }
+    )
 }
 
 /// Whether an operation may be part of a batch. The operations of a batch have no retry stamps of

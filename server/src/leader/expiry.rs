@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use model::command::{Command, LeaseCommandV1};
-use model::{LeaseId, SessionId};
-use state::{State, Table, WatchKey, WatchedData};
+use model::{LeaseId, Name, SessionId};
+use state::{State, Table, WatchKey};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::timers::{ENDING_MAX, RenewableId, TICK, TtlTimers};
@@ -32,6 +32,11 @@ trait ExpiringId: RenewableId + Display {
 
     /// Returns all sessions or leases that have a TTL, with their TTL in milliseconds.
     fn list(state: &State) -> Vec<(Self, u64)>;
+
+    /// Returns the namespace of this session or lease, if it can be another one than `default`.
+    fn namespace(self, _: &State) -> Option<Name> {
+        None
+    }
 
     /// Returns the command that ends this session or lease.
     fn end(self) -> Command;
@@ -68,6 +73,10 @@ impl ExpiringId for LeaseId {
         state.leases_with_ttl()
     }
 
+    fn namespace(self, state: &State) -> Option<Name> {
+        state.namespace_of_lease(self)
+    }
+
     fn end(self) -> Command {
         Command::LeaseV1(LeaseCommandV1::End(self))
     }
@@ -93,9 +102,10 @@ pub(super) async fn run(context: LeaderContext) {
 
 /// Starts and removes timers when the table of sessions or leases changes.
 async fn follow<Id: ExpiringId>(context: &LeaderContext) {
-    let key = WatchKey { namespace: NAMESPACE.into(), watched: WatchedData::Table(Id::TABLE) };
+    // The deletion of a namespace also ends its leases.
+    let keys = [Id::TABLE, Table::Namespaces].map(WatchKey::in_all_namespaces).concat();
     loop {
-        let waiter = context.consensus.registry().register(std::slice::from_ref(&key));
+        let waiter = context.consensus.registry().register(&keys);
         let all = Id::list(&context.consensus.state());
         let now: Instant = context.clock.now();
         Id::timers(&context.duties).sync(&all, now);
@@ -130,7 +140,8 @@ async fn end_due<Id: ExpiringId>(context: &LeaderContext) -> bool {
 }
 
 async fn end_one<Id: ExpiringId>(context: &LeaderContext, id: Id) -> bool {
-    let ended = context.propose(Id::DUTY, id.end(), PROPOSE_MAX).await;
+    let namespace = id.namespace(&context.consensus.state()).unwrap_or_else(|| NAMESPACE.into());
+    let ended = context.propose_in(namespace, Id::DUTY, id.end(), PROPOSE_MAX).await;
     match &ended {
         Ok(_) => tracing::debug!(kind = Id::KIND, %id,
             "a session or catalog lease ended, because its TTL has expired"),

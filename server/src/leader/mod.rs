@@ -69,8 +69,9 @@ const BARRIER_PAUSE: Duration = Duration::from_millis(50);
 const STOP_MAX: Duration = Duration::from_secs(1);
 /// Maximum time for aborting an unfinished restore of an archive.
 const ABORT_MAX: Duration = Duration::from_secs(2);
-/// Namespace in which the leader's tasks write.
-pub(crate) const NAMESPACE: &str = "default";
+/// Namespace of the agents' nodes, and of everything else that the leader's tasks write unless they
+/// name another one.
+pub(crate) const NAMESPACE: &str = model::DEFAULT_NAMESPACE;
 
 /// State shared by the endpoint and the leader's tasks.
 #[derive(Debug, Default)]
@@ -256,8 +257,19 @@ impl LeaderContext {
         command: Command,
         limit: Duration,
     ) -> Result<LogIndex, RpcError> {
+        self.propose_in(NAMESPACE.into(), duty, command, limit).await
+    }
+
+    /// Like [`LeaderContext::propose`], in any namespace.
+    pub(crate) async fn propose_in(
+        &self,
+        namespace: Name,
+        duty: &'static str,
+        command: Command,
+        limit: Duration,
+    ) -> Result<LogIndex, RpcError> {
         let proposal = Proposal {
-            namespace: NAMESPACE.into(),
+            namespace,
             retry: None,
             actor: Name::from(duty),
             reason: Name::default(),

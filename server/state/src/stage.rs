@@ -3,15 +3,15 @@
 
 use bytes::{Buf as _, Bytes};
 use imbl::Vector;
-use model::LogIndex;
 use model::command::{
     RESTORE_CHUNK_BYTES_MAX, Rejection, RestoreChunkV1, RestoreCommitV1, RestoreId,
 };
+use model::{DEFAULT_NAMESPACE, LogIndex};
 use sha2::{Digest as _, Sha256};
 
 use crate::apply::keep_live_nodes;
 use crate::snapshot::{BLOCK_BYTES_MAX, Loader};
-use crate::state::State;
+use crate::state::{Space, State};
 
 /// Maximum size of a restore in bytes. No server could hold a larger state.
 pub const STAGE_BYTES_MAX: u64 = 16 << 30;
@@ -189,10 +189,16 @@ impl State {
         let (then_ms, now_ms) = (restored.cluster_time_ms, self.cluster_time_ms);
         let before = std::mem::take(&mut self.spaces);
         self.spaces = restored.spaces;
-        for name in before.keys() {
-            // If the restored state lacks a namespace, keep the namespace without its rows.
-            // Blocking reads in the namespace then also see a higher index.
-            self.spaces.entry(name.clone()).or_default();
+        for (name, space) in &before {
+            // A namespace that the restored state lacks is deleted. It stays, without its other
+            // rows, if it has live catalog leases. `default` always stays, so that its blocking
+            // reads also see a higher index.
+            let is_default = &**name == DEFAULT_NAMESPACE;
+            if is_default || space.leases.iter().any(|lease| lease.ttl_ms > 0) {
+                let namespace = space.namespace.clone().filter(|_| !is_default);
+                let empty = || Space { namespace, ..Space::default() }.into();
+                self.spaces.entry(name.clone()).or_insert_with(empty);
+            }
         }
         self.names = restored.names;
         let keeps_live_nodes = self.version >= RestoreCommitV1::KEEPS_LIVE_NODES;

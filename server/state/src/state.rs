@@ -7,7 +7,7 @@ use model::row::{
     AutopilotV1, CheckV1, ConnectCaV1, KvV1, LeaseV1, NamespaceLimitsV1, NamespaceV1,
     NodeCoordinateV1, NodeV1, ServiceV1, SessionV1,
 };
-use model::{LeaseId, LogIndex, Name, NodeId, SessionId};
+use model::{DEFAULT_NAMESPACE, LeaseId, LogIndex, Name, NodeId, SessionId};
 
 use crate::change::Table;
 use crate::fold::fold_str;
@@ -91,8 +91,7 @@ impl State {
         self.cluster_time_ms
     }
 
-    /// Number of restores so far. The cache of shared responses uses this number as part of its
-    /// keys, so a restore invalidates all cached responses.
+    /// Number of restores so far.
     pub fn epoch(&self) -> u64 {
         self.epoch
     }
@@ -155,6 +154,29 @@ impl State {
     /// Names of all namespaces. `default` is missing until something is written to it.
     pub fn namespaces(&self) -> impl Iterator<Item = &Name> {
         self.spaces.keys()
+    }
+
+    /// Number of namespaces, including `default`.
+    pub fn namespace_count(&self) -> usize {
+        self.spaces.len() + usize::from(!self.spaces.contains_key(DEFAULT_NAMESPACE))
+    }
+
+    /// Whether a namespace exists.
+    pub fn has_namespace(&self, namespace: &str) -> bool {
+        namespace == DEFAULT_NAMESPACE || self.spaces.contains_key(namespace)
+    }
+
+    /// Whether there is a namespace other than `default`, or a namespace was changed or deleted
+    /// since the last restore.
+    pub fn uses_namespaces(&self) -> bool {
+        let indexes = &self.space(DEFAULT_NAMESPACE).indexes;
+        self.namespace_count() > 1 || indexes.table(Table::Namespaces) > indexes.floor
+    }
+
+    /// Returns the name of the namespace that has the catalog lease with this id.
+    pub fn namespace_of_lease(&self, id: LeaseId) -> Option<Name> {
+        let found = self.spaces.iter().find(|(_, space)| space.leases.get(id).is_some());
+        found.map(|(name, _)| Name::clone(name))
     }
 
     /// Returns the limits of a namespace.

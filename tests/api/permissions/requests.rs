@@ -26,6 +26,11 @@ pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
     ("GET /v1/agent/health/service/name/<name>", "web", ""),
     ("GET /v1/agent/connect/ca/roots", "", ""),
     ("GET /v1/connect/ca/roots", "", ""),
+    ("PUT /v1/namespace", "", r#"{"Name": "team$n"}"#),
+    ("PUT /v1/namespace/<name>", "team$n", r#"{"Description": "d", "Meta": {"a": "b"}}"#),
+    ("GET /v1/namespace/<name>", "team2", ""),
+    ("GET /v1/namespaces", "", ""),
+    ("DELETE /v1/namespace/<name>", "team$n", ""),
     ("GET /v1/catalog/datacenters", "", ""),
     ("GET /v1/catalog/nodes", "", ""),
     ("GET /v1/catalog/services", "", ""),
@@ -180,11 +185,12 @@ pub(crate) const ONLY_REFUSED: [(&str, &str); 7] = [
 
 /// Statuses that do not follow from the permission, for the valid tokens from the least to the most
 /// powerful.
-pub(crate) const STATUSES: [(&str, [u16; 5]); 13] = [
+pub(crate) const STATUSES: [(&str, [u16; 5]); 14] = [
     // If a token may not read an object, the response is the same as for an object that does not
     // exist.
     ("GET /v1/coordinate/node/<node>", [404, 404, 200, 200, 200]),
     ("GET /v1/internal/ui/node/<node>", [404, 404, 200, 200, 200]),
+    ("GET /v1/namespace/<name>", [404, 404, 200, 200, 200]),
     ("GET /v1/kv/<prefix>?keys", [404, 404, 200, 200, 200]),
     ("GET /v1/kv/<prefix>?recurse", [404, 404, 200, 200, 200]),
     // Without the permission, the transaction fails with 409, and its list of errors has the

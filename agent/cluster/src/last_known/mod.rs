@@ -182,8 +182,8 @@ impl OutagePolicy {
 impl LastKnown {
     /// Returns the key of a read. `None` if its answers are not stored. `dc` is empty for our
     /// datacenter.
-    pub fn key(&self, op: &Op, dc: &str, token: &Name) -> Option<ReadKey> {
-        ReadKey::new(op, dc, token, self.acl)
+    pub fn key(&self, op: &Op, dc: &str, namespace: &str, token: &Name) -> Option<ReadKey> {
+        ReadKey::new(op, dc, namespace, token, self.acl)
     }
 
     /// Stores the answer that the servers gave to a read, and returns it. If the last known answer
@@ -199,7 +199,7 @@ impl LastKnown {
                 // Wake the writer, which then deletes the answers from the disk, too.
                 self.unsaved.notify_one();
             }
-            Err(RpcError::PermissionDenied(_) | RpcError::Forbidden(_) | RpcError::NotFound(_)) => {
+            Err(error) if is_refusal(error) => {
                 self.answers(read.share()).remove(&read.bytes);
                 self.unsaved.notify_one();
             }
@@ -438,6 +438,12 @@ impl LastKnown {
         };
         Some(Reply { meta, body: (*body).clone() })
     }
+}
+
+/// Whether an error says that the data does not exist, or that the token may not read it.
+fn is_refusal(error: &RpcError) -> bool {
+    matches!(error, RpcError::PermissionDenied(_) | RpcError::Forbidden(_) | RpcError::NotFound(_))
+        || error.is_missing_namespace()
 }
 
 /// Returns the number of rows of an answer. `None` if the body does not belong to a stored read.

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use model::Name;
 use model::rpc::Op;
 use model::wire::{self, Kind};
+use model::{DEFAULT_NAMESPACE, Name};
 use sha2::{Digest as _, Sha256};
 
 use super::share::Share;
@@ -29,10 +29,14 @@ pub struct ReadKey {
 impl ReadKey {
     /// Returns the key of a read. `None` if its answers are not stored. `dc` is empty for our
     /// datacenter. Without access control (`acl`), the token makes no difference.
-    pub(super) fn new(op: &Op, dc: &str, token: &Name, acl: bool) -> Option<Self> {
+    pub(super) fn new(op: &Op, dc: &str, namespace: &str, token: &Name, acl: bool) -> Option<Self> {
         let share = Share::of(op)?;
         let hash: [u8; 32] = if acl { Sha256::digest(token.as_bytes()).into() } else { [0; 32] };
-        let bytes = wire::encode(Kind::AgentRecord, &(hash, dc, op));
+        let mut bytes = wire::encode(Kind::AgentRecord, &(hash, dc, op));
+        // The keys for `default` are those that releases without namespaces have stored.
+        if namespace != DEFAULT_NAMESPACE {
+            bytes.extend_from_slice(namespace.as_bytes());
+        }
         (bytes.len() <= KEY_BYTES_MAX).then(|| Self {
             bytes: [share.prefix(), &bytes].concat().into(),
             token: Name::clone(token),
@@ -57,7 +61,7 @@ mod tests {
     use super::*;
 
     fn key(op: &Op, dc: &str, token: &str, acl: bool) -> Option<Arc<[u8]>> {
-        ReadKey::new(op, dc, &token.into(), acl).map(|read| read.bytes)
+        ReadKey::new(op, dc, "default", &token.into(), acl).map(|read| read.bytes)
     }
 
     #[test]
@@ -82,9 +86,18 @@ mod tests {
     }
 
     #[test]
+    fn only_other_namespaces_are_part_of_the_key() {
+        let op = Op::HealthNode { node: "a".into() };
+        let key =
+            |namespace| ReadKey::new(&op, "", namespace, &"".into(), false).expect("a key").bytes;
+        assert_eq!(*key("default"), *wire::encode(Kind::AgentRecord, &([0_u8; 32], "", &op)));
+        assert!(key("dev") != key("default") && key("dev") != key("prod"));
+    }
+
+    #[test]
     fn token_part_is_shared_by_all_reads_of_a_token() {
         let read = |op: &Op, token: &str| {
-            ReadKey::new(op, "", &token.into(), true).expect("a discovery read")
+            ReadKey::new(op, "", "default", &token.into(), true).expect("a discovery read")
         };
         let nodes = Op::Nodes { meta: Default::default() };
         let (first, second) = (read(&nodes, "t"), read(&Op::Datacenters, "t"));

@@ -102,7 +102,7 @@ fn seen(name: &str, from_servers: bool) -> Seen {
 impl Fixture {
     fn read(&self, token: &str) -> ReadKey {
         let op = Op::Services { meta: Default::default() };
-        self.last_known.key(&op, "", &token.into()).expect("a discovery read")
+        self.last_known.key(&op, "", "default", &token.into()).expect("a discovery read")
     }
 
     async fn ask(&self, servers: &Servers, token: &str) -> Seen {

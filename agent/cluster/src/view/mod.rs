@@ -74,7 +74,7 @@ pub struct ViewQuery {
     pub dc: Name,
     /// Secret of the token to use; empty for an anonymous read.
     pub token: Name,
-    /// Namespace. Always `default`, because other namespaces are not supported.
+    /// Namespace of the data.
     pub namespace: Name,
     /// Address of the client that asks, for answers that depend on it.
     pub client: Option<IpAddr>,

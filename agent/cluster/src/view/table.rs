@@ -149,7 +149,10 @@ impl EntryTable {
         if question.consistency == Consistency::Consistent {
             return None;
         }
-        Some((last_known, last_known.key(&question.op, &question.dc, &question.token)?))
+        Some((
+            last_known,
+            last_known.key(&question.op, &question.dc, &question.namespace, &question.token)?,
+        ))
     }
 
     /// Whether the answer to a question may be stored on disk.

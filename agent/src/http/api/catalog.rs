@@ -24,15 +24,15 @@ use crate::http::route::Route;
 
 pub(crate) fn routes() -> Vec<Route> {
     vec![
-        Route::put("/v1/catalog/register", register),
-        Route::put("/v1/catalog/deregister", deregister),
-        Route::get("/v1/catalog/datacenters", datacenters),
-        Route::watch("/v1/catalog/nodes", nodes),
-        Route::watch("/v1/catalog/services", services),
-        Route::watch("/v1/catalog/service/", |call| instances_of(call, false)),
-        Route::watch("/v1/catalog/connect/", |call| instances_of(call, true)),
-        Route::watch("/v1/catalog/node/", node),
-        Route::watch("/v1/catalog/node-services/", node_services),
+        Route::put("/v1/catalog/register", register).namespaced(),
+        Route::put("/v1/catalog/deregister", deregister).namespaced(),
+        Route::get("/v1/catalog/datacenters", datacenters).in_any_namespace(),
+        Route::watch("/v1/catalog/nodes", nodes).namespaced(),
+        Route::watch("/v1/catalog/services", services).namespaced(),
+        Route::watch("/v1/catalog/service/", |call| instances_of(call, false)).namespaced(),
+        Route::watch("/v1/catalog/connect/", |call| instances_of(call, true)).namespaced(),
+        Route::watch("/v1/catalog/node/", node).namespaced(),
+        Route::watch("/v1/catalog/node-services/", node_services).namespaced(),
     ]
 }
 
@@ -55,15 +55,18 @@ fn options_with_dc(call: &Call, body_dc: &str) -> Result<Options, ApiError> {
     Ok(options)
 }
 
-fn parsed(body: &[u8]) -> Result<BodyValue<'_>, ApiError> {
-    input::first_body_value(body).map_err(decode_failed)
+/// Parses the body of a write, and moves the request to the namespace that the body names.
+fn parsed<'a>(body: &'a [u8], call: &mut Call) -> Result<BodyValue<'a>, ApiError> {
+    let body = input::first_body_value(body).map_err(decode_failed)?;
+    call.use_namespace_of(&body).map_err(decode_failed)?;
+    Ok(body)
 }
 
-async fn register(call: Call) -> Result<ApiResponse, ApiError> {
+async fn register(mut call: Call) -> Result<ApiResponse, ApiError> {
     // An unknown datacenter in the query string is reported before errors in the body.
     call.write_options()?;
     let ttl_ms = lease::ttl_ms(&call)?;
-    let (dc, registration) = registration::register(&parsed(&call.bytes()?)?)?;
+    let (dc, registration) = registration::register(&parsed(&call.bytes()?, &mut call)?)?;
     let options = options_with_dc(&call, &dc)?;
     if let Some(ttl_ms) = ttl_ms {
         let create = Op::LeaseCreate(Box::new(NewLease { ttl_ms, registration }));
@@ -73,9 +76,10 @@ async fn register(call: Call) -> Result<ApiResponse, ApiError> {
     Ok(ApiResponse::bool(true))
 }
 
-async fn deregister(call: Call) -> Result<ApiResponse, ApiError> {
+async fn deregister(mut call: Call) -> Result<ApiResponse, ApiError> {
     call.write_options()?;
-    let (dc, node, service_id, check_id) = registration::deregister(&parsed(&call.bytes()?)?)?;
+    let (dc, node, service_id, check_id) =
+        registration::deregister(&parsed(&call.bytes()?, &mut call)?)?;
     let options = options_with_dc(&call, &dc)?;
     let op = match (call.params.has("everywhere"), service_id, check_id) {
         (false, service_id, check_id) => Op::Deregister { node, service_id, check_id },
@@ -169,7 +173,7 @@ async fn instances_of(call: Call, connect: bool) -> Result<ApiResponse, ApiError
             !elsewhere && filter.as_ref().is_none_or(|f| f.matches(&ServiceNodeRecord(row, dc)))
         };
         let shown: Vec<&Instance> = rows.iter().filter(|row| is_shown(row)).collect();
-        let mut json = Json::with_capacity(2 + shown.len() * 700);
+        let mut json = Json::with_capacity(2 + shown.len() * 700).in_namespace(&call.namespace);
         json.array(shown, |json, row| api::catalog::service_node(json, row, dc));
         Ok(ApiResponse::json(json.into_bytes()))
     })?;
@@ -192,7 +196,7 @@ async fn ask_node(
         if let (Some((_, services)), Some(filter)) = (&mut found, filter) {
             services.retain(|row| filter.matches(&ServiceRecord(row)));
         }
-        let mut json = Json::default();
+        let mut json = Json::default().in_namespace(&call.namespace);
         show(&mut json, borrowed(&found), shown_dc(call, &options));
         Ok(ApiResponse::json(json.into_bytes()))
     })?;

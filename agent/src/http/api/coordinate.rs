@@ -10,7 +10,7 @@ use crate::http::route::Route;
 
 pub(crate) fn routes() -> Vec<Route> {
     vec![
-        Route::get("/v1/coordinate/datacenters", datacenters),
+        Route::get("/v1/coordinate/datacenters", datacenters).in_any_namespace(),
         Route::watch("/v1/coordinate/nodes", nodes),
         Route::watch("/v1/coordinate/node/", of_node),
         Route::put("/v1/coordinate/update", update),

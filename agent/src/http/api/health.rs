@@ -68,7 +68,7 @@ async fn checks(call: Call, op: Result<Op, ApiError>) -> Result<ApiResponse, Api
         if let Some(filter) = filter {
             rows.retain(|row| filter.matches(&CheckRecord(row)));
         }
-        let mut json = Json::with_capacity(2 + rows.len() * 400);
+        let mut json = Json::with_capacity(2 + rows.len() * 400).in_namespace(&call.namespace);
         api::catalog::checks(&mut json, &rows);
         Ok(ApiResponse::json(json.into_bytes()))
     })?;
@@ -117,7 +117,7 @@ async fn service(
         };
         let shown: Vec<&Instance> = rows.iter().filter(|row| is_shown(row)).collect();
         let is_protected = protection.active && !shown.iter().all(|row| all_passing(row));
-        EncodedAnswer::new(api::catalog::health_entries(&shown, dc), is_protected)
+        EncodedAnswer::new(api::catalog::health_entries(&shown, dc, &call.namespace), is_protected)
     };
     // Whether the answer depends only on the instances, `passing` and the threshold.
     let is_common = filter.is_none() && !elsewhere && protection.is_none() && options.dc.is_empty();
@@ -126,7 +126,8 @@ async fn service(
         if !is_common {
             return Ok(encode_rows(&rows).into());
         }
-        let question = HealthQuery { service: name, connect, passing };
+        let namespace = Name::clone(&call.namespace);
+        let question = HealthQuery { namespace, service: name, connect, passing };
         Ok(answers.get_or_encode(question, &rows, threshold, || encode_rows(&rows)))
     };
     let answer = match protection {

@@ -8,7 +8,7 @@ use http::header::{self, HeaderName, HeaderValue};
 use model::row::KvV1;
 use model::rpc::{Body, KvWrite, Op};
 use model::text::duration::quote;
-use model::{LogIndex, api};
+use model::{DEFAULT_NAMESPACE, LogIndex, Name, api};
 
 use crate::http::call::{Call, unexpected_reply};
 use crate::http::error::ApiError;
@@ -45,7 +45,9 @@ async fn get(mut call: Call) -> Result<ApiResponse, ApiError> {
     let answer = call.encoded(reply.body, |body| match body {
         Body::KvEntry(None) => Ok(ApiResponse::missing()),
         Body::KvEntry(Some(row)) if call.params.has("raw") => Ok(raw(row.value.clone())),
-        Body::KvEntry(Some(row)) => Ok(ApiResponse::json(api::kv::entries(&[row]))),
+        Body::KvEntry(Some(row)) => {
+            Ok(ApiResponse::json(api::kv::entries(&[row], &call.namespace)))
+        }
         _ => Err(unexpected_reply()),
     })?;
     Ok(answer.meta(&reply.meta))
@@ -64,7 +66,7 @@ async fn list(call: &Call, options: &Options) -> Result<ApiResponse, ApiError> {
     let reply = call.ask(options, Op::KvList { prefix: call.rest.clone() }).await?;
     let answer = call.encoded(reply.body, |body| match body {
         Body::KvEntries(rows) if rows.is_empty() => Ok(ApiResponse::missing()),
-        Body::KvEntries(rows) => Ok(entries(rows)),
+        Body::KvEntries(rows) => Ok(entries(rows, Name::clone(&call.namespace))),
         _ => Err(unexpected_reply()),
     })?;
     Ok(answer.meta(&reply.meta))
@@ -74,12 +76,12 @@ async fn list(call: &Call, options: &Options) -> Result<ApiResponse, ApiError> {
 /// completely before it is sent, it would be in memory twice.
 const PARTS_FROM: usize = 4 << 20;
 
-fn entries(rows: Vec<Arc<KvV1>>) -> ApiResponse {
+fn entries(rows: Vec<Arc<KvV1>>, namespace: Name) -> ApiResponse {
     // Estimated JSON size of a row in bytes: the key, the value in base64, and 160 for the rest.
     let size = |row: &Arc<KvV1>| row.key.len() + row.value.len() / 3 * 4 + 160;
     let all = rows.iter().map(size).sum();
     if all < PARTS_FROM {
-        return ApiResponse::json(api::kv::entries(&rows));
+        return ApiResponse::json(api::kv::entries(&rows, &namespace));
     }
     let mut at = 0;
     let parts = std::iter::from_fn(move || {
@@ -90,7 +92,8 @@ fn entries(rows: Vec<Arc<KvV1>>) -> ApiResponse {
             more
         });
         let end = at + few.count();
-        let mut part = api::kv::entries(rows.get(at..end).filter(|few| !few.is_empty())?);
+        let mut part =
+            api::kv::entries(rows.get(at..end).filter(|few| !few.is_empty())?, &namespace);
         // Each part is encoded as a JSON array. To join the parts to one array, the opening bracket
         // of all but the first becomes a comma, and the closing bracket of all but the last is
         // removed.
@@ -126,6 +129,7 @@ async fn put(call: Call) -> Result<ApiResponse, ApiError> {
         return missing_key();
     }
     refuse_conflict(&call, &["cas", "acquire", "release"])?;
+    refuse_locks(&call, || call.params.has("acquire") || call.params.has("release"))?;
     let flags = number(&call, "flags")?.unwrap_or(0);
     let cas = number(&call, "cas")?;
     let key = call.rest.clone();
@@ -169,6 +173,14 @@ async fn send_write(
         Body::Done => Ok(ApiResponse::bool(true)),
         _ => Err(unexpected_reply()),
     }
+}
+
+/// Fails if a request uses locks outside of `default`, where there are no sessions to hold them.
+pub(super) fn refuse_locks(call: &Call, uses_locks: impl FnOnce() -> bool) -> Result<(), ApiError> {
+    if &*call.namespace != DEFAULT_NAMESPACE && uses_locks() {
+        return Err(ApiError::OnlyInDefault("Locks exist"));
+    }
+    Ok(())
 }
 
 fn refuse_conflict(call: &Call, names: &[&str]) -> Result<(), ApiError> {

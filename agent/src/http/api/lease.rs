@@ -111,7 +111,8 @@ async fn keep(call: Call, options: Options, id: Name, every: Duration) {
         pause = match call.write(&options, Op::LeaseRenew { id: Name::clone(&id) }).await {
             Ok(_) => every,
             Err(error) => match error.status() {
-                StatusCode::NOT_FOUND | StatusCode::FORBIDDEN => {
+                // The status 400 means that the namespace was deleted.
+                StatusCode::NOT_FOUND | StatusCode::BAD_REQUEST | StatusCode::FORBIDDEN => {
                     tracing::debug!(lease = %id, %error,
                         "cannot renew a catalog lease: it has ended, or its token lacks the \
                          permission");

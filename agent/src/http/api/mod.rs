@@ -12,6 +12,7 @@
 //! | `/v1/connect` | `connect` |
 //! | `/v1/coordinate` | `coordinate` |
 //! | `/v1/event` | `event` |
+//! | `/v1/namespace` | `namespace` |
 //! | `/v1/peerings` | `peering` |
 //! | `/v1/query` | `query` |
 //! | `/v1/internal/ui` | `ui` |
@@ -29,6 +30,7 @@ mod health;
 mod keyring;
 mod kv;
 mod lease;
+mod namespace;
 mod operator;
 mod peering;
 mod query;
@@ -49,24 +51,25 @@ use crate::local::LocalRegistry;
 pub(super) fn routes(config: &Config) -> Vec<Route> {
     [
         acl::routes(),
-        agent::token_routes(),
-        autopilot::routes(),
+        in_any_namespace(agent::token_routes()),
+        in_any_namespace(autopilot::routes()),
         catalog::routes(),
         config_entry::routes(),
-        connect::routes(),
+        in_any_namespace(connect::routes()),
         coordinate::routes(),
-        health::routes(),
-        keyring::routes(),
-        kv::routes(config.kv_value_bytes_max),
-        lease::routes(),
+        namespaced(health::routes()),
+        in_any_namespace(keyring::routes()),
+        namespaced(kv::routes(config.kv_value_bytes_max)),
+        namespaced(lease::routes()),
+        in_any_namespace(namespace::routes()),
         operator::routes(),
         peering::routes(),
         query::routes(),
         session::routes(),
         snapshot::routes(),
-        status::routes(),
-        txn::routes(config.txn_body_bytes_max, config.kv_value_bytes_max),
-        ui::routes(),
+        in_any_namespace(status::routes()),
+        namespaced(txn::routes(config.txn_body_bytes_max, config.kv_value_bytes_max)),
+        namespaced(ui::routes()),
     ]
     .concat()
 }
@@ -74,4 +77,14 @@ pub(super) fn routes(config: &Config) -> Vec<Route> {
 /// Returns the routes that also need the services, checks and events of this node.
 pub(crate) fn node_routes(local: &Arc<LocalRegistry>, events: &Arc<Events>) -> Vec<Route> {
     [agent::routes(local), event::routes(events)].concat()
+}
+
+/// Applies [`Route::namespaced`] to all routes of a family.
+fn namespaced(routes: Vec<Route>) -> Vec<Route> {
+    routes.into_iter().map(Route::namespaced).collect()
+}
+
+/// Applies [`Route::in_any_namespace`] to all routes of a family.
+fn in_any_namespace(routes: Vec<Route>) -> Vec<Route> {
+    routes.into_iter().map(Route::in_any_namespace).collect()
 }

@@ -12,16 +12,18 @@ use model::{LogIndex, Name, NodeId};
 use super::discovery::shown_dc;
 use crate::http::call::{Call, unexpected_reply};
 use crate::http::error::ApiError;
+use crate::http::request::namespace::default_name;
 use crate::http::request::options::Options;
 use crate::http::response::ApiResponse;
 use crate::http::route::Route;
 
 pub(crate) fn routes() -> Vec<Route> {
     vec![
-        Route::get("/v1/operator/raft/configuration", configuration),
-        Route::new(Method::POST, "/v1/operator/raft/transfer-leader", transfer_leader),
-        Route::new(Method::DELETE, "/v1/operator/raft/peer", remove_peer),
-        Route::watch("/v1/operator/usage", usage),
+        Route::get("/v1/operator/raft/configuration", configuration).in_any_namespace(),
+        Route::new(Method::POST, "/v1/operator/raft/transfer-leader", transfer_leader)
+            .in_any_namespace(),
+        Route::new(Method::DELETE, "/v1/operator/raft/peer", remove_peer).in_any_namespace(),
+        Route::watch("/v1/operator/usage", usage).namespaced(),
     ]
 }
 
@@ -152,7 +154,11 @@ async fn usage_of_others(
     options: &Options,
     known: &Name,
 ) -> Result<BTreeMap<Name, Usage>, ApiError> {
-    let own = Options { consistency: Consistency::Stale, ..call.own_options()? };
+    let own = Options {
+        consistency: Consistency::Stale,
+        namespace: default_name(),
+        ..call.own_options()?
+    };
     let Body::Names(names) = call.ask(&own, Op::Datacenters).await?.body else {
         return Err(unexpected_reply());
     };

@@ -5,7 +5,7 @@ use http::header::{HeaderName, HeaderValue};
 use model::api;
 use model::api::input::{self, InputError};
 use model::rpc::{Body, Op, TxnOp};
-use model::txn::{OPERATIONS_MAX, TxnOpV1};
+use model::txn::{KvVerbV1, OPERATIONS_MAX, TxnOpV1};
 
 use crate::http::call::{Call, unexpected_reply};
 use crate::http::error::ApiError;
@@ -20,14 +20,16 @@ pub(crate) fn routes(body_bytes_max: usize, value_bytes_max: usize) -> Vec<Route
     vec![Route::put("/v1/txn", txn).body_max(body_bytes_max.max(value_bytes_max))]
 }
 
-async fn txn(call: Call) -> Result<ApiResponse, ApiError> {
+async fn txn(mut call: Call) -> Result<ApiResponse, ApiError> {
     let failed = |error: InputError| ApiError::BadRequest(format!("Failed to parse body: {error}"));
     let ops = {
         let bytes = call.bytes()?;
         let body = input::first_body_value(&bytes).map_err(failed)?;
+        call.use_namespace_of(&body).map_err(failed)?;
         api::txn::operations(&body).map_err(failed)?
     };
     check_sizes(&ops, call.context.config.kv_value_bytes_max)?;
+    super::kv::refuse_locks(&call, || ops.iter().any(uses_lock))?;
     let write = ops.iter().any(TxnOp::is_write);
     let (options, reply) = if write {
         let options = call.write_options()?;
@@ -42,7 +44,8 @@ async fn txn(call: Call) -> Result<ApiResponse, ApiError> {
     let status = if outcome.is_ok() { StatusCode::OK } else { StatusCode::CONFLICT };
     let meta = (!write).then_some(&reply.meta);
     let dc = super::discovery::shown_dc(&call, &options);
-    let answer = ApiResponse::json(api::txn::answer(&outcome, dc, meta)).status(status);
+    let answer = api::txn::answer(&outcome, dc, &call.namespace, meta);
+    let answer = ApiResponse::json(answer).status(status);
     if write {
         return Ok(answer);
     }
@@ -52,6 +55,11 @@ async fn txn(call: Call) -> Result<ApiResponse, ApiError> {
     Ok(answer
         .header(LEADER, HeaderValue::from_static(known))
         .header(CONTACT, HeaderValue::from(reply.meta.last_contact_ms)))
+}
+
+fn uses_lock(op: &TxnOp) -> bool {
+    matches!(op, TxnOp::Do(TxnOpV1::Kv(op))
+        if matches!(op.verb, KvVerbV1::Lock | KvVerbV1::Unlock | KvVerbV1::CheckSession))
 }
 
 fn check_sizes(ops: &[TxnOp], value_bytes_max: usize) -> Result<(), ApiError> {

@@ -101,7 +101,7 @@ async fn nodes(call: Call) -> Result<ApiResponse, ApiError> {
         nodes.retain(|node| {
             !elsewhere && filter.as_ref().is_none_or(|f| f.matches(&FullNodeRecord(node)))
         });
-        let mut json = Json::with_capacity(2 + nodes.len() * 2_000);
+        let mut json = Json::with_capacity(2 + nodes.len() * 2_000).in_namespace(&call.namespace);
         json.array(&nodes, ui::full_node);
         Ok(ApiResponse::json(json.into_bytes()))
     })?;
@@ -115,7 +115,7 @@ async fn node(call: Call) -> Result<ApiResponse, ApiError> {
     let (meta, source, nodes) = full_nodes(&call, &options, Some(name)).await?;
     let answer = match nodes.first().filter(|_| !elsewhere) {
         Some(node) => {
-            let mut json = Json::default();
+            let mut json = Json::default().in_namespace(&call.namespace);
             ui::full_node(&mut json, node);
             ApiResponse::json(json.into_bytes())
         }
@@ -135,7 +135,7 @@ async fn services(call: Call) -> Result<ApiResponse, ApiError> {
         rows.retain(|row| {
             !elsewhere && filter.as_ref().is_none_or(|f| f.matches(&HealthRecord(row, dc)))
         });
-        let mut json = Json::default();
+        let mut json = Json::default().in_namespace(&call.namespace);
         ServiceOverview::of(&rows).list(&mut json, dc);
         Ok(ApiResponse::json(json.into_bytes()))
     })?;

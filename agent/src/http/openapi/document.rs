@@ -125,6 +125,7 @@ fn shared_parameters<'a>(request: &RequestDescription<'a>, route: &RouteFlags) -
         (false, true) => vec!["dc"],
         (false, false) => Vec::new(),
     };
+    names.extend(route.namespaced.then_some("ns"));
     names.retain(|name| !request.ignores.contains(name));
     names.extend_from_slice(&request.takes);
     names

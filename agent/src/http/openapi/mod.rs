@@ -15,6 +15,7 @@ use http::Method;
 use serde_json::Value;
 
 use self::reference::Reference;
+use super::request::namespace::NamespaceUse;
 use super::{ApiError, ApiResponse, Call, Permission, Route};
 
 const PATH: &str = "/v1/openapi.json";
@@ -27,6 +28,7 @@ const FILES: &[&str] = &[
     include_str!("families/catalog.txt"),
     include_str!("families/kv.txt"),
     include_str!("families/appconfig.txt"),
+    include_str!("families/namespaces.txt"),
     include_str!("families/sessions.txt"),
     include_str!("families/queries.txt"),
     include_str!("families/events.txt"),
@@ -47,6 +49,7 @@ struct RouteFlags {
     blocking: bool,
     /// Whether the servers check the permission, which implies that the request goes to them.
     by_server: bool,
+    namespaced: bool,
 }
 
 impl RouteFlags {
@@ -56,13 +59,20 @@ impl RouteFlags {
             pattern: route.pattern,
             blocking: route.blocking,
             by_server: route.permission == Permission::ByServer,
+            namespaced: route.namespace_use == NamespaceUse::Selected,
         }
     }
 }
 
 /// Returns the route that serves the document about `routes` and about itself.
 pub(super) fn route(routes: &[Route]) -> Route {
-    let own = RouteFlags { method: Method::GET, pattern: PATH, blocking: false, by_server: false };
+    let own = RouteFlags {
+        method: Method::GET,
+        pattern: PATH,
+        blocking: false,
+        by_server: false,
+        namespaced: false,
+    };
     let routes: Arc<[RouteFlags]> = routes.iter().map(RouteFlags::of).chain([own]).collect();
     let built: OnceLock<Result<Bytes, String>> = OnceLock::new();
     let handler = move |_: Call| {

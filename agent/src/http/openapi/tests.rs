@@ -13,7 +13,7 @@ const PERMISSIONS: &str = "GET /v1/a/<id>  key:read\nGET /v1/a/<prefix>?all  fil
 const REQUEST: &str = "family A\nGET /v1/a/<id>\n  Reads.\n  200 string\n";
 
 fn route(pattern: &'static str, blocking: bool, by_server: bool) -> RouteFlags {
-    RouteFlags { method: Method::GET, pattern, blocking, by_server }
+    RouteFlags { method: Method::GET, pattern, blocking, by_server, namespaced: false }
 }
 
 fn build(text: &str, routes: &[RouteFlags]) -> Result<Value, String> {

@@ -162,7 +162,7 @@ impl Call {
         if options.consistency == Consistency::Consistent {
             return None;
         }
-        Some((last_known, last_known.key(op, &options.dc, &options.token)?))
+        Some((last_known, last_known.key(op, &options.dc, &options.namespace, &options.token)?))
     }
 
     /// Waits for `asking`. If no server can be reached, returns the last known answer instead. A

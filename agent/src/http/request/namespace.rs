@@ -44,9 +44,10 @@ pub(crate) fn named(params: &Params, headers: &HeaderMap) -> Name {
     }
 }
 
-/// Returns the error with which Consul's community edition refuses a namespace.
-pub(crate) fn enterprise_feature(params: &Params) -> ApiError {
-    refusal("Namespaces", !params.text("ns").is_empty(), "ns", "X-Consul-Namespace")
+/// Returns the error with which Consul's community edition refuses a namespace, which the request
+/// has named in its query string or else in its header.
+pub(crate) fn enterprise_feature(in_query: bool) -> ApiError {
+    refusal("Namespaces", in_query, "ns", "X-Consul-Namespace")
 }
 
 /// Rejects all partitions except `default`.

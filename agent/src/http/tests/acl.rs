@@ -242,8 +242,8 @@ async fn wrong_requests_are_refused_before_a_server_is_asked() {
             "PUT",
             "acl/binding-rule".into(),
             r#"{"Namespace": "x"}"#,
-            "BindingRule decoding failed: json: unknown field \"Namespace\" - Namespaces are a \
-             Consul Enterprise feature",
+            "BindingRule decoding failed: the field \"Namespace\" must be empty or \"default\": \
+             objects of this kind exist only there",
         ),
         ("POST", "acl/login".into(), "", "Failed to decode request body: EOF"),
         (
@@ -260,9 +260,9 @@ async fn wrong_requests_are_refused_before_a_server_is_asked() {
         ),
         (
             "GET",
-            "acl/tokens?ns=x".into(),
+            "acl/tokens?partition=x".into(),
             "",
-            "Invalid query parameter: \"ns\" - Namespaces are a Consul Enterprise feature",
+            "Invalid query parameter: \"partition\" - Partitions are a Consul Enterprise feature",
         ),
         ("GET", "acl/templated-policy/name/x".into(), "", "Invalid templated policy Name: x"),
         (

@@ -131,9 +131,9 @@ async fn common_parameters_reach_the_servers_or_are_rejected() {
             "Cannot specify ?cached with ?consistent, conflicting semantics.",
         ),
         (
-            "ns=x",
+            "partition=x",
             400,
-            "Invalid query parameter: \"ns\" - Namespaces are a Consul Enterprise feature",
+            "Invalid query parameter: \"partition\" - Partitions are a Consul Enterprise feature",
         ),
         ("dc=nowhere", 500, "No path to datacenter"),
         ("dc=dc1&datacenter=nowhere", 500, "No path to datacenter"),

@@ -233,7 +233,7 @@ async fn endpoints_can_be_blocked_and_writes_restricted() {
 #[tokio::test]
 async fn large_list_is_encoded_while_it_is_sent() {
     let rows: Vec<_> = (0..3_000).map(|n| row(format!("k{n}"), vec![b'v'; 2_000])).collect();
-    let whole = model::api::kv::entries(&rows);
+    let whole = model::api::kv::entries(&rows, &"default".into());
     let few = rows[..3].to_vec();
     let server = open(move |request| match &request.op {
         Op::KvList { prefix } if prefix.is_empty() => reply(Body::KvEntries(rows.clone())),

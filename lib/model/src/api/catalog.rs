@@ -175,6 +175,7 @@ pub(crate) fn service_with(json: &mut Json, service: &ServiceV1, empty_list: Emp
         json.raw(r#","Locality":"#);
         locality(json, place);
     }
+    json.namespace_field();
     end_with_indexes(json, service.create_index, service.modify_index);
 }
 
@@ -218,6 +219,7 @@ pub fn service_node(json: &mut Json, instance: &Instance, dc: &str) {
             Some(place) => locality(fields.name("ServiceLocality"), place),
             None => fields.name("ServiceLocality").null(),
         }
+        fields.namespace_field();
         indexes(fields, service.create_index, service.modify_index);
     });
 }
@@ -251,6 +253,7 @@ pub(crate) fn check_with(json: &mut Json, check: &CheckV1, empty_list: EmptyList
         json.raw(r#","Definition":"#);
         json.raw(check.definition_json.as_deref().unwrap_or("{}"));
     }
+    json.namespace_field();
     end_with_indexes(json, check.create_index, check.modify_index);
 }
 
@@ -260,8 +263,8 @@ pub fn checks(json: &mut Json, list: &[Arc<CheckV1>]) {
 }
 
 /// Encodes service instances with their nodes and checks, as in `/v1/health/service`.
-pub fn health_entries(instances: &[&Instance], dc: &str) -> Vec<u8> {
-    let mut json = Json::with_capacity(encoded_size(instances, dc));
+pub fn health_entries(instances: &[&Instance], dc: &str, namespace: &Name) -> Vec<u8> {
+    let mut json = Json::with_capacity(encoded_size(instances, dc)).in_namespace(namespace);
     json.array(instances, |json, instance| health_entry(json, instance, dc));
     json.into_bytes()
 }

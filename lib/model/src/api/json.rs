@@ -10,17 +10,36 @@ use unicode_properties::{GeneralCategory, UnicodeGeneralCategory};
 
 use self::string::write_string;
 use super::fast_base64;
+use crate::{DEFAULT_NAMESPACE, Name};
 
 /// JSON text under construction. All nested values share one buffer.
 #[derive(Debug, Default)]
 pub struct Json {
     out: Vec<u8>,
+    /// Namespace of the rows that are written; `None` for `default`.
+    namespace: Option<Name>,
 }
 
 impl Json {
     /// Creates an empty buffer with room for `capacity` bytes.
     pub fn with_capacity(capacity: usize) -> Self {
-        Self { out: Vec::with_capacity(capacity) }
+        Self { out: Vec::with_capacity(capacity), namespace: None }
+    }
+
+    /// Makes keys, services and checks have the field `Namespace`, unless it would be `default`.
+    #[must_use]
+    pub fn in_namespace(self, namespace: &Name) -> Self {
+        let namespace = (&**namespace != DEFAULT_NAMESPACE).then(|| Name::clone(namespace));
+        Self { namespace, ..self }
+    }
+
+    /// Writes the field `Namespace` after another field, if [`Json::in_namespace`] asks for it.
+    #[inline]
+    pub(super) fn namespace_field(&mut self) {
+        if let Some(namespace) = &self.namespace {
+            self.out.extend_from_slice(br#","Namespace":"#);
+            write_string(&mut self.out, namespace.as_bytes());
+        }
     }
 
     /// Returns the written text.
@@ -200,6 +219,11 @@ impl ObjectWriter<'_> {
         if !value.is_empty() {
             self.text(name, value);
         }
+    }
+
+    /// See [`Json::namespace_field`].
+    pub(super) fn namespace_field(&mut self) {
+        self.json.namespace_field();
     }
 
     /// Writes a number field.

@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::input::{InputError, Object};
 use super::json::Json;
+use crate::id::Name;
 use crate::row::{KvV1, SERF_HEALTH, SessionBehavior, SessionV1};
 use crate::rpc::NewSession;
 use crate::text::duration::GoDuration;
@@ -24,16 +25,17 @@ pub fn entry(json: &mut Json, row: &KvV1) {
         if let Some(session) = row.session {
             fields.name("Session").plain(session);
         }
+        fields.namespace_field();
         fields.number("CreateIndex", row.create_index.0);
         fields.number("ModifyIndex", row.modify_index.0);
     });
 }
 
 /// Encodes a list of keys with their values, into a buffer that is large enough from the start.
-pub fn entries(rows: &[Arc<KvV1>]) -> Vec<u8> {
+pub fn entries(rows: &[Arc<KvV1>], namespace: &Name) -> Vec<u8> {
     // The field names, punctuation and numbers of an entry take less than 160 bytes.
     let size = rows.iter().map(|row| row.key.len() + row.value.len() * 4 / 3 + 160).sum::<usize>();
-    let mut json = Json::with_capacity(size + 2);
+    let mut json = Json::with_capacity(size + 2).in_namespace(namespace);
     json.array(rows, |json, row| entry(json, row));
     json.into_bytes()
 }
@@ -141,9 +143,7 @@ fn merge_checks<'a>(
     (if dropped { Vec::new() } else { checks }, node_checks)
 }
 
-fn service_checks(
-    object: &mut Object<'_>,
-) -> Result<Option<Vec<(crate::Name, crate::Name)>>, InputError> {
+fn service_checks(object: &mut Object<'_>) -> Result<Option<Vec<(Name, Name)>>, InputError> {
     let Some(items) = object.list(&["ServiceChecks"])? else { return Ok(None) };
     let mut list = Vec::with_capacity(items.len());
     for item in items {
@@ -184,12 +184,15 @@ mod tests {
             modify_index: LogIndex(57),
         };
         let full = r#"[{"LockIndex":1,"Key":"web/leader","Flags":18446744073709551615,"Value":"aGVsbG8=","Session":"11111111-1111-1111-1111-111111111111","CreateIndex":31,"ModifyIndex":57}]"#;
-        assert_eq!(entries(&[Arc::new(row.clone())]), full.as_bytes());
+        assert_eq!(entries(&[Arc::new(row.clone())], &"default".into()), full.as_bytes());
         row.value = Bytes::new();
         row.session = None;
         let bare = r#"[{"LockIndex":1,"Key":"web/leader","Flags":18446744073709551615,"Value":null,"CreateIndex":31,"ModifyIndex":57}]"#;
-        assert_eq!(entries(&[Arc::new(row)]), bare.as_bytes());
-        assert_eq!(entries(&[]), b"[]");
+        let rows = [Arc::new(row)];
+        assert_eq!(entries(&rows, &"default".into()), bare.as_bytes());
+        let named = bare.replace("null,", r#"null,"Namespace":"dev","#);
+        assert_eq!(entries(&rows, &"dev".into()), named.as_bytes());
+        assert_eq!(entries(&[], &"dev".into()), b"[]");
     }
 
     #[test]
@@ -250,7 +253,7 @@ mod tests {
 
     #[test]
     fn the_two_lists_of_checks_are_merged() {
-        let list = |texts: &[&str]| texts.iter().map(|t| (*t).into()).collect::<Vec<crate::Name>>();
+        let list = |texts: &[&str]| texts.iter().map(|t| (*t).into()).collect::<Vec<Name>>();
         for (given, checks, node_checks) in [
             (json!({}), list(&[]), list(&["serfHealth"])),
             (json!({"Checks": []}), list(&[]), list(&[])),

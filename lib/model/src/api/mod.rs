@@ -15,6 +15,7 @@
 //! | [`connect`] | root certificates |
 //! | [`coordinate`] | network coordinates |
 //! | [`metadata`] | rules for keys and values of metadata |
+//! | [`namespace`] | namespaces, and the field `Namespace` in other bodies |
 //! | [`peers`] | the file `peers.json` |
 //! | [`proxy`] | the `Proxy` object of a service, normalised |
 //! | [`definition`] | the `Definition` object of a check, normalised |
@@ -35,6 +36,7 @@ pub mod input;
 pub mod json;
 pub mod kv;
 pub mod metadata;
+pub mod namespace;
 pub mod peers;
 pub mod proxy;
 pub mod query;

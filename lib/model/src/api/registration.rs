@@ -41,7 +41,7 @@ pub fn register<V: JsonValue>(body: &V) -> Result<(Name, Registration), Registra
     let check_values =
         object.take(&["Check"]).into_iter().chain(object.list(&["Checks"])?.unwrap_or(&[]));
     object.ignore(&["Token", "WriteRequest", "CreateIndex", "ModifyIndex"]);
-    refuse_tenants(&mut object)?;
+    allow_namespace(&mut object)?;
     object.finish()?;
     let mut service = service_value.map(|value| read_service(value, name)).transpose()?;
     let mut checks = Vec::new();
@@ -112,7 +112,7 @@ pub fn deregister<V: JsonValue>(body: &V) -> Result<Deregistration, Registration
     let service = given(object.text(&["ServiceID"])?);
     let check = given(object.text(&["CheckID"])?);
     object.ignore(&["Address", "Token", "WriteRequest", "PeerName"]);
-    refuse_tenants(&mut object)?;
+    allow_namespace(&mut object)?;
     object.finish()?;
     if node.is_empty() {
         return invalid("Must provide node");
@@ -120,16 +120,29 @@ pub fn deregister<V: JsonValue>(body: &V) -> Result<Deregistration, Registration
     Ok((dc.into(), node.into(), service, check))
 }
 
-/// Refuses all namespaces and partitions except `default`, because Muster has no others.
+/// Refuses all namespaces and partitions except `default`, for objects that exist only there.
 pub(super) fn refuse_tenants<V: JsonValue>(object: &mut Object<'_, V>) -> Result<(), InputError> {
-    for (field, what) in [("Namespace", "Namespaces"), ("Partition", "Partitions")] {
-        if !matches!(object.text(&[field])?, "" | "default") {
-            return Err(InputError::Syntax(format!(
-                "json: unknown field \"{field}\" - {what} are a Consul Enterprise feature"
-            )));
-        }
+    if !matches!(object.text(&["Namespace"])?, "" | "default") {
+        let text = "the field \"Namespace\" must be empty or \"default\": objects of this kind \
+                    exist only there";
+        return Err(InputError::Syntax(text.to_owned()));
     }
-    Ok(())
+    refuse_partition(object)
+}
+
+/// Accepts any namespace, which [`super::namespace::of_body`] reads, but no partition.
+fn allow_namespace<V: JsonValue>(object: &mut Object<'_, V>) -> Result<(), InputError> {
+    object.text(&["Namespace"])?;
+    refuse_partition(object)
+}
+
+/// Refuses all partitions except `default`, because Muster has no others.
+pub(super) fn refuse_partition<V: JsonValue>(object: &mut Object<'_, V>) -> Result<(), InputError> {
+    if matches!(object.text(&["Partition"])?, "" | "default") {
+        return Ok(());
+    }
+    let text = "json: unknown field \"Partition\" - Partitions are a Consul Enterprise feature";
+    Err(InputError::Syntax(text.to_owned()))
 }
 
 pub(crate) fn names(map: Option<Vec<(&str, &str)>>) -> Option<NameMap> {
@@ -207,7 +220,7 @@ pub(crate) fn read_service<V: JsonValue>(value: &V, node: &str) -> Result<Servic
         modify_index: LogIndex::ZERO,
     };
     object.ignore(&["CreateIndex", "ModifyIndex", "PeerName"]);
-    refuse_tenants(&mut object)?;
+    allow_namespace(&mut object)?;
     object.finish()?;
     Ok(service)
 }
@@ -306,7 +319,7 @@ pub(crate) fn read_check<V: JsonValue>(
         modify_index: LogIndex::ZERO,
     };
     object.ignore(&["CreateIndex", "ModifyIndex", "PeerName"]);
-    refuse_tenants(&mut object)?;
+    allow_namespace(&mut object)?;
     object.finish()?;
     Ok(check)
 }

@@ -172,7 +172,9 @@ fn key<V: JsonValue>(value: &V, texts: &mut TextBuffer) -> Result<TxnOp, InputEr
         index: LogIndex(object.u64(&["Index"])?),
         session: texts.name(object.text(&["Session"])?),
     };
-    object.ignore(&["Namespace", "Partition"]);
+    // `namespace::of_body` reads the value.
+    object.text(&["Namespace"])?;
+    object.ignore(&["Partition"]);
     object.finish()?;
     // As in Consul, the key is checked before the verb.
     if op.key.is_empty() && verb != "delete-tree" {
@@ -277,10 +279,11 @@ fn check<V: JsonValue>(value: &V) -> Result<TxnOp, InputError> {
 /// Encodes the response, which contains either results or errors. If the transaction contained only
 /// reads, `read` is the metadata of the reply. As in Consul, the response then also contains this
 /// metadata.
-pub fn answer(outcome: &TxnOutcomeV1, dc: &str, read: Option<&Meta>) -> Vec<u8> {
+pub fn answer(outcome: &TxnOutcomeV1, dc: &str, namespace: &Name, read: Option<&Meta>) -> Vec<u8> {
     let results = outcome.as_deref().unwrap_or_default();
     // Most responses fit into this capacity, so the buffer rarely grows.
-    let mut json = Json::with_capacity(256 + results.iter().map(expected_length).sum::<usize>());
+    let capacity = 256 + results.iter().map(expected_length).sum::<usize>();
+    let mut json = Json::with_capacity(capacity).in_namespace(namespace);
     json.object(|fields| {
         match outcome {
             Ok(results) => {

@@ -141,6 +141,7 @@ impl<'a> Summary<'a> {
         fields.text_unless_empty("Kind", self.kind);
         fields.text("Name", name);
         fields.text("Datacenter", dc);
+        fields.namespace_field();
         texts_or_null(fields.name("Tags"), self.tags.iter());
         texts_or_null(fields.name("Nodes"), self.nodes.iter());
         texts_or_null(fields.name("ExternalSources"), self.external_sources.iter());

@@ -91,6 +91,7 @@ impl Command {
                 ("catalog lease", 8, payload)
             }
             Command::DeregisterEverywhereV1(_) => ("deregister everywhere", 8, NO_PAYLOAD),
+            Command::NamespaceV1(_) => ("namespace", 9, NO_PAYLOAD),
             Command::AppConfigV1(write) => {
                 ("application configuration", AppCommandV1::STATE_VERSION, write.payload())
             }

@@ -55,6 +55,7 @@ impl Op {
             | Op::PreparedQueryWrite(_)
             | Op::AclWrite(_)
             | Op::ConfigEntryWrite(_)
+            | Op::NamespaceWrite(_)
             | Op::LeaseCreate(_)
             | Op::LeaseRenew { .. }
             | Op::LeaseRevoke { .. }
@@ -87,6 +88,7 @@ impl Op {
             | Op::AclRead(_)
             | Op::AgentCertificate(_)
             | Op::ConfigEntryRead(_)
+            | Op::Namespaces { .. }
             | Op::CatalogHealth => OTHER,
         }
     }

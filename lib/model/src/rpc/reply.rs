@@ -11,7 +11,7 @@ use crate::catalog::overview::{CatalogHealth, FullNode};
 use crate::id::{LogIndex, Name, NodeId, QueryId, SessionId};
 use crate::query::QueryOutcome;
 use crate::row::{
-    AutopilotV1, CheckV1, ConfigEntryV1, ConnectCaV1, ConnectRootV1, KvV1, NameMap,
+    AutopilotV1, CheckV1, ConfigEntryV1, ConnectCaV1, ConnectRootV1, KvV1, NameMap, NamespaceV1,
     NodeCoordinateV1, NodeV1, PreparedQueryV1, ServiceV1, SessionV1,
 };
 use crate::txn::TxnOutcomeV1;
@@ -154,6 +154,9 @@ pub enum Body {
     CatalogHealth(Box<CatalogHealth>),
     /// `LockedKeys`: sorted by session, then key.
     LockedKeys(Vec<LockedKey>),
+    /// `Namespaces`: sorted by name. `NamespaceWrite`: the namespace that was stored. A deletion,
+    /// and a write whose condition did not hold, return [`Body::Bool`] instead.
+    Namespaces(Vec<Arc<NamespaceV1>>),
     /// `AppConfig`.
     AppConfig(Box<AppReply>),
 }

@@ -33,6 +33,7 @@ use model::{AclId, EventId, LeaseId, LogIndex, Name, NodeId, QueryId, SessionId}
 
 mod acl;
 mod config_entry;
+mod namespace;
 
 const LIMIT: usize = 1 << 16;
 
@@ -432,7 +433,9 @@ fn commands() -> Vec<(&'static str, Command)> {
 /// each can be decoded again.
 fn written() -> BTreeMap<String, Vec<u8>> {
     let mut all = BTreeMap::new();
-    for (name, op) in ops().into_iter().chain(acl::ops()).chain(config_entry::ops()) {
+    for (name, op) in
+        ops().into_iter().chain(acl::ops()).chain(config_entry::ops()).chain(namespace::ops())
+    {
         let request = Request {
             token: "secret".into(),
             consistency: Consistency::Stale,
@@ -446,7 +449,12 @@ fn written() -> BTreeMap<String, Vec<u8>> {
         assert_eq!(decode(Kind::Request, &bytes, LIMIT), Ok(request), "{name}");
         all.insert(format!("request {name}"), bytes);
     }
-    for (name, body) in bodies().into_iter().chain(acl::bodies()).chain(config_entry::bodies()) {
+    for (name, body) in bodies()
+        .into_iter()
+        .chain(acl::bodies())
+        .chain(config_entry::bodies())
+        .chain(namespace::bodies())
+    {
         let meta = Meta {
             index: LogIndex(500),
             known_leader: true,
@@ -463,7 +471,11 @@ fn written() -> BTreeMap<String, Vec<u8>> {
     let bytes = encode(Kind::Answer, &forbidden);
     assert_eq!(decode(Kind::Answer, &bytes, LIMIT), Ok(forbidden));
     all.insert("answer forbidden".to_owned(), bytes);
-    let commands = commands().into_iter().chain(acl::commands()).chain(config_entry::commands());
+    let commands = commands()
+        .into_iter()
+        .chain(acl::commands())
+        .chain(config_entry::commands())
+        .chain(namespace::commands());
     for (name, command) in commands {
         let envelope = EnvelopeV1 {
             namespace: "default".into(),

@@ -204,7 +204,12 @@ fn expected(op: &Op) -> (Needs, Option<Op>) {
         Op::LockedKeys { holders: LockHolders::Node(_), .. } => {
             (Needs::Read, Op::LockedKeys { holders: LockHolders::All, limit: 1 })
         }
-        Op::LockedKeys { .. } => (Needs::Token, Op::AclRead(AclRead::Identity)),
+        Op::LockedKeys { .. } => (Needs::Token, Op::Namespaces { name: None }),
+        Op::Namespaces { .. } => {
+            let delete = model::command::NamespaceCommandV1::Delete("dev".into());
+            (Needs::Token, Op::NamespaceWrite(Box::new(delete)))
+        }
+        Op::NamespaceWrite(_) => (Needs::Write, Op::AclRead(AclRead::Identity)),
     };
     (needs, Some(next))
 }

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `acl` | permissions, tokens and policies, see [`crate::acl`] |
 //! | `query` | prepared queries, see [`crate::query`] |
+//! | `namespace` | the namespaces of requests; changes of namespaces |
 //! | `archive` | operations with bodies: saving and restoring the state |
 //! | `certificate` | certificates for agents (`auto_encrypt`) |
 //! | `operator` | status, Raft configuration, peers, events |
@@ -11,5 +12,6 @@
 pub(super) mod acl;
 pub(super) mod archive;
 mod certificate;
+pub(super) mod namespace;
 mod operator;
 pub(super) mod query;

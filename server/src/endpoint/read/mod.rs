@@ -19,6 +19,7 @@ use model::rpc::{Body, Meta, Op, Reply, Request, RpcError, RpcResult};
 use state::{QueryResult, State, query, watch_keys};
 use tokio::time::Instant;
 
+use super::family::namespace;
 use super::{AdmittedRequest, Endpoint, ReadConfirmation, ReadProgress, rejected};
 use crate::acl::{self, Subject};
 
@@ -207,6 +208,7 @@ impl Endpoint {
 }
 
 fn look(state: &State, request: &Request) -> Result<QueryResult, RpcError> {
+    namespace::require(state, &request.namespace)?;
     let found = match &request.op {
         op @ Op::AclRead(_) => acl::look(state, op, &request.token),
         op => query(state, &request.namespace, op),
@@ -219,6 +221,7 @@ fn look_for(subject: &Subject, state: &State, request: &Request) -> Result<Query
     if let Op::KvKeys { prefix, .. } = &request.op
         && acl::needs_whole_keys(subject, &request.op)
     {
+        namespace::require(state, &request.namespace)?;
         let op = Op::KvKeys { prefix: prefix.clone(), separator: Bytes::new() };
         return query(state, &request.namespace, &op)
             .ok_or_else(|| rejected("this operation does not read tables"));

@@ -47,6 +47,7 @@ pub(super) struct WriteScope<'a> {
 impl Endpoint {
     pub(super) async fn write(&self, request: &Request, caller: Caller) -> RpcResult {
         let subject = self.authorize_write(request, caller).await?;
+        self.require_for_write(&request.namespace).await?;
         let frame = WriteScope {
             namespace: &request.namespace,
             subject: &subject,
@@ -164,6 +165,7 @@ impl Endpoint {
                 let (index, _) = self.propose(frame, command).await?;
                 Ok((index, Body::PreparedQueryId(id)))
             }
+            Op::NamespaceWrite(command) => self.write_namespace(frame, command).await,
             Op::LeaseCreate(new) => self.create_lease(frame, new).await,
             Op::LeaseRenew { id } => self.renew_lease(frame.namespace, id).await,
             Op::LeaseRevoke { id } => self.revoke_lease(frame, id).await,

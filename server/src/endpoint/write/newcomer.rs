@@ -10,9 +10,9 @@
 
 use std::time::Duration;
 
-use model::Name;
 use model::row::{SERF_HEALTH, SessionV1, Status};
 use model::rpc::Op;
+use model::{DEFAULT_NAMESPACE, Name};
 use state::{State, watch_keys};
 use tokio::time::timeout;
 
@@ -41,7 +41,8 @@ impl Endpoint {
     /// Waits until the leader has registered a member as `is_there` requires. Does not wait if
     /// gossip has no live member with the node's name.
     async fn await_member(&self, namespace: &str, node: &Name, is_there: impl Fn(&State) -> bool) {
-        if is_there(&self.parts.consensus.state()) || !self.lives(node) {
+        let has_members = namespace == DEFAULT_NAMESPACE;
+        if !has_members || is_there(&self.parts.consensus.state()) || !self.lives(node) {
             return;
         }
         let ops = [Op::NodeServices { node: node.clone() }, Op::HealthNode { node: node.clone() }];

@@ -12,6 +12,7 @@ mod coordinate;
 mod kv;
 mod lease;
 mod live_nodes;
+mod namespace;
 mod prepared_query;
 mod register;
 mod removed_service;
@@ -21,7 +22,7 @@ mod txn;
 use std::sync::Arc;
 
 use model::command::{AclCommandV1, Command, EnvelopeV1, Outcome, Rejection};
-use model::{LeaseId, LogIndex, Name};
+use model::{DEFAULT_NAMESPACE, LeaseId, LogIndex, Name};
 
 use crate::change::{Change, Changes, RaisedIndexes, Row, Table};
 use crate::hash::{RunningHash, encoded_content};
@@ -107,6 +108,7 @@ fn run(state: &mut State, index: LogIndex, envelope: &EnvelopeV1) -> (Outcome, C
         Command::StateVersionV1(version) => return cluster::raise(state, *version),
         Command::AutopilotV1(command) => return cluster::autopilot(state, index, command),
         Command::ConnectCaSeedV1(made) => return cluster::connect(state, index, made),
+        Command::NamespaceV1(command) => return namespace::apply(state, index, command),
         Command::RestoreChunkV1(chunk) => return silent(state.stage_piece(chunk)),
         // A restore replaces all tables, so it lists no changes. It starts a new epoch, which wakes
         // all blocking reads.
@@ -132,6 +134,9 @@ fn in_namespace(state: &mut State, index: LogIndex, envelope: &EnvelopeV1) -> (O
         let space = Arc::make_mut(space);
         let work = ApplyContext::new(space, &state.names, namespace, index, now_ms);
         return work.command(&envelope.command);
+    }
+    if &*namespace != DEFAULT_NAMESPACE {
+        return silent(Err(Rejection::missing_namespace(&namespace)));
     }
     let mut space = Space::default();
     state.names.name(&mut namespace);
@@ -213,6 +218,7 @@ impl<'a> ApplyContext<'a> {
             | Command::StateVersionV1(_)
             | Command::AutopilotV1(_)
             | Command::ConnectCaSeedV1(_)
+            | Command::NamespaceV1(_)
             | Command::RestoreChunkV1(_)
             | Command::RestoreCommitV1(_)
             | Command::RestoreAbortV1(_) => Ok(Outcome::Done),

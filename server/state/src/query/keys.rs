@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use model::config_entry::ConfigEntryRead;
 use model::row::NameMap;
 use model::rpc::{CheckStateFilter, Op};
-use model::{Name, SessionId};
+use model::{DEFAULT_NAMESPACE, Name, SessionId};
 
 use super::acl::tables_of;
 use crate::change::Table;
@@ -19,10 +19,17 @@ use crate::watch::{WatchKey, WatchedData};
 /// a session can only time out. A read of such a prepared query never waits.
 pub fn watch_keys(namespace: &str, op: &Op) -> Vec<WatchKey> {
     // Nearly all reads are in the default namespace, so they share one copy of its name.
-    static DEFAULT: LazyLock<Name> = LazyLock::new(|| "default".into());
-    let namespace =
-        if namespace == &**DEFAULT { Name::clone(&DEFAULT) } else { Name::from(namespace) };
-    let watched = watched(op);
+    static DEFAULT: LazyLock<Name> = LazyLock::new(|| DEFAULT_NAMESPACE.into());
+    if matches!(op, Op::Namespaces { .. }) {
+        return WatchKey::in_all_namespaces(Table::Namespaces).into();
+    }
+    let mut watched = watched(op);
+    let namespace = if namespace == DEFAULT_NAMESPACE {
+        Name::clone(&DEFAULT)
+    } else {
+        watched.push(WatchedData::NamespaceDeletion);
+        Name::from(namespace)
+    };
     watched
         .into_iter()
         .map(|w| WatchKey { namespace: Name::clone(&namespace), watched: w })
@@ -117,6 +124,9 @@ fn watched(op: &Op) -> Vec<WatchedData> {
         | Op::CoordinateUpdate(_)
         | Op::AclWrite(_)
         | Op::ConfigEntryWrite(_)
+        // `watch_keys` handles this read, which belongs to no namespace.
+        | Op::Namespaces { .. }
+        | Op::NamespaceWrite(_)
         | Op::EventFire(_)
         | Op::AgentCertificate(_)
         | Op::LeaseCreate(_)

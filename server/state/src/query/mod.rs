@@ -11,6 +11,7 @@ mod coordinate;
 mod health;
 mod keys;
 mod kv;
+mod namespace;
 mod overview;
 mod prepared_query;
 mod session;
@@ -94,6 +95,7 @@ pub fn query(state: &State, namespace: &str, op: &Op) -> Option<QueryResult> {
         Op::PreparedQuery { id } => prepared_query::get(space, id),
         Op::AclRead(read) => acl::read(space, read)?,
         Op::ConfigEntryRead(read) => config_entry::read(space, read),
+        Op::Namespaces { name } => namespace::list(state, name.as_ref()),
         Op::Nearest { to, op } => {
             let mut answered = query(state, namespace, op)?;
             coordinate::sort(space, &fold(to), &mut answered.body);
@@ -131,6 +133,7 @@ pub fn query(state: &State, namespace: &str, op: &Op) -> Option<QueryResult> {
         | Op::PreparedQueryRemote(_)
         | Op::AclWrite(_)
         | Op::ConfigEntryWrite(_)
+        | Op::NamespaceWrite(_)
         | Op::Txn(_) => return None,
     })
 }

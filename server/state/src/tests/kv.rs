@@ -2,12 +2,11 @@
 
 use model::LogIndex;
 use model::command::KvCommandV1::{Acquire, Cas, Delete, DeleteCas, DeleteTree, Release, Set};
-use model::command::{Command, EnvelopeV1, KvCommandV1, KvPutV1, Outcome, Rejection};
+use model::command::{Command, KvCommandV1, KvPutV1, Outcome, Rejection};
 use model::row::SessionBehavior;
 use model::rpc::{Body, Op};
 
-use super::fixture::{Machine, bytes, envelope, get, list, put, sid};
-use crate::{State, apply, query};
+use super::fixture::{Machine, bytes, get, list, put, sid};
 
 /// A test case for the key-value API (Consul API docs, /v1/kv): previous writes, the command under
 /// test, and its result.
@@ -341,22 +340,6 @@ fn keys_are_folded_at_the_separator() {
         assert_eq!(answer.body, Body::Keys(wanted), "{prefix:?} {separator:?}");
         assert_eq!(answer.index, machine.ask(&list(prefix)).index, "{prefix:?} {separator:?}");
     }
-}
-
-#[test]
-fn namespaces_are_independent() {
-    let mut state = State::default();
-    for (index, namespace) in [(1, "default"), (2, "other"), (3, "other")] {
-        let command = Command::KvV1(Set(put("k", &index.to_string())));
-        let namespace = namespace.into();
-        let envelope = EnvelopeV1 { namespace, ..envelope(command, None, 0) };
-        apply(&mut state, &[(LogIndex(index), envelope)]);
-    }
-    let version = |namespace| state.kv(namespace, b"k").map(|row| row.version);
-    assert_eq!((version("default"), version("other"), version("none")), (Some(1), Some(2), None));
-    let index = |namespace| query(&state, namespace, &list("")).map(|answer| answer.index.0);
-    assert_eq!((index("default"), index("other"), index("none")), (Some(1), Some(3), Some(1)));
-    state.verify().expect("invariants hold");
 }
 
 #[test]

@@ -16,6 +16,7 @@ mod live_nodes;
 mod locks;
 mod naive;
 mod naive_acl;
+mod namespaces;
 mod prepared_queries;
 mod properties;
 mod random;

@@ -11,12 +11,14 @@ use model::rpc::{Body, Op};
 use crate::http::call::{Call, unexpected_reply};
 use crate::http::context::Permission;
 use crate::http::error::ApiError;
+use crate::http::request::namespace::default_name;
+use crate::http::request::options::Options;
 use crate::http::response::ApiResponse;
 use crate::http::route::{JSON_BODY_MAX, Route};
 
 pub(super) fn routes() -> Vec<Route> {
     let route = Route::new(Method::POST, "/v1/internal/acl/authorize", authorize);
-    vec![route.body_max(JSON_BODY_MAX).needs(Permission::ByHandler)]
+    vec![route.body_max(JSON_BODY_MAX).needs(Permission::ByHandler).namespaced()]
 }
 
 async fn authorize(call: Call) -> Result<ApiResponse, ApiError> {
@@ -36,10 +38,13 @@ async fn authorize(call: Call) -> Result<ApiResponse, ApiError> {
         return answer(&questions, call.caller().await?.authority());
     }
     // Ask the other datacenter what the token may do, because its policies there can be different.
+    let options = Options { namespace: default_name(), ..options };
     let reply = call.write(&options, Op::AclRead(AclRead::Identity)).await?;
     let Body::Acl(reply) = reply.body else { return Err(unexpected_reply()) };
     match *reply {
-        AclReply::Identity(identity) => answer(&questions, Caller::new(&identity)?.authority()),
+        AclReply::Identity(identity) => {
+            answer(&questions, &Caller::new(&identity)?.authority().in_namespace(&call.namespace))
+        }
         _ => Err(unexpected_reply()),
     }
 }

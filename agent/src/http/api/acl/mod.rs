@@ -35,6 +35,7 @@ use model::rpc::{Body, Meta, Op};
 use model::{AclId, Name};
 use serde_json::Value;
 
+use super::in_any_namespace;
 use crate::http::call::{Call, unexpected_reply};
 use crate::http::error::ApiError;
 use crate::http::request::options::Options;
@@ -48,8 +49,8 @@ pub(crate) fn routes() -> Vec<Route> {
         authorize::routes(),
         binding_rule::routes(),
         check::routes(),
-        login::routes(),
-        oidc::routes(),
+        in_any_namespace(login::routes()),
+        in_any_namespace(oidc::routes()),
         policy::routes(),
         role::routes(),
         template::routes(),

@@ -16,7 +16,7 @@ pub(super) fn routes() -> Vec<Route> {
     vec![
         Route::watch("/v1/acl/tokens", list),
         Route::put("/v1/acl/token", create),
-        Route::watch("/v1/acl/token/self", read_own),
+        Route::watch("/v1/acl/token/self", read_own).in_any_namespace(),
         Route::watch("/v1/acl/token/", read_one),
         Route::put("/v1/acl/token/", change),
         Route::new(Method::DELETE, "/v1/acl/token/", remove),

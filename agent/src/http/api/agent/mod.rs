@@ -21,6 +21,7 @@ use std::sync::Arc;
 
 use model::text::filter::{Filter, Record, Schema};
 
+use super::in_any_namespace;
 use crate::definition::DefinitionError;
 use crate::http::Route;
 use crate::http::call::Call;
@@ -34,12 +35,12 @@ pub(crate) use token::routes as token_routes;
 /// and checks.
 pub fn routes(local: &Arc<LocalRegistry>) -> Vec<Route> {
     [
-        node::routes(local),
-        members::routes(),
-        gossip::routes(),
-        metrics::routes(),
-        monitor::routes(),
-        profile::routes(),
+        in_any_namespace(node::routes(local)),
+        in_any_namespace(members::routes()),
+        in_any_namespace(gossip::routes()),
+        in_any_namespace(metrics::routes()),
+        in_any_namespace(monitor::routes()),
+        in_any_namespace(profile::routes()),
         services::routes(local),
         checks::routes(local),
         health::routes(local),

@@ -218,10 +218,11 @@ async fn refusals_have_consuls_statuses_and_texts() {
         let said = agent.put(path, body).await;
         assert_eq!((said.code, said.body.as_str()), (code, text), "{path} {body}");
     }
-    agent
-        .put("service/register?ns=team", r#"{"Name":"x"}"#)
-        .await
-        .is(400, "Invalid query parameter: \"ns\" - Namespaces are a Consul Enterprise feature");
+    agent.put("service/register?ns=team", r#"{"Name":"x"}"#).await.is(
+        400,
+        "This endpoint exists only in the namespace \"default\"; send the request without a \
+                  namespace",
+    );
     let said = agent.get("service/register").await;
     assert_eq!((said.code, said.header("allow")), (405, "OPTIONS,PUT"));
     assert!(agent.local.services().is_empty() && agent.local.checks().is_empty());

@@ -47,6 +47,7 @@ struct Answers {
 /// threshold.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct HealthQuery {
+    pub(super) namespace: Name,
     pub(super) service: Name,
     pub(super) connect: bool,
     /// Whether the client wants only healthy instances.
@@ -167,7 +168,8 @@ mod tests {
     }
 
     fn question(service: usize, passing: bool) -> HealthQuery {
-        HealthQuery { service: service.to_string().as_str().into(), connect: false, passing }
+        let service = service.to_string().as_str().into();
+        HealthQuery { namespace: "default".into(), service, connect: false, passing }
     }
 
     #[test]

@@ -5,13 +5,13 @@ use serde_json::Value;
 use crate::acl::{Access, Authority, Resource};
 use crate::api::input::{self, InputError, Object};
 use crate::api::json::Json;
-use crate::api::registration::refuse_tenants;
+use crate::api::registration::refuse_partition;
 use crate::text::duration::quote;
 
 /// Maximum number of questions in one request.
 pub const QUESTIONS_MAX: usize = 64;
 
-/// A question: does the token allow this access? The response repeats the three texts as the client
+/// A question: does the token allow this access? The response repeats the texts as the client
 /// wrote them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AccessQuestion<'a> {
@@ -19,6 +19,8 @@ pub struct AccessQuestion<'a> {
     access: &'a str,
     /// Name of the object; empty for resources without names.
     segment: &'a str,
+    /// Namespace of the object; empty for that of the request.
+    namespace: &'a str,
 }
 
 /// Parses the body of a request.
@@ -37,8 +39,9 @@ pub fn questions(body: &Value) -> Result<Vec<AccessQuestion<'_>>, InputError> {
             resource: object.text(&["Resource"])?,
             access: object.text(&["Access"])?,
             segment: object.text(&["Segment"])?,
+            namespace: object.text(&["Namespace"])?,
         };
-        refuse_tenants(&mut object)?;
+        refuse_partition(&mut object)?;
         object.finish()?;
         Ok(read)
     };
@@ -56,6 +59,7 @@ pub fn answers(questions: &[AccessQuestion<'_>], authority: &Authority) -> Resul
             fields.text("Resource", question.resource);
             fields.text("Access", question.access);
             fields.text_unless_empty("Segment", question.segment);
+            fields.text_unless_empty("Namespace", question.namespace);
             fields.bool("Allow", allowed);
         });
     });
@@ -65,13 +69,16 @@ pub fn answers(questions: &[AccessQuestion<'_>], authority: &Authority) -> Resul
 impl AccessQuestion<'_> {
     fn answer(&self, authority: &Authority) -> Result<bool, String> {
         let name = self.segment.as_bytes();
+        let scoped = (!self.namespace.is_empty())
+            .then(|| authority.in_namespace(&self.namespace.to_ascii_lowercase().into()));
+        let authority = scoped.as_ref().unwrap_or(authority);
         let resource = Resource::parse(self.resource)
             .ok_or_else(|| format!("Invalid ACL resource requested: {}", quote(self.resource)))?;
         let access = match (resource, &*self.access.to_ascii_lowercase()) {
             (_, "read") => Access::Read,
             (_, "write") => Access::Write,
             (Resource::Key, "list") => Access::List,
-            (Resource::Key, "write-prefix") => {
+            (Resource::Key | Resource::AppConfig, "write-prefix") => {
                 return Ok(authority.allows_write_below(resource, name));
             }
             // Consul lacks this question. The web UI asks it before it offers to create an object,
@@ -132,13 +139,24 @@ mod tests {
     }
 
     #[test]
+    fn a_question_can_name_its_namespace() {
+        let rules = Rules::parse(r#"namespace "dev" { appconfig "a/b" { policy = "read" } }"#);
+        let authority = Authority::new([("p".into(), rules.expect("valid"))], false);
+        for (namespace, allowed) in [("Dev", true), ("prod", false), ("", false)] {
+            let question =
+                AccessQuestion { resource: "appconfig", access: "read", segment: "a/b", namespace };
+            assert_eq!(question.answer(&authority), Ok(allowed), "{namespace}");
+        }
+    }
+
+    #[test]
     fn unknown_words_are_errors() {
         for (resource, access, text) in [
             ("x", "read", "Invalid ACL resource requested: \"x\""),
             ("service", "list", "Invalid access level for service resource: list"),
             ("key", "", "Invalid access level for key resource: "),
         ] {
-            let question = AccessQuestion { resource, access, segment: "" };
+            let question = AccessQuestion { resource, access, segment: "", namespace: "" };
             assert_eq!(answers(&[question], &authority()), Err(text.to_owned()));
         }
         for (body, text) in [

@@ -372,8 +372,8 @@ fn wrong_bodies_are_refused_as_by_go() {
         (token, json!({"Rules": "x"}), "json: unknown field \"Rules\""),
         (
             token,
-            json!({"Namespace": "x"}),
-            "json: unknown field \"Namespace\" - Namespaces are a Consul Enterprise feature",
+            json!({"Partition": "x"}),
+            "json: unknown field \"Partition\" - Partitions are a Consul Enterprise feature",
         ),
         (token, json!({"Policies": [{"Id_": "x"}]}), "json: unknown field \"Id_\""),
         (

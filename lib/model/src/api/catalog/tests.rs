@@ -192,10 +192,10 @@ fn instances_contain_their_node_and_all_checks() {
         let checks = checks.join(",");
         let wanted = format!(r#"{{"Node":{node},"Service":{service},"Checks":[{checks}]}}"#);
         assert_eq!(text_of(json), wanted);
-        let entries = health_entries(&[&instance, &instance], "dc1");
+        let entries = health_entries(&[&instance, &instance], "dc1", &"default".into());
         assert_eq!(String::from_utf8(entries), Ok(format!("[{wanted},{wanted}]")));
     }
-    assert_eq!(health_entries(&[], "dc1"), b"[]");
+    assert_eq!(health_entries(&[], "dc1", &"default".into()), b"[]");
 }
 
 #[test]
@@ -208,8 +208,10 @@ fn buffer_has_space_for_all_instances() {
             checks: (0..count).map(|_| Arc::new(check_row(&no, "a-name"))).collect(),
         };
         let instances = [&instance; 10];
-        let (size, length) =
-            (encoded_size(&instances, "dc1"), health_entries(&instances, "dc1").len());
+        let (size, length) = (
+            encoded_size(&instances, "dc1"),
+            health_entries(&instances, "dc1", &"default".into()).len(),
+        );
         assert!((length..length * 5 / 4).contains(&size), "{size} for {length} bytes");
     }
 }

@@ -96,8 +96,8 @@ fn refusals_have_consuls_texts() {
             "Request decode failed: json: unknown field \"Datacenter\"",
         ),
         (
-            json!({"Node": "n", "Namespace": "x"}),
-            "Request decode failed: json: unknown field \"Namespace\" - Namespaces are a Consul \
+            json!({"Node": "n", "Partition": "x"}),
+            "Request decode failed: json: unknown field \"Partition\" - Partitions are a Consul \
              Enterprise feature",
         ),
         (

@@ -26,9 +26,6 @@ const META: &str = "meta.json";
 const STATE: &str = "state.bin";
 const SUMS: &str = "SHA256SUMS";
 
-/// Namespace of all archived data. No other namespace exists so far.
-const NAMESPACE: &str = "default";
-
 /// Maximum bytes of `meta.json` and of `SHA256SUMS`.
 pub const SMALL_BYTES_MAX: u64 = 1 << 20;
 
@@ -128,8 +125,8 @@ impl Contents {
 
     /// Runs a read operation on the archived state. Returns `None` if the operation reads no
     /// tables.
-    pub fn table(&self, read: &Op) -> Option<Body> {
-        state::query(&self.state, NAMESPACE, read).map(|found| found.body)
+    pub fn table(&self, namespace: &str, read: &Op) -> Option<Body> {
+        state::query(&self.state, namespace, read).map(|found| found.body)
     }
 }
 

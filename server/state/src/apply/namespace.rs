@@ -1,0 +1,89 @@
+//! Creates, changes and deletes namespaces.
+//!
+//! Deleting a namespace drops its whole [`Space`], whichever tables that has. Reads and commands in
+//! a namespace without a `Space` fail, so no client sees an index go back, and a write that was
+//! proposed before the deletion cannot bring anything back. A new namespace with the same name
+//! begins with all indexes at that of its creation.
+
+use std::sync::Arc;
+
+use model::command::{NamespaceCommandV1, NamespaceSettingsV1, Outcome, Rejection};
+use model::namespace::NAMESPACES_MAX;
+use model::row::{NamespaceLimitsV1, NamespaceV1};
+use model::{DEFAULT_NAMESPACE, LogIndex, Name};
+
+use crate::change::{Change, Changes, Row, Table};
+use crate::state::{Space, State};
+
+pub(super) fn apply(
+    state: &mut State,
+    index: LogIndex,
+    command: &NamespaceCommandV1,
+) -> (Outcome, Changes) {
+    let name = command.name();
+    let exists = state.has_namespace(name);
+    let before = state.space(name).namespace.clone();
+    let unchanged = |outcome| (outcome, Vec::new());
+    let after = match command {
+        NamespaceCommandV1::Create(_) if exists => return unchanged(Outcome::Bool(false)),
+        NamespaceCommandV1::Delete(_) if !exists || &**name == DEFAULT_NAMESPACE => {
+            return unchanged(Outcome::Bool(false));
+        }
+        NamespaceCommandV1::Delete(_) => {
+            state.spaces.remove(name);
+            None
+        }
+        _ if !exists && state.namespace_count() >= NAMESPACES_MAX => {
+            let text = format!("there cannot be more than {NAMESPACES_MAX} namespaces");
+            return unchanged(Outcome::Rejected(Rejection::Other(text)));
+        }
+        NamespaceCommandV1::Create(settings) | NamespaceCommandV1::Put(settings) => {
+            let Some(row) = changed_row(before.as_deref(), settings, index) else {
+                return unchanged(Outcome::Bool(true));
+            };
+            let space = space_mut(state, name);
+            if !exists {
+                space.indexes.restored(index);
+            }
+            space.indexes.raise(Table::Namespaces, index);
+            Some(Arc::clone(space.namespace.insert(Arc::new(row))))
+        }
+    };
+    // `default` is never deleted, so its index of this table serves the list of all namespaces.
+    space_mut(state, &DEFAULT_NAMESPACE.into()).indexes.raise(Table::Namespaces, index);
+    let change = Change {
+        namespace: Name::clone(name),
+        index,
+        table: Table::Namespaces,
+        before: before.map(Row::from),
+        after: after.map(Row::from),
+        raised: None,
+    };
+    (Outcome::Bool(true), vec![change])
+}
+
+/// Returns the row with these settings, or `None` if the stored row already has them.
+fn changed_row(
+    before: Option<&NamespaceV1>,
+    settings: &NamespaceSettingsV1,
+    index: LogIndex,
+) -> Option<NamespaceV1> {
+    let old = before.map_or(NamespaceLimitsV1::DEFAULT, |row| row.limits);
+    let file_bytes_max = settings.appconfig_file_bytes_max.unwrap_or(old.appconfig_file_bytes_max);
+    let row = NamespaceV1 {
+        name: Name::clone(&settings.name),
+        description: Name::clone(&settings.description),
+        meta: settings.meta.clone(),
+        limits: NamespaceLimitsV1 {
+            appconfig_bytes_max: settings.appconfig_bytes_max.unwrap_or(old.appconfig_bytes_max),
+            appconfig_file_bytes_max: file_bytes_max,
+        },
+        create_index: before.map_or(index, |row| row.create_index),
+        modify_index: before.map_or(index, |row| row.modify_index),
+    };
+    (before != Some(&row)).then_some(NamespaceV1 { modify_index: index, ..row })
+}
+
+fn space_mut<'a>(state: &'a mut State, name: &Name) -> &'a mut Space {
+    Arc::make_mut(state.spaces.entry(Name::clone(name)).or_default())
+}
