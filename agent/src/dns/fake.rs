@@ -41,6 +41,8 @@ pub(super) struct Catalog {
     pub(super) queries: BTreeMap<&'static str, [&'static str; 3]>,
     /// Catalogs of the other datacenters.
     pub(super) datacenters: BTreeMap<&'static str, Catalog>,
+    /// Catalogs of the namespaces other than `default`.
+    pub(super) namespaces: BTreeMap<&'static str, Catalog>,
 }
 
 pub(super) fn map<const N: usize>(pairs: [(&str, &str); N]) -> NameMap {
@@ -126,6 +128,11 @@ impl Catalog {
         if !question.dc.is_empty() {
             let other = self.datacenters.get(&*question.dc).ok_or(RpcError::NoPathToDatacenter)?;
             return other.answer(&ViewQuery { dc: "".into(), ..question.clone() });
+        }
+        if &*question.namespace != "default" {
+            let other = self.namespaces.get(&*question.namespace);
+            let other = other.ok_or_else(|| RpcError::without_namespaces(&question.namespace))?;
+            return other.answer(&ViewQuery { namespace: "default".into(), ..question.clone() });
         }
         let body = match &question.op {
             Op::HealthService { service, connect: false, .. } => {

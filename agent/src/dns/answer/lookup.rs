@@ -3,6 +3,9 @@
 
 use std::net::IpAddr;
 
+use model::DEFAULT_NAMESPACE;
+use model::namespace::check_name;
+
 use crate::dns::message::query::kind;
 
 /// What a name refers to. All strings are in lower case.
@@ -22,13 +25,35 @@ pub(crate) enum Lookup {
     Address(IpAddr),
 }
 
-/// Where to look: a datacenter or a cluster peer.
+/// Where to look: a datacenter, a namespace or a cluster peer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum LookupScope {
-    /// A datacenter; `None` for the local one.
+    /// The namespace `default` of a datacenter; `None` for the local one.
     Datacenter(Option<String>),
+    /// Another namespace. `datacenter` is `None` for the local one.
+    Namespace { name: String, datacenter: Option<String> },
     /// Services imported from a cluster peer. There are none, because peering is not supported.
     Peer,
+}
+
+impl LookupScope {
+    /// Returns the datacenter, if the name has one.
+    pub(crate) fn datacenter(&self) -> Option<&str> {
+        match self {
+            Self::Datacenter(datacenter) | Self::Namespace { datacenter, .. } => {
+                datacenter.as_deref()
+            }
+            Self::Peer => None,
+        }
+    }
+
+    /// Returns the namespace, unless it is `default`.
+    pub(crate) fn namespace(&self) -> Option<&str> {
+        match self {
+            Self::Namespace { name, .. } => Some(name),
+            Self::Datacenter(_) | Self::Peer => None,
+        }
+    }
 }
 
 /// Parses the labels before our domain. The labels must be in lower case. `None` if no such name
@@ -37,6 +62,7 @@ pub(crate) fn parse(labels: &[&str], question_kind: u16) -> Option<Lookup> {
     let mut found = None;
     for (at, label) in labels.iter().enumerate().rev() {
         match *label {
+            _ if names_namespace(labels, at) => continue,
             label if is_keyword(label) => {
                 found = Some((label, labels.get(..at)?, labels.get(at + 1..)?));
             }
@@ -83,13 +109,19 @@ fn is_keyword(label: &str) -> bool {
     matches!(label, "service" | "connect" | "virtual" | "ingress" | "node" | "query" | "addr")
 }
 
+/// Whether the label at this position is the name of a namespace, which may be a keyword too. In
+/// `web.service.ns`, `service` is none, because `ns` can also be the name of a datacenter.
+fn names_namespace(labels: &[&str], at: usize) -> bool {
+    labels.get(at + 1) == Some(&"ns") && labels.iter().take(at).any(|label| is_keyword(label))
+}
+
 /// Recognises the labels of a name that has no records for this type of question, but that other
 /// names end with, such as `service.dc1` or `_tcp`. Returns where these other names are looked up.
 pub(crate) fn parent_scope(labels: &[&str], question_kind: u16) -> Option<LookupScope> {
     let underscores = labels.iter().take_while(|label| label.starts_with('_')).count();
     match (underscores, labels.get(underscores..)?) {
         (0, [keyword, suffixes @ ..]) if is_keyword(keyword) => scope(suffixes),
-        (0, ["dc"]) => scope(&[]),
+        (0, ["dc" | "ns" | "ap", pairs @ ..]) if pairs.len().is_multiple_of(2) => scope(pairs),
         (1, ["service" | "query", suffixes @ ..]) => scope(suffixes),
         (_, rest) if rest.iter().any(|label| is_keyword(label)) => None,
         (0 | 1, suffixes) => scope(suffixes),
@@ -123,16 +155,38 @@ fn query_name(parts: &[&str]) -> String {
 }
 
 /// Parses the labels after the keyword. `None` if no such name can exist.
+///
+/// They are a datacenter, a namespace and a datacenter, or pairs in any order, such as
+/// `dev.ns.dc1.dc` (Consul docs, "DNS syntax reference"). `ap` stands for a partition.
 fn scope(suffixes: &[&str]) -> Option<LookupScope> {
-    match suffixes {
-        [] => Some(LookupScope::Datacenter(None)),
-        [datacenter] | [datacenter, "dc"] => {
-            Some(LookupScope::Datacenter(Some((*datacenter).to_owned())))
+    let (mut datacenter, mut namespace, mut is_peer) = (None, None, false);
+    let set = |known: &mut Option<String>, value: &str| {
+        (known.get_or_insert_with(|| value.to_owned()) == value).then_some(())
+    };
+    match *suffixes {
+        [only] => set(&mut datacenter, only)?,
+        [first, last] if !matches!(last, "dc" | "ns" | "ap" | "peer") => {
+            set(&mut namespace, first)?;
+            set(&mut datacenter, last)?;
         }
-        [_, "peer"] => Some(LookupScope::Peer),
-        [a, "dc", b, "dc"] if a == b => Some(LookupScope::Datacenter(Some((*a).to_owned()))),
-        [_, "peer", _, "peer"] => Some(LookupScope::Peer),
-        _ => None,
+        _ => {
+            for pair in suffixes.chunks(2) {
+                match *pair {
+                    [value, "dc"] => set(&mut datacenter, value)?,
+                    [value, "ns"] => set(&mut namespace, value)?,
+                    [_, "peer"] => is_peer = true,
+                    ["default", "ap"] => {}
+                    _ => return None,
+                }
+            }
+        }
+    }
+    if is_peer {
+        return datacenter.is_none().then_some(LookupScope::Peer);
+    }
+    match namespace.filter(|name| name != DEFAULT_NAMESPACE) {
+        Some(name) => check_name(&name).ok().map(|()| LookupScope::Namespace { name, datacenter }),
+        None => Some(LookupScope::Datacenter(datacenter)),
     }
 }
 
@@ -188,7 +242,7 @@ mod tests {
             ("_web.tcp.service", service("tcp", Some("_web"), None)),
             ("service", None),
             ("web.service.dc1.extra.more", None),
-            ("web.service.default.ns", None),
+            ("web.service.default.ns", service("web", None, None)),
             ("web.service.a.dc.b.peer", None),
             ("web", None),
         ] {
@@ -197,6 +251,29 @@ mod tests {
         assert_eq!(parsed("_web._v1", kind::SRV), service("web", Some("v1"), None));
         assert_eq!(parsed("_web._tcp.dc2", kind::SRV), service("web", None, Some("dc2")));
         assert_eq!(parsed("_web._v1", kind::A), None);
+    }
+
+    #[test]
+    fn namespaces_have_several_forms() {
+        let place = |name: &str| match parsed(name, kind::A)? {
+            Lookup::Service { service, scope, .. } if service == "web" => {
+                Some(format!("{}/{}", scope.namespace()?, scope.datacenter().unwrap_or_default()))
+            }
+            other => panic!("{other:?}"),
+        };
+        for (name, wanted) in [
+            ("web.service.dev.ns", Some("dev/")),
+            ("web.service.dev.ns.dc2.dc", Some("dev/dc2")),
+            ("web.service.dc2.dc.default.ap.dev.ns", Some("dev/dc2")),
+            ("web.service.dev.dc2", Some("dev/dc2")),
+            ("web.service.ingress.ns", Some("ingress/")),
+            ("web.service.dev.ns.dc2", None),
+            ("web.service.dev.ns.prod.ns", None),
+            ("web.service.dev.ns.other.ap", None),
+            ("web.service.*.ns", None),
+        ] {
+            assert_eq!(place(name).as_deref(), wanted, "{name}");
+        }
     }
 
     #[test]

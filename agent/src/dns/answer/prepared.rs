@@ -38,6 +38,7 @@ pub(crate) fn prepared(
     let context = AnswerContext {
         ttl: outcome.ttl().map_or_else(|| settings.service_ttl(&outcome.service), seconds),
         datacenter: outcome.datacenter.to_lowercase(),
+        namespace: None,
         wan: resolver.uses_wan(&outcome.datacenter),
         ordered: true,
     };

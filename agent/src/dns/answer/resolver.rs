@@ -5,9 +5,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use cluster::view::{ViewAnswer, ViewError, ViewQuery};
-use model::Name;
 use model::catalog::protection::{Protection, Threshold};
 use model::rpc::{AddressOwner, Body, Consistency, Instance, Op, RpcError};
+use model::{DEFAULT_NAMESPACE, Name};
 
 use super::lookup::{Lookup, LookupScope, address_label, parent_scope, parse};
 use super::order::{Order, Random};
@@ -162,9 +162,10 @@ impl Resolver<'_> {
         response
     }
 
-    /// Returns false if it is certain that there is no such datacenter or peer.
+    /// Returns false if it is certain that there is no such datacenter, namespace or peer.
     fn may_exist(&mut self, scope: &LookupScope) -> bool {
-        *self.datacenter(scope) == *self.settings.datacenter && *scope != LookupScope::Peer
+        *self.datacenter(scope) == *self.settings.datacenter
+            && matches!(scope, LookupScope::Datacenter(_))
             || !self.instances("consul", false, scope).is_err_and(|no| no.rcode == Rcode::NxDomain)
     }
 
@@ -235,6 +236,9 @@ impl Resolver<'_> {
                 | RpcError::NotFound(_)
                 | RpcError::PermissionDenied(_),
             )) => Err(self.no_such_name()),
+            CachedRead::Failed(ViewError::Rpc(error)) if error.is_missing_namespace() => {
+                Err(self.no_such_name())
+            }
             CachedRead::Failed(_) | CachedRead::Missing => Err(failure()),
         }
     }
@@ -242,17 +246,16 @@ impl Resolver<'_> {
     /// Returns the result of a read, if it is known. `Err` if the datacenter or peer in `scope`
     /// cannot be read at all.
     fn cached_read(&mut self, op: Op, scope: &LookupScope) -> Result<CachedRead, DnsResponse> {
-        let datacenter = match scope {
-            LookupScope::Datacenter(None) => "",
-            LookupScope::Datacenter(Some(name)) if **name == *self.settings.datacenter => "",
-            LookupScope::Datacenter(Some(name)) => name,
+        if *scope == LookupScope::Peer {
             // Cluster peering is not supported, so no service is imported from a peer.
-            LookupScope::Peer => return Err(self.no_such_name()),
-        };
+            return Err(self.no_such_name());
+        }
+        let datacenter = scope.datacenter().filter(|name| **name != *self.settings.datacenter);
         let stale = self.settings.dns.allow_stale;
         let question = ViewQuery {
             client: matches!(op, Op::PreparedQueryExecute(_)).then_some(self.client),
-            dc: datacenter.into(),
+            dc: datacenter.unwrap_or_default().into(),
+            namespace: scope.namespace().unwrap_or(DEFAULT_NAMESPACE).into(),
             token: Name::clone(&self.settings.token),
             consistency: if stale { Consistency::Stale } else { Consistency::Default },
             ..ViewQuery::new(op)
@@ -368,19 +371,24 @@ impl Resolver<'_> {
     }
 
     /// Returns `<node>.node.<datacenter>` under the domain that the client used, with the node's
-    /// name in its registered case.
-    pub(crate) fn node_name(&self, node: &str, datacenter: &str) -> Option<DnsName> {
-        let labels = node.split('.').chain(["node", datacenter]);
+    /// name in its registered case. In a namespace, the name is
+    /// `<node>.node.<namespace>.ns.<datacenter>.dc`.
+    pub(crate) fn node_name(
+        &self,
+        node: &str,
+        namespace: Option<&str>,
+        datacenter: &str,
+    ) -> Option<DnsName> {
+        let place: &[&str] = match namespace {
+            Some(namespace) => &["node", namespace, "ns", datacenter, "dc"],
+            None => &["node", datacenter],
+        };
+        let labels = node.split('.').chain(place.iter().copied());
         DnsName::new(labels, Tail::Zone, self.settings.zone_len_max())
     }
 
     /// Returns the name of the datacenter to look in. Names in the answer contain it.
     pub(crate) fn datacenter(&self, scope: &LookupScope) -> String {
-        match scope {
-            LookupScope::Datacenter(Some(name)) => name.clone(),
-            LookupScope::Datacenter(None) | LookupScope::Peer => {
-                self.settings.datacenter.to_string()
-            }
-        }
+        scope.datacenter().unwrap_or(&self.settings.datacenter).to_owned()
     }
 }

@@ -44,7 +44,8 @@ pub(crate) fn service(
     let datacenter = resolver.datacenter(scope);
     let wan = resolver.uses_wan(&datacenter);
     let ttl = resolver.settings.service_ttl(name);
-    let context = AnswerContext { ttl, datacenter, wan, ordered: false };
+    let namespace = scope.namespace().map(str::to_owned);
+    let context = AnswerContext { ttl, datacenter, namespace, wan, ordered: false };
     answer(resolver, &found, &context)
 }
 
@@ -90,6 +91,8 @@ pub(crate) struct AnswerContext {
     pub(crate) ttl: u32,
     /// Name of the instances' datacenter.
     pub(crate) datacenter: String,
+    /// Name of the instances' namespace; `None` for `default`.
+    pub(crate) namespace: Option<String>,
     /// Whether to use the addresses for the WAN; see [`select`].
     pub(crate) wan: bool,
     /// Whether the instances are in the order in which the client should use them.
@@ -310,10 +313,13 @@ fn srv_group(
     targets: &mut BTreeMap<Box<[u8]>, u32>,
 ) -> Option<RecordGroup> {
     let target_address = target_address(resolver, instance, context.wan)?;
+    let namespace = context.namespace.as_deref();
     let node_name = match target_address {
-        TargetAddress::Node(_) => resolver.node_name(&instance.node.name, &context.datacenter),
+        TargetAddress::Node(_) => {
+            resolver.node_name(&instance.node.name, namespace, &context.datacenter)
+        }
         TargetAddress::Ip(_) | TargetAddress::Host(_) if metadata => {
-            resolver.node_name(&instance.node.name, &context.datacenter)
+            resolver.node_name(&instance.node.name, namespace, &context.datacenter)
         }
         TargetAddress::Ip(_) | TargetAddress::Host(_) => None,
     };

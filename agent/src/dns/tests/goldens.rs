@@ -103,7 +103,7 @@ fn a_service_on_the_address_of_its_node() {
         "foo.bar.consul",
         "foo.node.dc1.extra.more.consul",
         "web.service.dc1.extra.more.consul",
-        "web.service.default.ns.consul",
+        "web.service.dev.ns.consul",
         "x.query.dc1.extra.more.consul",
     ] {
         check(&client, &format!("{name} A"), NXDOMAIN);

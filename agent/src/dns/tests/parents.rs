@@ -7,7 +7,11 @@ use super::{Catalog, TestClient};
 
 fn client() -> TestClient {
     let web = || Catalog::default().node("foo", "10.1.2.3").service("web", 80).tag("v1.primary");
-    TestClient::new(Catalog { datacenters: BTreeMap::from([("dc2", web())]), ..web() })
+    TestClient::new(Catalog {
+        datacenters: BTreeMap::from([("dc2", web())]),
+        namespaces: BTreeMap::from([("dev", web())]),
+        ..web()
+    })
 }
 
 #[test]
@@ -18,6 +22,9 @@ fn all_parents_of_a_name_exist() {
         "foo.node.dc1.consul",
         "web.service.dc2.dc.consul",
         "web.service.dc2.consul",
+        "web.service.dev.ns.consul",
+        "web.service.dev.ns.default.ap.dc1.dc.consul",
+        "web.service.dev.dc1.consul",
         "_web._tcp.service.consul",
         "_web._tcp.dc2.consul",
         "_q._tcp.query.consul",
@@ -42,6 +49,8 @@ fn names_without_others_below_them_do_not_exist() {
         "dc9.consul A",
         "service.dc9.consul A",
         "_tcp.dc9.consul A",
+        "service.prod.ns.consul A",
+        "prod.ns.consul A",
         "service.p.peer.consul A",
         "v1.web.service.consul A",
         "_db._tcp.consul SRV",
