@@ -1,1 +1,66 @@
 //! Checks and compares the contents of configuration files.
+//!
+//! Contents are bytes as people save them: UTF-8 or UTF-16, with or without a byte order mark, and
+//! with any line ends. A check only asks whether a file is well-formed. It builds no values and
+//! expands no aliases or entities, so its time grows with the size of the file and no faster. Files
+//! can be secret, so the text of a problem never repeats a part of the file.
+//!
+//! Large files take tens of milliseconds, so async code calls this crate on a blocking thread.
+//!
+//! | module | contents |
+//! |---|---|
+//! | [`properties`] | reads Java's properties files into keys and values |
+//! | `json`, `toml`, `xml`, `yaml` | the checks of the other formats |
+//! | `source` | decodes a content, and normalizes its line ends |
+//! | `report` | collects problems, and finds their lines and columns |
+//! | `difference` | compares two contents |
+
+mod difference;
+#[cfg(any(test, fuzzing))]
+pub mod fuzz;
+mod json;
+pub mod properties;
+mod report;
+mod source;
+#[cfg(test)]
+mod tests;
+mod toml;
+mod xml;
+mod yaml;
+
+use model::row::AppFormatV1;
+
+pub use self::difference::{COMPARED_BYTES_MAX, Difference, KeyChanges, Version, compare};
+use self::report::Report;
+pub use self::report::{PROBLEMS_MAX, Problem};
+use self::source::Source;
+
+/// Most levels of nested lists, maps or elements.
+const DEPTH_MAX: usize = 128;
+/// Most bytes that the aliases of a YAML file, or the entities of an XML file, may stand for. A few
+/// nested ones could otherwise exhaust the memory of every program that reads the file.
+const EXPANDED_BYTES_MAX: usize = 64 << 20;
+
+/// Returns the problems of a content, at most [`PROBLEMS_MAX`]. None means that it is well-formed.
+/// The format `text` accepts any bytes.
+pub fn check(format: AppFormatV1, content: &[u8]) -> Vec<Problem> {
+    let check_text: fn(&str, &mut Report) = match format {
+        AppFormatV1::Text => return Vec::new(),
+        AppFormatV1::Properties => properties::check,
+        AppFormatV1::Yaml => yaml::check,
+        AppFormatV1::Json => json::check,
+        AppFormatV1::Toml => toml::check,
+        AppFormatV1::Xml => xml::check,
+    };
+    let source = Source::new(content);
+    let allows_latin1 = match format {
+        AppFormatV1::Properties => true,
+        AppFormatV1::Xml => xml::declares_other_encoding(&source.text),
+        _ => false,
+    };
+    let mut report = Report::new(&source.text);
+    if source.check_encoding(allows_latin1, &mut report) {
+        check_text(&source.text, &mut report);
+    }
+    report.into_problems()
+}

@@ -1,0 +1,150 @@
+//! Reads properties files by the rules of `java.util.Properties.load`.
+//!
+//! A file that is not Unicode is Latin-1, as for Java's resource bundles. If a key is repeated, its
+//! last value counts.
+
+use std::collections::BTreeMap;
+
+use crate::report::{Problem, Report};
+use crate::source::Source;
+
+/// Most keys of a file.
+pub const KEYS_MAX: usize = 10_000;
+/// Most bytes of a key, in UTF-8.
+pub const KEY_BYTES_MAX: usize = 256;
+/// Most bytes of a value, in UTF-8.
+pub const VALUE_BYTES_MAX: usize = 64 << 10;
+
+const BLANKS: [char; 3] = [' ', '\t', '\x0c'];
+
+/// Returns the keys and values of a properties file, or its first problem.
+pub fn parse(content: &[u8]) -> Result<BTreeMap<String, String>, Problem> {
+    let source = Source::new(content);
+    let mut report = Report::new(&source.text);
+    let mut properties = BTreeMap::new();
+    if source.check_encoding(true, &mut report) {
+        properties = read(&source.text, &mut report);
+    }
+    report.into_problems().into_iter().next().map_or(Ok(properties), Err)
+}
+
+pub(crate) fn check(text: &str, report: &mut Report) {
+    read(text, report);
+}
+
+fn read(text: &str, report: &mut Report) -> BTreeMap<String, String> {
+    let mut properties = BTreeMap::new();
+    let mut lines = text.split('\n').scan(0, |end, line| {
+        let trimmed = line.trim_start_matches(BLANKS);
+        *end += line.len() + 1;
+        Some((*end - 1 - trimmed.len(), trimmed))
+    });
+    while let Some(line) = LogicalLine::read(&mut lines) {
+        let (key_end, value_start) = line.split();
+        let key = line.unescape(0, key_end, report);
+        let value = line.unescape(value_start, line.text.len(), report);
+        if key.len() > KEY_BYTES_MAX {
+            report.add(line.offset(0), &format!("the key is longer than {KEY_BYTES_MAX} bytes"));
+        }
+        if value.len() > VALUE_BYTES_MAX {
+            let text = format!("the value is longer than {} KiB", VALUE_BYTES_MAX >> 10);
+            report.add(line.offset(value_start), &text);
+        }
+        properties.insert(key, value);
+        if properties.len() > KEYS_MAX {
+            report.add(line.offset(0), &format!("the file has more than {KEYS_MAX} keys"));
+            break;
+        }
+    }
+    properties
+}
+
+/// A line with a property, joined with the lines that continue it.
+#[derive(Default)]
+struct LogicalLine {
+    text: String,
+    /// The start of each joined part: its position in `text`, and its offset in the file.
+    parts: Vec<(usize, usize)>,
+}
+
+impl LogicalLine {
+    /// Reads the next property from lines without leading blanks, each with its offset.
+    fn read<'a>(lines: impl Iterator<Item = (usize, &'a str)>) -> Option<Self> {
+        let mut line = LogicalLine::default();
+        for (offset, text) in lines {
+            if line.text.is_empty() && (text.is_empty() || text.starts_with(['#', '!'])) {
+                continue;
+            }
+            line.parts.push((line.text.len(), offset));
+            line.text.push_str(text);
+            let backslashes = text.len() - text.trim_end_matches('\\').len();
+            if backslashes.is_multiple_of(2) {
+                break;
+            }
+            line.text.pop();
+        }
+        Some(line).filter(|line| !line.text.is_empty())
+    }
+
+    /// Returns the offset in the file of a position in `text`.
+    fn offset(&self, position: usize) -> usize {
+        let later = self.parts.partition_point(|(start, _)| *start <= position);
+        self.parts[..later].last().map_or(0, |(start, offset)| offset + position - start)
+    }
+
+    /// Returns the end of the key and the start of the value.
+    fn split(&self) -> (usize, usize) {
+        let mut is_escaped = false;
+        let key_end = self.text.find(|c| {
+            let ends_key = !is_escaped && (matches!(c, '=' | ':') || BLANKS.contains(&c));
+            is_escaped = c == '\\' && !is_escaped;
+            ends_key
+        });
+        let key_end = key_end.unwrap_or(self.text.len());
+        let rest = self.text[key_end..].trim_start_matches(BLANKS);
+        let value = rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_start_matches(BLANKS);
+        (key_end, self.text.len() - value.len())
+    }
+
+    /// Resolves the escapes in a part of `text`.
+    fn unescape(&self, start: usize, end: usize, report: &mut Report) -> String {
+        let mut rest = &self.text[start..end];
+        if !rest.contains('\\') {
+            return rest.to_owned();
+        }
+        // Two escapes can form one character, so the result is first collected in UTF-16.
+        let mut units = Vec::new();
+        while let Some((plain, escape)) = rest.split_once('\\') {
+            units.extend(plain.encode_utf16());
+            let mut chars = escape.chars();
+            let letter = chars.next();
+            rest = chars.as_str();
+            match letter {
+                Some('t') => units.push(u16::from(b'\t')),
+                Some('n') => units.push(u16::from(b'\n')),
+                Some('f') => units.push(u16::from(b'\x0c')),
+                Some('r') => units.push(u16::from(b'\r')),
+                Some('u') => match split_code_unit(rest) {
+                    Some((unit, after)) => {
+                        units.push(unit);
+                        rest = after;
+                    }
+                    None => report.add(
+                        self.offset(end - escape.len() - 1),
+                        r"\u needs four hexadecimal digits; write \\ for a backslash",
+                    ),
+                },
+                Some(other) => units.extend_from_slice(other.encode_utf16(&mut [0; 2])),
+                None => {}
+            }
+        }
+        units.extend(rest.encode_utf16());
+        String::from_utf16_lossy(&units)
+    }
+}
+
+/// Splits four hexadecimal digits from the start of a text.
+fn split_code_unit(text: &str) -> Option<(u16, &str)> {
+    let (digits, rest) = text.split_at_checked(4).filter(|_| !text.starts_with('+'))?;
+    Some((u16::from_str_radix(digits, 16).ok()?, rest))
+}
