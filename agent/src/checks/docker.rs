@@ -1,6 +1,8 @@
 //! Runs programs in Docker containers as checks, through the HTTP API of Docker (Docker Engine API,
 //! "Exec").
 
+mod client;
+
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -9,44 +11,22 @@ use model::Name;
 use model::row::Status;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
-use tokio::net::UnixStream;
+use tokio::io::AsyncReadExt as _;
 
-use super::dial::{self, Dialer};
-use super::http::response::{Head, read_body, read_head};
-use super::stream::Connection;
+pub(crate) use self::client::{DockerClient, DockerError, DockerStream};
+use super::dial::Dialer;
 use super::{ProbeResult, command};
 use crate::local::status::output::OutputTail;
 
-/// Socket of Docker, if `DOCKER_HOST` is not set.
-const SOCKET: &str = "/var/run/docker.sock";
 /// Maximum size of a response in JSON, in bytes.
 const JSON_BYTES_MAX: usize = 64 << 10;
 /// Pause before Docker is asked again for the exit code of a program whose output has ended.
 const EXIT_PAUSE: Duration = Duration::from_millis(50);
 
-/// Why a request to Docker failed. The text is shown as the output of the check.
-#[derive(Debug, thiserror::Error)]
-enum DockerError {
-    /// Docker does not know the container or the run.
-    #[error("{0}")]
-    NotFound(String),
-    #[error("{0}")]
-    Other(String),
-}
-
-impl From<String> for DockerError {
-    fn from(text: String) -> Self {
-        Self::Other(text)
-    }
-}
-
 /// Access to Docker, for all checks of the node.
 #[derive(Debug)]
 pub(super) struct Docker {
-    dialer: Arc<Dialer>,
-    /// Address of Docker, as in `DOCKER_HOST`. Empty for [`SOCKET`].
-    host: String,
+    client: DockerClient,
     /// Ids of runs that could still be in progress, by check. Docker has no request to stop a
     /// program, so a program that hangs keeps running after the time limit of its check.
     running: Mutex<BTreeMap<Name, String>>,
@@ -54,7 +34,7 @@ pub(super) struct Docker {
 
 impl Docker {
     pub(super) fn new(dialer: Arc<Dialer>, host: &str) -> Self {
-        Self { dialer, host: host.to_owned(), running: Mutex::default() }
+        Self { client: DockerClient::with_dialer(dialer, host), running: Mutex::default() }
     }
 
     /// Forgets a check that was removed.
@@ -129,7 +109,7 @@ impl Docker {
     async fn start(&self, id: &str, output: &mut OutputTail) -> Result<(), DockerError> {
         let path = format!("/exec/{}/start", utf8_percent_encode(id, NON_ALPHANUMERIC));
         let body = json!({"Detach": false, "Tty": false}).to_string();
-        let (mut reader, _) = self.send("POST", &path, &body).await?;
+        let (mut reader, _) = self.client.send("POST", &path, &body).await?;
         let mut frames = DockerFrames::default();
         let mut block = [0; 4_096];
         loop {
@@ -147,55 +127,7 @@ impl Docker {
 
     /// Sends a request whose response is JSON.
     async fn json(&self, method: &str, path: &str, body: &str) -> Result<Value, DockerError> {
-        let (mut reader, head) = self.send(method, path, body).await?;
-        let mut bytes = Vec::new();
-        read_body(&mut reader, &head, JSON_BYTES_MAX, &mut bytes).await;
-        serde_json::from_slice(&bytes).map_err(|error| format!("invalid response: {error}").into())
-    }
-
-    /// Sends a request. Returns the reader for the body of the response, and the head. An error
-    /// contains Docker's message.
-    async fn send(
-        &self,
-        method: &str,
-        path: &str,
-        body: &str,
-    ) -> Result<(BufReader<Connection>, Head), DockerError> {
-        let mut connection = self.connect().await?;
-        let size = body.len();
-        let request = format!(
-            "{method} {path} HTTP/1.1\r\nHost: docker\r\nConnection: close\r\n\
-             Content-Type: application/json\r\nContent-Length: {size}\r\n\r\n{body}"
-        );
-        connection.write_all(request.as_bytes()).await.map_err(|error| error.to_string())?;
-        let mut reader = BufReader::new(connection);
-        let head = read_head(&mut reader).await?;
-        if (200..300).contains(&head.code) {
-            return Ok((reader, head));
-        }
-        let mut bytes = Vec::new();
-        read_body(&mut reader, &head, JSON_BYTES_MAX, &mut bytes).await;
-        let error = serde_json::from_slice::<Value>(&bytes).unwrap_or_default();
-        let text = error["message"].as_str().unwrap_or(&head.status).to_owned();
-        Err(if head.code == 404 { DockerError::NotFound(text) } else { DockerError::Other(text) })
-    }
-
-    async fn connect(&self) -> Result<Connection, String> {
-        let host = match self.host.as_str() {
-            "" => SOCKET,
-            host => host.strip_prefix("unix://").unwrap_or(host),
-        };
-        let failed = |text: String| format!("cannot connect to Docker at {host}: {text}");
-        if host.starts_with('/') {
-            let connected = UnixStream::connect(host).await;
-            return Ok(Box::new(connected.map_err(|cause| failed(dial::text_of(&cause)))?));
-        }
-        let address = ["tcp://", "http://"].iter().find_map(|scheme| host.strip_prefix(scheme));
-        let address = address.ok_or_else(|| {
-            failed("DOCKER_HOST must begin with unix:///, tcp:// or http://".to_owned())
-        })?;
-        let (name, port) = dial::split(address.trim_end_matches('/')).map_err(failed)?;
-        Ok(Box::new(self.dialer.connect(name, port).await.map_err(failed)?))
+        self.client.json(method, path, body, JSON_BYTES_MAX).await
     }
 }
 

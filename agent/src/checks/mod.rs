@@ -36,6 +36,7 @@ mod threshold;
 mod udp;
 
 pub(crate) use command::start_aside;
+pub(crate) use docker::{DockerClient, DockerError, DockerStream};
 pub(crate) use runner::run;
 
 use model::row::Status;

@@ -167,6 +167,42 @@ async fn read_part(
     Ok(())
 }
 
+/// Reads a body that does not end, line by line.
+pub(in crate::checks) struct BodyLines<R> {
+    reader: R,
+    chunked: bool,
+    /// Bytes of the current chunk, or of a body without chunks, that have not been read yet.
+    left: u64,
+}
+
+impl<R: AsyncBufRead + Unpin> BodyLines<R> {
+    pub(in crate::checks) fn new(reader: R, head: &Head) -> Self {
+        let left = if head.chunked { 0 } else { head.length.unwrap_or(u64::MAX) };
+        Self { reader, chunked: head.chunked, left }
+    }
+
+    /// Returns the next line with its line break. Fails at the end of the body, and if the line has
+    /// more than `limit` bytes.
+    pub(in crate::checks) async fn next(&mut self, limit: usize) -> io::Result<Vec<u8>> {
+        let mut line = Vec::new();
+        while !line.ends_with(b"\n") {
+            if line.len() >= limit {
+                return Err(io::Error::other(format!("a line is longer than {limit} bytes")));
+            }
+            if self.left == 0 && self.chunked {
+                self.left = chunk_length(&mut self.reader).await?;
+            }
+            let room = self.left.min((limit - line.len()) as u64);
+            let mut part = (&mut self.reader).take(room);
+            match part.read_until(b'\n', &mut line).await? {
+                0 => return Err(io::ErrorKind::UnexpectedEof.into()),
+                count => self.left -= count as u64,
+            }
+        }
+        Ok(line)
+    }
+}
+
 async fn chunk_length(reader: &mut (impl AsyncBufRead + Unpin)) -> io::Result<u64> {
     let mut reader = reader.take(CHUNK_LINE_BYTES_MAX);
     let mut line = Vec::new();
@@ -180,4 +216,50 @@ async fn chunk_length(reader: &mut (impl AsyncBufRead + Unpin)) -> io::Result<u6
     let text = String::from_utf8_lossy(&line);
     let size = text.split(';').next().unwrap_or_default().trim();
     u64::from_str_radix(size, 16).map_err(io::Error::other)
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    /// Returns the lines of a body, and the error after them.
+    fn lines(body: &[u8], chunked: bool) -> (Vec<Vec<u8>>, io::Error) {
+        let mut reader = BodyLines::new(body, &Head { chunked, ..Head::default() });
+        let mut lines = Vec::new();
+        loop {
+            match reader.next(8).now_or_never().expect("a slice never waits") {
+                Ok(line) => lines.push(line),
+                Err(error) => return (lines, error),
+            }
+        }
+    }
+
+    #[test]
+    fn long_line_is_refused() {
+        let (read, error) = lines(b"1234567\n12345678\n", false);
+        assert_eq!(read, [b"1234567\n"]);
+        assert_eq!(error.to_string(), "a line is longer than 8 bytes");
+    }
+
+    proptest! {
+        #[test]
+        fn lines_do_not_depend_on_chunks(text in "([a-c\r]{0,7}\n){0,6}", size in 1..20_usize) {
+            let mut body = Vec::new();
+            for chunk in text.as_bytes().chunks(size).chain([&b""[..]]) {
+                body.extend([format!("{:x}\r\n", chunk.len()).as_bytes(), chunk, b"\r\n"].concat());
+            }
+            let expected: Vec<&[u8]> = text.split_inclusive('\n').map(str::as_bytes).collect();
+            let (read, error) = lines(&body, true);
+            prop_assert_eq!(read, expected);
+            prop_assert_eq!(error.kind(), io::ErrorKind::UnexpectedEof);
+        }
+
+        #[test]
+        fn any_body_ends_without_a_long_line(body in "[0-9a-f;\r\n]{0,40}") {
+            prop_assert!(lines(body.as_bytes(), true).0.iter().all(|line| line.len() <= 8));
+        }
+    }
 }
