@@ -6,6 +6,7 @@
 mod body;
 mod check;
 mod connect;
+mod container;
 mod fields;
 mod kind;
 mod proxy;
@@ -19,6 +20,8 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use check::{MAINTENANCE_TYPE, maintenance_check};
 pub use check::{file_check, parse_api_check};
+pub use container::ContainerId;
+pub(crate) use container::{container_check, pause_check};
 pub use fields::{expected, whole_number};
 pub use service::{file_service, file_service_id, parse_api_service, tag_warning};
 pub(crate) use sidecar::sidecar_id;
@@ -192,6 +195,8 @@ pub enum Probe {
         /// `host:port`.
         address: String,
     },
+    /// Runs nothing. The definition has the status that Docker reports for a container.
+    Container,
 }
 
 impl Probe {

@@ -1,6 +1,7 @@
 //! Functions that pass arbitrary bytes to the parsers of data from HTTP and DNS clients, and of
 //! configuration files. They are compiled only for the fuzz targets in `tests/fuzz/` and for tests.
 
+pub use crate::containers::fuzz::description as container;
 pub use crate::dns::fuzz::{name as dns_name, packet as dns_packet};
 pub use crate::http::fuzz::{path, query};
 use model::acl::{Access, Authority, Resource, Rules};

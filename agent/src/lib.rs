@@ -14,6 +14,7 @@
 //! | [`dns`] | the DNS server |
 //! | [`events`] | user events that this node has received |
 //! | `remote_exec` | runs programs for `muster exec` |
+//! | `containers` | registers the containers of this node |
 //! | `checks` | runs health checks |
 //! | [`local`] | services and checks of this node, and anti-entropy |
 //! | `lan_pool`, `wan_pool` | the configurations of the gossip pools |
@@ -26,6 +27,7 @@
 
 mod checks;
 pub mod config;
+mod containers;
 pub mod definition;
 pub mod dns;
 pub mod events;

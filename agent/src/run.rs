@@ -19,6 +19,7 @@ use rt::{Clock, ConnectionLimit, Rng, Tasks};
 use tokio::sync::{mpsc, watch};
 
 use crate::config::{Config, DnsSettings, ReloadableSettings};
+use crate::containers::Containers;
 use crate::events::Events;
 use crate::http::{ApiContext, Control, LogSource};
 use crate::local::{self, LocalError, LocalRegistry};
@@ -126,6 +127,7 @@ pub async fn start(
         tasks,
     )
     .await?;
+    let containers = Containers::start(&config, &local, &clock, tasks);
     let limits = config.reloadable.rpc_limits;
     let servers = LimitedBackend::new(Arc::clone(&backend), limits, clock.clone());
     let for_clients = Arc::clone(&servers) as Arc<dyn Backend>;
@@ -181,7 +183,7 @@ pub async fn start(
         metrics,
         log,
     };
-    let routes = http::node_routes(&local, &events);
+    let routes = http::node_routes(&local, &events, containers);
     let http_connections = http::start(context, routes, http_listeners, tasks);
     let agent = Agent {
         config,

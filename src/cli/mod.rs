@@ -98,6 +98,7 @@ fn commands() -> Vec<Command> {
     commands.extend(session::COMMANDS);
     commands.extend(snapshot::COMMANDS);
     commands.extend(tls::COMMANDS);
+    commands.push(control::containers::COMMAND);
     commands.push(migrate::COMMAND);
     commands.push(top::COMMAND);
     commands.push(init::COMMAND);

@@ -322,6 +322,16 @@ static KEYS: &[Key] = &[
     key("discard_check_output", Bool, Built),
     key("enable_central_service_config", Bool, Later),
     key("default_intention_policy", Text, Later),
+    // Settings for the registration of containers, which Consul does not have.
+    key("containers.enabled", Bool, Built),
+    key("containers.socket", Text, Built),
+    key("containers.internal", Bool, Built),
+    key("containers.explicit", Bool, Built),
+    key("containers.ip", Text, Built),
+    key("containers.use_ip_from_label", Text, Built),
+    key("containers.tags", Texts, Built),
+    key("containers.deregister", Text, Built),
+    key("containers.token", Text, Built),
     // Settings for servers.
     key("performance.leave_drain_time", Duration, Built),
     key("performance.raft_multiplier", Int, Built),

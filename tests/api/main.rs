@@ -11,6 +11,7 @@ mod bad_input;
 mod blocking;
 mod checks;
 mod config;
+mod containers;
 mod coordinates;
 mod dashboards;
 mod frame;

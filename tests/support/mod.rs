@@ -9,6 +9,7 @@
 
 pub(crate) mod disk;
 pub(crate) mod dns;
+pub(crate) mod docker;
 pub(crate) mod http;
 pub(crate) mod namespaces;
 pub(crate) mod net;

@@ -204,7 +204,7 @@ impl Runner {
             };
             let CheckJob { generation, definition, deadline, status, restored: has_status } = job;
             let uses = match &definition.probe {
-                Probe::Maintenance => continue,
+                Probe::Maintenance | Probe::Container => continue,
                 Probe::Alias { .. } => {
                     self.aliases.follow(generation, &definition);
                     continue;
@@ -405,7 +405,7 @@ impl ProbeClients {
                 docker.probe(id, container, command, timeout, limit).await
             }
             Probe::OsService(unit) => os_service::probe(unit, timeout, limit).await,
-            Probe::Ttl(_) | Probe::Alias { .. } | Probe::Maintenance => {
+            Probe::Ttl(_) | Probe::Alias { .. } | Probe::Maintenance | Probe::Container => {
                 unreachable!("on_touched and queue_due never let these reach a probe")
             }
         }

@@ -2,6 +2,7 @@
 //!
 //! Nearly all modules import this one, so it imports only modules that import no others.
 
+mod containers;
 mod http_access;
 
 use std::collections::BTreeMap;
@@ -23,6 +24,7 @@ use model::catalog::protection::Threshold;
 use model::text::network::Network;
 use tls::Credentials;
 
+pub use self::containers::ContainerSettings;
 pub use self::http_access::HttpAccess;
 use crate::definition::{CheckDefinition, ServiceDefinition, SidecarPorts};
 use crate::trust::ClientTls;
@@ -96,6 +98,8 @@ pub struct Config {
     pub enable_local_script_checks: bool,
     /// Address of Docker, as in the variable `DOCKER_HOST`. Empty for its usual socket.
     pub docker_host: String,
+    /// How to register containers; `None` if the agent registers none.
+    pub containers: Option<ContainerSettings>,
     /// Maximum delay before a new output of a check is sent to the catalog if the status of the
     /// check stays the same. 0 means no delay.
     pub check_update_interval: Duration,

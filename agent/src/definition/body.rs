@@ -130,7 +130,7 @@ impl Body {
                 self.text("TLSServerName", tls_server_name);
             }
             Probe::Command(words) => self.words("ScriptArgs", words),
-            Probe::Maintenance => {}
+            Probe::Maintenance | Probe::Container => {}
             Probe::Udp(address) => self.text("UDP", address),
             Probe::Grpc { target, tls } => {
                 self.text("GRPC", target);

@@ -46,6 +46,7 @@ pub(crate) fn config() -> Config {
         enable_script_checks: false,
         enable_local_script_checks: false,
         docker_host: String::new(),
+        containers: None,
         check_update_interval: Duration::from_secs(300),
         check_output_bytes_max: 4096,
         default_query_time: Duration::from_secs(300),

@@ -6,7 +6,7 @@ use model::row::{CheckV1, ServiceV1, Status};
 use tokio::time::Instant;
 
 use super::status::ttl::TtlCheck;
-use crate::definition::CheckDefinition;
+use crate::definition::{CheckDefinition, ContainerId};
 
 /// The origin of a definition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -16,6 +16,8 @@ pub enum Source {
     File,
     /// A client over HTTP. The definition is stored on disk before the response is sent.
     Api,
+    /// A container. The definition is stored on disk, but nothing waits for that.
+    Container(ContainerId),
 }
 
 /// A registered service.
@@ -28,6 +30,8 @@ pub(crate) struct ServiceEntry {
     pub(crate) is_sidecar: bool,
     /// When the service was first registered on this agent, or restored at its start.
     pub(crate) added: Instant,
+    /// True if the servers have refused the last write of the service because of its token.
+    pub(crate) is_denied: bool,
 }
 
 /// A registered check.

@@ -39,6 +39,14 @@ pub enum LocalError {
         /// The id that is already registered.
         holder: String,
     },
+    /// A container asks for the id of a service or check that is not its own.
+    #[error("the {what} ID {} is already in use on this node", quote(.id))]
+    Taken {
+        /// `service` or `check`.
+        what: &'static str,
+        /// The refused id.
+        id: String,
+    },
     /// A status was reported for a check that is not a TTL check.
     #[error("CheckID {} does not have associated TTL", quote(.0))]
     NotTtl(String),

@@ -6,6 +6,7 @@
 //! | `state` | in-memory state: services and checks of this node (no I/O) |
 //! | `entry` | a registered service, and a registered check |
 //! | `merge` | adds definitions from configuration files and from disk to the state |
+//! | `containers` | services that belong to containers |
 //! | `node` | the node's own record |
 //! | `status` | statuses of TTL and alias checks; outputs (no I/O) |
 //! | `ids` | maps by id; the catalog compares ids without regard to case |
@@ -15,6 +16,7 @@
 //! | `sync` | anti-entropy: copies services and checks to the catalog |
 //! | [`LocalRegistry`] | the interface that HTTP endpoints, checks and reload use |
 
+mod containers;
 mod entry;
 mod error;
 mod ids;

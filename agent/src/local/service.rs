@@ -108,7 +108,7 @@ pub(crate) async fn load(
         check_tls: Mutex::new(Arc::clone(&config.reloadable.check_tls)),
     });
     local.state().tokens = config.reloadable.tokens.clone();
-    local.fill(&config.reloadable, loaded)?;
+    local.fill(config, loaded)?;
     let syncer = Syncer::new(Arc::clone(&local), backend, gossip, waiters, config);
     Ok((local, syncer))
 }
@@ -148,7 +148,8 @@ impl LocalRegistry {
             .values()
             .filter(|entry| {
                 let probe = &entry.definition.probe;
-                entry.forbidden || matches!(probe, Probe::Maintenance | Probe::Alias { .. })
+                entry.forbidden
+                    || matches!(probe, Probe::Maintenance | Probe::Container | Probe::Alias { .. })
             })
             .count();
         (state.checks.len() - waiting - other, waiting)
@@ -347,7 +348,7 @@ impl LocalRegistry {
         // stored there, and a disk that hangs must not delay the other settings of a reload.
         self.change(|state| {
             let entries = state.services.values();
-            let registered = entries.map(|entry| (&*entry.row, entry.source == Source::Api));
+            let registered = entries.map(|entry| (&*entry.row, entry.source != Source::File));
             let new = &with_file_sidecars(new, &self.sidecar_ports, registered)?;
             self.permit_files(new)?;
             let mut draft = state.clone();
@@ -500,13 +501,13 @@ impl LocalRegistry {
 
     /// Returns the edit that stores the current status of a check on disk. The status is valid
     /// until the next result should have arrived. For an alias check, it is valid for
-    /// [`ALIAS_VALID`]. `None` for a check that only marks maintenance mode.
+    /// [`ALIAS_VALID`]. `None` for a check whose status is part of its definition.
     fn status_record(&self, state: &LocalState, id: &str) -> Option<Edit> {
         let entry = state.checks.get(id)?;
         let CheckDefinition { probe, interval, timeout, .. } = &*entry.definition;
         let valid = match probe {
             Probe::Ttl(ttl) => *ttl,
-            Probe::Maintenance => return None,
+            Probe::Maintenance | Probe::Container => return None,
             Probe::Alias { .. } => ALIAS_VALID,
             _ => interval.saturating_add(*timeout),
         };
@@ -518,9 +519,9 @@ impl LocalRegistry {
         Some(Edit::PutStatus(Arc::clone(&entry.row.id), record))
     }
 
-    fn permit(&self, check: &CheckDefinition, source: Source) -> Result<(), LocalError> {
+    pub(super) fn permit(&self, check: &CheckDefinition, source: Source) -> Result<(), LocalError> {
         match (check.probe.runs_program(), source) {
-            (true, Source::Api) if !self.enable_script_checks => {
+            (true, Source::Api | Source::Container(_)) if !self.enable_script_checks => {
                 Err(LocalError::ScriptsDisabledRemote)
             }
             (true, Source::File)
@@ -545,18 +546,25 @@ impl LocalRegistry {
 
     /// Adds the stored definitions and those of the configuration files to the state. Does not wait
     /// until the resulting edits are on disk.
-    fn fill(&self, files: &ReloadableSettings, loaded: StoreContents) -> Result<(), LocalError> {
+    fn fill(&self, config: &Config, loaded: StoreContents) -> Result<(), LocalError> {
         let stored = loaded.services.iter().map(|definition| (&definition.service, true));
-        let files = &with_file_sidecars(files, &self.sidecar_ports, stored)?;
+        let files = &with_file_sidecars(&config.reloadable, &self.sidecar_ports, stored)?;
         self.permit_files(files)?;
         let now = self.clock.now();
         let wall_ms = self.clock.wall_ms();
         self.change(|state| {
             let mut edits = add_stored_services(state, loaded.services, files, now);
             edits.extend(add_file_services(state, files, now)?);
-            // Add the stored checks after all services, because a stored check may belong to a
-            // service that a file defines.
             let may_run = |check: &CheckDefinition| self.permit(check, Source::Api).is_ok();
+            for (container, definition) in loaded.containers {
+                let id = Arc::clone(&definition.service.id);
+                let allowed = config.containers.is_some() && definition.checks.iter().all(may_run);
+                if !allowed || state.put_container_service(container, definition, now).is_err() {
+                    edits.push(Edit::DropContainerService(id));
+                }
+            }
+            // Add the stored checks after all services, because a stored check may belong to a
+            // service that a file or a container defines.
             edits.extend(add_stored_checks(state, loaded.checks, files, may_run, now));
             edits.extend(add_file_checks(state, files, now)?);
             for (id, record) in loaded.statuses {

@@ -123,7 +123,7 @@ impl LocalState {
             return Err(LocalError::Full { what: "services", limit: SERVICES_MAX });
         }
         let checks = std::mem::take(&mut definition.checks);
-        let dropped = if replace_checks { self.replaced_checks(&id, &checks) } else { Vec::new() };
+        let dropped = self.replaced_checks(&id, source, replace_checks.then_some(&checks[..]));
         self.admit_checks(&checks, &dropped)?;
         let listed = self.is_listed(&id);
         let mut edits = Vec::new();
@@ -134,17 +134,21 @@ impl LocalState {
         let row = Arc::new(definition.service.clone());
         let old = self.services.get(&id);
         let (was, added) = (old.map(|old| old.source), old.map_or(now, |old| old.added));
+        let is_denied = old.is_some_and(|old| old.is_denied);
         if !old.is_some_and(|old| old.row == row && old.token == definition.token) {
             let version = self.bump();
             self.unsynced.register(SyncTarget::service(&id), version);
         }
         let (token, is_sidecar) = (definition.token.clone(), definition.is_sidecar);
-        let entry = ServiceEntry { row, token, source, is_sidecar, added };
+        let entry = ServiceEntry { row, token, source, is_sidecar, added, is_denied };
         self.services.insert(Arc::clone(&id), entry);
         match (source, was) {
             (Source::Api, _) => edits.push(Edit::PutService(Box::new(definition))),
             (Source::File, Some(Source::Api)) => edits.push(Edit::DropService(Arc::clone(&id))),
-            (Source::File, _) => {}
+            (Source::File | Source::Container(_), _) => {}
+        }
+        if matches!(was, Some(Source::Container(_))) && was != Some(source) {
+            edits.push(Edit::DropContainerService(Arc::clone(&id)));
         }
         for check in checks {
             edits.extend(self.put_check(check, source, listed, now));
@@ -153,12 +157,21 @@ impl LocalState {
         Ok(edits)
     }
 
-    /// Returns the existing checks of the service that are missing in the new registration. Never
-    /// returns the check that marks maintenance mode.
-    fn replaced_checks(&self, service: &Name, new: &[CheckDefinition]) -> Vec<Name> {
-        let keep: BTreeSet<&Name> = new.iter().map(|check| &check.check.id).collect();
+    /// Returns the existing checks that a new registration of the service removes. These are the
+    /// checks of a container that loses the service. If the checks in `new` replace all others,
+    /// they are also those that are missing there, except the one that marks maintenance mode.
+    fn replaced_checks(
+        &self,
+        service: &Name,
+        source: Source,
+        new: Option<&[CheckDefinition]>,
+    ) -> Vec<Name> {
+        let keep: Option<BTreeSet<&Name>> =
+            new.map(|new| new.iter().map(|check| &check.check.id).collect());
         let old = self.checks_of(service).filter(|(id, entry)| {
-            !keep.contains(id) && entry.definition.probe != Probe::Maintenance
+            let is_missing = keep.as_ref().is_some_and(|keep| !keep.contains(id));
+            (is_missing && entry.definition.probe != Probe::Maintenance)
+                || (matches!(entry.source, Source::Container(_)) && entry.source != source)
         });
         old.map(|(id, _)| Arc::clone(id)).collect()
     }
@@ -195,7 +208,10 @@ impl LocalState {
         let mut edits: Vec<Edit> =
             checks.iter().filter_map(|check| self.forget_check(check)).collect();
         let sidecar = sidecar_id(&id);
-        edits.push(Edit::DropService(id));
+        edits.push(match entry.source {
+            Source::Container(_) => Edit::DropContainerService(id),
+            Source::File | Source::Api => Edit::DropService(id),
+        });
         if self.services.get(sidecar.as_str()).is_some_and(|entry| entry.is_sidecar) {
             edits.extend(self.remove_service(&sidecar)?);
         }
@@ -447,6 +463,7 @@ impl LocalState {
         }
         let old = self.checks.get(&id).cloned();
         let known = match old.as_ref().filter(|old| !old.forbidden) {
+            Some(_) if definition.probe == Probe::Container => None,
             Some(old) => Some((old.row.status, Arc::clone(&old.row.output))),
             None => self.known_result(&definition),
         };
@@ -477,7 +494,7 @@ impl LocalState {
         let edit = match (source, old.as_ref().map(|old| old.source)) {
             (Source::Api, _) => Some(Edit::PutCheck(Arc::clone(&definition))),
             (Source::File, Some(Source::Api)) => Some(Edit::DropCheck(Arc::clone(&id))),
-            (Source::File, _) => None,
+            (Source::File | Source::Container(_), _) => None,
         };
         let generation = self.bump();
         let entry = CheckEntry {

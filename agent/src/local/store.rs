@@ -2,8 +2,8 @@
 //! each check, in the file `local.redb`.
 //!
 //! The table `meta` holds the magic bytes and the version of the file. The tables `services`,
-//! `checks` and `ttl` (the statuses) map ids to records (see [`cluster::record`]). The table
-//! `sidecars` holds only ids.
+//! `checks`, `containers` and `ttl` (the statuses) map ids to records (see [`cluster::record`]).
+//! The table `sidecars` holds only ids.
 //!
 //! Only one task writes, and it puts all queued changes into one commit. Queueing never waits:
 //! while the disk hangs or is full, the latest change of each row is kept in memory.
@@ -28,7 +28,7 @@ use tokio_util::sync::CancellationToken;
 pub(crate) use self::changes::Edit;
 use self::changes::{Changes, StoreTable};
 pub use self::error::StoreError;
-use crate::definition::{CheckDefinition, ServiceDefinition};
+use crate::definition::{CheckDefinition, ContainerId, ServiceDefinition};
 
 const META: TableDefinition<&str, &[u8]> = TableDefinition::new("meta");
 const SERVICES: TableDefinition<&str, &[u8]> = TableDefinition::new("services");
@@ -36,6 +36,8 @@ const SERVICES: TableDefinition<&str, &[u8]> = TableDefinition::new("services");
 /// need not have this table.
 const SIDECARS: TableDefinition<&str, ()> = TableDefinition::new("sidecars");
 const CHECKS: TableDefinition<&str, &[u8]> = TableDefinition::new("checks");
+/// Services of containers. A file need not have this table.
+const CONTAINERS: TableDefinition<&str, &[u8]> = TableDefinition::new("containers");
 /// Named after the TTL checks, whose statuses were the first in this table.
 const STATUSES: TableDefinition<&str, &[u8]> = TableDefinition::new("ttl");
 
@@ -76,6 +78,7 @@ pub(crate) struct StatusRecord {
 pub(crate) struct StoreContents {
     pub(crate) services: Vec<ServiceDefinition>,
     pub(crate) checks: Vec<CheckDefinition>,
+    pub(crate) containers: Vec<(ContainerId, ServiceDefinition)>,
     pub(crate) statuses: BTreeMap<Name, StatusRecord>,
 }
 
@@ -302,6 +305,14 @@ impl OpenStore {
         for (id, bytes) in table(CHECKS).map_err(failed)? {
             loaded.checks.push(decode(&bytes).map_err(|e| damaged(format!("check {id}: {e}")))?);
         }
+        let containers = match table(CONTAINERS) {
+            Err(redb::Error::TableDoesNotExist(_)) => Vec::new(),
+            rows => rows.map_err(failed)?,
+        };
+        for (id, bytes) in containers {
+            let service = decode(&bytes).map_err(|e| damaged(format!("service {id}: {e}")))?;
+            loaded.containers.push(service);
+        }
         for (id, bytes) in table(STATUSES).map_err(failed)? {
             let record = decode(&bytes).map_err(|e| damaged(format!("status of {id}: {e}")))?;
             loaded.statuses.insert(id.into(), record);
@@ -433,6 +444,7 @@ fn put(database: &Database, changes: &Changes) -> Result<(), redb::Error> {
         let mut sidecars = write.open_table(SIDECARS)?;
         let mut checks = write.open_table(CHECKS)?;
         let mut statuses = write.open_table(STATUSES)?;
+        let mut containers = write.open_table(CONTAINERS)?;
         let is_new = |edit: Option<&Edit>| match edit {
             Some(Edit::PutCheck(definition)) => !definition.probe.is_in_first_releases(),
             _ => false,
@@ -450,12 +462,22 @@ fn put(database: &Database, changes: &Changes) -> Result<(), redb::Error> {
                 StoreTable::Services => &mut services,
                 StoreTable::Checks => &mut checks,
                 StoreTable::Statuses => &mut statuses,
+                StoreTable::Containers => &mut containers,
             };
             let record = match edit {
                 Some(Edit::PutService(definition)) => encode(definition.as_ref()),
                 Some(Edit::PutCheck(definition)) => encode(definition.as_ref()),
                 Some(Edit::PutStatus(_, record)) => encode(record),
-                Some(Edit::DropService(_) | Edit::DropCheck(_) | Edit::DropStatus(_)) | None => {
+                Some(Edit::PutContainerService(container, service)) => {
+                    encode(&(container, service))
+                }
+                Some(
+                    Edit::DropService(_)
+                    | Edit::DropCheck(_)
+                    | Edit::DropStatus(_)
+                    | Edit::DropContainerService(_),
+                )
+                | None => {
                     table.remove(&**id)?;
                     continue;
                 }

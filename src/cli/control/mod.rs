@@ -1,5 +1,6 @@
 //! Commands that show and control running agents.
 
+pub(super) mod containers;
 pub(super) mod event;
 pub(super) mod info;
 pub(super) mod keyring;

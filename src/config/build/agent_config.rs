@@ -8,7 +8,9 @@ use agent::config::{Join, LastKnownSettings, ReloadableSettings, ShareLimits, Tl
 use server::Bootstrap;
 
 use super::node::{self, NodeSettings};
-use super::{Machine, access, acl, connect, dns, gossip, reloadable as reload, tls, ui, wan};
+use super::{
+    Machine, access, acl, connect, containers, dns, gossip, reloadable as reload, tls, ui, wan,
+};
 use crate::config::interface::Interface;
 use crate::config::tree::Tree;
 use crate::config::{LISTED_MAX, address, definitions};
@@ -80,7 +82,8 @@ pub(super) fn read(
         reconnect_timeout: limits.reconnect_timeout,
         enable_script_checks: scripts.from_anywhere,
         enable_local_script_checks: scripts.from_files,
-        docker_host: docker_host(),
+        docker_host: containers::docker_host(tree),
+        containers: containers::read(tree)?,
         check_update_interval: tree.seconds("check_update_interval", 300),
         check_output_bytes_max: tree.positive("check_output_max_size", 4096)?,
         default_query_time: at_least(tree, "default_query_time", 300, QUERY_TIME_MIN, warnings),
@@ -123,13 +126,6 @@ fn last_known(tree: &Tree) -> Result<LastKnownSettings, String> {
         configuration: limits("appconfig", default.configuration)?,
         cache_secrets: tree.is_on("appconfig.cache_secrets"),
     })
-}
-
-/// Returns Docker's address from the environment variable that Docker's own programs use too. Empty
-/// if the variable is not set.
-#[expect(clippy::disallowed_methods, reason = "the environment is read in config/")]
-fn docker_host() -> String {
-    std::env::var("DOCKER_HOST").unwrap_or_default()
 }
 
 /// Which checks may run commands.

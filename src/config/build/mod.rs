@@ -20,6 +20,7 @@
 //! | [`access`] | access to the HTTP API and its connection limit |
 //! | [`config_entries`] | `config_entries` |
 //! | [`connect`] | `connect` |
+//! | [`containers`] | `containers` |
 //! | [`auto_encrypt`] | `auto_encrypt`: certificates from the servers |
 //! | [`tls`] | `tls`: certificates of RPC, HTTPS and checks |
 //! | [`files`] | paths of files that the agent creates |
@@ -39,6 +40,7 @@ mod audit;
 mod auto_encrypt;
 mod config_entries;
 mod connect;
+mod containers;
 mod discovery;
 mod dns;
 mod files;

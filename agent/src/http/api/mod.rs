@@ -44,6 +44,7 @@ use std::sync::Arc;
 
 use super::route::Route;
 use crate::config::Config;
+use crate::containers::Containers;
 use crate::events::Events;
 use crate::local::LocalRegistry;
 
@@ -74,9 +75,13 @@ pub(super) fn routes(config: &Config) -> Vec<Route> {
     .concat()
 }
 
-/// Returns the routes that also need the services, checks and events of this node.
-pub(crate) fn node_routes(local: &Arc<LocalRegistry>, events: &Arc<Events>) -> Vec<Route> {
-    [agent::routes(local), event::routes(events)].concat()
+/// Returns the routes that also need the services, checks, events and containers of this node.
+pub(crate) fn node_routes(
+    local: &Arc<LocalRegistry>,
+    events: &Arc<Events>,
+    containers: Containers,
+) -> Vec<Route> {
+    [agent::routes(local), event::routes(events), agent::container_routes(containers)].concat()
 }
 
 /// Applies [`Route::namespaced`] to all routes of a family.

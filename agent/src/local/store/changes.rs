@@ -6,7 +6,7 @@ use std::sync::Arc;
 use model::Name;
 
 use super::StatusRecord;
-use crate::definition::{CheckDefinition, ServiceDefinition};
+use crate::definition::{CheckDefinition, ContainerId, ServiceDefinition};
 use crate::local::state::{CHECKS_MAX, SERVICES_MAX};
 
 /// Maximum number of rows kept while the disk accepts no writes. This is twice the number of rows
@@ -24,6 +24,9 @@ pub(crate) enum Edit {
     /// The last status of a check.
     PutStatus(Name, StatusRecord),
     DropStatus(Name),
+    /// A service of a container, with its checks.
+    PutContainerService(ContainerId, Box<ServiceDefinition>),
+    DropContainerService(Name),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,6 +34,7 @@ pub(super) enum StoreTable {
     Services,
     Checks,
     Statuses,
+    Containers,
 }
 
 /// The latest edit of each row. Because a later edit replaces an earlier one, a disk that hangs for
@@ -75,6 +79,11 @@ impl Changes {
                 self.set(StoreTable::Statuses, id, Some(edit));
             }
             Edit::DropStatus(id) => self.set(StoreTable::Statuses, id, None),
+            Edit::PutContainerService(_, ref definition) => {
+                let id = Name::clone(&definition.service.id);
+                self.set(StoreTable::Containers, id, Some(edit));
+            }
+            Edit::DropContainerService(id) => self.set(StoreTable::Containers, id, None),
         }
     }
 

@@ -15,7 +15,7 @@ use crate::local::ids::fold;
 use crate::local::state::LocalState;
 
 /// Service that the leader registers for each server.
-const SERVER_SERVICE: &str = "consul";
+pub(crate) const SERVER_SERVICE: &str = "consul";
 /// Prefix of the tagged addresses that servers add.
 const SERVER_ADDRESS_PREFIX: &str = "consul-";
 
@@ -389,7 +389,7 @@ impl LocalState {
         let tokens = &self.tokens;
         let of_files = match source {
             Source::File => &*tokens.config_file_service_registration.0,
-            Source::Api => "",
+            Source::Api | Source::Container(_) => "",
         };
         let candidates = [own, of_files, &tokens.default.0, &tokens.agent.0];
         candidates.into_iter().find(|token| !token.is_empty()).unwrap_or_default()
@@ -431,6 +431,12 @@ impl LocalState {
         }
         for (target, version) in &push.covers {
             self.unsynced.settle(target, *version);
+            if let SyncTarget::Service(key) = target
+                && let Some(id) = self.services.holder(key).cloned()
+                && let Some(entry) = self.services.get_mut(&id)
+            {
+                entry.is_denied = outcome == PushOutcome::Refused;
+            }
         }
     }
 }

@@ -42,7 +42,7 @@ impl RemovedResults {
 
 /// Returns whether the agent itself determines the status of a check with this probe.
 pub(crate) fn is_run(probe: &Probe) -> bool {
-    !matches!(probe, Probe::Ttl(_) | Probe::Maintenance)
+    !matches!(probe, Probe::Ttl(_) | Probe::Maintenance | Probe::Container)
 }
 
 fn healthy_result(entry: &CheckEntry) -> Option<(Status, Name)> {

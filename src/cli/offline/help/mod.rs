@@ -40,7 +40,7 @@ const TOPICS: [(&str, &[&str]); 6] = [
     ("Applications", &["session", "query", "event", "exec", "config"]),
     ("Operations", &["join", "leave", "force-leave", "maint", "reload", "snapshot", "operator"]),
     ("Security", &["acl", "login", "logout", "tls", "keygen", "keyring"]),
-    ("Diagnosis", &["info", "monitor", "debug", "rtt"]),
+    ("Diagnosis", &["info", "monitor", "debug", "rtt", "containers"]),
     ("This program", &["help", "version", "completion", "man"]),
 ];
 

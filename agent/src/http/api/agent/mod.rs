@@ -2,6 +2,7 @@
 //! so they work without any server.
 
 mod checks;
+mod containers;
 mod gossip;
 mod hash;
 mod health;
@@ -29,6 +30,7 @@ use crate::http::context::Permission;
 use crate::http::error::ApiError;
 use crate::local::{LocalError, LocalRegistry};
 
+pub(crate) use containers::routes as container_routes;
 pub(crate) use token::routes as token_routes;
 
 /// Returns the routes of `/v1/agent`, except `/v1/agent/token`. `local` holds this node's services
@@ -105,7 +107,7 @@ impl From<LocalError> for ApiError {
             LocalError::UnknownService(_)
             | LocalError::UnknownCheck(_)
             | LocalError::MissingService(_) => ApiError::NotFound(text),
-            LocalError::SameId { .. } => ApiError::BadRequest(text),
+            LocalError::SameId { .. } | LocalError::Taken { .. } => ApiError::BadRequest(text),
             LocalError::NotTtl(_)
             | LocalError::ScriptsDisabledRemote
             | LocalError::ScriptsDisabled
