@@ -50,6 +50,14 @@ impl Resolver {
 
     /// Asks for the SRV records of a service. Fails unless the response has one for each instance.
     pub(crate) async fn resolve(&mut self, service: &str) -> Result<(), String> {
+        match self.count(service).await? {
+            records if u64::from(records) == SIZE.instances => Ok(()),
+            records => Err(format!("DNS query for {service}: the response has {records} records")),
+        }
+    }
+
+    /// Returns the number of SRV records of a service.
+    pub(crate) async fn count(&mut self, service: &str) -> Result<u16, String> {
         self.id = self.id.wrapping_add(1);
         let mut query = [&self.id.to_be_bytes()[..], &HEADER].concat();
         for label in [service, "service", "consul"] {
@@ -64,9 +72,9 @@ impl Resolver {
         received.map_err(|cause| failed(&cause))?.map_err(|cause| failed(&cause))?;
         let number_at = |at: usize| u16::from_be_bytes([response[at], response[at + 1]]);
         let (id, records) = (number_at(0), number_at(6));
-        if id != self.id || u64::from(records) != SIZE.instances {
-            return Err(failed(&format!("the response has id {id} and {records} records")));
+        if id != self.id {
+            return Err(failed(&format!("the response has the id {id}")));
         }
-        Ok(())
+        Ok(records)
     }
 }

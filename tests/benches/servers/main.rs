@@ -13,8 +13,12 @@ mod change;
 mod checks;
 mod client;
 mod cluster;
+mod containers;
 mod datacenters;
 mod dns;
+#[path = "../../support/docker.rs"]
+#[expect(dead_code, reason = "only tests let Docker fail")]
+mod docker;
 mod encryption;
 mod fanout;
 mod http;
@@ -126,6 +130,9 @@ impl Bench<'_> {
         }
         if self.options.has("dns") {
             dns::run(self, table).await?;
+        }
+        if self.options.has("containers") && self.program.kind == Kind::Muster {
+            containers::run(self, table).await?;
         }
         if self.options.has("access") {
             access::run(self, table).await?;

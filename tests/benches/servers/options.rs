@@ -26,7 +26,7 @@ pub(crate) struct Options {
 }
 
 /// The available measurements, in the order in which they run.
-const SETS: [&str; 15] = [
+const SETS: [&str; 16] = [
     "put",
     "get",
     "lock",
@@ -37,6 +37,7 @@ const SETS: [&str; 15] = [
     "change",
     "health",
     "dns",
+    "containers",
     "access",
     "tls",
     "datacenters",
