@@ -12,7 +12,8 @@ use bytes::Bytes;
 use listener::HttpsTls;
 use model::Name;
 use model::acl::AgentTokens;
-use reqwest::{Client, Method, Url};
+use model::text::network::is_this_machine;
+use reqwest::{Client, Method};
 use rt::{Rng, Tasks};
 use rustls::ClientConfig;
 use serde_json::Value;
@@ -347,19 +348,9 @@ async fn handler_client(call: &Call, trust: &ClientTls) -> Result<Client, String
         Err(_) if call.url.scheme() == "http" => Client::builder().tls_certs_only([]),
         Err(error) => return Err(error),
     };
-    let builder = if is_loopback(&call.url) { builder.no_proxy() } else { builder };
+    let is_direct = call.url.host_str().is_some_and(is_this_machine);
+    let builder = if is_direct { builder.no_proxy() } else { builder };
     builder.build().map_err(|error| chain(&error))
-}
-
-/// Returns whether a URL points to this machine. This is the case if the host is `localhost`, a
-/// name that ends in `.localhost`, a loopback address, `0.0.0.0` or `::`.
-fn is_loopback(url: &Url) -> bool {
-    let host = url.host_str().unwrap_or_default().trim_end_matches('.');
-    if host == "localhost" || host.ends_with(".localhost") {
-        return true;
-    }
-    let address = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>();
-    address.is_ok_and(|ip| ip.to_canonical().is_loopback() || ip.is_unspecified())
 }
 
 /// Formats an error with all its causes.
@@ -442,23 +433,5 @@ mod tests {
         assert!(error.contains("answered 500") && !error.contains("s3cret"), "{error}");
         let error = call(&url).await;
         assert!(error.contains(&port.to_string()) && !error.contains("s3cret"), "{error}");
-    }
-
-    #[test]
-    fn only_this_machine_is_reached_without_a_proxy() {
-        for (url, direct) in [
-            ("http://127.0.0.1:9000/hook", true),
-            ("http://127.8.9.1/", true),
-            ("http://[::1]:80/", true),
-            ("http://[::ffff:127.0.0.1]/", true),
-            ("http://LOCALHOST/", true),
-            ("http://hook.localhost./", true),
-            ("http://0.0.0.0:9000/", true),
-            ("http://10.0.0.1/", false),
-            ("http://localhost.example/", false),
-            ("https://[fe80::1]/", false),
-        ] {
-            assert_eq!(is_loopback(&Url::parse(url).expect("a URL")), direct, "{url}");
-        }
     }
 }

@@ -55,9 +55,32 @@ impl FromStr for Network {
     }
 }
 
+/// Returns whether the host of a URL is this machine: `localhost`, a name that ends in `.localhost`,
+/// a loopback address, `0.0.0.0` or `::`. Requests to such a host use no proxy.
+pub fn is_this_machine(host: &str) -> bool {
+    let host = host.trim_end_matches('.');
+    if host == "localhost" || host.ends_with(".localhost") {
+        return true;
+    }
+    let address = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>();
+    address.is_ok_and(|ip| ip.to_canonical().is_loopback() || ip.is_unspecified())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn hosts_of_this_machine_are_recognized() {
+        for host in
+            ["127.8.9.1", "[::1]", "[::ffff:7f00:1]", "localhost", "a.localhost.", "0.0.0.0"]
+        {
+            assert!(is_this_machine(host), "{host}");
+        }
+        for host in ["10.0.0.1", "localhost.example", "[fe80::1]", ""] {
+            assert!(!is_this_machine(host), "{host}");
+        }
+    }
 
     #[test]
     fn networks_contain_their_addresses() {

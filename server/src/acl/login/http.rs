@@ -8,6 +8,7 @@ use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::text::network::is_this_machine;
 use reqwest::header::{CONTENT_TYPE, LOCATION};
 use reqwest::{Client, RequestBuilder, Response, StatusCode, Url, redirect};
 use rt::SharedRequests;
@@ -18,7 +19,6 @@ use serde_json::Value;
 use tls::{PeerVerifier, TrustedCertificates};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
-use url::Host;
 use url::form_urlencoded::{Serializer, byte_serialize};
 
 /// Maximum time for a request, including the time for which it waits until fewer requests are
@@ -89,15 +89,6 @@ pub(super) async fn get_with_redirects(
     .await
 }
 
-fn is_loopback(url: &Url) -> bool {
-    match url.host() {
-        Some(Host::Domain(name)) => name == "localhost" || name.ends_with(".localhost"),
-        Some(Host::Ipv4(address)) => address.is_loopback(),
-        Some(Host::Ipv6(address)) => address.to_canonical().is_loopback(),
-        None => false,
-    }
-}
-
 /// Sends requests to one server.
 pub(super) struct HttpClient(Client);
 
@@ -121,7 +112,8 @@ impl HttpClient {
             .tls_backend_preconfigured(tls)
             .redirect(redirect::Policy::none())
             .connect_timeout(CONNECT_MAX);
-        let client = if is_loopback(url) { client.no_proxy() } else { client };
+        let is_direct = url.host_str().is_some_and(is_this_machine);
+        let client = if is_direct { client.no_proxy() } else { client };
         client.build().map(Self).map_err(cause)
     }
 
