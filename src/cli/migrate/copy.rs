@@ -1,5 +1,7 @@
 //! The plain `migrate` and its `-dry-run`: copies everything once.
 
+use model::AclId;
+
 use super::cluster::{ClusterPair, RequestError};
 use super::inventory::{Keys, NodeOwner, Omission};
 use super::plan::keys::{self, KeyRecord};
@@ -72,7 +74,7 @@ pub(super) fn copy_objects(
 ) -> Result<Vec<Omission>, RequestError> {
     let ObjectSurvey { mut comparison, mut omissions, source_secret } = ObjectSurvey::read(pair)?;
     // Only a token from the configuration can have such a secret, in Consul as in Muster.
-    if let Some(secret) = source_secret.filter(|secret| !is_uuid(secret)) {
+    if let Some(secret) = source_secret.filter(|secret| secret.parse::<AclId>().is_err()) {
         comparison.ignore_token(&secret);
         let why = "its secret is not a UUID; to keep it, set it as acl.tokens.initial_management";
         omissions.push(Omission::note("the token of -from-token", why));
@@ -93,11 +95,6 @@ pub(super) fn copy_objects(
     summary("ACLs, queries and config entries", comparison.source_count(), written, dry_run);
     omissions.extend(refused);
     Ok(omissions)
-}
-
-fn is_uuid(text: &str) -> bool {
-    text.split('-').map(str::len).eq([8, 4, 4, 4, 12])
-        && text.bytes().all(|byte| byte == b'-' || byte.is_ascii_hexdigit())
 }
 
 /// Returns the keys of the source and of the target, and the record of `-follow`.
