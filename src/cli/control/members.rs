@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use model::text::regexp;
 use regex::Regex;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
@@ -12,6 +13,9 @@ use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::cli::console::out;
 use crate::cli::session::{FORMAT, wants_json};
 use crate::cli::{Command, CommandResult, Failure, no_arguments};
+
+/// Maximum memory for the expression of `-status`, in bytes.
+const REGEX_BYTES_MAX: usize = 1 << 20;
 
 pub(crate) const COMMAND: Command = Command {
     name: "members",
@@ -189,13 +193,10 @@ fn debug(agent: &Agent, wanted: Option<&Regex>, json: bool) -> CommandResult {
 fn run(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
     let json = wants_json(given)?;
-    let wanted = given.get("status").map(Regex::new).transpose();
-    let wanted = wanted.map_err(|error| {
-        // The last line of the error has the cause. The others repeat the expression.
-        let error = error.to_string();
-        let cause = error.lines().last().unwrap_or_default().trim_start_matches("error: ");
-        format!("Failed to compile status regexp: {cause}")
-    })?;
+    // Accept the syntax of the crate `regex`, which scripts may rely on, and that of Go.
+    let compile = |text| Regex::new(text).or_else(|_| regexp::compile(text, REGEX_BYTES_MAX));
+    let wanted = given.get("status").map(compile).transpose();
+    let wanted = wanted.map_err(|cause| format!("Failed to compile status regexp: {cause}"))?;
     let agent = &Agent::new(given)?;
     if given.is("debug") {
         return debug(agent, wanted.as_ref(), json);

@@ -1,7 +1,7 @@
 //! Explains why no node has responded to `exec`.
 
-use model::gossip::event::UserEvent;
-use regex::Regex;
+use model::gossip::event::{REGEX_BYTES_MAX, UserEvent};
+use model::text::regexp;
 use reqwest::Method;
 use serde::Deserialize;
 
@@ -57,7 +57,7 @@ async fn nodes(agent: &Agent) -> Option<Vec<CatalogNode>> {
 
 /// Returns whether the filters of the event match a node, or `None` if they cannot be evaluated.
 fn any_match(event: &UserEvent, nodes: &[CatalogNode]) -> Option<bool> {
-    let compile = |filter: &str| Regex::new(filter).ok();
+    let compile = |filter: &str| regexp::compile(filter, REGEX_BYTES_MAX).ok();
     let (name, service) = (compile(&event.node_filter)?, compile(&event.service_filter)?);
     let tag = compile(&event.tag_filter)?;
     let fits = |one: &CatalogService| {

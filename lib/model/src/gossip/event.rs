@@ -18,7 +18,7 @@ pub const EVENT_BYTES_MAX: usize = 512;
 /// and leaves less space, so Muster accepts every event that Consul accepts.
 const CONTENT_BYTES_MAX: usize = 448;
 /// Maximum memory for one compiled filter, in bytes.
-const REGEX_BYTES_MAX: usize = 1 << 20;
+pub const REGEX_BYTES_MAX: usize = 1 << 20;
 /// Name prefix of the events that Consul's remote execution (`consul exec`) uses. They are not
 /// shown to users.
 const INTERNAL_PREFIX: &str = "_rexec";
