@@ -268,17 +268,6 @@ impl VersionGate {
         Self { core, published, peer_stats }
     }
 
-    /// Fails if the command must not be written to the log yet.
-    pub(in crate::raft) fn admit(&self, command: &Command) -> Result<(), RpcError> {
-        // A command that raises the state version is only proposed after all voters have reported
-        // that they support the new version.
-        if matches!(command, Command::StateVersionV1(_)) {
-            return Ok(());
-        }
-        let properties = command.properties();
-        self.require(properties.state_version, properties.name)
-    }
-
     /// Fails if the cluster has not reached the state version `needed`. `kind` names the command or
     /// operation that needs this version.
     pub(in crate::raft) fn require(&self, needed: u32, kind: &str) -> Result<(), RpcError> {

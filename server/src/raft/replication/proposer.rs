@@ -140,14 +140,18 @@ impl Proposer {
     /// Proposes a command and waits until it is applied on this server.
     pub(crate) async fn propose(&self, proposal: Proposal) -> ApplyResult {
         let Proposal { namespace, retry, actor, reason, command } = proposal;
-        self.gate.admit(&command)?;
-        self.disk_space.admit(&command)?;
+        let properties = command.properties();
+        // A command that raises the state version is only proposed after all voters have reported
+        // that they support the new version.
+        if !matches!(command, Command::StateVersionV1(_)) {
+            self.gate.require(properties.state_version, properties.name)?;
+        }
+        self.disk_space.admit(properties.growth)?;
         let is_urgent = is_urgent(&command, retry.is_some());
         if !is_urgent && self.queue.capacity() <= QUEUE_RESERVED {
             return Err(RpcError::Busy);
         }
-        let admitted =
-            self.in_flight.admit(command.properties().bytes, is_urgent).ok_or(RpcError::Busy)?;
+        let admitted = self.in_flight.admit(properties.bytes, is_urgent).ok_or(RpcError::Busy)?;
         let (cluster_time_ms, wall_ms) = (0, 0);
         let envelope =
             EnvelopeV1 { namespace, retry, actor, reason, cluster_time_ms, wall_ms, command };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::time::Duration;
 
-use model::command::{Command, DataGrowth, Rejection};
+use model::command::{DataGrowth, Rejection};
 use model::rpc::RpcError;
 use rt::Tasks;
 
@@ -111,10 +111,10 @@ impl DiskSpace {
     /// Registrations, which include health updates, may use half of the reserve. Deletions and the
     /// leader's own commands are always accepted, because they need little space and release locks
     /// and names.
-    pub(crate) fn admit(&self, command: &Command) -> Result<(), RpcError> {
+    pub(crate) fn admit(&self, growth: DataGrowth) -> Result<(), RpcError> {
         let refused = |text| Err(RpcError::Rejected(Rejection::Other(text)));
         let DiskSpaceState { free, reserve, quorum, .. } = &*self.0;
-        if refuses(self.level(), command) {
+        if refuses(self.level(), growth) {
             let free = free.load(Ordering::Relaxed);
             return refused(format!(
                 "disk space exhausted: {free} bytes are free on the leader's disk, {reserve} are \
@@ -126,7 +126,7 @@ impl DiskSpace {
             VERY_FEW => SpaceLevel::VeryLow,
             _ => SpaceLevel::Enough,
         };
-        if refuses(quorum, command) {
+        if refuses(quorum, growth) {
             return refused(
                 "disk space exhausted: the disks of too many servers are nearly full; free space \
                  on the servers, then write again"
@@ -172,11 +172,11 @@ const MANY: u8 = 0;
 const FEW: u8 = 1;
 const VERY_FEW: u8 = 2;
 
-fn refuses(level: SpaceLevel, command: &Command) -> bool {
+fn refuses(level: SpaceLevel, growth: DataGrowth) -> bool {
     match level {
         SpaceLevel::Enough => false,
-        SpaceLevel::Low => command.properties().growth == DataGrowth::ClientData,
-        SpaceLevel::VeryLow => command.properties().growth != DataGrowth::Negligible,
+        SpaceLevel::Low => growth == DataGrowth::ClientData,
+        SpaceLevel::VeryLow => growth != DataGrowth::Negligible,
     }
 }
 
@@ -188,10 +188,14 @@ fn free_bytes(directory: &Path) -> std::io::Result<u64> {
 
 #[cfg(test)]
 mod tests {
-    use model::command::KvCommandV1;
+    use model::command::{Command, KvCommandV1};
     use model::txn::{KvVerbV1, TxnOpV1};
 
     use super::*;
+
+    fn admit(disk_space: &DiskSpace, command: &Command) -> Result<(), RpcError> {
+        disk_space.admit(command.properties().growth)
+    }
 
     fn set() -> Command {
         let put = model::command::KvPutV1 { key: "k".into(), value: "v".into(), flags: 0 };
@@ -206,12 +210,12 @@ mod tests {
             [(800, false), (799, true), (850, true), (900, false), (810, false), (0, true)]
         {
             disk_space.note(free, Path::new("/data"));
-            assert_eq!(disk_space.admit(&set()).is_err(), refused, "{free}");
-            assert_eq!(disk_space.admit(&Command::TickV1), Ok(()));
+            assert_eq!(admit(&disk_space, &set()).is_err(), refused, "{free}");
+            assert_eq!(admit(&disk_space, &Command::TickV1), Ok(()));
             let delete = Command::KvV1(KvCommandV1::Delete("k".into()));
-            assert_eq!(disk_space.admit(&delete), Ok(()));
+            assert_eq!(admit(&disk_space, &delete), Ok(()));
         }
-        let Err(RpcError::Rejected(why)) = disk_space.admit(&set()) else { panic!("refused") };
+        let Err(RpcError::Rejected(why)) = admit(&disk_space, &set()) else { panic!("refused") };
         assert!(why.to_string().starts_with("disk space exhausted: 0 bytes"), "{why}");
     }
 
@@ -231,12 +235,12 @@ mod tests {
             };
             Command::TxnV1(vec![TxnOpV1::Kv(op)])
         };
-        assert!(disk_space.admit(&txn(KvVerbV1::Set)).is_err());
-        assert_eq!(disk_space.admit(&txn(KvVerbV1::Delete)), Ok(()));
+        assert!(admit(&disk_space, &txn(KvVerbV1::Set)).is_err());
+        assert_eq!(admit(&disk_space, &txn(KvVerbV1::Delete)), Ok(()));
         let (id, bytes) = (model::NodeId([1; 16]), "x".into());
         let chunk = model::command::RestoreChunkV1 { id, offset: 0, bytes };
-        assert!(disk_space.admit(&Command::RestoreChunkV1(chunk)).is_err());
-        assert_eq!(disk_space.admit(&Command::RestoreAbortV1(id)), Ok(()));
+        assert!(admit(&disk_space, &Command::RestoreChunkV1(chunk)).is_err());
+        assert_eq!(admit(&disk_space, &Command::RestoreAbortV1(id)), Ok(()));
     }
 
     #[test]
@@ -251,7 +255,7 @@ mod tests {
         });
         for (free, refused) in [(799, false), (400, false), (399, true)] {
             disk_space.note(free, Path::new("/data"));
-            let admitted = disk_space.admit(&register);
+            let admitted = admit(&disk_space, &register);
             assert_eq!(admitted.is_err(), refused, "{free}");
         }
     }
@@ -274,7 +278,7 @@ mod tests {
             (SpaceLevel::Enough, true, true),
         ] {
             disk_space.quorum_has(level);
-            let admitted = |command| disk_space.admit(command).is_ok();
+            let admitted = |command| admit(&disk_space, command).is_ok();
             assert_eq!((admitted(&set()), admitted(&register)), (sets, registers), "{level:?}");
         }
     }
