@@ -14,6 +14,7 @@ mod init;
 mod kv;
 mod lock;
 mod migrate;
+mod namespace;
 mod offline;
 mod operator;
 mod query;
@@ -90,6 +91,7 @@ fn commands() -> Vec<Command> {
     commands.extend(keyring::COMMANDS);
     commands.extend(kv::COMMANDS);
     commands.extend(membership::COMMANDS);
+    commands.extend(namespace::COMMANDS);
     commands.extend(operator::autopilot::COMMANDS);
     commands.extend(operator::raft::COMMANDS);
     commands.extend([operator::usage::COMMAND, raft_reset::COMMAND, rtt::COMMAND]);
@@ -158,11 +160,10 @@ pub(crate) fn run(args: &[String]) -> ExitCode {
 }
 
 /// Consul's commands for features that Muster does not have, and these features.
-const ABSENT: [(&str, &str); 8] = [
+const ABSENT: [(&str, &str); 7] = [
     ("connect", "proxies for services"),
     ("intention", "intentions"),
     ("license", "licenses"),
-    ("namespace", "namespaces"),
     ("partition", "partitions"),
     ("peering", "cluster peering"),
     ("resource", "resources"),

@@ -121,6 +121,14 @@ impl Block {
         Self { source, place: String::new(), pointer: String::new(), value }
     }
 
+    /// Reads the text of the file `name`, in HCL or JSON. Also returns the warnings about it.
+    pub(crate) fn of_file(name: &str, text: &str) -> Result<(Self, Vec<String>), String> {
+        let (source, value) = SettingsSource::parse(name, text, Format::Hcl)
+            .map_err(|error| format!("{name}: {error}"))?;
+        let warnings = source.repeated_key_warnings();
+        Ok((Self::whole(Arc::new(source), value), warnings))
+    }
+
     pub(crate) fn value(&self) -> &Value {
         &self.value
     }

@@ -43,6 +43,7 @@ mod tree;
 mod unknown;
 mod value;
 
+pub(crate) use block::Block;
 pub(crate) use build::{
     CertificateNames, Machine, Settings, Tunables, build, host_name, listener_lifetimes,
 };

@@ -46,9 +46,10 @@ pub(crate) struct Call {
 const CALL_MAX: Duration = Duration::from_secs(10);
 
 /// The keys of watches of all types.
-const KEYS: [&str; 16] = [
+const KEYS: [&str; 17] = [
     "type",
     "datacenter",
+    "namespace",
     "token",
     "handler_type",
     "handler",

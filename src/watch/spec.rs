@@ -107,6 +107,9 @@ impl Spec {
         if shape != Shape::Events && switch(from, "stale")? {
             query.push(("stale", String::new()));
         }
+        if shape != Shape::Events {
+            query.extend(text(from, "namespace")?.map(|namespace| ("ns", namespace)));
+        }
         if !parameters.is_empty() {
             let mut names: Vec<&str> = parameters.keys().map(String::as_str).collect();
             names.sort_unstable();
@@ -181,7 +184,7 @@ impl Spec {
 /// Returns an entry with all fields, in the order of Consul's Go client.
 fn pair(mut found: Value) -> Value {
     let mut take = |name: &str| found.get_mut(name).map(Value::take).unwrap_or_default();
-    json!({
+    let mut pair = json!({
         "Key": take("Key"),
         "CreateIndex": take("CreateIndex"),
         "ModifyIndex": take("ModifyIndex"),
@@ -192,7 +195,11 @@ fn pair(mut found: Value) -> Value {
             Value::Null => json!(""),
             session => session,
         },
-    })
+    });
+    if let namespace @ Value::String(_) = take("Namespace") {
+        pair["Namespace"] = namespace;
+    }
+    pair
 }
 
 fn without_slash(key: &str) -> &str {

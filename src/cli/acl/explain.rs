@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use model::Name;
 use model::acl::{Access, Authority, Decision, Resource, Rules, template};
 use model::text::duration::quote;
 use reqwest::Method;
@@ -30,10 +31,11 @@ command sends. Examining another one with -accessor-id needs the permission acl:
     muster acl explain -token=SECRET key:write app/x
     muster acl explain -accessor-id=6a1253d2 service:read web
     muster acl explain -accessor-id=anonymous operator:read
+    muster acl explain -namespace=prod appconfig:write shop/db.yml
 
-Permissions are acl, agent, event, intention, key, keyring, mesh, node, operator, peering, query,
-service and session, each with :read or :write. There is also key:list, and key:write-prefix for
-deleting all keys with a prefix.",
+Permissions are acl, agent, appconfig, appconfig_draft, appconfig_secret, event, intention, key,
+keyring, mesh, node, operator, peering, query, service and session, each with :read or :write. There
+is also key:list, and key:write-prefix and appconfig:write-prefix for all names with a prefix.",
     arguments: "<permission> [<name>]",
     flags: || vec![ACCESSOR, FORMAT],
     client: true,
@@ -49,6 +51,8 @@ struct AccessQuestion {
     below: bool,
     /// Empty if the resource has no names.
     name: String,
+    /// `None` stands for `default`.
+    namespace: Option<Name>,
 }
 
 impl AccessQuestion {
@@ -68,7 +72,12 @@ impl AccessQuestion {
             "write-prefix" => (Access::Write, true),
             access => (Access::parse(access).ok_or_else(unknown)?, false),
         };
-        if (below || access == Access::List) && resource != Resource::Key {
+        let is_possible = match resource {
+            Resource::Key => true,
+            Resource::AppConfig => access != Access::List,
+            _ => !below && access != Access::List,
+        };
+        if !is_possible {
             return Err(unknown());
         }
         match (resource.has_names(), name) {
@@ -76,12 +85,14 @@ impl AccessQuestion {
             (false, Some(_)) => Err(format!("{permission} takes no name")),
             (_, name) => {
                 let name = name.cloned().unwrap_or_default();
-                Ok(Self { resource, access, below, name })
+                Ok(Self { resource, access, below, name, namespace: None })
             }
         }
     }
 
     fn decide(&self, authority: &Authority) -> Decision {
+        let scoped = self.namespace.as_ref().map(|namespace| authority.in_namespace(namespace));
+        let authority = scoped.as_ref().unwrap_or(authority);
         match self.below {
             true => authority.decide_write_below(self.resource, self.name.as_bytes()),
             false => authority.decide(self.resource, self.access, self.name.as_bytes()),
@@ -90,9 +101,16 @@ impl AccessQuestion {
 }
 
 fn explain(given: &ParsedArgs) -> CommandResult {
-    let question = AccessQuestion::parse(&given.rest)?;
+    let mut question = AccessQuestion::parse(&given.rest)?;
     let json = wants_json(given)?;
-    let agent = Agent::new(given)?;
+    let mut agent = Agent::new(given)?;
+    if let Some(namespace) = agent.namespace().filter(|_| question.resource.is_namespaced()) {
+        let namespace = namespace.to_ascii_lowercase();
+        model::namespace::check_name(&namespace)?;
+        question.namespace = Some(namespace.into());
+    }
+    // Tokens belong to no namespace.
+    agent.leave_namespace();
     let path = match given.get("accessor-id") {
         Some(id) => TOKEN.path(&TOKEN.whole_id(&agent, id)?),
         None => TOKEN.path("self"),
@@ -139,6 +157,7 @@ struct Explanation {
     sources: Vec<String>,
     /// Policies of the token that are not valid in this datacenter.
     elsewhere: Vec<String>,
+    namespace: Option<Name>,
 }
 
 impl Explanation {
@@ -160,7 +179,7 @@ impl Explanation {
         let sources = policy.filter(|_| decision.rule.is_some());
         let sources = sources.map_or_else(Vec::new, |policy| sources_of(token, policy));
         let elsewhere = elsewhere.into_iter().map(|policy| policy.name.clone()).collect();
-        Ok(Self { decision, sources, elsewhere })
+        Ok(Self { decision, sources, elsewhere, namespace: question.namespace.clone() })
     }
 
     fn to_json(&self) -> Value {
@@ -177,7 +196,8 @@ impl Explanation {
         let name = question.get(1).map(|name| format!(" on {}", quote(name))).unwrap_or_default();
         let permission = question.first().map_or("", String::as_str);
         let title = if self.decision.allowed { "Allowed" } else { "Denied" };
-        lines.field(title, format_args!("{permission}{name}"));
+        let place = self.namespace.as_ref().map(|name| format!(" in namespace {name}"));
+        lines.field(title, format_args!("{permission}{name}{}", place.unwrap_or_default()));
         match &self.decision.rule {
             Some(rule) => {
                 lines.field("Rule", rule);

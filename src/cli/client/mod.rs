@@ -152,6 +152,18 @@ impl Agent {
         Ok(Self { client, base, token: token(given, environment)?, auth, query, runtime })
     }
 
+    /// Returns the namespace that the requests name, unless it is `default`.
+    pub(super) fn namespace(&self) -> Option<&str> {
+        let (_, name) = self.query.iter().find(|(parameter, _)| parameter == "ns")?;
+        (!name.is_empty() && !name.eq_ignore_ascii_case(model::DEFAULT_NAMESPACE))
+            .then_some(name.as_str())
+    }
+
+    /// Sends the following requests without a namespace.
+    pub(super) fn leave_namespace(&mut self) {
+        self.query.retain(|(parameter, _)| parameter != "ns");
+    }
+
     /// Sets the token of the following requests, and returns the previous one.
     pub(super) fn replace_token(&mut self, token: Option<String>) -> Option<String> {
         std::mem::replace(&mut self.token, token)
@@ -415,7 +427,11 @@ impl AgentResponse {
     pub(super) fn refusal(&self) -> String {
         // A list of errors has a line for each, but a command prints its error as one line.
         let text = String::from_utf8_lossy(&self.body).replace("\n\t* ", " * ");
-        format!("Unexpected response code: {} ({})", self.status.as_u16(), text.trim())
+        let advice = match text.contains("Namespaces are a Consul Enterprise feature") {
+            true => "; create it with muster namespace create, or upgrade the agent",
+            false => "",
+        };
+        format!("Unexpected response code: {} ({}){advice}", self.status.as_u16(), text.trim())
     }
 }
 

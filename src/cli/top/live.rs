@@ -25,6 +25,13 @@ const WAIT: Duration = Duration::from_secs(60);
 /// happened.
 const REDRAW_EVERY: Duration = Duration::from_secs(1);
 
+/// Returns the sources that exist in the namespace of the requests.
+fn sources(agent: &Agent) -> impl Iterator<Item = Source> {
+    Source::ALL
+        .into_iter()
+        .filter(|source| *source != Source::Sessions || agent.namespace().is_none())
+}
+
 /// Reads all sources once. Fails if none of them can be read.
 ///
 /// `datacenter` is the one that the user wants to see.
@@ -34,7 +41,7 @@ pub(super) async fn load(agent: &Agent, datacenter: Option<&str>) -> Result<Fact
     facts.elsewhere =
         datacenter.filter(|wanted| *wanted != facts.agent.datacenter).map(str::to_owned);
     let members = members_query(&facts);
-    let others = Source::ALL.into_iter().filter(|source| *source != Source::Agent);
+    let others = sources(agent).filter(|source| *source != Source::Agent);
     let answers = others.map(|source| async move {
         let query: &[(&str, &str)] = if source == Source::Members { members } else { &[] };
         (source, read(agent, source, query, 0).await)
@@ -44,7 +51,7 @@ pub(super) async fn load(agent: &Agent, datacenter: Option<&str>) -> Result<Fact
         facts.on_answer(source, body.map_err(Clone::clone), Instant::now());
     }
     match facts.errors.values().next() {
-        Some(error) if facts.errors.len() == Source::ALL.len() => Err(error.clone().into()),
+        Some(error) if facts.errors.len() == sources(agent).count() => Err(error.clone().into()),
         _ => Ok(facts),
     }
 }
@@ -116,7 +123,7 @@ pub(super) async fn run(agent: &Agent, facts: Facts, pause: Duration) -> Command
     let facts = RefCell::new(facts);
     let mut signals = Signals::listen()?;
     let terminal = Terminal::open()?;
-    let following = join_all(Source::ALL.map(|source| follow(agent, source, &facts, pause)));
+    let following = join_all(sources(agent).map(|source| follow(agent, source, &facts, pause)));
     tokio::select! {
         ended = interact(&terminal, &facts, &mut signals) => ended,
         _ = following => Ok(()),

@@ -36,7 +36,7 @@ const EVERYDAY: [(&str, &str); 8] = [
 
 /// All other commands and groups, by topic.
 const TOPICS: [(&str, &[&str]); 6] = [
-    ("Setting up", &["init", "migrate", "validate"]),
+    ("Setting up", &["init", "migrate", "namespace", "validate"]),
     ("Applications", &["session", "query", "event", "exec", "config"]),
     ("Operations", &["join", "leave", "force-leave", "maint", "reload", "snapshot", "operator"]),
     ("Security", &["acl", "login", "logout", "tls", "keygen", "keyring"]),
