@@ -13,6 +13,7 @@ use rt::Tunable;
 use tls::RpcTlsSource;
 
 use crate::client_limits::ClientLimits;
+use crate::master_keys::MasterKeys;
 pub use crate::watched::{ConfigEntrySource, TokenSource};
 
 /// Settings of a server.
@@ -78,6 +79,8 @@ pub struct Config {
     pub grpc_port: Option<u16>,
     /// Settings of access control.
     pub acl: AclConfig,
+    /// The keys that encrypt the data keys of secret files. A reload changes them.
+    pub master_keys: MasterKeys,
     /// Config entries that the leader of the primary datacenter creates if they are missing.
     pub config_entries: ConfigEntrySource,
     /// TLS for RPC. A reload changes it.

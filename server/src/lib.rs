@@ -13,6 +13,7 @@
 //! | `audit` | the lines of the audit log |
 //! | `bootstrap` | creates the first Raft configuration |
 //! | `client_limits` | rates of requests and number of connections, which a reload can change |
+//! | `master_keys` | the keys that encrypt the data keys of secret files |
 //! | `endpoint` | handles requests |
 //! | `peers` | requests to other servers, apart from Raft messages |
 //! | `datacenters` | the interface for requests to other datacenters |
@@ -46,6 +47,7 @@ pub mod fuzz;
 mod gauges;
 mod leader;
 mod leaderless;
+mod master_keys;
 mod peers;
 pub mod planted;
 mod query;
@@ -60,4 +62,5 @@ pub use config::{
     AclConfig, AuditSink, Bootstrap, Config, ConfigEntrySource, Connect, SnapshotSchedule,
     TokenSource,
 };
+pub use master_keys::MasterKeys;
 pub use start::{StartError, start};

@@ -26,6 +26,7 @@ const APPLIED: &[&str] = &[
     "enable_agent_tls_for_checks",
     "server_name",
     "acl.tokens.",
+    "appconfig.master_key_file",
     "dns_config.",
     "recursors",
     "discovery.protection_threshold",

@@ -296,6 +296,7 @@ static KEYS: &[Key] = &[
     key("appconfig.cache_max_answers", Int, Built),
     key("appconfig.cache_max_bytes", Int, Built),
     key("appconfig.cache_secrets", Bool, Built),
+    key("appconfig.master_key_file", Text, Built),
     key("http_config.trusted_proxies", Texts, Built),
     key("ui_config.enabled", Bool, Built),
     key("ui_config.dir", Text, Built),

@@ -26,7 +26,7 @@ use model::gossip::members::Membership;
 use model::row::ConfigEntryV1;
 use model::{CONSUL_VERSION, MUSTER_VERSION, NodeId};
 use rt::{Clock, Rng, Tasks};
-use server::{ClientLimits, TokenSource};
+use server::{ClientLimits, MasterKeys, TokenSource};
 use tls::{Lifetime, RpcTls};
 use tokio::sync::{mpsc, watch};
 
@@ -248,6 +248,7 @@ async fn start(
         lifetimes,
         config_entries: settings.config_entries,
         client_limits: settings.client_limits,
+        master_keys: settings.master_keys,
         manager,
         metrics,
         live,
@@ -270,6 +271,7 @@ struct RunningProcess {
     config_entries: watch::Sender<Vec<ConfigEntryV1>>,
     /// Limits for the clients of the server. `None` if this node runs no server.
     client_limits: Option<ClientLimits>,
+    master_keys: MasterKeys,
     manager: Arc<ServiceManager>,
     metrics: Arc<Telemetry>,
     live: LiveSettings,

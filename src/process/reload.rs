@@ -98,6 +98,7 @@ impl RunningProcess {
         if let Some(limits) = &self.client_limits {
             limits.set(&new.client_limit_settings);
         }
+        self.master_keys.replace(&new.master_keys);
         self.live.adopt(new);
         self.metrics.rename(new.naming.clone());
         {

@@ -67,6 +67,7 @@ pub(crate) fn config() -> Config {
         config_entries: crate::config::ConfigEntrySource::default(),
         tls: tls::RpcTls::off(),
         audit: None,
+        master_keys: Default::default(),
     }
 }
 

@@ -26,6 +26,7 @@
 //! | [`files`] | paths of files that the agent creates |
 //! | [`logs`] | the log file and syslog |
 //! | [`audit`] | `audit`: the file of the audit log |
+//! | [`master_keys`] | `appconfig.master_key_file` |
 //! | [`telemetry`] | names of metrics, and the systems that they are sent to |
 //! | [`tunables`] | numbers that a reload changes while other tasks use them |
 //! | [`schedule`] | `snapshot_schedule` |
@@ -47,6 +48,7 @@ mod files;
 mod gossip;
 mod limits;
 mod logs;
+mod master_keys;
 mod node;
 mod pace;
 mod ports;
@@ -68,7 +70,7 @@ use agent::telemetry::Naming;
 use agent::telemetry::push::Destination;
 use model::NodeId;
 use model::row::ConfigEntryV1;
-use server::{Bootstrap, ClientLimitSettings, ClientLimits, ConfigEntrySource};
+use server::{Bootstrap, ClientLimitSettings, ClientLimits, ConfigEntrySource, MasterKeys};
 use tokio::sync::watch;
 
 pub(crate) use self::auto_encrypt::CertificateNames;
@@ -132,6 +134,8 @@ pub(crate) struct Settings {
     pub(crate) client_limit_settings: ClientLimitSettings,
     /// Changes these limits after a reload. `None` if the node runs no server.
     pub(crate) client_limits: Option<ClientLimits>,
+    /// The master keys of the server, which a reload replaces. Empty if the node runs no server.
+    pub(crate) master_keys: MasterKeys,
     /// Names for the certificate that this agent gets from the servers. `None` if it requests no
     /// certificate.
     pub(crate) auto_encrypt: Option<CertificateNames>,
@@ -209,6 +213,9 @@ fn read(
     let auto_encrypt = auto_encrypt::read(tree, node.role.server, &mut warnings)?;
     let (rpc_tls_sender, rpc_tls) = watch::channel(Arc::new(tls::rpc(tree, &mut warnings)?));
     tls::warn_of_expiry(&rpc_tls.borrow(), &agent.reloadable, &mut warnings);
+    if server.is_some() && !dev {
+        warnings.extend(master_keys::plain_rpc_warning(tree, &rpc_tls.borrow()));
+    }
     let (config_entries, entry_source) = watch::channel(bootstrap_entries(tree, &mut warnings)?);
     let log_outputs = logs::outputs(tree)?;
     let log_file = log_outputs.file.as_ref().map(FileSettings::file);
@@ -230,6 +237,7 @@ fn read(
         config_entries,
         client_limit_settings: node.limits.clients,
         client_limits: server.as_ref().map(|server| server.client_limits.clone()),
+        master_keys: server.as_ref().map(|server| server.master_keys.clone()).unwrap_or_default(),
         auto_encrypt,
         pid_file: tree.filled("pid_file").map(PathBuf::from),
         leave_on_terminate: tree.bool("leave_on_terminate").unwrap_or(!node.role.server),

@@ -8,7 +8,7 @@ use model::row::AutopilotV1;
 use server::ClientLimits;
 
 use super::node::{self, NodeSettings};
-use super::{acl, connect, schedule};
+use super::{acl, connect, master_keys, schedule};
 use crate::config::tree::Tree;
 
 /// Free disk space in bytes below which a leader refuses writes. The space is enough for pending
@@ -66,6 +66,7 @@ pub(super) fn read(
         snapshot_schedule,
         grpc_port: ports.grpc,
         acl: acl::server(tree, node)?,
+        master_keys: master_keys::read(tree)?,
         // Placeholder. The function `build` replaces it.
         config_entries: server::ConfigEntrySource::default(),
         // Placeholders. The process replaces them when it starts.

@@ -269,6 +269,7 @@ impl World {
             config_entries: server::ConfigEntrySource::default(),
             tls: tls::RpcTls::off(),
             audit: None,
+            master_keys: Default::default(),
             snapshot_schedule: None,
         }
     }
