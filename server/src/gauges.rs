@@ -8,7 +8,9 @@ use model::NodeId;
 use model::gossip::members::Membership;
 use tokio::time::sleep;
 
+use crate::appconfig::FileMonitor;
 use crate::consensus::Consensus;
+use crate::master_keys::MasterKeys;
 
 /// Interval between two measurements. The leader collects the servers' reports at the same
 /// interval.
@@ -58,10 +60,12 @@ pub(crate) async fn run(
     gossip: Arc<dyn Membership>,
     datacenter: String,
     us: NodeId,
+    master_keys: MasterKeys,
 ) {
-    let gauges = Gauges::new(&datacenter);
+    let (gauges, mut files) = (Gauges::new(&datacenter), FileMonitor::default());
     loop {
         measure(&gauges, consensus.as_ref(), gossip.as_ref(), us);
+        files.look(&consensus.state(), &master_keys);
         sleep(MEASURE_EVERY).await;
     }
 }

@@ -10,6 +10,7 @@
 //! | [`config`] | settings |
 //! | `config_entry` | checks changes of config entries |
 //! | `acl` | access control |
+//! | `appconfig` | the configuration centre: checks of contents, secrets, subscribers |
 //! | `audit` | the lines of the audit log |
 //! | `bootstrap` | creates the first Raft configuration |
 //! | `client_limits` | rates of requests and number of connections, which a reload can change |
@@ -31,6 +32,7 @@
 //! | `sim` | interfaces for the simulator in `tests/sim` (feature `sim`) |
 
 mod acl;
+mod appconfig;
 mod audit;
 mod bootstrap;
 mod client_limits;

@@ -116,7 +116,10 @@ mod tests {
             let text = format!("# keys{end}{end}  {ONES}{end}2027\t{TWOS} # new{end}");
             let keys = MasterKeys::parse(&text).expect("valid");
             assert_eq!(keys.get("1fd2ebc7").map(|key| key.bytes), Some([1; 32]));
-            assert_eq!(keys.newest().map(|key| (key.id, key.bytes)), Some(("2027".into(), [2; 32])));
+            assert_eq!(
+                keys.newest().map(|key| (key.id, key.bytes)),
+                Some(("2027".into(), [2; 32]))
+            );
             assert!(!format!("{keys:?}").contains("2, 2"), "{keys:?}");
         }
     }

@@ -99,6 +99,7 @@ pub async fn start(
         Arc::clone(&gossip),
         config.datacenter.clone(),
         config.node_id,
+        config.master_keys.clone(),
     );
     tasks.spawn_until_stop("server gauges", measuring);
     let (identity, limits) = (identity(&config), limits(&config));

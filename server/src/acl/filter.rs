@@ -140,6 +140,8 @@ pub(crate) fn filter(subject: &Subject, op: &Op, mut body: Body) -> Result<(Body
         | Body::Acl(_)
         | Body::AgentCertificate(_)
         | Body::Lease(_) => false,
+        // The filter of these needs the state, so the endpoint calls it by itself.
+        Body::AppConfig(_) => false,
     };
     Ok((body, removed && !subject.is_anonymous()))
 }

@@ -7,6 +7,7 @@
 //! | `resolver`, `expansion` | finds the token of a request, and everything that gives it permissions |
 //! | `need` | the permissions that operations need |
 //! | `config_entry` | who may read and write a config entry |
+//! | `appconfig` | who may read and change what in the configuration centre |
 //! | `names` | valid names of roles, policies and auth methods |
 //! | `filter` | removes from responses what the token may not read |
 //! | `read`, `write` | reads and changes of tokens, policies, roles, auth methods and binding rules |
@@ -16,6 +17,7 @@
 //! [`crate::endpoint`] calls all of this. The tasks in [`crate::leader`] create the built-in objects,
 //! delete expired tokens, and copy objects from the primary datacenter.
 
+mod appconfig;
 pub(crate) mod config_entry;
 mod expansion;
 mod filter;
@@ -37,6 +39,7 @@ use model::command::Rejection;
 use model::row::AclPolicyV1;
 use model::rpc::RpcError;
 
+pub(crate) use self::appconfig::AppPermissions;
 pub(crate) use self::filter::{filter, has_acl_prefix, needs_whole_keys};
 pub(crate) use self::login::{LoginClient, OidcLogins, verify};
 pub(crate) use self::need::RequiredPermission;

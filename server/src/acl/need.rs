@@ -2,12 +2,13 @@
 
 use model::SessionId;
 use model::acl::{Access, Resource};
+use model::appconfig::AppOp;
 use model::catalog::compare::same_node;
 use model::row::{CheckV1, NodeV1, ServiceV1};
 use model::rpc::{Registration, RpcError};
 use state::State;
 
-use super::{PERMISSION_DENIED, Subject, config_entry, rejected};
+use super::{AppPermissions, PERMISSION_DENIED, Subject, config_entry, rejected};
 
 /// Permission that an operation needs. Borrows the names from the operation, so that creating a
 /// value is cheap.
@@ -72,6 +73,8 @@ pub(crate) enum RequiredPermission<'a> {
     /// Like [`RequiredPermission::WriteInstance`], to store this instance. A proxy also needs `service:write` for
     /// its destination.
     StoreInstance(&'a ServiceV1),
+    /// The permissions for an operation of the configuration centre; see [`AppPermissions`].
+    AppConfig(&'a AppOp),
 }
 
 impl RequiredPermission<'_> {
@@ -101,7 +104,9 @@ impl RequiredPermission<'_> {
                 subject.require(Resource::Key, Access::List, prefix)
             }
             RequiredPermission::ListKeys(_) => Ok(()),
-            RequiredPermission::WriteKeysBelow(prefix) => subject.require_keys_below(prefix),
+            RequiredPermission::WriteKeysBelow(prefix) => {
+                subject.require_write_below(Resource::Key, prefix)
+            }
             RequiredPermission::ReadOnNode(resource, node) => {
                 checker.on_node(resource, Access::Read, node)
             }
@@ -127,6 +132,9 @@ impl RequiredPermission<'_> {
             }
             RequiredPermission::ReadConfigEntry { kind, name } => {
                 config_entry::check_read(subject, kind, name)
+            }
+            RequiredPermission::AppConfig(op) => {
+                AppPermissions { subject, state, namespace }.check(op)
             }
             RequiredPermission::Register(registration) => checker.register(registration),
             RequiredPermission::Deregister { node, service, check } => {

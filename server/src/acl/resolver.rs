@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use metrics::Histogram;
 use model::acl::{ANONYMOUS_ACCESSOR, ANONYMOUS_SECRET, AclIdentity, SharedRules};
-use model::row::AclPolicyV1;
+use model::row::{AclPolicyV1, AclTokenV1};
 use model::rpc::RpcError;
 use model::{AclId, LogIndex, Name};
 use rt::{Clock, Tasks};
@@ -39,6 +39,13 @@ pub(crate) struct TokenHolder {
     /// The beginning of the token's description. Empty if it has none, or if only the primary
     /// datacenter has the token.
     pub(crate) user: Name,
+}
+
+impl TokenHolder {
+    pub(crate) fn of(token: &AclTokenV1) -> Self {
+        let user: String = token.description.chars().take(USER_CHARS_MAX).collect();
+        Self { accessor: token.accessor, user: user.into() }
+    }
 }
 
 /// Finds out what the tokens of requests may do.
@@ -103,8 +110,7 @@ impl Resolver {
         let enabled = self.0.as_ref()?;
         let secret = if secret.is_empty() { ANONYMOUS_SECRET } else { secret };
         if let Some(token) = enabled.consensus.state().acl().token_by_secret(secret) {
-            let user: String = token.description.chars().take(USER_CHARS_MAX).collect();
-            return Some(TokenHolder { accessor: token.accessor, user: user.into() });
+            return Some(TokenHolder::of(&token));
         }
         let subject = enabled.known(secret)?.ok()?;
         Some(TokenHolder { accessor: subject.identity()?.accessor, user: Name::default() })

@@ -138,16 +138,32 @@ impl Subject {
         }
     }
 
-    /// Fails unless the token may write all keys with this prefix.
-    pub(crate) fn require_keys_below(&self, prefix: &[u8]) -> Result<(), RpcError> {
-        let allowed = |grant: &Grant| grant.authority.allows_write_below(Resource::Key, prefix);
+    /// Whether the token may read all objects whose names begin with this prefix.
+    pub(super) fn reads_all_below(&self, resource: Resource, prefix: &[u8]) -> bool {
+        self.0.as_deref().is_none_or(|grant| grant.authority.allows_read_below(resource, prefix))
+    }
+
+    /// Whether the token may read at least one object whose name begins with this prefix.
+    pub(super) fn reads_some_below(&self, resource: Resource, prefix: &[u8]) -> bool {
+        let allowed =
+            |grant: &Grant| grant.authority.allows_some_below(resource, Access::Read, prefix);
+        self.0.as_deref().is_none_or(allowed)
+    }
+
+    /// Fails unless the token may write all objects whose names begin with this prefix.
+    pub(super) fn require_write_below(
+        &self,
+        resource: Resource,
+        prefix: &[u8],
+    ) -> Result<(), RpcError> {
+        let allowed = |grant: &Grant| grant.authority.allows_write_below(resource, prefix);
         match self.0.as_deref().is_none_or(allowed) {
             true => Ok(()),
-            false => Err(self.refusal(Resource::Key, Access::Write, prefix)),
+            false => Err(self.refusal(resource, Access::Write, prefix)),
         }
     }
 
-    fn refusal(&self, resource: Resource, access: Access, name: &[u8]) -> RpcError {
+    pub(super) fn refusal(&self, resource: Resource, access: Access, name: &[u8]) -> RpcError {
         let name = resource.has_names().then_some(name);
         let text = self.0.as_deref().map(|grant| {
             let accessor = (!self.is_anonymous()).then_some(grant.identity.accessor);

@@ -7,8 +7,10 @@
 //! | module | purpose |
 //! |---|---|
 //! | `operation` | which operations get a line, and what they and their objects are called |
+//! | `appconfig` | the same for the configuration centre |
 //! | `result` | how a request has ended |
 
+mod appconfig;
 mod operation;
 mod result;
 

@@ -2,19 +2,21 @@
 //! `kind:name`. The matches on operations are exhaustive, so a new one needs a name to compile.
 
 use model::acl::{AclRead, AclReply, AclWrite};
+use model::command::NamespaceCommandV1;
 use model::config_entry::{ConfigEntryRead, ConfigEntryWrite};
 use model::query::QueryWrite;
 use model::row::AclTokenV1;
 use model::rpc::{Body, KvWrite, Op, Registration, TxnOp};
 use model::txn::{KvVerbV1, TxnOpV1};
 
+use super::appconfig;
 use crate::acl::HIDDEN;
 
 /// Maximum number of bytes of a name that a line shows.
 const NAME_BYTES_MAX: usize = 1_024;
 
 /// The name of an operation, and its objects.
-type Description = (&'static str, Vec<String>);
+pub(super) type Description = (&'static str, Vec<String>);
 
 /// Whether an operation gets a line whatever its result is. Writes that agents and clients repeat
 /// all the time get one only if they are refused: results of checks, coordinates and renewals.
@@ -25,6 +27,7 @@ pub(crate) fn is_audited_write(op: &Op) -> bool {
             Op::Register(registration) => !registration.services.is_empty(),
             op => is_audited_write(op),
         }),
+        Op::AppConfig(op) => appconfig::is_audited_write(op),
         Op::SnapshotRestore | Op::EventFire(_) | Op::AgentCertificate(_) => true,
         op => op.is_write(),
     }
@@ -34,6 +37,7 @@ pub(crate) fn is_audited_write(op: &Op) -> bool {
 pub(crate) fn reveals_secret(op: &Op, body: &Body) -> bool {
     match (op, body) {
         (Op::SnapshotSave, _) => true,
+        (_, Body::AppConfig(reply)) => !appconfig::revealed_files(reply).is_empty(),
         (Op::AclRead(AclRead::Token { .. } | AclRead::Tokens(_)), Body::Acl(reply)) => {
             let is_shown = |token: &AclTokenV1| &*token.secret.0 != HIDDEN;
             match &**reply {
@@ -119,6 +123,13 @@ pub(super) fn describe(op: &Op) -> Description {
         }
         Op::AclRead(_) => ("acl.read", Vec::new()),
         Op::AclWrite(write) => describe_acl_write(write),
+        Op::AppConfig(op) => appconfig::describe(op),
+        Op::Namespaces { .. } => ("namespace.read", Vec::new()),
+        Op::NamespaceWrite(command) => {
+            let is_deletion = matches!(**command, NamespaceCommandV1::Delete(_));
+            let name = if is_deletion { "namespace.delete" } else { "namespace.write" };
+            (name, vec![object("namespace", &**command.name())])
+        }
         Op::AgentCertificate(request) => ("certificate.issue", node(&request.node)),
         Op::SnapshotSave => ("snapshot.save", Vec::new()),
         Op::SnapshotRestore => ("snapshot.restore", Vec::new()),
@@ -145,6 +156,7 @@ pub(super) fn returned_objects(body: &Body) -> Vec<String> {
         Body::Session(id) => vec![object("session", id.to_string())],
         Body::Lease(lease) => vec![object("lease", lease.id.to_string())],
         Body::PreparedQueryId(id) => vec![object("query", id.to_string())],
+        Body::AppConfig(reply) => appconfig::revealed_files(reply),
         Body::Acl(reply) => match &**reply {
             AclReply::Tokens(rows, _) => {
                 let rows = rows.iter().take(super::OBJECTS_MAX);
@@ -166,7 +178,10 @@ pub(super) fn returned_objects(body: &Body) -> Vec<String> {
 }
 
 /// Describes several operations in one. It has their name if all have the same, and else `mixed`.
-fn combine(mixed: &'static str, parts: impl Iterator<Item = Description>) -> Description {
+pub(super) fn combine(
+    mixed: &'static str,
+    parts: impl Iterator<Item = Description>,
+) -> Description {
     let (mut name, mut objects) = (None, Vec::new());
     for (part, part_objects) in parts {
         name = Some(if name.is_none_or(|name| name == part) { part } else { mixed });
@@ -259,7 +274,7 @@ fn written_entry(json: &str) -> Vec<String> {
     vec![config_entry(text("Kind"), text("Name"))]
 }
 
-fn object(kind: &str, name: impl AsRef<[u8]>) -> String {
+pub(super) fn object(kind: &str, name: impl AsRef<[u8]>) -> String {
     format!("{kind}:{}", shortened(name.as_ref()))
 }
 

@@ -1,5 +1,6 @@
 //! How a request has ended, in the words of the audit log.
 
+use model::appconfig::AppRejectionV1;
 use model::command::Rejection;
 use model::rpc::{Body, Reply, RpcError};
 use serde::Serialize;
@@ -45,6 +46,7 @@ impl AuditResult {
                 let worst = errors.map(Self::of_error).max_by_key(|result| *result == Self::Denied);
                 worst.unwrap_or(Self::Ok)
             }
+            Body::AppConfig(reply) if super::appconfig::is_withheld(reply) => Self::Denied,
             _ => Self::Ok,
         }
     }
@@ -55,6 +57,11 @@ impl AuditResult {
                 Self::Denied
             }
             RpcError::Broken(_) | RpcError::Rejected(Rejection::OutcomeUnknown) => Self::Unknown,
+            RpcError::Rejected(Rejection::AppConfig(rejection))
+                if matches!(**rejection, AppRejectionV1::Conflict { .. }) =>
+            {
+                Self::Conflict
+            }
             _ => Self::Failed,
         }
     }

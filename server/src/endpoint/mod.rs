@@ -47,6 +47,7 @@ use model::rpc::{
 use model::{LogIndex, Name};
 use net::retry_pause;
 use rt::{Clock, Rng, Tasks};
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
@@ -79,6 +80,9 @@ pub(crate) use self::route::Caller;
 const ANSWER_GRACE: Duration = Duration::from_millis(300);
 /// Time after a change of leadership during which a reply of the previous leader is still accepted.
 const DEPOSED_GRACE: Duration = Duration::from_millis(250);
+/// Maximum number of threads that check the formats of large files. Further requests wait, so that
+/// such checks cannot take all processors from Raft.
+const FORMAT_CHECKS_MAX: usize = 2;
 /// Consul's error text for operations that need the certificate authority when it is disabled.
 const NO_CONNECT: &str = "Connect must be enabled in order to use this endpoint";
 
@@ -111,6 +115,8 @@ pub(crate) struct Endpoint {
     /// Regular expressions of prepared queries.
     patterns: RegexCache,
     oidc_logins: OidcLogins,
+    /// Has a permit for each check of a large file's format that may run.
+    format_checks: Arc<Semaphore>,
     /// Counts how often this server has had no leader for at least [`read::LEADERLESS`]. A normal
     /// election takes less time and is not counted.
     leader_losses: AtomicU64,
@@ -143,6 +149,7 @@ impl Endpoint {
             delays,
             patterns: RegexCache::default(),
             oidc_logins: OidcLogins::default(),
+            format_checks: Arc::new(Semaphore::new(FORMAT_CHECKS_MAX)),
             leader_losses: AtomicU64::new(0),
             started,
             leaving: AtomicBool::new(false),

@@ -3,6 +3,7 @@
 //! without a permission does not compile.
 
 use model::acl::{Access, AclRead, AclWrite, Resource};
+use model::appconfig::AppOp;
 use model::config_entry::ConfigEntryRead;
 use model::rpc::{KvWrite, LockHolders, Op};
 
@@ -177,6 +178,15 @@ pub(crate) fn rule(op: &Op) -> Rule {
         }
         Op::SnapshotSave => Rule { again: RetryPolicy::Harmless, ..Rule::archive() },
         Op::SnapshotRestore => Rule::archive(),
+        Op::AppConfig(op) => match **op {
+            AppOp::Read { .. } => Rule::read(),
+            AppOp::Write(_) | AppOp::RotateDataKey => Rule::write(),
+            AppOp::RewrapDataKeys | AppOp::Report(_) => {
+                Rule { again: RetryPolicy::Harmless, ..Rule::write() }
+            }
+            // Only the leader has the subscribers, which it keeps in memory.
+            AppOp::Subscribers(_) => Rule { target: Target::Leader, ..Rule::read() },
+        },
         Op::Txn(_) if op.is_write() => Rule::write(),
         Op::Txn(_) => Rule::read(),
         // Agents write their services and the results of checks in batches. A batch may only
@@ -286,6 +296,7 @@ pub(crate) fn need(op: &Op) -> RequiredPermission<'_> {
         // Archives contain all secrets.
         Op::SnapshotSave | Op::SnapshotRestore => RequiredPermission::MANAGEMENT,
         Op::PreparedQueryWrite(write) => query::need(write),
+        Op::AppConfig(op) => RequiredPermission::AppConfig(op),
         Op::AclRead(AclRead::OwnToken { .. } | AclRead::Replication | AclRead::OidcMethods) => {
             RequiredPermission::Nothing
         }
@@ -331,6 +342,7 @@ pub(crate) fn is_namespaced(op: &Op) -> bool {
             | Op::LeaseCreate(_)
             | Op::LeaseRenew { .. }
             | Op::LeaseRevoke { .. }
+            | Op::AppConfig(_)
     )
 }
 

@@ -19,10 +19,11 @@
 //! | `acl/` | creates the built-in policies and tokens, deletes expired tokens, copies from the primary datacenter |
 //! | `config_entry/` | creates or copies config entries |
 //! | `copy_rounds` | lets forwarded writes wait until they are copied back |
-//! | `upkeep` | reaps tombstones and advances cluster time |
+//! | `upkeep`, `appconfig` | reaps tombstones, advances cluster time, and removes old releases of files |
 
 mod absence;
 mod acl;
+mod appconfig;
 mod autopilot;
 mod catalog;
 mod config_entry;
@@ -58,6 +59,7 @@ pub(crate) use self::coordinates::Coordinates;
 pub(crate) use self::copy_rounds::CopyRounds;
 pub(crate) use self::servers::RecentlyRemoved;
 use self::timers::TtlTimers;
+use crate::appconfig::SubscriberReports;
 use crate::config::Config;
 use crate::config_entry::ChangeTurns;
 use crate::consensus::{Consensus, Proposal};
@@ -94,6 +96,8 @@ pub(crate) struct LeaderState {
     pub(crate) config_rounds: CopyRounds,
     /// Lets only one config entry change at a time.
     pub(crate) config_changes: ChangeTurns,
+    /// The clients that watch files of the configuration centre.
+    pub(crate) subscribers: SubscriberReports,
 }
 
 /// Everything that the leader's tasks depend on.
@@ -155,6 +159,7 @@ pub(crate) async fn run(context: LeaderContext, tasks: Tasks) {
 impl LeaderTasks {
     fn begin(context: &LeaderContext, tasks: &Tasks, term: u64, epoch: u64) -> Self {
         tracing::info!(term, restores = epoch, "this server is the leader: starting leader tasks");
+        context.duties.subscribers.reset(context.clock.now());
         let term_tasks = tasks.child();
         let duties = start_term_tasks(context.clone(), term_tasks.clone());
         term_tasks.spawn_until_stop("leader duties", duties);
@@ -180,6 +185,7 @@ impl LeaderTasks {
         // Clear autopilot's view only after its task has stopped. Otherwise the task could store a
         // new view afterwards.
         context.duties.autopilot.forget();
+        context.duties.subscribers.reset(context.clock.now());
     }
 
     async fn stop_epoch_tasks(&self, context: &LeaderContext) {
@@ -278,7 +284,10 @@ impl LeaderContext {
         let proposed = timeout(limit, self.consensus.propose(proposal)).await;
         let late = || RpcError::Broken("not applied in time".to_owned());
         match proposed.unwrap_or_else(|_| Err(late()))? {
-            (index, Outcome::Done | Outcome::Bool(_) | Outcome::Txn(Ok(_))) => Ok(index),
+            (
+                index,
+                Outcome::Done | Outcome::Bool(_) | Outcome::Txn(Ok(_)) | Outcome::AppConfig(_),
+            ) => Ok(index),
             (_, Outcome::Rejected(rejection)) => Err(RpcError::Rejected(rejection)),
             (_, Outcome::Txn(Err(errors))) => {
                 let what = errors.into_iter().next().map_or_else(String::new, |error| error.what);

@@ -1,5 +1,5 @@
 //! Removes old tombstones, and advances cluster time, the clock that all replicas share through the
-//! log's timestamps.
+//! log's timestamps. Each round also cleans up after the configuration centre.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -89,6 +89,7 @@ pub(super) async fn run(context: LeaderContext) {
         {
             pulse.ticked(at);
         }
+        super::appconfig::clean_up(&context).await;
     }
 }
 

@@ -232,7 +232,12 @@ impl Authority {
 
     /// Whether all objects of a resource may be read, whatever their names.
     pub fn allows_read_all(&self, resource: Resource) -> bool {
-        let rule = || self.rule_below(resource, Access::Read, b"");
+        self.allows_read_below(resource, b"")
+    }
+
+    /// Whether all objects whose names begin with `prefix` may be read.
+    pub fn allows_read_below(&self, resource: Resource, prefix: &[u8]) -> bool {
+        let rule = || self.rule_below(resource, Access::Read, prefix);
         self.unlimited || self.verdict(resource, Access::Read, rule())
     }
 

@@ -48,8 +48,7 @@ pub enum AppChangeV1<C = AppContentV1> {
     /// Change the app with this name.
     App(Name, AppEditV1),
     /// Store a data key and make it the active one. Rejected unless its id is higher than all
-    /// others. So if two requests create a key at the same time, one of them fails. The leader
-    /// should therefore create the first key with a command of its own, without a retry stamp.
+    /// others. So if two requests create a key at the same time, one of them fails.
     AddDataKey(WrappedKeyV1),
     /// Replace the encrypted form of a data key. Does nothing if the key was removed meanwhile.
     RewrapDataKey(WrappedKeyV1),

@@ -155,6 +155,12 @@ pub enum AppRejectionV1 {
 }
 
 impl AppRejectionV1 {
+    /// Whether the leader had made the command for a state that has changed since. It then makes
+    /// the command again, with the same retry stamp, so the state does not remember this outcome.
+    pub fn is_outdated(&self) -> bool {
+        matches!(self, Self::NotEncrypted(_) | Self::DataKeysChanged)
+    }
+
     /// Returns the HTTP status that stands for the kind of this rejection.
     pub fn status(&self) -> u16 {
         match self {

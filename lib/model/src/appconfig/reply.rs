@@ -131,8 +131,8 @@ pub struct ReleaseView {
 /// Content in a reply.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ContentView {
-    /// See [`AppContentV1::hash`](crate::row::AppContentV1::hash). It is all zeros if the content is
-    /// hidden and not encrypted, because a plain hash would let the reader test guesses.
+    /// See [`AppContentV1::hash`](crate::row::AppContentV1::hash). It is all zeros if the token may
+    /// not read the content, because a hash would let it test guesses.
     pub hash: [u8; 32],
     /// Size of the plain content in bytes.
     pub size: u32,

@@ -26,7 +26,7 @@ pub enum AppOp {
     Write(AppWrite),
     /// Creates a data key, which encrypts all new content. Reply: `DataKeys`.
     RotateDataKey,
-    /// Encrypts all data keys of the namespace with the newest master key. Reply: `DataKeys`.
+    /// Encrypts the data keys of all namespaces with the newest master key. Reply: `DataKeys`.
     RewrapDataKeys,
     /// Lists the clients of a file, from the leader's memory. Never blocks. Reply: `Subscribers`.
     Subscribers(AppFileIdV1),

@@ -209,7 +209,9 @@ fn expected(op: &Op) -> (Needs, Option<Op>) {
             let delete = model::command::NamespaceCommandV1::Delete("dev".into());
             (Needs::Token, Op::NamespaceWrite(Box::new(delete)))
         }
-        Op::NamespaceWrite(_) => (Needs::Write, Op::AclRead(AclRead::Identity)),
+        Op::NamespaceWrite(_) => (Needs::Write, model::appconfig::AppRead::DataKeys.into()),
+        // The module `appconfig` tests each operation of this family.
+        Op::AppConfig(_) => (Needs::Read, Op::AclRead(AclRead::Identity)),
     };
     (needs, Some(next))
 }

@@ -3,9 +3,11 @@
 //!
 //! | module | purpose |
 //! |---|---|
+//! | `appconfig` | further steps of reads of the configuration centre |
 //! | `rounds` | confirmations and read indexes that concurrent reads share |
 //! | `wakes` | statistics of wake-ups |
 
+mod appconfig;
 pub(super) mod rounds;
 pub(super) mod wakes;
 
@@ -43,6 +45,9 @@ impl Endpoint {
         progress: &mut ReadProgress,
         entered: &mut AdmittedRequest,
     ) -> RpcResult {
+        if self.is_behind(&request.op) {
+            Box::pin(self.catch_up()).await?;
+        }
         if request.min_index == LogIndex::ZERO {
             self.confirm(confirm).await?;
             let subject = self.authorize(request).await?;
@@ -195,6 +200,11 @@ impl Endpoint {
             (Body::Acl(reply), Op::AclRead(read)) => {
                 let now_ms = self.parts.clock.wall_ms();
                 Body::Acl(Box::new(acl::present(subject, read, *reply, now_ms)?))
+            }
+            (Body::AppConfig(mut reply), _) => {
+                let filtered = self.present_files(request, subject, &mut reply)?;
+                let meta = Meta { filtered, ..self.meta(found.index, request.consistency) };
+                return Ok(Reply { meta, body: Body::AppConfig(reply) });
             }
             (body, _) => body,
         };

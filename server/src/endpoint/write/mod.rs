@@ -6,8 +6,10 @@
 //! | `register`, `session`, `key`, `txn` | validation and defaults |
 //! | `lease` | catalog leases; deregistration everywhere |
 //! | `config_entry` | changes of config entries, see [`crate::config_entry`] |
+//! | `appconfig` | the configuration centre, see [`crate::appconfig`] |
 //! | `newcomer` | requests for nodes that the catalog does not know yet |
 
+mod appconfig;
 mod config_entry;
 mod key;
 mod lease;
@@ -18,6 +20,7 @@ pub(super) mod txn;
 
 use futures_util::future::join_all;
 use model::acl::Resource;
+use model::appconfig::AppReply;
 use model::command::{
     AutopilotCommandV1, CatalogWriteV1, Command, DeregisterV1, NodeWriteV1, Outcome, Rejection,
     RetryV1,
@@ -74,6 +77,7 @@ impl Endpoint {
                 self.meters.wrote(&request.op, self.now() - began);
                 written?
             }
+            Op::AppConfig(op) => Box::pin(self.write_appconfig(&frame, request, op)).await?,
             op => self.write_one(&frame, op).await?,
         };
         self.reply(index, body)
@@ -275,12 +279,7 @@ impl Endpoint {
             command,
         };
         let (index, outcome) = self.parts.consensus.propose(proposal).await?;
-        match outcome {
-            Outcome::Done => Ok((index, Body::Done)),
-            Outcome::Bool(held) => Ok((index, Body::Bool(held))),
-            Outcome::Txn(done) => Ok((index, Body::Txn(done))),
-            Outcome::Rejected(rejection) => Err(RpcError::Rejected(rejection)),
-        }
+        Ok((index, body_of(outcome)?))
     }
 
     /// Queues the network coordinate of a node, to be written later in a batch. Returns whether the
@@ -326,5 +325,18 @@ impl Endpoint {
         let state = self.parts.consensus.state();
         let session = state.session(namespace, id).ok_or_else(unknown)?;
         Ok((state.applied(), Body::Sessions(vec![session])))
+    }
+}
+
+/// Converts the outcome of a command to the content of a reply.
+fn body_of(outcome: Outcome) -> Result<Body, RpcError> {
+    match outcome {
+        Outcome::Done => Ok(Body::Done),
+        Outcome::Bool(held) => Ok(Body::Bool(held)),
+        Outcome::Txn(done) => Ok(Body::Txn(done)),
+        Outcome::AppConfig(outcome) => {
+            Ok(AppReply::Written { outcome: *outcome, problems: Vec::new() }.into())
+        }
+        Outcome::Rejected(rejection) => Err(RpcError::Rejected(rejection)),
     }
 }

@@ -61,7 +61,10 @@ fn apply_one(state: &mut State, index: LogIndex, envelope: &EnvelopeV1) -> (Outc
         RetryDecision::Apply => run(state, index, envelope),
     };
     let mut content = encoded_content(&outcome);
-    if let Some(retry) = envelope.retry.as_ref().filter(|_| is_new) {
+    // The leader makes such a command again, with the same stamp.
+    let is_outdated =
+        matches!(&outcome, Outcome::Rejected(Rejection::AppConfig(why)) if why.is_outdated());
+    if let Some(retry) = envelope.retry.as_ref().filter(|_| is_new && !is_outdated) {
         state.retries.record(retry, KeptOutcome::new(&outcome, &content));
     }
 

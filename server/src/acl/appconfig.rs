@@ -1,0 +1,248 @@
+//! Permissions of the configuration centre. Rules name a file as `app/name`, whatever its variant.
+//!
+//! | rule | allows |
+//! |---|---|
+//! | `appconfig` `read` | everything about a file except its draft and secret content |
+//! | `appconfig` `write` | all changes of a file; changes of a whole app if it covers all its files |
+//! | `appconfig_draft` | reading or editing the draft |
+//! | `appconfig_secret` `read` | secret content, which [`crate::appconfig`] checks as it decrypts |
+//! | `operator` | policies of apps, and data keys |
+
+use std::sync::Arc;
+
+use model::Name;
+use model::acl::{Access, Resource};
+use model::appconfig::{
+    AppChangeV1, AppEditV1, AppOp, AppRead, AppReply, AppSummary, FileEditV1, FileSummary,
+    PlainText,
+};
+use model::row::{AppFileIdV1, AppTagV1};
+use model::rpc::{Body, RpcError};
+use state::{State, query};
+
+use super::Subject;
+
+/// What a token may do with the files of one namespace.
+pub(crate) struct AppPermissions<'a> {
+    pub(crate) subject: &'a Subject,
+    pub(crate) state: &'a State,
+    pub(crate) namespace: &'a str,
+}
+
+impl AppPermissions<'_> {
+    /// Fails if the token may not run an operation. Lists are filtered afterwards.
+    pub(super) fn check(&self, op: &AppOp) -> Result<(), RpcError> {
+        let checked = match op {
+            AppOp::Read { read, .. } => self.check_read(read),
+            AppOp::Write(write) => write.changes.iter().try_for_each(|it| self.check_change(it)),
+            AppOp::RotateDataKey | AppOp::RewrapDataKeys => self.operator(Access::Write),
+            AppOp::Subscribers(file) => self.file(Access::Read, file),
+            AppOp::Report(report) => {
+                self.subject.require(Resource::Node, Access::Write, report.node.as_bytes())
+            }
+        };
+        checked.inspect_err(|_| {
+            metrics::counter!("muster.appconfig.refusals", "reason" => "permission").increment(1);
+        })
+    }
+
+    fn check_read(&self, read: &AppRead) -> Result<(), RpcError> {
+        match read {
+            AppRead::File(file) | AppRead::History { file, .. } | AppRead::Release(file, _) => {
+                self.file(Access::Read, file)
+            }
+            AppRead::Draft(file) => self.draft(Access::Read, file),
+            // A client that watches files would take their absence for a deletion.
+            AppRead::Files { app, names: Some(names), .. } => names.iter().try_for_each(|name| {
+                self.file(Access::Read, &AppFileIdV1::new(Name::clone(app), Name::clone(name)))
+            }),
+            AppRead::Policy { .. } if self.operator(Access::Read).is_ok() => Ok(()),
+            AppRead::Files { app, names: None, .. }
+            | AppRead::Tags { app }
+            | AppRead::Tag { app, .. }
+            | AppRead::Policy { app } => {
+                let names = prefix(app, "");
+                match self.subject.reads_some_below(Resource::AppConfig, &names) {
+                    true => Ok(()),
+                    false => Err(self.subject.refusal(Resource::AppConfig, Access::Read, &names)),
+                }
+            }
+            AppRead::DataKeys => self.operator(Access::Read),
+            AppRead::Apps { .. } | AppRead::List { .. } | AppRead::Binding { .. } => Ok(()),
+        }
+    }
+
+    fn check_change(&self, change: &AppChangeV1<PlainText>) -> Result<(), RpcError> {
+        let all_files = |app: &str, names: &str| {
+            self.subject.require_write_below(Resource::AppConfig, &prefix(app, names))
+        };
+        match change {
+            AppChangeV1::File(
+                file,
+                FileEditV1::SaveDraft { .. } | FileEditV1::DropDraft { .. },
+            ) => self.draft(Access::Write, file),
+            AppChangeV1::File(file, _) => self.file(Access::Write, file),
+            AppChangeV1::App(app, edit) => match edit {
+                AppEditV1::Rollback { name_prefix, .. } => all_files(app, name_prefix),
+                AppEditV1::SetTag(_) | AppEditV1::DeleteTag(_) | AppEditV1::ApplyTag(_) => {
+                    all_files(app, "")
+                }
+                AppEditV1::SetPolicy(update) => {
+                    self.operator(Access::Write)?;
+                    // A binding copies keys to files and files to keys.
+                    match update.key_prefix.as_deref() {
+                        None | Some("") => Ok(()),
+                        Some(keys) => all_files(app, "").and_then(|()| {
+                            self.subject.require_write_below(Resource::Key, keys.as_bytes())
+                        }),
+                    }
+                }
+                AppEditV1::DeletePolicy => self.operator(Access::Write),
+            },
+            AppChangeV1::AddDataKey(_) | AppChangeV1::RewrapDataKey(_) | AppChangeV1::Trim => {
+                self.operator(Access::Write)
+            }
+        }
+    }
+
+    /// Removes from a reply what the token may not read, and then cuts lists off at their limit.
+    /// Returns whether the response must say that it has removed something.
+    pub(crate) fn filter(&self, read: &AppRead, reply: &mut AppReply) -> Result<bool, RpcError> {
+        let limit = match read {
+            AppRead::Apps { limit, .. } | AppRead::List { limit, .. } => *limit as usize,
+            _ => usize::MAX,
+        };
+        let mut removed = false;
+        match (reply, read) {
+            (AppReply::Files(views), AppRead::Files { app, .. }) if !self.reads_all(app) => {
+                removed = retain(views, limit, |view| self.reads(&view.file.id));
+            }
+            (AppReply::Apps(apps), _) => removed = retain(apps, limit, |app| self.recount(app)),
+            (AppReply::List(rows), AppRead::List { deleted, .. }) => {
+                removed = retain(rows, limit, |row| self.reduce(row, *deleted));
+            }
+            (AppReply::Tag(Some(tag)), _) if !self.reads_all(&tag.app) => {
+                let AppTagV1 { releases, .. } = Arc::make_mut(tag);
+                removed = retain(releases, limit, |(file, _)| self.reads(file));
+            }
+            (AppReply::Tags(tags), AppRead::Tags { app }) if !self.reads_all(app) => {
+                for tag in tags {
+                    let read = AppRead::Tag { app: Name::clone(app), name: Name::clone(&tag.name) };
+                    let Some(AppReply::Tag(Some(row))) = self.look(read) else { continue };
+                    let files = row.releases.iter().filter(|(file, _)| self.reads(file));
+                    tag.files = files.count() as u64;
+                }
+            }
+            (AppReply::Binding(policy), AppRead::Binding { key }) => {
+                let path = policy.as_ref().and_then(|policy| {
+                    let name = key.get(policy.key_prefix.len()..)?;
+                    Some([policy.app.as_bytes(), name].join(&b'/'))
+                });
+                let reads =
+                    |path: Vec<u8>| self.subject.allows(Resource::AppConfig, Access::Read, &path);
+                if !path.is_some_and(reads) {
+                    self.subject.require(Resource::Key, Access::Read, key)?;
+                }
+            }
+            _ => {}
+        }
+        Ok(removed && !self.subject.is_anonymous())
+    }
+
+    /// Leaves only what the token may read in an entry of a list. Returns whether anything is left.
+    fn reduce(&self, row: &mut FileSummary, with_deleted: bool) -> bool {
+        if !self.reads(&row.id) {
+            row.file = None;
+        }
+        if row.draft_revision > 0 && !self.may_use_draft(Access::Read, &row.id) {
+            row.draft_revision = 0;
+        }
+        row.draft_revision > 0
+            || row.file.as_ref().is_some_and(|view| with_deleted || !view.file.deleted)
+    }
+
+    /// Counts only what the token may read in an app. Returns whether the token may see the app.
+    fn recount(&self, app: &mut AppSummary) -> bool {
+        let names = prefix(&app.name, "");
+        let reads_some = |resource| self.subject.reads_some_below(resource, &names);
+        let reads_files = reads_some(Resource::AppConfig);
+        if !reads_files && !reads_some(Resource::AppConfigDraft) {
+            return false;
+        }
+        let reads_all = self.reads_all(&app.name);
+        if reads_all
+            && (app.drafts == 0 || self.subject.reads_all_below(Resource::AppConfigDraft, &names))
+        {
+            return true;
+        }
+        let (name, limit) = (Name::clone(&app.name), u32::MAX);
+        let read = AppRead::List { app: name, variant: None, deleted: false, after: None, limit };
+        let Some(AppReply::List(rows)) = self.look(read) else { return false };
+        (app.files, app.drafts) = (0, 0);
+        for mut row in rows {
+            self.reduce(&mut row, false);
+            app.files += u64::from(row.file.is_some_and(|view| !view.file.deleted));
+            app.drafts += u64::from(row.draft_revision > 0);
+        }
+        if !reads_files {
+            (app.tags, app.policy) = (0, None);
+        }
+        reads_all || app.files + app.drafts > 0
+    }
+
+    fn look(&self, read: AppRead) -> Option<AppReply> {
+        match query(self.state, self.namespace, &read.into())?.body {
+            Body::AppConfig(reply) => Some(*reply),
+            _ => None,
+        }
+    }
+
+    fn reads(&self, file: &AppFileIdV1) -> bool {
+        self.subject.is_unlimited() || self.subject.reads(Resource::AppConfig, &file.path())
+    }
+
+    fn reads_all(&self, app: &str) -> bool {
+        self.subject.reads_all_below(Resource::AppConfig, &prefix(app, ""))
+    }
+
+    fn may_use_draft(&self, access: Access, file: &AppFileIdV1) -> bool {
+        let path = file.path();
+        self.subject.allows(Resource::AppConfigDraft, access, path.as_bytes())
+            || self.subject.allows(Resource::AppConfig, Access::Write, path.as_bytes())
+    }
+
+    fn draft(&self, access: Access, file: &AppFileIdV1) -> Result<(), RpcError> {
+        match self.may_use_draft(access, file) {
+            true => Ok(()),
+            false => self.subject.require(Resource::AppConfigDraft, access, file.path().as_bytes()),
+        }
+    }
+
+    fn file(&self, access: Access, file: &AppFileIdV1) -> Result<(), RpcError> {
+        self.subject.require(Resource::AppConfig, access, file.path().as_bytes())
+    }
+
+    fn operator(&self, access: Access) -> Result<(), RpcError> {
+        self.subject.require(Resource::Operator, access, b"")
+    }
+}
+
+/// Returns how rules name the files of an app whose names begin with `names`.
+fn prefix(app: &str, names: &str) -> Vec<u8> {
+    [app, names].join("/").into_bytes()
+}
+
+/// Keeps the first `limit` rows for which `is_visible` is true. Returns whether it has rejected one.
+fn retain<T>(rows: &mut Vec<T>, limit: usize, mut is_visible: impl FnMut(&mut T) -> bool) -> bool {
+    let (mut kept, mut removed) = (0, false);
+    rows.retain_mut(|row| {
+        if kept == limit {
+            return false;
+        }
+        let keep = is_visible(row);
+        kept += usize::from(keep);
+        removed |= !keep;
+        keep
+    });
+    removed
+}

@@ -1,0 +1,31 @@
+//! What servers do for the configuration centre besides applying its commands. [`crate::endpoint`]
+//! calls these parts, and [`crate::acl`] checks the permissions.
+//!
+//! Plain text of secret files exists only in requests and replies. The leader encrypts it before it
+//! proposes a command, and any server decrypts it for a reply. Each namespace has data keys for
+//! that, which the state stores encrypted with a [master key](crate::master_keys).
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `cipher` | data keys, and the bytes of encrypted values |
+//! | `store` | the rows and keys of a namespace that a request depends on |
+//! | `check` | checks the sizes and formats of contents |
+//! | `seal` | decides which contents are secret, and encrypts or hashes them |
+//! | `reveal` | decrypts the contents of a reply, or hides them |
+//! | `monitor` | metrics and warnings about budgets and missing keys |
+//! | `subscribers` | the leader's list of the clients that watch files |
+
+mod check;
+mod cipher;
+mod monitor;
+mod reveal;
+mod seal;
+mod store;
+mod subscribers;
+
+pub(crate) use self::check::FormatChecks;
+pub(crate) use self::monitor::FileMonitor;
+pub(crate) use self::reveal::reveal;
+pub(crate) use self::seal::UnsealedChanges;
+pub(crate) use self::store::AppStore;
+pub(crate) use self::subscribers::SubscriberReports;
