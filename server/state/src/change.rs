@@ -4,9 +4,10 @@
 use std::sync::Arc;
 
 use model::row::{
-    AclAuthMethodV1, AclBindingRuleV1, AclPolicyV1, AclRoleV1, AclTokenV1, CheckV1, ConfigEntryV1,
-    LeaseV1, NamespaceV1, NodeCoordinateV1, NodeV1, PreparedQueryV1, RemovedServiceV1, ServiceV1,
-    SessionV1, TombstoneV1,
+    AclAuthMethodV1, AclBindingRuleV1, AclPolicyV1, AclRoleV1, AclTokenV1, AppDataKeyV1,
+    AppDraftV1, AppFileV1, AppPolicyV1, AppReleaseV1, AppTagV1, CheckV1, ConfigEntryV1, LeaseV1,
+    NamespaceV1, NodeCoordinateV1, NodeV1, PreparedQueryV1, RemovedServiceV1, ServiceV1, SessionV1,
+    TombstoneV1,
 };
 use model::wire::{self, Kind};
 use model::{LogIndex, Name, NodeId};
@@ -144,6 +145,18 @@ tables! {
     RemovedServices: RemovedService(Arc<RemovedServiceV1>),
     /// The row that describes the namespace.
     Namespaces: Namespace(Arc<NamespaceV1>),
+    /// Data keys of the configuration centre.
+    AppDataKeys: AppDataKey(Arc<AppDataKeyV1>),
+    /// Policies of apps.
+    AppPolicies: AppPolicy(Arc<AppPolicyV1>),
+    /// Configuration files.
+    AppFiles: AppFile(Arc<AppFileV1>),
+    /// Releases of configuration files.
+    AppReleases: AppRelease(Arc<AppReleaseV1>),
+    /// Drafts of configuration files.
+    AppDrafts: AppDraft(Arc<AppDraftV1>),
+    /// Tags of apps.
+    AppTags: AppTag(Arc<AppTagV1>),
 }
 
 /// The nodes and services whose own indexes were raised by a change of the catalog. The indexes of

@@ -51,7 +51,7 @@ impl RunningHash {
         match outcome {
             Outcome::Done => self.number(1),
             Outcome::Bool(held) => self.number(2 + u64::from(*held)),
-            Outcome::Txn(_) | Outcome::Rejected(_) => self.bytes(content),
+            Outcome::Txn(_) | Outcome::AppConfig(_) | Outcome::Rejected(_) => self.bytes(content),
         }
     }
 
@@ -84,13 +84,14 @@ impl RunningHash {
     }
 }
 
-/// Encodes the results of a transaction or the reason of a rejection. Returns no bytes for other
-/// outcomes.
+/// Encodes the results of a transaction or of the configuration centre, or the reason of a
+/// rejection. Returns no bytes for other outcomes.
 pub(crate) fn encoded_content(outcome: &Outcome) -> Vec<u8> {
     let buffer = || Vec::with_capacity(CONTENT_BYTES);
     match outcome {
         Outcome::Done | Outcome::Bool(_) => Vec::new(),
         Outcome::Txn(done) => wire::append(buffer(), Kind::SnapshotBlock, done),
+        Outcome::AppConfig(done) => wire::append(buffer(), Kind::SnapshotBlock, done),
         Outcome::Rejected(why) => wire::append(buffer(), Kind::SnapshotBlock, why),
     }
 }

@@ -36,6 +36,9 @@ pub(crate) struct Indexes {
     pub(crate) service_extinction: LogIndex,
     /// Index of the last entry that removed a node.
     pub(crate) node_extinction: LogIndex,
+    /// Index of the last entry that removed the row of a configuration file; 0 if there was none
+    /// since the last restore.
+    pub(crate) file_extinction: LogIndex,
     /// Index of each service, by lower-case name.
     services: OrdMap<Name, ServiceIndex>,
     /// Index of the mesh-capable instances (such as proxies) that serve a service, by the
@@ -63,6 +66,7 @@ impl Indexes {
         self.tables = [index; Table::ALL.len()];
         self.floor = index;
         (self.service_extinction, self.node_extinction) = (index, index);
+        self.file_extinction = LogIndex::ZERO;
         let services = self.services.keys();
         self.services =
             services.map(|name| (Name::clone(name), ServiceIndex::new(index))).collect();

@@ -30,6 +30,7 @@ impl Space {
         self.lock_delays.verify()?;
         instances::verify(self)?;
         let extinct = self.indexes.service_extinction.max(self.indexes.node_extinction);
+        let extinct = extinct.max(self.indexes.file_extinction);
         if self.indexes.max(&Table::ALL).max(extinct) > applied {
             return Err(format!("an index is above the last entry applied, {applied}"));
         }

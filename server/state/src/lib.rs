@@ -47,6 +47,7 @@ pub mod watch;
 pub use apply::apply;
 pub use change::{Change, Changes, RaisedIndexes, Row, Table};
 pub use kv_row::{KvNumbers, KvRow};
-pub use query::{AclTables, QueryResult, query, watch_keys};
+pub use query::{AclTables, AppTables, AppUsage, QueryResult, query, watch_keys};
 pub use state::{Sizes, State};
+pub use table::AppWriteTarget;
 pub use watch::{Registry, Waiter, WatchKey, WatchedData};

@@ -4,7 +4,7 @@
 use bytes::{Buf as _, Bytes};
 use imbl::Vector;
 use model::command::{
-    RESTORE_CHUNK_BYTES_MAX, Rejection, RestoreChunkV1, RestoreCommitV1, RestoreId,
+    EnvelopeV1, RESTORE_CHUNK_BYTES_MAX, Rejection, RestoreChunkV1, RestoreCommitV1, RestoreId,
 };
 use model::{DEFAULT_NAMESPACE, LogIndex};
 use sha2::{Digest as _, Sha256};
@@ -180,6 +180,7 @@ impl State {
         &mut self,
         commit: &RestoreCommitV1,
         index: LogIndex,
+        envelope: &EnvelopeV1,
     ) -> Result<(), Rejection> {
         let Some(stage) = self.stage.clone().filter(|stage| stage.id == commit.id) else {
             return Err(refused("this restore is not under way: begin it anew"));
@@ -207,7 +208,7 @@ impl State {
             if let Some(space) = self.spaces.get_mut(&name) {
                 let space = std::sync::Arc::make_mut(space);
                 if let Some(before) = before.get(&name).filter(|_| keeps_live_nodes) {
-                    keep_live_nodes(space, before, &self.names, index, then_ms);
+                    keep_live_nodes(space, before, &self.names, index, then_ms, envelope);
                 }
                 space.restored(index, then_ms, now_ms);
             }

@@ -17,8 +17,8 @@ use crate::kv_row::KvRow;
 use crate::retries::Retries;
 use crate::stage::StagedRestore;
 use crate::table::{
-    Acl, Checks, ConfigEntries, Coordinates, Kv, Leases, LockDelays, Nodes, PreparedQueries,
-    RemovedServices, Services, Sessions, Tombstones,
+    Acl, AppConfig, Checks, ConfigEntries, Coordinates, Kv, Leases, LockDelays, Nodes,
+    PreparedQueries, RemovedServices, Services, Sessions, Tombstones,
 };
 
 /// Sizes of some tables, over all namespaces.
@@ -77,6 +77,7 @@ pub(crate) struct Space {
     pub(crate) config_entries: ConfigEntries,
     pub(crate) leases: Leases,
     pub(crate) removed_services: RemovedServices,
+    pub(crate) appconfig: Arc<AppConfig>,
     pub(crate) indexes: Indexes,
 }
 

@@ -38,6 +38,25 @@ impl AppCommandV1 {
         let (author, comment) = Default::default();
         Self { changes, author, comment, seed: 0, key_value_bytes_max: u64::MAX }
     }
+
+    /// Whether the command only deletes or removes something. The state accepts such a command even
+    /// above the budget, so the result for a released change must never change.
+    pub fn only_removes(&self) -> bool {
+        self.changes.iter().all(|change| {
+            matches!(
+                change,
+                AppChangeV1::Trim
+                    | AppChangeV1::App(_, AppEditV1::DeleteTag(_) | AppEditV1::DeletePolicy)
+                    | AppChangeV1::File(
+                        _,
+                        FileEditV1::DropDraft { .. }
+                            | FileEditV1::Delete { .. }
+                            | FileEditV1::EndRule { .. }
+                            | FileEditV1::RemoveReleases(_)
+                    )
+            )
+        })
+    }
 }
 
 /// A change of the configuration centre. Clients can only request the first two variants.

@@ -6,7 +6,7 @@ use super::{
     CatalogWriteV1, Command, ConfigEntryCommandV1, KvCommandV1, LeaseCommandV1, NodeWriteV1,
     PreparedQueryCommandV1, RegisterV1,
 };
-use crate::appconfig::{AppChangeV1, AppCommandV1, AppEditV1, FileEditV1};
+use crate::appconfig::AppCommandV1;
 use crate::txn::{CatalogVerbV1, KvVerbV1, TxnOpV1};
 
 /// Estimated size in bytes of the small fields of a command. The same estimate is used for each
@@ -137,22 +137,8 @@ impl ConfigEntryCommandV1 {
 
 impl AppCommandV1 {
     fn payload(&self) -> Payload {
-        let only_removes = |change: &AppChangeV1| {
-            matches!(
-                change,
-                AppChangeV1::Trim
-                    | AppChangeV1::App(_, AppEditV1::DeleteTag(_) | AppEditV1::DeletePolicy)
-                    | AppChangeV1::File(
-                        _,
-                        FileEditV1::DropDraft { .. }
-                            | FileEditV1::Delete { .. }
-                            | FileEditV1::EndRule { .. }
-                            | FileEditV1::RemoveReleases(_)
-                    )
-            )
-        };
-        let adds = !self.changes.iter().all(only_removes);
-        let growth = if adds { DataGrowth::ClientData } else { DataGrowth::Negligible };
+        let growth =
+            if self.only_removes() { DataGrowth::Negligible } else { DataGrowth::ClientData };
         (crate::wire::encoded_length(self), growth)
     }
 }

@@ -53,8 +53,8 @@ pub struct AppFileV1 {
     pub next_release: u64,
     /// Number in the next id that is chosen for a grey rule: `r1`, `r2` and so on.
     pub next_rule: u64,
-    /// Grey rules in the order of their evaluation: the highest priority first, and rules of equal
-    /// priority in the order of their creation. A deleted file has none.
+    /// Grey rules in the order of their evaluation: the highest priority first. A new rule comes
+    /// after those of equal priority. A deleted file has none.
     pub rules: Vec<AppRuleV1>,
     /// Whether the current release records a deletion.
     pub deleted: bool,

@@ -3,6 +3,7 @@
 //! than a short command, so Raft's own thread applies all others.
 
 use model::LogIndex;
+use model::appconfig::{AppChangeV1, FileEditV1};
 use model::command::{
     CatalogWriteV1, Command, DeregisterV1, EnvelopeV1, KvCommandV1, NodeWriteV1, RegisterV1,
 };
@@ -55,6 +56,10 @@ fn changes_few_rows(envelope: &EnvelopeV1, state: &State) -> bool {
         Command::SessionDestroyV1(id) => {
             !state.session_owns_more_than(&envelope.namespace, *id, OWNED_MAX)
         }
+        Command::AppConfigV1(write) => matches!(
+            &write.changes[..],
+            [AppChangeV1::File(_, edit)] if !matches!(edit, FileEditV1::RemoveReleases(_))
+        ),
         Command::SessionCreateV1(_) | Command::TickV1 => true,
         _ => false,
     }

@@ -114,6 +114,14 @@ impl ApplyContext<'_> {
         })
     }
 
+    /// Writes the value of a key, which keeps its flags and its lock.
+    pub(super) fn set_value(&mut self, key: &[u8], value: &[u8]) {
+        let flags = self.space.kv.get(key).map_or(0, |old| old.numbers().flags);
+        self.write(Put { key, value, flags }, |old| {
+            Some(old.map_or((0, None), |old| (old.lock_index, old.session)))
+        });
+    }
+
     fn acquire(&mut self, put: Put<'_>, session: SessionId) -> Result<bool, Rejection> {
         if self.space.lock_delays.active(put.key, self.now_ms) {
             return Ok(false);

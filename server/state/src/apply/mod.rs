@@ -2,9 +2,10 @@
 //!
 //! Invariant: the result depends only on the state and the entries. A rejected command changes no
 //! table and no index. Most commands check all their conditions before their first write. Writes to
-//! access control are undone if a later condition fails.
+//! access control and to the configuration centre are undone if a later condition fails.
 
 mod acl;
+mod appconfig;
 mod catalog;
 mod cluster;
 mod config_entry;
@@ -115,7 +116,7 @@ fn run(state: &mut State, index: LogIndex, envelope: &EnvelopeV1) -> (Outcome, C
         Command::RestoreChunkV1(chunk) => return silent(state.stage_piece(chunk)),
         // A restore replaces all tables, so it lists no changes. It starts a new epoch, which wakes
         // all blocking reads.
-        Command::RestoreCommitV1(commit) => return silent(state.restore(commit, index)),
+        Command::RestoreCommitV1(commit) => return silent(state.restore(commit, index, envelope)),
         Command::RestoreAbortV1(id) => {
             state.abort_restore(*id);
             return (Outcome::Done, Vec::new());
@@ -136,7 +137,7 @@ fn in_namespace(state: &mut State, index: LogIndex, envelope: &EnvelopeV1) -> (O
         let namespace = Name::clone(known);
         let space = Arc::make_mut(space);
         let work = ApplyContext::new(space, &state.names, namespace, index, now_ms);
-        return work.command(&envelope.command);
+        return work.command(envelope);
     }
     if &*namespace != DEFAULT_NAMESPACE {
         return silent(Err(Rejection::missing_namespace(&namespace)));
@@ -144,7 +145,7 @@ fn in_namespace(state: &mut State, index: LogIndex, envelope: &EnvelopeV1) -> (O
     let mut space = Space::default();
     state.names.name(&mut namespace);
     let work = ApplyContext::new(&mut space, &state.names, Name::clone(&namespace), index, now_ms);
-    let done = work.command(&envelope.command);
+    let done = work.command(envelope);
     if space.touched() {
         state.spaces.insert(namespace, Arc::new(space));
     }
@@ -159,11 +160,14 @@ pub(crate) fn keep_live_nodes(
     names: &Interner,
     index: LogIndex,
     now_ms: u64,
+    envelope: &EnvelopeV1,
 ) {
-    // All blocking reads wake after a restore, so the list of changes is not needed.
+    // All blocking reads wake after a restore, so the caller does not need the list of changes.
     let mut work = ApplyContext::new(restored, names, Name::default(), index, now_ms);
     work.keep_live_nodes(before);
     work.end_empty_leases();
+    // Sessions may have ended, and deleted their keys.
+    work.release_bound_keys(envelope);
 }
 
 fn silent(done: Result<(), Rejection>) -> (Outcome, Changes) {
@@ -194,9 +198,9 @@ impl<'a> ApplyContext<'a> {
         Self { space, names, namespace, index, now_ms, changes, empty_leases }
     }
 
-    fn command(mut self, command: &Command) -> (Outcome, Changes) {
+    fn command(mut self, envelope: &EnvelopeV1) -> (Outcome, Changes) {
         self.space.lock_delays.expire(self.now_ms);
-        let outcome = match command {
+        let outcome = match &envelope.command {
             Command::RegisterV1(register) => self.register(register),
             Command::DeregisterV1(deregister) => self.deregister(deregister),
             Command::NodeWriteV1(write) => self.node_write(write),
@@ -216,6 +220,7 @@ impl<'a> ApplyContext<'a> {
             Command::ConfigEntryV1(command) => Ok(self.config_entry(command)),
             Command::LeaseV1(command) => self.lease(command),
             Command::DeregisterEverywhereV1(gone) => self.deregister_everywhere(gone),
+            Command::AppConfigV1(command) => self.appconfig(command, envelope.wall_ms),
             Command::TombstoneReapV1(_)
             | Command::TickV1
             | Command::StateVersionV1(_)
@@ -227,6 +232,9 @@ impl<'a> ApplyContext<'a> {
             | Command::RestoreAbortV1(_) => Ok(Outcome::Done),
         };
         self.end_empty_leases();
+        if self.space.appconfig.has_bindings() {
+            self.release_bound_keys(envelope);
+        }
         (outcome.unwrap_or_else(Outcome::Rejected), self.changes)
     }
 

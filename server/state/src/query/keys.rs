@@ -2,6 +2,7 @@
 
 use std::sync::LazyLock;
 
+use model::appconfig::AppOp;
 use model::config_entry::ConfigEntryRead;
 use model::row::NameMap;
 use model::rpc::{CheckStateFilter, Op};
@@ -62,6 +63,10 @@ fn watched(op: &Op) -> Vec<WatchedData> {
             ConfigEntryRead::Kind(kind) => WatchedData::ConfigKind(Name::clone(kind)),
             ConfigEntryRead::All => WatchedData::Table(Table::ConfigEntries),
         }],
+        Op::AppConfig(op) => match &**op {
+            AppOp::Read { read, .. } => super::appconfig::watched(read),
+            _ => Vec::new(),
+        },
         Op::SessionList => vec![WatchedData::Table(Table::Sessions)],
         Op::SessionsOfNode { node } => vec![WatchedData::NodeSessions(fold(node))],
         Op::Nodes { .. } => vec![WatchedData::Table(Table::Nodes)],

@@ -5,6 +5,7 @@
 //! [`query()`] returns for the read. A woken read therefore rarely has to wait again.
 
 mod acl;
+mod appconfig;
 mod catalog;
 mod config_entry;
 mod coordinate;
@@ -17,6 +18,7 @@ mod prepared_query;
 mod session;
 
 use model::LogIndex;
+use model::appconfig::AppOp;
 use model::row::{NameMap, NodeV1};
 use model::rpc::{Body, ConnectRoots, Op};
 
@@ -25,6 +27,7 @@ use crate::fold::fold;
 use crate::state::{Space, State};
 
 pub use acl::AclTables;
+pub use appconfig::{AppTables, AppUsage};
 pub use keys::watch_keys;
 
 /// Result of a read.
@@ -96,6 +99,10 @@ pub fn query(state: &State, namespace: &str, op: &Op) -> Option<QueryResult> {
         Op::AclRead(read) => acl::read(space, read)?,
         Op::ConfigEntryRead(read) => config_entry::read(space, read),
         Op::Namespaces { name } => namespace::list(state, name.as_ref()),
+        Op::AppConfig(op) => match &**op {
+            AppOp::Read { read, .. } => appconfig::read(space, read),
+            _ => return None,
+        },
         Op::Nearest { to, op } => {
             let mut answered = query(state, namespace, op)?;
             coordinate::sort(space, &fold(to), &mut answered.body);

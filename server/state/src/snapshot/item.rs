@@ -94,6 +94,7 @@ pub(crate) enum ItemV1 {
     TableIndex(Table, LogIndex),
     Row(Row),
     AclBootstrap(LogIndex),
+    FileExtinction(LogIndex),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -171,7 +172,8 @@ impl ItemV1 {
             // Coordinates follow the lock-delays.
             ItemV1::Coordinate(_) => 22,
             // The indexes of tables that were added later follow the index of the coordinates.
-            ItemV1::TableIndex(..) => 23,
+            // The extinction index of files has its place among them.
+            ItemV1::TableIndex(..) | ItemV1::FileExtinction(_) => 23,
             // The rows of tables that were added later follow the coordinates.
             ItemV1::Row(_) => 24,
             // The index of the ACL bootstrap follows the certificate authority and precedes an

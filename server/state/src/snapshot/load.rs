@@ -210,6 +210,12 @@ impl Loader {
                 self.space.indexes.floor = index;
                 Table::ALL.into_iter().for_each(|table| self.space.indexes.raise(table, index));
             }
+            ItemV1::FileExtinction(index) => {
+                if index > self.state.applied {
+                    return Err("an index is above the last entry applied");
+                }
+                self.space.indexes.file_extinction = index;
+            }
             ItemV1::CoordinateIndex(index) => self.index(Table::Coordinates, index)?,
             ItemV1::TableIndex(table, index) => self.index(table, index)?,
             ItemV1::ServiceIndex(mut name, index) => {

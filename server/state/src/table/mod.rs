@@ -3,6 +3,7 @@
 //! services and checks only refer to their names (`row_names`).
 
 mod acl;
+mod appconfig;
 mod checks;
 mod config_entries;
 mod coordinates;
@@ -22,6 +23,8 @@ mod tag_index;
 mod tombstones;
 
 pub(crate) use acl::Acl;
+pub use appconfig::AppWriteTarget;
+pub(crate) use appconfig::{App, AppConfig, FileHistory};
 pub(crate) use checks::Checks;
 pub(crate) use config_entries::ConfigEntries;
 pub(crate) use coordinates::Coordinates;

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use bytes::Bytes;
-use model::row::Status;
+use model::row::{AppFileIdV1, Status};
 use model::{DEFAULT_NAMESPACE, Name, NodeId, QueryId, SessionId};
 
 use crate::change::{Change, Row, Table};
@@ -30,7 +31,8 @@ impl WatchKey {
     }
 }
 
-/// The data that a blocking read depends on, without its namespace. All names are in lower case.
+/// The data that a blocking read depends on, without its namespace. Names are in lower case,
+/// except those of apps and their files.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum WatchedData {
     /// Any change of a table.
@@ -77,6 +79,10 @@ pub enum WatchedData {
     /// The certificate authority. No command changes an existing authority, so a read of it wakes
     /// only when a restore or a snapshot replaces the whole state.
     ConnectRoots,
+    /// The rows that one configuration file has in this table.
+    AppFile(Table, Arc<AppFileIdV1>),
+    /// The rows that the app with this name has in this table. Releases do not wake such a read.
+    App(Table, Name),
 }
 
 /// Returns the table that stands for the group of this table. A change wakes only reads that depend
@@ -108,6 +114,7 @@ impl WatchedData {
             WatchedData::PreparedQuery(_) => Table::PreparedQueries,
             WatchedData::ConfigEntry(..) | WatchedData::ConfigKind(_) => Table::ConfigEntries,
             WatchedData::NamespaceDeletion => Table::Namespaces,
+            WatchedData::AppFile(table, _) | WatchedData::App(table, _) => *table,
             WatchedData::ConnectRoots => return None,
         })
     }

@@ -1,0 +1,165 @@
+//! Changes of a whole app: tags, the policy, and the rollback to a point in time.
+
+use std::sync::Arc;
+
+use model::Name;
+use model::appconfig::limits::TAGS_MAX;
+use model::appconfig::{AppEditV1, AppRejectionV1, PolicyUpdateV1};
+use model::row::{AppFileIdV1, AppFileV1, AppPolicyV1, AppReleaseKindV1, AppRetentionV1, AppTagV1};
+
+use super::{AppEditor, EditResult};
+use crate::table::{App, FileHistory, Record};
+
+impl AppEditor<'_, '_> {
+    pub(super) fn edit_app(&mut self, name: &Name, edit: &AppEditV1) -> EditResult {
+        // An O(1) copy, through which the following steps iterate while they change the tables.
+        let app = self.tables().app(name).cloned().unwrap_or_default();
+        match edit {
+            AppEditV1::Rollback { time_ms, name_prefix, variant } => {
+                let first = AppFileIdV1::new(Name::clone(name), Name::clone(name_prefix));
+                let files: Vec<&FileHistory> = app
+                    .files
+                    .range(first..)
+                    .take_while(|(id, _)| id.name.starts_with(&**name_prefix))
+                    .filter(|(id, _)| variant.as_ref().is_none_or(|it| id.variant == *it))
+                    .map(|(_, file)| &**file)
+                    .collect();
+                if files.is_empty() {
+                    return Err(AppRejectionV1::NoFiles(Name::clone(name)));
+                }
+                for file in files {
+                    self.restore(&file.row.id, release_at(file, *time_ms)?)?;
+                }
+            }
+            AppEditV1::SetTag(tag) => self.set_tag(name, &app, tag)?,
+            AppEditV1::DeleteTag(tag) => {
+                let before = self.tables_mut().set_tag(name, tag, None);
+                self.changed(before, None);
+            }
+            AppEditV1::ApplyTag(tag) => {
+                let missing = || AppRejectionV1::NoTag(Name::clone(name), Name::clone(tag));
+                for (id, number) in &app.tags.get(tag).ok_or_else(missing)?.releases {
+                    self.restore(id, Some(*number))?;
+                }
+            }
+            AppEditV1::SetPolicy(update) => self.set_policy(&app, updated(name, &app, update))?,
+            AppEditV1::DeletePolicy => self.set_policy(&app, default_policy(name))?,
+        }
+        Ok(())
+    }
+
+    /// Rolls a file back to a release, or deletes it.
+    fn restore(&mut self, id: &AppFileIdV1, release: Option<u64>) -> EditResult {
+        let start = self.start_of(id);
+        match release {
+            Some(number) => self.roll_back(id, number)?,
+            None => self.delete(id),
+        }
+        self.report_if_changed(id, start);
+        Ok(())
+    }
+
+    fn set_tag(&mut self, name: &Name, app: &App, tag: &Name) -> EditResult {
+        let releases: Vec<_> = app.live().map(|it| (it.row.id.clone(), it.row.current)).collect();
+        let (old, comment) = (app.tags.get(tag), Name::clone(&self.command.comment));
+        if releases.is_empty() {
+            return Err(AppRejectionV1::NoFiles(Name::clone(name)));
+        }
+        if old.is_none() && app.tags.len() >= TAGS_MAX {
+            return Err(AppRejectionV1::TooManyTags(Name::clone(name)));
+        }
+        if old.is_some_and(|old| old.releases == releases && old.comment == comment) {
+            return Ok(());
+        }
+        let mut row = Arc::new(AppTagV1 {
+            app: Name::clone(name),
+            name: Name::clone(tag),
+            releases,
+            author: self.command.author.clone(),
+            time_ms: self.wall_ms,
+            comment,
+            create_index: old.map_or(self.context.index, |old| old.create_index),
+            modify_index: self.context.index,
+        });
+        row.intern(self.context.names);
+        let before = self.tables_mut().set_tag(name, tag, Some(Arc::clone(&row)));
+        self.changed(before, Some(row));
+        Ok(())
+    }
+
+    /// The indexes of `policy` are 0.
+    fn set_policy(&mut self, app: &App, policy: AppPolicyV1) -> EditResult {
+        let name = Name::clone(&policy.app);
+        let old = updated(&name, app, &PolicyUpdateV1::default());
+        if policy == old {
+            return Ok(());
+        }
+        let AppRetentionV1 { releases_min: min, releases_max: max, .. } = policy.retention;
+        if min > max {
+            return Err(AppRejectionV1::Retention { min, max });
+        }
+        let is_bound = !policy.key_prefix.is_empty();
+        if is_bound && (policy.secret || app.live().any(|file| file.row.secret)) {
+            return Err(AppRejectionV1::SecretAndBound(name));
+        }
+        let has_new_prefix = is_bound && policy.key_prefix != old.key_prefix;
+        if has_new_prefix {
+            self.check_prefix(&policy)?;
+        }
+        let modify_index = self.context.index;
+        let create_index = app.policy.as_ref().map_or(modify_index, |old| old.create_index);
+        let row = (policy != default_policy(&name))
+            .then(|| Arc::new(AppPolicyV1 { create_index, modify_index, ..policy.clone() }));
+        let before = self.tables_mut().set_policy(&name, row.clone());
+        self.changed(before, row);
+        if policy.secret {
+            for file in app.files.values() {
+                let start = self.start_of(&file.row.id);
+                self.store_file(AppFileV1 { secret: true, ..AppFileV1::clone(&file.row) });
+                self.report_if_changed(&file.row.id, start);
+            }
+        }
+        if has_new_prefix { self.bind(app, &policy) } else { Ok(()) }
+    }
+}
+
+fn default_policy(app: &Name) -> AppPolicyV1 {
+    AppPolicyV1 { app: Name::clone(app), ..AppPolicyV1::default() }
+}
+
+/// Returns the policy of an app after an update, with indexes of 0.
+fn updated(name: &Name, app: &App, update: &PolicyUpdateV1) -> AppPolicyV1 {
+    let default = default_policy(name);
+    let old = app.policy.as_deref().unwrap_or(&default);
+    AppPolicyV1 {
+        retention: AppRetentionV1 {
+            releases_min: update.releases_min.unwrap_or(old.retention.releases_min),
+            age_ms: update.age_ms.unwrap_or(old.retention.age_ms),
+            releases_max: update.releases_max.unwrap_or(old.retention.releases_max),
+        },
+        secret: update.secret.unwrap_or(old.secret),
+        key_prefix: Name::clone(update.key_prefix.as_ref().unwrap_or(&old.key_prefix)),
+        ..default_policy(name)
+    }
+}
+
+/// Returns the number of the release that was current at a point in time, or `None` if the file did
+/// not exist yet.
+fn release_at(file: &FileHistory, time_ms: u64) -> EditResult<Option<u64>> {
+    let mut wanted = file.row.current;
+    for info in file.releases.values().rev().map(|release| &release.info) {
+        if info.number != wanted {
+            continue;
+        }
+        if info.time_ms <= time_ms {
+            return Ok(Some(wanted));
+        }
+        match info.previous {
+            // The key existed before it was bound, but its earlier values are unknown.
+            0 if info.kind == AppReleaseKindV1::Bind => break,
+            0 => return Ok(None),
+            previous => wanted = previous,
+        }
+    }
+    Err(AppRejectionV1::HistoryTooShort(file.row.id.clone()))
+}

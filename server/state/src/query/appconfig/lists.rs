@@ -1,0 +1,79 @@
+//! The lists of apps, files, releases, tags and data keys. None of them has contents.
+
+use std::collections::BTreeSet;
+use std::ops::Bound;
+use std::sync::Arc;
+
+use model::Name;
+use model::appconfig::{AppSummary, DataKeySummary, FileSummary, ReleaseView, TagSummary};
+use model::row::{AppDataKeyV1, AppFileIdV1, AppTagV1};
+
+use super::views::ViewBuilder;
+use crate::table::{AppConfig, FileHistory};
+
+pub(super) fn apps(tables: &AppConfig, after: &str) -> Vec<AppSummary> {
+    let apps = tables.apps().range::<_, str>((Bound::Excluded(after), Bound::Unbounded));
+    apps.map(|(name, app)| AppSummary {
+        name: Name::clone(name),
+        files: app.live_files as u64,
+        drafts: app.open_drafts as u64,
+        tags: app.tags.len() as u64,
+        policy: app.policy.clone(),
+    })
+    .collect()
+}
+
+pub(super) fn files(
+    tables: &AppConfig,
+    app: &str,
+    after: Option<&AppFileIdV1>,
+) -> Vec<FileSummary> {
+    let Some(app) = tables.app(app) else { return Vec::new() };
+    let range = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
+    let files = app.files.range::<_, AppFileIdV1>(range).map(|(id, _)| &**id);
+    let drafts = app.drafts.range::<_, AppFileIdV1>(range).map(|(id, _)| &**id);
+    let ids: BTreeSet<&AppFileIdV1> = files.chain(drafts).collect();
+    let mut views = ViewBuilder::bare(tables);
+    let summary = |id: &AppFileIdV1| FileSummary {
+        id: id.clone(),
+        file: app.files.get(id).and_then(|file| views.file(file)),
+        draft_revision: tables.draft(id).map_or(0, |(row, _)| row.revision),
+    };
+    ids.into_iter().map(summary).collect()
+}
+
+pub(super) fn releases(
+    tables: &AppConfig,
+    file: &FileHistory,
+    before: Option<u64>,
+    limit: u32,
+) -> Vec<ReleaseView> {
+    let mut views = ViewBuilder::bare(tables);
+    let releases = file.releases.range(..before.unwrap_or(u64::MAX)).rev();
+    let count = usize::try_from(limit).unwrap_or(usize::MAX);
+    releases.take(count).map(|(_, release)| views.release(file, release)).collect()
+}
+
+pub(super) fn tags(tables: &AppConfig, app: &str) -> Vec<TagSummary> {
+    let summary = |tag: &Arc<AppTagV1>| TagSummary {
+        name: Name::clone(&tag.name),
+        files: tag.releases.len() as u64,
+        author: tag.author.clone(),
+        time_ms: tag.time_ms,
+        comment: Name::clone(&tag.comment),
+        modify_index: tag.modify_index,
+    };
+    tables.app(app).into_iter().flat_map(|app| app.tags.values()).map(summary).collect()
+}
+
+pub(super) fn data_keys(tables: &AppConfig) -> Vec<DataKeySummary> {
+    let summary = |key: &Arc<AppDataKeyV1>| DataKeySummary {
+        id: key.id,
+        master_key: Name::clone(&key.master_key),
+        active: key.active,
+        encryptions: key.encryptions,
+        time_ms: key.time_ms,
+        contents: tables.data_key_users(key.id),
+    };
+    tables.data_keys().map(summary).collect()
+}

@@ -1,0 +1,183 @@
+//! Reads of the configuration centre.
+//!
+//! The reads that applications wait with, `File` and `Files`, have the index of their files. All
+//! others have the index of their tables, but wake only for their own file or app.
+
+mod lists;
+mod tables;
+mod views;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use model::appconfig::{AppRead, AppReply, ReleaseSelector};
+use model::row::{AppFileIdV1, AppPolicyV1};
+use model::{LogIndex, Name};
+
+pub use self::tables::{AppTables, AppUsage};
+use self::views::ViewBuilder;
+use super::QueryResult;
+use crate::change::Table;
+use crate::state::Space;
+use crate::table::{AppConfig, FileHistory};
+use crate::watch::WatchedData;
+
+pub(super) fn read(space: &Space, read: &AppRead) -> QueryResult {
+    let tables = &*space.appconfig;
+    let mut own_index = None;
+    let reply = match read {
+        AppRead::File(id) => {
+            let file = tables.file(id);
+            own_index = Some(file_index(space, file));
+            AppReply::File(file.and_then(|file| ViewBuilder::full(tables).file(file)))
+        }
+        AppRead::Files { app, variant, names, content_bytes_max } => {
+            let (files, index) = match named_files(read) {
+                Some(ids) => files_with_ids(space, &ids),
+                None => files_of_app(space, app, variant.as_ref(), names.as_deref()),
+            };
+            own_index = Some(index);
+            let mut views = ViewBuilder::limited(tables, *content_bytes_max);
+            AppReply::Files(files.into_iter().filter_map(|file| views.file(file)).collect())
+        }
+        AppRead::Apps { after, .. } => AppReply::Apps(lists::apps(tables, after)),
+        AppRead::List { app, variant, deleted, after, .. } => {
+            let mut rows = lists::files(tables, app, after.as_ref());
+            rows.retain(|row| {
+                let is_live = row.file.as_ref().is_some_and(|view| !view.file.deleted);
+                (*deleted || is_live || row.draft_revision > 0)
+                    && has_variant(&row.id, variant.as_ref())
+            });
+            AppReply::List(rows)
+        }
+        AppRead::History { file, before, limit } => {
+            AppReply::History(tables.file(file).map(|file| {
+                (Arc::clone(&file.row), lists::releases(tables, file, *before, *limit))
+            }))
+        }
+        AppRead::Release(id, selector) => AppReply::Release(tables.file(id).and_then(|file| {
+            let release = file.release(selected_release(tables, file, selector)?)?;
+            Some((Arc::clone(&file.row), ViewBuilder::full(tables).release(file, release)))
+        })),
+        AppRead::Draft(id) => AppReply::Draft(ViewBuilder::full(tables).draft(id)),
+        AppRead::Tags { app } => AppReply::Tags(lists::tags(tables, app)),
+        AppRead::Tag { app, name } => AppReply::Tag(tables.tag(app, name).cloned()),
+        AppRead::Policy { app } => {
+            let default = || Arc::new(AppPolicyV1 { app: Name::clone(app), ..Default::default() });
+            AppReply::Policy(tables.policy(app).cloned().unwrap_or_else(default))
+        }
+        AppRead::Binding { key } => AppReply::Binding(tables.binding_of(key).cloned()),
+        AppRead::DataKeys => AppReply::DataKeys(lists::data_keys(tables)),
+    };
+    let index = own_index.unwrap_or_else(|| {
+        let watched: Vec<Table> = watched(read).iter().filter_map(WatchedData::group).collect();
+        space.indexes.max(&watched)
+    });
+    let missing = matches!(
+        reply,
+        AppReply::File(None)
+            | AppReply::History(None)
+            | AppReply::Release(None)
+            | AppReply::Draft(None)
+            | AppReply::Tag(None)
+            | AppReply::Binding(None)
+    );
+    QueryResult { missing, ..QueryResult::new(index.max(space.indexes.floor), reply.into()) }
+}
+
+/// Returns the changes that wake a read.
+pub(super) fn watched(read: &AppRead) -> Vec<WatchedData> {
+    use Table::{AppDataKeys, AppDrafts, AppFiles, AppPolicies, AppReleases, AppTags};
+    let of_file = |table, id: &AppFileIdV1| WatchedData::AppFile(table, Arc::new(id.clone()));
+    let of_app = |table, app: &Name| WatchedData::App(table, Name::clone(app));
+    match read {
+        AppRead::File(id) => vec![of_file(AppFiles, id)],
+        AppRead::Files { app, .. } => match named_files(read) {
+            Some(ids) => ids.iter().map(|id| of_file(AppFiles, id)).collect(),
+            None => vec![of_app(AppFiles, app)],
+        },
+        AppRead::Apps { .. } => {
+            [AppFiles, AppDrafts, AppTags, AppPolicies].map(WatchedData::Table).into()
+        }
+        AppRead::List { app, .. } => vec![of_app(AppFiles, app), of_app(AppDrafts, app)],
+        AppRead::Release(id, ReleaseSelector::Tag(_)) => {
+            vec![of_file(AppFiles, id), of_app(AppTags, &id.app)]
+        }
+        AppRead::History { file: id, .. } | AppRead::Release(id, _) => {
+            vec![of_file(AppFiles, id), of_file(AppReleases, id)]
+        }
+        // The file and the policy decide whether the draft is secret.
+        AppRead::Draft(id) => {
+            vec![of_file(AppDrafts, id), of_file(AppFiles, id), of_app(AppPolicies, &id.app)]
+        }
+        AppRead::Tags { app } | AppRead::Tag { app, .. } => vec![of_app(AppTags, app)],
+        AppRead::Policy { app } => vec![of_app(AppPolicies, app)],
+        AppRead::Binding { .. } => vec![WatchedData::Table(AppPolicies)],
+        AppRead::DataKeys => [AppDataKeys, AppReleases, AppDrafts].map(WatchedData::Table).into(),
+    }
+}
+
+/// Returns the sorted files of a read that names them exactly.
+fn named_files(read: &AppRead) -> Option<Vec<AppFileIdV1>> {
+    let AppRead::Files { app, variant: Some(variant), names: Some(names), .. } = read else {
+        return None;
+    };
+    let id = |name: &Name| AppFileIdV1 {
+        app: Name::clone(app),
+        name: Name::clone(name),
+        variant: Name::clone(variant),
+    };
+    let mut ids: Vec<AppFileIdV1> = names.iter().map(id).collect();
+    ids.sort();
+    ids.dedup();
+    Some(ids)
+}
+
+/// A missing file has the index of the last removal of any file's row. So its index never goes
+/// back, and does not rise with the changes of other files.
+fn file_index(space: &Space, file: Option<&FileHistory>) -> LogIndex {
+    file.map_or(space.indexes.file_extinction, |file| file.row.modify_index)
+}
+
+fn files_with_ids<'a>(space: &'a Space, ids: &[AppFileIdV1]) -> (Vec<&'a FileHistory>, LogIndex) {
+    let files: Vec<_> = ids.iter().map(|id| space.appconfig.file(id)).collect();
+    let index = files.iter().map(|file| file_index(space, *file)).max();
+    (files.into_iter().flatten().collect(), index.unwrap_or_default())
+}
+
+fn files_of_app<'a>(
+    space: &'a Space,
+    app: &str,
+    variant: Option<&Name>,
+    names: Option<&[Name]>,
+) -> (Vec<&'a FileHistory>, LogIndex) {
+    let extinction = space.indexes.file_extinction;
+    let Some(app) = space.appconfig.app(app) else { return (Vec::new(), extinction) };
+    let names: Option<BTreeSet<&Name>> = names.map(|names| names.iter().collect());
+    let files = app.files.iter().filter(|(id, _)| {
+        has_variant(id, variant) && names.as_ref().is_none_or(|names| names.contains(&id.name))
+    });
+    (files.map(|(_, file)| &**file).collect(), app.files_index.max(extinction))
+}
+
+fn has_variant(id: &AppFileIdV1, variant: Option<&Name>) -> bool {
+    variant.is_none_or(|variant| id.variant == *variant)
+}
+
+fn selected_release(
+    tables: &AppConfig,
+    file: &FileHistory,
+    selector: &ReleaseSelector,
+) -> Option<u64> {
+    let row = &file.row;
+    match selector {
+        ReleaseSelector::Current => Some(row.current),
+        ReleaseSelector::Number(number) => Some(*number),
+        ReleaseSelector::Rule(id) => row.rules.iter().find(|it| it.id == *id).map(|it| it.release),
+        ReleaseSelector::Tag(name) => {
+            let releases = &tables.tag(&row.id.app, name)?.releases;
+            let place = releases.binary_search_by(|(id, _)| id.cmp(&row.id)).ok()?;
+            releases.get(place).map(|(_, number)| *number)
+        }
+    }
+}

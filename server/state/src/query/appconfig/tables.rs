@@ -1,0 +1,95 @@
+//! What a server needs to know about the configuration centre in addition to the reads of clients:
+//! to prepare writes, to check permissions, and for the tasks of the leader.
+
+use std::sync::Arc;
+
+use model::appconfig::FileEditV1;
+use model::row::{AppDataKeyV1, AppDraftV1, AppFileIdV1};
+
+use crate::state::{Space, State};
+use crate::table::AppWriteTarget;
+
+/// The tables of the configuration centre in one namespace.
+#[derive(Debug, Clone, Copy)]
+pub struct AppTables<'a> {
+    space: &'a Space,
+}
+
+/// The size of the configuration centre in one namespace.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct AppUsage {
+    /// Number of files that are not deleted.
+    pub files: usize,
+    /// Number of releases.
+    pub releases: usize,
+    /// Size in bytes, as the budget counts it.
+    pub bytes: u64,
+    /// The budget in bytes.
+    pub budget: u64,
+}
+
+impl State {
+    /// Returns the tables of the configuration centre in a namespace.
+    pub fn appconfig(&self, namespace: &str) -> AppTables<'_> {
+        AppTables { space: self.space(namespace) }
+    }
+}
+
+impl<'a> AppTables<'a> {
+    /// Returns the format of the content of this change, and whether it must be encrypted.
+    pub fn write_target<C>(self, id: &AppFileIdV1, edit: &FileEditV1<C>) -> AppWriteTarget {
+        self.space.appconfig.write_target(id, edit)
+    }
+
+    /// Whether a file is secret, by its own flag or by the policy of its app.
+    pub fn is_secret(self, id: &AppFileIdV1) -> bool {
+        self.space.appconfig.is_secret(id)
+    }
+
+    /// Returns a draft. It always has content.
+    pub fn draft(self, id: &AppFileIdV1) -> Option<&'a Arc<AppDraftV1>> {
+        self.space.appconfig.draft(id).map(|(row, _)| row)
+    }
+
+    /// Returns the identities of an app's files, followed by those of its drafts.
+    pub fn file_ids(self, app: &str) -> impl Iterator<Item = &'a AppFileIdV1> + use<'a> {
+        let app = self.space.appconfig.app(app).into_iter();
+        app.flat_map(|app| app.files.keys().chain(app.drafts.keys())).map(|id| &**id)
+    }
+
+    /// Returns all data keys, ordered by id. The last one is the active one.
+    pub fn data_keys(self) -> impl DoubleEndedIterator<Item = &'a Arc<AppDataKeyV1>> {
+        self.space.appconfig.data_keys()
+    }
+
+    /// Returns the sizes of the tables. Takes the same time for small and large ones.
+    pub fn usage(self) -> AppUsage {
+        let (tables, budget) = (&self.space.appconfig, self.space.limits().appconfig_bytes_max);
+        let (files, releases) = (tables.live_files(), tables.releases());
+        AppUsage { files, releases, bytes: tables.bytes(), budget }
+    }
+
+    /// Returns the number of keys below bound prefixes that have no file. Visits all keys below
+    /// these prefixes.
+    pub fn plain_keys(self) -> usize {
+        let tables = &self.space.appconfig;
+        let counts = tables.bindings().map(|policy| {
+            let keys = self.space.kv.under(policy.key_prefix.as_bytes()).count();
+            keys.saturating_sub(tables.app(&policy.app).map_or(0, |app| app.keyed().count()))
+        });
+        counts.sum()
+    }
+
+    /// Returns the wall time in Unix milliseconds from which on
+    /// [`Trim`](model::appconfig::AppChangeV1::Trim) removes a release. `None` if that needs another
+    /// change first.
+    pub fn next_trim_ms(self) -> Option<u64> {
+        let tables = &self.space.appconfig;
+        if tables.bytes() > self.space.limits().appconfig_bytes_max
+            && tables.oldest_removable().is_some()
+        {
+            return Some(0);
+        }
+        tables.next_expiry().map(|(time_ms, _)| time_ms)
+    }
+}
