@@ -9,7 +9,7 @@ use super::load::{KEYS, Work};
 use super::program::Kind;
 use super::redis::Redis;
 use super::target::Target;
-use super::{catalog, datacenters};
+use super::{appconfig, catalog, datacenters};
 
 /// Size of a value, in bytes.
 pub(crate) const VALUE_BYTES: usize = 256;
@@ -95,6 +95,20 @@ impl Client {
                 asked(http, "GET", &format!("/v1/health/service/{service}?passing"), b"")
                     .await
                     .map(drop)
+            }
+            Work::GetLarge => {
+                let path = format!("/v1/kv/{}?raw", appconfig::key(key % appconfig::FEW_FILES));
+                asked(self.http()?, "GET", &path, b"").await.map(drop)
+            }
+            Work::GetFile { files } => {
+                let path = format!("/v1/appconfig/file/{}", appconfig::file(self.draw() % files));
+                asked(self.http()?, "GET", &path, b"").await.map(drop)
+            }
+            Work::Publish => {
+                self.change_value();
+                let path = format!("/v1/appconfig/file/{}", appconfig::file(key));
+                let content = self.value.clone();
+                asked(self.http()?, "PUT", &path, &content).await.map(drop)
             }
             Work::Resolve => {
                 let service = catalog::service(key % dns::SIZE.services);

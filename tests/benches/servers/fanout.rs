@@ -1,4 +1,4 @@
-//! Measures how long one change takes to reach many blocking queries.
+//! Measures how long one change takes to reach many blocking queries or streams.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -21,6 +21,8 @@ use super::redis::Redis;
 const CHANGES: u64 = 20;
 /// Time that each client gets to send its next query after all of them have received a response.
 const PARK_EACH: Duration = Duration::from_micros(200);
+/// Time between two changes for clients with streams, which send no further requests.
+const STREAM_PAUSE: Duration = Duration::from_millis(500);
 /// Time without a response after which a change counts as lost.
 const LOST: Duration = Duration::from_secs(30);
 /// Name of the key, service or channel that changes. No other measurement uses it.
@@ -41,6 +43,8 @@ pub(crate) enum Watched {
     Prefix,
     /// A service with one instance. In Redis, a channel to which the clients subscribe.
     Service,
+    /// A configuration file, which the clients follow with streams. In Redis, a channel again.
+    File,
 }
 
 impl Watched {
@@ -58,6 +62,7 @@ impl Watched {
             Self::Key => "key",
             Self::Prefix => "prefix",
             Self::Service => "service",
+            Self::File => "file",
         };
         format!("change to {watchers} watchers of a {what}")
     }
@@ -68,6 +73,7 @@ impl Watched {
             Self::Key => format!("/v1/kv/{NAME}?wait=9m"),
             Self::Prefix => format!("/v1/kv/{NAME}?recurse&wait=9m"),
             Self::Service => format!("/v1/health/service/{NAME}?wait=9m"),
+            Self::File => format!("/v1/appconfig/file/{NAME}/{NAME}?wait=9m"),
         }
     }
 
@@ -75,6 +81,7 @@ impl Watched {
     pub(crate) async fn change(self, http: &mut Http, number: u64) -> Result<(), String> {
         let (path, body) = match self {
             Self::Key | Self::Prefix => (format!("/v1/kv/{NAME}"), value(number)),
+            Self::File => (format!("/v1/appconfig/file/{NAME}/{NAME}"), value(number)),
             Self::Service => {
                 let body = catalog::registration(NAME, NAME, 0);
                 let mut body: serde_json::Value = body.parse().map_err(|e| format!("{e}"))?;
@@ -133,6 +140,10 @@ pub(crate) async fn run(cluster: &Cluster, watched: Watched, count: usize) -> Re
             watchers.spawn(subscribe(Redis::connect(to).await.map_err(failed)?, heard));
             continue;
         }
+        if watched == Watched::File {
+            watchers.spawn(follow(Http::connect(to).await.map_err(failed)?, heard));
+            continue;
+        }
         if count > CONNECTIONS_MAX && number % STREAMS == 0 {
             shared = Some(Http2::connect(to, &mut watchers).await.map_err(failed)?);
         }
@@ -145,7 +156,10 @@ pub(crate) async fn run(cluster: &Cluster, watched: Watched, count: usize) -> Re
     drop(heard);
     // The first request of each client returns at once, so wait for these responses first.
     all(&mut answers, count).await?;
-    let park = PARK_EACH * u32::try_from(count).unwrap_or(u32::MAX);
+    let park = match watched {
+        Watched::File => STREAM_PAUSE,
+        _ => PARK_EACH * u32::try_from(count).unwrap_or(u32::MAX),
+    };
     tokio::time::sleep(park).await;
     let (mut latencies, before) = (Vec::new(), cluster.cpu());
     for change in 1..=CHANGES {
@@ -195,6 +209,24 @@ async fn watch(mut watcher: Watcher, watched: Watched, heard: mpsc::Sender<Heard
         if heard.send(report).await.is_err() || has_failed {
             return;
         }
+    }
+}
+
+/// Opens a stream, and reports the time of each line with a release.
+async fn follow(mut http: Http, heard: mpsc::Sender<Heard>) {
+    const MARK: &[u8] = b"\"Release\"";
+    let request = json!({"Files": [{"App": NAME, "Name": NAME}]}).to_string();
+    let following = async {
+        http.open_stream("/v1/appconfig/watch", request.as_bytes()).await?;
+        loop {
+            let is_release = http.next_chunk().await?.windows(MARK.len()).any(|part| part == MARK);
+            if is_release && heard.send(Ok(Instant::now())).await.is_err() {
+                return Ok::<_, std::io::Error>(());
+            }
+        }
+    };
+    if let Err(cause) = following.await {
+        let _ = heard.send(Err(cause.to_string())).await;
     }
 }
 

@@ -26,8 +26,8 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 /// A connection to a server.
 pub(crate) struct Http {
     stream: Box<dyn Stream>,
-    /// Header line with the token; empty if there is none.
-    token: String,
+    /// Header lines of each request, such as that with the token.
+    headers: String,
     request: Vec<u8>,
     answer: Vec<u8>,
     index: u64,
@@ -42,20 +42,20 @@ impl Http {
 
     /// Connects with the token and the TLS settings of the target.
     pub(crate) async fn open(target: &Target) -> io::Result<Self> {
-        let token = match &*target.token {
-            "" => String::new(),
-            secret => format!("X-Consul-Token: {secret}\r\n"),
+        let headers = match &*target.token {
+            "" => target.headers.to_owned(),
+            secret => format!("X-Consul-Token: {secret}\r\n{}", target.headers),
         };
         let stream = TcpStream::connect(target.address).await?;
         stream.set_nodelay(true)?;
-        let Some(config) = &target.tls else { return Ok(Self::over(Box::new(stream), token)) };
+        let Some(config) = &target.tls else { return Ok(Self::over(Box::new(stream), headers)) };
         let name = ServerName::try_from(SERVER_NAME).map_err(io::Error::other)?;
         let stream = TlsConnector::from(config.clone()).connect(name, stream).await?;
-        Ok(Self::over(Box::new(stream), token))
+        Ok(Self::over(Box::new(stream), headers))
     }
 
-    fn over(stream: Box<dyn Stream>, token: String) -> Self {
-        Self { stream, token, request: Vec::new(), answer: Vec::new(), index: 0 }
+    fn over(stream: Box<dyn Stream>, headers: String) -> Self {
+        Self { stream, headers, request: Vec::new(), answer: Vec::new(), index: 0 }
     }
 
     /// Sends a request. Returns status and body of the response.
@@ -65,10 +65,39 @@ impl Http {
         path: &str,
         body: &[u8],
     ) -> io::Result<(u16, Vec<u8>)> {
+        let head = self.begin(method, path, body).await?;
+        let body = match head.body_bytes {
+            Some(length) => self.take(head.bytes, length).await?.to_vec(),
+            None => self.chunks(head.bytes).await?,
+        };
+        Ok((head.status, body))
+    }
+
+    /// Sends a POST whose response is a stream, which [`Http::next_chunk`] then reads.
+    pub(crate) async fn open_stream(&mut self, path: &str, body: &[u8]) -> io::Result<()> {
+        let head = self.begin("POST", path, body).await?;
+        self.answer.drain(..head.bytes);
+        if head.status == 200 && head.body_bytes.is_none() {
+            return Ok(());
+        }
+        let text = String::from_utf8_lossy(&self.answer);
+        Err(io::Error::other(format!("POST {path}: {} {text}", head.status)))
+    }
+
+    /// Waits for the next part of a stream.
+    pub(crate) async fn next_chunk(&mut self) -> io::Result<Vec<u8>> {
+        let mut chunk = Vec::new();
+        let end = self.chunk(0, &mut chunk).await?.ok_or(io::ErrorKind::UnexpectedEof)?;
+        self.answer.drain(..end);
+        Ok(chunk)
+    }
+
+    /// Sends a request, and waits for the head of the response.
+    async fn begin(&mut self, method: &str, path: &str, body: &[u8]) -> io::Result<Head> {
         self.request.clear();
         let head = format!(
             "{method} {path} HTTP/1.1\r\nHost: localhost\r\n{}Content-Length: {}\r\n\r\n",
-            self.token,
+            self.headers,
             body.len()
         );
         self.request.extend_from_slice(head.as_bytes());
@@ -84,11 +113,7 @@ impl Http {
             }
         };
         self.index = head.index;
-        let body = match head.body_bytes {
-            Some(length) => self.take(head.bytes, length).await?.to_vec(),
-            None => self.chunks(head.bytes).await?,
-        };
-        Ok((head.status, body))
+        Ok(head)
     }
 
     /// Waits for a part of the response, and returns it.
@@ -102,6 +127,15 @@ impl Http {
     /// Reads a chunked body (RFC 9112 §7.1) that begins at this position of the response.
     async fn chunks(&mut self, mut at: usize) -> io::Result<Vec<u8>> {
         let mut body = Vec::new();
+        while let Some(next) = self.chunk(at, &mut body).await? {
+            at = next;
+        }
+        Ok(body)
+    }
+
+    /// Appends the chunk at this position to `body`. Returns the position of the next chunk, or
+    /// `None` after the last one.
+    async fn chunk(&mut self, at: usize, body: &mut Vec<u8>) -> io::Result<Option<usize>> {
         loop {
             let line = httparse::parse_chunk_size(&self.answer[at..]);
             let httparse::Status::Complete((line_bytes, length)) =
@@ -113,10 +147,7 @@ impl Http {
             let length = usize::try_from(length).unwrap_or(usize::MAX).min(ANSWER_BYTES_MAX);
             // A line break follows each chunk, also the last one, which is empty.
             body.extend_from_slice(&self.take(at + line_bytes, length + 2).await?[..length]);
-            if length == 0 {
-                return Ok(body);
-            }
-            at += line_bytes + length + 2;
+            return Ok((length > 0).then_some(at + line_bytes + length + 2));
         }
     }
 

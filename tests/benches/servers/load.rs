@@ -42,6 +42,14 @@ pub(crate) enum Work {
     },
     /// Looks up a random service in DNS.
     Resolve,
+    /// Reads the plain value of a key that has the size of a configuration file.
+    GetLarge,
+    /// Reads one of this many configuration files.
+    GetFile {
+        files: u64,
+    },
+    /// Publishes a configuration file with the size of the value of [`Work::Put`].
+    Publish,
 }
 
 impl Work {
@@ -57,6 +65,9 @@ impl Work {
             Self::Churn => "register, deregister",
             Self::Health { .. } => "health read",
             Self::Resolve => "DNS query",
+            Self::GetLarge => "get key of 4 KiB",
+            Self::GetFile { .. } => "get file",
+            Self::Publish => "publish",
         }
     }
 

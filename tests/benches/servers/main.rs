@@ -5,6 +5,7 @@
 
 mod access;
 mod agents;
+mod appconfig;
 mod bare;
 mod catalog;
 #[path = "../../support/certificates.rs"]
@@ -119,6 +120,15 @@ impl Bench<'_> {
         }
         if self.options.has("checks") && checks::fits(kind) {
             checks::run(self, table).await?;
+        }
+        if self.options.has("appconfig") && kind == Kind::Muster {
+            appconfig::next_to_keys(self, table).await?;
+        }
+        if self.options.has("push") && matches!(kind, Kind::Muster | Kind::Redis) {
+            appconfig::push(self, table).await?;
+        }
+        if self.options.has("files") && kind == Kind::Muster {
+            appconfig::many_files(self, table).await?;
         }
         Ok(())
     }

@@ -6,10 +6,13 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use super::agents::AGENTS_MAX;
+use super::appconfig::FEW_FILES;
 use super::large_catalog::PER_NODE;
 
 /// Maximum number of watchers.
 const WATCHERS_MAX: usize = 100_000;
+/// Maximum number of files, which is that of a namespace.
+const FILES_MAX: u64 = 200_000;
 
 /// The parsed command line.
 pub(crate) struct Options {
@@ -19,6 +22,8 @@ pub(crate) struct Options {
     pub(crate) keys: u64,
     pub(crate) instances: u64,
     pub(crate) watchers: usize,
+    pub(crate) subscribers: Vec<usize>,
+    pub(crate) files: u64,
     pub(crate) agents: u32,
     pub(crate) only: Vec<String>,
     pub(crate) muster: Option<PathBuf>,
@@ -26,7 +31,7 @@ pub(crate) struct Options {
 }
 
 /// The available measurements, in the order in which they run.
-const SETS: [&str; 16] = [
+const SETS: [&str; 19] = [
     "put",
     "get",
     "lock",
@@ -43,6 +48,9 @@ const SETS: [&str; 16] = [
     "datacenters",
     "idle",
     "checks",
+    "appconfig",
+    "push",
+    "files",
 ];
 
 impl Options {
@@ -54,6 +62,8 @@ impl Options {
             keys: 0,
             instances: 100_000,
             watchers: 1_000,
+            subscribers: vec![1_000, 10_000],
+            files: 100_000,
             agents: 10,
             only: SETS.map(str::to_owned).to_vec(),
             muster: None,
@@ -73,6 +83,11 @@ impl Options {
                 "--keys" => options.keys = number()?,
                 "--instances" => options.instances = number()?.max(1).next_multiple_of(PER_NODE),
                 "--watchers" => options.watchers = within(&arg, &value, 1..=WATCHERS_MAX)?,
+                "--subscribers" => {
+                    let each = value.split(',').map(|count| within(&arg, count, 1..=WATCHERS_MAX));
+                    options.subscribers = each.collect::<Result<_, _>>()?;
+                }
+                "--files" => options.files = within(&arg, &value, 2 * FEW_FILES..=FILES_MAX)?,
                 "--agents" => options.agents = within(&arg, &value, 1..=AGENTS_MAX)?,
                 "--clients" => {
                     let parsed: Result<_, _> = value.split(',').map(str::parse).collect();

@@ -14,6 +14,8 @@ pub(crate) struct Target {
     pub(crate) address: SocketAddr,
     /// Secret of the token; empty if there is none.
     pub(crate) token: String,
+    /// Further header lines, each with its line end.
+    pub(crate) headers: &'static str,
     /// Settings for HTTPS. `None` for HTTP.
     pub(crate) tls: Option<Arc<ClientConfig>>,
 }
@@ -21,6 +23,6 @@ pub(crate) struct Target {
 impl Target {
     /// Returns a target for plain HTTP without a token.
     pub(crate) fn new(kind: Kind, address: SocketAddr) -> Self {
-        Self { kind, address, token: String::new(), tls: None }
+        Self { kind, address, token: String::new(), headers: "", tls: None }
     }
 }
