@@ -3,6 +3,7 @@
 
 mod acl;
 pub(crate) mod agent;
+mod appconfig;
 mod catalog;
 pub(crate) mod client;
 mod config_entry;
@@ -85,6 +86,7 @@ fn commands() -> Vec<Command> {
     commands.extend([debug::COMMAND, exec::COMMAND, maint::COMMAND, monitor::COMMAND]);
     commands.extend([completion::COMMAND, help::COMMAND, man::COMMAND]);
     commands.extend(acl::commands());
+    commands.extend(appconfig::commands());
     commands.extend(catalog::COMMANDS);
     commands.extend(config_entry::COMMANDS);
     commands.extend(exports::COMMANDS);

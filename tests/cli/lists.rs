@@ -19,12 +19,19 @@ fn every_list_is_printed_as_json() {
     let acl = r#"-hcl=acl { enabled = true, default_policy = "allow", tokens { initial_management = "root" } }"#;
     let (_dir, dev) = dev_with(&[acl, "-encrypt=AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="]);
     eventually("the first token", || listed(&dev, "acl token list", &["-token=root"]));
+    dev.put("/v1/kv/bound/key", "");
+    dev.put("/v1/appconfig/policy/app?token=root", r#"{"Prefix": "bound/"}"#);
     let mut lists: Vec<(&str, &[&str])> = vec![
+        ("appconfig grey list", &["app/key"]),
+        ("appconfig history", &["app/key"]),
+        ("appconfig subscribers", &["app/key"]),
+        ("appconfig tag list", &["app"]),
         ("catalog instances", &["consul"]),
         ("config list", &["-kind=service-defaults"]),
         ("keyring", &["-list"]),
         ("kv get", &["-keys"]),
         ("kv get", &["-recurse"]),
+        ("kv history", &["bound/key"]),
         ("maint", &[]),
         ("members", &["-debug"]),
         ("operator usage instances", &[]),

@@ -6,6 +6,7 @@ mod openssl;
 mod support;
 
 mod acl;
+mod appconfig;
 mod certificates;
 mod config;
 mod config_files;

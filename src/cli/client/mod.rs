@@ -81,6 +81,7 @@ pub(super) struct Agent {
     token: Option<String>,
     auth: Option<(String, Option<String>)>,
     query: Vec<(String, String)>,
+    headers: Vec<(&'static str, String)>,
     runtime: tokio::runtime::Runtime,
 }
 
@@ -89,6 +90,7 @@ pub(super) struct AgentResponse {
     pub(super) status: StatusCode,
     /// Value of `X-Consul-Index`, or 0 if the header is missing.
     pub(super) index: u64,
+    headers: header::HeaderMap,
     pub(super) body: Vec<u8>,
 }
 
@@ -149,7 +151,13 @@ impl Agent {
             Some((user, password)) => (user.to_owned(), Some(password.to_owned())),
             None => (text, None),
         });
-        Ok(Self { client, base, token: token(given, environment)?, auth, query, runtime })
+        let token = token(given, environment)?;
+        Ok(Self { client, base, token, auth, query, headers: Vec::new(), runtime })
+    }
+
+    /// Adds a header to the following requests.
+    pub(super) fn add_header(&mut self, name: &'static str, value: String) {
+        self.headers.push((name, value));
     }
 
     /// Returns the namespace that the requests name, unless it is `default`.
@@ -247,6 +255,9 @@ impl Agent {
         if let Some((user, password)) = &self.auth {
             request = request.basic_auth(user, password.as_ref());
         }
+        for (name, value) in &self.headers {
+            request = request.header(*name, value);
+        }
         request
     }
 
@@ -256,13 +267,13 @@ impl Agent {
         mut response: Response,
         bytes_max: usize,
     ) -> Result<AgentResponse, String> {
-        let status = response.status();
+        let (status, headers) = (response.status(), response.headers().clone());
         if status.is_redirection() {
             let to = response.headers().get(header::LOCATION);
             let to =
                 to.map_or("an unknown URL".into(), |to| String::from_utf8_lossy(to.as_bytes()));
             let body = format!("redirected to {to}, which is not followed").into_bytes();
-            return Ok(AgentResponse { status, index: 0, body });
+            return Ok(AgentResponse { status, index: 0, headers, body });
         }
         let header = response.headers().get("X-Consul-Index");
         let index = header.and_then(|value| value.to_str().ok()?.parse().ok()).unwrap_or(0);
@@ -277,7 +288,7 @@ impl Agent {
             }
             body.extend_from_slice(&part);
         }
-        Ok(AgentResponse { status, index, body })
+        Ok(AgentResponse { status, index, headers, body })
     }
 
     /// Sends a GET and returns the response body as a stream.
@@ -299,6 +310,17 @@ impl Agent {
             StatusCode::OK => Ok(response),
             _ => Err(self.whole(response, ANSWER_BYTES_MAX).await?.refusal()),
         }
+    }
+
+    /// Like [`Agent::begin`], for a POST. It returns a response of any status.
+    pub(super) async fn begin_post(
+        &self,
+        path: &str,
+        query: &[(&str, &str)],
+        body: String,
+    ) -> Result<Response, String> {
+        let request = self.request(Method::POST, path, query).body(body);
+        request.send().await.map_err(|error| self.unreachable(&error))
     }
 
     /// Sends a request whose body is streamed from a file, whose `beginning` has been read already.
@@ -423,6 +445,11 @@ fn root(error: &reqwest::Error) -> &dyn std::error::Error {
 }
 
 impl AgentResponse {
+    /// Returns the value of a header, if the response has it.
+    pub(super) fn header(&self, name: &str) -> Option<&str> {
+        self.headers.get(name)?.to_str().ok()
+    }
+
     /// Returns the agent's error text in the wording of Consul's Go client.
     pub(super) fn refusal(&self) -> String {
         // A list of errors has a line for each, but a command prints its error as one line.

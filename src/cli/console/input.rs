@@ -37,10 +37,15 @@ pub(crate) fn beginning(source: impl Read, length: usize) -> io::Result<Vec<u8>>
     Ok(bytes)
 }
 
+/// Returns whether a person can see a question and answer it.
+pub(crate) fn is_interactive() -> bool {
+    io::stdin().is_terminal() && io::stderr().is_terminal()
+}
+
 /// Asks a question on the terminal, and returns whether the answer is anything other than yes.
 /// Without a terminal it asks nothing and returns false, so that scripts never wait.
 pub(crate) fn user_declines(question: &str) -> bool {
-    if !io::stdin().is_terminal() || !io::stderr().is_terminal() {
+    if !is_interactive() {
         return false;
     }
     out::error(format!("{question} [y/N]"));

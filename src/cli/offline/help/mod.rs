@@ -23,12 +23,13 @@ pub(crate) const COMMAND: Command = Command {
 };
 
 /// The commands and groups that the overview shows first, each with a short description.
-const EVERYDAY: [(&str, &str); 8] = [
+const EVERYDAY: [(&str, &str); 9] = [
     ("agent", "Runs an agent or a server."),
     ("members", "Lists the members of the cluster."),
     ("services", "Registers and deregisters services."),
     ("catalog", "Lists services, their instances with their health, and nodes."),
     ("kv", "Reads, writes and deletes keys."),
+    ("appconfig", "Publishes configuration files, with history and rollback."),
     ("watch", "Runs a program after each change."),
     ("lock", "Runs a program while holding a lock."),
     ("top", "Shows the state of the cluster and keeps it current."),

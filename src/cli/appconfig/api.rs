@@ -1,0 +1,231 @@
+//! Sends the requests below `/v1/appconfig/`, and explains their refusals.
+
+use std::time::Duration;
+
+use reqwest::{Method, StatusCode, Url};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use super::arguments::FileName;
+use super::display;
+use crate::cli::Failure;
+use crate::cli::client::{self, Agent, AgentResponse, parse};
+use crate::cli::console::flags::ParsedArgs;
+
+/// Longest wait for a response. An agent gives up much earlier if it finds no leader.
+const RESPONSE_TIME_MAX: Duration = Duration::from_secs(120);
+
+/// The parameters of a request.
+pub(super) type Query<'a> = [(&'a str, &'a str)];
+
+/// The description of a file.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct FileDescription {
+    #[serde(flatten)]
+    pub(super) file: FileName,
+    pub(super) format: String,
+    pub(super) description: String,
+    /// The current release, which can be a deletion; 0 if there is only a draft.
+    pub(super) release: u64,
+    pub(super) deleted: bool,
+    pub(super) secret: bool,
+    /// The revision of the draft, or 0.
+    pub(super) draft: u64,
+}
+
+impl FileDescription {
+    /// Returns the current release, or 0 if clients get no content. This is the value for `cas`.
+    pub(super) fn live_release(&self) -> u64 {
+        if self.deleted { 0 } else { self.release }
+    }
+}
+
+/// An entry of the history of a file.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct Release {
+    pub(super) release: u64,
+    pub(super) kind: String,
+    pub(super) secret: bool,
+    pub(super) time: String,
+}
+
+/// The connection of one command to the configuration centre.
+pub(super) struct Api<'a> {
+    pub(super) agent: Agent,
+    pub(super) given: &'a ParsedArgs,
+}
+
+impl<'a> Api<'a> {
+    pub(super) fn new(given: &'a ParsedArgs) -> Result<Self, Failure> {
+        Ok(Api { agent: Agent::new(given)?, given })
+    }
+
+    /// Sends a request to `/v1/appconfig/<kind>/<object>`, and returns a response of any status.
+    /// The flag `-comment` becomes a parameter of a write.
+    pub(super) fn call(
+        &self,
+        method: Method,
+        (kind, object): (&str, &str),
+        query: &Query,
+        body: Option<Vec<u8>>,
+    ) -> Result<AgentResponse, Failure> {
+        let folder = format!("/v1/appconfig/{kind}");
+        let path = if object.is_empty() { folder } else { client::path(&folder, object) };
+        let mut query = query.to_vec();
+        if matches!(method, Method::PUT | Method::DELETE) {
+            query.extend(self.given.get("comment").map(|comment| ("comment", comment)));
+        }
+        Ok(self.agent.run(self.agent.send(method, &path, &query, body, RESPONSE_TIME_MAX))?)
+    }
+
+    /// Like [`Api::call`], for a request about a file.
+    pub(super) fn call_file(
+        &self,
+        method: Method,
+        (kind, file): (&str, &FileName),
+        query: &Query,
+        body: Option<Vec<u8>>,
+    ) -> Result<AgentResponse, Failure> {
+        let mut query = query.to_vec();
+        query.extend((!file.variant.is_empty()).then_some(("variant", file.variant.as_str())));
+        self.call(method, (kind, &file.path()), &query, body)
+    }
+
+    /// Returns the flags with these names that the user has given, as parameters.
+    pub(super) fn flags(&self, names: &[&'static str]) -> Vec<(&'a str, &'a str)> {
+        let given = self.given;
+        let parameter = |name: &'static str| if name == "type" { "format" } else { name };
+        names.iter().filter_map(|name| Some((parameter(name), given.get(name)?))).collect()
+    }
+
+    /// Returns the description of a file, or `None` if it has neither a history nor a draft.
+    pub(super) fn describe(&self, file: &FileName) -> Result<Option<FileDescription>, Failure> {
+        let response = self.call_file(Method::GET, ("file", file), &[("meta", "")], None)?;
+        if response.status == StatusCode::NOT_FOUND { Ok(None) } else { json(response).map(Some) }
+    }
+
+    /// Like [`Api::describe`], but fails if the file is unknown.
+    pub(super) fn existing(&self, file: &FileName) -> Result<FileDescription, Failure> {
+        json(self.call_file(Method::GET, ("file", file), &[("meta", "")], None)?)
+    }
+
+    /// Returns the content of a release.
+    pub(super) fn content(&self, file: &FileName, release: u64) -> Result<Vec<u8>, Failure> {
+        let query = [("release", &*release.to_string())];
+        body(self.call_file(Method::GET, ("file", file), &query, None)?)
+    }
+
+    /// Returns all pages of the list of apps, or of the files of an app.
+    pub(super) fn list(&self, kind: &str, app: &str) -> Result<Vec<Value>, Failure> {
+        let flags = self.flags(&["deleted"]);
+        all_pages("after", |page| {
+            self.call(Method::GET, (kind, app), &[&flags[..], page].concat(), None)
+        })
+    }
+
+    /// Returns the descriptions of all files of an app.
+    pub(super) fn files(&self, app: &str) -> Result<Vec<FileDescription>, Failure> {
+        convert(self.list("files", app)?)
+    }
+
+    /// Returns the whole history of a file, newest first.
+    pub(super) fn history(&self, file: &FileName) -> Result<Vec<Value>, Failure> {
+        all_pages("before", |page| self.call_file(Method::GET, ("history", file), page, None))
+    }
+
+    /// Like [`Api::history`], with the fields that commands decide on.
+    pub(super) fn releases(&self, file: &FileName) -> Result<Vec<Release>, Failure> {
+        convert(self.history(file)?)
+    }
+
+    /// Returns the outcome of a change of a file. Prints the problems of a refused content under
+    /// the name `label`.
+    pub(super) fn outcome(
+        &self,
+        response: AgentResponse,
+        file: &FileName,
+        label: &str,
+    ) -> Result<Value, Failure> {
+        let refusal: Value = serde_json::from_slice(&response.body).unwrap_or_default();
+        if response.status == StatusCode::UNPROCESSABLE_ENTITY && refusal.is_object() {
+            display::problems(label, &refusal["Problems"]);
+            return Err("nothing was published; correct the content, or use -force".into());
+        }
+        let (Some(expected), Some(current)) =
+            (refusal["Expected"].as_u64(), refusal["Current"].as_u64())
+        else {
+            return json(response);
+        };
+        let reason = match (expected, current) {
+            (_, 0) => format!("{file} does not exist"),
+            (0, _) => format!("{file} exists already, with release {current}"),
+            _ => format!("{file} has release {current}, not {expected}"),
+        };
+        Err(format!("{reason}; nothing was changed; see {}", self.advice("history", file)).into())
+    }
+
+    /// Returns a command about a file that the user can copy. It addresses the same namespace and
+    /// datacenter as the running one.
+    pub(super) fn advice(&self, command: &str, file: &FileName) -> String {
+        let mut words = vec![format!("muster appconfig {command}")];
+        for name in ["datacenter", "namespace"] {
+            words.extend(self.given.get(name).map(|value| format!("-{name}={}", quoted(value))));
+        }
+        if !file.variant.is_empty() {
+            words.push(format!("-variant={}", quoted(&file.variant)));
+        }
+        words.push(quoted(&file.path()));
+        words.join(" ")
+    }
+}
+
+/// Returns a text as one word of a shell.
+pub(super) fn quoted(text: &str) -> String {
+    match text.chars().all(|c| c.is_alphanumeric() || "_-.:@/+".contains(c)) {
+        true => text.to_owned(),
+        false => format!("'{}'", text.replace('\'', r"'\''")),
+    }
+}
+
+/// Returns the body of a response with status 200, or else the agent's reason.
+pub(super) fn body(response: AgentResponse) -> Result<Vec<u8>, Failure> {
+    match response.status {
+        StatusCode::OK => Ok(response.body),
+        _ if response.body.trim_ascii().is_empty() => Err(response.refusal().into()),
+        _ => Err(String::from_utf8_lossy(response.body.trim_ascii()).into_owned().into()),
+    }
+}
+
+/// Like [`body`], and parses it.
+pub(super) fn json<T: DeserializeOwned>(response: AgentResponse) -> Result<T, Failure> {
+    Ok(parse(&body(response)?)?)
+}
+
+fn convert<T: DeserializeOwned>(items: Vec<Value>) -> Result<Vec<T>, Failure> {
+    let converted = serde_json::from_value(Value::Array(items));
+    converted.map_err(|error| format!("cannot parse the agent's response: {error}").into())
+}
+
+/// Joins the pages of a list. `parameter` is the one that continues it.
+fn all_pages(
+    parameter: &str,
+    read: impl Fn(&Query) -> Result<AgentResponse, Failure>,
+) -> Result<Vec<Value>, Failure> {
+    let mut items = Vec::new();
+    let mut response = read(&[])?;
+    loop {
+        let next = response.header("X-Muster-Next").and_then(unescape);
+        items.extend(json::<Vec<Value>>(response)?);
+        let Some(next) = next else { return Ok(items) };
+        response = read(&[(parameter, &next)])?;
+    }
+}
+
+/// Decodes the value of a parameter.
+fn unescape(value: &str) -> Option<String> {
+    let url = Url::parse(&format!("value:?value={value}")).ok()?;
+    url.query_pairs().next().map(|(_, value)| value.into_owned())
+}

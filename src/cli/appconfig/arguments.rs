@@ -1,0 +1,114 @@
+//! Reads the arguments of the commands: names of files, and contents.
+
+use std::fmt;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+use crate::cli::Failure;
+use crate::cli::console::flags::ParsedArgs;
+use crate::cli::kv::value_argument;
+
+/// Identifies a file within a namespace.
+#[derive(Clone, Debug, Default, Deserialize, Serialize, PartialEq, Eq, PartialOrd, Ord)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct FileName {
+    pub(super) app: String,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(super) variant: String,
+    pub(super) name: String,
+}
+
+impl FileName {
+    /// Reads an argument of the form `app/name`, and the flag `-variant`.
+    pub(super) fn parse(given: &ParsedArgs, argument: &str) -> Result<Self, Failure> {
+        match argument.split_once('/') {
+            Some((app, name)) if !app.is_empty() && !name.is_empty() => {
+                let variant = given.get("variant").unwrap_or_default().to_owned();
+                Ok(FileName { app: app.to_owned(), variant, name: name.to_owned() })
+            }
+            _ => Err(format!("\"{argument}\" names no file; write <app>/<name>").into()),
+        }
+    }
+
+    /// Reads the only argument of a command.
+    pub(super) fn only(given: &ParsedArgs) -> Result<Self, Failure> {
+        let [argument] = arguments(given, [FILE])?;
+        Self::parse(given, argument)
+    }
+
+    pub(super) fn path(&self) -> String {
+        format!("{}/{}", self.app, self.name)
+    }
+}
+
+impl fmt::Display for FileName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.variant.as_str() {
+            "" => write!(f, "{}", self.path()),
+            variant => write!(f, "{} (variant {variant})", self.path()),
+        }
+    }
+}
+
+/// The name of the argument that names a file.
+pub(super) const FILE: &str = "<app>/<name>";
+
+/// A content that the user has given as an argument.
+pub(super) struct Content {
+    pub(super) bytes: Vec<u8>,
+    /// The path from which it was read, if any.
+    pub(super) path: Option<String>,
+}
+
+impl Content {
+    /// Reads text, `@path`, or `-` for stdin.
+    pub(super) fn read(argument: &str) -> Result<Self, Failure> {
+        // A path is valid YAML, so no check of the format would notice this mistake.
+        if argument != "-" && Path::new(argument).is_file() {
+            return Err(format!("{argument} is a file; write @{argument} for its content").into());
+        }
+        let option = argument.trim_start_matches('-').split('=').next().unwrap_or_default();
+        let is_word = option.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'-');
+        if argument.starts_with('-') && !option.is_empty() && is_word {
+            return Err(
+                format!("-{option} is no content; options come before the arguments").into()
+            );
+        }
+        let path = argument.strip_prefix('@').map(str::to_owned);
+        Ok(Content { bytes: value_argument(Some(argument))?, path })
+    }
+
+    /// Returns the name under which the problems of this content are shown.
+    pub(super) fn label(&self, file: &FileName) -> String {
+        self.path.clone().unwrap_or_else(|| file.to_string())
+    }
+}
+
+/// Returns the arguments of a command. It needs those in `names`, and may have one further one.
+pub(super) fn arguments_and_optional<'a, const N: usize>(
+    given: &'a ParsedArgs,
+    names: [&str; N],
+) -> Result<([&'a str; N], Option<&'a str>), Failure> {
+    let get = |position: usize| given.rest.get(position).map(String::as_str);
+    if let Some(missing) = (0..N).find(|position| get(*position).is_none_or(str::is_empty)) {
+        return Err(format!("the argument {} is missing", names[missing]).into());
+    }
+    if given.rest.len() > N + 1 {
+        return Err(TOO_MANY.into());
+    }
+    Ok((std::array::from_fn(|position| get(position).unwrap_or_default()), get(N)))
+}
+
+/// Returns the arguments of a command, which must be those in `names`.
+pub(super) fn arguments<'a, const N: usize>(
+    given: &'a ParsedArgs,
+    names: [&str; N],
+) -> Result<[&'a str; N], Failure> {
+    match arguments_and_optional(given, names)? {
+        (required, None) => Ok(required),
+        (_, Some(_)) => Err(TOO_MANY.into()),
+    }
+}
+
+const TOO_MANY: &str = "too many arguments; options come before the arguments";

@@ -1,0 +1,206 @@
+//! The folder that `export` writes and `import` reads.
+//!
+//! A file is at `<app>/<name>`, or at `<app>+<variant>/<name>`; no app has a `+` in its name. The
+//! manifest records what a path cannot say: format, description and secrecy. It also has the true
+//! names of the files that needed another path, such as `../x`, or `a/b` next to a file `a`.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+
+use model::text::encoding::decode;
+use serde::{Deserialize, Serialize};
+
+use super::arguments::FileName;
+use crate::cli::console::{input, out};
+
+const MANIFEST: &str = ".muster.json";
+/// The folder of the files that cannot be stored under their own name.
+const RENAMED: &str = "+renamed";
+/// Most bytes of a manifest, which is enough for all files of a namespace.
+const MANIFEST_BYTES_MAX: u64 = 256 << 20;
+/// Most characters of a name that [`plain_name`] returns.
+const PLAIN_NAME_MAX: usize = 100;
+
+/// What the manifest says about one file.
+#[derive(Clone, Default, Deserialize, Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct ManifestEntry {
+    #[serde(flatten)]
+    pub(super) file: FileName,
+    /// `None` keeps the format of an existing file, and else follows the extension.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) format: Option<String>,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(super) description: String,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) secret: bool,
+}
+
+/// The entries of the manifest, by their path in the folder.
+type Manifest = BTreeMap<String, ManifestEntry>;
+
+/// Returns the end of a name, with only characters that are harmless in a path.
+pub(super) fn plain_name(name: &str) -> String {
+    let last = name.rsplit('/').next().unwrap_or_default();
+    let harmless = |c: char| if c.is_ascii_alphanumeric() || "._-".contains(c) { c } else { '_' };
+    let plain: String = last.chars().map(harmless).collect();
+    match &plain[plain.len().saturating_sub(PLAIN_NAME_MAX)..] {
+        "" | "." | ".." => "file".to_owned(),
+        plain => plain.to_owned(),
+    }
+}
+
+/// Returns the path that shows the name of a file, unless it would leave the folder, mean another
+/// file, or lead into a hidden folder such as `.git`.
+fn natural_path(file: &FileName) -> Option<String> {
+    let separator = if file.variant.is_empty() { "" } else { "+" };
+    let path = format!("{}{separator}{}/{}", file.app, file.variant, file.name);
+    let (folders, last) = path.rsplit_once('/')?;
+    let is_safe = folders.split('/').all(|folder| !folder.is_empty() && !folder.starts_with('.'))
+        && !matches!(&*last.to_ascii_lowercase(), "" | "." | ".." | ".git");
+    is_safe.then_some(path)
+}
+
+/// A folder that is being exported.
+pub(super) struct FolderWriter<'a> {
+    root: &'a Path,
+    manifest: Manifest,
+}
+
+impl<'a> FolderWriter<'a> {
+    /// Creates the folder. An existing one may only contain hidden entries, which are never
+    /// entered. So no link in it can lead a write to another place.
+    pub(super) fn create(root: &'a Path) -> io::Result<Self> {
+        fs::create_dir_all(root)?;
+        for entry in fs::read_dir(root)? {
+            if !entry?.file_name().as_encoded_bytes().starts_with(b".") {
+                return Err(io::Error::other("it is not empty; name a new folder, or empty it"));
+            }
+        }
+        Ok(FolderWriter { root, manifest: Manifest::new() })
+    }
+
+    pub(super) fn add(&mut self, entry: ManifestEntry, content: &[u8]) -> io::Result<()> {
+        let create = |path: String| {
+            let whole = self.root.join(&path);
+            fs::create_dir_all(whole.parent().unwrap_or(self.root))?;
+            let mode = if entry.secret { 0o600 } else { 0o666 };
+            let file = File::options().write(true).create_new(true).mode(mode).open(whole)?;
+            io::Result::Ok((path, file))
+        };
+        // Only the file system knows all names that it refuses, or takes for the same.
+        let (path, mut file) = match natural_path(&entry.file).map(create) {
+            Some(Ok(created)) => created,
+            _ => {
+                let (number, name) = (self.manifest.len() + 1, plain_name(&entry.file.name));
+                create(format!("{RENAMED}/{number}-{name}"))?
+            }
+        };
+        self.manifest.insert(path, entry);
+        file.write_all(content)
+    }
+
+    /// Writes the manifest, and returns the number of files.
+    pub(super) fn finish(self) -> io::Result<usize> {
+        let path = self.root.join(MANIFEST);
+        // The manifest of an earlier export is removed, not overwritten, because it may be a link.
+        let _ = fs::remove_file(&path);
+        let json = serde_json::to_string_pretty(&self.manifest)? + "\n";
+        File::create_new(path)?.write_all(json.as_bytes())?;
+        Ok(self.manifest.len())
+    }
+}
+
+/// Returns the files in a folder, each with its path, sorted by their names. The manifest only
+/// describes files that are found, so it cannot name anything outside the folder.
+pub(super) fn read(root: &Path) -> Result<Vec<(PathBuf, ManifestEntry)>, String> {
+    let manifest = read_manifest(&root.join(MANIFEST))?;
+    let mut found = BTreeMap::new();
+    let mut folders = vec![root.to_owned()];
+    while let Some(folder) = folders.pop() {
+        let failed = |error: io::Error| format!("cannot read {}: {error}", folder.display());
+        for item in fs::read_dir(&folder).map_err(failed)? {
+            let item = item.map_err(failed)?;
+            let (path, kind) = (item.path(), item.file_type().map_err(failed)?);
+            let Some(relative) = path.strip_prefix(root).ok().and_then(Path::to_str) else {
+                return Err(format!("the name of {} is not UTF-8", path.display()));
+            };
+            let name = relative.rsplit('/').next().unwrap_or_default();
+            let is_hidden = name.starts_with('.') || name.ends_with('~');
+            let skip =
+                |why: &str| out::error(format!("warning: skipped {}: {why}", path.display()));
+            let entry = match (manifest.get(relative), relative.split_once('/')) {
+                (Some(entry), _) if kind.is_file() => entry.clone(),
+                (_, Some((top, name))) if kind.is_file() && !is_hidden && top != RENAMED => {
+                    let (app, variant) = top.split_once('+').unwrap_or((top, ""));
+                    let [app, variant, name] = [app, variant, name].map(str::to_owned);
+                    ManifestEntry { file: FileName { app, variant, name }, ..Default::default() }
+                }
+                (_, inside_app) => {
+                    match inside_app {
+                        _ if kind.is_dir() && !name.starts_with('.') => folders.push(path.clone()),
+                        None if is_hidden => {}
+                        _ if !kind.is_file() && !kind.is_dir() => skip("it is no regular file"),
+                        None => skip("it is not in the folder of an app"),
+                        Some(_) => skip(&format!("it is imported only if {MANIFEST} lists it")),
+                    }
+                    continue;
+                }
+            };
+            if let Some((other, entry)) = found.insert(entry.file.clone(), (path.clone(), entry)) {
+                let (path, other) = (path.display(), other.display());
+                return Err(format!("both {path} and {other} are {}", entry.file));
+            }
+        }
+    }
+    Ok(found.into_values().collect())
+}
+
+fn read_manifest(path: &Path) -> Result<Manifest, String> {
+    let manifest = match input::file(path, MANIFEST_BYTES_MAX) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Manifest::new()),
+        Err(error) => Err(error.to_string()),
+        Ok(bytes) => decode(&bytes)
+            .and_then(|text| serde_json::from_str(&text).map_err(|error| error.to_string())),
+    };
+    manifest.map_err(|error| format!("cannot read {}: {error}", path.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn files_with_any_name_stay_in_the_folder_and_come_back() {
+        let outer = tempfile::tempdir().expect("a folder");
+        let root = outer.path().join("in/side");
+        let (long, absolute) = ("n".repeat(400), format!("{}/x", outer.path().display()));
+        let names = ["a", "a/b", "c/d.yml", ".env", "../x", "../../x", "..", "e//f", "g/", "h~"];
+        let names = names.into_iter().chain([".git", ".git/config", &*long, &*absolute]);
+        let mut expected = BTreeMap::new();
+        let mut writer = FolderWriter::create(&root).expect("created");
+        for name in names {
+            for (app, variant) in [("shop", ""), ("shop", "eu"), ("..", "")] {
+                let [app, variant, name] = [app, variant, name].map(str::to_owned);
+                let file = FileName { app, variant, name };
+                let entry = ManifestEntry { file: file.clone(), ..Default::default() };
+                writer.add(entry, file.to_string().as_bytes()).expect("written");
+                expected.insert(file.clone(), file.to_string());
+            }
+        }
+        writer.finish().expect("finished");
+        let content = |path| fs::read_to_string(path).expect("a text");
+        let found = read(&root).expect("read").into_iter();
+        let found: BTreeMap<_, _> =
+            found.map(|(path, entry)| (entry.file, content(path))).collect();
+        assert_eq!(found, expected);
+        assert!(root.join("shop+eu/c/d.yml").is_file() && !root.join("shop/.git").exists());
+        for folder in [outer.path(), &outer.path().join("in")] {
+            assert_eq!(fs::read_dir(folder).expect("a folder").count(), 1);
+        }
+        assert!(FolderWriter::create(&root).is_err(), "it is not empty");
+    }
+}

@@ -1,0 +1,279 @@
+//! `appconfig history|diff|rollback`, and the same commands of `kv` for keys below a bound prefix.
+
+use std::time::Duration;
+
+use model::text::date::{parse_rfc3339, rfc3339};
+use model::text::duration::GoDuration;
+use reqwest::{Method, StatusCode};
+use rt::Clock;
+use serde_json::Value;
+
+use super::api::{self, Api, Query, Release};
+use super::arguments::{Content, FILE, FileName, arguments, arguments_and_optional};
+use super::{COMMENT, DRY_RUN, VARIANT, YES, confirm, display, will_ask};
+use crate::cli::client::parse;
+use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
+use crate::cli::console::out;
+use crate::cli::session::{FORMAT, wants_json};
+use crate::cli::{Command, CommandResult, Failure};
+
+static SIDES: &[Flag] = &[
+    flag("from", Kind::Value, "Old side: a release number, current, draft, tag:NAME or rule:ID."),
+    flag("to", Kind::Value, "New side, in the same form."),
+];
+static NAMESPACES: &[Flag] = &[
+    flag("from-namespace", Kind::Value, "Namespace of the old side."),
+    flag("to-namespace", Kind::Value, "Namespace of the new side."),
+];
+static ROLLBACK: &[Flag] = &[
+    flag("to", Kind::Value, "Release to restore. Default: the one before the current one."),
+    flag(
+        "at",
+        Kind::Value,
+        "Restore the state of a time, such as 2026-05-01T12:00:00Z, or 15m for 15 minutes ago.",
+    ),
+    COMMENT,
+    DRY_RUN,
+    YES,
+];
+
+pub(super) const COMMANDS: [Command; 6] = [
+    Command {
+        name: "appconfig history",
+        summary: "Lists the releases of a file, newest first.",
+        arguments: FILE,
+        flags: || vec![VARIANT, FORMAT],
+        client: true,
+        run: |given| history(&Api::new(given)?, &FileName::only(given)?),
+    },
+    Command {
+        name: "appconfig diff",
+        summary: "Shows the difference between two versions of a file.
+Without options, it shows what the draft would change, or else what the last release has changed.
+With a content (@file, or - for stdin), that is the new side.
+
+    muster appconfig diff -from=3 -to=5 shop/db.yml
+    muster appconfig diff -from-namespace=test -to-namespace=prod shop/db.yml
+    muster appconfig diff shop/db.yml @db.yml",
+        arguments: "<app>/<name> [<content>]",
+        flags: || [SIDES, NAMESPACES, &[VARIANT, FORMAT]].concat(),
+        client: true,
+        run: |given| {
+            let ([file], content) = arguments_and_optional(given, [FILE])?;
+            diff(&Api::new(given)?, &FileName::parse(given, file)?, content)
+        },
+    },
+    Command {
+        name: "appconfig rollback",
+        summary: "Publishes the content of an earlier release again, as a new release.
+With -at, and an app or a name that ends with /, it rolls back all these files in one step.
+
+    muster appconfig rollback -to=3 shop/db.yml
+    muster appconfig rollback -at=15m shop",
+        arguments: "<app>[/<name>]",
+        flags: || [ROLLBACK, &[VARIANT]].concat(),
+        client: true,
+        run: |given| {
+            let ([argument], api) = (arguments(given, [FILE])?, Api::new(given)?);
+            let (app, name) = argument.split_once('/').unwrap_or((argument, ""));
+            match is_folder(name) {
+                true => roll_back_all(&api, app, name),
+                false => roll_back_file(&api, &FileName::parse(given, argument)?),
+            }
+        },
+    },
+    Command {
+        name: "kv history",
+        summary: "Lists the earlier values of a key, newest first.
+Keys have a history once muster appconfig bind has bound their prefix.",
+        arguments: "<key>",
+        flags: || vec![FORMAT],
+        client: true,
+        run: |given| {
+            let ([key], api) = (arguments(given, ["<key>"])?, Api::new(given)?);
+            history(&api, &file_of_key(&api, key, false)?)
+        },
+    },
+    Command {
+        name: "kv diff",
+        summary: "Shows the difference between two values of a key that has a history.
+Without options, it shows the last change. With a value (@file, or - for stdin), that is the new side.",
+        arguments: "<key> [<value>]",
+        flags: || [SIDES, &[FORMAT]].concat(),
+        client: true,
+        run: |given| {
+            let ([key], value) = arguments_and_optional(given, ["<key>"])?;
+            let api = Api::new(given)?;
+            diff(&api, &file_of_key(&api, key, false)?, value)
+        },
+    },
+    Command {
+        name: "kv rollback",
+        summary: "Restores an earlier value of a key that has a history.
+With -at and a prefix that ends with /, it restores all keys of the prefix in one step.
+
+    muster kv rollback config/shop/limit
+    muster kv rollback -at=15m config/shop/",
+        arguments: "<key or prefix>",
+        flags: || ROLLBACK.to_vec(),
+        client: true,
+        run: |given| {
+            let ([key], api) = (arguments(given, ["<key>"])?, Api::new(given)?);
+            match file_of_key(&api, key, true)? {
+                file if is_folder(&file.name) => roll_back_all(&api, &file.app, &file.name),
+                file => roll_back_file(&api, &file),
+            }
+        },
+    },
+];
+
+/// Returns whether a name stands for all files of an app, or of one folder in it.
+fn is_folder(name: &str) -> bool {
+    name.is_empty() || name.ends_with('/')
+}
+
+/// Returns the file that has the history of a key. Its name is empty for the bound prefix itself.
+fn file_of_key(api: &Api, key: &str, allows_prefix: bool) -> Result<FileName, Failure> {
+    let key = key.strip_prefix('/').unwrap_or(key);
+    let response = api.call(Method::GET, ("bound", key), &[], None)?;
+    if response.status == StatusCode::NOT_FOUND {
+        let advice = "muster appconfig bind <app> <prefix> starts one for all keys with a prefix";
+        return Err(format!("{key} has no history; {advice}").into());
+    }
+    match api::json::<FileName>(response)? {
+        file if is_folder(&file.name) && !allows_prefix => {
+            Err(format!("{key} is a prefix; name one of its keys").into())
+        }
+        file => Ok(file),
+    }
+}
+
+fn history(api: &Api, file: &FileName) -> CommandResult {
+    let columns = ["Release", "Time", "Kind", "Size", "Author", "Comment"];
+    display::list(api.given, api.history(file)?, &columns, |release| {
+        if release["Kind"] == "rollback" {
+            release["Kind"] = format!("rollback to {}", release["Base"]).into();
+        }
+    })
+}
+
+/// Returns the last release with a content that all clients had before `current`.
+fn release_before(releases: &[Release], current: u64) -> Option<u64> {
+    let mut earlier = releases.iter().filter(|release| release.release < current);
+    earlier.find(|release| !matches!(&*release.kind, "grey" | "delete")).map(|found| found.release)
+}
+
+fn diff(api: &Api, file: &FileName, content: Option<&str>) -> CommandResult {
+    let given = api.given;
+    let mut query: Vec<(&str, &str)> = Vec::new();
+    for (flag, name) in [("from-namespace", "from-ns"), ("to-namespace", "to-ns")] {
+        query.extend(given.get(flag).map(|namespace| (name, namespace)));
+    }
+    let (mut from, mut to) = (given.get("from"), given.get("to"));
+    let previous;
+    if content.is_some() {
+        if to.or(given.get("to-namespace")).is_some() {
+            return Err("the content is the new side; leave out -to and -to-namespace".into());
+        }
+    } else if query.is_empty() && to.is_none() {
+        let current = api.existing(file)?;
+        to = Some(if from.is_none() && current.draft != 0 { "draft" } else { "current" });
+        if from.is_none() && current.draft == 0 {
+            let found = release_before(&api.releases(file)?, current.release);
+            previous = found.ok_or_else(|| format!("{file} has no earlier release"))?.to_string();
+            from = Some(&previous);
+        }
+    }
+    query.extend(from.map(|from| ("from", from)));
+    query.extend(to.map(|to| ("to", to)));
+    let json = wants_json(given)?;
+    query.extend(json.then_some(("json", "")));
+    let content = content.map(Content::read).transpose()?.map(|content| content.bytes);
+    let method = if content.is_some() { Method::POST } else { Method::GET };
+    let difference = api::body(api.call_file(method, ("diff", file), &query, content)?)?;
+    match json {
+        true => out::value(&parse(&difference)?),
+        false => display::lines(&difference),
+    }
+    Ok(())
+}
+
+/// Returns the value of `-at` in Unix milliseconds.
+fn time(given: &ParsedArgs) -> Result<Option<u64>, Failure> {
+    let Some(text) = given.get("at") else { return Ok(None) };
+    if given.get("to").is_some() {
+        return Err("give either -to or -at".into());
+    }
+    let ago = |age: Duration| Clock::system().wall_ms().saturating_sub(rt::millis(age));
+    let relative = || GoDuration::parse(text.trim_start_matches('-')).ok().map(GoDuration::to_std);
+    match parse_rfc3339(text).and_then(|ms| ms.try_into().ok()).or_else(|| relative().map(ago)) {
+        Some(ms) => Ok(Some(ms)),
+        None => {
+            let examples = "write a time such as 2026-05-01T12:00:00Z, or an age such as 15m";
+            Err(format!("invalid value \"{text}\" for flag -at: {examples}").into())
+        }
+    }
+}
+
+fn roll_back_file(api: &Api, file: &FileName) -> CommandResult {
+    let (given, current) = (api.given, api.existing(file)?);
+    let found = match (time(given)?, given.number("to")?) {
+        (_, Some(release)) => Some(release),
+        (None, None) => release_before(&api.releases(file)?, current.release),
+        (Some(at), None) => {
+            let is_earlier = |time: &str| parse_rfc3339(time) <= i64::try_from(at).ok();
+            let mut releases = api.releases(file)?.into_iter();
+            let then = releases.find(|release| release.kind != "grey" && is_earlier(&release.time));
+            then.map(|release| release.release)
+        }
+    };
+    let to = found.ok_or_else(|| format!("{file} has no such earlier release"))?.to_string();
+    if will_ask(given) || given.is("dry-run") {
+        let query = [("from", "current"), ("to", &*to)];
+        match api::body(api.call_file(Method::GET, ("diff", file), &query, None)?) {
+            Ok(difference) => display::lines(&difference),
+            // A token may roll back a secret file without the right to read it.
+            Err(_) if current.secret => out::line("The content is secret."),
+            Err(error) => return Err(error),
+        }
+    }
+    if given.is("dry-run") {
+        return Ok(());
+    }
+    confirm(given, &format!("Roll back {file} to release {to}?"))?;
+    let query = [("to", &*to), ("cas", &*current.live_release().to_string())];
+    let response = api.call_file(Method::PUT, ("rollback", file), &query, None)?;
+    let done = format!("Restored release {to} of {file}");
+    display::outcome(file, &api.outcome(response, file, "")?, &done);
+    Ok(())
+}
+
+fn roll_back_all(api: &Api, app: &str, folder: &str) -> CommandResult {
+    let at =
+        time(api.given)?.map(rfc3339).ok_or("to roll back many at once, give a time with -at")?;
+    let mut query = api.flags(&["variant"]);
+    query.extend([("at", at.as_str()), ("prefix", folder)]);
+    restore_all(api, ("rollback", app), &query, &format!("the state of {at}"))
+}
+
+/// Sends a request that restores many files to `state`. Shows them first if the user is asked.
+pub(super) fn restore_all(
+    api: &Api,
+    object: (&str, &str),
+    query: &Query,
+    state: &str,
+) -> CommandResult {
+    let send = |query: &Query| api::json::<Value>(api.call(Method::PUT, object, query, None)?);
+    if will_ask(api.given) || api.given.is("dry-run") {
+        let changed = display::batch(&send(&[query, &[("dry-run", "")]].concat())?);
+        let files = display::count(changed, "file");
+        if changed == 0 || api.given.is("dry-run") {
+            out::line(format!("Restoring {state} would change {files}"));
+            return Ok(());
+        }
+        confirm(api.given, &format!("Restore {state}? This changes {files}."))?;
+    }
+    let changed = display::batch(&send(query)?);
+    out::line(format!("Restored {state}, which changed {}", display::count(changed, "file")));
+    Ok(())
+}

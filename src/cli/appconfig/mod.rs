@@ -1,0 +1,73 @@
+//! `appconfig`: the commands of the configuration centre, and the history of keys.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `arguments` | names of files and contents, as users write them |
+//! | `api` | requests, and the explanations of refusals |
+//! | `display` | prints lists, differences, problems and outcomes |
+//! | `files` | `list`, `get`, `check`, `publish`, `delete` |
+//! | `draft` | `edit`, `draft save`, `draft drop` |
+//! | `history` | `history`, `diff` and `rollback`, also those of `kv` |
+//! | `grey`, `tag` | grey rules, and tags |
+//! | `policy` | `policy`, `bind`, `unbind` |
+//! | `secret` | `secret`, `prune`, and the keys that encrypt files |
+//! | `watch` | `watch`, `subscribers` |
+//! | `transfer`, `folder` | `export` and `import`; the layout of their folder |
+
+mod api;
+mod arguments;
+mod display;
+mod draft;
+mod files;
+mod folder;
+mod grey;
+mod history;
+mod policy;
+mod secret;
+mod tag;
+mod transfer;
+mod watch;
+
+use super::console::flags::{Flag, Kind, ParsedArgs, flag};
+use super::console::input;
+use super::{Command, CommandResult};
+
+const VARIANT: Flag =
+    flag("variant", Kind::Value, "Variant of the file, such as a cluster. Default: the empty one.");
+const COMMENT: Flag = flag("comment", Kind::Value, "Reason for the change, for the history.");
+const CAS: Flag =
+    flag("cas", Kind::Value, "Only if this release is current; 0: if the file does not exist.");
+const FORCE: Flag = flag("force", Kind::Bool, "Accept content that does not have its format.");
+const YES: Flag = flag("yes", Kind::Bool, "Do not ask first. Only a terminal is ever asked.");
+const DRY_RUN: Flag = flag("dry-run", Kind::Bool, "Only show what would change.");
+const TYPE: Flag = flag(
+    "type",
+    Kind::Value,
+    "Format: text, properties, yaml, json, toml or xml. The default follows from the extension.",
+);
+
+pub(super) fn commands() -> Vec<Command> {
+    let mut commands = Vec::from(files::COMMANDS);
+    commands.extend(draft::COMMANDS);
+    commands.extend(grey::COMMANDS);
+    commands.extend(history::COMMANDS);
+    commands.extend(policy::COMMANDS);
+    commands.extend(secret::COMMANDS);
+    commands.extend(tag::COMMANDS);
+    commands.extend(transfer::COMMANDS);
+    commands.extend(watch::COMMANDS);
+    commands
+}
+
+/// Returns whether [`confirm`] will ask, so that it is worth showing the change first.
+fn will_ask(given: &ParsedArgs) -> bool {
+    !given.is("yes") && input::is_interactive()
+}
+
+/// Asks a question on a terminal, and fails unless the answer is yes.
+fn confirm(given: &ParsedArgs, question: &str) -> CommandResult {
+    match will_ask(given) && input::user_declines(question) {
+        true => Err("not confirmed; nothing was changed".into()),
+        false => Ok(()),
+    }
+}

@@ -1,0 +1,113 @@
+//! `appconfig policy|bind|unbind`.
+
+use reqwest::Method;
+use serde_json::{Map, Value, json};
+
+use super::api::{self, Api};
+use super::arguments::arguments;
+use super::{YES, confirm, display};
+use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
+use crate::cli::console::out;
+use crate::cli::session::{FORMAT, wants_json};
+use crate::cli::{Command, CommandResult, Failure};
+
+static POLICY: &[Flag] = &[
+    flag("keep-releases", Kind::Value, "Releases of each file to keep, whatever their age."),
+    flag("keep-for", Kind::Value, "Age up to which further releases are kept, such as 720h."),
+    flag("max-releases", Kind::Value, "Largest number of releases of each file."),
+    flag("secret", Kind::Bool, "Encrypt all new releases of the app. -secret=false ends this."),
+];
+
+pub(super) const COMMANDS: [Command; 3] = [
+    Command {
+        name: "appconfig policy",
+        summary: "Shows or changes how the files of an app are stored.
+
+    muster appconfig policy -keep-releases=20 -keep-for=720h shop",
+        arguments: "<app>",
+        flags: || [POLICY, &[FORMAT]].concat(),
+        client: true,
+        run: policy,
+    },
+    Command {
+        name: "appconfig bind",
+        summary: "Gives all keys with a prefix a history, as the files of an app.
+From then on, each write of such a key is a release, and each release writes its key.
+
+    muster appconfig bind shop config/shop/",
+        arguments: "<app> <prefix>",
+        flags: Vec::new,
+        client: true,
+        run: bind,
+    },
+    Command {
+        name: "appconfig unbind",
+        summary: "Ends the binding of an app to keys. The files and the keys both stay.",
+        arguments: "<app>",
+        flags: || vec![YES],
+        client: true,
+        run: unbind,
+    },
+];
+
+/// Changes these fields of a policy, and returns the whole policy.
+fn change(api: &Api, app: &str, fields: &Value) -> Result<Value, Failure> {
+    let body = Some(fields.to_string().into_bytes());
+    api::json(api.call(Method::PUT, ("policy", app), &[], body)?).inspect(display::warnings)
+}
+
+fn read(api: &Api, app: &str) -> Result<Value, Failure> {
+    api::json(api.call(Method::GET, ("policy", app), &[], None)?)
+}
+
+fn policy(given: &ParsedArgs) -> CommandResult {
+    let ([app], json) = (arguments(given, ["<app>"])?, wants_json(given)?);
+    let fields = [
+        ("KeepReleases", given.number("keep-releases")?.map(Value::from)),
+        ("KeepFor", given.duration("keep-for")?.and(given.get("keep-for")).map(Value::from)),
+        ("MaxReleases", given.number("max-releases")?.map(Value::from)),
+        ("Secret", given.get("secret").map(|_| given.is("secret").into())),
+    ];
+    let fields: Map<String, Value> =
+        fields.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect();
+    let api = Api::new(given)?;
+    let policy = match fields.is_empty() {
+        true => read(&api, app)?,
+        false => change(&api, app, &Value::Object(fields))?,
+    };
+    match json {
+        true => out::value(&policy),
+        false => display::fields(
+            &policy,
+            &["KeepReleases", "KeepFor", "MaxReleases", "Secret", "Prefix"],
+        ),
+    }
+    if given.is("secret") {
+        out::error(format!("To encrypt an existing file: muster appconfig secret {app}/<name>"));
+    }
+    Ok(())
+}
+
+fn bind(given: &ParsedArgs) -> CommandResult {
+    let [app, prefix] = arguments(given, ["<app>", "<prefix>"])?;
+    let prefix = prefix.strip_prefix('/').unwrap_or(prefix);
+    if prefix.is_empty() {
+        return Err("the prefix cannot be empty".into());
+    }
+    change(&Api::new(given)?, app, &json!({"Prefix": prefix}))?;
+    out::line(format!("The keys below {prefix} now have a history, as files of {app}"));
+    Ok(())
+}
+
+fn unbind(given: &ParsedArgs) -> CommandResult {
+    let ([app], api) = (arguments(given, ["<app>"])?, Api::new(given)?);
+    let prefix = display::text(&read(&api, app)?["Prefix"]);
+    if prefix.is_empty() {
+        out::line(format!("{app} is not bound to keys"));
+        return Ok(());
+    }
+    confirm(given, &format!("Stop recording the history of the keys below {prefix}?"))?;
+    change(&api, app, &json!({"Prefix": ""}))?;
+    out::line(format!("{app} is no longer bound to the keys below {prefix}"));
+    Ok(())
+}

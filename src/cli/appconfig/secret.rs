@@ -1,0 +1,169 @@
+//! `appconfig secret|prune`, and `appconfig key create|list|rotate|rewrap`.
+
+use std::fs::File;
+use std::io::{self, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+
+use reqwest::Method;
+use serde_json::Value;
+use server::MasterKeys;
+
+use super::api::{self, Api, Release};
+use super::arguments::{FILE, FileName, arguments};
+use super::{COMMENT, VARIANT, YES, confirm, display, will_ask};
+use crate::cli::console::flags::{Kind, ParsedArgs, flag};
+use crate::cli::console::{input, out};
+use crate::cli::control::keyring::new_key;
+use crate::cli::session::FORMAT;
+use crate::cli::{Command, CommandResult, Failure};
+
+pub(super) const COMMANDS: [Command; 6] = [
+    Command {
+        name: "appconfig secret",
+        summary: "Marks a file as secret, and publishes its content again, encrypted.
+Earlier releases stay unencrypted. On a terminal, the command offers to remove them.",
+        arguments: FILE,
+        flags: || {
+            let prune =
+                flag("prune", Kind::Bool, "Remove the unencrypted releases without asking.");
+            vec![prune, COMMENT, VARIANT]
+        },
+        client: true,
+        run: mark_secret,
+    },
+    Command {
+        name: "appconfig prune",
+        summary: "Removes old releases of a file for good.
+The current release stays, and so do those that a tag or a grey rule names.",
+        arguments: FILE,
+        flags: || {
+            let before = flag("before", Kind::Value, "Remove only releases with a lower number.");
+            let plain = flag("unencrypted", Kind::Bool, "Remove only unencrypted releases.");
+            vec![before, plain, VARIANT, YES]
+        },
+        client: true,
+        run: prune,
+    },
+    Command {
+        name: "appconfig key create",
+        summary: "Adds a new master key to a file, and creates the file if needed.
+Give all servers this file as appconfig.master_key_file. The command needs no agent.",
+        arguments: "<path>",
+        flags: Vec::new,
+        client: false,
+        run: create_master_key,
+    },
+    Command {
+        name: "appconfig key list",
+        summary: "Lists the data keys that encrypt secret files, without the keys themselves.",
+        arguments: "",
+        flags: || vec![FORMAT],
+        client: true,
+        run: |given| keys(given, Method::GET, &[]),
+    },
+    Command {
+        name: "appconfig key rotate",
+        summary: "Creates a new data key for new content. Old releases keep theirs.",
+        arguments: "",
+        flags: || vec![FORMAT],
+        client: true,
+        run: |given| keys(given, Method::PUT, &[("rotate", "")]),
+    },
+    Command {
+        name: "appconfig key rewrap",
+        summary: "Encrypts the data keys of a namespace with the newest master key.",
+        arguments: "",
+        flags: || vec![FORMAT],
+        client: true,
+        run: |given| keys(given, Method::PUT, &[("rewrap", "")]),
+    },
+];
+
+fn mark_secret(given: &ParsedArgs) -> CommandResult {
+    let (file, api) = (FileName::only(given)?, Api::new(given)?);
+    let release = api.existing(&file)?.live_release();
+    if release == 0 {
+        let publish = api.advice("publish -secret", &file);
+        return Err(format!("{file} has no current release; use {publish} <content>").into());
+    }
+    if api.releases(&file)?.iter().any(|found| found.release == release && found.secret) {
+        out::line(format!("The current release of {file} is encrypted already"));
+    } else {
+        let query = [("secret", ""), ("force", ""), ("cas", &*release.to_string())];
+        let content = api.content(&file, release)?;
+        let response = api.call_file(Method::PUT, ("file", &file), &query, Some(content))?;
+        display::outcome(&file, &api.outcome(response, &file, "")?, &format!("Encrypted {file}"));
+    }
+    offer_removal(&api, &file)
+}
+
+/// Returns the numbers of the releases with unencrypted content, newest first.
+fn plain_releases(api: &Api, file: &FileName) -> Result<Vec<u64>, Failure> {
+    let is_plain = |release: &Release| !release.secret && release.kind != "delete";
+    Ok(api.releases(file)?.into_iter().filter(is_plain).map(|release| release.release).collect())
+}
+
+/// Removes the unencrypted releases of a secret file if the user wants that, or else says how.
+pub(super) fn offer_removal(api: &Api, file: &FileName) -> CommandResult {
+    let plain = plain_releases(api, file)?.len();
+    if plain == 0 {
+        return Ok(());
+    }
+    let releases = display::count(plain, "unencrypted release");
+    let is_declined = || input::user_declines(&format!("Remove the {releases} for good?"));
+    if !api.given.is("prune") && (!will_ask(api.given) || is_declined()) {
+        out::error(format!("To remove the {releases}: {}", api.advice("prune -unencrypted", file)));
+        return Ok(());
+    }
+    remove(api, file, &[("unencrypted", "")])?;
+    let left: Vec<String> = plain_releases(api, file)?.iter().map(u64::to_string).collect();
+    if !left.is_empty() {
+        let left = left.join(", ");
+        out::error(format!(
+            "warning: a tag or a grey rule keeps these releases unencrypted: {left}"
+        ));
+    }
+    out::error("warning: backups and the servers' files may still have the text; change passwords");
+    Ok(())
+}
+
+fn remove(api: &Api, file: &FileName, query: &api::Query) -> CommandResult {
+    let outcome: Value =
+        api::json(api.call_file(Method::DELETE, ("history", file), query, None)?)?;
+    let removed = display::count(display::number(&outcome["Removed"]), "release");
+    out::line(format!("Removed {removed} of {file}"));
+    Ok(())
+}
+
+fn prune(given: &ParsedArgs) -> CommandResult {
+    let (file, api) = (FileName::only(given)?, Api::new(given)?);
+    confirm(given, &format!("Remove old releases of {file}? They cannot be restored."))?;
+    remove(&api, &file, &api.flags(&["before", "unencrypted"]))
+}
+
+fn keys(given: &ParsedArgs, method: Method, query: &api::Query) -> CommandResult {
+    let ([], api) = (arguments(given, [])?, Api::new(given)?);
+    let keys = api::json(api.call(method, ("keys", ""), query, None)?)?;
+    display::list(given, keys, &["ID", "MasterKey", "Active", "Contents", "Time"], |_| {})
+}
+
+fn create_master_key(given: &ParsedArgs) -> CommandResult {
+    let [path] = arguments(given, ["<path>"])?;
+    let line = format!("{}\n", new_key()?);
+    let append = || {
+        let mut file =
+            File::options().read(true).append(true).create(true).mode(0o600).open(path)?;
+        let old = input::read(&file, input::BYTES_MAX)?;
+        let separator = if old.is_empty() || old.ends_with(b"\n") { "" } else { "\n" };
+        let added = format!("{separator}{line}");
+        MasterKeys::parse(&(String::from_utf8_lossy(&old).into_owned() + &added)).map_err(
+            |why| io::Error::other(format!("it is no file of master keys in UTF-8: {why}")),
+        )?;
+        file.write_all(added.as_bytes())?;
+        file.sync_all()
+    };
+    append().map_err(|error| format!("cannot write {path}: {error}"))?;
+    out::line(format!("Added a master key to {path}"));
+    out::line("Keep a copy apart from your backups: without it, secret files cannot be read.");
+    Ok(())
+}

@@ -1,0 +1,224 @@
+//! `appconfig export|import`.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use formats::Version;
+use model::appconfig::limits::{BATCH_BYTES_MAX, BATCH_FILES_MAX};
+use reqwest::{Method, StatusCode};
+use serde_json::{Value, json};
+
+use super::api::{self, Api, FileDescription};
+use super::arguments::{FileName, arguments};
+use super::files::{format_of, report_problems};
+use super::folder::{self, FolderWriter, ManifestEntry};
+use super::{COMMENT, DRY_RUN, FORCE, YES, confirm, display};
+use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
+use crate::cli::console::{input, out};
+use crate::cli::{Command, CommandResult, Failure};
+
+const NO_SECRETS: Flag = flag("no-secrets", Kind::Bool, "Leave out secret files.");
+const SPLIT: Flag =
+    flag("split", Kind::Bool, "Publish in several steps if the changes are too large for one.");
+
+pub(super) const COMMANDS: [Command; 2] = [
+    Command {
+        name: "appconfig export",
+        summary: "Writes the current files of some or all apps into a new folder.
+A file is at <app>/<name>, or at <app>+<variant>/<name>. The file .muster.json records formats,
+descriptions, and which files are secret. Secret files are written unencrypted, with mode 0600.",
+        arguments: "<folder> [<app>...]",
+        flags: || vec![NO_SECRETS],
+        client: true,
+        run: export,
+    },
+    Command {
+        name: "appconfig import",
+        summary: "Shows how the files in a folder differ, and publishes them in one step.
+The folder has the layout that export writes. Files that it lacks are not deleted.
+
+    muster appconfig export -namespace=test files shop
+    muster appconfig import -namespace=prod files",
+        arguments: "<folder>",
+        flags: || vec![COMMENT, DRY_RUN, FORCE, SPLIT, YES],
+        client: true,
+        run: import,
+    },
+];
+
+fn export(given: &ParsedArgs) -> CommandResult {
+    let (root, named) = given.rest.split_first().ok_or("the argument <folder> is missing")?;
+    let api = Api::new(given)?;
+    let mut apps = named.to_vec();
+    if named.is_empty() {
+        apps.extend(api.list("apps", "")?.iter().map(|app| display::text(&app["Name"])));
+    }
+    apps.sort();
+    apps.dedup();
+    let mut files = Vec::new();
+    for app in &apps {
+        let found = api.files(app)?;
+        if found.is_empty() && !named.is_empty() {
+            return Err(format!("the app {app} has no files that you may read").into());
+        }
+        files.extend(found);
+    }
+    files.retain(|file| file.live_release() != 0 && !(file.secret && given.is("no-secrets")));
+    let secrets = files.iter().filter(|file| file.secret).count();
+    let failed = |error: std::io::Error| Failure::from(format!("cannot export to {root}: {error}"));
+    let mut writer = FolderWriter::create(Path::new(root)).map_err(failed)?;
+    let written = files.into_iter().try_for_each(|found| {
+        let content = api.content(&found.file, found.release)?;
+        let FileDescription { file, format, description, secret, .. } = found;
+        let entry = ManifestEntry { file, format: Some(format), description, secret };
+        writer.add(entry, &content).map_err(failed)
+    });
+    // Also an incomplete folder needs its manifest, which says which files are secret.
+    let count = writer.finish().map_err(failed)?;
+    if secrets > 0 {
+        let secrets = display::count(secrets, "secret file");
+        out::error(format!("warning: the export has {secrets}, unencrypted; see -no-secrets"));
+    }
+    written.inspect_err(|_| out::error(format!("The export in {root} is incomplete.")))?;
+    out::line(format!("Exported {} to {root}", display::count(count, "file")));
+    Ok(())
+}
+
+/// A file that an import will publish.
+struct Change {
+    entry: ManifestEntry,
+    content: Vec<u8>,
+    /// The release with which the content was compared; 0 for a new file.
+    base: u64,
+}
+
+fn import(given: &ParsedArgs) -> CommandResult {
+    let [root] = arguments(given, ["<folder>"])?;
+    let files = folder::read(Path::new(root))?;
+    if files.is_empty() {
+        return Err(format!("{root} has no files; put them at {root}/<app>/<name>").into());
+    }
+    let (api, total) = (Api::new(given)?, files.len());
+    let (mut app, mut existing) = (String::new(), BTreeMap::new());
+    let (mut changes, mut has_problems) = (Vec::new(), false);
+    for (path, entry) in files {
+        if entry.file.app != app {
+            app.clone_from(&entry.file.app);
+            existing = api.files(&app)?.into_iter().map(|old| (old.file.clone(), old)).collect();
+        }
+        let old = existing.remove(&entry.file);
+        changes.extend(compare(&api, &path, entry, old, &mut has_problems)?);
+    }
+    if has_problems && !given.is("force") {
+        return Err("nothing was published; correct the files, or use -force".into());
+    }
+    let summary = format!("{} of {}", changes.len(), display::count(total, "file"));
+    let batches = split(&changes);
+    if batches.len() > 1 && !given.is("split") {
+        let limit = format!("{BATCH_FILES_MAX} files and {} MiB", BATCH_BYTES_MAX >> 20);
+        return Err(format!(
+            "{summary} differ, but one step can publish only {limit}; nothing was published; \
+             -split takes {} steps, between which clients see a part of the changes",
+            batches.len()
+        )
+        .into());
+    }
+    if changes.is_empty() || given.is("dry-run") {
+        out::line(format!("{summary} would change"));
+        return Ok(());
+    }
+    confirm(given, &format!("Publish {summary}?"))?;
+    let mut published = 0;
+    for batch in batches {
+        publish(&api, batch).inspect_err(|_| {
+            if published > 0 {
+                out::error(format!("{published} of the files are published, and the others not."));
+            }
+        })?;
+        published += batch.len();
+    }
+    out::line(format!("Published {summary}"));
+    Ok(())
+}
+
+/// Compares a local file with the published one. If they differ, prints how, with the problems of
+/// the local file, and returns the change.
+fn compare(
+    api: &Api,
+    path: &Path,
+    entry: ManifestEntry,
+    old: Option<FileDescription>,
+    has_problems: &mut bool,
+) -> Result<Option<Change>, Failure> {
+    let content = input::file(path, input::BYTES_MAX)
+        .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+    let format_name = entry.format.as_deref().or(old.as_ref().map(|old| &*old.format));
+    let format = format_of(format_name, &entry.file.name)?;
+    let (old, file) = (old.unwrap_or_default(), &entry.file);
+    let base = old.live_release();
+    let old_content = if base == 0 { Vec::new() } else { api.content(file, base)? };
+    let is_described = !entry.description.is_empty() && entry.description != old.description;
+    let reasons = [
+        (base == 0, "new file"),
+        (base != 0 && content != old_content, "other content"),
+        (base != 0 && format.as_str() != old.format, "other format"),
+        (base != 0 && is_described, "other description"),
+        (entry.secret && !old.secret, "becomes secret"),
+    ];
+    let reasons: Vec<&str> = reasons.iter().filter(|(is, _)| *is).map(|(_, why)| *why).collect();
+    if reasons.is_empty() {
+        return Ok(None);
+    }
+    out::line(format!("==> {file}: {}", reasons.join(", ")));
+    // The output of an import often ends up in the log of a pipeline.
+    if entry.secret || old.secret {
+        out::line("The content is secret, and not shown.");
+    } else {
+        let labels = (format!("{file} (current)"), path.to_string_lossy());
+        let before = Version { label: &labels.0, content: &old_content };
+        let difference =
+            formats::compare(format, before, Version { label: &labels.1, content: &content });
+        out::lines(difference.unified.lines());
+        out::lines(&difference.notes);
+    }
+    *has_problems |= report_problems(path, format, &content);
+    Ok(Some(Change { entry, content, base }))
+}
+
+/// Divides the changes into as few batches as the limits allow.
+fn split(mut changes: &[Change]) -> Vec<&[Change]> {
+    let mut batches = Vec::new();
+    while !changes.is_empty() {
+        let mut bytes = 0;
+        let fitting = changes.iter().take(BATCH_FILES_MAX).take_while(|change| {
+            bytes += change.content.len();
+            bytes <= BATCH_BYTES_MAX
+        });
+        let (batch, rest) = changes.split_at(fitting.count().max(1));
+        batches.push(batch);
+        changes = rest;
+    }
+    batches
+}
+
+fn publish(api: &Api, batch: &[Change]) -> CommandResult {
+    let describe = |change: &Change| {
+        let mut file = json!(change.entry);
+        file["ContentBase64"] = STANDARD.encode(&change.content).into();
+        file["CAS"] = change.base.into();
+        file
+    };
+    let body = json!({"Files": batch.iter().map(describe).collect::<Vec<_>>()}).to_string();
+    let mut query = api.flags(&["force"]);
+    query.push(("import", ""));
+    let response = api.call(Method::PUT, ("batch", ""), &query, Some(body.into_bytes()))?;
+    match (response.status, serde_json::from_slice::<FileName>(&response.body)) {
+        (StatusCode::CONFLICT, Ok(file)) => {
+            Err(format!("{file} has changed since it was compared; import again").into())
+        }
+        (_, Ok(file)) => api.outcome(response, &file, &file.to_string()).map(drop),
+        (_, Err(_)) => api::json::<Value>(response).map(|outcome| _ = display::batch(&outcome)),
+    }
+}
