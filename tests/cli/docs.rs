@@ -270,6 +270,11 @@ fn the_page_on_keys_is_true() {
 }
 
 #[test]
+fn the_page_on_configuration_files_is_true() {
+    follow("docs/using/appconfig.md", 30);
+}
+
+#[test]
 fn the_page_on_locks_is_true() {
     follow("docs/using/locks.md", 25);
 }
