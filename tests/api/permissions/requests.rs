@@ -145,6 +145,7 @@ pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
     ("POST /v1/acl/oidc/auth-url", "", r#"{"AuthMethod": "none", "RedirectURI": "x"}"#),
     ("POST /v1/acl/oidc/callback", "", r#"{"AuthMethod": "none", "State": "x", "Code": "x"}"#),
     ("POST /v1/internal/acl/authorize", "", r#"[{"Resource": "acl", "Access": "read"}]"#),
+    ("POST /v1/internal/acl/explain", "", r#"{"Resource": "acl", "Access": "read"}"#),
     // Operators.
     ("GET /v1/operator/usage", "", ""),
     ("GET /v1/peerings", "", ""),

@@ -96,6 +96,7 @@ pub(super) const VARIANTS: &[(u16, &str, &str)] = &[
         "POST /v1/internal/acl/authorize",
         r#"[{"Resource": "key", "Segment": "a", "Access": "read"}]"#,
     ),
+    (200, "POST /v1/internal/acl/explain", r#"{"Resource": "acl", "Access": "read"}"#),
     (200, "DELETE /v1/config/service-defaults/none?cas=1", ""),
     (404, "GET /v1/config/service-defaults/none", ""),
     (200, "GET /v1/connect/ca/roots?pem=true", ""),

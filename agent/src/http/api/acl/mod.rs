@@ -10,6 +10,7 @@
 //! | `template` | templates for policies, which the agent answers itself |
 //! | `authorize` | questions about permissions |
 //! | `check` | reads the rules of a policy for editors |
+//! | `explain` | says which rule of some policies decides about an access |
 //!
 //! The servers check permissions and values. The handlers check the form of a request. If an object
 //! does not exist, they respond with Consul's status code, which depends on the kind of object.
@@ -18,6 +19,7 @@ mod auth_method;
 mod authorize;
 mod binding_rule;
 mod check;
+mod explain;
 mod login;
 mod oidc;
 mod policy;
@@ -49,6 +51,7 @@ pub(crate) fn routes() -> Vec<Route> {
         authorize::routes(),
         binding_rule::routes(),
         check::routes(),
+        explain::routes(),
         in_any_namespace(login::routes()),
         in_any_namespace(oidc::routes()),
         policy::routes(),
