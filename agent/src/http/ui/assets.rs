@@ -170,6 +170,8 @@ pub(super) static ASSETS: &[(&str, &[u8])] = files![
     "js/text/shell.js",
     "js/text/sign-in.js",
     "js/token.js",
+    "js/vendor/codemirror.js",
+    "js/vendor/codemirror.txt",
     "js/watch.js",
     "logo.svg",
 ];
@@ -180,8 +182,15 @@ mod tests {
 
     use super::*;
 
-    /// Files in `agent/ui/` that only developers need.
-    const FOR_DEVELOPERS: [&str; 4] = ["README.md", "package.json", "tsconfig.json", "types.d.ts"];
+    /// Files and folders in `agent/ui/` that only developers need.
+    const FOR_DEVELOPERS: [&str; 6] = [
+        "README.md",
+        "editor/",
+        "js/vendor/codemirror.d.ts",
+        "package.json",
+        "tsconfig.json",
+        "types.d.ts",
+    ];
 
     fn add_files(dir: &Path, prefix: &str, found: &mut Vec<String>) {
         for entry in std::fs::read_dir(dir).expect("a folder") {
@@ -198,7 +207,7 @@ mod tests {
     fn list_has_all_files_of_the_folder() {
         let mut found = Vec::new();
         add_files(&Path::new(env!("CARGO_MANIFEST_DIR")).join("ui"), "", &mut found);
-        found.retain(|name| !FOR_DEVELOPERS.contains(&name.as_str()));
+        found.retain(|name| !FOR_DEVELOPERS.iter().any(|other| name.starts_with(other)));
         found.sort();
         let listed: Vec<&str> = ASSETS.iter().map(|(name, _)| *name).collect();
         assert_eq!(listed, found, "agent/src/http/ui/assets.rs and the files in agent/ui/");

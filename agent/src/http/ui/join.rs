@@ -31,6 +31,9 @@ type Assets<'a> = &'a [(&'a str, &'a [u8])];
 /// The script that starts the UI. All other scripts are loaded after it.
 pub(super) const MAIN: &str = "js/main.js";
 
+/// The folder with scripts that a bundler has made. They are sent as they are.
+pub(super) const VENDOR: &str = "js/vendor/";
+
 /// The beginning of `js/main.js`.
 const LOADER: &str = "\
 /** Functions that run the modules, by name. */
@@ -249,7 +252,7 @@ async function two(page) {
 
     #[test]
     fn all_imports_and_exports_of_our_files_are_understood() {
-        for (name, _) in ASSETS {
+        for (name, _) in ASSETS.iter().filter(|(name, _)| !name.starts_with(VENDOR)) {
             let text = text(ASSETS, name).expect("text");
             for (_, path) in text.lines().filter_map(import) {
                 let file = resolved(name, path);

@@ -185,6 +185,7 @@ impl FileSource {
                 let mut loaded = rt::lock(loaded);
                 let file = loaded.entry(name).or_insert_with(|| {
                     UiFile::new(match name.rsplit_once('.') {
+                        _ if name.starts_with(join::VENDOR) => Bytes::from_static(content),
                         Some((_, "js")) => join::script(ASSETS, name).into(),
                         Some((_, "css")) => join::style(ASSETS, name).into(),
                         _ => Bytes::from_static(content),
