@@ -145,7 +145,158 @@ interface LockedKeys {
   Truncated: boolean;
 }
 
+// ---- Configuration files ----
+
+type Problem = import('./js/vendor/codemirror.js').Problem;
+
+interface FileName {
+  App: string;
+  Name: string;
+  Variant?: string | undefined;
+}
+
+interface AppSummary {
+  Name: string;
+  /** Number of its files that are not deleted. */
+  Files: number;
+  Drafts: number;
+  /** The bound prefix of keys. */
+  Prefix?: string;
+}
+
+interface AppFile extends FileName, Indexes {
+  Format: import('./js/code/format.js').Format;
+  Description: string;
+  /** The current release; 0 if the file only has a draft. */
+  Release: number;
+  Deleted: boolean;
+  Secret: boolean;
+  /** The revision of the draft; 0 if there is none. */
+  Draft: number;
+  Rules: GreyRule[];
+  /** Of the current release, like `Author` and `Time`. */
+  Hash?: string;
+  Author?: string;
+  Time?: string;
+}
+
+interface Release {
+  Release: number;
+  Kind: 'publish' | 'rollback' | 'grey' | 'promote' | 'import' | 'key' | 'delete';
+  Size: number;
+  /** The release that it is based on or restores; 0 if there is none. */
+  Base: number;
+  /** The name of the user, or else the accessor id. Empty without ACLs. */
+  Author: string;
+  AccessorID: string;
+  Protocol: string;
+  Address: string;
+  Time: string;
+  Comment: string;
+}
+
+interface ReleaseOutcome {
+  Release: number;
+  Changed: boolean;
+  Warnings?: string[];
+}
+
+interface BatchOutcome {
+  /** Number of new releases. */
+  Releases: number;
+  /** For a whole app: the first 256 files that have changed. */
+  Files: FileName[];
+}
+
+interface Draft {
+  Revision: number;
+  Base: number;
+  Author: string;
+  Time: string;
+}
+
+/** Selects clients. All parts that it has must match. */
+interface GreyCondition {
+  Percent?: number;
+  Labels?: Record<string, string[]>;
+  Addresses?: string[];
+  Apps?: string[];
+  Nodes?: string[];
+}
+
+interface GreyRule {
+  ID: string;
+  /** One of these must match. */
+  Match: GreyCondition[];
+  Priority: number;
+  Release: number;
+  Comment: string;
+}
+
+interface Subscriber {
+  ID: string;
+  App: string;
+  Labels: Record<string, string>;
+  Address: string;
+  /** The node of its agent. */
+  Node: string;
+  Protocol: string;
+  Release: number;
+  /** The grey rule that gives it this release, or empty. */
+  Rule: string;
+  Since: string;
+}
+
+interface AppTag {
+  Name: string;
+  Author: string;
+  Time: string;
+  /** Missing in lists. */
+  Files?: (FileName & { Release: number })[];
+}
+
+interface AppPolicy {
+  KeepReleases: number;
+  /** A duration, such as `2160h0m0s`. */
+  KeepFor: string;
+  Secret: boolean;
+  /** Empty if the app is not bound to keys. */
+  Prefix: string;
+}
+
+// ---- Templates and containers ----
+
+interface TemplateStatus {
+  Destination: string;
+  /** Empty if the text is in the agent's settings. */
+  Source: string;
+  Dialect: string;
+  State: 'waiting' | 'current' | 'failed';
+  Error: string;
+  LastKnown: boolean;
+  Reads: string[];
+  RenderedAt: string | null;
+  ChangedAt: string | null;
+  LastCommand: { Kind: 'check' | 'reload'; ExitCode: number | null; Output: string; EndedAt: string } | null;
+}
+
+interface ContainerStatus {
+  ID: string;
+  Name: string;
+  Image: string;
+  Status: 'registered' | 'ignored' | 'refused';
+  Services: { ID: string; Name: string; Address: string; Port: number }[];
+  /** Why the container, a port or a label was left out. */
+  Reasons: string[];
+}
+
 // ---- Cluster ----
+
+interface Namespace {
+  Name: string;
+  Description?: string;
+  Meta?: Record<string, string>;
+}
 
 /** Positions of the first and the last change of an entry in the log of the servers. */
 interface Indexes {
@@ -392,6 +543,25 @@ interface AclPolicy {
   ModifyIndex: number;
 }
 
+interface PolicyRule {
+  Resource: string;
+  /** Empty if the resource has no names. */
+  Name: string;
+  /** Whether the rule is for all names that begin with `Name`. */
+  Prefix: boolean;
+  Level: 'read' | 'list' | 'write' | 'deny';
+  /** The name of the block `namespace` or `namespace_prefix` that has the rule. */
+  Namespace?: string | undefined;
+  NamespacePrefix?: boolean;
+}
+
+interface CheckedRules {
+  Problems: Problem[];
+  /** Unknown rules and settings, which have no effect. */
+  Warnings: Problem[];
+  Rules: PolicyRule[];
+}
+
 interface AclRole extends AclGrants {
   ID: string;
   Name: string;
@@ -457,11 +627,24 @@ interface Reads {
   '/v1/acl/token/': ExpandedToken;
   '/v1/acl/token/self': AclToken;
   '/v1/acl/tokens': AclToken[];
+  '/v1/agent/containers': { Enabled: boolean; Socket: string; Error: string; Containers: ContainerStatus[] };
   '/v1/agent/gossip': { Members: MemberDetails[] };
   /** `null` with `?wan` from an agent that is no server. */
   '/v1/agent/members': Member[];
   '/v1/agent/self': { DebugConfig: { DNSDomain: string } };
   '/v1/agent/service/': NodeService;
+  '/v1/agent/templates': TemplateStatus[];
+  '/v1/appconfig/apps': AppSummary[];
+  '/v1/appconfig/bound/': FileName;
+  /** With `?meta`, like `file/`. `page.bytes` reads the content. */
+  '/v1/appconfig/draft/': Draft;
+  '/v1/appconfig/file/': AppFile;
+  '/v1/appconfig/files/': AppFile[];
+  '/v1/appconfig/history/': Release[];
+  '/v1/appconfig/policy/': AppPolicy;
+  '/v1/appconfig/subscribers/': Subscriber[];
+  '/v1/appconfig/tag/': AppTag;
+  '/v1/appconfig/tags/': AppTag[];
   '/v1/catalog/datacenters': string[];
   '/v1/catalog/nodes': (CatalogNode & Indexes)[];
   '/v1/coordinate/datacenters': DatacenterCoordinates[];
@@ -479,6 +662,7 @@ interface Reads {
   '/v1/internal/ui/services': ServiceSummary[];
   /** Names of keys with `?keys`. `null` if there are none. */
   '/v1/kv/': KeyEntry[] | string[] | null;
+  '/v1/namespaces': Namespace[];
   '/v1/operator/autopilot/state': AutopilotState;
   '/v1/query': PreparedQuery[];
   /** Depends on how the path ends: with an id, `/execute` or `/explain`. */
@@ -509,10 +693,20 @@ interface Writes {
   '/v1/agent/service/deregister/': { body: undefined; answer: null };
   '/v1/agent/service/maintenance/': { body: undefined; answer: null };
   '/v1/agent/service/register': { body: ServiceDefinition; answer: null };
+  '/v1/appconfig/draft/': { body: Blob; answer: Pick<Draft, 'Revision' | 'Base'> };
+  '/v1/appconfig/file/': { body: Blob; answer: ReleaseOutcome };
+  '/v1/appconfig/grey/': { body: Omit<GreyRule, 'ID' | 'Release'> & { ContentBase64?: string }; answer: unknown };
+  '/v1/appconfig/policy/': { body: Partial<AppPolicy>; answer: AppPolicy & { Warnings?: string[] } };
+  '/v1/appconfig/promote/': { body: undefined; answer: ReleaseOutcome };
+  /** Of a file, or of a whole app. */
+  '/v1/appconfig/rollback/': { body: undefined; answer: ReleaseOutcome | BatchOutcome };
+  '/v1/appconfig/tag/': { body: undefined; answer: boolean | BatchOutcome };
   '/v1/catalog/deregister': { body: CatalogDeregistration; answer: true };
   '/v1/catalog/register': { body: CatalogRegistration; answer: true };
   '/v1/event/fire/': { body: string; answer: UserEvent };
   '/v1/kv/': { body: Blob; answer: boolean };
+  '/v1/namespace': { body: Namespace; answer: Namespace };
+  '/v1/namespace/': { body: Namespace; answer: Namespace };
   '/v1/query/': { body: QueryDefinition; answer: null };
   '/v1/session/destroy/': { body: undefined; answer: true };
   '/v1/txn': { body: string; answer: { Results: { KV: KeyEntry }[] | null } };
@@ -524,14 +718,21 @@ interface Posts {
   '/v1/acl/logout': { body: undefined; answer: null };
   '/v1/acl/oidc/auth-url': { body: { AuthMethod: string; RedirectURI: string; ClientNonce: string }; answer: { AuthURL: string } };
   '/v1/acl/oidc/callback': { body: { AuthMethod: string; State: string; Code: string; ClientNonce: string }; answer: AclToken };
+  '/v1/appconfig/check': { body: Blob; answer: { Problems: Problem[] } };
   '/v1/internal/acl/authorize': { body: PermissionQuestion[]; answer: (PermissionQuestion & { Allow: boolean })[] };
+  '/v1/internal/acl/check': { body: string; answer: CheckedRules };
+  '/v1/internal/acl/explain': {
+    body: PermissionQuestion & { Namespace?: string; Policies: string[]; DefaultAllow: boolean };
+    answer: { Allow: boolean; Rule: string; Policy: number };
+  };
   '/v1/query': { body: QueryDefinition; answer: { ID: string } };
 }
 
 /** Paths of `DELETE`. */
 type Deletes =
   | '/v1/acl/auth-method/' | '/v1/acl/binding-rule/' | '/v1/acl/policy/' | '/v1/acl/role/' | '/v1/acl/token/'
-  | '/v1/kv/' | '/v1/query/';
+  | '/v1/appconfig/draft/' | '/v1/appconfig/file/' | '/v1/appconfig/grey/' | '/v1/appconfig/tag/'
+  | '/v1/kv/' | '/v1/namespace/' | '/v1/query/';
 
 // ---- Descriptions of elements (js/dom.js) ----
 
@@ -572,6 +773,8 @@ type Props<E> = Handlers<E> & {
   class?: string | false | undefined;
   /** CSS properties, also custom ones. */
   style?: Record<string, string>;
+  /** For an editor (`js/code/views.js`). */
+  settings?: object;
   /** Called once, when the element is in the document. */
   oncreate?: (element: E) => void;
 };

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { generateKeyPairSync } from 'node:crypto';
 import { before, test } from 'node:test';
 
-import { Agent, PHONE, eventually, open } from './support.js';
+import { Agent, PHONE, eventually, open, retype, textIn } from './support.js';
 
 const ROOT = '5f3a1c9e-0b7d-4c52-9a61-2d8e4f7b6a10';
 /** Markup that runs a script if a page parses it. */
@@ -113,6 +113,16 @@ test('a permission is checked, and the rule that decides is named', async (t) =>
   await check.getByLabel('Resource').selectOption('operator');
   await check.getByText('The default policy decides: deny').waitFor();
   await check.getByText('operator = "write"').waitFor();
+
+  await agent.put('/v1/namespace', { Name: 'dev' });
+  const policy = await create('policy', { Name: 'in-dev', Rules: 'namespace "dev" { appconfig_prefix "shop/" { policy = "read" } }' });
+  await page.goto(`${agent.url}/ui/dc1/acls/policies/${policy.ID}`);
+  await page.getByText('Read files shop/* in namespace dev').waitFor();
+  await check.getByLabel('Resource').selectOption('appconfig');
+  await check.getByLabel('Name', { exact: true }).fill('shop/db.yml');
+  await check.getByText('Denied').waitFor();
+  await check.getByLabel('Namespace').selectOption('dev');
+  await check.getByText('Allowed').waitFor();
 });
 
 test('a policy is written with a template, its mistakes are shown, and it is deleted', async (t) => {
@@ -127,20 +137,19 @@ test('a policy is written with a template, its mistakes are shown, and it is del
   await page.keyboard.type('shop');
   await page.getByText('Register service shop').waitFor();
   const rules = page.getByRole('textbox', { name: 'Rules' });
-  const text = await rules.inputValue();
-  await rules.fill(`${text}\nkeys "a" { policy = "read" }`);
-  await page.getByText('it has no effect: keys (line 11)').waitFor();
-  await rules.fill(`${text}\nkey "a" = 1`);
+  const text = await textIn(rules);
+  await retype(rules, `${text}\nkeys "a" { policy = "read" }`);
+  await page.getByText('Line 11: the unknown rule "keys" has no effect').waitFor();
+  await retype(rules, `${text}\nkey "a" = 1`);
+  await rules.locator('.cm-lintRange-error').getByText('key').waitFor();
+  await retype(rules, `${text}\nkey "a" {\n  policy = "rw"\n}`);
   await save.click();
-  await page.getByText('Line 11: ').waitFor();
-  await rules.fill(`${text}\nkey "a" {\n  policy = "rw"\n}`);
-  await save.click();
-  await page.getByText('Line 12: Invalid key policy').waitFor();
+  await page.getByText('Line 12, column 12: Invalid key policy').waitFor();
 
   // The form keeps its text while the user visits another page.
   await page.getByRole('link', { name: 'Policies' }).click();
   await page.getByRole('button', { name: 'Create policy' }).click();
-  await rules.fill(text);
+  await retype(rules, text);
   await save.click();
   await page.getByRole('heading', { name: 'shop', level: 1 }).waitFor();
   await page.getByText('No token, role or login uses it').waitFor();
@@ -148,7 +157,7 @@ test('a policy is written with a template, its mistakes are shown, and it is del
   await page.getByRole('button', { name: 'Edit' }).click();
   const id = page.url().split('/').at(-1);
   await agent.put(`/v1/acl/policy/${id}`, { Name: 'shop', Rules: 'acl = "read"' });
-  await rules.fill('operator = "read"');
+  await retype(rules, 'operator = "read"');
   await save.click();
   await page.getByText('Somebody else has changed this policy').waitFor();
   assert.equal((await agent.get(`/v1/acl/policy/${id}`)).Rules, 'acl = "read"');

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { before, test } from 'node:test';
 
-import { Agent, open } from './support.js';
+import { Agent, open, retype } from './support.js';
 
 const ROOT = '5f3a1c9e-0b7d-4c52-9a61-2d8e4f7b6a10';
 const RULES = 'key_prefix "shop/" { policy = "read" }';
@@ -42,7 +42,7 @@ test('pages name the missing permission', async (t) => {
   await page.reload();
   await page.getByRole('button', { name: 'Edit' }).click();
   await change(RULES);
-  await page.getByRole('textbox', { name: 'Value' }).fill('81');
+  await retype(page.getByRole('textbox', { name: 'Value' }), '81');
   await page.keyboard.press('Control+s');
   const dialog = page.getByRole('dialog');
   await dialog.getByRole('button', { name: 'Save' }).click();

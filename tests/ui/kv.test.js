@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { before, test } from 'node:test';
 
-import { Agent, PHONE, eventually, open } from './support.js';
+import { Agent, PHONE, eventually, open, retype, showsChanges, textIn } from './support.js';
 
 const MARKUP = '<img src=x onerror="document.title=1">';
 
@@ -101,8 +101,7 @@ test('changes appear by themselves', async (t) => {
   await put('live/a', 'second');
   await value.getByText('second').waitFor();
   await page.getByRole('button', { name: 'Show changes' }).click();
-  await eventually('both versions are shown', async () =>
-    (await page.locator('.is-diff > *').allTextContents()).join() === 'first,second');
+  await showsChanges(page, ['first'], ['second']);
   await put('live/b', '');
   await page.getByRole('link', { name: 'b' }).waitFor();
   await agent.request('DELETE', '/v1/kv/live/?recurse');
@@ -117,18 +116,18 @@ test('a value is edited with its mistakes shown, and keeps its flags and its loc
   const page = await open(t, agent, address('edit/', 'edit/config.json'));
   await page.getByText('Locked by worker-7 on node s1').waitFor();
   const text = await edit(page);
-  await text.fill('{\n  "a": 1,\n}');
-  await page.getByRole('button', { name: 'Line 2, column 9' }).click();
-  assert.equal(await text.evaluate((field) => field.value.slice(field.selectionStart, field.selectionEnd)), ',');
+  await retype(text, '{\n  "a": one\n}');
+  await page.getByRole('button', { name: 'Line 2, column 8' }).click();
+  assert.equal(await text.evaluate((field) => String(field.getRootNode().getSelection())), 'one');
+  assert.equal(await text.locator('.cm-lintRange-error').textContent(), 'one');
   await page.keyboard.press('Control+s');
   const dialog = page.getByRole('dialog');
   await dialog.getByText('You can save it anyway').waitFor();
   await dialog.getByRole('button', { name: 'Continue editing' }).click();
-  await text.fill('{\n  "a": 2\n}');
+  await retype(text, '{\n  "a": 2\n}');
   await page.getByText('No mistakes found').waitFor();
   await review(page);
-  await eventually('only the old line is deleted', async () =>
-    (await dialog.locator('del').allTextContents()).join() === '{"a": 1}');
+  await showsChanges(dialog, ['{"a": 1}'], ['{', '  "a": 2', '}']);
   await dialog.getByRole('button', { name: 'Save' }).click();
   await page.getByText('edit/config.json is saved').waitFor();
   await shown(page).getByText('"a": 2').waitFor();
@@ -141,7 +140,7 @@ test('a value is edited with its mistakes shown, and keeps its flags and its loc
 test('a change by somebody else is shown before it is overwritten', async (t) => {
   await put('conflict', 'port: 1\n');
   const page = await open(t, agent, address('', 'conflict'));
-  await (await edit(page)).fill('port: 2\n');
+  await retype(await edit(page), 'port: 2\n');
   const dialog = await review(page);
   await dialog.getByRole('button', { name: 'Save' }).waitFor();
   await put('conflict', 'port: 3\n');
@@ -149,12 +148,11 @@ test('a change by somebody else is shown before it is overwritten', async (t) =>
   await dialog.getByText('Somebody has changed this key').waitFor();
   assert.equal((await stored('conflict')).text, 'port: 3\n');
   await dialog.getByText('What has changed since you began').click();
-  assert.deepEqual(await dialog.locator('del').allTextContents(), ['port: 1', 'port: 3']);
-  assert.deepEqual(await dialog.locator('ins').allTextContents(), ['port: 3', 'port: 2']);
+  await showsChanges(dialog, ['port: 1', 'port: 3'], ['port: 3', 'port: 2']);
   await dialog.getByRole('button', { name: 'Save mine' }).click();
   await eventually('my version is stored', async () => (await stored('conflict')).text === 'port: 2\n');
 
-  await (await edit(page)).fill('port: 4\n');
+  await retype(await edit(page), 'port: 4\n');
   await agent.request('DELETE', '/v1/kv/conflict');
   await page.getByText('Somebody has deleted this key').waitFor();
   await (await review(page)).getByText('Saving creates it again').waitFor();
@@ -165,27 +163,27 @@ test('a change by somebody else is shown before it is overwritten', async (t) =>
 test('after saving, the old value is not shown or edited again', async (t) => {
   await put('late', 'old');
   const page = await open(t, agent, address('', 'late'));
-  await (await edit(page)).fill('new');
+  await retype(await edit(page), 'new');
   const dialog = await review(page);
   const endDelay = await delayReads(page);
   await dialog.getByRole('button', { name: 'Save' }).click();
-  await page.locator('textarea').waitFor({ state: 'detached' });
+  await page.locator('.is-editable').waitFor({ state: 'detached' });
   assert.equal(await shown(page).count(), 0);
   assert.equal(await page.getByRole('button', { name: 'Edit', exact: true }).count(), 0);
   endDelay();
-  assert.equal(await (await edit(page)).inputValue(), 'new');
+  assert.equal(await textIn(await edit(page)), 'new');
 });
 
 test('a draft stays while the user looks at other pages', async (t) => {
   const page = await open(t, agent, address('app/', 'app/motd'));
-  await (await edit(page)).fill('good morning');
+  await retype(await edit(page), 'good morning');
   await page.getByRole('link', { name: 'Services' }).click();
   await page.getByRole('heading', { name: 'Services' }).waitFor();
   await page.getByRole('link', { name: 'Key/value' }).click();
   const endDelay = await delayReads(page);
   await page.goBack();
   await page.goBack();
-  assert.equal(await page.getByRole('textbox', { name: 'Value' }).inputValue(), 'good morning');
+  assert.equal(await textIn(page.getByRole('textbox', { name: 'Value' })), 'good morning');
   endDelay();
   await page.getByRole('button', { name: 'Cancel' }).click();
   await page.getByRole('dialog').getByRole('button', { name: 'Discard' }).click();
@@ -196,18 +194,18 @@ test('saving a key keeps the draft of another one', async (t) => {
   await put('drafts/first', '1');
   await put('drafts/second', '1');
   const page = await open(t, agent, address('drafts/', 'drafts/first'));
-  await (await edit(page)).fill('draft');
+  await retype(await edit(page), 'draft');
   await page.getByRole('link', { name: 'second' }).click();
-  await (await edit(page)).fill('2');
+  await retype(await edit(page), '2');
   const dialog = await review(page);
   await dialog.getByRole('button', { name: 'Save' }).waitFor();
   await page.goBack();
-  const text = page.locator('textarea');
-  await eventually('the first draft is shown', async () => await text.inputValue() === 'draft');
+  const text = page.locator('.is-editable');
+  await eventually('the first draft is shown', async () => await textIn(text) === 'draft');
   await dialog.getByRole('button', { name: 'Save' }).click();
   await page.getByText('drafts/second is saved').waitFor();
   assert.equal((await stored('drafts/second')).text, '2');
-  assert.equal(await text.inputValue(), 'draft');
+  assert.equal(await textIn(text), 'draft');
 });
 
 test('a new key does not replace one that exists', async (t) => {
@@ -217,7 +215,7 @@ test('a new key does not replace one that exists', async (t) => {
   await page.getByRole('button', { name: 'Save…' }).click();
   await page.getByText('Required').waitFor();
   await page.getByLabel('Name').fill('old');
-  await page.getByRole('textbox', { name: 'Value' }).fill('new value');
+  await retype(page.getByRole('textbox', { name: 'Value' }), 'new value');
   const dialog = await review(page);
   await dialog.getByRole('button', { name: 'Save' }).click();
   await dialog.getByText('This key exists already').waitFor();
@@ -248,7 +246,7 @@ test('bytes are shown, downloaded and replaced with a file, and line breaks are 
   await eventually('the file is stored', async () => (await stored('files/tool.bin')).Value === '/v0=');
 
   await page.getByRole('link', { name: 'dos.txt' }).click();
-  await (await edit(page)).fill('one\n2\n');
+  await retype(await edit(page), 'one\n2\n');
   await (await review(page)).getByRole('button', { name: 'Save' }).click();
   await eventually('it is saved', async () => (await stored('files/dos.txt')).text === 'one\r\n2\r\n');
 });
@@ -315,9 +313,9 @@ test('names and values may contain any characters', async (t) => {
     const page = await open(t, agent, `/ui/dc1/kv?q=${encodeURIComponent(name.replaceAll(/[\n\u202e]/g, ' '))}&key=${encodeURIComponent(name)}`);
     await shown(page).getByText(`value ${MARKUP}`).waitFor();
     assert.equal(await page.locator('img').count(), 0);
-    await (await edit(page)).fill(`saved ${MARKUP}`);
+    await retype(await edit(page), `saved ${MARKUP}`);
     const dialog = await review(page);
-    await dialog.locator('ins').getByText('saved').waitFor();
+    await dialog.locator('.cm-merge-b').getByText('saved').waitFor();
     assert.equal(await page.locator('img').count(), 0);
     await dialog.getByRole('button', { name: 'Save' }).click();
     await eventually(`${name} is saved`, async () => (await stored(name)).text === `saved ${MARKUP}`);
@@ -383,9 +381,8 @@ test('a large value is shown, edited and renamed', async (t) => {
   await shown(page).getByText('setting-0:').waitFor();
   const text = await edit(page);
   await text.press('Control+End');
-  await page.keyboard.type('\nlast: 1');
-  assert.equal((await text.inputValue()).slice(380_000), '\nlast: 1');
-  await (await review(page)).locator('ins').getByText('last: 1').waitFor();
+  await page.keyboard.insertText('\nlast: 1');
+  await (await review(page)).locator('.cm-merge-b').getByText('last: 1').waitFor();
   await page.getByRole('dialog').getByRole('button', { name: 'Save' }).click();
   await eventually('it is saved', async () => (await stored('large')).text.endsWith('\nlast: 1'));
   await shown(page).getByText('last: 1').waitFor({ state: 'attached' });
@@ -402,7 +399,7 @@ test('a large value is shown, edited and renamed', async (t) => {
 test('a lost connection leaves the text in its field', async (t) => {
   const page = await open(t, agent, address('app/', 'app/motd'));
   const text = await edit(page);
-  await text.fill('offline');
+  await retype(text, 'offline');
   await page.context().setOffline(true);
   const dialog = await review(page);
   await dialog.getByRole('button', { name: 'Save' }).click();
@@ -415,7 +412,7 @@ test('a lost connection leaves the text in its field', async (t) => {
 test('a version that was saved without an answer is not a change by somebody else', async (t) => {
   await put('answer', 'old');
   const page = await open(t, agent, address('', 'answer'));
-  await (await edit(page)).fill('new');
+  await retype(await edit(page), 'new');
   const dialog = await review(page);
   let isLost = false;
   await page.route('**/v1/txn*', async (route) => {

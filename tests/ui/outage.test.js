@@ -48,7 +48,7 @@ test('every page has the banner, and shows what the agent knows', async (t) => {
   await page.getByRole('link', { name: 'web' }).waitFor();
   await bannerOf(page).waitFor();
   assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 400);
-  for (const [path, text] of [['nodes', 'c2'], ['kv', 'This needs a server'], ['events', 'Send']]) {
+  for (const [path, text] of [['nodes', 'c2'], ['kv', 'This needs a server'], ['appconfig', 'This needs a server'], ['events', 'Send']]) {
     await page.goto(`${client.url}/ui/dc1/${path}`);
     await bannerOf(page).waitFor();
     await page.getByText(text).first().waitFor();

@@ -1,5 +1,6 @@
 /** Starts agents and a browser for the tests of the web UI. `scripts/test-ui` sets the variables. */
 
+import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
@@ -178,3 +179,25 @@ export async function open(test, agent, path, options = {}) {
 
 /** A phone, 400 pixels wide. */
 export const PHONE = { viewport: { width: 400, height: 800 }, isMobile: true, hasTouch: true };
+
+/** Replaces the text in an editor. `fill` would type before the editor has noticed what it has selected. */
+export async function retype(editor, text) {
+  await editor.press('Control+a');
+  await editor.page().keyboard.insertText(text);
+}
+
+/** Returns the text in an editor. It must be short, because an editor draws only the visible lines. */
+export async function textIn(editor) {
+  await editor.waitFor();
+  return (await editor.locator('.cm-line').allTextContents()).join('\n');
+}
+
+/** Waits until the differences in this part of a page have exactly these removed and added lines. */
+export function showsChanges(part, removed, added) {
+  const lines = (selector) => part.locator(selector).allTextContents();
+  return eventually(`${removed} is replaced by ${added}`, async () => {
+    const shown = [await lines('.cm-merge-a .cm-changedLine, .cm-deletedLine:has(> del)'), await lines('.cm-merge-b .cm-changedLine')];
+    assert.deepEqual(shown, [removed, added]);
+    return true;
+  });
+}

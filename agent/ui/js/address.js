@@ -1,5 +1,6 @@
 /**
- * The address of the current page, such as `/ui/dc1/services/web?q=v2`.
+ * The address of the current page, such as `/ui/dc1/services/web?q=v2`. As in Consul, a namespace other
+ * than `default` comes first: `/ui/~dev/dc1/services`.
  *
  * The path names the page. The query belongs to the page: it holds what the user searches, sorts and
  * selects, so that a link or the back button restores it.
@@ -7,6 +8,7 @@
 
 import { agent } from './agent.js';
 import { redraw } from './dom.js';
+import { DEFAULT_NAMESPACE } from './namespaces.js';
 
 /** Time until a changed query appears in the address, in ms. Browsers limit the number of changes. */
 const QUERY_DELAY = 300;
@@ -26,9 +28,11 @@ addEventListener('popstate', () => {
  *
  * @param {string} datacenter
  * @param {string[]} parts
+ * @param {string} [namespace]
  */
-export function pathOf(datacenter, parts) {
-  return agent.path + [datacenter, ...parts].map(encodeURIComponent).join('/');
+export function pathOf(datacenter, parts, namespace = DEFAULT_NAMESPACE) {
+  const start = namespace === DEFAULT_NAMESPACE ? [] : [`~${namespace}`];
+  return agent.path + [...start, datacenter, ...parts].map(encodeURIComponent).join('/');
 }
 
 /**

@@ -11,8 +11,11 @@ import { secret } from './token.js';
 /** Maximum time to wait for an answer, in milliseconds. The agent itself waits 7 s for a leader. */
 const TIMEOUT = 30_000;
 
-/** Largest answer in characters. A larger one would exhaust the memory of the tab. */
+/** Largest answer in bytes. A larger one would exhaust the memory of the tab. */
 const ANSWER_MAX = 64 << 20;
+
+/** Number of parts of a long list that are read. Each has up to 1,000 entries. */
+const PARTS_MAX = 200;
 
 /** An error of the agent, or a failed connection. */
 export class ApiError extends Error {
@@ -38,6 +41,7 @@ export class ApiError extends Error {
  * @property {AbortSignal} [signal]
  * @property {number} [timeout] in milliseconds
  * @property {string} [token] secret of another token than that of the user
+ * @property {boolean} [isRaw] whether the data of the answer are its bytes
  */
 
 /**
@@ -49,20 +53,32 @@ export class ApiError extends Error {
  * @property {boolean} deniesByDefault whether a token sees only what its rules name
  * @property {boolean} isFromServers false for the data of the agent itself, such as its members
  * @property {boolean} hasLeader whether the server that answered knows a leader
- * @property {number} size in characters
+ * @property {Headers} headers
+ * @property {number} size in bytes
  * @property {Date} time when it arrived
  * @property {Date} confirmed when the data was last known to be current; earlier than `time` if there
  *   is no leader
  */
 
 /**
+ * Reads data. Of a list that the agent sends in parts, reads all parts.
+ *
  * @template {keyof Reads} Path
  * @param {Path} path
  * @param {Options} [options]
  * @returns {Promise<Answer<Reads[Path]>>}
  */
-export function get(path, options) {
-  return request('GET', path, options);
+export async function get(path, options) {
+  const whole = await request('GET', path, options);
+  let next = whole.headers.get('x-muster-next');
+  for (let parts = 1; next && parts < PARTS_MAX; parts += 1) {
+    const place = { [path === '/v1/appconfig/history/' ? 'before' : 'after']: decodeURIComponent(next) };
+    const part = await request('GET', path, { ...options, query: { ...options?.query, ...place, index: undefined, wait: undefined } });
+    whole.data.push(...part.data);
+    whole.size += part.size;
+    next = part.headers.get('x-muster-next');
+  }
+  return whole;
 }
 
 /**
@@ -118,12 +134,13 @@ export async function request(method, path, options = {}) {
       signal: AbortSignal.any(ends),
       cache: 'no-store',
     });
-    const text = await read(response);
+    const bytes = await read(response);
+    const text = options.isRaw && response.ok ? '' : new TextDecoder().decode(bytes);
     // This status with an index is no error: the data does not exist yet, such as keys with a
     // prefix, but the client can wait for it.
     const isEmpty = response.status === 404 && text === '' && response.headers.has('x-consul-index');
     if (!response.ok && !isEmpty) throw new ApiError(response.status, text);
-    return answer(response.headers, text);
+    return { ...answer(response.headers, text), size: bytes.length, ...options.isRaw && { data: bytes } };
   } catch (error) {
     // Pass on the errors of the agent and of cancelled requests. All others mean a lost connection.
     if (error instanceof ApiError || signal?.aborted) throw error;
@@ -131,30 +148,34 @@ export async function request(method, path, options = {}) {
   }
 }
 
-/**
- * @param {Response} response
- * @returns {Promise<string>}
- */
+/** @param {Response} response */
 async function read(response) {
   const reader = response.body?.getReader();
-  const decoder = new TextDecoder();
-  let text = '';
+  const chunks = [];
+  let size = 0;
   while (reader) {
     const { done, value } = await reader.read();
     if (done) break;
-    text += decoder.decode(value, { stream: true });
-    if (text.length > ANSWER_MAX) {
+    chunks.push(value);
+    size += value.length;
+    if (size > ANSWER_MAX) {
       await reader.cancel();
       throw new ApiError(response.status, 'The answer is too large for a browser.');
     }
   }
-  return text + decoder.decode();
+  const bytes = new Uint8Array(size);
+  let end = 0;
+  for (const chunk of chunks) {
+    bytes.set(chunk, end);
+    end += chunk.length;
+  }
+  return bytes;
 }
 
 /**
  * @param {Headers} headers
  * @param {string} text
- * @returns {Answer<any>}
+ * @returns {Omit<Answer<any>, 'size'>}
  */
 function answer(headers, text) {
   const isJson = headers.get('content-type')?.startsWith('application/json');
@@ -170,7 +191,7 @@ function answer(headers, text) {
     deniesByDefault: headers.get('x-consul-default-acl-policy') === 'deny',
     isFromServers: headers.has('x-consul-knownleader'),
     hasLeader,
-    size: text.length,
+    headers,
     time: new Date(),
     confirmed: new Date(Math.max(0, Date.now() - age)),
   };

@@ -14,8 +14,11 @@
 
 const SVG = 'http://www.w3.org/2000/svg';
 
-/** Attributes that users can change. Afterwards, only writing the property changes the element. */
-const PROPERTIES = new Set(['value', 'checked', 'selected']);
+/**
+ * Attributes that users can change. Afterwards, only writing the property changes the element. And
+ * `settings`, which is an object for an editor (`code/views.js`).
+ */
+const PROPERTIES = new Set(['value', 'checked', 'selected', 'settings']);
 
 /** Description of an element. */
 export class VNode {

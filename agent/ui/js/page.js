@@ -16,7 +16,9 @@ import { changeQuery, here, navigate, pathOf, queryValue } from './address.js';
 import { agent } from './agent.js';
 import * as api from './api.js';
 import { showDialog } from './components/dialog.js';
+import { DEFAULT_NAMESPACE } from './namespaces.js';
 import { Permissions } from './permissions.js';
+import { NAMESPACED } from './routes.js';
 import { Watch } from './watch.js';
 
 /** @typedef {Pick<api.Options, 'name' | 'query'>} ReadOptions */
@@ -24,17 +26,26 @@ import { Watch } from './watch.js';
 export class Page {
   /** @type {Watch<any>[]} */
   #watches = [];
-  #permissions = new Permissions((body) => this.post('/v1/internal/acl/authorize', { body }));
+  /** By namespace. @type {Map<string, Permissions>} */
+  #permissions = new Map();
 
   /**
-   * @param {string} datacenter
+   * @param {{ datacenter: string, namespace: string, parts: string[] }} place what the address names
    * @param {Record<string, string>} params
    * @param {string[]} rest
    * @param {AbortSignal} signal
    */
-  constructor(datacenter, params, rest, signal) {
+  constructor({ datacenter, namespace, parts: [section = ''] }, params, rest, signal) {
     /** The datacenter in the address. */
     this.datacenter = datacenter;
+    /** The first part of the path after the datacenter. */
+    this.section = section;
+    /** The namespace in the address. */
+    this.selectedNamespace = namespace;
+    /** The namespace of the page's data. */
+    this.namespace = NAMESPACED.includes(section) ? namespace : DEFAULT_NAMESPACE;
+    /** Tells apart what pages remember about objects with equal names. */
+    this.scope = `${datacenter}/${this.namespace}`;
     /** Parts of the path, by their names in the route. */
     this.params = params;
     /** Parts of the path after those of the route. */
@@ -48,6 +59,11 @@ export class Page {
     return this.datacenter === agent.datacenter;
   }
 
+  /** Whether the page's data can include our agent and its members. Agents belong to `default`. */
+  get hasOwnAgent() {
+    return this.isLocal && this.namespace === DEFAULT_NAMESPACE;
+  }
+
   /**
    * When the oldest data of the page that comes from the servers was last known to be current;
    * `undefined` if there is none.
@@ -59,7 +75,7 @@ export class Page {
 
   /** @param {string} text */
   set title(text) {
-    document.title = `${text} · ${this.datacenter} · Muster`;
+    document.title = [text, ...this.namespace === DEFAULT_NAMESPACE ? [] : [this.namespace], this.datacenter, 'Muster'].join(' · ');
   }
 
   /**
@@ -93,10 +109,14 @@ export class Page {
    *
    * @param {string} resource as in a rule
    * @param {string} [name] of the object, or the prefix
-   * @param {import('./permissions.js').WriteAccess} [access]
+   * @param {import('./permissions.js').Access} [access]
+   * @param {string} [namespace]
    */
-  may(resource, name = '', access = 'write') {
-    return this.#permissions.allows({ Resource: resource, Segment: name, Access: access });
+  may(resource, name = '', access = 'write', namespace = this.namespace) {
+    const query = { ns: namespace === DEFAULT_NAMESPACE ? undefined : namespace };
+    const permissions = this.#permissions.get(namespace) ?? new Permissions((body) => this.post('/v1/internal/acl/authorize', { body, query }));
+    this.#permissions.set(namespace, permissions);
+    return permissions.allows({ Resource: resource, Segment: name, Access: access });
   }
 
   /**
@@ -110,6 +130,17 @@ export class Page {
   async get(path, options = {}) {
     const query = this.query(options);
     return (await api.get(path, { ...options, query, signal: this.signal })).data;
+  }
+
+  /**
+   * Reads the content of a file once, with the headers that describe it.
+   *
+   * @param {'/v1/appconfig/file/' | '/v1/appconfig/draft/'} path
+   * @param {ReadOptions} options
+   * @returns {Promise<api.Answer<Uint8Array<ArrayBuffer>>>}
+   */
+  bytes(path, options) {
+    return api.request('GET', path, { ...options, query: this.query(options), signal: this.signal, isRaw: true });
   }
 
   /**
@@ -148,7 +179,8 @@ export class Page {
 
   /** @param {ReadOptions} options */
   query(options) {
-    return this.isLocal ? options.query : { dc: this.datacenter, ...options.query };
+    const ns = this.namespace === DEFAULT_NAMESPACE ? undefined : this.namespace;
+    return { dc: this.isLocal ? undefined : this.datacenter, ns, ...options.query };
   }
 
   /**
@@ -157,7 +189,18 @@ export class Page {
    * @param {...string} parts
    */
   link(...parts) {
-    return pathOf(this.datacenter, parts);
+    // A link from a lock leads to its key in `default`, whichever namespace is selected.
+    return pathOf(this.datacenter, parts, NAMESPACED.includes(parts[0] ?? '') ? this.namespace : this.selectedNamespace);
+  }
+
+  /**
+   * Opens a page in another namespace.
+   *
+   * @param {string} namespace
+   * @param {string[]} parts
+   */
+  select(namespace, parts) {
+    navigate(pathOf(this.datacenter, parts, namespace));
   }
 
   /** @param {...string} parts */

@@ -5,10 +5,10 @@ import { ApiError } from './api.js';
 import { redraw } from './dom.js';
 
 /**
- * `write` is about one object. `write-prefix` is about all objects whose names have a prefix, and
- * `write-some` about at least one of them.
+ * `read` and `write` are about one object. `write-prefix` is about all objects whose names have a
+ * prefix, and `write-some` about at least one of them.
  *
- * @typedef {'write' | 'write-prefix' | 'write-some'} WriteAccess
+ * @typedef {'read' | 'write' | 'write-prefix' | 'write-some'} Access
  */
 
 /** Number of questions that the agent accepts in one request. */

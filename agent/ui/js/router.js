@@ -3,6 +3,7 @@
 import { navigate, pathOf } from './address.js';
 import { agent } from './agent.js';
 import { drawNow } from './dom.js';
+import { DEFAULT_NAMESPACE, loadNamespaces } from './namespaces.js';
 import { Page } from './page.js';
 import { routes, sections } from './routes.js';
 
@@ -58,10 +59,10 @@ export function reopen() {
 
 async function open() {
   isOpening = true;
-  const [datacenter = agent.datacenter, section] = partsOf(location.pathname);
+  const { namespace, datacenter, parts: [section] } = placeOf(location.pathname);
   const [home] = sections;
   if (!section && home) {
-    history.replaceState(history.state, '', pathOf(datacenter, [home.path]));
+    history.replaceState(history.state, '', pathOf(datacenter, [home.path], namespace));
   }
   const path = location.pathname;
   const isNew = path !== current.path;
@@ -82,11 +83,12 @@ async function open() {
  * @returns {Promise<Omit<typeof current, 'path'>>}
  */
 async function load(path) {
-  const [datacenter = '', ...parts] = partsOf(path);
-  const found = match(parts);
+  const place = placeOf(path);
+  const found = match(place.parts);
   end.abort();
   end = new AbortController();
-  const page = new Page(datacenter, found?.params ?? {}, found?.rest ?? [], end.signal);
+  const page = new Page(place, found?.params ?? {}, found?.rest ?? [], end.signal);
+  loadNamespaces(place.datacenter, end.signal);
   if (!found) return { page, view: () => '', error: UNKNOWN };
   try {
     const { default: start } = await found.route.load();
@@ -94,6 +96,14 @@ async function load(path) {
   } catch (error) {
     return { page, view: () => '', error };
   }
+}
+
+/** @param {string} path */
+function placeOf(path) {
+  const all = partsOf(path);
+  const namespace = (all[0]?.startsWith('~') && all.shift()?.slice(1).toLowerCase()) || DEFAULT_NAMESPACE;
+  const [datacenter = agent.datacenter, ...parts] = all;
+  return { namespace, datacenter, parts };
 }
 
 /** @param {string} path */

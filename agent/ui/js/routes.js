@@ -19,6 +19,12 @@ export const routes = [
   { path: 'services', load: () => import('./pages/services.js') },
   { path: 'services/:name/*', load: () => import('./pages/service.js') },
   { path: 'kv/*', load: () => import('./pages/kv.js') },
+  { path: 'appconfig', load: () => import('./pages/appconfig/apps.js') },
+  { path: 'appconfig/~compare', load: () => import('./pages/appconfig/compare.js') },
+  { path: 'appconfig/:app', load: () => import('./pages/appconfig/app.js') },
+  { path: 'appconfig/:app/:name/*', load: () => import('./pages/appconfig/file.js') },
+  { path: 'namespaces', load: () => import('./pages/namespaces.js') },
+  { path: 'agent', load: () => import('./pages/agent.js') },
   { path: 'acls', load: () => import('./pages/access/tokens.js') },
   { path: 'acls/tokens', load: () => import('./pages/access/tokens.js') },
   { path: 'acls/tokens/:id', load: () => import('./pages/access/token.js') },
@@ -37,6 +43,11 @@ export const routes = [
   { path: 'events', load: () => import('./pages/events.js') },
 ];
 
+/** Loads the editor, which is larger than any page. */
+export function loadCodeMirror() {
+  return import('./vendor/codemirror.js');
+}
+
 /**
  * Entries of the navigation. The first one is the start page.
  *
@@ -46,10 +57,16 @@ export const sections = [
   { path: 'overview', icon: 'overview', title: () => say.overview },
   { path: 'services', icon: 'services', title: () => say.services },
   { path: 'nodes', icon: 'nodes', title: () => say.nodes },
+  { path: 'appconfig', icon: 'file', title: () => say.appconfig },
   { path: 'kv', icon: 'keys', title: () => say.keys },
   { path: 'locks', icon: 'lock', title: () => say.locks },
   { path: 'queries', icon: 'queries', title: () => say.queries },
   { path: 'events', icon: 'events', title: () => say.events },
+  { path: 'agent', icon: 'agent', title: () => say.ownAgent },
+  { path: 'namespaces', icon: 'folder', title: () => say.namespaces },
   { path: 'datacenters', icon: 'datacenters', title: () => say.datacenters },
   { path: 'acls', icon: 'access', title: () => say.access },
 ];
+
+/** The sections whose data belongs to a namespace. All others show the same in every namespace. */
+export const NAMESPACED = ['services', 'nodes', 'appconfig', 'kv'];

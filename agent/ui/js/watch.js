@@ -20,10 +20,10 @@ const POLL = 5_000;
 /** Shortest pause between two reads, in milliseconds. */
 const PAUSE = 1_000;
 /**
- * The pause after an answer grows by one millisecond for this number of characters. So a list of
+ * The pause after an answer grows by one millisecond for this number of bytes. So a list of
  * 10,000 services that changes all the time is read every 6 s.
  */
-const CHARACTERS_PER_MS = 1_000;
+const BYTES_PER_MS = 1_000;
 /** Longest pause after errors, in milliseconds. */
 const RETRY_MAX = 30_000;
 
@@ -134,7 +134,7 @@ export class Watch {
       : this.#read({}, { signal }));
     this.#accept(answer);
     if (answer.index === 0 && waiting === this) waiting = undefined;
-    const pause = PAUSE + answer.size / CHARACTERS_PER_MS;
+    const pause = PAUSE + answer.size / BYTES_PER_MS;
     await sleep(waiting === this ? pause : Math.max(pause, POLL), signal);
     // After a restore of the data, the index can be lower than before. Then read again without
     // waiting.

@@ -166,6 +166,16 @@ export function choice(form, options) {
 }
 
 /**
+ * A box to tick. The form's values have its name only if it is ticked.
+ *
+ * @param {{ name: string, label: Child, hint?: Child, isChecked?: boolean }} options
+ */
+export function checkbox({ name, label, hint, isChecked = false }) {
+  return h('label.check', { key: name }, h('input', { type: 'checkbox', name, checked: isChecked }),
+    h('span', label, h('span.hint', hint)));
+}
+
+/**
  * @param {Form} form
  * @param {FieldOptions} options
  * @param {(described: { id: string, 'aria-describedby': string, 'aria-invalid': string }) => Child} input

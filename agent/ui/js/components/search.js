@@ -4,7 +4,7 @@ import { drawNow, h } from '../dom.js';
 import { icon } from './icon.js';
 
 document.addEventListener('keydown', (event) => {
-  const isTyping = event.target instanceof Element && event.target.closest('input, textarea, select, dialog');
+  const isTyping = event.target instanceof Element && event.target.closest('input, textarea, select, dialog, code-view');
   if (event.key !== '/' || isTyping || event.ctrlKey || event.metaKey || event.altKey) return;
   const field = document.querySelector('.search input');
   if (!(field instanceof HTMLInputElement)) return;

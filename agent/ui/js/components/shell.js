@@ -1,11 +1,12 @@
-/** The frame around all pages: navigation, datacenter, account, settings, dialogs and messages. */
+/** The frame around all pages: navigation, datacenter, namespace, account, settings, dialogs and messages. */
 
 import { navigate, pathOf } from '../address.js';
 import { agent } from '../agent.js';
 import { ApiError, get } from '../api.js';
 import { h, redraw } from '../dom.js';
+import { DEFAULT_NAMESPACE, namespaceNames } from '../namespaces.js';
 import { UNKNOWN, current } from '../router.js';
-import { sections } from '../routes.js';
+import { NAMESPACED, sections } from '../routes.js';
 import { say } from '../text/shell.js';
 import { accountMenu } from './account.js';
 import { dialogs } from './dialog.js';
@@ -29,15 +30,16 @@ export async function loadDatacenters() {
 
 export function shell() {
   const datacenter = current.page?.datacenter ?? agent.datacenter;
-  const section = current.path.slice(pathOf(datacenter, ['']).length).split('/')[0];
+  const { section = '', selectedNamespace: namespace = DEFAULT_NAMESPACE } = current.page ?? {};
   return h('div.shell',
     h('button.skip', { type: 'button', onclick: () => document.getElementById('main')?.focus() }, say.skip),
     h('header.bar',
       h('button.quiet.square.narrow', {
         type: 'button', 'aria-label': say.navigation, popovertarget: 'navigation',
       }, icon('menu')),
-      h('a.brand', { href: agent.path }, logo(), h('span', 'Muster')),
-      datacenterChoice(datacenter, section ?? ''),
+      h('a.brand', { href: namespace === DEFAULT_NAMESPACE ? agent.path : pathOf(datacenter, [], namespace) }, logo(), h('span', 'Muster')),
+      datacenterChoice(datacenter, section),
+      current.page && namespaceChoice(current.page),
       h('div.actions', accountMenu(), settingsMenu())),
     h('nav.navigation', {
       id: 'navigation',
@@ -48,7 +50,7 @@ export function shell() {
         if (event.currentTarget.matches(':popover-open')) event.currentTarget.hidePopover();
       },
     }, sections.map(({ path, icon: name, title }) => h('a', {
-      href: pathOf(datacenter, [path]),
+      href: pathOf(datacenter, [path], namespace),
       'aria-current': path === section ? 'page' : undefined,
     }, icon(name), title()))),
     // The styles of a section apply only inside this element.
@@ -71,6 +73,25 @@ function datacenterChoice(datacenter, section) {
     value: datacenter,
     onchange: (event) => navigate(pathOf(event.currentTarget.value, [section])),
   }, [...names].map((name) => h('option', { value: name }, name)));
+}
+
+/**
+ * Appears only if there is a choice.
+ *
+ * @param {import('../page.js').Page} page
+ */
+function namespaceChoice(page) {
+  const { section, selectedNamespace, params } = page;
+  const names = [...new Set([...namespaceNames(), selectedNamespace])];
+  const isUsed = NAMESPACED.includes(section);
+  return names.length > 1 && h('select.datacenter.namespace', {
+    class: !isUsed && 'is-unused',
+    'aria-label': say.namespace,
+    title: isUsed ? say.namespace : say.notNamespaced,
+    value: selectedNamespace,
+    // Environments usually have the same apps, so stay with the app.
+    onchange: (event) => page.select(event.currentTarget.value, params.app ? [section, params.app] : [section]),
+  }, names.map((name) => h('option', { key: name, value: name }, name)));
 }
 
 /** Describes the page. A mistake in one page must not make the others unusable. */

@@ -9,7 +9,7 @@ import { say as common } from '../text/shell.js';
 import { say } from '../text/sign-in.js';
 import { copyable } from './copy.js';
 import { showDialog } from './dialog.js';
-import { FieldError, askForm, field } from './form.js';
+import { FieldError, askForm, checkbox, field } from './form.js';
 import { openProvider, providerMethods } from './provider.js';
 
 /**
@@ -88,8 +88,7 @@ export async function askForToken() {
     action: common.signIn,
     fields: (form) => [
       chosen.fields(form),
-      h('label.check', { key: 'stay' }, h('input', { type: 'checkbox', name: 'stay', checked: true }),
-        h('span', common.stay, h('span.hint', common.stayHint))),
+      checkbox({ name: 'stay', label: common.stay, hint: common.stayHint, isChecked: true }),
       h('div.providers', { key: 'providers' }, methods.map((method) => providerButton(form, method))),
       h('div.other-ways', { key: 'ways' }, ways.filter((way) => way !== chosen).map((way) => h('button.quiet', {
         type: 'button',

@@ -36,6 +36,22 @@ export function loaded(watch, view) {
   ];
 }
 
+/**
+ * Like `loaded`, for the result of `asked`.
+ *
+ * @template Data
+ * @param {{ data?: Data | undefined, error?: unknown }} result
+ * @param {(data: Data) => Child} view
+ * @returns {Child}
+ */
+export function whenAnswered({ data, error }, view) {
+  if (data !== undefined) return view(data);
+  if (!error) return skeleton();
+  return outage() && error instanceof ApiError && error.status === 500
+    ? problem('warning', sayOutage.unavailable, sayOutage.unavailableText)
+    : failure(error);
+}
+
 /** @param {...Child} text */
 export function notice(...text) {
   return h('p.notice', { role: 'status' }, icon('warning'), h('span', text));
@@ -87,6 +103,7 @@ export function failure(error) {
   if (status === 403) return problem('lock', say.denied, text, signInButton());
   if (status === 0) return problem('warning', say.offline, say.offlineText);
   if (status === 404 && text === '') return empty(say.missing, say.missingText);
+  if (status === 409 || status === 422) return problem('warning', say.refused, text);
   return problem('warning', say.failed, h('code', text || `HTTP ${status}`));
 }
 

@@ -10,7 +10,7 @@ import { empty, emptyList, loaded } from '../components/state.js';
 import { cached, h } from '../dom.js';
 import { say } from '../text/events.js';
 import { sendEvent } from './events/send.js';
-import { decode, textOf } from './kv/value/bytes.js';
+import { decode, textOf } from '../code/bytes.js';
 
 /** @param {import('../page.js').Page} page */
 export default function events(page) {

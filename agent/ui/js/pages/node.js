@@ -15,6 +15,7 @@ import { empty, loaded, notice } from '../components/state.js';
 import { tabs } from '../components/tabs.js';
 import { relativeTime } from '../components/time.js';
 import { cached, h } from '../dom.js';
+import { DEFAULT_NAMESPACE } from '../namespaces.js';
 import { say } from '../text/nodes.js';
 import { say as common } from '../text/shell.js';
 import { nodeActions } from './node/actions.js';
@@ -30,17 +31,18 @@ import { SERVERS } from './service/instance.js';
 export default function node(page) {
   const { name = '' } = page.params;
   const watch = page.watch('/v1/internal/ui/node/', { name });
-  const sessions = page.watch('/v1/session/node/', { name });
+  // Only the nodes of `default` have sessions and coordinates.
+  const sessions = page.namespace !== DEFAULT_NAMESPACE ? undefined : page.watch('/v1/session/node/', { name });
   const watchMember = cached((/** @type {string} */ id) => (
-    page.isLocal && id ? page.watch('/v1/agent/members', { query: { filter: `Tags.id == "${id}"` } }) : undefined));
+    page.hasOwnAgent && id ? page.watch('/v1/agent/members', { query: { filter: `Tags.id == "${id}"` } }) : undefined));
   const memberOf = (/** @type {FullNode} */ { ID }) => watchMember(ID)?.answer?.data[0];
   const history = new MemberHistory(page);
 
   const checks = nodeChecks();
   const parts = {
     services: nodeServices(page),
-    sessions: nodeSessions(page, name, sessions),
-    distances: distances(page, name),
+    sessions: sessions && nodeSessions(page, name, sessions),
+    distances: sessions && distances(page, name),
   };
 
   /**
@@ -55,20 +57,20 @@ export default function node(page) {
   /** @param {FullNode} full */
   function view(full) {
     const own = full.Checks.filter(({ ServiceID }) => ServiceID === '');
-    const part = page.state('part');
+    const part = sessions && page.state('part');
     return [
       isDead(full) && failureNotice(page, full, history),
       maintenanceNotice(own),
       h('div.node',
         h('section.node-parts', { 'aria-label': say.onNode },
-          tabs(page, 'part', say.onNode, [
+          sessions && tabs(page, 'part', say.onNode, [
             { value: '', title: say.services, count: full.Services.length },
             // If the user lacks a permission, the list is empty. Show the tab anyway, because it
             // explains the missing permission.
             { value: 'sessions', title: say.sessions, count: sessions.answer?.isFiltered ? undefined : sessions.answer?.data.length ?? 0 },
             { value: 'distances', title: say.distances },
           ], { q: '', health: '', sort: '' }),
-          part === 'sessions' ? parts.sessions() : part === 'distances' ? parts.distances() : parts.services(full)),
+          part === 'sessions' ? parts.sessions?.() : part === 'distances' ? parts.distances?.() : parts.services(full)),
         h('aside.node-side',
           h('section.panel.node-checks', h('h2', say.checks), checks(full.Checks)),
           h('section.panel', h('h2', say.details), details(full, releaseOf(memberOf(full)))))),

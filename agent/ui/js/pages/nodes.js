@@ -36,7 +36,7 @@ export default function nodes(page) {
   const failing = page.watch('/v1/health/state/', { name: 'any', query: { filter: FAILING_NODES } });
   const list = page.watch('/v1/catalog/nodes');
   const services = page.watch('/v1/internal/ui/services');
-  const members = page.isLocal ? page.watch('/v1/agent/members') : undefined;
+  const members = page.hasOwnAgent ? page.watch('/v1/agent/members') : undefined;
   const history = new MemberHistory(page);
   /** Names of the nodes whose agents do not respond. */
   let dead = '';
@@ -54,7 +54,7 @@ export default function nodes(page) {
       { name: 'reason', title: () => say.reason, width: 'minmax(0, 4fr)', cell: reasonCell, narrow: 'below' },
       { name: 'services', title: () => say.services, width: '6rem', cell: (row) => services.answer && number(row.services), compare: byServices, narrow: 'hidden' },
       { name: 'role', title: () => say.role, width: '6rem', cell: ({ role }) => say[role], compare: byRole, narrow: 'hidden' },
-      ...(page.isLocal ? [release] : []),
+      ...(page.hasOwnAgent ? [release] : []),
     ],
   });
 

@@ -2,16 +2,7 @@
 
 import { h } from '../dom.js';
 import { number, plural, texts } from '../i18n.js';
-
-const KIB = 1_024;
-
-/**
- * @param {number} bytes
- * @param {string} unit the word for bytes
- */
-function size(bytes, unit) {
-  return bytes < KIB ? `${number(bytes)} ${unit}` : `${number(Math.round(bytes / KIB * 10) / 10)} KiB`;
-}
+import { size } from './code.js';
 
 export const say = texts({
   // Folders
@@ -87,21 +78,14 @@ export const say = texts({
     en: ['Locked by ', h('strong', session), ' on node ', h('strong', node)],
     zh: ['由节点 ', h('strong', node), ' 上的 ', h('strong', session), ' 锁定'],
   }),
-  formatName: (/** @type {string} */ format) => (format === 'text'
-    ? { en: 'Text', zh: '文本' }
-    : { en: format.toUpperCase(), zh: format.toUpperCase() }),
-  format: { en: 'Format', zh: '格式' },
   binaryValue: { en: 'Binary', zh: '二进制' },
   binary: (/** @type {number} */ bytes) => ({ en: `binary, ${size(bytes, 'bytes')}`, zh: `二进制，${size(bytes, '字节')}` }),
-  bytes: (/** @type {number} */ bytes) => ({ en: bytes === 1 ? '1 byte' : size(bytes, 'bytes'), zh: size(bytes, '字节') }),
   emptyValue: { en: 'The value is empty.', zh: '值为空。' },
   indented: { en: 'Indented', zh: '缩进显示' },
-  firstLines: (/** @type {number} */ shown, /** @type {number} */ all) => ({
-    en: `The first ${number(shown)} of ${number(all)} lines`,
-    zh: `共 ${number(all)} 行，显示前 ${number(shown)} 行`,
-  }),
   flags: { en: 'Flags', zh: '标志' },
   lockedTimes: { en: 'Times locked', zh: '锁定次数' },
+  history: { en: 'History', zh: '历史' },
+  historyOf: (/** @type {string} */ file) => ({ en: `Releases of ${file}`, zh: `${file} 的发布历史` }),
   changedAt: { en: 'Last change at index', zh: '最近修改索引' },
   createdAt: { en: 'Created at index', zh: '创建索引' },
   noKey: { en: 'This key does not exist', zh: '此键不存在' },
@@ -153,13 +137,6 @@ export const say = texts({
   editTitle: (/** @type {string} */ name) => ({ en: `Edit ${name}`, zh: `编辑 ${name}` }),
   save: { en: 'Save', zh: '保存' },
   saved: (/** @type {string} */ name) => ({ en: `${name} is saved`, zh: `${name} 已保存` }),
-  loadFile: { en: 'Load a file', zh: '从文件加载' },
-  fileTooLarge: { en: 'This file is too large for a value.', zh: '文件过大，无法作为值保存。' },
-  indent: { en: 'Indent', zh: '格式化' },
-  mixedBreaks: {
-    en: 'The lines of this value end in different ways. If you change it, all lines end with a line feed (LF).',
-    zh: '此值的换行符不一致。修改后，所有行将统一使用 LF 换行。',
-  },
   flagsHint: { en: 'A number for your own use', zh: '供自定义使用的数字' },
   flagsRange: { en: 'A whole number from 0 to 2⁶⁴ − 1', zh: '0 到 2⁶⁴ − 1 之间的整数' },
   discard: { en: 'Discard', zh: '放弃' },
@@ -173,19 +150,13 @@ export const say = texts({
 
   // Comparison before saving
   saveTitle: (/** @type {string} */ name) => ({ en: `Save ${name}`, zh: `保存 ${name}` }),
-  changes: { en: 'Changes', zh: '更改' },
-  sameValue: { en: 'The value stays the same.', zh: '值没有变化。' },
-  sizes: (/** @type {number} */ before, /** @type {number} */ after) => ({
-    en: `The value changes from ${size(before, 'bytes')} to ${size(after, 'bytes')}. Binary values cannot be compared here.`,
-    zh: `值将从 ${size(before, '字节')} 变为 ${size(after, '字节')}。此处无法比较二进制值。`,
-  }),
+  seenValue: { en: 'As you first saw it', zh: '您最初看到的值' },
+  storedValue: { en: 'As it is stored', zh: '当前存储的值' },
+  yourValue: { en: 'Your version', zh: '您的版本' },
   flagsChange: (/** @type {string} */ before, /** @type {string} */ after) => ({
     en: ['Flags: ', h('del', before), ' → ', h('ins', after)],
     zh: ['标志：', h('del', before), ' → ', h('ins', after)],
   }),
-  lastBreakAdded: { en: 'A line break is added at the end', zh: '末尾增加了换行符' },
-  lastBreakRemoved: { en: 'The line break at the end is removed', zh: '末尾的换行符被删除' },
-  equalLines: (/** @type {number} */ count) => ({ en: plural(count, '# equal line', '# equal lines'), zh: `${number(count)} 行相同` }),
   continueEditing: { en: 'Continue editing', zh: '继续编辑' },
   changedMeanwhile: {
     en: 'Somebody has changed this key since you began. Nothing is saved yet.',
@@ -200,37 +171,5 @@ export const say = texts({
   yourChanges: { en: 'What saving your version would change', zh: '保存您的版本将产生的更改' },
   useOther: { en: 'Discard mine', zh: '放弃我的版本' },
   saveMine: { en: 'Save mine', zh: '保存我的版本' },
-  saveAnyway: { en: ' You can save it anyway.', zh: '仍可保存。' },
-
-  // Syntax
-  noProblem: { en: 'No mistakes found', zh: '未发现语法错误' },
-  problemAt: (/** @type {number} */ line, /** @type {number} */ column) => ({
-    en: `Line ${number(line)}, column ${number(column)}: `,
-    zh: `第 ${number(line)} 行第 ${number(column)} 列：`,
-  }),
-  problem: (/** @type {import('../pages/kv/syntax/problem.js').Problem} */ { kind, name }) => problems[kind](name),
+  saveAnyway: { en: '. You can save it anyway.', zh: '。仍可保存。' },
 });
-
-/** @type {Record<import('../pages/kv/syntax/problem.js').ProblemKind, (name: string) => { en: string, zh: string }>} */
-const problems = {
-  close: (name) => ({ en: `${name} is expected here.`, zh: `此处应为 ${name}。` }),
-  colon: () => ({ en: 'A colon is missing after the key.', zh: '键后缺少冒号。' }),
-  comma: () => ({ en: 'A comma or a closing bracket is missing.', zh: '缺少逗号或右括号。' }),
-  control: () => ({ en: 'This character must be escaped.', zh: '此字符需要转义。' }),
-  deep: () => ({ en: 'This is nested too deeply.', zh: '嵌套层级过深。' }),
-  equals: () => ({ en: 'An equals sign is missing after the key.', zh: '键后缺少等号。' }),
-  escape: (name) => ({ en: `${name} has no meaning in quotes.`, zh: `引号中的 ${name} 不是有效的转义。` }),
-  indentation: () => ({ en: 'The indentation does not fit the lines above.', zh: '缩进与上文不一致。' }),
-  key: () => ({ en: 'The name of a key is missing.', zh: '缺少键名。' }),
-  'last comma': () => ({ en: 'Nothing follows this comma.', zh: '此逗号后没有内容。' }),
-  line: () => ({ en: 'A new line is expected here.', zh: '此处应换行。' }),
-  nested: () => ({ en: 'Another colon follows. Put the value in quotes, or the next key on its own line.', zh: '多余的冒号。请为值加引号，或将下一个键另起一行。' }),
-  open: (name) => ({ en: `This ${name} is never closed.`, zh: `此 ${name} 没有闭合。` }),
-  quote: () => ({ en: 'The closing quote is missing.', zh: '缺少右引号。' }),
-  'quoted key': () => ({ en: 'A key in quotes is expected here.', zh: '此处应为带引号的键。' }),
-  rest: () => ({ en: 'Nothing may follow here.', zh: '此处之后不应有内容。' }),
-  start: (name) => ({ en: `A value that begins with ${name} must be in quotes.`, zh: `以 ${name} 开头的值必须加引号。` }),
-  tab: () => ({ en: 'Use spaces instead of tabs to indent.', zh: '缩进请使用空格，而不是制表符。' }),
-  twice: (name) => ({ en: `${name} occurs twice.`, zh: `${name} 重复出现。` }),
-  value: () => ({ en: 'A valid value is missing here.', zh: '此处缺少有效的值。' }),
-};

@@ -2,10 +2,14 @@
 
 import { texts } from '../i18n.js';
 
+/** All resources, the most common ones first. */
 export const resources = texts({
   key: { en: 'key', zh: '键' },
   service: { en: 'service', zh: '服务' },
   node: { en: 'node', zh: '节点' },
+  appconfig: { en: 'configuration file', zh: '配置文件' },
+  appconfig_draft: { en: 'draft of file', zh: '配置文件的草稿' },
+  appconfig_secret: { en: 'secret content of file', zh: '配置文件的加密内容' },
   session: { en: 'sessions of node', zh: '节点的会话' },
   query: { en: 'prepared query', zh: '预定义查询' },
   event: { en: 'event', zh: '事件' },
@@ -64,9 +68,6 @@ export const say = texts({
   policyNameHint: { en: 'Letters, digits, -, _ and one /', zh: '字母、数字、-、_ 以及一个 /' },
   datacentersHint: { en: 'Names of datacenters, separated by commas', zh: '数据中心名称，以逗号分隔' },
   incomplete: { en: 'The rules are not complete yet.', zh: '规则尚不完整。' },
-  unknownRules: (/** @type {string} */ names) => ({ en: `No such rule, so it has no effect: ${names}`, zh: `不存在的规则，不会生效：${names}` }),
-  line: (/** @type {number} */ line) => ({ en: `line ${line}`, zh: `第 ${line} 行` }),
-  atLine: (/** @type {number} */ line) => ({ en: `Line ${line}: `, zh: `第 ${line} 行：` }),
   discardTitle: { en: 'Discard your changes?', zh: '放弃更改？' },
   discardText: { en: 'What you have typed is lost.', zh: '您输入的内容将丢失。' },
   discard: { en: 'Discard', zh: '放弃' },
@@ -84,6 +85,10 @@ export const say = texts({
   templateFind: { en: 'Find all services', zh: '发现所有服务' },
   templateKeys: { en: 'Deploy keys below a prefix', zh: '写入指定前缀下的键' },
   templateReadKeys: { en: 'Read keys below a prefix', zh: '读取指定前缀下的键' },
+  templateReadFiles: { en: 'Read the configuration of an app', zh: '读取应用的配置' },
+  templateDrafts: { en: 'Edit the drafts of an app', zh: '编辑应用的配置草稿' },
+  templatePublish: { en: 'Publish the configuration of an app', zh: '发布应用的配置' },
+  templateNamespace: { en: 'Work in a namespace', zh: '使用指定命名空间' },
   templateLocks: { en: 'Hold locks', zh: '持有锁' },
   templateNode: { en: 'Run the agent of a node', zh: '运行节点的 Agent' },
   templateEvents: { en: 'Fire an event', zh: '触发事件' },

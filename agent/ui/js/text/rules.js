@@ -10,6 +10,15 @@ export const say = texts({
   'agent read': { en: ['See the state of all agents', 'See the state of agents', 'See the state of agent'], zh: ['查看所有 Agent 的状态', '查看 Agent 的状态：'] },
   'agent write': { en: ['Control all agents', 'Control agents', 'Control agent'], zh: ['控制所有 Agent', '控制 Agent'] },
   'agent deny': { en: ['No access to agents', 'No access to agents', 'No access to agent'], zh: ['禁止访问所有 Agent', '禁止访问 Agent'] },
+  'appconfig read': { en: ['Read all configuration files', 'Read files', 'Read file'], zh: ['读取所有配置文件', '读取配置文件'] },
+  'appconfig write': { en: ['Publish all configuration files', 'Publish files', 'Publish file'], zh: ['发布所有配置文件', '发布配置文件'] },
+  'appconfig deny': { en: ['No access to configuration files', 'No access to files', 'No access to file'], zh: ['禁止访问所有配置文件', '禁止访问配置文件'] },
+  'appconfig_draft read': { en: ['Read all drafts', 'Read drafts of'], zh: ['读取所有草稿', '读取草稿'] },
+  'appconfig_draft write': { en: ['Edit all drafts', 'Edit drafts of'], zh: ['编辑所有草稿', '编辑草稿'] },
+  'appconfig_draft deny': { en: ['No access to drafts', 'No access to drafts of'], zh: ['禁止访问所有草稿', '禁止访问草稿'] },
+  'appconfig_secret read': { en: ['Read all secrets', 'Read secrets in'], zh: ['读取所有加密内容', '读取加密内容'] },
+  'appconfig_secret write': { en: ['Read all secrets', 'Read secrets in'], zh: ['读取所有加密内容', '读取加密内容'] },
+  'appconfig_secret deny': { en: ['No access to secrets', 'No access to secrets in'], zh: ['禁止访问所有加密内容', '禁止访问加密内容'] },
   'event read': { en: ['See all events', 'See events', 'See event'], zh: ['查看所有事件', '查看事件'] },
   'event write': { en: ['Fire all events', 'Fire events', 'Fire event'], zh: ['触发所有事件', '触发事件'] },
   'event deny': { en: ['No access to events', 'No access to events', 'No access to event'], zh: ['禁止访问所有事件', '禁止访问事件'] },
@@ -50,6 +59,9 @@ export const say = texts({
   'peering write': { en: ['Change peerings'], zh: ['更改集群对等连接'] },
   'peering deny': { en: ['No access to peerings'], zh: ['禁止访问集群对等连接'] },
 
+  inNamespace: (/** @type {string} */ text, /** @type {string} */ names) => (names === '*'
+    ? { en: `${text} in all namespaces`, zh: `${text}（所有命名空间）` }
+    : { en: `${text} in namespace ${names}`, zh: `${text}（命名空间 ${names}）` }),
   everything: { en: 'Everything', zh: '全部权限' },
   readEverything: { en: 'Read everything', zh: '读取全部内容' },
   nothing: { en: 'Nothing', zh: '无权限' },

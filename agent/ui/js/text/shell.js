@@ -10,6 +10,11 @@ export const say = texts({
   overview: { en: 'Overview', zh: '概览' },
   services: { en: 'Services', zh: '服务' },
   keys: { en: 'Key/value', zh: '键值存储' },
+  appconfig: { en: 'Configuration', zh: '配置中心' },
+  ownAgent: { en: 'This agent', zh: '本机 Agent' },
+  namespaces: { en: 'Namespaces', zh: '命名空间' },
+  namespace: { en: 'Namespace', zh: '命名空间' },
+  notNamespaced: { en: 'This page is the same in all namespaces', zh: '此页面在所有命名空间中均相同' },
   access: { en: 'Access', zh: '访问控制' },
   nodes: { en: 'Nodes', zh: '节点' },
   datacenters: { en: 'Datacenters', zh: '数据中心' },
@@ -79,6 +84,7 @@ export const say = texts({
 
   // Errors
   failed: { en: 'The agent reports an error', zh: 'Agent返回错误' },
+  refused: { en: 'Nothing was changed', zh: '未做任何更改' },
   missing: { en: 'This does not exist', zh: '该对象不存在' },
   missingText: { en: 'It may have been deleted.', zh: '它可能已被删除。' },
   offline: { en: 'The agent cannot be reached', zh: '无法连接Agent' },

@@ -1,49 +1,43 @@
 /**
  * Checks whether a token has a permission, and shows which rule decides.
  *
- * The answer comes from the agent (`/v1/internal/acl/authorize`). But the agent does not say which
- * rule decides, and it can check a token only if the page knows its secret. So the page also
- * evaluates the rules itself.
+ * The agent answers both. It explains what the texts of policies allow, and it checks a token if the
+ * page knows its secret.
  */
 
-import { ApiError, post } from '../../api.js';
+import { post } from '../../api.js';
+import { asked } from '../../asked.js';
 import { copyable } from '../../components/copy.js';
 import { icon } from '../../components/icon.js';
 import { pairs } from '../../components/pairs.js';
-import { h, redraw } from '../../dom.js';
+import { h } from '../../dom.js';
+import { DEFAULT_NAMESPACE, namespaceNames } from '../../namespaces.js';
 import { accesses as accessTexts, resources, say } from '../../text/policies.js';
-import { colored } from './editor/code-view.js';
-import { ruleText } from './rules/authority.js';
-import { PLAIN } from './rules/parse.js';
+import { say as common } from '../../text/shell.js';
+import { colored } from './rules/colors.js';
+import { PLAIN, ruleText } from './rules/read.js';
 
 /** Pause while typing after which the agent is asked, in milliseconds. */
 const PAUSE = 250;
 
-/** @typedef {import('./rules/authority.js').Access} Access */
-/** @typedef {import('./rules/parse.js').Resource} Resource */
-
-/** All resources, the most common ones first. @type {Resource[]} */
-const RESOURCES = [
-  'key', 'service', 'node', 'session', 'query', 'event', 'agent', 'intention',
-  'acl', 'operator', 'keyring', 'mesh', 'peering',
-];
+/** @typedef {keyof typeof accessTexts} Access */
+/** @typedef {keyof typeof resources} Resource */
 
 /**
  * @template Policy
  * @typedef {object} Examined
- * @property {import('./rules/authority.js').Authority<Policy> | undefined} authority what the rules
- *   allow; `undefined` if they are unknown
+ * @property {Policy[] | undefined} policies `undefined` if they are unknown
+ * @property {boolean} [allowsByDefault] whether everything without a rule is allowed
  * @property {string | undefined} [secret] of the token that the agent examines; empty for the one of the
- *   user, `undefined` if the agent must not be asked
- * @property {(policy: Policy) => Child} source names a policy
+ *   user, `undefined` if there is no such token
+ * @property {(policy: Policy) => Child} [source] names a policy
  */
 
 /**
  * Prepares the form. Returns the function that describes the form and its answer.
  *
- * @template Policy
  * @param {import('../../page.js').Page} page
- * @returns {(examined: Examined<Policy>) => Child}
+ * @returns {<Policy extends { Rules: string }>(examined: Examined<Policy>) => Child}
  */
 export function permissionCheck(page) {
   /** @type {Resource} */
@@ -51,62 +45,44 @@ export function permissionCheck(page) {
   /** @type {Access} */
   let access = 'read';
   let name = '';
-  /** The latest answer of the agent, with its question. */
-  let answer = { question: '', isAllowed: false };
-  /** The question that was asked last. */
-  let asked = '';
-  /** The rules for which the last question was asked. @type {unknown} */
-  let askedFor;
+  let namespace = DEFAULT_NAMESPACE;
+
+  const answerTo = asked(page, async (/** @type {string} */ json) => {
+    /** @type {{ question: PermissionQuestion, ns: string | undefined, secret?: string, Policies?: string[], DefaultAllow: boolean }} */
+    const { question, ns, secret, Policies, DefaultAllow } = JSON.parse(json);
+    const [explained, checked] = await Promise.all([
+      Policies && post('/v1/internal/acl/explain', { body: { ...question, Namespace: ns, Policies, DefaultAllow } }),
+      // If this fails, the explanation is the answer.
+      secret === undefined ? undefined
+        : post('/v1/internal/acl/authorize', { body: [question], query: page.query({ query: { ns } }), token: secret || undefined }).catch(() => undefined),
+    ]);
+    const isAllowed = checked?.data[0]?.Allow ?? explained?.data.Allow;
+    // If the token has other permissions, it has other rules. Then ours do not explain the decision.
+    return { isAllowed, why: explained?.data.Allow === isAllowed ? explained?.data : undefined };
+  }, PAUSE);
+
+  /** Returns the namespace of the question; `undefined` for rules outside a block `namespace`. */
+  const block = () => (namespace !== DEFAULT_NAMESPACE && isInNamespaces(resource) ? namespace : undefined);
 
   /**
-   * @param {string} question
-   * @param {string} secret
+   * @template {{ Rules: string }} Policy
+   * @param {Examined<Policy>} examined
    */
-  async function ask(question, secret) {
-    asked = question;
-    await new Promise((resolve) => setTimeout(resolve, PAUSE));
-    if (asked !== question || page.signal.aborted) return;
-    try {
-      const { data: [found] } = await post('/v1/internal/acl/authorize', {
-        body: [{ Resource: resource, Access: access, Segment: hasNames(resource) ? name : '' }],
-        query: page.query({}),
-        signal: page.signal,
-        token: secret || undefined,
-      });
-      if (found) answer = { question, isAllowed: found.Allow };
-      redraw();
-    } catch (error) {
-      // Ignore the error. The page still shows its own result.
-      if (!(error instanceof ApiError) && !page.signal.aborted) throw error;
-    }
-  }
-
-  /** @param {Examined<Policy>} examined */
-  function result({ authority, secret, source }) {
+  function result({ policies, allowsByDefault = false, secret, source }) {
     const hasName = hasNames(resource);
     if (hasName && name === '' && access !== 'write-prefix') return h('p.hint', say.checkHint);
-    if (authority !== askedFor) {
-      askedFor = authority;
-      asked = '';
-      answer = { question: '', isAllowed: false };
-    }
-    const question = JSON.stringify([resource, access, name, secret]);
-    if (secret !== undefined && asked !== question) ask(question, secret);
-    const decision = authority?.decide(resource, access, hasName ? name : '');
-    const confirmed = answer.question === question ? answer.isAllowed : undefined;
-    const isAllowed = confirmed ?? decision?.isAllowed;
+    const question = { Resource: resource, Access: access, Segment: hasName ? name : '' };
+    const Policies = policies?.map(({ Rules }) => Rules);
+    const { isAllowed, why } = answerTo(JSON.stringify({ question, ns: block(), secret, Policies, DefaultAllow: allowsByDefault })).data ?? {};
     if (isAllowed === undefined) return '';
-    // If the agent decides otherwise, it has other rules. Then our rules do not explain the
-    // decision.
-    const explained = decision?.isAllowed === isAllowed ? decision : undefined;
-    const by = explained?.by;
+    const policy = why?.Rule ? policies?.[why.Policy] : undefined;
     return [
       h('p.verdict', { class: isAllowed ? 'passing' : 'critical' }, icon(isAllowed ? 'passing' : 'critical'),
         h('strong', isAllowed ? say.allowed : say.denied)),
-      explained && pairs([
-        [say.rule, by ? h('code', colored(ruleText(by.written))) : noRule(authority?.allowsByDefault ?? false)],
-        [say.policy, by && source(by.policy)],
-        [say.missingRule, !isAllowed && mayHelp(by?.rule) && copyable(ruleFor())],
+      why && pairs([
+        [say.rule, why.Rule ? h('code', colored(why.Rule)) : noRule(allowsByDefault)],
+        [say.policy, policy && source?.(policy)],
+        [say.missingRule, !isAllowed && mayHelp(why.Rule) && copyable(ruleFor())],
       ]),
     ];
   }
@@ -115,11 +91,10 @@ export function permissionCheck(page) {
    * Whether one more rule would allow the access. A rule for the exact name takes precedence over a
    * rule for a prefix. But among rules for the same name, `deny` always wins.
    *
-   * @param {import('./rules/parse.js').Rule} [rule]
+   * @param {string} rule the one that decides; empty if there is none
    */
   function mayHelp(rule) {
-    if (!rule) return true;
-    return rule.level !== 'deny' || (rule.isPrefix && access !== 'write-prefix' && resource !== 'intention');
+    return !rule.includes('= "deny"') || (rule.includes(`${resource}_prefix "`) && access !== 'write-prefix');
   }
 
   /** @param {boolean} allowsByDefault */
@@ -128,9 +103,8 @@ export function permissionCheck(page) {
   }
 
   function ruleFor() {
-    const isPrefix = access === 'write-prefix';
-    const level = access === 'write-prefix' ? 'write' : access;
-    return ruleText({ resource, isPrefix, name: hasNames(resource) ? name : '', level });
+    const Level = access === 'write-prefix' ? 'write' : access;
+    return ruleText({ Resource: resource, Prefix: access === 'write-prefix', Name: name, Level, Namespace: block() });
   }
 
   return (examined) => h('div.permission-check', { role: 'group', 'aria-label': say.check },
@@ -147,11 +121,11 @@ export function permissionCheck(page) {
           resource = /** @type {Resource} */ (event.currentTarget.value);
           if (!accesses(resource).includes(access)) access = 'read';
         },
-      }, RESOURCES.map((value) => h('option', { value }, resources[value]))),
+      }, Object.entries(resources).map(([value, title]) => h('option', { value }, title))),
       hasNames(resource) && h('input.code', {
         key: 'name',
         'aria-label': say.name,
-        placeholder: resource === 'key' ? 'app/config' : say.name,
+        placeholder: resource === 'key' ? 'app/config' : resource.startsWith('appconfig') ? 'shop/db.yml' : say.name,
         value: name,
         spellcheck: 'false',
         autocomplete: 'off',
@@ -159,13 +133,25 @@ export function permissionCheck(page) {
         oninput: (event) => (name = event.currentTarget.value),
         // The question may be part of a form, which Enter would submit.
         onkeydown: (event) => event.key === 'Enter' && event.preventDefault(),
-      })),
+      }),
+      isInNamespaces(resource) && namespaceNames().length > 1 && h('select', {
+        key: 'namespace',
+        'aria-label': common.namespace,
+        title: common.namespace,
+        value: namespace,
+        onchange: (event) => (namespace = event.currentTarget.value),
+      }, namespaceNames().map((value) => h('option', { key: value, value }, value)))),
     h('div.answer', { role: 'status' }, result(examined)));
 }
 
 /** @param {Resource} resource */
 function hasNames(resource) {
-  return !PLAIN.some((plain) => plain === resource);
+  return !PLAIN.includes(resource);
+}
+
+/** @param {Resource} resource */
+function isInNamespaces(resource) {
+  return /^(?:key|service|node|appconfig\w*)$/.test(resource);
 }
 
 /**

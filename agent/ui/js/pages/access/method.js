@@ -1,5 +1,6 @@
 /** One auth method: the permissions that logins get, and the settings. */
 
+import { textView } from '../../code/viewer.js';
 import { heading, subheading } from '../../components/heading.js';
 import { icon } from '../../components/icon.js';
 import { action, menu } from '../../components/menu.js';
@@ -10,9 +11,9 @@ import { number } from '../../i18n.js';
 import { parts, say as access } from '../../text/access.js';
 import { bindTypes, say } from '../../text/methods.js';
 import { card, columns } from './cards.js';
-import { codeView } from './editor/code-view.js';
 import { askBinding, deleteBinding, deleteMethod, editMethod } from './forms/method-form.js';
 import { accessPage, changes, loadedObject } from './frame.js';
+import { colored } from './rules/colors.js';
 import { lifetimeText } from './methods.js';
 
 /** The settings that are secret. Their names can be written in any case. */
@@ -23,7 +24,7 @@ export default accessPage((page) => {
   const watch = page.watch('/v1/acl/auth-method/', { name });
   const bindings = page.watch('/v1/acl/binding-rules', { query: { authmethod: name } });
   const tokens = page.watch('/v1/acl/tokens', { query: { authmethod: name } });
-  const config = codeView();
+  const config = textView(colored);
   const count = () => tokens.answer?.data.length ?? 0;
 
   /** @param {AuthMethod} method */
@@ -76,7 +77,7 @@ export default accessPage((page) => {
       [access.validIn, method.TokenLocality === 'global' ? access.everywhere : page.datacenter],
       [parts.tokens, count() > 0 && h('a', { href: `${page.link('acls', 'tokens')}?${new URLSearchParams({ q: name })}` }, number(count()))],
     ])),
-    card(say.config, config({ text: JSON.stringify(method.Config, withoutSecrets, 2), label: say.config })),
+    card(say.config, config(JSON.stringify(method.Config, withoutSecrets, 2), say.config)),
   ]);
 
   return () => {

@@ -1,5 +1,8 @@
 /** One policy: its rules, what they allow, and who has it. The id `create` stands for a new one. */
 
+import { asked } from '../../asked.js';
+import { withoutReturns } from '../../code/content.js';
+import { textView } from '../../code/viewer.js';
 import { copyable } from '../../components/copy.js';
 import { confirm } from '../../components/form.js';
 import { heading } from '../../components/heading.js';
@@ -8,19 +11,18 @@ import { action, menu } from '../../components/menu.js';
 import { pairs } from '../../components/pairs.js';
 import { notice } from '../../components/state.js';
 import { toast } from '../../components/toast.js';
-import { cached, h } from '../../dom.js';
+import { h } from '../../dom.js';
 import { parts, say } from '../../text/access.js';
 import { say as policies } from '../../text/policies.js';
 import { card, columns } from './cards.js';
 import { permissionCheck } from './check.js';
-import { codeView } from './editor/code-view.js';
 import { beginDraft, draftOf } from './editor/drafts.js';
 import { policyEditor } from './editor/policy-editor.js';
 import { accessPage, changes, loadedObject } from './frame.js';
 import { phraseList } from './grants/grant-list.js';
-import { readPolicy } from './grants/sources.js';
 import { watchUsage } from './grants/usage.js';
-import { Authority } from './rules/authority.js';
+import { colored } from './rules/colors.js';
+import { readPolicy } from './rules/read.js';
 import { summary } from './rules/summary.js';
 
 /** The ids of the built-in policies, which every cluster has, begin with this text. */
@@ -45,14 +47,11 @@ function showPolicy(page) {
   const watch = page.watch('/v1/acl/policy/', { name: id });
   const usage = watchUsage(page, 'policy', id);
   const check = permissionCheck(page);
-  const code = codeView();
+  const code = textView(colored);
   const editor = policyEditor(page, id, () => watch.refresh());
   const isBuiltIn = id.startsWith(BUILT_IN);
 
-  const read = cached((/** @type {AclPolicy} */ policy) => {
-    const { rules } = readPolicy(policy);
-    return { rules, authority: rules && new Authority([{ policy, rules }], false) };
-  });
+  const read = asked(page, readPolicy);
 
   /** @param {AclPolicy} policy */
   function actions(policy) {
@@ -84,15 +83,16 @@ function showPolicy(page) {
 
   /** @param {AclPolicy} policy */
   function view(policy) {
-    const { rules, authority } = read(policy);
+    const { data } = read(policy);
+    const rules = data?.rules;
     return columns([
       policy.Description && h('p.lead', policy.Description),
-      rules ? '' : notice(policies.unreadableRules),
-      code({ text: policy.Rules.replaceAll('\r\n', '\n').trimEnd(), label: policies.rules }),
+      data && !rules && notice(policies.unreadableRules),
+      code(withoutReturns(policy.Rules).trimEnd(), policies.rules),
     ], [
       rules && card(say.allows, phraseList(summary(rules))),
       card(say.usedBy, usage.isKnown() && usage.view(policy.Name)),
-      card(policies.checkPolicy, check({ authority, source: () => '' })),
+      card(policies.checkPolicy, check({ policies: rules && [policy] })),
       card(say.details, pairs([
         [say.id, copyable(policy.ID)],
         [say.validIn, policy.Datacenters?.join(', ') || say.everywhere],

@@ -1,5 +1,6 @@
 /** One token: what it may do, why, and what can be done with it. The id `self` stands for our own. */
 
+import { asked } from '../../asked.js';
 import { signIn } from '../../components/account.js';
 import { copy, copyable } from '../../components/copy.js';
 import { heading } from '../../components/heading.js';
@@ -10,7 +11,7 @@ import { loaded, notice } from '../../components/state.js';
 import { relativeTime } from '../../components/time.js';
 import { toast } from '../../components/toast.js';
 import { titleOf } from '../../components/token-title.js';
-import { cached, h } from '../../dom.js';
+import { h } from '../../dom.js';
 import { parts, say } from '../../text/access.js';
 import { say as policies } from '../../text/policies.js';
 import { say as common } from '../../text/shell.js';
@@ -21,9 +22,9 @@ import { cloneToken, deleteToken, editToken } from './forms/token-form.js';
 import { accessPage, changes, loadedObject } from './frame.js';
 import { grantList } from './grants/grant-list.js';
 import { ruleList } from './grants/rule-list.js';
-import { isValidIn, readPolicy, sourceOf } from './grants/sources.js';
+import { isValidIn, sourceOf } from './grants/sources.js';
 import { isAnonymous, isOwn } from './known-tokens.js';
-import { Authority } from './rules/authority.js';
+import { readPolicy, strongestRules } from './rules/read.js';
 import { summary } from './rules/summary.js';
 
 /** What the agent returns instead of a secret that we may not see. */
@@ -37,17 +38,16 @@ export default accessPage((page) => {
   const rules = ruleList();
   let isSecretShown = false;
 
-  const examined = cached((/** @type {ExpandedToken} */ token) => {
-    const policies = (token.ExpandedPolicies ?? []).map(readPolicy);
-    const valid = policies.flatMap(({ policy, rules: found }) =>
-      (found && isValidIn(policy, page.datacenter) ? [{ policy, rules: found }] : []));
-    return { policies, authority: new Authority(valid, token.AgentACLDefaultPolicy === 'allow') };
+  const examined = asked(page, async (/** @type {ExpandedToken} */ token) => {
+    const all = await Promise.all((token.ExpandedPolicies ?? []).map(readPolicy));
+    const valid = all.filter(({ policy, rules: found }) => found && isValidIn(policy, page.datacenter));
+    return { all, valid: valid.map(({ policy }) => policy), strongest: strongestRules(valid) };
   });
 
   /**
    * Says what a policy of the token allows.
    *
-   * @param {import('./grants/sources.js').ReadPolicy} [read]
+   * @param {import('./rules/read.js').ReadPolicy} [read]
    */
   function wordsOf(read) {
     if (!read?.rules) return undefined;
@@ -84,7 +84,9 @@ export default accessPage((page) => {
 
   /** @param {ExpandedToken} token */
   function view(token) {
-    const { policies: all, authority } = examined(token);
+    const { latest } = examined(token);
+    const all = latest?.all ?? [];
+    const allowsByDefault = token.AgentACLDefaultPolicy === 'allow';
     const words = (/** @type {string} */ policyId) => wordsOf(all.find(({ policy }) => policy.ID === policyId));
     const unreadable = all.filter(({ rules: found }) => !found).map(({ policy }) => policy.Name);
     const source = (/** @type {AclPolicy} */ policy) => sourceOf(page, token, policy);
@@ -93,8 +95,8 @@ export default accessPage((page) => {
       isAnonymous(token) && h('p.lead', say.anonymousText),
       unreadable.length > 0 && notice(say.unreadable(unreadable.join(', '))),
       columns([
-        card(say.permissions, grantList(page, token, words, token.ExpandedRoles ?? []), authority.allowsByDefault && h('p.hint', say.defaultToo)),
-        h('div.last', card(say.resultingRules, rules(authority.written, source))),
+        card(say.permissions, grantList(page, token, words, token.ExpandedRoles ?? []), allowsByDefault && h('p.hint', say.defaultToo)),
+        h('div.last', card(say.resultingRules, latest && rules(latest.strongest, source))),
       ], [
         card(say.details, pairs([
           [common.accessor, copyable(token.AccessorID)],
@@ -104,7 +106,7 @@ export default accessPage((page) => {
           [say.validIn, token.Local ? page.datacenter : say.everywhere],
           [say.loginWith, token.AuthMethod && h('a', { href: page.link('acls', 'auth-methods', token.AuthMethod) }, token.AuthMethod)],
         ])),
-        card(isSelf ? policies.checkOwn : policies.checkToken, check({ authority, secret, source })),
+        card(isSelf ? policies.checkOwn : policies.checkToken, check({ policies: latest?.valid, allowsByDefault, secret, source })),
       ]),
     ];
   }
@@ -129,6 +131,6 @@ export default accessPage((page) => {
     return columns([
       h('p.lead', say.signedOut),
       h('div', h('button.primary', { type: 'button', onclick: signIn }, common.signIn)),
-    ], card(policies.checkOwn, check({ authority: undefined, secret: '', source: () => '' })));
+    ], card(policies.checkOwn, check({ policies: undefined, secret: '' })));
   }
 });

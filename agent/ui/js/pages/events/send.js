@@ -4,7 +4,7 @@ import { FieldError, askForm, field } from '../../components/form.js';
 import { toast } from '../../components/toast.js';
 import { h } from '../../dom.js';
 import { say } from '../../text/events.js';
-import { decode, textOf } from '../kv/value/bytes.js';
+import { decode, textOf } from '../../code/bytes.js';
 
 /** Largest size of name, payload and filters together, in bytes. */
 const SIZE_MAX = 448;

@@ -20,7 +20,7 @@ import { agent } from '../../agent.js';
  * @returns {Place}
  */
 export function placeOf(path) {
-  const [, , ...parts] = path.slice(agent.path.length).split('/');
+  const [, , ...parts] = path.slice(agent.path.length).replace(/^(?:~|%7e)[^/]*\//i, '').split('/');
   const name = decoded(parts.join('/'));
   if (name === '' || name.endsWith('/')) return { folder: name, key: '', isNew: false };
   const isNew = /(?:^|\/)create$/.test(name);

@@ -1,5 +1,9 @@
 /** One key: who holds its lock, its value, and what can be done with it. */
 
+import { asked } from '../../asked.js';
+import { decode } from '../../code/bytes.js';
+import { contentOf } from '../../code/content.js';
+import { FILE_MAX, chooseFile, download } from '../../code/files.js';
 import { copyable } from '../../components/copy.js';
 import { subheading } from '../../components/heading.js';
 import { icon } from '../../components/icon.js';
@@ -10,17 +14,17 @@ import { empty, failure, notice, skeleton } from '../../components/state.js';
 import { toast } from '../../components/toast.js';
 import { cached, h } from '../../dom.js';
 import { number } from '../../i18n.js';
+import { say as code } from '../../text/code.js';
 import { say as common } from '../../text/shell.js';
 import { say } from '../../text/kv.js';
+import { fileLink } from '../appconfig/address.js';
 import { removeKey, renameKey } from './actions.js';
 import { lastPart, visible } from './address.js';
 import { draftOf, editKey, loadFile } from './draft.js';
 import { keyEditor } from './editor.js';
-import { FILE_MAX, chooseFile, download } from './files.js';
 import { Reads } from './reads.js';
 import { readKey } from './store.js';
-import { decode, textOf } from './value/bytes.js';
-import { valueView } from './value/content.js';
+import { valueView } from './value-view.js';
 
 /** Number of keys that are kept, so that the user can return to them at once. */
 const KEYS_MAX = 10;
@@ -37,8 +41,9 @@ export function keyDetails(page, list, folder) {
   const keys = new Reads(list, async (key, query) => ({ entry: await readKey(page, key, query) }), KEYS_MAX);
   const sessions = new Reads(list, async (name) => (await page.get('/v1/session/info/', { name }))[0], SESSIONS_MAX);
   const changed = changesSince();
-  const value = valueView();
-  const isText = cached((/** @type {string | null} */ base64) => textOf(decode(base64)) !== undefined);
+  const value = valueView(page);
+  const fileOf = asked(page, (/** @type {string} */ name) => page.get('/v1/appconfig/bound/', { name }));
+  const isText = cached((/** @type {string | null} */ base64) => contentOf(decode(base64)).text !== undefined);
 
   /**
    * Reads everything again, after the user has changed these keys. Their old versions are not shown
@@ -57,7 +62,7 @@ export function keyDetails(page, list, folder) {
   async function replace(entry) {
     const file = await chooseFile();
     if (!file) return;
-    if (file.size > FILE_MAX) return toast(say.fileTooLarge, { isError: true });
+    if (file.size > FILE_MAX) return toast(code.fileTooLarge, { isError: true });
     await loadFile(editKey(page, entry), file);
   }
 
@@ -125,6 +130,7 @@ export function keyDetails(page, list, folder) {
     const { entry } = data;
     if (!entry) return missing(key);
     const { note, before } = changed.describe(entry);
+    const file = fileOf(key).data;
     return [
       subheading(name, '', actions(entry)),
       entry.Session && holder(entry.Session),
@@ -134,6 +140,7 @@ export function keyDetails(page, list, folder) {
         [say.key, copyable(visible(key))],
         [say.flags, entry.Flags !== 0 && String(entry.Flags)],
         [say.lockedTimes, entry.LockIndex > 0 && number(entry.LockIndex)],
+        [say.history, file?.Name && h('a', { href: fileLink(page, file, { part: 'history' }) }, say.historyOf(`${file.App}/${file.Name}`))],
         [say.changedAt, String(entry.ModifyIndex)],
         [say.createdAt, String(entry.CreateIndex)],
       ]),

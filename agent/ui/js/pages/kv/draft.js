@@ -3,18 +3,12 @@
  * They are lost when the tab is closed, so the browser asks for a confirmation first.
  */
 
-import { decode, lineBreaksOf, textOf, withoutReturns } from './value/bytes.js';
-import { formatOf } from './value/format.js';
+import { decode } from '../../code/bytes.js';
+import { contentOf } from '../../code/content.js';
+import { formatOf } from '../../code/format.js';
 
 /** @typedef {import('../../page.js').Page} Page */
-
-/**
- * @typedef {object} Content
- * @property {Uint8Array<ArrayBuffer>} bytes the value before the user typed anything
- * @property {string | undefined} text what the user types, with `\n` at the end of each line;
- *   `undefined` if the value is not a text
- * @property {import('./value/bytes.js').LineBreaks} lineBreaks how the lines of the value end
- */
+/** @typedef {import('../../code/content.js').Content} Content */
 
 /**
  * @typedef {object} Draft
@@ -25,7 +19,7 @@ import { formatOf } from './value/format.js';
  * @property {KeyEntry | undefined} known the key that the user has seen; `undefined` if there was none
  * @property {Content} content
  * @property {Content} first the content at the beginning
- * @property {import('./value/format.js').Format} format
+ * @property {import('../../code/format.js').Format} format
  * @property {boolean} hasFormat whether the format stays when the text changes
  * @property {string} flags
  */
@@ -60,7 +54,7 @@ export function hasDraft(page, key) {
  * @param {string} folder of a new key
  */
 function idOf(page, key, folder) {
-  return JSON.stringify([page.datacenter, key, folder]);
+  return JSON.stringify([page.scope, key, folder]);
 }
 
 /**
@@ -103,15 +97,6 @@ function begin(options) {
   return draft;
 }
 
-/**
- * @param {Uint8Array<ArrayBuffer>} bytes
- * @returns {Content}
- */
-function contentOf(bytes) {
-  const text = textOf(bytes);
-  return { bytes, text: text === undefined ? undefined : withoutReturns(text), lineBreaks: lineBreaksOf(text ?? '') };
-}
-
 /** @param {Draft} draft */
 export function dropDraft(draft) {
   drafts.delete(draft.id);
@@ -132,16 +117,6 @@ export async function loadFile(draft, file) {
 /** @param {Draft} draft */
 export function recognizeFormat(draft) {
   draft.format = formatOf(draft.key || draft.name, draft.content.text ?? '');
-}
-
-/**
- * Returns the value to save. Its lines end as they did before.
- *
- * @param {Draft} draft
- */
-export function valueOf({ content: { bytes, text, lineBreaks } }) {
-  if (text === undefined || text === withoutReturns(textOf(bytes) ?? '')) return bytes;
-  return new TextEncoder().encode(lineBreaks === '\r\n' ? text.replaceAll('\n', '\r\n') : text);
 }
 
 /** @param {Draft} draft */

@@ -1,15 +1,17 @@
 /** Edits a draft: the value, the flags, and the name of a new key. */
 
+import { contentField } from '../../code/field.js';
+import { FORMATS } from '../../code/format.js';
 import { FieldError, Form, confirm, field } from '../../components/form.js';
 import { failure } from '../../components/state.js';
 import { toast } from '../../components/toast.js';
 import { h } from '../../dom.js';
+import { say as code } from '../../text/code.js';
 import { say as common } from '../../text/shell.js';
 import { say } from '../../text/kv.js';
 import { visible } from './address.js';
-import { dropDraft, isChanged } from './draft.js';
+import { dropDraft, isChanged, loadFile, recognizeFormat } from './draft.js';
 import { saveDraft } from './save.js';
-import { valueField } from './value-field.js';
 
 const FLAGS_MAX = 2n ** 64n - 1n;
 
@@ -25,7 +27,7 @@ const FLAGS_MAX = 2n ** 64n - 1n;
  * @returns {(draft: Draft, newest: KeyEntry | undefined) => Child} `newest` is the key as it is stored now
  */
 export function keyEditor(page, finish, cancelled) {
-  const value = valueField();
+  const value = contentField(page);
   /** @type {Draft | undefined} */
   let current;
   let stored = /** @type {KeyEntry | undefined} */ (undefined);
@@ -88,11 +90,37 @@ export function keyEditor(page, finish, cancelled) {
       required: true,
       isCode: true,
     }),
-    value(draft),
+    value({
+      content: draft.content,
+      format: draft.format,
+      label: say.value,
+      start: draft.content.text !== undefined && formatChoice(draft),
+      // For a new key, the user first types the name, so leave the focus there.
+      takesFocus: !isNew,
+      onchange: {
+        text: (text) => {
+          draft.content = { ...draft.content, text };
+          if (!draft.hasFormat) recognizeFormat(draft);
+        },
+        file: (file) => loadFile(draft, file),
+      },
+    }),
     form.error !== undefined && !(form.error instanceof FieldError) && failure(form.error),
     h('footer.editor-foot',
       h('div', { title: say.flagsHint }, field(form, { name: 'flags', label: say.flags, value: draft.flags, isCode: true })),
       h('button', { type: 'button', onclick: () => cancel(draft) }, common.cancel),
       h('button.primary', { type: 'submit', disabled: form.isBusy || (!isNew && !isChanged(draft)) }, `${say.save}…`)));
   };
+}
+
+/** @param {Draft} draft */
+function formatChoice(draft) {
+  return h('select', {
+    'aria-label': code.format,
+    value: draft.format,
+    onchange: (event) => {
+      draft.format = /** @type {Draft['format']} */ (event.currentTarget.value);
+      draft.hasFormat = true;
+    },
+  }, FORMATS.map((name) => h('option', { value: name }, code.formatName(name))));
 }

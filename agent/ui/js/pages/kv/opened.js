@@ -1,17 +1,17 @@
 /** The folders that are open in the list. They are still open when the user returns to the list. */
 
 /**
- * Datacenter and prefix of each open folder.
+ * Scope and prefix of each open folder.
  *
  * @type {Set<string>}
  */
 const opened = new Set();
 
-/** The open folders of a datacenter. */
+/** The open folders of a datacenter and namespace. */
 export class OpenFolders {
-  /** @param {string} datacenter */
-  constructor(datacenter) {
-    this.start = `${datacenter} `;
+  /** @param {string} scope as in `page.scope` */
+  constructor(scope) {
+    this.start = `${scope} `;
   }
 
   /** @param {string} folder */

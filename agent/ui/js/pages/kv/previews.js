@@ -8,7 +8,7 @@
 import { ApiError } from '../../api.js';
 import { redraw } from '../../dom.js';
 import { OPERATIONS_MAX, transact } from './store.js';
-import { decode, textOf } from './value/bytes.js';
+import { decode, textOf } from '../../code/bytes.js';
 
 /** Time in which the wanted keys are collected, in milliseconds. Keys that scroll by are not read. */
 const DELAY = 100;

@@ -3,15 +3,17 @@
  * began, shows both versions, and the user decides.
  */
 
+import { asked } from '../../asked.js';
+import { decode, encode } from '../../code/bytes.js';
+import { bytesOf } from '../../code/content.js';
+import { findProblems } from '../../code/problems.js';
+import { differenceView } from '../../code/views.js';
 import { failure, notice } from '../../components/state.js';
-import { h } from '../../dom.js';
+import { cached, h } from '../../dom.js';
+import { say as code } from '../../text/code.js';
 import { say } from '../../text/kv.js';
 import { visible } from './address.js';
-import { encode } from './value/bytes.js';
-import { comparison } from './value/changes.js';
-import { valueOf } from './draft.js';
 import { readKey, writeKey } from './store.js';
-import { check } from './value/format.js';
 
 /** Maximum number of attempts. One fails if somebody locks or unlocks the key at the same time. */
 const ATTEMPTS = 5;
@@ -24,11 +26,12 @@ const ATTEMPTS = 5;
  */
 export async function saveDraft(page, draft, newest) {
   const key = draft.key || draft.folder + draft.name;
-  const value = valueOf(draft);
-  const { text } = draft.content;
-  const problem = text === undefined ? undefined : check(text, draft.format);
-  const changes = comparison();
-  const othersChanges = comparison();
+  const value = bytesOf(draft.content);
+  const problems = asked(page, () => findProblems(draft.content, draft.format));
+  const changes = differenceView();
+  const othersChanges = differenceView();
+  const known = { title: say.seenValue, bytes: decode(draft.known?.Value ?? null) };
+  const decoded = cached(decode);
   let stored = newest;
   let isBusy = false;
   /** @type {unknown} */
@@ -63,6 +66,8 @@ export async function saveDraft(page, draft, newest) {
   const result = await page.dialog(say.saveTitle(visible(key)), (/** @type {(result?: 'saved' | 'discarded') => void} */ close) => {
     const isConflict = !hasSameContent(draft.known, stored);
     const flags = String(stored?.Flags ?? 0);
+    const [problem] = problems().data ?? [];
+    const now = { title: say.storedValue, bytes: decoded(stored?.Value ?? null) };
     return h('form', {
       onsubmit: (event) => {
         event.preventDefault();
@@ -70,12 +75,12 @@ export async function saveDraft(page, draft, newest) {
       },
     },
     isConflict && notice(!stored ? say.deletedMeanwhile : draft.known ? say.changedMeanwhile : say.existsAlready),
-    problem && notice(say.problemAt(problem.line, problem.column), say.problem(problem), say.saveAnyway),
+    problem && notice(code.problem(problem), say.saveAnyway),
     isConflict && draft.known && stored && h('details',
       h('summary', say.othersChanges),
-      othersChanges(draft.known.Value, stored.Value)),
+      othersChanges(known, now, draft.format)),
     isConflict && stored && h('h3', say.yourChanges),
-    changes(stored?.Value ?? null, value),
+    changes(now, { title: say.yourValue, bytes: value }, draft.format),
     draft.flags !== flags && h('p', say.flagsChange(flags, draft.flags)),
     error !== undefined && failure(error),
     h('footer.dialog-foot',

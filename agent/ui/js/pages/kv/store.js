@@ -6,7 +6,7 @@
  */
 
 import { ApiError } from '../../api.js';
-import { decode, encode } from './value/bytes.js';
+import { decode, encode } from '../../code/bytes.js';
 
 /** @typedef {import('../../page.js').Page} Page */
 

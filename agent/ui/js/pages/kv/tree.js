@@ -39,7 +39,7 @@ export function keyTree(page, folder, list, linkTo) {
   const folders = new Reads(list, (prefix, query) => readNames(page, prefix, { keys: true, separator: '/', ...query }), LISTS_MAX);
   const all = new Reads(list, (prefix, query) => readNames(page, prefix, { keys: true, ...query }), 1);
   const previews = new Previews(page, list);
-  const open = new OpenFolders(page.datacenter);
+  const open = new OpenFolders(page.scope);
   /** @type {Row[]} */
   let drawn = [];
 

@@ -7,7 +7,7 @@
 
 import { redraw } from '../../dom.js';
 import { OPERATIONS_MAX, transact } from '../kv/store.js';
-import { decode, textOf } from '../kv/value/bytes.js';
+import { decode, textOf } from '../../code/bytes.js';
 
 /** Pause after an error, in milliseconds. */
 const PAUSE_AFTER_ERROR = 5_000;

@@ -31,7 +31,7 @@ import { AGENT_CHECK } from './reason.js';
  * @returns {'our agent' | 'other agent' | 'dead' | 'unreachable' | 'catalog'}
  */
 export function managerOf(page, { Node, Checks }) {
-  if (page.isLocal && Node === agent.node) return 'our agent';
+  if (page.hasOwnAgent && Node === agent.node) return 'our agent';
   const check = Checks.find(({ CheckID }) => CheckID === AGENT_CHECK);
   if (!check) return 'catalog';
   if (check.Status !== 'critical') return 'other agent';

@@ -86,7 +86,7 @@ export class MemberHistory {
   constructor(page) {
     /** The permission without which the list cannot be read. */
     this.missing = /** @type {ApiError['permission']} */ (null);
-    this.#read = cached((/** @type {string} */ _occasion) => page.isLocal && this.#load(page));
+    this.#read = cached((/** @type {string} */ _occasion) => page.hasOwnAgent && this.#load(page));
   }
 
   /**

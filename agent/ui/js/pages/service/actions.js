@@ -25,7 +25,7 @@ import { say } from '../../text/services.js';
  * @returns {'our agent' | 'other agent' | 'catalog'}
  */
 export function managerOf(page, { Node, Checks }) {
-  if (page.isLocal && Node.Node === agent.node) return 'our agent';
+  if (page.hasOwnAgent && Node.Node === agent.node) return 'our agent';
   return Checks.some(({ CheckID }) => CheckID === 'serfHealth') ? 'other agent' : 'catalog';
 }
 

@@ -1,20 +1,24 @@
 /** Edits a policy, and shows next to it what its rules allow. */
 
 import { ApiError } from '../../../api.js';
+import { asked } from '../../../asked.js';
+import { withoutReturns } from '../../../code/content.js';
+import { PAUSE } from '../../../code/field.js';
+import { textView } from '../../../code/viewer.js';
 import { FieldError, Form, confirm, field } from '../../../components/form.js';
 import { failure, notice } from '../../../components/state.js';
 import { toast } from '../../../components/toast.js';
-import { cached, h, redraw } from '../../../dom.js';
+import { h, redraw } from '../../../dom.js';
 import { say as access } from '../../../text/access.js';
+import { say as code } from '../../../text/code.js';
 import { say } from '../../../text/policies.js';
 import { say as common } from '../../../text/shell.js';
 import { card, columns } from '../cards.js';
 import { permissionCheck } from '../check.js';
 import { phraseList } from '../grants/grant-list.js';
-import { Authority } from '../rules/authority.js';
-import { RulesProblem, parseRules } from '../rules/parse.js';
+import { colored } from '../rules/colors.js';
+import { checkRules } from '../rules/read.js';
 import { summary } from '../rules/summary.js';
-import { codeView } from './code-view.js';
 import { beginDraft, dropDraft, isChanged } from './drafts.js';
 import { RulesField } from './rules-field.js';
 
@@ -28,9 +32,9 @@ import { RulesField } from './rules-field.js';
  */
 export function policyEditor(page, id, finish) {
   const rules = new RulesField();
-  const othersCode = codeView();
+  const othersCode = textView(colored);
   const check = permissionCheck(page);
-  const read = cached(examine);
+  const read = asked(page, async (/** @type {string} */ text) => ({ text, ...await checkRules(text) }), PAUSE);
   /** The policy as somebody else has saved it while the user was editing. @type {AclPolicy | undefined} */
   let other;
   /** @type {Draft} */
@@ -45,7 +49,8 @@ export function policyEditor(page, id, finish) {
   loadDatacenters();
 
   const form = new Form(async () => {
-    rules.clear();
+    const [problem] = (await checkRules(draft.rules)).Problems;
+    if (problem) return rules.show(problem);
     if (draft.known && await isChangedByOthers(draft.known)) return;
     const body = {
       Name: draft.name.trim(),
@@ -60,7 +65,7 @@ export function policyEditor(page, id, finish) {
       toast(access.saved);
       finish(saved.ID);
     } catch (error) {
-      explain(error);
+      throw error instanceof ApiError && error.text.startsWith('Invalid Policy') ? new FieldError('name', error.text) : error;
     }
   });
 
@@ -75,18 +80,6 @@ export function policyEditor(page, id, finish) {
     if ([known, other].some((seen) => seen?.ModifyIndex === newest.ModifyIndex)) return false;
     other = newest;
     return true;
-  }
-
-  /**
-   * Shows an error next to the field that has caused it.
-   *
-   * @param {unknown} error
-   */
-  function explain(error) {
-    if (!(error instanceof ApiError)) throw error;
-    if (error.text.startsWith('Invalid Policy')) throw new FieldError('name', error.text);
-    if (!/^(Failed to parse ACL rules|Invalid \w+( intentions)? policy):/.test(error.text)) throw error;
-    rules.explain(draft, error.text, read(draft.rules).wrongLine);
   }
 
   async function cancel() {
@@ -109,17 +102,17 @@ export function policyEditor(page, id, finish) {
     return h('div.fields',
       field(form, { name: 'name', label: access.name, value: draft.name, hint: say.policyNameHint, required: true, isCode: true, class: 'half' }),
       field(form, { name: 'description', label: access.description, value: draft.description, class: 'half' }),
-      rules.view(draft),
+      rules.view(draft, read(draft.rules)),
       hasDatacenters && field(form, { name: 'datacenters', label: access.validIn, value: draft.datacenters, placeholder: access.everywhere, hint: say.datacentersHint, isCode: true }));
   }
 
   function preview() {
-    const { parsed, authority, unknown } = read(draft.rules);
-    const names = unknown.map(({ name, line }) => `${name} (${say.line(line)})`);
+    const { latest } = read(draft.rules);
+    const valid = latest?.Problems.length === 0 ? latest : undefined;
     return [
-      card(access.allows, parsed ? phraseList(summary(parsed)) : h('p.muted', say.incomplete)),
-      names.length > 0 && notice(say.unknownRules(names.join(', '))),
-      card(say.checkPolicy, check({ authority, source: () => '' })),
+      card(access.allows, valid ? phraseList(summary(valid.Rules)) : latest && h('p.muted', say.incomplete)),
+      valid?.Warnings.map((warning) => notice(code.problem(warning))),
+      card(say.checkPolicy, check({ policies: valid && [{ Rules: valid.text }] })),
     ];
   }
 
@@ -142,7 +135,7 @@ export function policyEditor(page, id, finish) {
     },
     other && h('div.others',
       notice(say.policyChangedMeanwhile, ' ', h('button', { type: 'button', onclick: useOther }, say.useOther)),
-      othersCode({ text: other.Rules.trimEnd(), label: say.othersRules })),
+      othersCode(withoutReturns(other.Rules).trimEnd(), say.othersRules)),
     columns([
       fields(),
       form.error !== undefined && !(form.error instanceof FieldError) && failure(form.error),
@@ -151,21 +144,4 @@ export function policyEditor(page, id, finish) {
         h('button.primary', { type: 'submit', disabled: form.isBusy }, other ? say.saveMine : access.save)),
     ], preview()));
   };
-}
-
-/** @param {string} text */
-function examine(text) {
-  const lineAt = (/** @type {number} */ at) => text.slice(0, at).split('\n').length;
-  try {
-    const { rules, unknown } = parseRules(text);
-    return {
-      parsed: rules,
-      authority: new Authority([{ policy: undefined, rules }], false),
-      unknown: unknown.map(({ name, at }) => ({ name, line: lineAt(at) })),
-      wrongLine: 0,
-    };
-  } catch (error) {
-    if (!(error instanceof RulesProblem)) throw error;
-    return { parsed: undefined, authority: undefined, unknown: [], wrongLine: lineAt(error.at) };
-  }
 }

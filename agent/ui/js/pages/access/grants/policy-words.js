@@ -5,7 +5,7 @@
 
 import { cached, redraw } from '../../../dom.js';
 import { currentLanguage } from '../../../i18n.js';
-import { parseRules } from '../rules/parse.js';
+import { readPolicy } from '../rules/read.js';
 import { summary } from '../rules/summary.js';
 
 /** Number of policies that are read at the same time. A browser has six connections to an agent. */
@@ -32,9 +32,8 @@ export function policyWords(page, policies) {
    */
   async function read(id, key) {
     try {
-      const { Rules } = await page.get('/v1/acl/policy/', { name: id });
-      const { rules } = parseRules(Rules);
-      known.set(key, cached(() => summary(rules)));
+      const { rules } = await readPolicy(await page.get('/v1/acl/policy/', { name: id }));
+      known.set(key, cached(() => rules && summary(rules)));
       redraw();
     } catch {
       // Ignore the error, and show only the name of the policy. The policy's page explains the

@@ -2,20 +2,20 @@
 
 import { h } from '../../../dom.js';
 import { say } from '../../../text/access.js';
-import { colored } from '../editor/code-view.js';
-import { ruleText } from '../rules/authority.js';
+import { colored } from '../rules/colors.js';
+import { ruleText } from '../rules/read.js';
 
 /** Number of rules that are shown at first. */
 const SHOWN = 50;
 
-/** @returns {<Policy>(rules: import('../rules/authority.js').Effective<Policy>[], source: (policy: Policy) => Child) => Child} */
+/** @returns {(rules: { policy: AclPolicy, rule: PolicyRule }[], source: (policy: AclPolicy) => Child) => Child} */
 export function ruleList() {
   let shown = SHOWN;
   return (rules, source) => {
     if (rules.length === 0) return h('p.muted', say.noRules);
     return [
-      h('ul.rules', rules.slice(0, shown).map(({ written, policy }) =>
-        h('li', h('code', colored(ruleText(written))), h('span', source(policy))))),
+      h('ul.rules', rules.slice(0, shown).map(({ rule, policy }) =>
+        h('li', h('code', colored(ruleText(rule))), h('span', source(policy))))),
       rules.length > shown && h('button', { type: 'button', onclick: () => (shown *= 10) }, say.moreRules(rules.length - shown)),
     ];
   };

@@ -2,33 +2,12 @@
 
 import { h } from '../../../dom.js';
 import { say } from '../../../text/access.js';
-import { RulesProblem, parseRules } from '../rules/parse.js';
 import { grantText, grantsOf } from './grants.js';
 
 /** Templates of the policies that the servers make for identities. */
 const TEMPLATES = new Map([['service', 'builtin/service'], ['node', 'builtin/node']]);
 
 /** @typedef {import('../../../page.js').Page} Page */
-/** @typedef {import('../rules/parse.js').Rule} Rule */
-
-/**
- * A policy with its rules. `rules` is `undefined` if they cannot be read.
- *
- * @typedef {{ policy: AclPolicy, rules: Rule[] | undefined }} ReadPolicy
- */
-
-/**
- * @param {AclPolicy} policy
- * @returns {ReadPolicy}
- */
-export function readPolicy(policy) {
-  try {
-    return { policy, rules: parseRules(policy.Rules).rules };
-  } catch (error) {
-    if (!(error instanceof RulesProblem)) throw error;
-    return { policy, rules: undefined };
-  }
-}
 
 /**
  * Whether a policy is valid in a datacenter.

@@ -22,34 +22,17 @@ export function encode(bytes) {
 }
 
 /**
- * Returns a value as text; `undefined` if it is not UTF-8, or has characters that a text field
- * would lose.
+ * Returns a value as text; `undefined` if it does not have this encoding, or has characters that a
+ * text field would lose.
  *
  * @param {Uint8Array} bytes
+ * @param {string} [encoding]
  */
-export function textOf(bytes) {
+export function textOf(bytes, encoding = 'utf-8') {
   try {
-    const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
+    const text = new TextDecoder(encoding, { fatal: true, ignoreBOM: true }).decode(bytes);
     return BINARY.test(text) ? undefined : text;
   } catch {
     return undefined;
   }
-}
-
-/** @typedef {'\n' | '\r\n' | 'mixed'} LineBreaks */
-
-/**
- * Returns how the lines of a text end. Text fields know only `\n`.
- *
- * @param {string} text
- * @returns {LineBreaks}
- */
-export function lineBreaksOf(text) {
-  if (!text.includes('\r')) return '\n';
-  return /\r(?!\n)|(?<!\r)\n/.test(text) ? 'mixed' : '\r\n';
-}
-
-/** @param {string} text */
-export function withoutReturns(text) {
-  return text.replace(/\r\n?/g, '\n');
 }

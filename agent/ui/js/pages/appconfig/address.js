@@ -1,0 +1,27 @@
+/**
+ * Addresses of files: `appconfig/shop/db.yml`, followed by the variant if there is one. Slashes in the
+ * name of a file are escaped.
+ */
+
+/**
+ * @param {import('../../page.js').Page} page
+ * @param {FileName} file
+ * @param {Record<string, string>} [state]
+ */
+export function fileLink(page, file, state) {
+  return page.link(...partsOf(file)) + (state ? `?${new URLSearchParams(state)}` : '');
+}
+
+/** @param {FileName} file */
+export function partsOf({ App, Name, Variant }) {
+  return ['appconfig', App, Name, ...Variant ? [Variant] : []];
+}
+
+/**
+ * Returns the name of a file with its variant, which is unique within the app.
+ *
+ * @param {FileName} file
+ */
+export function labelOf({ Name, Variant }) {
+  return Variant ? `${Name} (${Variant})` : Name;
+}

@@ -1,0 +1,93 @@
+/** One app: its files, its tags, and how its files are stored. */
+
+import { heading } from '../../components/heading.js';
+import { matcher, search } from '../../components/search.js';
+import { empty, emptyList, loaded } from '../../components/state.js';
+import { table } from '../../components/table.js';
+import { tabs } from '../../components/tabs.js';
+import { cached, h } from '../../dom.js';
+import { compareNames } from '../../i18n.js';
+import { say } from '../../text/appconfig.js';
+import { say as code } from '../../text/code.js';
+import { say as common } from '../../text/shell.js';
+import { fileLink, labelOf } from './address.js';
+import { byline, compareButton, marksOf } from './labels.js';
+import { newFileButton } from './new-file.js';
+import { appSettings } from './settings.js';
+import { appTags } from './tags.js';
+
+/** The filters of the list, by their value in the address. @type {Record<string, (file: AppFile) => boolean>} */
+const FILTERS = {
+  '': ({ Deleted, Draft }) => !Deleted || Draft > 0,
+  drafts: ({ Draft }) => Draft > 0,
+  grey: ({ Rules }) => Rules.length > 0,
+  deleted: ({ Deleted }) => Deleted,
+};
+
+/** @param {import('../../page.js').Page} page */
+export default function app(page) {
+  const { app: name = '' } = page.params;
+  const list = page.watch('/v1/appconfig/files/', { name, query: { deleted: true } });
+  const tags = cached(() => appTags(page, name));
+  const settings = cached(() => appSettings(page, name));
+
+  const rows = table(page, {
+    label: () => say.files,
+    key: (/** @type {AppFile} */ { Name, Variant }) => `${Variant ?? ''}/${Name}`,
+    href: (file) => fileLink(page, file),
+    sort: 'name',
+    columns: [
+      { name: 'name', title: () => say.file, width: 'minmax(0, 3fr)', cell: nameCell, compare: (a, b) => compareNames(labelOf(a), labelOf(b)) },
+      { name: 'marks', title: () => '', width: 'minmax(0, 1.5fr)', cell: marksOf, narrow: 'side' },
+      { name: 'format', title: () => code.format, width: '6rem', cell: ({ Format }) => code.formatName(Format), narrow: 'hidden' },
+      { name: 'release', title: () => say.releaseTitle, width: '5rem', cell: ({ Release }) => (Release > 0 ? Release : '–'), narrow: 'hidden' },
+      { name: 'time', title: () => say.published, width: 'minmax(0, 2fr)', cell: (file) => h('span.muted', byline(file) ?? say.notPublished), compare: byTime, narrow: 'below' },
+    ],
+  });
+
+  const found = cached((/** @type {AppFile[]} */ all, /** @type {string} */ searched) => {
+    const matches = matcher(searched);
+    const matching = all.filter(({ Name, Variant, Description }) => matches(Name, Variant, Description));
+    return new Map(Object.entries(FILTERS).map(([value, filter]) => [value, matching.filter(filter)]));
+  });
+
+  const files = () => loaded(list, (all) => {
+    if (all.length === 0) return emptyList(list, 'appconfig:read', empty(say.noFiles, say.noAppsText));
+    const lists = found(all, page.state('q'));
+    const shown = lists.get(page.state('show')) ?? [];
+    const titles = { '': common.all, drafts: say.withDraft, grey: say.withRules, deleted: say.deletedFiles };
+    return [
+      h('div.filters', search(page, say.searchFiles),
+        tabs(page, 'show', say.filter, Object.entries(titles).map(([value, title]) => ({ value, title, count: lists.get(value)?.length })))),
+      shown.length > 0 ? rows(shown) : empty(say.noMatches),
+    ];
+  });
+
+  return () => {
+    const part = page.state('part');
+    return [
+      heading(page, {
+        title: name,
+        parents: [{ title: common.appconfig, href: page.link('appconfig') }],
+        actions: [compareButton(page, name), newFileButton(page, name)],
+      }),
+      h('div.parts', tabs(page, 'part', say.app, [
+        { value: '', title: say.files }, { value: 'tags', title: say.tags }, { value: 'settings', title: common.settings },
+      ], { q: '', show: '', sort: '' })),
+      h('div', { key: part }, part === 'tags' ? tags()() : part === 'settings' ? settings()() : files()),
+    ];
+  };
+}
+
+/** @param {AppFile} file */
+function nameCell({ Name, Variant, Description }) {
+  return [h('span', { title: Name }, Name), Variant && [' ', h('span.tag', Variant)], Description && h('small', Description)];
+}
+
+/**
+ * @param {AppFile} a
+ * @param {AppFile} b
+ */
+function byTime(a, b) {
+  return new Date(b.Time ?? 0).getTime() - new Date(a.Time ?? 0).getTime();
+}

@@ -1,0 +1,44 @@
+/** The list of the apps that have configuration files. */
+
+import { heading } from '../../components/heading.js';
+import { matcher, search } from '../../components/search.js';
+import { empty, emptyList, loaded } from '../../components/state.js';
+import { table } from '../../components/table.js';
+import { cached, h } from '../../dom.js';
+import { compareNames } from '../../i18n.js';
+import { say } from '../../text/appconfig.js';
+import { say as common } from '../../text/shell.js';
+import { compareButton } from './labels.js';
+import { newFileButton } from './new-file.js';
+
+/** @param {import('../../page.js').Page} page */
+export default function apps(page) {
+  const list = page.watch('/v1/appconfig/apps');
+
+  const rows = table(page, {
+    label: () => say.apps,
+    key: (/** @type {AppSummary} */ { Name }) => Name,
+    href: ({ Name }) => page.link('appconfig', Name),
+    sort: 'name',
+    columns: [
+      { name: 'name', title: () => say.app, width: 'minmax(0, 1fr)', cell: ({ Name }) => Name, compare: (a, b) => compareNames(a.Name, b.Name) },
+      { name: 'files', title: () => say.files, width: '8rem', cell: ({ Files }) => h('span.muted', say.fileCount(Files)), compare: (a, b) => b.Files - a.Files, narrow: 'side' },
+      { name: 'drafts', title: () => say.withDraft, width: '8rem', cell: ({ Drafts }) => Drafts > 0 && h('span.warning', say.fileCount(Drafts)), compare: (a, b) => b.Drafts - a.Drafts, narrow: 'hidden' },
+      { name: 'prefix', title: () => say.prefix, width: 'minmax(0, 1fr)', cell: ({ Prefix }) => Prefix && h('code', Prefix), narrow: 'below' },
+    ],
+  });
+
+  const found = cached((/** @type {AppSummary[]} */ all, /** @type {string} */ searched) => {
+    const matches = matcher(searched);
+    return all.filter(({ Name }) => matches(Name));
+  });
+
+  return () => [
+    heading(page, { title: common.appconfig, actions: [compareButton(page, ''), newFileButton(page, '')] }),
+    loaded(list, (all) => {
+      if (all.length === 0) return emptyList(list, 'appconfig:read', empty(say.noApps, say.noAppsText));
+      const shown = found(all, page.state('q'));
+      return [h('div.filters', search(page, say.searchApps)), shown.length > 0 ? rows(shown) : empty(say.noMatches)];
+    }),
+  ];
+}

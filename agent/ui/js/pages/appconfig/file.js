@@ -1,0 +1,119 @@
+/** One configuration file: its content, its history, its grey rules, and the clients that follow it. */
+
+import { navigate } from '../../address.js';
+import { asked } from '../../asked.js';
+import { download } from '../../code/files.js';
+import { askForm, field } from '../../components/form.js';
+import { heading } from '../../components/heading.js';
+import { icon } from '../../components/icon.js';
+import { action, menu } from '../../components/menu.js';
+import { empty, loaded } from '../../components/state.js';
+import { tabs } from '../../components/tabs.js';
+import { toast } from '../../components/toast.js';
+import { cached, h } from '../../dom.js';
+import { say } from '../../text/appconfig.js';
+import { say as common } from '../../text/shell.js';
+import { fileLink, labelOf } from './address.js';
+import { fileClients } from './file/clients.js';
+import { fileEditor } from './file/editor.js';
+import { greyRules } from './file/grey.js';
+import { fileHistory } from './file/history.js';
+import { marksOf, secretCover } from './labels.js';
+import { createVariant } from './new-file.js';
+import { about, currentOf, explained, permissionsFor, readRelease } from './store.js';
+
+/**
+ * What the parts of the page share.
+ *
+ * @typedef {object} FileContext
+ * @property {import('../../page.js').Page} page
+ * @property {FileName} name
+ * @property {() => import('../../watch.js').Watch<Subscriber[]>} subscribers
+ * @property {(file: AppFile) => Child} cover what hides the contents of a secret file; `false` if they
+ *   may be shown. Parts do not read any content while it is hidden
+ */
+
+/** @param {import('../../page.js').Page} page */
+export default function file(page) {
+  /** @type {FileName} */
+  const name = { App: page.params.app ?? '', Name: page.params.name ?? '', Variant: page.rest[0] };
+  const watch = page.watch('/v1/appconfig/file/', about(name, { meta: true }));
+  let isRevealed = false;
+
+  /** @type {FileContext} */
+  const context = {
+    page,
+    name,
+    subscribers: cached(() => page.watch('/v1/appconfig/subscribers/', about(name))),
+    cover: ({ Secret }) => Secret && !isRevealed && secretCover(permissionsFor(page, name).mayReveal, () => (isRevealed = true)),
+  };
+  // Each part begins to read its data when it is first shown.
+  const parts = new Map(Object.entries({ '': fileEditor, history: fileHistory, grey: greyRules, clients: fileClients })
+    .map(([part, prepare]) => [part, cached(() => prepare(context))]));
+
+  const variants = asked(page, async () => (await page.get('/v1/appconfig/files/', { name: name.App, query: { stale: true } }))
+    .filter(({ Name }) => Name === name.Name).map(({ Variant = '' }) => Variant));
+
+  function variantChoice() {
+    const { Variant = '' } = name;
+    const all = [...new Set([...variants().data ?? [], Variant])];
+    return all.some(Boolean) && h('select', {
+      'aria-label': say.variant,
+      title: say.variant,
+      value: Variant,
+      onchange: (event) => navigate(fileLink(page, { ...name, Variant: event.currentTarget.value })),
+    }, all.map((value) => h('option', { key: value, value }, value || say.noVariant)));
+  }
+
+  /** @param {AppFile} known */
+  async function remove(known) {
+    const isDone = await askForm(page, {
+      title: say.removeTitle(labelOf(name)),
+      action: say.remove,
+      isDangerous: true,
+      fields: (form) => [h('p', say.removeText), field(form, { name: 'comment', label: say.comment })],
+      submit: ({ comment }) => explained(page.remove('/v1/appconfig/file/', about(name, { cas: known.Release, comment }))),
+    });
+    if (isDone) toast(say.removed(labelOf(name)));
+    page.refresh();
+  }
+
+  /** @param {AppFile} known */
+  function actions(known) {
+    const { mayEdit, mayPublish } = permissionsFor(page, name);
+    const isShown = !context.cover(known);
+    return [
+      known.Secret && isShown && h('button', { type: 'button', onclick: () => (isRevealed = false) }, icon('lock'), say.hide),
+      variantChoice(),
+      currentOf(known) > 0 && (isShown || mayPublish) && menu({ name: 'file', label: say.more, class: 'square', button: icon('more') }, [
+        isShown && action(say.download, async () => download(name.Name, (await readRelease(page, name, known.Release)).bytes)),
+        isShown && mayEdit && action(`${say.newVariant}…`, () => createVariant(page, known)),
+        mayPublish && action(`${say.remove}…`, () => remove(known), { isDangerous: true }),
+      ]),
+    ];
+  }
+
+  return () => {
+    const isMissing = watch.error?.status === 404;
+    const known = isMissing ? undefined : watch.answer?.data;
+    const part = parts.has(page.state('part')) ? page.state('part') : '';
+    return [
+      heading(page, {
+        title: name.Name,
+        note: known && h('span', marksOf(known)),
+        parents: [{ title: common.appconfig, href: page.link('appconfig') }, { title: name.App, href: page.link('appconfig', name.App) }],
+        actions: known && actions(known),
+      }),
+      isMissing ? empty(common.missing, common.missingText) : loaded(watch, (data) => [
+        data.Description && h('p.about', data.Description),
+        h('div.parts', tabs(page, 'part', say.file, [
+          { value: '', title: say.content },
+          { value: 'history', title: say.history },
+          { value: 'grey', title: say.grey, count: data.Rules.length || undefined },
+          { value: 'clients', title: say.clients },
+        ], { q: '', sort: '', release: '', rule: '', with: '' })),
+        h('div', { key: part }, parts.get(part)?.()(data)),
+      ]),
+    ];
+  };
+}

@@ -1,0 +1,144 @@
+/** The dialogs that create a release. Each shows first how the content that clients get will change. */
+
+import { ApiError } from '../../../api.js';
+import { asked } from '../../../asked.js';
+import { bytesOf } from '../../../code/content.js';
+import { findProblems } from '../../../code/problems.js';
+import { differenceView } from '../../../code/views.js';
+import { askForm, checkbox, field } from '../../../components/form.js';
+import { notice } from '../../../components/state.js';
+import { toast } from '../../../components/toast.js';
+import { h } from '../../../dom.js';
+import { say } from '../../../text/appconfig.js';
+import { say as code } from '../../../text/code.js';
+import { labelOf } from '../address.js';
+import { about, currentOf, explained, readFile, readRelease } from '../store.js';
+
+/** @typedef {import('../../../page.js').Page} Page */
+
+/**
+ * Shows the difference to the current release, and asks for a comment. If another release becomes
+ * current in the meantime, nothing is changed, and the dialog shows the new difference.
+ *
+ * @param {Page} page
+ * @param {AppFile} known
+ * @param {object} options
+ * @param {string} options.title
+ * @param {string} options.action
+ * @param {import('../../../code/views.js').Side} options.next the new content
+ * @param {string} [options.rule] the grey rule that ends
+ * @param {(file: AppFile) => Child} [options.notes]
+ * @param {(form: import('../../../components/form.js').Form) => Child} [options.fields]
+ * @param {(cas: number, values: Record<string, string>) => Promise<ReleaseOutcome>} options.send
+ * @returns {Promise<ReleaseOutcome | undefined>}
+ */
+async function askRelease(page, known, { title, action, next, rule, notes, fields, send }) {
+  const difference = differenceView();
+  const readCurrent = async () => {
+    const file = await readFile(page, known) ?? { ...known, Release: 0 };
+    return { file, bytes: (await readRelease(page, file, currentOf(file))).bytes };
+  };
+  let current = await readCurrent();
+  let outcome = /** @type {ReleaseOutcome | undefined} */ (undefined);
+  await askForm(page, {
+    title,
+    action,
+    fields: (form) => {
+      const { file, bytes } = current;
+      const others = file.Rules.filter(({ ID }) => ID !== rule).map(({ ID }) => ID);
+      return [
+        h('div.review',
+          notes?.(file),
+          others.length > 0 && notice(say.rulesStay(others.join(', '))),
+          difference({ title: currentOf(file) > 0 ? say.currentRelease(file.Release) : say.noFile, bytes }, next, file.Format)),
+        field(form, { name: 'comment', label: say.comment, placeholder: say.commentHint, class: fields && 'half' }),
+        fields?.(form),
+      ];
+    },
+    submit: async (values) => {
+      try {
+        outcome = await explained(send(currentOf(current.file), values));
+      } catch (error) {
+        if (error instanceof ApiError && error.status === 409) current = await readCurrent();
+        throw error;
+      }
+    },
+  });
+  if (outcome) toast(outcome.Changed ? say.isCurrent(outcome.Release) : say.nothingChanged);
+  for (const warning of outcome?.Warnings ?? []) toast(warning, { isError: true });
+  page.refresh();
+  return outcome;
+}
+
+/**
+ * @param {Page} page
+ * @param {AppFile} file
+ * @param {import('../store.js').Version} version the draft, or unsaved content if there is no draft
+ */
+export function publish(page, file, { content, revision, base }) {
+  const bytes = bytesOf(content);
+  const problems = asked(page, () => findProblems(content, file.Format));
+  return askRelease(page, file, {
+    title: say.publishTitle(labelOf(file)),
+    action: say.publish,
+    next: { title: revision > 0 ? say.draftState : say.yourVersion, bytes },
+    notes: (now) => [
+      currentOf(now) > 0 && now.Release !== base && notice(say.replacesNewer(now.Release)),
+      problems().data?.slice(0, 3).map((problem) => notice(code.problem(problem))),
+    ],
+    fields: (form) => [
+      field(form, { name: 'description', label: say.description, value: file.Description, class: 'half' }),
+      !file.Secret && checkbox({ name: 'secret', label: say.makeSecret }),
+      Boolean(problems().data?.length) && checkbox({ name: 'force', label: say.force }),
+    ],
+    send: (cas, { comment, description, secret, force }) => {
+      const query = {
+        cas,
+        comment,
+        draft: revision || undefined,
+        description: description === file.Description ? undefined : description,
+        secret: secret ? true : undefined,
+        force: force ? true : undefined,
+      };
+      return page.put('/v1/appconfig/file/', { ...about(file, query), body: revision > 0 ? undefined : new Blob([bytes]) });
+    },
+  });
+}
+
+/**
+ * @param {Page} page
+ * @param {AppFile} file
+ * @param {number} to
+ */
+export async function rollBack(page, file, to) {
+  const { bytes } = await readRelease(page, file, to);
+  return askRelease(page, file, {
+    title: say.rollBackTitle(to),
+    action: say.rollBack,
+    next: { title: say.release(to), bytes },
+    notes: () => h('p', say.rollBackText),
+    send: async (cas, { comment }) => /** @type {ReleaseOutcome} */ (await page.put('/v1/appconfig/rollback/', about(file, { to, cas, comment }))),
+  });
+}
+
+/**
+ * @param {Page} page
+ * @param {AppFile} file
+ * @param {GreyRule} rule
+ */
+export async function promote(page, file, { ID: rule, Release }) {
+  const { bytes } = await readRelease(page, file, Release);
+  return askRelease(page, file, {
+    title: say.promoteTitle(rule),
+    action: say.promote,
+    next: { title: say.release(Release), bytes },
+    rule,
+    notes: () => h('p', say.promoteText),
+    send: async (cas, { comment }) => {
+      // The request names only the rule, which may have got another content than the one that is shown.
+      const now = (await readFile(page, file))?.Rules.find(({ ID }) => ID === rule);
+      if (now?.Release !== Release) throw new ApiError(409, say.changedMeanwhile);
+      return page.put('/v1/appconfig/promote/', about(file, { rule, cas, comment }));
+    },
+  });
+}

@@ -1,0 +1,55 @@
+/** Small parts that several pages about configuration files show. */
+
+import { icon } from '../../components/icon.js';
+import { relativeTime } from '../../components/time.js';
+import { h } from '../../dom.js';
+import { namespaceNames } from '../../namespaces.js';
+import { say } from '../../text/appconfig.js';
+
+/**
+ * Says what is special about a file.
+ *
+ * @param {AppFile} file
+ */
+export function marksOf({ Deleted, Secret, Draft, Rules }) {
+  return [
+    Deleted && h('span.tag.critical', say.deletedMark),
+    Draft > 0 && h('span.tag.warning', say.draft),
+    Rules.length > 0 && h('span.tag.maintenance', say.greyMark),
+    Secret && h('span.tag', say.secretMark),
+  ];
+}
+
+/**
+ * Says when something was done, and by whom if that is known.
+ *
+ * @param {{ Author?: string, Time?: string }} change
+ */
+export function byline({ Author, Time }) {
+  // An accessor id is recognized by its beginning.
+  const name = Author?.replace(/^([\da-f]{8})-[\da-f-]{27}$/, '$1');
+  return Time && [relativeTime(new Date(Time)), name && [' · ', h('span', { title: Author }, name)]];
+}
+
+/**
+ * A link to the comparison of namespaces, if there are several.
+ *
+ * @param {import('../../page.js').Page} page
+ * @param {string} app
+ */
+export function compareButton(page, app) {
+  const href = page.link('appconfig', '~compare') + (app && `?${new URLSearchParams({ app })}`);
+  return namespaceNames().length > 1 && h('a.button', { href }, say.compareNamespaces);
+}
+
+/**
+ * Stands in the place of secret content until the user asks for it.
+ *
+ * @param {boolean | undefined} isAllowed
+ * @param {() => unknown} reveal
+ */
+export function secretCover(isAllowed, reveal) {
+  return h('div.state.cover', icon('lock'), h('h2', say.secretTitle),
+    h('p', isAllowed === false ? say.secretDenied : say.secretText),
+    isAllowed && h('div.actions', h('button', { type: 'button', onclick: reveal }, say.reveal)));
+}

@@ -1,0 +1,119 @@
+/** Reads files, and says what the user may do with them. */
+
+import { ApiError } from '../../api.js';
+import { EMPTY, contentOf } from '../../code/content.js';
+import { outage } from '../../outage.js';
+import { say } from '../../text/appconfig.js';
+import { say as code } from '../../text/code.js';
+
+/** @typedef {import('../../page.js').Page} Page */
+
+/**
+ * A content, and what it is based on.
+ *
+ * @typedef {object} Version
+ * @property {import('../../code/content.js').Content} content
+ * @property {number} revision of the draft; 0 if there is no draft
+ * @property {number} base the release; 0 for a new file
+ */
+
+/**
+ * Returns the options of a request about a file.
+ *
+ * @param {FileName} file
+ * @param {import('../../api.js').Options['query']} [query]
+ */
+export function about({ App, Name, Variant }, query) {
+  return { name: `${App}/${Name}`, query: { variant: Variant || undefined, ...query } };
+}
+
+/** Reads from the leader, which knows all changes. Without a leader, any server may answer. */
+const consistency = () => ({ stale: outage() ? true : undefined });
+
+/**
+ * Returns the current release as a condition for a change: 0 if clients do not get the file.
+ *
+ * @param {AppFile} file
+ */
+export function currentOf({ Release, Deleted }) {
+  return Deleted ? 0 : Release;
+}
+
+/**
+ * @param {Page} page
+ * @param {FileName} file
+ * @param {string} [ns] another namespace than that of the page
+ * @returns {Promise<AppFile | undefined>} `undefined` if it has neither releases nor a draft
+ */
+export function readFile(page, file, ns) {
+  return unless([404], page.get('/v1/appconfig/file/', about(file, { meta: true, ...consistency(), ...ns && { ns } })));
+}
+
+/**
+ * @param {Page} page
+ * @param {FileName} file
+ * @param {number} release 0 stands for an empty content
+ * @param {string} [ns] another namespace than that of the page
+ */
+export async function readRelease(page, file, release, ns) {
+  if (release === 0) return EMPTY;
+  return contentOf((await page.bytes('/v1/appconfig/file/', about(file, { release, ...consistency(), ...ns && { ns } }))).data);
+}
+
+/**
+ * Reads what editors work on: the draft, or else the current release.
+ *
+ * @param {Page} page
+ * @param {AppFile} file
+ * @returns {Promise<Version>}
+ */
+export async function readNewest(page, file) {
+  const draft = file.Draft > 0 && await unless([403, 404], page.bytes('/v1/appconfig/draft/', about(file, consistency())));
+  if (!draft) return { content: await readRelease(page, file, currentOf(file)), revision: 0, base: currentOf(file) };
+  const { data, headers } = draft;
+  return { content: contentOf(data), revision: Number(headers.get('x-muster-revision')), base: Number(headers.get('x-muster-base')) };
+}
+
+/**
+ * Returns the answer of a request; `undefined` if it has one of these statuses.
+ *
+ * @template Data
+ * @param {number[]} statuses
+ * @param {Promise<Data>} request
+ */
+export async function unless(statuses, request) {
+  try {
+    return await request;
+  } catch (error) {
+    if (error instanceof ApiError && statuses.includes(error.status)) return undefined;
+    throw error;
+  }
+}
+
+/**
+ * Waits for a change, and puts the errors that the agent sends as JSON into words.
+ *
+ * @template Data
+ * @param {Promise<Data>} request
+ */
+export async function explained(request) {
+  try {
+    return await request;
+  } catch (error) {
+    if (!(error instanceof ApiError) || !error.text.startsWith('{')) throw error;
+    const { Problems: [problem] = [] } = /** @type {{ Problems?: Problem[] }} */ (JSON.parse(error.text));
+    throw new ApiError(error.status, problem ? code.problem(problem) : say.changedMeanwhile);
+  }
+}
+
+/**
+ * Says what the token may do with a file. Each answer is `undefined` until it is known.
+ *
+ * @param {Page} page
+ * @param {FileName} file
+ */
+export function permissionsFor(page, { App, Name }) {
+  const name = `${App}/${Name}`;
+  const [mayPublish, mayDraft] = [page.may('appconfig', name), page.may('appconfig_draft', name)];
+  return { mayPublish, mayEdit: mayPublish || mayDraft, mayReveal: page.may('appconfig_secret', name, 'read') };
+}

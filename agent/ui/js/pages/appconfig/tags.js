@@ -1,0 +1,101 @@
+/** The tags of an app, and rolling back all its files to a tag or to a point in time. */
+
+import { asked } from '../../asked.js';
+import { FieldError, askForm, confirm, field } from '../../components/form.js';
+import { icon } from '../../components/icon.js';
+import { permitted } from '../../components/permitted.js';
+import { empty, loaded, whenAnswered } from '../../components/state.js';
+import { toast } from '../../components/toast.js';
+import { h } from '../../dom.js';
+import { say } from '../../text/appconfig.js';
+import { fileLink, labelOf } from './address.js';
+import { byline } from './labels.js';
+
+/**
+ * @param {import('../../page.js').Page} page
+ * @param {string} app
+ * @returns {() => Child}
+ */
+export function appTags(page, app) {
+  const list = page.watch('/v1/appconfig/tags/', { name: app });
+  const read = asked(page, (/** @type {AppTag} */ { Name }) => page.get('/v1/appconfig/tag/', { name: `${app}/${Name}` }));
+  /** The tag whose files are shown. */
+  let opened = '';
+
+  async function create() {
+    await askForm(page, {
+      title: say.newTag,
+      action: say.create,
+      fields: (form) => [h('p', say.newTagText), field(form, { name: 'name', label: say.name, required: true, isCode: true })],
+      submit: ({ name }) => {
+        if (list.answer?.data.some(({ Name }) => Name === name)) throw new FieldError('name', say.tagExists);
+        return page.put('/v1/appconfig/tag/', { name: `${app}/${name}` });
+      },
+    });
+    list.refresh();
+  }
+
+  /** @param {string} tag */
+  async function remove(tag) {
+    await confirm(page, {
+      title: say.removeTitle(tag),
+      text: say.removeTagText,
+      action: say.remove,
+      run: () => page.remove('/v1/appconfig/tag/', { name: `${app}/${tag}` }),
+    });
+    list.refresh();
+  }
+
+  /**
+   * Shows which files would change, and then changes them in one step.
+   *
+   * @param {string} [tag] without it, the user chooses a time
+   */
+  async function restore(tag) {
+    let time = '';
+    /** @param {string} at @param {{ comment?: string, 'dry-run'?: true }} query */
+    const send = (at, query) => /** @type {Promise<BatchOutcome>} */ (tag === undefined
+      ? page.put('/v1/appconfig/rollback/', { name: app, query: { ...query, at: new Date(at).toISOString() } })
+      : page.put('/v1/appconfig/tag/', { name: `${app}/${tag}`, query: { ...query, apply: true } }));
+    const preview = asked(page, (/** @type {string} */ at) => send(at, { 'dry-run': true }));
+    await askForm(page, {
+      title: tag === undefined ? say.rollBackApp : say.applyTitle(tag),
+      action: tag === undefined ? say.rollBack : say.apply,
+      fields: (form) => [
+        tag === undefined && h('div', { oninput: ({ target }) => target instanceof HTMLInputElement && (time = target.value) },
+          field(form, { name: 'at', label: say.time, hint: say.timeHint, type: 'datetime-local', required: true })),
+        h('div', (tag !== undefined || time !== '') && whenAnswered(preview(time), ({ Releases, Files }) => [
+          h('p', say.wouldChange(Releases)),
+          h('ul.names', Files.map((file) => h('li', h('code', labelOf(file))))),
+        ])),
+        field(form, { name: 'comment', label: say.comment }),
+      ],
+      submit: async ({ comment }) => toast(say.filesChanged((await send(time, { comment })).Releases)),
+    });
+  }
+
+  /** @param {AppTag} tag @param {boolean | undefined} mayChange */
+  const tagView = (tag, mayChange) => h('li', { key: tag.Name },
+    h('header.title-line',
+      h('div.title', h('h2', tag.Name), h('span.muted', byline(tag))),
+      h('div.actions',
+        h('button.quiet', { type: 'button', 'aria-expanded': opened === tag.Name, onclick: () => (opened = opened === tag.Name ? '' : tag.Name) }, say.files),
+        mayChange && [
+          h('button', { type: 'button', onclick: () => restore(tag.Name) }, `${say.apply}…`),
+          h('button.danger', { type: 'button', onclick: () => remove(tag.Name) }, `${say.remove}…`),
+        ])),
+    opened === tag.Name && whenAnswered(read(tag), ({ Files = [] }) => h('ul.names', Files.map((file) => h('li',
+      h('a', { href: fileLink(page, file, { part: 'history', release: String(file.Release) }) }, labelOf(file)),
+      h('span.muted', ' · ', say.release(file.Release)))))));
+
+  return () => {
+    const mayChange = page.may('appconfig', `${app}/`, 'write-prefix');
+    return [
+      h('div.filters', h('p.muted', say.aboutTags), h('div.actions', permitted(mayChange, 'appconfig:write', [
+        h('button', { type: 'button', onclick: () => restore() }, `${say.rollBackApp}…`),
+        h('button', { type: 'button', onclick: create }, icon('plus'), say.newTag),
+      ]))),
+      loaded(list, (all) => (all.length === 0 ? empty(say.noTags) : h('ul.entries', all.map((tag) => tagView(tag, mayChange))))),
+    ];
+  };
+}

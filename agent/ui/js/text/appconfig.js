@@ -1,0 +1,247 @@
+/** Texts of the pages about configuration files. */
+
+import { number, plural, texts } from '../i18n.js';
+
+export const say = texts({
+  // Lists
+  apps: { en: 'Apps', zh: '应用' },
+  app: { en: 'App', zh: '应用' },
+  files: { en: 'Files', zh: '文件' },
+  file: { en: 'File', zh: '文件' },
+  fileCount: (/** @type {number} */ count) => ({ en: plural(count, '# file', '# files'), zh: `${number(count)} 个文件` }),
+  searchApps: { en: 'Search apps', zh: '搜索应用' },
+  searchFiles: { en: 'Search by name, variant or description', zh: '按名称、变体或描述搜索' },
+  noMatches: { en: 'Nothing found', zh: '没有匹配的结果' },
+  noApps: { en: 'No configuration files yet', zh: '暂无配置文件' },
+  noAppsText: {
+    en: 'Publish the configuration of your programs here. They learn of each change at once, and every release can be restored.',
+    zh: '可在此发布程序的配置。程序会即时获知每次变更，每个版本均可回滚。',
+  },
+  noFiles: { en: 'This app has no files', zh: '此应用没有文件' },
+  filter: { en: 'Filter', zh: '筛选' },
+  withDraft: { en: 'With a draft', zh: '有草稿' },
+  withRules: { en: 'With grey rules', zh: '灰度中' },
+  deletedFiles: { en: 'Deleted', zh: '已删除' },
+  releaseTitle: { en: 'Release', zh: '版本' },
+  published: { en: 'Published', zh: '发布时间' },
+  notPublished: { en: 'not yet', zh: '尚未发布' },
+  draft: { en: 'draft', zh: '草稿' },
+  greyMark: { en: 'grey', zh: '灰度' },
+  secretMark: { en: 'secret', zh: '加密' },
+  deletedMark: { en: 'deleted', zh: '已删除' },
+
+  // New files
+  newFile: { en: 'New file', zh: '新建文件' },
+  create: { en: 'Create', zh: '创建' },
+  name: { en: 'Name', zh: '名称' },
+  appHint: { en: 'A new or existing one. Letters, digits and _ - . : @', zh: '新建或已有的应用。可用字母、数字和 _ - . : @' },
+  byExtension: { en: 'By the extension', zh: '根据扩展名' },
+  variant: { en: 'Variant', zh: '变体' },
+  variantHint: { en: 'Optional: for one cluster', zh: '可选：用于特定集群' },
+  noVariant: { en: 'No variant', zh: '默认（无变体）' },
+  newVariant: { en: 'New variant', zh: '新建变体' },
+  newVariantText: {
+    en: 'A variant is a version of the file for one cluster or datacenter, with its own history. It begins as a draft with the current content.',
+    zh: '变体是用于特定集群或数据中心的版本，拥有独立的历史。它以当前内容作为初始草稿。',
+  },
+  makeSecret: { en: 'Secret: encrypt this file from now on', zh: '加密：今后加密存储此文件' },
+  secretHint: { en: 'Reading it then needs appconfig_secret:read.', zh: '之后读取需要 appconfig_secret:read 权限。' },
+  exists: { en: 'This file exists already', zh: '该文件已存在' },
+
+  // One file
+  content: { en: 'Content', zh: '内容' },
+  history: { en: 'History', zh: '历史版本' },
+  grey: { en: 'Grey releases', zh: '灰度发布' },
+  clients: { en: 'Clients', zh: '客户端' },
+  more: { en: 'More actions', zh: '更多操作' },
+  download: { en: 'Download', zh: '下载' },
+  remove: { en: 'Delete', zh: '删除' },
+  removeTitle: (/** @type {string} */ name) => ({ en: `Delete ${name}`, zh: `删除 ${name}` }),
+  removeText: {
+    en: 'Clients learn at once that the file is deleted. Its history stays, so you can restore it.',
+    zh: '客户端将立即获知文件已删除。历史版本会保留，可随时恢复。',
+  },
+  removed: (/** @type {string} */ name) => ({ en: `${name} is deleted`, zh: `${name} 已删除` }),
+  isDeleted: {
+    en: 'This file is deleted. To restore it, roll back to a release in its history, or publish a new content.',
+    zh: '此文件已删除。如需恢复，可回滚到历史版本，或发布新的内容。',
+  },
+  secretTitle: { en: 'The content is secret', zh: '内容已加密' },
+  secretText: { en: 'It is loaded only when you ask for it, and your browser does not store it.', zh: '仅在您要求时才会加载，且浏览器不会保存。' },
+  secretDenied: { en: 'Seeing it needs appconfig_secret:read.', zh: '查看需要 appconfig_secret:read 权限。' },
+  reveal: { en: 'Show the content', zh: '显示内容' },
+  hide: { en: 'Hide the content', zh: '隐藏内容' },
+  release: (/** @type {number} */ release) => ({ en: `Release ${release}`, zh: `版本 ${release}` }),
+  currentRelease: (/** @type {number} */ release) => ({ en: `Release ${release}, current`, zh: `版本 ${release}（当前）` }),
+  noFile: { en: 'No file', zh: '无文件' },
+  rule: (/** @type {string} */ rule) => ({ en: `Rule ${rule}`, zh: `规则 ${rule}` }),
+
+  // Drafts
+  unsaved: { en: 'Unsaved changes', zh: '有未保存的更改' },
+  draftState: { en: 'Draft', zh: '草稿' },
+  saveDraft: { en: 'Save draft', zh: '保存草稿' },
+  draftSaved: { en: 'The draft is saved. Clients do not get it yet.', zh: '草稿已保存，尚未发布给客户端。' },
+  mayNotPublish: { en: 'Publishing needs appconfig:write', zh: '发布需要 appconfig:write 权限' },
+  discard: { en: 'Discard', zh: '放弃' },
+  discardChanges: { en: 'Discard', zh: '放弃更改' },
+  discardTitle: { en: 'Discard your changes?', zh: '放弃更改？' },
+  discardText: { en: 'What you have typed will be lost.', zh: '您输入的内容将丢失。' },
+  dropDraft: { en: 'Drop draft', zh: '丢弃草稿' },
+  dropDraftText: { en: 'All editors share this draft, so it will be lost for all of them.', zh: '草稿由所有编辑者共享，丢弃后所有人都将失去它。' },
+  draftChangedWhileEditing: {
+    en: 'Somebody has changed the draft since you began. You will see both versions before you save.',
+    zh: '在您编辑期间，草稿已被他人更改。保存前将显示两个版本。',
+  },
+  newerRelease: (/** @type {number} */ release) => ({
+    en: `Release ${release} was published after this version was begun. You will see the difference before you publish.`,
+    zh: `开始编辑之后，已发布了版本 ${release}。发布前将显示差异。`,
+  }),
+  conflictTitle: { en: 'The draft has changed', zh: '草稿已被更改' },
+  draftChanged: {
+    en: 'Somebody has saved the draft since you began. Nothing of yours is saved yet.',
+    zh: '在您编辑期间，他人保存了草稿。您的更改尚未保存。',
+  },
+  draftGone: {
+    en: 'Somebody has published or dropped the draft since you began. Nothing of yours is saved yet.',
+    zh: '在您编辑期间，他人发布或丢弃了草稿。您的更改尚未保存。',
+  },
+  theirDraft: { en: 'Their draft', zh: '他人的草稿' },
+  yourVersion: { en: 'Your version', zh: '您的版本' },
+  continueEditing: { en: 'Continue editing', zh: '继续编辑' },
+  discardMine: { en: 'Discard mine', zh: '放弃我的版本' },
+  saveMine: { en: 'Save mine', zh: '保存我的版本' },
+
+  // Releases
+  publish: { en: 'Publish', zh: '发布' },
+  publishTitle: (/** @type {string} */ name) => ({ en: `Publish ${name}`, zh: `发布 ${name}` }),
+  comment: { en: 'Comment', zh: '备注' },
+  commentHint: { en: 'Why this change?', zh: '变更原因' },
+  description: { en: 'Description of the file', zh: '文件描述' },
+  force: { en: 'Publish despite the mistakes', zh: '忽略错误并发布' },
+  replacesNewer: (/** @type {number} */ release) => ({
+    en: `Release ${release} was published after this version was begun. Check that you do not undo its changes.`,
+    zh: `开始编辑之后，已发布了版本 ${release}。请确认不会撤销其更改。`,
+  }),
+  rulesStay: (/** @type {string} */ rules) => ({
+    en: `The clients of these grey rules keep their content: ${rules}`,
+    zh: `以下灰度规则的客户端将继续使用其内容：${rules}`,
+  }),
+  changedMeanwhile: {
+    en: 'Somebody has changed the file or its draft in the meantime, so nothing was done. Look at it again.',
+    zh: '文件或其草稿刚刚被他人更改，因此未执行任何操作。请重新查看。',
+  },
+  isCurrent: (/** @type {number} */ release) => ({ en: `Release ${release} is published`, zh: `版本 ${release} 已发布` }),
+  nothingChanged: { en: 'The content is the same, so there is no new release', zh: '内容相同，未生成新版本' },
+  rollBack: { en: 'Roll back', zh: '回滚' },
+  rollBackHere: { en: 'Roll back to this', zh: '回滚到此版本' },
+  rollBackTitle: (/** @type {number} */ release) => ({ en: `Roll back to release ${release}`, zh: `回滚到版本 ${release}` }),
+  rollBackText: { en: 'This publishes the old content as a new release. The history stays as it is.', zh: '将以旧内容发布一个新版本，历史记录保持不变。' },
+  promote: { en: 'Promote', zh: '全量发布' },
+  promoteTitle: (/** @type {string} */ rule) => ({ en: `Promote rule ${rule}`, zh: `全量发布规则 ${rule}` }),
+  promoteText: { en: 'This publishes the content of the rule for all clients, and ends the rule.', zh: '将向所有客户端发布此规则的内容，并结束该规则。' },
+
+  // History
+  noReleases: { en: 'No releases yet', zh: '暂无版本' },
+  noReleasesText: { en: 'The history begins when the file is first published.', zh: '文件首次发布后即有历史记录。' },
+  current: { en: 'current', zh: '当前' },
+  allReleases: { en: 'All releases', zh: '全部版本' },
+  older: (/** @type {number} */ count) => ({ en: `Show older releases (${number(count)})`, zh: `显示更早的版本（${number(count)}）` }),
+  time: { en: 'Time', zh: '时间' },
+  author: { en: 'Author', zh: '操作人' },
+  origin: { en: 'From', zh: '来源' },
+  size: { en: 'Size', zh: '大小' },
+  compareRelease: { en: 'Compare with', zh: '对比' },
+  wholeContent: { en: 'Nothing: show the content', zh: '不对比，显示完整内容' },
+
+  // Clients
+  client: { en: 'Client', zh: '客户端' },
+  has: { en: 'Has', zh: '使用的版本' },
+  labels: { en: 'Labels', zh: '标签' },
+  since: { en: 'Since', zh: '起始时间' },
+  outdated: { en: 'out of date', zh: '未更新' },
+  searchClients: { en: 'Search by id, app, address or label', zh: '按 ID、应用、地址或标签搜索' },
+  incomplete: { en: 'Some agents have not reported their clients yet.', zh: '部分 Agent 尚未上报其客户端。' },
+  noClients: { en: 'No client follows this file', zh: '没有客户端监听此文件' },
+  noClientsText: {
+    en: 'Clients appear here while they wait for changes, with a blocking read or a stream.',
+    zh: '通过阻塞查询或事件流等待变更的客户端将显示在此处。',
+  },
+
+  // Tags
+  tags: { en: 'Tags', zh: '版本标记' },
+  aboutTags: {
+    en: 'A tag names the current releases of all files, so that you can return to them in one step.',
+    zh: '版本标记记录所有文件的当前版本，以便一步恢复。',
+  },
+  noTags: { en: 'No tags yet', zh: '暂无版本标记' },
+  newTag: { en: 'New tag', zh: '新建版本标记' },
+  newTagText: { en: 'The tag names the releases that are current now.', zh: '将记录各文件此刻的当前版本。' },
+  tagExists: { en: 'This tag exists already', zh: '该版本标记已存在' },
+  removeTagText: { en: 'The files stay as they are.', zh: '文件不会受到影响。' },
+  apply: { en: 'Apply', zh: '应用' },
+  applyTitle: (/** @type {string} */ tag) => ({ en: `Apply tag ${tag}`, zh: `应用版本标记 ${tag}` }),
+  rollBackApp: { en: 'Roll back to a time', zh: '回滚到指定时间' },
+  timeHint: { en: 'In your time zone. Files that did not exist then are deleted.', zh: '使用您的本地时区。当时尚不存在的文件将被删除。' },
+  wouldChange: (/** @type {number} */ count) => ({
+    en: plural(count, '# file will change.', '# files will change.'),
+    zh: `将更改 ${number(count)} 个文件。`,
+  }),
+  filesChanged: (/** @type {number} */ count) => ({
+    en: plural(count, '# file was changed', '# files were changed'),
+    zh: `已更改 ${number(count)} 个文件`,
+  }),
+
+  // Settings
+  storage: { en: 'Storage', zh: '存储' },
+  edit: { en: 'Edit', zh: '编辑' },
+  save: { en: 'Save', zh: '保存' },
+  settingsTitle: (/** @type {string} */ app) => ({ en: `Settings of ${app}`, zh: `${app} 的设置` }),
+  retention: { en: 'Kept releases', zh: '版本保留' },
+  retentionText: (/** @type {number} */ count, /** @type {number} */ days) => ({
+    en: `The last ${number(count)} of each file, and those of the last ${plural(days, 'day', '# days')}`,
+    zh: `每个文件最近的 ${number(count)} 个版本，以及最近 ${number(days)} 天内的版本`,
+  }),
+  keepReleases: { en: 'Releases to keep of each file', zh: '每个文件保留的版本数' },
+  keepDays: { en: 'Days to keep further releases', zh: '其余版本的保留天数' },
+  notANumber: { en: 'This is not a valid number', zh: '请输入有效的数字' },
+  encryption: { en: 'Encryption', zh: '加密' },
+  allFiles: { en: 'All files', zh: '所有文件' },
+  markedFiles: { en: 'Only files that are marked secret', zh: '仅标记为加密的文件' },
+  allSecret: { en: 'Encrypt all new releases', zh: '加密所有新版本' },
+  allSecretHint: { en: 'An app with a bound prefix cannot have secret files.', zh: '绑定了键前缀的应用不能包含加密文件。' },
+  prefix: { en: 'Bound prefix of keys', zh: '绑定的键前缀' },
+  prefixHint: {
+    en: 'Each file is also a key below this prefix, and existing keys become files. Whoever may write these keys can then publish.',
+    zh: '每个文件同时是此前缀下的一个键，已有的键将导入为文件。有权写入这些键即可发布。',
+  },
+
+  // Comparison of namespaces
+  compareNamespaces: { en: 'Compare namespaces', zh: '对比命名空间' },
+  compareWith: (/** @type {string} */ namespace) => ({ en: `Compare ${namespace} with`, zh: `将 ${namespace} 对比` }),
+  result: { en: 'Result', zh: '结果' },
+  differs: { en: 'differs', zh: '不同' },
+  equal: { en: 'equal', zh: '相同' },
+  encrypted: { en: 'secret: open to compare', zh: '已加密，打开后对比' },
+  onlyIn: (/** @type {string} */ namespace) => ({ en: `only in ${namespace}`, zh: `仅存在于 ${namespace}` }),
+  chooseFile: { en: 'Choose a file to see the difference.', zh: '选择文件以查看差异。' },
+  copyTo: (/** @type {string} */ namespace) => ({ en: `Copy to ${namespace}`, zh: `复制到 ${namespace}` }),
+  copyText: (/** @type {string} */ file, /** @type {string} */ namespace) => ({
+    en: `This saves the content as the draft of ${file} in ${namespace}, and opens it. Clients get it only when you publish it there.`,
+    zh: `将把此内容保存为 ${namespace} 中 ${file} 的草稿并打开。发布之后客户端才会获取。`,
+  }),
+  hasDraft: (/** @type {string} */ namespace) => ({
+    en: `The file already has a draft in ${namespace}. Publish or drop it first.`,
+    zh: `该文件在 ${namespace} 中已有草稿，请先发布或丢弃。`,
+  }),
+});
+
+/** How a release was made, by its kind. Each gets the release that it is based on. */
+export const kinds = texts({
+  publish: () => ({ en: 'Published', zh: '发布' }),
+  rollback: (/** @type {number} */ base) => ({ en: `Rolled back to ${base}`, zh: `回滚到版本 ${base}` }),
+  grey: () => ({ en: 'Grey release', zh: '灰度发布' }),
+  promote: () => ({ en: 'Promoted', zh: '灰度转全量' }),
+  import: () => ({ en: 'Imported', zh: '导入' }),
+  key: () => ({ en: 'Written as a key', zh: '通过键写入' }),
+  delete: () => ({ en: 'Deleted', zh: '删除' }),
+});

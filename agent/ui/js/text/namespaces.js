@@ -1,0 +1,27 @@
+/** Texts of the page about namespaces. */
+
+import { texts } from '../i18n.js';
+
+export const say = texts({
+  about: {
+    en: 'A namespace is an environment or tenant with its own configuration files, keys, and services without an agent.',
+    zh: '命名空间用于区分环境或租户，各自拥有独立的配置文件、键，以及不依赖 Agent 的服务。',
+  },
+  selected: { en: 'selected', zh: '当前' },
+  create: { en: 'Create namespace', zh: '创建命名空间' },
+  name: { en: 'Name', zh: '名称' },
+  nameHint: { en: 'Letters, digits and hyphens, such as staging', zh: '字母、数字和连字符，例如 staging' },
+  exists: { en: 'This namespace exists already', zh: '该命名空间已存在' },
+  description: { en: 'Description', zh: '描述' },
+  more: (/** @type {string} */ name) => ({ en: `Actions for ${name}`, zh: `${name} 的操作` }),
+  edit: { en: 'Edit', zh: '编辑' },
+  editTitle: (/** @type {string} */ name) => ({ en: `Edit ${name}`, zh: `编辑 ${name}` }),
+  save: { en: 'Save', zh: '保存' },
+  remove: { en: 'Delete', zh: '删除' },
+  removeTitle: (/** @type {string} */ name) => ({ en: `Delete namespace ${name}`, zh: `删除命名空间 ${name}` }),
+  removeText: {
+    en: 'All its files with their history, its keys and its services will be deleted. This cannot be undone.',
+    zh: '将删除其中的所有配置文件及历史、键和服务。此操作无法撤销。',
+  },
+  removed: (/** @type {string} */ name) => ({ en: `${name} is deleted`, zh: `${name} 已删除` }),
+});
