@@ -101,6 +101,8 @@ pub(crate) struct FakeConsensus {
     /// Committed entries that are not applied yet, as on a new leader. Confirming the lease applies
     /// them.
     pub(crate) unapplied: Mutex<Vec<Proposal>>,
+    /// Entries that get into the log just before the next proposal.
+    pub(crate) overtaking: Mutex<Vec<Proposal>>,
     pub(crate) servers: Mutex<Vec<RaftServer>>,
     pub(crate) peer_stats: ValueSender<Arc<PeerStats>>,
     pub(crate) epoch: ValueSender<u64>,
@@ -118,6 +120,7 @@ impl FakeConsensus {
             confirm_ms: AtomicU64::new(0),
             faults: Mutex::default(),
             unapplied: Mutex::default(),
+            overtaking: Mutex::default(),
             servers: Mutex::new(vec![raft_server(1, true)]),
             peer_stats: ValueSender::default(),
             epoch: ValueSender::new(0),
@@ -197,6 +200,9 @@ impl Consensus for FakeConsensus {
             return ready(Err(RpcError::NoLeader));
         }
         self.proposals.lock().expect("no panic").push(proposal.clone());
+        for earlier in std::mem::take(&mut *self.overtaking.lock().expect("no panic")) {
+            self.apply(earlier);
+        }
         let fault = self.faults.lock().expect("no panic").pop();
         match fault {
             Some((applied, error)) => {

@@ -411,3 +411,29 @@ async fn coordinates_are_written_in_batches_and_sooner_for_clients() {
     assert_eq!(height(), Some(60.0));
     stage.tasks.stop_and_wait(Duration::from_secs(5)).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn old_releases_are_removed_and_nothing_is_proposed_without_any() {
+    use model::appconfig::{AppChangeV1, AppCommandV1, AppEditV1, FileEditV1, PolicyUpdateV1};
+    use model::row::{AppContentV1, AppFileIdV1};
+    let stage = stage();
+    let change =
+        |change| stage.apply(Command::AppConfigV1(Box::new(AppCommandV1::new(vec![change]))));
+    let progress = || {
+        let proposals = rt::lock(&stage.consensus.proposals);
+        let trims = proposals.iter().filter(|proposal| &*proposal.actor == "retention").count();
+        (trims, stage.consensus.state().appconfig(NAMESPACE).usage().releases)
+    };
+    for content in ["1", "2", "3"] {
+        let edit = FileEditV1::publish(AppContentV1::plain(content.into()));
+        change(AppChangeV1::File(AppFileIdV1::new("shop", "a"), edit));
+    }
+    stage.consensus.lead(Some(1));
+    sleep(Duration::from_secs(100)).await;
+    assert_eq!(progress(), (0, 3));
+    let keep_one =
+        PolicyUpdateV1 { releases_min: Some(1), releases_max: Some(1), ..Default::default() };
+    change(AppChangeV1::App("shop".into(), AppEditV1::SetPolicy(keep_one)));
+    sleep(Duration::from_secs(100)).await;
+    assert_eq!(progress(), (1, 1));
+}

@@ -206,7 +206,7 @@ impl Retries {
     }
 
     /// Decides whether to apply a write. After [`RetryDecision::Apply`], the caller must record the
-    /// write's outcome.
+    /// write's outcome, unless the write had no effect and is meant to be sent again.
     pub(crate) fn admit(&mut self, retry: &RetryV1, now_ms: u64) -> RetryDecision {
         if !self.origins.contains_key(&retry.origin) && !self.open(retry.origin, now_ms) {
             return RetryDecision::Answer(Outcome::Rejected(Rejection::TooManyOpen));

@@ -1,11 +1,13 @@
 //! Tests of access control, through the endpoint of a server with a real state machine.
 
+mod appconfig;
 mod audit;
 mod catalog;
 mod config_entries;
 mod filters;
 mod objects;
 mod permissions;
+mod secrets;
 mod tokens;
 mod validation;
 
