@@ -20,6 +20,7 @@ mod kv;
 mod leases;
 mod limits;
 mod metrics;
+mod namespaces;
 mod permissions;
 mod query;
 mod reference;

@@ -285,6 +285,11 @@ fn the_page_on_leases_is_true() {
 }
 
 #[test]
+fn the_page_on_namespaces_is_true() {
+    follow("docs/using/namespaces.md", 14);
+}
+
+#[test]
 fn the_page_on_transactions_is_true() {
     follow("docs/using/transactions.md", 8);
 }

@@ -21,6 +21,7 @@ mod lock;
 mod login_proxy;
 mod logs;
 mod maintenance;
+mod namespace;
 mod output;
 mod process;
 mod query;
@@ -84,6 +85,7 @@ fn exit_codes_and_help() {
         &["kv", "export"],
         &["kv", "import"],
         &["lock"],
+        &["namespace", "create"],
         &["session", "create"],
         &["session", "list"],
         &["session", "node"],

@@ -28,6 +28,7 @@ mod large;
 mod leave;
 mod logins;
 mod migrating;
+mod namespaces;
 mod operator;
 mod outage;
 mod outage_large;
