@@ -54,7 +54,7 @@ fn named(call: &Call, unknown: impl FnOnce(&str) -> String) -> Result<&'static T
 }
 
 async fn check(call: &Call) -> Result<(), ApiError> {
-    // Call this to reject namespaces and partitions, as all other endpoints do.
+    // Call this to reject partitions and other namespaces than `default`.
     call.own_options()?;
     Ok(call.caller().await?.require(Resource::Acl, Access::Read, None)?)
 }
