@@ -81,7 +81,8 @@ pub(crate) fn node_routes(
     events: &Arc<Events>,
     containers: Containers,
 ) -> Vec<Route> {
-    [agent::routes(local), event::routes(events), agent::container_routes(containers)].concat()
+    let containers = in_any_namespace(agent::container_routes(containers));
+    [agent::routes(local), event::routes(events), containers].concat()
 }
 
 /// Applies [`Route::namespaced`] to all routes of a family.
