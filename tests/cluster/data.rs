@@ -2,6 +2,8 @@
 //! folders in tests/data: one for each release, and one for each format that changed between two
 //! releases.
 
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -86,6 +88,44 @@ fn check_newer(server: &Muster, release: &Path) {
     for table in ["Lease", "RemovedService"] {
         assert_eq!(counts.iter().find(|(name, _)| name == table), Some(&(table.to_owned(), 1)));
     }
+    if !release.ends_with("0.1.0-leases") {
+        check_files(server);
+    }
+}
+
+/// Checks namespaces and configuration files.
+fn check_files(server: &Muster) {
+    let dev = server.json("/v1/namespace/dev");
+    assert_eq!(dev["Limits"]["AppConfigBytes"], 50_000_000, "{dev}");
+    assert_eq!(server.get("/v1/namespace/gone").status, 404);
+    for (path, wanted) in [
+        ("kv/first?ns=dev&raw", "one in dev"),
+        ("appconfig/file/shop/password?ns=dev", "second secret"),
+        ("appconfig/file/shop/password?ns=dev&tag=first", "first secret"),
+        ("appconfig/draft/shop/password?ns=dev", "secret draft"),
+        ("appconfig/file/shop/db.yml", "url: grey"),
+        ("appconfig/file/shop/db.yml?release=3", "url: a"),
+        ("appconfig/file/shop/db.yml?variant=eu&release=1", "url: eu"),
+        ("appconfig/file/web/limit", "10"),
+    ] {
+        assert_eq!(server.get(&format!("/v1/{path}")).text(), wanted, "{path}");
+    }
+    assert_eq!(server.get("/v1/appconfig/file/shop/db.yml?variant=eu").status, 404);
+    assert_eq!(server.json("/v1/appconfig/history/shop/db.yml")[3]["Comment"], "first");
+    assert_eq!(server.json("/v1/appconfig/policy/shop?ns=dev")["KeepReleases"], 7);
+    // The hashes of secrets are still computed in the same way.
+    let again = server.http("PUT", "/v1/appconfig/file/shop/password?ns=dev", "second secret");
+    assert_eq!(again.json()["Changed"], false);
+    server.put("/v1/kv/bound/limit", "20");
+    assert_eq!(server.get("/v1/appconfig/file/web/limit").text(), "20");
+}
+
+/// Writes the master key of `scripts/make-test-data` to a file, and returns the flag that names it.
+fn master_key(dir: &Path) -> String {
+    let path = dir.join("master.keys");
+    std::fs::write(&path, "AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=").expect("written");
+    std::fs::set_permissions(&path, Permissions::from_mode(0o600)).expect("changed");
+    format!("-hcl=appconfig {{ master_key_file = {path:?} }}")
 }
 
 /// Returns the number of rows of each type in the state of a server.
@@ -120,6 +160,7 @@ fn data_directories_of_former_releases_open() {
         let ip = Network::new().ip(1);
         let args = ["-server", "-bootstrap", "-node=data", ACLS].map(str::to_owned).to_vec();
         let own = [
+            master_key(dir.path()),
             format!("-bind={ip}"),
             format!("-client={ip}"),
             format!("-data-dir={}", dir.path().join("data").display()),
@@ -147,7 +188,8 @@ fn data_directories_of_former_releases_open() {
 fn archives_of_former_releases_are_restored() {
     for release in releases() {
         let dir = tempfile::tempdir().expect("a folder");
-        let server = Muster::dev(dir.path(), &Network::new().ip(1), &[ACLS]);
+        let server =
+            Muster::dev(dir.path(), &Network::new().ip(1), &[ACLS, &master_key(dir.path())]);
         server.wait_for_leader();
         let archive = std::fs::read(release.join("archive.snap")).expect("it is there");
         let path = format!("/v1/snapshot?token={MANAGEMENT}");
