@@ -38,6 +38,7 @@ mod processor_waits;
 mod reads;
 mod refuse;
 mod secondary;
+mod secrets;
 mod snapshot;
 mod storm;
 mod survive;

@@ -71,7 +71,7 @@ Give all servers this file as appconfig.master_key_file. The command needs no ag
     },
     Command {
         name: "appconfig key rewrap",
-        summary: "Encrypts the data keys of a namespace with the newest master key.",
+        summary: "Encrypts the data keys of all namespaces with the newest master key.",
         arguments: "",
         flags: || vec![FORMAT],
         client: true,
