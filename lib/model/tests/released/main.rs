@@ -32,6 +32,7 @@ use model::wire::{Kind, decode, encode};
 use model::{AclId, EventId, LeaseId, LogIndex, Name, NodeId, QueryId, SessionId};
 
 mod acl;
+mod appconfig;
 mod config_entry;
 mod namespace;
 
@@ -432,9 +433,13 @@ fn commands() -> Vec<(&'static str, Command)> {
 /// Encodes an example of every request, reply and log entry with this release. Also checks that
 /// each can be decoded again.
 fn written() -> BTreeMap<String, Vec<u8>> {
-    let mut all = BTreeMap::new();
-    for (name, op) in
-        ops().into_iter().chain(acl::ops()).chain(config_entry::ops()).chain(namespace::ops())
+    let mut all = BTreeMap::from(appconfig::stored());
+    for (name, op) in ops()
+        .into_iter()
+        .chain(acl::ops())
+        .chain(config_entry::ops())
+        .chain(namespace::ops())
+        .chain(appconfig::ops())
     {
         let request = Request {
             token: "secret".into(),
@@ -454,6 +459,7 @@ fn written() -> BTreeMap<String, Vec<u8>> {
         .chain(acl::bodies())
         .chain(config_entry::bodies())
         .chain(namespace::bodies())
+        .chain(appconfig::bodies())
     {
         let meta = Meta {
             index: LogIndex(500),
@@ -475,7 +481,8 @@ fn written() -> BTreeMap<String, Vec<u8>> {
         .into_iter()
         .chain(acl::commands())
         .chain(config_entry::commands())
-        .chain(namespace::commands());
+        .chain(namespace::commands())
+        .chain(appconfig::commands());
     for (name, command) in commands {
         let envelope = EnvelopeV1 {
             namespace: "default".into(),

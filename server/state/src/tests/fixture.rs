@@ -115,7 +115,7 @@ pub(super) fn envelope(command: Command, retry: Option<RetryV1>, now_ms: u64) ->
         actor: "".into(),
         reason: "".into(),
         cluster_time_ms: now_ms,
-        wall_ms: 0,
+        wall_ms: now_ms,
         command,
     }
 }

@@ -3,6 +3,7 @@
 
 mod acl;
 mod acl_rows;
+mod appconfig;
 mod catalog;
 mod cluster;
 mod config_entries;

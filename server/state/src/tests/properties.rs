@@ -183,5 +183,5 @@ fn random_commands_are_of_every_kind() {
         }
     }
     // The commands cover all variants of `model::command`, except those for restores.
-    assert_eq!((kinds.len(), keys.len()), (18, 7));
+    assert_eq!((kinds.len(), keys.len()), (19, 7));
 }

@@ -16,6 +16,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 
 use super::acl_rows::{acl_write, aid};
+use super::appconfig;
 use super::config_entries::{config_reads, config_write};
 use super::fixture::{
     authority, bytes, check, coordinate, node, prepared_query, proxy, put, qid, service, session,
@@ -66,6 +67,7 @@ pub(super) fn command() -> impl Strategy<Value = Command> {
         3 => query_write().prop_map(Command::PreparedQueryV1),
         3 => acl_write().prop_map(Command::AclV1),
         3 => config_write().prop_map(Command::ConfigEntryV1),
+        5 => appconfig::random::plain_command(),
         4 => lease().prop_map(Command::LeaseV1),
         1 => (select(&NODES[..]), select(&SERVICE_IDS[..])).prop_map(|(node, id)| {
             let (node, service_id) = (node.into(), id.into());
@@ -292,6 +294,7 @@ pub(super) fn reads() -> Vec<Op> {
     reads.extend((1..5).map(|id| Op::PreparedQuery { id: qid(id).to_string().into() }));
     reads.extend(acl_reads().into_iter().map(Op::AclRead));
     reads.extend(config_reads());
+    reads.extend(appconfig::random::reads());
     reads.extend(KEYS.iter().map(|key| Op::KvGet { key: bytes(key) }));
     for prefix in PREFIXES.into_iter().chain(["a/b/"]) {
         reads.push(Op::KvList { prefix: bytes(prefix) });

@@ -1,0 +1,377 @@
+//! Examples of messages, log entries and rows of the configuration centre.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use model::LogIndex;
+use model::appconfig::*;
+use model::command::Command;
+use model::row::*;
+use model::rpc::{Body, Op, RpcError};
+use model::wire::{Kind, encode};
+
+fn id() -> AppFileIdV1 {
+    AppFileIdV1 { app: "shop".into(), name: "db.yml".into(), variant: "eu".into() }
+}
+
+fn author() -> AppAuthorV1 {
+    let address = Some([10, 0, 0, 1].into());
+    AppAuthorV1 { accessor: "a".into(), user: "u".into(), protocol: "http".into(), address }
+}
+
+fn content() -> AppContentV1 {
+    AppContentV1 { bytes: "sealed".into(), data_key: Some(2), hash: [7; 32], size: 300 }
+}
+
+fn conditions() -> Vec<AppConditionV1> {
+    vec![AppConditionV1 {
+        labels: [("ring".into(), vec!["a".into()])].into(),
+        addresses: vec![AppNetworkV1 { address: [10, 0, 0, 0].into(), bits: 8 }],
+        apps: vec!["web".into()],
+        nodes: vec!["n1".into()],
+        basis_points: Some(500),
+    }]
+}
+
+fn file() -> Arc<AppFileV1> {
+    let (conditions, comment) = (conditions(), "why".into());
+    let rule =
+        AppRuleV1 { id: "r1".into(), priority: -1, conditions, release: 4, seed: 9, comment };
+    Arc::new(AppFileV1 {
+        id: id(),
+        format: AppFormatV1::Yaml,
+        description: "d".into(),
+        current: 3,
+        next_release: 5,
+        next_rule: 2,
+        rules: vec![rule],
+        deleted: false,
+        public: true,
+        secret: false,
+        create_index: LogIndex(3),
+        modify_index: LogIndex(300),
+    })
+}
+
+fn info(kind: AppReleaseKindV1) -> Arc<AppReleaseInfoV1> {
+    Arc::new(AppReleaseInfoV1 {
+        number: 3,
+        kind,
+        format: AppFormatV1::Json,
+        previous: 2,
+        source: 1,
+        author: author(),
+        time_ms: 2_000,
+        comment: "why".into(),
+        adapter_data: Some([1, 2].into()),
+        create_index: LogIndex(300),
+    })
+}
+
+fn data_key() -> Arc<AppDataKeyV1> {
+    Arc::new(AppDataKeyV1 {
+        id: 2,
+        wrapped: "wrapped".into(),
+        master_key: "m1".into(),
+        active: true,
+        encryptions: 5,
+        time_ms: 2_000,
+        create_index: LogIndex(3),
+        modify_index: LogIndex(300),
+    })
+}
+
+fn policy() -> Arc<AppPolicyV1> {
+    Arc::new(AppPolicyV1 {
+        app: "shop".into(),
+        retention: AppRetentionV1::default(),
+        secret: true,
+        key_prefix: "k/".into(),
+        create_index: LogIndex(3),
+        modify_index: LogIndex(300),
+    })
+}
+
+fn subscribers() -> Vec<Subscriber> {
+    let client = AppClient {
+        id: "i7".into(),
+        app: "web".into(),
+        labels: vec![("ring".into(), "a".into())],
+        address: author().address,
+        node: "n1".into(),
+    };
+    let files = vec![SubscribedFile { file: id(), release: 4, rule: "r1".into(), since_ms: 2_000 }];
+    vec![Subscriber { client, protocol: "http".into(), namespace: "dev".into(), files }]
+}
+
+/// One change of each kind.
+fn changes() -> Vec<AppChangeV1> {
+    let (format, cas) = (Some(AppFormatV1::Toml), Some(3));
+    let attributes = || AppAttributesV1 {
+        format,
+        description: Some("d".into()),
+        public: Some(true),
+        secret: Some(false),
+        adapter_data: Some([1].into()),
+    };
+    let of_file = [
+        FileEditV1::SaveDraft { content: content(), format, secret: true, base: Some(2), cas },
+        FileEditV1::DropDraft { cas },
+        FileEditV1::Publish {
+            content: content(),
+            attributes: attributes(),
+            import: true,
+            force: false,
+            cas,
+        },
+        FileEditV1::PublishDraft {
+            revision: 2,
+            content: None,
+            attributes: attributes(),
+            force: true,
+            cas,
+        },
+        FileEditV1::Delete { cas },
+        FileEditV1::Rollback { to: 1, cas },
+        FileEditV1::SetRule(RuleUpdateV1 {
+            id: Some("r1".into()),
+            priority: Some(-1),
+            conditions: Some(conditions()),
+            content: Some(content()),
+            adapter_data: None,
+        }),
+        FileEditV1::EndRule { id: Some("r1".into()) },
+        FileEditV1::Promote { id: "r1".into(), cas },
+        FileEditV1::RemoveReleases(OldReleasesV1::Before(2)),
+        FileEditV1::RemoveReleases(OldReleasesV1::Unencrypted),
+    ];
+    let of_app = [
+        AppEditV1::Rollback {
+            time_ms: 2_000,
+            name_prefix: "db".into(),
+            variant: Some("eu".into()),
+        },
+        AppEditV1::SetTag("t1".into()),
+        AppEditV1::DeleteTag("t2".into()),
+        AppEditV1::ApplyTag("t3".into()),
+        AppEditV1::SetPolicy(PolicyUpdateV1 {
+            releases_min: Some(1),
+            age_ms: Some(2),
+            releases_max: Some(3),
+            secret: Some(false),
+            key_prefix: Some("k/".into()),
+        }),
+        AppEditV1::DeletePolicy,
+    ];
+    let key = |id| WrappedKeyV1 { id, wrapped: "wrapped".into(), master_key: "m1".into() };
+    let mut all = Vec::from(of_file.map(|edit| AppChangeV1::File(id(), edit)));
+    all.extend(of_app.map(|edit| AppChangeV1::App("shop".into(), edit)));
+    all.extend([
+        AppChangeV1::AddDataKey(key(1)),
+        AppChangeV1::RewrapDataKey(key(2)),
+        AppChangeV1::Trim,
+    ]);
+    all
+}
+
+pub(super) fn commands() -> Vec<(&'static str, Command)> {
+    let (changes, author, comment) = (changes(), author(), "why".into());
+    let command = AppCommandV1 { changes, author, comment, seed: 9, key_value_bytes_max: 512 };
+    vec![("appconfig", Command::AppConfigV1(command.into()))]
+}
+
+pub(super) fn ops() -> Vec<(&'static str, Op)> {
+    let plain = |change: &AppChangeV1| {
+        let Ok(change) = change.map_content(|_| Ok::<_, Infallible>(PlainText("text".into())));
+        change
+    };
+    let changes = changes().iter().map(plain).collect();
+    let write = AppWrite { changes, comment: "why".into(), ignore_problems: true, dry_run: false };
+    let (app, variant) = (|| "shop".into(), || Some("eu".into()));
+    let names = Some(vec!["db.yml".into()]);
+    let files = AppRead::Files { app: app(), variant: variant(), names, content_bytes_max: 64 };
+    let list = AppRead::List {
+        app: app(),
+        variant: variant(),
+        deleted: true,
+        after: Some(id()),
+        limit: 9,
+    };
+    let file = AppOp::Read { read: AppRead::File(id()), not_before: LogIndex(300) };
+    let release = |selector| AppRead::Release(id(), selector).into();
+    let report =
+        SubscriberReport { node: "n1".into(), subscribers: subscribers(), truncated: true };
+    vec![
+        ("appconfig file", file.into()),
+        ("appconfig files", files.into()),
+        ("appconfig apps", AppRead::Apps { after: app(), limit: 9 }.into()),
+        ("appconfig list", list.into()),
+        ("appconfig history", AppRead::History { file: id(), before: Some(3), limit: 9 }.into()),
+        ("appconfig current release", release(ReleaseSelector::Current)),
+        ("appconfig release", release(ReleaseSelector::Number(3))),
+        ("appconfig tagged release", release(ReleaseSelector::Tag("t1".into()))),
+        ("appconfig grey release", release(ReleaseSelector::Rule("r1".into()))),
+        ("appconfig draft", AppRead::Draft(id()).into()),
+        ("appconfig tags", AppRead::Tags { app: app() }.into()),
+        ("appconfig tag", AppRead::Tag { app: app(), name: "t1".into() }.into()),
+        ("appconfig policy", AppRead::Policy { app: app() }.into()),
+        ("appconfig binding", AppRead::Binding { key: "k/a".into() }.into()),
+        ("appconfig data keys", AppRead::DataKeys.into()),
+        ("appconfig write", write.into()),
+        ("appconfig rotate", AppOp::RotateDataKey.into()),
+        ("appconfig rewrap", AppOp::RewrapDataKeys.into()),
+        ("appconfig subscribers", AppOp::Subscribers(id()).into()),
+        ("appconfig report", AppOp::Report(report).into()),
+    ]
+}
+
+fn problems() -> Vec<FormatProblemV1> {
+    vec![FormatProblemV1 { file: id(), line: 3, column: 7, text: "duplicate key".into() }]
+}
+
+/// One rejection of each kind.
+fn rejections() -> Body {
+    use AppRejectionV1::*;
+    let (app, name) = (|| "shop".into(), || "x".into());
+    let conflict = |kind| Conflict { file: id(), kind, expected: 12, current: 13 };
+    let all = [
+        Invalid("a".into()),
+        TooLarge("b".into()),
+        Problems(problems()),
+        conflict(ConflictKindV1::Release),
+        conflict(ConflictKindV1::DraftRevision),
+        conflict(ConflictKindV1::DraftBase),
+        NoFile(id()),
+        NoRelease(id(), 3),
+        NoDraft(id()),
+        NoRule(id(), name()),
+        NoTag(app(), name()),
+        NoFiles(app()),
+        IncompleteRule(id()),
+        HistoryTooShort(id()),
+        Retention { min: 2, max: 1 },
+        TooManyRules(id()),
+        TooManyTags(app()),
+        AppFull(app()),
+        NamespaceFull,
+        OverBudget { budget: 300 },
+        TooLargeForKey { file: id(), max: 512 },
+        PrefixOverlaps { app: app(), prefix: name() },
+        SecretAndBound(app()),
+        NotEncrypted(id()),
+        DataKeysChanged,
+    ];
+    Body::Batch(all.map(|rejection| Err(RpcError::from(rejection))).into())
+}
+
+fn outcome() -> AppOutcomeV1 {
+    let files = vec![FileOutcomeV1 {
+        file: id(),
+        changed: true,
+        release: 3,
+        previous: 2,
+        source: 1,
+        deleted: false,
+        rule: "r1".into(),
+        active_rules: vec!["r2".into()],
+        draft_revision: 4,
+        draft_base: 5,
+        unencrypted_releases: 6,
+    }];
+    AppOutcomeV1 { changed: true, files, created_releases: 1, removed_releases: 2, plain_keys: 3 }
+}
+
+pub(super) fn bodies() -> Vec<(&'static str, Body)> {
+    use AppReleaseKindV1::*;
+    let shown =
+        |body| ContentView { hash: [7; 32], size: 300, secret: true, encrypted: false, body };
+    let release = |kind, body| ReleaseView { info: info(kind), content: shown(body) };
+    let view = FileView {
+        file: file(),
+        current: release(Publish, ContentBody::Plain(PlainText("text".into()))),
+        grey: vec![release(Grey, ContentBody::Hidden("no".into()))],
+    };
+    let history = [Rollback, Promote, Import, Bind, Key, Delete];
+    let history = history.map(|kind| release(kind, ContentBody::Omitted)).into();
+    let sealed = release(Publish, ContentBody::Encrypted("sealed".into(), data_key()));
+    let app =
+        AppSummary { name: "shop".into(), files: 1, drafts: 2, tags: 3, policy: Some(policy()) };
+    let listed = FileSummary { id: id(), file: Some(view.clone()), draft_revision: 2 };
+    let draft = DraftView {
+        file: id(),
+        content: shown(ContentBody::Unavailable("no key".into())),
+        format: AppFormatV1::Xml,
+        base: 1,
+        revision: 2,
+        author: author(),
+        time_ms: 2_000,
+    };
+    let tag = AppTagV1 {
+        app: "shop".into(),
+        name: "t1".into(),
+        releases: vec![(id(), 3)],
+        author: author(),
+        time_ms: 2_000,
+        comment: "why".into(),
+        create_index: LogIndex(3),
+        modify_index: LogIndex(300),
+    };
+    let tags = vec![TagSummary {
+        name: "t1".into(),
+        files: 1,
+        author: author(),
+        time_ms: 2_000,
+        comment: "why".into(),
+        modify_index: LogIndex(300),
+    }];
+    let keys = vec![DataKeySummary {
+        id: 2,
+        master_key: "m1".into(),
+        active: true,
+        encryptions: 5,
+        time_ms: 2_000,
+        contents: 4,
+    }];
+    let subscribers = SubscriberList { subscribers: subscribers(), complete: true };
+    vec![
+        ("appconfig file", AppReply::File(Some(view.clone())).into()),
+        ("appconfig files", AppReply::Files(vec![view]).into()),
+        ("appconfig apps", AppReply::Apps(vec![app]).into()),
+        ("appconfig list", AppReply::List(vec![listed]).into()),
+        ("appconfig history", AppReply::History(Some((file(), history))).into()),
+        ("appconfig release", AppReply::Release(Some((file(), sealed))).into()),
+        ("appconfig draft", AppReply::Draft(Some(draft)).into()),
+        ("appconfig tags", AppReply::Tags(tags).into()),
+        ("appconfig tag", AppReply::Tag(Some(tag.into())).into()),
+        ("appconfig policy", AppReply::Policy(policy()).into()),
+        ("appconfig binding", AppReply::Binding(Some(policy())).into()),
+        ("appconfig data keys", AppReply::DataKeys(keys).into()),
+        (
+            "appconfig written",
+            AppReply::Written { outcome: outcome(), problems: problems() }.into(),
+        ),
+        ("appconfig subscribers", AppReply::Subscribers(subscribers).into()),
+        ("appconfig rejections", rejections()),
+    ]
+}
+
+/// Encodes what snapshots contain, but no message does.
+pub(super) fn stored() -> [(String, Vec<u8>); 2] {
+    let release =
+        AppReleaseV1 { file: id(), info: info(AppReleaseKindV1::Key), content: content() };
+    let drafts = AppFormatV1::ALL.map(|format| AppDraftV1 {
+        file: id(),
+        content: (format == AppFormatV1::Text).then(content),
+        format,
+        base: 1,
+        revision: 2,
+        author: author(),
+        time_ms: 2_000,
+        create_index: LogIndex(3),
+        modify_index: LogIndex(300),
+    });
+    [
+        ("row appconfig release".to_owned(), encode(Kind::SnapshotBlock, &release)),
+        ("row appconfig drafts".to_owned(), encode(Kind::SnapshotBlock, &drafts)),
+    ]
+}
