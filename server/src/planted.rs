@@ -52,6 +52,13 @@ pub enum Bug {
     FloodJoinOff,
     /// New commits overwrite those in the journal that redb has not stored yet.
     JournalReusedEarly,
+    /// A leader that cannot commit a release replies with the result of a dry run.
+    ReleaseNotCommitted,
+    /// A server that is behind answers a read of files at once, although the client knows a newer
+    /// index.
+    NotBeforeIgnored,
+    /// The first file of a batch gets a log entry of its own.
+    BatchSplit,
 }
 
 #[cfg(feature = "planted")]

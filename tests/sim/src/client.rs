@@ -2,6 +2,8 @@
 //! response in the history. If a write gets no response, the client repeats the write with the same
 //! number. Servers apply only one write with this number.
 
+mod releases;
+
 use std::sync::Arc;
 use std::time::Duration;
 

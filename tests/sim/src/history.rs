@@ -1,6 +1,8 @@
 //! Records what clients observed, and checks whether a correct cluster could have given the
 //! recorded responses.
 
+mod releases;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
@@ -8,6 +10,8 @@ use model::command::RetryV1;
 use model::row::KvV1;
 use model::{LogIndex, SessionId};
 
+pub(crate) use self::releases::KnownContent;
+use self::releases::Releases;
 use crate::client::{LOCKS, REGISTERS, group_key, lock_key, register_key};
 use crate::invariants::Invariants;
 use crate::invariants::restores::Tables;
@@ -40,6 +44,7 @@ pub(crate) struct History {
     /// the response in the order of all events, and the archive's index.
     saves: Vec<(u64, u64, LogIndex)>,
     restores: Vec<Restore>,
+    pub(crate) releases: Releases,
     pub(crate) counts: Counts,
 }
 
@@ -98,6 +103,8 @@ pub struct Counts {
     pub transactions: u64,
     /// Number of acquired locks whose session has a lock-delay.
     pub holds: u64,
+    /// Number of acknowledged releases of configuration files.
+    pub releases: u64,
 }
 
 /// Parses the number in a value that a client wrote.
@@ -230,6 +237,7 @@ impl History {
 
     /// Checks everything at the end of the run.
     pub(crate) fn judge(&self, invariants: &Invariants) -> Result<(), String> {
+        self.releases.judge(invariants.reference.state())?;
         for stamp in &self.acknowledged {
             if !invariants.ledger.holds(stamp) {
                 return Err(format!("an acknowledged write is in no log: {stamp:?}"));

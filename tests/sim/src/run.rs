@@ -164,6 +164,9 @@ async fn tell(world: &Arc<World>) -> Result<(), String> {
         }
     })
     .await?;
+    if scenario.publishers > 0 {
+        within(FORM_MAX, "a policy is set", Client::new(world, 400).keep_all_releases()).await?;
+    }
     let clients = world.tasks.child();
     for number in 0..scenario.clients {
         clients.spawn("client", Client::new(world, number).run(clients.token()));
@@ -181,6 +184,10 @@ async fn tell(world: &Arc<World>) -> Result<(), String> {
         watchers.spawn_until_stop("watcher", watcher.watch(number));
     }
     watchers.spawn_until_stop("watcher", Client::new(world, 300).watch_all());
+    for number in 0..scenario.publishers {
+        clients.spawn("publisher", Client::new(world, 400 + number).publish(clients.token()));
+        watchers.spawn_until_stop("subscriber", Client::new(world, 500 + number).subscribe());
+    }
     for number in scenario.voters + 1..=scenario.voters + scenario.spares {
         world.add(number, false)?;
         world.start(number).await;

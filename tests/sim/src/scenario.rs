@@ -21,6 +21,8 @@ pub struct Scenario {
     /// Number of clients that save and restore archives. If there are any, an archive is also
     /// restored after the faults are repaired.
     pub restorers: usize,
+    /// Number of clients that change configuration files. As many others follow these files.
+    pub publishers: usize,
     /// Minimum and maximum pause of a client between requests, in milliseconds.
     pub think_ms: (u64, u64),
     /// Number of entries after which a snapshot is taken.
@@ -183,6 +185,7 @@ impl Scenario {
             chaos: Duration::from_secs(40),
             clients: 5,
             restorers: 0,
+            publishers: 0,
             think_ms: (0, 120),
             snapshot_every: 20 + seed % 7 * 40,
             trailing: seed % 5 * 25,
@@ -197,6 +200,11 @@ impl Scenario {
     /// Like [`Self::new`], but with additional clients that save and restore archives.
     pub fn restores(seed: u64) -> Self {
         Self { restorers: 2, ..Self::new(seed) }
+    }
+
+    /// Like [`Self::new`], but shorter, and with clients of configuration files.
+    pub fn releases(seed: u64) -> Self {
+        Self { chaos: Duration::from_secs(20), clients: 1, publishers: 2, ..Self::new(seed) }
     }
 
     /// Like [`Self::new`], but shorter, and with writes that follow each other so closely that the

@@ -111,3 +111,24 @@ fn a_restore_that_does_not_wake_blocking_reads() {
 fn a_server_with_an_empty_log_that_takes_part() {
     find(Bug::EmptyTakesPart, Scenario::wipes);
 }
+
+/// Like [`find`], and requires that the invariant with this text has found the bug.
+fn find_in_releases(bug: Bug, invariant: &str) {
+    let failure = find(bug, Scenario::releases).failure.unwrap_or_default();
+    assert!(failure.starts_with(invariant), "{failure}");
+}
+
+#[test]
+fn a_release_that_is_acknowledged_without_a_commit() {
+    find_in_releases(Bug::ReleaseNotCommitted, "a release is lost");
+}
+
+#[test]
+fn a_read_of_files_that_does_not_wait_for_a_known_index() {
+    find_in_releases(Bug::NotBeforeIgnored, "a client goes back to an older release");
+}
+
+#[test]
+fn a_batch_of_files_in_two_log_entries() {
+    find_in_releases(Bug::BatchSplit, "a batch is seen in part");
+}

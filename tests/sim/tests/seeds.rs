@@ -25,6 +25,8 @@ const WIPES_LEAST: u64 = 10;
 const BUSY_LEAST: u64 = 8;
 /// Default number of seeds of `Scenario::blackouts`.
 const BLACKOUTS_LEAST: u64 = 5;
+/// Default number of seeds of `Scenario::releases`.
+const RELEASES_LEAST: u64 = 6;
 
 fn variable(name: &str) -> Option<u64> {
     #[expect(clippy::disallowed_methods, reason = "environment variables select the seeds")]
@@ -133,4 +135,9 @@ fn blackouts() {
 #[test]
 fn wipes() {
     all_well("seeds::wipes", WIPES_LEAST, Duration::ZERO, Scenario::wipes);
+}
+
+#[test]
+fn releases() {
+    all_well("seeds::releases", RELEASES_LEAST, Duration::ZERO, Scenario::releases);
 }

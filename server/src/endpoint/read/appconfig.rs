@@ -10,6 +10,7 @@ use state::State;
 use crate::acl::{AppPermissions, Subject, TokenHolder};
 use crate::appconfig::{self, AppStore};
 use crate::endpoint::{Endpoint, ReadConfirmation, rejected};
+use crate::planted::{Bug, planted};
 
 impl Endpoint {
     /// Whether a read names an index in `not_before` that this server has not applied yet.
@@ -23,7 +24,9 @@ impl Endpoint {
     /// that the client names, because that may come from a cluster that was since replaced.
     pub(super) async fn catch_up(&self) -> Result<(), RpcError> {
         match self.leadership.get() {
-            now if now.is_leader => self.confirm(ReadConfirmation::Lease).await,
+            _ if planted(Bug::NotBeforeIgnored) => Ok(()),
+            // A lease would not do: a follower may have applied an entry before the leader.
+            now if now.is_leader => self.confirm(ReadConfirmation::Round).await,
             now if now.leader.is_some() => self.confirm(ReadConfirmation::AskLeader).await,
             _ => Err(RpcError::NoLeader),
         }

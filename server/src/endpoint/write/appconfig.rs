@@ -18,6 +18,7 @@ use super::WriteScope;
 use crate::appconfig::{FormatChecks, UnsealedChanges};
 use crate::endpoint::family::acl::actor;
 use crate::endpoint::{Endpoint, ReadConfirmation, rejected};
+use crate::planted::{Bug, planted};
 
 /// Maximum size of contents whose formats are checked on the request's own thread, in bytes.
 const CHECKED_INLINE_BYTES_MAX: usize = 8 << 10;
@@ -76,13 +77,17 @@ impl Endpoint {
                 write,
                 rng,
             )?;
-            let changes = match unsealed.bytes() {
+            let mut changes = match unsealed.bytes() {
                 ..=SEALED_INLINE_BYTES_MAX => unsealed.seal(rng),
                 _ => {
                     let rng = rng.clone();
                     on_other_thread(move || unsealed.seal(&rng)).await?
                 }
             };
+            if planted(Bug::BatchSplit) && changes.len() > 1 {
+                let first = vec![changes.remove(0)];
+                self.propose_changes(&WriteScope { retry: None, ..*frame }, first).await?;
+            }
             let command = Command::AppConfigV1(Box::new(AppCommandV1 {
                 changes,
                 author: self.author(frame, request),
@@ -92,6 +97,10 @@ impl Endpoint {
             }));
             let written = match write.dry_run {
                 true => self.try_out(frame, command).await,
+                false if planted(Bug::ReleaseNotCommitted) => {
+                    let expected = self.try_out(frame, command.clone()).await;
+                    self.propose(frame, command).await.or(expected)
+                }
                 false => self.propose(frame, command).await,
             };
             attempts += 1;
