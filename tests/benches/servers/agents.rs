@@ -55,6 +55,7 @@ pub(crate) async fn start(
             "client_addr": ip,
             "retry_join": servers.gossip_addresses(),
             "log_level": "WARN",
+            "disable_update_check": true,
             "service": {"name": SERVICE, "port": 80},
         });
         let (path, mut command) = (dir.join("settings.json"), Command::new(&program.path));

@@ -93,6 +93,7 @@ impl Cluster {
             "client_addr": "127.0.0.1",
             "retry_join": self.gossip_addresses(),
             "log_level": "WARN",
+            "disable_update_check": true,
             "performance": { "raft_multiplier": 1 },
             "limits": {
                 "http_max_conns_per_client": connections_max(),
