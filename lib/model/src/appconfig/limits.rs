@@ -20,6 +20,9 @@ pub const APP_FILES_MAX: usize = 10_000;
 pub const NAMESPACE_FILES_MAX: usize = 200_000;
 /// Maximum number of grey rules of a file. One read returns the contents of all of them.
 pub const RULES_MAX: usize = 10;
+/// Maximum size of the current and grey contents of a file together, in bytes. With its rules, the
+/// reply to that read must fit into one frame of RPC.
+pub const ACTIVE_BYTES_MAX: u64 = 15 << 20;
 /// Maximum number of tags of an app.
 pub const TAGS_MAX: usize = 100;
 /// Maximum number of changes in a request, and of files that its outcome lists.

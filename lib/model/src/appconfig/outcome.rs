@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::limits::{APP_FILES_MAX, NAMESPACE_FILES_MAX, RULES_MAX, TAGS_MAX};
+use super::limits::{ACTIVE_BYTES_MAX, APP_FILES_MAX, NAMESPACE_FILES_MAX, RULES_MAX, TAGS_MAX};
 use crate::command::Rejection;
 use crate::id::Name;
 use crate::row::AppFileIdV1;
@@ -152,6 +152,11 @@ pub enum AppRejectionV1 {
     NotEncrypted(AppFileIdV1),
     #[error("the data keys of the namespace have just changed; send the request again")]
     DataKeysChanged,
+    #[error(
+        "the current and grey contents of {0} would have more than {max} bytes together",
+        max = ACTIVE_BYTES_MAX
+    )]
+    TooLargeWithRules(AppFileIdV1),
 }
 
 impl AppRejectionV1 {
@@ -182,7 +187,7 @@ impl AppRejectionV1 {
             | Self::SecretAndBound(_)
             | Self::NotEncrypted(_)
             | Self::DataKeysChanged => 409,
-            Self::TooLarge(_) | Self::TooLargeForKey { .. } => 413,
+            Self::TooLarge(_) | Self::TooLargeForKey { .. } | Self::TooLargeWithRules(_) => 413,
             Self::Problems(_) => 422,
         }
     }

@@ -260,6 +260,7 @@ fn rejections() -> Body {
         SecretAndBound(app()),
         NotEncrypted(id()),
         DataKeysChanged,
+        TooLargeWithRules(id()),
     ];
     Body::Batch(all.map(|rejection| Err(RpcError::from(rejection))).into())
 }

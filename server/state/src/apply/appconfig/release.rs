@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use model::Name;
-use model::appconfig::limits::{APP_FILES_MAX, NAMESPACE_FILES_MAX};
+use model::appconfig::limits::{ACTIVE_BYTES_MAX, APP_FILES_MAX, NAMESPACE_FILES_MAX};
 use model::appconfig::{AppAttributesV1, AppRejectionV1};
 use model::row::{
     AppContentV1, AppFileIdV1, AppFileV1, AppFormatV1, AppReleaseInfoV1, AppReleaseKindV1,
@@ -183,6 +183,17 @@ impl AppEditor<'_, '_> {
         self.check_room(&id)?;
         self.write_key(&id, &release.content.bytes)?;
         self.store_release(file, release);
+        self.check_active_bytes(&id)
+    }
+
+    /// Fails if one reply could not carry the current and grey contents of a file.
+    pub(super) fn check_active_bytes(&self, id: &AppFileIdV1) -> EditResult {
+        let Some(file) = self.tables().file(id) else { return Ok(()) };
+        let numbers = file.row.rules.iter().map(|rule| rule.release).chain([file.row.current]);
+        let sizes = numbers.filter_map(|number| file.release(number)).map(|it| it.content.size);
+        if sizes.map(u64::from).sum::<u64>() > ACTIVE_BYTES_MAX {
+            return Err(AppRejectionV1::TooLargeWithRules(id.clone()));
+        }
         Ok(())
     }
 

@@ -52,7 +52,7 @@ impl AppEditor<'_, '_> {
             Some(release) => self.store_release(file, release),
             None => self.store_file(file),
         }
-        Ok(result)
+        self.check_active_bytes(id).map(|()| result)
     }
 
     /// Appends a rule without conditions and release, and returns its position.

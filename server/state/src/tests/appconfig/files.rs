@@ -140,6 +140,18 @@ fn the_numbers_of_rules_and_tags_are_limited() {
 }
 
 #[test]
+fn the_current_and_grey_contents_must_fit_into_one_reply() {
+    let mut machine = Machine::default();
+    let sized = |mib: u32| AppContentV1 { size: mib << 20, ..plain(&mib.to_string()) };
+    let grey = |mib| file_change("f", FileEditV1::SetRule(rule(None, 1, Some(sized(mib)))));
+    let current = |mib| file_change("f", FileEditV1::publish(sized(mib)));
+    machine.try_edit(vec![current(7), grey(8)]).expect("accepted");
+    for change in [grey(1), current(8)] {
+        assert_eq!(machine.rejected(change), AppRejectionV1::TooLargeWithRules(id("f")));
+    }
+}
+
+#[test]
 fn a_full_app_takes_no_further_file_but_its_keys_can_be_written() {
     let mut machine = Machine::default();
     let mut changes: Vec<_> = (0..APP_FILES_MAX).map(|n| publish(&n.to_string(), "")).collect();
