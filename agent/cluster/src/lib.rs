@@ -8,6 +8,7 @@
 //! |---|---|
 //! | [`view`] | a cache of reads that follows changes; equal reads share one entry |
 //! | [`last_known`] | the last answers of the servers, for the time in which none can be reached |
+//! | [`appconfig`] | follows configuration files for clients, and reports these clients to the leader |
 //! | [`acl`] | what the token of a request may do, and the tokens of the agent itself |
 //! | `rpc_limits` | limits the requests that clients cause at the servers |
 //! | [`record`] | encodes the records in the agent's files |
@@ -15,6 +16,7 @@
 //! | `fake` | fake servers and members for tests; other crates need the feature `fake` |
 
 pub mod acl;
+pub mod appconfig;
 #[cfg(any(test, feature = "fake"))]
 pub mod fake;
 pub mod last_known;

@@ -1,9 +1,11 @@
 //! Fakes for the tests of this crate, and of the crates that use it.
 
+mod files;
 mod membership;
 mod servers;
 mod setup;
 
+pub use files::file_at;
 pub use membership::{FakeMembership, member};
 pub use servers::FakeServers;
 pub use setup::{identity, policy, settings, until_closed};

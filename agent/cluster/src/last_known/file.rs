@@ -65,6 +65,7 @@ impl AnswerFile {
             Ok(Err(cause)) => cause.to_string(),
             Err(panic) => panic,
         };
+        metrics::counter!("muster.last_known.damaged").increment(1);
         tracing::warn!(path = %self.path.display(), %damage,
             "the file with the last known answers of the servers is damaged; replacing it");
         std::fs::remove_file(&self.path)?;
@@ -143,6 +144,7 @@ impl AnswerFile {
         match found.unwrap_or_else(|panic| Err(redb::Error::Corrupted(panic))) {
             Ok(body) => body,
             Err(cause) => {
+                metrics::counter!("muster.last_known.damaged").increment(1);
                 tracing::warn!(path = %self.path.display(), %cause,
                     "cannot read a stored answer of the servers; requests for this data wait for a \
                      server");

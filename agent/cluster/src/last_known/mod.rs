@@ -10,6 +10,7 @@
 //!
 //! | module | contents |
 //! |---|---|
+//! | `app_files` | finds files in the answers about their apps, and removes secrets (no I/O) |
 //! | `contact` | decides whether the agent has lost all servers (no I/O) |
 //! | `premature` | recognises wrong answers just after an outage (no I/O) |
 //! | `read_key` | identifies the reads whose answers are stored (no I/O) |
@@ -19,6 +20,7 @@
 //! | `file` | the file `last-known.redb` |
 //! | `writer` | the task that writes the file |
 
+mod app_files;
 mod contact;
 mod file;
 mod premature;
@@ -30,12 +32,14 @@ mod stored_answers;
 mod tests;
 mod writer;
 
+use std::cmp::Reverse;
 use std::future::Future;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use model::acl::DownPolicy;
+use model::appconfig::ContentBody;
 use model::backend::Backend;
 use model::gossip::members::Membership;
 use model::rpc::{Body, Consistency, Meta, Op, Reply, RpcError, RpcResult};
@@ -44,12 +48,15 @@ use rt::{Clock, Tasks};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
+pub use self::app_files::STREAM_CONTENT_BYTES_MAX;
+pub(crate) use self::app_files::app_read;
 use self::contact::ServerContact;
 use self::file::AnswerFile;
 use self::premature::is_premature;
 pub use self::read_key::ReadKey;
 pub(crate) use self::row_names::names_hash;
 use self::share::Share;
+pub(crate) use self::share::is_configuration;
 use self::stored_answers::{AnswerInfo, ROW_BYTES, StoredAnswers};
 use crate::acl::Authorizer;
 use crate::settings::ClusterSettings;
@@ -112,6 +119,8 @@ pub struct LastKnown {
     authorizer: Arc<Authorizer>,
     /// Whether access control is enabled.
     acl: bool,
+    /// Whether the contents of secret files are written to disk.
+    cache_secrets: bool,
     clock: Clock,
     /// End of [`SEARCH_TIME`].
     search_end: Instant,
@@ -164,6 +173,7 @@ impl OutagePolicy {
             gossip,
             authorizer,
             acl: config.acl.enabled,
+            cache_secrets: config.last_known.cache_secrets,
             search_end: clock.now() + SEARCH_TIME,
             clock,
             contact: Mutex::new(ServerContact::Starting),
@@ -255,6 +265,7 @@ impl LastKnown {
             index: reply.meta.index,
             confirmed_ms: replaced.map_or(now_ms, |replaced| replaced.confirmed_ms.max(now_ms)),
             names_hash,
+            has_secrets: !self.cache_secrets && app_files::secret_bytes(&reply.body).is_some(),
             filtered: reply.meta.filtered,
             rows: u32::try_from(rows).unwrap_or(u32::MAX),
             ..AnswerInfo::default()
@@ -396,8 +407,9 @@ impl LastKnown {
 
     /// Whether there may be a last known answer.
     pub(crate) fn may_have(&self, read: &ReadKey) -> bool {
+        let (keys, now_ms) = (read.with_wider(self.acl), self.clock.wall_ms());
         !*self.loaded.borrow()
-            || self.answers(read.share()).get(&read.bytes, self.clock.wall_ms()).is_some()
+            || keys.iter().any(|key| self.answers(read.share()).get(key, now_ms).is_some())
     }
 
     /// Returns the last known answer, unless it is older than `age_max`. Returns `None` if the
@@ -417,26 +429,41 @@ impl LastKnown {
         if self.loaded.subscribe().wait_for(|loaded| *loaded).await.is_err() {
             return None;
         }
-        let now_ms = self.clock.wall_ms();
-        let (info, body) = self.answers(read.share()).get(&read.bytes, now_ms)?;
-        let body = match body {
-            Some(body) => body,
-            None => {
-                let (file, key) = (Arc::clone(&self.file), Arc::clone(&read.bytes));
-                let found = tokio::task::spawn_blocking(move || file.read(&key)).await;
-                let body = Arc::new(found.ok()??);
-                self.answers(read.share()).remember(&read.bytes, &body);
-                body
-            }
-        };
-        let meta = Meta {
-            index: info.index,
-            known_leader: false,
-            last_contact_ms: now_ms.saturating_sub(info.confirmed_ms),
-            consistency: Consistency::Stale,
-            filtered: info.filtered,
-        };
-        Some(Reply { meta, body: (*body).clone() })
+        let (share, now_ms) = (read.share(), self.clock.wall_ms());
+        let mut stored = Vec::new();
+        for key in read.with_wider(self.acl) {
+            let found = self.answers(share).get(&key, now_ms);
+            stored.extend(found.map(|(info, body)| (key, info, body)));
+        }
+        stored.sort_by_key(|(_, info, _)| Reverse(info.confirmed_ms));
+        for (key, info, body) in stored {
+            let Some(body) = self.rows_in_memory(&key, body).await else { continue };
+            let found = match read.file_read().filter(|_| key != read.bytes) {
+                Some(file) => app_files::narrowed(file, &body),
+                None => Some((info.index, Body::clone(&body))),
+            };
+            let Some((index, body)) = found else { continue };
+            let meta = Meta {
+                index,
+                known_leader: false,
+                last_contact_ms: now_ms.saturating_sub(info.confirmed_ms),
+                consistency: Consistency::Stale,
+                filtered: info.filtered && key == read.bytes,
+            };
+            return Some(Reply { meta, body });
+        }
+        None
+    }
+
+    /// Returns the rows of an answer. Reads them from disk unless they are `held` in memory.
+    async fn rows_in_memory(&self, key: &Arc<[u8]>, held: Option<Arc<Body>>) -> Option<Arc<Body>> {
+        if held.is_some() {
+            return held;
+        }
+        let (file, wanted) = (Arc::clone(&self.file), Arc::clone(key));
+        let body = Arc::new(tokio::task::spawn_blocking(move || file.read(&wanted)).await.ok()??);
+        self.answers(Share::of_key(key)).remember(key, &body);
+        Some(body)
     }
 }
 
@@ -461,6 +488,17 @@ fn rows(body: &Body) -> Option<usize> {
         Body::KvEntry(row) => row.iter().map(|row| rows_of(row.value.len())).sum(),
         Body::KvEntries(rows) => rows.iter().map(|row| rows_of(row.value.len())).sum(),
         Body::Keys(keys) => keys.iter().map(|key| key.len()).sum::<usize>().div_ceil(ROW_BYTES),
+        Body::AppConfig(_) => {
+            let mut rows = 0;
+            for content in app_files::contents(body) {
+                // An earlier answer is better than that of a server without the master key.
+                if matches!(content.body, ContentBody::Unavailable(_)) {
+                    return None;
+                }
+                rows += rows_of(app_files::carried_bytes(content));
+            }
+            rows
+        }
         _ => return None,
     })
 }

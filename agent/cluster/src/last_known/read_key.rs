@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
+use model::appconfig::AppRead;
 use model::rpc::Op;
 use model::wire::{self, Kind};
 use model::{DEFAULT_NAMESPACE, Name};
 use sha2::{Digest as _, Sha256};
 
+use super::app_files::{content_read, wider_reads};
 use super::share::Share;
 
 /// Maximum size of a key in bytes. Answers to reads with a longer key are not stored.
@@ -24,6 +26,8 @@ pub struct ReadKey {
     pub(super) token: Name,
     /// Whether the read is for our datacenter.
     pub(super) is_local: bool,
+    /// For a configuration file: the read with its datacenter and namespace.
+    file: Option<Arc<(AppRead, String, String)>>,
 }
 
 impl ReadKey {
@@ -41,7 +45,24 @@ impl ReadKey {
             bytes: [share.prefix(), &bytes].concat().into(),
             token: Name::clone(token),
             is_local: dc.is_empty(),
+            file: content_read(op)
+                .map(|read| Arc::new((read.clone(), dc.into(), namespace.into()))),
         })
+    }
+
+    /// Returns the read, if it is one of configuration files.
+    pub(super) fn file_read(&self) -> Option<&AppRead> {
+        self.file.as_deref().map(|(read, ..)| read)
+    }
+
+    /// Returns this key, followed by those of the answers that may contain its answer.
+    pub(super) fn with_wider(&self, acl: bool) -> Vec<Arc<[u8]>> {
+        let mut keys = vec![Arc::clone(&self.bytes)];
+        if let Some((read, dc, namespace)) = self.file.as_deref() {
+            let key = |read: AppRead| Self::new(&read.into(), dc, namespace, &self.token, acl);
+            keys.extend(wider_reads(read).into_iter().filter_map(key).map(|key| key.bytes));
+        }
+        keys
     }
 
     pub(super) fn share(&self) -> Share {

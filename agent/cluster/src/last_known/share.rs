@@ -2,6 +2,7 @@
 
 use model::rpc::Op;
 
+use super::app_files::content_read;
 use crate::settings::{LastKnownSettings, ShareLimits};
 
 /// The first byte of the keys of [`Share::Configuration`]. No other key begins with it.
@@ -17,6 +18,11 @@ pub(super) enum Share {
     Configuration,
 }
 
+/// Whether an operation reads configuration files or keys.
+pub(crate) fn is_configuration(op: &Op) -> bool {
+    Share::of(op) == Some(Share::Configuration)
+}
+
 impl Share {
     pub(super) const ALL: [Share; 2] = [Share::Discovery, Share::Configuration];
 
@@ -24,6 +30,7 @@ impl Share {
     pub(super) fn of(op: &Op) -> Option<Self> {
         match op {
             Op::KvGet { .. } | Op::KvList { .. } | Op::KvKeys { .. } => Some(Self::Configuration),
+            Op::AppConfig(_) => content_read(op).map(|_| Self::Configuration),
             op => op.properties().is_discovery.then_some(Self::Discovery),
         }
     }

@@ -51,6 +51,9 @@ pub(super) struct AnswerInfo {
     /// Hash of the names of the rows; 0 without access control. It is not stored on disk.
     #[serde(skip)]
     pub(super) names_hash: u64,
+    /// Whether the rows have secrets that are not written, so that they must stay in memory.
+    #[serde(skip)]
+    pub(super) has_secrets: bool,
 }
 
 #[derive(Debug)]
@@ -183,8 +186,9 @@ impl StoredAnswers {
         }
         let replaced = self.answers.get(&read.bytes).map_or(0, StoredAnswer::rows_in_memory);
         if self.rows - replaced + rows > self.rows_max() {
-            // The disk does not keep up. The next request for the same data tries again. Until then,
-            // the previous answer is better than none, unless the token may have lost permissions.
+            // The disk does not keep up. The next request for the same data tries again. Until
+            // then, the previous answer is better than none, unless the token may have lost
+            // permissions.
             if self
                 .with_other_rows(&read.bytes, info.names_hash)
                 .is_some_and(|old| old.names_hash != 0)
@@ -236,7 +240,7 @@ impl StoredAnswers {
     /// Drops from memory all rows that are also on disk.
     pub(super) fn forget_saved(&mut self) {
         for answer in self.answers.values_mut() {
-            if !answer.unsaved && answer.info.bytes > 0 {
+            if !answer.unsaved && answer.info.bytes > 0 && !answer.info.has_secrets {
                 self.rows -= answer.rows_in_memory();
                 answer.body = None;
             }

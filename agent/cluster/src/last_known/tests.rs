@@ -4,12 +4,14 @@ use std::path::Path;
 use std::sync::atomic::AtomicU64;
 
 use model::acl::AclReply;
+use model::appconfig::{AppRead, AppReply, PlainText};
 use model::id::AclId;
+use model::row::AppFileIdV1;
 use model::rpc::{Request, RpcResult};
 use tokio::time::{sleep, timeout};
 
 use super::*;
-use crate::fake::{self, FakeServers, identity, policy};
+use crate::fake::{self, FakeServers, file_at, identity, policy};
 use crate::settings::AclSettings;
 
 /// Time after which a request that gets no answer is given up in these tests.
@@ -84,8 +86,12 @@ fn config(folder: &Path) -> ClusterSettings {
 }
 
 fn start(servers: &Servers, folder: &Path) -> Fixture {
+    start_with(servers, &config(folder))
+}
+
+fn start_with(servers: &Servers, config: &ClusterSettings) -> Fixture {
     let tasks = Tasks::new();
-    match policy(servers.fake.backend(), &config(folder), &tasks) {
+    match policy(servers.fake.backend(), config, &tasks) {
         OutagePolicy::LastKnown(last_known) => Fixture { last_known, tasks },
         OutagePolicy::Memory | OutagePolicy::Nothing => panic!("answers are stored by default"),
     }
@@ -127,6 +133,26 @@ impl Fixture {
         assert_eq!((reply.meta.known_leader, reply.meta.filtered), (from_servers, true));
         let Body::Services(services) = reply.body else { panic!("services were asked for") };
         Some((services[0].0.to_string(), from_servers))
+    }
+
+    /// Stores the answer about a secret file with the content `password`, and returns its key.
+    fn put_secret(&self, name: &str) -> ReadKey {
+        let id = AppFileIdV1::new("shop", name);
+        let mut view = file_at(&id, 1);
+        view.current.content.secret = true;
+        view.current.content.body = ContentBody::Plain(PlainText("password".into()));
+        let request = Request::new(AppRead::File(id).into());
+        let read = self.last_known.key(&request.op, "", "default", &"".into()).expect("stored");
+        let meta = answer(&request, 10).expect("answered").meta;
+        let reply = Reply { meta, body: AppReply::File(Some(view)).into() };
+        self.last_known.checked(&read, Ok(reply)).expect("accepted");
+        read
+    }
+
+    /// Returns the size of the content that the agent has of a file.
+    async fn content_bytes(&self, read: &ReadKey) -> Option<usize> {
+        let reply = self.last_known.look_up(read).await?;
+        app_files::contents(&reply.body).map(app_files::carried_bytes).max()
     }
 
     /// Waits until the answer for a token is on disk.
@@ -365,4 +391,39 @@ async fn settings_decide_whether_answers_are_stored() {
         let nothing = matches!(policy(backend(), &config, &tasks), OutagePolicy::Nothing);
         assert_eq!(nothing, what != "server");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn secrets_survive_a_restart_only_if_the_setting_allows_it() {
+    for cache_secrets in [false, true] {
+        let (folder, servers) = (tempfile::tempdir().expect("a folder"), Servers::new());
+        let mut config = config(folder.path());
+        config.last_known.cache_secrets = cache_secrets;
+        let agent = start_with(&servers, &config);
+        let read = agent.put_secret("db");
+        while agent.last_known.answers(read.share()).has_unsaved() {
+            sleep(Duration::from_millis(100)).await;
+        }
+        sleep(Duration::from_secs(1)).await;
+        assert_eq!(agent.content_bytes(&read).await, Some(8));
+        agent.stop().await;
+        let agent = start_with(&servers, &config);
+        assert_eq!(agent.content_bytes(&read).await, Some(if cache_secrets { 8 } else { 0 }));
+        agent.stop().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn files_do_not_displace_services() {
+    let (folder, servers) = (tempfile::tempdir().expect("a folder"), Servers::new());
+    let mut config = config(folder.path());
+    (config.last_known.discovery.answers, config.last_known.configuration.answers) = (1, 5);
+    let agent = start_with(&servers, &config);
+    assert_eq!(agent.ask(&servers, "").await, seen("s1", true));
+    agent.written("").await;
+    let files: Vec<ReadKey> = (0..100).map(|n| agent.put_secret(&n.to_string())).collect();
+    assert_eq!(files.iter().filter(|read| agent.last_known.may_have(read)).count(), 5);
+    servers.set_up(false);
+    assert_eq!(agent.ask(&servers, "").await, seen("s1", false));
+    agent.stop().await;
 }

@@ -10,6 +10,7 @@ use model::rpc::{Body, RpcError};
 use model::wire::{self, Kind};
 use tokio_util::sync::CancellationToken;
 
+use super::app_files::{secret_bytes, without_secrets};
 use super::file::FileChanges;
 use super::share::Share;
 use super::{LastKnown, ReadKey};
@@ -190,8 +191,13 @@ impl LastKnown {
     /// Blocks the thread. Returns the number of bytes written, or `None` if this failed.
     fn write(&self, share: Share, unsaved: &[UnsavedAnswer], with_infos: bool) -> Option<usize> {
         let encode = |answer: &UnsavedAnswer| {
-            let record = record::encode(&*answer.body);
-            let size = u32::try_from(record.len()).unwrap_or(u32::MAX);
+            let withheld = secret_bytes(&answer.body).filter(|_| !self.cache_secrets);
+            let record = match withheld {
+                Some(_) => record::encode(&without_secrets(&answer.body)),
+                None => record::encode(&*answer.body),
+            };
+            // Secrets count as if they were written, which limits the memory that they take.
+            let size = u32::try_from(record.len() + withheld.unwrap_or(0)).unwrap_or(u32::MAX);
             let checksum = checksum(&answer.body, &record);
             (record, (size, checksum))
         };

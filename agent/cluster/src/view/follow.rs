@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::id::LogIndex;
-use model::rpc::{Op, Reply, Request, RpcError};
+use model::rpc::{Consistency, Op, Reply, Request, RpcError};
 use model::wire;
 
 use super::entry::CacheEntry;
@@ -12,7 +12,7 @@ use super::permissions::Recheck;
 use super::size::memory;
 use super::table::{EntryGuard, EntryTable};
 use super::{IDLE_MAX, ViewAnswer, ViewError};
-use crate::last_known::AnswerWithOrigin;
+use crate::last_known::{AnswerWithOrigin, is_configuration};
 
 /// Maximum time that a blocking read waits for a change. Up to a quarter of this time is added at
 /// random, so that the reads of different entries do not end together.
@@ -32,6 +32,10 @@ const RENEW_PAUSE: Duration = Duration::from_millis(10);
 /// Changes during a pause are sent together. The first change after a long time without changes is
 /// sent at once, whatever its size.
 const BYTES_PER_SECOND: usize = 64 << 10;
+
+/// Like [`BYTES_PER_SECOND`], for configuration files and keys. They are often large, change
+/// seldom, and people wait for their changes.
+const CONFIGURATION_BYTES_PER_SECOND: usize = 16 << 20;
 
 /// Maximum pause after an update with a large answer. Changes are delayed by at most this time.
 pub(super) const SIZE_PAUSE_MAX: Duration = Duration::from_secs(5);
@@ -95,7 +99,7 @@ pub(super) async fn follow(guard: &EntryGuard, hold: Duration) {
                 let size;
                 (index, size) = keep(guard, index, reply);
                 pause = match (changed, early) {
-                    (true, _) => after_change(size),
+                    (true, _) => after_change(size, &entry.question.op),
                     (false, true) => longer(pause),
                     (false, false) => RENEW_PAUSE,
                 };
@@ -145,7 +149,15 @@ async fn renew(
     let wait_ms = rt::millis(WAIT + table.rng.jitter(WAIT / 4)).min(left_ms);
     let min_index = if wait_ms == 0 { LogIndex::ZERO } else { index };
     let request = Request { min_index, wait_ms, ..entry.question.request(RENEW_HOLD) };
-    table.backend.ask(request).await
+    let reply = table.backend.ask(request).await?;
+    let is_older = entry.answer().is_some_and(|held| reply.meta.index < held.reply.meta.index);
+    if !is_older || !is_configuration(&entry.question.op) {
+        return Ok(reply);
+    }
+    // Configuration must not go back because a server lags. The leader has no older data either,
+    // unless a snapshot was restored.
+    let consistency = Consistency::Default;
+    table.backend.ask(Request { consistency, ..entry.question.request(RENEW_HOLD) }).await
 }
 
 /// Stores the reply. Returns the index for the next read, and the size of the reply in bytes. If
@@ -168,8 +180,9 @@ fn measured(reply: Reply) -> (Arc<ViewAnswer>, usize, usize) {
 }
 
 /// Returns the pause after an update with an answer of this size in bytes.
-fn after_change(size: usize) -> Duration {
-    let ms = u64::try_from(size.saturating_mul(1_000) / BYTES_PER_SECOND).unwrap_or(u64::MAX);
+fn after_change(size: usize, op: &Op) -> Duration {
+    let rate = if is_configuration(op) { CONFIGURATION_BYTES_PER_SECOND } else { BYTES_PER_SECOND };
+    let ms = u64::try_from(size.saturating_mul(1_000) / rate).unwrap_or(u64::MAX);
     Duration::from_millis(ms).clamp(RENEW_PAUSE, SIZE_PAUSE_MAX)
 }
 

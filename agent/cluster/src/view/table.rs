@@ -12,7 +12,9 @@ use tokio::time::Instant;
 
 use super::entry::CacheEntry;
 use super::{ENTRIES_MAX, EntryHandle, HELD_BYTES_MAX, PermissionWatch, ViewQuery, is_outage};
-use crate::last_known::{AnswerWithOrigin, LastKnown, OutagePolicy, ReadBounds, ReadKey};
+use crate::last_known::{
+    AnswerWithOrigin, LastKnown, OutagePolicy, ReadBounds, ReadKey, is_configuration,
+};
 
 /// If no server was reachable for this many milliseconds, a new question fails at once instead of
 /// waiting for a server.
@@ -175,7 +177,9 @@ impl EntryTable {
         // If a server is slow, return the last known answer early, but only for questions that are
         // cached: the cache gets the server's answer later. Other datacenters may be far away, so
         // slow answers from them are normal.
-        let is_urgent = question.is_held() && question.dc.is_empty();
+        // Programs would reload for an old configuration and again for the new one, so they wait.
+        let is_urgent =
+            question.is_held() && question.dc.is_empty() && !is_configuration(&question.op);
         let patience = is_urgent.then_some(PATIENCE);
         let bounds = ReadBounds { patience, ..ReadBounds::default() };
         last_known.or_last_known(&read, bounds, asking, is_outage).await

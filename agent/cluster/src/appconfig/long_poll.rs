@@ -1,0 +1,94 @@
+//! Waits until the content of one file changes for one client.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::appconfig::{AppRead, ContentBody, SubscribedFile};
+use model::row::AppFileIdV1;
+use model::{LogIndex, Name};
+
+use super::subscribers::SubscriberGuard;
+use super::{FileClient, FileFollower, files_of};
+use crate::view::{ViewAnswer, ViewError};
+
+/// What a client knows about a file, and how long it waits for something else.
+#[derive(Debug, Clone, Copy)]
+pub struct PollCondition {
+    /// The index of the client's last answer.
+    pub index: LogIndex,
+    /// The hash of its content. Without it, the agent can only tell the client's content while the
+    /// file still has that index, and otherwise answers at once.
+    pub hash: Option<[u8; 32]>,
+    /// The longest wait.
+    pub wait: Duration,
+}
+
+/// The state of a file at the end of a long poll.
+#[derive(Debug, Clone)]
+pub struct PollAnswer {
+    /// The reply to [`AppRead::File`].
+    pub answer: Arc<ViewAnswer>,
+    /// Its age, if no server can confirm it now.
+    pub outage_age: Option<Duration>,
+}
+
+impl FileFollower {
+    /// Returns the file as soon as the client's content is another one, or when the time is over.
+    ///
+    /// Returns `None` if the agent knows nothing as new as the client's index by then. Either its
+    /// server lags or the cluster was replaced, and only the leader can tell which.
+    pub async fn poll(
+        &self,
+        client: &FileClient,
+        file: &AppFileIdV1,
+        condition: PollCondition,
+    ) -> Result<Option<PollAnswer>, ViewError> {
+        let mut subscription = self.subscribe(client, AppRead::File(file.clone()))?;
+        let mut timeout = std::pin::pin!(tokio::time::sleep(condition.wait));
+        // The hash of the client's content, once it is known. It has none if there is no file.
+        let mut known = condition.hash.map(Some);
+        let mut listed: Option<SubscriberGuard> = None;
+        let since_ms = self.clock.wall_ms();
+        let mut newest = None;
+        let mut answer = subscription.answer().await?;
+        loop {
+            // Clients never get the index 0.
+            let index = answer.reply.meta.index.max(LogIndex(1));
+            // The view only goes back after a restore, so the index counts until it is reached
+            // once.
+            if newest.is_some() || index >= condition.index {
+                let found = files_of(&answer.reply)?.first().filter(|found| !found.file.deleted);
+                let chosen = found.map(|found| found.choose(&client.identity));
+                let content = chosen.map(|(release, _)| &release.content);
+                let hash = content.map(|content| content.hash);
+                if index == condition.index {
+                    known.get_or_insert(hash);
+                }
+                let is_hidden = content.is_some_and(|it| matches!(it.body, ContentBody::Hidden(_)));
+                if known != Some(hash) || is_hidden {
+                    newest = Some(answer);
+                    break;
+                }
+                let rule = chosen.and_then(|(_, rule)| rule);
+                let files = vec![SubscribedFile {
+                    file: file.clone(),
+                    release: chosen.map_or(0, |(release, _)| release.info.number),
+                    rule: rule.map(|rule| Name::clone(&rule.id)).unwrap_or_default(),
+                    since_ms,
+                }];
+                match &listed {
+                    Some(listed) => listed.set_files(files),
+                    None => listed = self.enlist(client, files),
+                }
+                newest = Some(answer);
+            }
+            answer = tokio::select! {
+                biased;
+                next = subscription.answer() => next?,
+                () = &mut timeout => break,
+            };
+        }
+        let outage_age = subscription.outage_age()?;
+        Ok(newest.map(|answer| PollAnswer { answer, outage_age }))
+    }
+}
