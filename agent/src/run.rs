@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use cluster::LimitedBackend;
 use cluster::acl::{Authorizer, TokenStore};
+use cluster::appconfig::FileFollower;
 use cluster::last_known::{LastKnown, OutagePolicy};
 use cluster::view::{PermissionWatch, View};
 use gossip::join::{self, JoinExhausted};
@@ -170,11 +171,20 @@ pub async fn start(
     dns::start(dns_listeners, dns_sources, tasks)?;
     let (reloadable, reloadable_settings) = watch::channel(Arc::new(config.reloadable.clone()));
     let events = Arc::new(Events::default());
+    let files = FileFollower::start(
+        &config.cluster(),
+        Arc::clone(&view),
+        Arc::clone(&backend),
+        Arc::clone(&tokens),
+        clock.clone(),
+        tasks,
+    );
     let context = ApiContext {
         config: Arc::clone(&config),
         reloadable: reloadable_settings,
         backend: for_clients,
         view,
+        files,
         gossip: membership,
         control,
         authorizer,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use cluster::acl::Authorizer;
+use cluster::appconfig::FileFollower;
 use cluster::view::View;
 use model::acl::{Access, Resource};
 use model::backend::{Backend, ByteStream};
@@ -26,6 +27,8 @@ pub struct ApiContext {
     pub backend: Arc<dyn Backend>,
     /// The agent's cache of recent answers, which it keeps current.
     pub view: Arc<View>,
+    /// Follows configuration files for clients that wait for changes.
+    pub files: Arc<FileFollower>,
     /// Gossip: members of the cluster.
     pub gossip: Arc<dyn Membership>,
     /// Commands to the whole agent.

@@ -1,6 +1,7 @@
 //! Errors of HTTP requests, and the only place that chooses their status codes.
 
 use cluster::acl::AclError;
+use cluster::view::ViewError;
 use http::StatusCode;
 use model::command::Rejection;
 use model::rpc::RpcError;
@@ -113,6 +114,16 @@ impl From<AclError> for ApiError {
     }
 }
 
+impl From<ViewError> for ApiError {
+    fn from(error: ViewError) -> Self {
+        ApiError::Rpc(match error {
+            ViewError::Outage => RpcError::NoServers,
+            ViewError::Stopping => RpcError::Leaving,
+            ViewError::Rpc(error) => error,
+        })
+    }
+}
+
 /// Returns the text of an error from the servers. If the error may mean that an older release does
 /// not know the operation, the text also says to upgrade.
 fn rpc_text(error: &RpcError) -> String {
@@ -135,6 +146,9 @@ fn rpc_status(error: &RpcError) -> StatusCode {
         RpcError::NotFound(_) => StatusCode::NOT_FOUND,
         // With the status 404, clients would conclude that the key or service does not exist.
         RpcError::Rejected(_) if error.is_missing_namespace() => StatusCode::BAD_REQUEST,
+        RpcError::Rejected(Rejection::AppConfig(reason)) => {
+            StatusCode::from_u16(reason.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
+        }
         RpcError::Rejected(rejection) => text_status(&rejection.to_string()),
         RpcError::NoLeader
         | RpcError::NoServers

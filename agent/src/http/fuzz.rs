@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::HeaderMap;
 
+use super::api::appconfig::client;
 use super::connection::small_messages;
 use super::request::params::Params;
 use super::request::{namespace, options, path};
@@ -56,8 +57,12 @@ pub fn query(bytes: &[u8]) {
     assert!(key.starts_with(path), "the path and its namespace come first");
 }
 
-/// Splits a request line in the same way as the HTTP server, and checks the parts.
+/// Splits a request line in the same way as the HTTP server, and checks the parts. Also reads the
+/// bytes as the header with which a client describes itself.
 pub fn request(bytes: &[u8]) {
+    if let Ok(client) = client::parse(bytes) {
+        assert!(client.labels.iter().all(|(name, _)| !name.is_empty()), "labels have names");
+    }
     let line = String::from_utf8_lossy(bytes);
     let (raw, query) = match line.split_once('?') {
         Some((raw, query)) => (raw, Some(query)),

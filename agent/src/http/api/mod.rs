@@ -7,6 +7,7 @@
 //! | `/v1/status`, `/v1/acl` | `status`, `acl` |
 //! | `/v1/operator` | `operator`, `autopilot`, `keyring` |
 //! | `/v1/agent` | `agent` |
+//! | `/v1/appconfig` | `appconfig` |
 //! | `/v1/snapshot` | `snapshot` |
 //! | `/v1/config` | `config_entry` |
 //! | `/v1/connect` | `connect` |
@@ -19,6 +20,7 @@
 
 mod acl;
 pub mod agent;
+pub(super) mod appconfig;
 mod autopilot;
 mod catalog;
 mod config_entry;
@@ -53,6 +55,7 @@ pub(super) fn routes(config: &Config) -> Vec<Route> {
     [
         acl::routes(),
         in_any_namespace(agent::token_routes()),
+        namespaced(appconfig::routes()),
         in_any_namespace(autopilot::routes()),
         catalog::routes(),
         config_entry::routes(),

@@ -5,11 +5,11 @@ use std::future::Future;
 use std::time::Duration;
 
 use cluster::last_known::{AnswerWithOrigin, LastKnown, ReadBounds, ReadKey};
-use cluster::view::{EntryHandle, ViewError, ViewQuery, is_outage};
+use cluster::view::{EntryHandle, ViewQuery, is_outage};
 use http::header::{self, HeaderName, HeaderValue};
 use model::LogIndex;
 use model::backend::BoxFuture;
-use model::rpc::{Consistency, Op, Reply, RpcError, RpcResult};
+use model::rpc::{Consistency, Op, Reply, RpcResult};
 
 use crate::http::call::Call;
 use crate::http::error::ApiError;
@@ -65,8 +65,8 @@ impl CacheStatus {
 type ReplyFuture<'a> = BoxFuture<'a, Result<(Reply, CacheStatus), ApiError>>;
 
 impl Call {
-    /// Like [`Call::ask`], for reads of services and nodes, and for prepared queries. If there is
-    /// no leader, any server may answer. While no server can be reached, returns the last known
+    /// Like [`Call::ask`], for services, nodes, prepared queries and configuration files. If there
+    /// is no leader, any server may answer. While no server can be reached, returns the last known
     /// answer.
     pub(crate) fn discover<'a>(&'a self, options: &'a Options, op: Op) -> ReplyFuture<'a> {
         let stored_read = self.stored_read(options, &op);
@@ -244,12 +244,8 @@ impl Call {
             let wait = options.wait + self.jitter(options);
             view.hold_after(question, options.hold, after, wait).await
         };
-        match answered {
-            Ok((held, answer)) => Ok(self.marked(&held, answer.reply.clone(), CacheStatus::Miss)),
-            Err(ViewError::Outage) => Err(RpcError::NoServers.into()),
-            Err(ViewError::Stopping) => Err(RpcError::Leaving.into()),
-            Err(ViewError::Rpc(error)) => Err(error.into()),
-        }
+        let (held, answer) = answered?;
+        Ok(self.marked(&held, answer.reply.clone(), CacheStatus::Miss))
     }
 
     /// Returns an answer of the cache with its status. If no server can be reached, marks it as a

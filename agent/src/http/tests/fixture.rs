@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use cluster::acl::{Authorizer, TokenStore};
+use cluster::appconfig::FileFollower;
 use cluster::last_known::OutagePolicy;
 use cluster::view::{PermissionWatch, View};
 use listener::{Listener, SocketFile};
@@ -160,10 +161,19 @@ pub(super) fn open_on(
         rng.clone(),
         &tasks,
     );
+    let files = FileFollower::start(
+        &config.cluster(),
+        Arc::clone(&view),
+        Arc::clone(&backend),
+        Arc::clone(authorizer.tokens()),
+        clock.clone(),
+        &tasks,
+    );
     let context = ApiContext {
         config: Arc::new(config),
         reloadable,
         view,
+        files,
         backend,
         gossip: Arc::new(NoMembership),
         control: mpsc::channel(1).0,

@@ -77,10 +77,20 @@ impl TestAgent {
             Authorizer::new(&config.cluster(), tokens, servers.clone(), clock.clone(), &tasks);
         let metrics_time = Arc::new(AtomicU64::new(1_740_045_610_000));
         let metrics = Telemetry::new(rt::Clock::with_wall(Arc::clone(&metrics_time)));
+        let view = cluster::view::View::new(servers.clone(), clock.clone(), rng.clone(), &tasks);
+        let files = cluster::appconfig::FileFollower::start(
+            &config.cluster(),
+            Arc::clone(&view),
+            servers.clone(),
+            Arc::clone(authorizer.tokens()),
+            clock.clone(),
+            &tasks,
+        );
         let context = ApiContext {
             config: Arc::new(config),
             reloadable,
-            view: cluster::view::View::new(servers.clone(), clock.clone(), rng.clone(), &tasks),
+            view,
+            files,
             backend: servers.clone(),
             gossip,
             control: orders,

@@ -1,0 +1,143 @@
+//! `POST /v1/appconfig/watch`: the changes of many files, as lines of JSON.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex};
+
+use bytes::Bytes;
+use cluster::appconfig::{
+    FileChange, FileStream, STREAM_CONTENT_BYTES_MAX, StreamUpdate, hash_text,
+};
+use futures_util::{StreamExt as _, stream};
+use model::api::json::{Json, ObjectWriter};
+use model::appconfig::{ContentBody, ContentView};
+use model::rpc::RpcError;
+
+use super::body::{self, WatchBody};
+use super::{client, encode, request};
+use crate::http::call::Call;
+use crate::http::error::ApiError;
+use crate::http::response::ApiResponse;
+
+/// Maximum size of all contents in one line, in bytes. Further ones are left out like large ones,
+/// so that a client that does not read holds little memory.
+const LINE_CONTENT_BYTES_MAX: usize = 1 << 20;
+
+/// Number of contents whose JSON is kept.
+const ENCODED_MAX: usize = 32;
+
+/// The contents that were sent last, as JSON. So a release is encoded once for all streams.
+#[derive(Default)]
+pub(super) struct EncodedContents(Mutex<VecDeque<([u8; 32], EncodedContent)>>);
+
+/// The name and the value of a field.
+type EncodedContent = (&'static str, Arc<str>);
+
+pub(super) async fn open(
+    call: Call,
+    encoded: Arc<EncodedContents>,
+) -> Result<ApiResponse, ApiError> {
+    let client = client::follower(client::identity(&call)?, &call.write_options()?);
+    let variant = request::variant(&call)?.unwrap_or_default();
+    let wanted = body::decode::<WatchBody>(&call).await?.into_request(variant)?;
+    let (changes, first) = FileStream::open(&call.context.files, client, wanted).await?;
+    metrics::counter!("muster.appconfig.streams").increment(1);
+    let first = stream::iter([line(&first, &encoded)]);
+    let rest = stream::unfold(Some((changes, encoded)), |state| async move {
+        let (mut changes, encoded) = state?;
+        Some(match changes.next_update().await {
+            Ok(update) => (line(&update, &encoded), Some((changes, encoded))),
+            Err(error) => (last_line(&error.into()), None),
+        })
+    });
+    let lines = first.chain(rest).map(Ok::<_, RpcError>);
+    // The header asks nginx to pass on each line at once.
+    let unbuffered = http::HeaderName::from_static("x-accel-buffering");
+    let response = ApiResponse::endless(Box::pin(lines), "application/x-ndjson");
+    Ok(response.header(unbuffered, http::HeaderValue::from_static("no")))
+}
+
+fn line(update: &StreamUpdate, encoded: &EncodedContents) -> Bytes {
+    let mut json = Json::with_capacity(256);
+    let mut room = LINE_CONTENT_BYTES_MAX;
+    json.object(|fields| {
+        if !update.changes.is_empty() {
+            metrics::counter!("muster.appconfig.events").increment(update.changes.len() as u64);
+            fields.name("Files").array(&update.changes, |json, change| {
+                json.object(|fields| event(fields, change, &mut room, encoded));
+            });
+        }
+        if let Some(checksum) = &update.checksum {
+            fields.text("Checksum", &hash_text(checksum));
+        }
+        if update.is_last_known {
+            fields.text("Source", "last-known-good");
+        }
+    });
+    json.raw("\n");
+    json.into_bytes().into()
+}
+
+fn last_line(error: &ApiError) -> Bytes {
+    let mut json = encode::object(&|fields| {
+        fields.text("Error", &error.to_string());
+        fields.number("Status", error.status().as_u16());
+    });
+    json.push(b'\n');
+    json.into()
+}
+
+/// Writes a change. `room` is the size of the contents that still fit into its line.
+fn event(
+    fields: &mut ObjectWriter<'_>,
+    change: &FileChange,
+    room: &mut usize,
+    encoded: &EncodedContents,
+) {
+    fields.text("App", &change.file.app);
+    fields.text("Name", &change.file.name);
+    fields.number("Release", change.number);
+    fields.number("Index", change.index.0);
+    let Some(release) = &change.release else { return fields.bool("Deleted", true) };
+    let content = &release.content;
+    fields.text("Hash", &hash_text(&content.hash));
+    fields.text("Format", release.info.format.as_str());
+    fields.text_unless_empty("Rule", &change.rule);
+    fields.number("Size", content.size);
+    if content.size <= STREAM_CONTENT_BYTES_MAX
+        && let ContentBody::Plain(text) = &content.body
+        && let Some(left) = room.checked_sub(text.0.len())
+    {
+        *room = left;
+        let (name, value) = encoded.get(content, &text.0);
+        fields.name(name).raw(&value);
+    }
+}
+
+impl EncodedContents {
+    /// Returns the field for a content with these bytes. Secrets are not kept.
+    fn get(&self, content: &ContentView, bytes: &[u8]) -> EncodedContent {
+        if content.secret {
+            return encode_content(bytes);
+        }
+        // Other streams wait here for the first one, instead of doing the same work.
+        let mut recent = rt::lock(&self.0);
+        if let Some((_, field)) = recent.iter().find(|(hash, _)| *hash == content.hash) {
+            return field.clone();
+        }
+        let field = encode_content(bytes);
+        recent.truncate(ENCODED_MAX - 1);
+        recent.push_front((content.hash, field.clone()));
+        field
+    }
+}
+
+fn encode_content(bytes: &[u8]) -> EncodedContent {
+    let mut json = Json::with_capacity(bytes.len() + bytes.len() / 2);
+    let text = std::str::from_utf8(bytes);
+    match text {
+        Ok(text) => json.text(text),
+        Err(_) => json.base64_or_null(bytes),
+    }
+    let name = if text.is_ok() { "Content" } else { "ContentBase64" };
+    (name, Arc::from(&*String::from_utf8_lossy(&json.into_bytes())))
+}

@@ -1,0 +1,326 @@
+//! Changes of files, drafts, grey rules, tags, policies and data keys.
+
+use http::StatusCode;
+use model::api::json::ObjectWriter;
+use model::appconfig::{
+    AppAttributesV1, AppChangeV1, AppEditV1, AppOp, AppOutcomeV1, AppRead, AppRejectionV1,
+    AppReply, AppWrite, FileEditV1, FileOutcomeV1, FormatProblemV1, OldReleasesV1, PlainText,
+};
+use model::command::Rejection;
+use model::rpc::RpcError;
+use model::text::date::parse_rfc3339;
+use model::{LogIndex, Name};
+
+use super::body::{self, BatchBody, PolicyBody, RuleBody};
+use super::{encode, request};
+use crate::http::call::{Call, unexpected_reply};
+use crate::http::error::ApiError;
+use crate::http::response::ApiResponse;
+
+/// What a write has done.
+struct WriteResult {
+    outcome: AppOutcomeV1,
+    /// Problems of contents that were accepted nevertheless.
+    problems: Vec<FormatProblemV1>,
+    index: LogIndex,
+}
+
+/// Makes the response to a write.
+type Render = fn(&WriteResult) -> Result<ApiResponse, ApiError>;
+
+impl WriteResult {
+    /// Returns the outcome for the only file of the write.
+    fn file(&self) -> Result<&FileOutcomeV1, ApiError> {
+        self.outcome.files.first().ok_or_else(unexpected_reply)
+    }
+
+    /// Writes what the author should know although the write has succeeded.
+    fn warnings(&self, fields: &mut ObjectWriter<'_>) {
+        let mut warnings: Vec<String> = self.problems.iter().map(ToString::to_string).collect();
+        for FileOutcomeV1 { file, unencrypted_releases: count, .. } in &self.outcome.files {
+            if *count > 0 {
+                warnings.push(format!(
+                    "{file} is secret, but has earlier releases that are not encrypted: {count}"
+                ));
+            }
+        }
+        if let count @ 1.. = self.outcome.plain_keys {
+            warnings.push(format!("keys that cannot become files have no history: {count}"));
+        }
+        if !warnings.is_empty() {
+            fields.name("Warnings").texts(warnings);
+        }
+    }
+}
+
+/// Returns a write with the options of the request. Every write honours `?dry-run`, because
+/// ignoring it would do what the client wants to avoid.
+fn write_of(call: &Call, changes: Vec<AppChangeV1<PlainText>>) -> AppWrite {
+    AppWrite {
+        changes,
+        comment: request::text(call, "comment").unwrap_or_default(),
+        ignore_problems: request::flag(call, "force"),
+        dry_run: request::flag(call, "dry-run"),
+    }
+}
+
+async fn send(call: &Call, write: AppWrite) -> Result<WriteResult, ApiError> {
+    let options = call.write_options()?;
+    write.validate().map_err(request::rejected)?;
+    match request::unpacked(call.write(&options, write.into()).await?)? {
+        (AppReply::Written { outcome, problems }, meta) => {
+            Ok(WriteResult { outcome, problems, index: meta.index })
+        }
+        _ => Err(unexpected_reply()),
+    }
+}
+
+/// Turns conflicts and problems of contents into JSON. `names_file` adds the file that they are
+/// about.
+fn explained(error: ApiError, names_file: bool) -> Result<ApiResponse, ApiError> {
+    let ApiError::Rpc(RpcError::Rejected(Rejection::AppConfig(reason))) = &error else {
+        return Err(error);
+    };
+    match &**reason {
+        AppRejectionV1::Conflict { file, expected, current, .. } => {
+            let json = encode::object(&|fields| {
+                fields.number("Expected", *expected);
+                fields.number("Current", *current);
+                if names_file {
+                    encode::file_name(fields, file);
+                }
+            });
+            Ok(ApiResponse::json(json).status(StatusCode::CONFLICT))
+        }
+        AppRejectionV1::Problems(all) => {
+            let first = all.chunk_by(|one, next| one.file == next.file).next().unwrap_or_default();
+            let json = encode::object(&|fields| {
+                encode::objects(fields.name("Problems"), first, encode::problem);
+                if let Some(problem) = first.first().filter(|_| names_file) {
+                    encode::file_name(fields, &problem.file);
+                }
+            });
+            Ok(ApiResponse::json(json).status(StatusCode::UNPROCESSABLE_ENTITY))
+        }
+        _ => Err(error),
+    }
+}
+
+/// Changes the file that the request names.
+async fn edit_file(
+    call: &Call,
+    edit: FileEditV1<PlainText>,
+    render: Render,
+) -> Result<ApiResponse, ApiError> {
+    let write = write_of(call, vec![AppChangeV1::File(request::file(call)?, edit)]);
+    send(call, write).await.map_or_else(|error| explained(error, false), |result| render(&result))
+}
+
+async fn edit_app(call: &Call, app: Name, edit: AppEditV1) -> Result<WriteResult, ApiError> {
+    send(call, write_of(call, vec![AppChangeV1::App(app, edit)])).await
+}
+
+fn released(result: &WriteResult) -> Result<ApiResponse, ApiError> {
+    let file = result.file()?;
+    Ok(ApiResponse::json(encode::object(&|fields| {
+        fields.number("Release", file.release);
+        fields.number("Index", result.index.0);
+        fields.bool("Changed", has_new_release(file));
+        if !file.active_rules.is_empty() {
+            fields.name("Rules").texts(&file.active_rules);
+        }
+        result.warnings(fields);
+    })))
+}
+
+/// Whether a release was created. A file also counts as changed if only its draft has ended.
+fn has_new_release(file: &FileOutcomeV1) -> bool {
+    file.changed && file.release != file.previous
+}
+
+fn released_many(result: &WriteResult) -> ApiResponse {
+    ApiResponse::json(encode::object(&|fields| {
+        fields.number("Index", result.index.0);
+        fields.bool("Changed", result.outcome.created_releases > 0);
+        fields.number("Releases", result.outcome.created_releases);
+        encode::objects(fields.name("Files"), &result.outcome.files, |fields, file| {
+            encode::file_name(fields, &file.file);
+            fields.number("Release", file.release);
+            fields.bool("Changed", has_new_release(file));
+            fields.bool_if_true("Deleted", file.deleted);
+        });
+        result.warnings(fields);
+    }))
+}
+
+pub(super) async fn publish(call: Call) -> Result<ApiResponse, ApiError> {
+    let attributes = AppAttributesV1 {
+        format: request::format(&call.params.text("format"))?,
+        description: request::text(&call, "description"),
+        secret: request::switch(&call, "secret"),
+        ..AppAttributesV1::default()
+    };
+    let (force, cas) = (request::flag(&call, "force"), request::number(&call, "cas")?);
+    let content = PlainText(call.bytes()?);
+    let edit = match request::number(&call, "draft")? {
+        None => FileEditV1::Publish { content, attributes, import: false, force, cas },
+        Some(revision) if content.0.is_empty() => {
+            FileEditV1::PublishDraft { revision, content: None, attributes, force, cas }
+        }
+        Some(_) => {
+            return Err(request::bad("a request that publishes the draft cannot have a body"));
+        }
+    };
+    edit_file(&call, edit, released).await
+}
+
+pub(super) async fn delete(call: Call) -> Result<ApiResponse, ApiError> {
+    edit_file(&call, FileEditV1::Delete { cas: request::number(&call, "cas")? }, released).await
+}
+
+pub(super) async fn save_draft(call: Call) -> Result<ApiResponse, ApiError> {
+    let edit = FileEditV1::SaveDraft {
+        content: PlainText(call.bytes()?),
+        format: request::format(&call.params.text("format"))?,
+        secret: request::flag(&call, "secret"),
+        base: request::number(&call, "base")?,
+        cas: request::number(&call, "cas")?,
+    };
+    let render: Render = |result| {
+        let file = result.file()?;
+        Ok(ApiResponse::json(encode::object(&|fields| {
+            fields.number("Revision", file.draft_revision);
+            fields.number("Base", file.draft_base);
+            encode::objects(fields.name("Problems"), &result.problems, encode::problem);
+        })))
+    };
+    edit_file(&call, edit, render).await
+}
+
+pub(super) async fn drop_draft(call: Call) -> Result<ApiResponse, ApiError> {
+    let edit = FileEditV1::DropDraft { cas: request::number(&call, "cas")? };
+    edit_file(&call, edit, |result| Ok(ApiResponse::bool(result.outcome.changed))).await
+}
+
+pub(super) async fn remove_releases(call: Call) -> Result<ApiResponse, ApiError> {
+    let old = match (request::number(&call, "before")?, request::flag(&call, "unencrypted")) {
+        (before, false) => OldReleasesV1::Before(before.unwrap_or(u64::MAX)),
+        (None, true) => OldReleasesV1::Unencrypted,
+        (Some(_), true) => return Err(request::bad("use either before or unencrypted")),
+    };
+    let render: Render = |result| {
+        let removed = result.outcome.removed_releases;
+        Ok(ApiResponse::json(encode::object(&|fields| fields.number("Removed", removed))))
+    };
+    edit_file(&call, FileEditV1::RemoveReleases(old), render).await
+}
+
+pub(super) async fn rollback(call: Call) -> Result<ApiResponse, ApiError> {
+    if request::path(&call)?.trim_end_matches('/').contains('/') {
+        let to = request::number(&call, "to")?.ok_or_else(|| request::missing("to"))?;
+        let edit = FileEditV1::Rollback { to, cas: request::number(&call, "cas")? };
+        return edit_file(&call, edit, released).await;
+    }
+    let at = request::text(&call, "at").ok_or_else(|| request::missing("at"))?;
+    // A `+` that the client has not escaped arrives as a space.
+    let time_ms = parse_rfc3339(&at.replace(' ', "+")).and_then(|ms| u64::try_from(ms).ok());
+    let edit = AppEditV1::Rollback {
+        time_ms: time_ms
+            .ok_or_else(|| request::invalid("at", &at, "a time such as 2030-01-31T12:00:00Z"))?,
+        name_prefix: request::text(&call, "prefix").unwrap_or_default(),
+        variant: request::variant(&call)?,
+    };
+    Ok(released_many(&edit_app(&call, request::app(&call)?, edit).await?))
+}
+
+pub(super) async fn set_rule(call: Call) -> Result<ApiResponse, ApiError> {
+    let file = request::file(&call)?;
+    let mut body: RuleBody = body::decode(&call).await?;
+    let comment = body.comment.take();
+    let edit = FileEditV1::SetRule(body.into_update(request::text(&call, "rule"))?);
+    let mut write = write_of(&call, vec![AppChangeV1::File(file, edit)]);
+    write.comment = comment.unwrap_or(write.comment);
+    let result = match send(&call, write).await {
+        Ok(result) => result,
+        Err(error) => return explained(error, false),
+    };
+    let file = result.file()?;
+    Ok(ApiResponse::json(encode::object(&|fields| {
+        fields.text("Rule", &file.rule);
+        fields.number("Release", file.release);
+    })))
+}
+
+pub(super) async fn end_rule(call: Call) -> Result<ApiResponse, ApiError> {
+    let file = request::file(&call)?;
+    let id = request::text(&call, "rule").ok_or_else(|| request::missing("rule"))?;
+    let edit = FileEditV1::EndRule { id: Some(Name::clone(&id)) };
+    let result = send(&call, write_of(&call, vec![AppChangeV1::File(file.clone(), edit)])).await?;
+    match result.outcome.changed {
+        true => Ok(ApiResponse::bool(true)),
+        false => Err(request::rejected(AppRejectionV1::NoRule(file, id))),
+    }
+}
+
+pub(super) async fn promote(call: Call) -> Result<ApiResponse, ApiError> {
+    let id = request::text(&call, "rule").ok_or_else(|| request::missing("rule"))?;
+    edit_file(&call, FileEditV1::Promote { id, cas: request::number(&call, "cas")? }, released)
+        .await
+}
+
+pub(super) async fn set_tag(call: Call) -> Result<ApiResponse, ApiError> {
+    let (app, tag) = request::tag(&call)?;
+    if request::flag(&call, "apply") {
+        return Ok(released_many(&edit_app(&call, app, AppEditV1::ApplyTag(tag)).await?));
+    }
+    edit_app(&call, app, AppEditV1::SetTag(tag)).await?;
+    Ok(ApiResponse::bool(true))
+}
+
+pub(super) async fn delete_tag(call: Call) -> Result<ApiResponse, ApiError> {
+    let (app, tag) = request::tag(&call)?;
+    Ok(ApiResponse::bool(edit_app(&call, app, AppEditV1::DeleteTag(tag)).await?.outcome.changed))
+}
+
+pub(super) async fn batch(call: Call) -> Result<ApiResponse, ApiError> {
+    let variant = request::variant(&call)?.unwrap_or_default();
+    let (force, import) = (request::flag(&call, "force"), request::flag(&call, "import"));
+    let changes = body::decode::<BatchBody>(&call).await?.into_changes(&variant, force, import)?;
+    match send(&call, write_of(&call, changes)).await {
+        Ok(result) => Ok(released_many(&result)),
+        Err(error) => explained(error, true),
+    }
+}
+
+pub(super) async fn set_policy(call: Call) -> Result<ApiResponse, ApiError> {
+    let app = request::app(&call)?;
+    let update = body::decode::<PolicyBody>(&call).await?.into_update()?;
+    let result = edit_app(&call, Name::clone(&app), AppEditV1::SetPolicy(update)).await?;
+    let reply = call.ask(&call.write_options()?, AppRead::Policy { app }.into()).await?;
+    let (AppReply::Policy(policy), _) = request::unpacked(reply)? else {
+        return Err(unexpected_reply());
+    };
+    Ok(ApiResponse::json(encode::object(&|fields| {
+        encode::policy(fields, &policy);
+        result.warnings(fields);
+    })))
+}
+
+pub(super) async fn delete_policy(call: Call) -> Result<ApiResponse, ApiError> {
+    let result = edit_app(&call, request::app(&call)?, AppEditV1::DeletePolicy).await?;
+    Ok(ApiResponse::bool(result.outcome.changed))
+}
+
+pub(super) async fn change_data_keys(call: Call) -> Result<ApiResponse, ApiError> {
+    let op = match ["rotate", "rewrap", "dry-run"].map(|name| request::flag(&call, name)) {
+        [true, false, false] => AppOp::RotateDataKey,
+        [false, true, false] => AppOp::RewrapDataKeys,
+        _ => return Err(request::bad("use either rotate or rewrap, without dry-run")),
+    };
+    match request::unpacked(call.write(&call.write_options()?, op.into()).await?)? {
+        (AppReply::DataKeys(keys), _) => {
+            Ok(ApiResponse::json(encode::list(&keys, encode::data_key)))
+        }
+        _ => Err(unexpected_reply()),
+    }
+}
