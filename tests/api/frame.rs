@@ -28,7 +28,8 @@ fn every_route_has_its_methods_and_no_others() {
              internal/ui/catalog-overview internal/ui/locks internal/ui/exported-services \
              internal/ui/gateway-services-nodes/x internal/ui/gateway-intentions/x \
              internal/ui/service-topology/x internal/ui/metrics-proxy/x \
-             internal/ui/oidc-auth-methods",
+             internal/ui/oidc-auth-methods appconfig/apps appconfig/files/x appconfig/tags/x \
+             appconfig/subscribers/x appconfig/bound/x",
         ),
         (
             "PUT",
@@ -38,21 +39,24 @@ fn every_route_has_its_methods_and_no_others() {
              agent/service/deregister/x agent/service/maintenance/x catalog/register \
              catalog/deregister catalog/lease/renew/x catalog/lease/revoke/x session/create \
              session/destroy/x session/renew/x txn acl/bootstrap acl/token acl/policy acl/role \
-             acl/auth-method acl/binding-rule config",
+             acl/auth-method acl/binding-rule config appconfig/batch appconfig/rollback/x \
+             appconfig/promote/x",
         ),
         (
             "POST",
             "operator/raft/transfer-leader acl/login acl/logout acl/templated-policy/preview/x \
-             internal/acl/authorize acl/oidc/auth-url acl/oidc/callback",
+             internal/acl/authorize acl/oidc/auth-url acl/oidc/callback internal/acl/check \
+             appconfig/check appconfig/watch",
         ),
         ("DELETE", "operator/raft/peer"),
-        ("GET,PUT", "operator/autopilot/configuration snapshot"),
+        ("GET,PUT", "operator/autopilot/configuration snapshot appconfig/keys"),
         (
             "GET,PUT,DELETE",
-            "kv/x query/x acl/token/x acl/policy/x acl/role/x acl/auth-method/x acl/binding-rule/x",
+            "kv/x query/x acl/token/x acl/policy/x acl/role/x acl/auth-method/x acl/binding-rule/x \
+             appconfig/file/x appconfig/draft/x appconfig/grey/x appconfig/tag/x appconfig/policy/x",
         ),
-        ("GET,POST", "query"),
-        ("GET,DELETE", "config/x"),
+        ("GET,POST", "query appconfig/diff/x"),
+        ("GET,DELETE", "config/x appconfig/history/x"),
     ] {
         for path in paths.split_whitespace().map(|path| format!("/v1/{path}")) {
             let options = dev.http("OPTIONS", &path, "");

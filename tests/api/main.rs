@@ -7,6 +7,7 @@ mod support;
 
 mod acl;
 mod agent_acl;
+mod appconfig;
 mod bad_input;
 mod blocking;
 mod checks;

@@ -3,11 +3,14 @@
 
 pub(crate) mod requests;
 
+use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use self::requests::{ANY, CHECKS, COORDINATE, ONLY_REFUSED, REQUESTS, RULE, SILENT, STATUSES};
+use self::requests::{
+    ANY, CHECKS, COORDINATE, GREY_RULE, ONLY_REFUSED, REQUESTS, RULE, SILENT, STATUSES,
+};
 use crate::acl::PUBLIC_KEY;
 use crate::support::dns::{dig, short};
 use crate::support::http::{Answer, request};
@@ -82,7 +85,12 @@ impl Setup {
         let file = dir.path().join("acl.json");
         let tokens = json!({"initial_management": ROOT, "agent": ROOT});
         let acl = json!({"enabled": true, "default_policy": "deny", "tokens": tokens});
-        std::fs::write(&file, json!({"acl": acl, "encrypt": KEY}).to_string()).expect("written");
+        let master_key = dir.path().join("master.key");
+        std::fs::write(&master_key, KEY).expect("written");
+        std::fs::set_permissions(&master_key, std::fs::Permissions::from_mode(0o600)).expect("set");
+        let appconfig = json!({"master_key_file": master_key});
+        let settings = json!({"acl": acl, "encrypt": KEY, "appconfig": appconfig});
+        std::fs::write(&file, settings.to_string()).expect("written");
         let file = format!("-config-file={}", file.display());
         let muster = Muster::dev(dir.path(), &Network::new().ip(1), &["-node=n", &file]);
         muster.wait_for_leader();
@@ -100,9 +108,9 @@ impl Setup {
             });
         }
         let rules = |level: &str| {
-            let named = ["agent", "event", "key", "node", "query", "service", "session"];
-            let named =
-                named.map(|rule| format!("{rule}_prefix \"\" {{ policy = \"{level}\" }}\n"));
+            let named = "agent appconfig appconfig_draft event key node query service session";
+            let rule = |rule| format!("{rule}_prefix \"\" {{ policy = \"{level}\" }}\n");
+            let named: Vec<String> = named.split(' ').map(rule).collect();
             format!("{}operator = \"{level}\"\nkeyring = \"{level}\"\n", named.concat())
         };
         setup.root("PUT", "/v1/acl/policy", &json!({"Name": "nothing"}));
@@ -156,6 +164,10 @@ impl Setup {
                 r#"[{"KV": {"Verb": "lock", "Key": "lock", "Value": "", "Session": "$session"}}]"#,
             ),
             ("", "PUT", "/v1/event/fire/deploy", ""),
+            ("", "PUT", "/v1/appconfig/policy/bound", r#"{"Prefix": "bound/"}"#),
+            ("", "PUT", "/v1/appconfig/file/shop/a.properties", "a=1"),
+            ("", "PUT", "/v1/appconfig/grey/shop/a.properties?rule=end1", GREY_RULE),
+            ("", "PUT", "/v1/appconfig/grey/shop/a.properties?rule=end2", GREY_RULE),
             (
                 "",
                 "PUT",

@@ -8,6 +8,7 @@ mod register;
 mod support;
 
 mod absence;
+mod appconfig;
 mod archive;
 mod connect;
 mod coordinates;

@@ -7,6 +7,7 @@
 
 #![allow(dead_code, unused_imports, reason = "each test binary uses only a part of this module")]
 
+pub(crate) mod appconfig;
 pub(crate) mod disk;
 pub(crate) mod dns;
 pub(crate) mod docker;

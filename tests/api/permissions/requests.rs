@@ -146,6 +146,40 @@ pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
     ("POST /v1/acl/oidc/callback", "", r#"{"AuthMethod": "none", "State": "x", "Code": "x"}"#),
     ("POST /v1/internal/acl/authorize", "", r#"[{"Resource": "acl", "Access": "read"}]"#),
     ("POST /v1/internal/acl/explain", "", r#"{"Resource": "acl", "Access": "read"}"#),
+    ("POST /v1/internal/acl/check", "", r#"namespace "a" { key "b" { policy = "read" } } x = 1"#),
+    // Configuration files.
+    ("POST /v1/appconfig/check", "?format=json", "{"),
+    ("PUT /v1/appconfig/file/<app>/<name>", "shop/a.properties", "a=2"),
+    ("GET /v1/appconfig/file/<app>/<name>", "shop/a.properties", ""),
+    ("PUT /v1/appconfig/draft/<app>/<name>", "shop/a.properties", "b=1"),
+    ("GET /v1/appconfig/draft/<app>/<name>", "shop/a.properties", ""),
+    ("GET /v1/appconfig/apps", "", ""),
+    ("GET /v1/appconfig/files/<app>", "shop", ""),
+    ("GET /v1/appconfig/diff/<app>/<name>", "shop/a.properties", ""),
+    ("POST /v1/appconfig/diff/<app>/<name>", "shop/a.properties?json", "c=1"),
+    ("DELETE /v1/appconfig/draft/<app>/<name>", "shop/a.properties", ""),
+    ("PUT /v1/appconfig/grey/<app>/<name>", "shop/a.properties?rule=new$n", GREY_RULE),
+    ("GET /v1/appconfig/grey/<app>/<name>", "shop/a.properties", ""),
+    ("PUT /v1/appconfig/promote/<app>/<name>", "shop/a.properties?rule=new$n", ""),
+    ("DELETE /v1/appconfig/grey/<app>/<name>", "shop/a.properties?rule=end$n", ""),
+    ("PUT /v1/appconfig/tag/<app>/<tag>", "shop/sale", ""),
+    ("GET /v1/appconfig/tag/<app>/<tag>", "shop/sale", ""),
+    ("GET /v1/appconfig/tags/<app>", "shop", ""),
+    ("DELETE /v1/appconfig/tag/<app>/<tag>", "shop/sale", ""),
+    ("PUT /v1/appconfig/rollback/<app>/<name>", "shop/a.properties?to=1", ""),
+    ("PUT /v1/appconfig/rollback/<app>", "shop?at=2999-01-01T00:00:00Z", ""),
+    ("GET /v1/appconfig/history/<app>/<name>", "shop/a.properties", ""),
+    ("GET /v1/appconfig/subscribers/<app>/<name>", "shop/a.properties", ""),
+    ("POST /v1/appconfig/watch", "", r#"{"Apps": ["shop"]}"#),
+    ("PUT /v1/appconfig/batch", "", r#"{"Files": [{"App": "shop", "Name": "b", "Content": "1"}]}"#),
+    ("DELETE /v1/appconfig/file/<app>/<name>", "shop/b", ""),
+    ("DELETE /v1/appconfig/history/<app>/<name>", "shop/a.properties", ""),
+    ("PUT /v1/appconfig/policy/<app>", "shop", r#"{"KeepReleases": 5, "KeepFor": "1h"}"#),
+    ("GET /v1/appconfig/policy/<app>", "shop", ""),
+    ("DELETE /v1/appconfig/policy/<app>", "shop", ""),
+    ("GET /v1/appconfig/bound/<key>", "bound/a", ""),
+    ("PUT /v1/appconfig/keys", "?rotate", ""),
+    ("GET /v1/appconfig/keys", "", ""),
     // Operators.
     ("GET /v1/operator/usage", "", ""),
     ("GET /v1/peerings", "", ""),
@@ -175,9 +209,10 @@ pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
 ];
 
 /// Requests that are only sent with tokens that lack the permission, and why.
-pub(crate) const ONLY_REFUSED: [(&str, &str); 7] = [
+pub(crate) const ONLY_REFUSED: [(&str, &str); 8] = [
     ("GET /v1/catalog/lease/keepalive/<id>", "the response only ends with the lease"),
     ("GET /v1/agent/monitor", "its response has no end"),
+    ("POST /v1/appconfig/watch", "its response has no end"),
     ("GET /v1/agent/metrics/stream", "its response has no end"),
     ("GET /v1/agent/profile", "its response has no end"),
     ("POST /v1/operator/raft/transfer-leader", "there is no other server"),
@@ -220,6 +255,10 @@ pub(super) const SILENT: [&str; 1] = ["GET /v1/catalog/connect/<service>"];
 /// A network coordinate of the node `db1`.
 pub(super) const COORDINATE: &str = r#"{"Node": "db1", "Segment": "",
     "Coord": {"Vec": [0, 0, 0, 0, 0, 0, 0, 0], "Error": 0.1, "Adjustment": 0, "Height": 0.00001}}"#;
+/// A grey rule with every kind of condition.
+pub(super) const GREY_RULE: &str = r#"{"Content": "a=3", "Priority": 1, "Comment": "c", "Match": [
+    {"Labels": {"a": ["b"]}, "Addresses": ["192.0.2.0/24"], "Apps": ["a"], "Nodes": ["n"]},
+    {"Percent": 0.5, "Apps": ["a"]}]}"#;
 /// A binding rule of the auth method `ci`.
 pub(super) const RULE: &str = r#"{"AuthMethod": "ci", "BindType": "service", "BindName": "app"}"#;
 
