@@ -30,7 +30,7 @@ use model::row::{AppFileIdV1, AppReleaseKindV1};
 
 use self::release::NewRelease;
 use super::ApplyContext;
-use crate::change::Row;
+use crate::change::{Row, Table};
 use crate::table::AppConfig;
 
 /// Result of a step of a command.
@@ -89,7 +89,7 @@ impl<'a, 'b> AppEditor<'a, 'b> {
             let budget = self.context.space.limits().appconfig_bytes_max;
             return Err(AppRejectionV1::OverBudget { budget });
         }
-        Ok(AppOutcomeV1 { changed: !self.context.changes.is_empty(), ..self.outcome })
+        Ok(AppOutcomeV1 { changed: self.has_changed_since(0), ..self.outcome })
     }
 
     fn edit_file(&mut self, id: &AppFileIdV1, edit: &FileEditV1) -> EditResult {
@@ -166,6 +166,12 @@ impl<'a, 'b> AppEditor<'a, 'b> {
         self.context.changed(before, after, None);
     }
 
+    /// Whether a row has changed after this many earlier changes. Data keys do not count, because
+    /// they count an encryption even if its content equals the current one and is not stored.
+    fn has_changed_since(&self, changes: usize) -> bool {
+        self.context.changes[changes..].iter().any(|change| change.table != Table::AppDataKeys)
+    }
+
     /// Returns the number of the current release; 0 if the file is deleted or does not exist.
     fn live_release(&self, id: &AppFileIdV1) -> u64 {
         self.tables().live_file(id).map_or(0, |file| file.row.current)
@@ -198,7 +204,7 @@ impl<'a, 'b> AppEditor<'a, 'b> {
         let rules = file.into_iter().flat_map(|file| &file.row.rules);
         let entry = FileOutcomeV1 {
             file: id.clone(),
-            changed: self.context.changes.len() > start.changes,
+            changed: self.has_changed_since(start.changes),
             release: file.map_or(0, |file| file.row.current),
             previous: start.release,
             source: created.and_then(|file| file.current()).map_or(0, |row| row.info.source),
@@ -215,7 +221,7 @@ impl<'a, 'b> AppEditor<'a, 'b> {
 
     /// Like [`AppEditor::report`], for the files that a change of a whole app has changed.
     fn report_if_changed(&mut self, id: &AppFileIdV1, start: EditStart) {
-        if self.context.changes.len() > start.changes {
+        if self.has_changed_since(start.changes) {
             self.report(id, start);
         }
     }

@@ -1,10 +1,10 @@
 //! What a server needs to know about the configuration centre in addition to the reads of clients:
-//! to prepare writes, to check permissions, and for the tasks of the leader.
+//! to prepare writes, and for the tasks of the leader.
 
 use std::sync::Arc;
 
 use model::appconfig::FileEditV1;
-use model::row::{AppDataKeyV1, AppDraftV1, AppFileIdV1};
+use model::row::{AppDataKeyV1, AppFileIdV1};
 
 use crate::state::{Space, State};
 use crate::table::AppWriteTarget;
@@ -44,17 +44,6 @@ impl<'a> AppTables<'a> {
     /// Whether a file is secret, by its own flag or by the policy of its app.
     pub fn is_secret(self, id: &AppFileIdV1) -> bool {
         self.space.appconfig.is_secret(id)
-    }
-
-    /// Returns a draft. It always has content.
-    pub fn draft(self, id: &AppFileIdV1) -> Option<&'a Arc<AppDraftV1>> {
-        self.space.appconfig.draft(id).map(|(row, _)| row)
-    }
-
-    /// Returns the identities of an app's files, followed by those of its drafts.
-    pub fn file_ids(self, app: &str) -> impl Iterator<Item = &'a AppFileIdV1> + use<'a> {
-        let app = self.space.appconfig.app(app).into_iter();
-        app.flat_map(|app| app.files.keys().chain(app.drafts.keys())).map(|id| &**id)
     }
 
     /// Returns all data keys, ordered by id. The last one is the active one.
