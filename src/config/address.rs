@@ -4,7 +4,6 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use super::interface::Interface;
-use super::template;
 
 /// Reads a setting that must give exactly one IP address.
 pub(crate) fn single(
@@ -49,7 +48,7 @@ fn parse(setting: &str, text: &str) -> Result<IpAddr, String> {
 }
 
 fn expand(setting: &str, text: &str, interfaces: &[Interface]) -> Result<String, String> {
-    template::expand(text, interfaces).map_err(|why| format!("{setting}: {why}"))
+    template::expand_addresses(text, interfaces).map_err(|why| format!("{setting}: {why}"))
 }
 
 /// Splits the entries of a setting such as `retry_join` into addresses. An entry, or the result of
@@ -176,14 +175,13 @@ fn is_private(ip: Ipv4Addr) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::interface::flag;
 
     fn machine(ips: &[&str]) -> Vec<Interface> {
         let interface = |(i, ip): (usize, &&str)| Interface {
             name: format!("eth{i}"),
             ip: ip.parse().expect("ip"),
             bits: 24,
-            flags: flag::UP,
+            flags: Interface::UP,
             default: i == 0,
         };
         ips.iter().enumerate().map(interface).collect()

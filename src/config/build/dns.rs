@@ -11,7 +11,7 @@ use model::text::duration::GoDuration;
 use tls::{Credentials, Settings};
 
 use crate::config::tree::Tree;
-use crate::config::{address, interface, template};
+use crate::config::{address, interface};
 
 /// Default port of recursors.
 const DNS_PORT: u16 = 53;
@@ -172,7 +172,7 @@ fn recursor_entries(tree: &Tree) -> Result<Vec<Recursor>, String> {
     let mut found = Vec::new();
     for text in tree.texts("recursors") {
         let expanded = if text.contains("{{") {
-            template::expand(&text, &interface::interfaces()?)
+            template::expand_addresses(&text, &interface::interfaces()?)
                 .map_err(|why| format!("recursors: {why}"))?
         } else {
             text

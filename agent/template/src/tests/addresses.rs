@@ -1,11 +1,14 @@
-use super::*;
+//! The templates in settings such as `bind_addr`.
+
+use crate::{Interface, expand_addresses};
 
 fn one(name: &str, ip: &str, bits: u8, default: bool) -> Interface {
-    let flags = flag::UP | if name == "lo" { flag::LOOPBACK } else { flag::BROADCAST };
+    let flags =
+        Interface::UP | if name == "lo" { Interface::LOOPBACK } else { Interface::BROADCAST };
     Interface { name: name.to_owned(), ip: ip.parse().expect("an address"), bits, flags, default }
 }
 
-fn machine() -> Vec<Interface> {
+pub(super) fn machine() -> Vec<Interface> {
     let mut down = one("eth3", "10.3.0.1", 16, false);
     down.flags = 0;
     vec![
@@ -20,7 +23,7 @@ fn machine() -> Vec<Interface> {
 }
 
 fn found(text: &str) -> Result<String, String> {
-    expand(text, &machine())
+    expand_addresses(text, &machine())
 }
 
 #[test]
@@ -36,6 +39,28 @@ fn functions_give_what_go_sockaddr_gives() {
         (r#"{{ GetInterfaceIPs "eth[01]" }}"#, "10.1.0.7 192.168.1.20 fd00::20"),
         (r#"{{ GetInterfaceIP "wlan0" }}"#, ""),
         (r#"{{ GetDefaultInterfaces | join "address" "," }}"#, "192.168.1.20,fd00::20"),
+    ] {
+        assert_eq!(found(text).as_deref(), Ok(wanted), "{text}");
+    }
+}
+
+#[test]
+fn all_actions_work_and_arguments_need_no_quotes() {
+    for (text, wanted) in [
+        (
+            r#"{{ range GetPublicInterfaces }}{{ attr "address" . }}:53 {{ end }}"#,
+            "8.8.4.4:53 2a00::1:53 ",
+        ),
+        (r#"{{ with $ip := GetInterfaceIP "wlan0" }}{{ $ip }}{{ else }}::1{{ end }}"#, "::1"),
+        (
+            r#"{{ . | include "rfc" 1918 | include "size" 24 | math "address" +1 | attr "address" }}"#,
+            "192.168.1.21",
+        ),
+        ("a b {{ GetInterfaceIP eth1 }} c {{- GetInterfaceIP eth2 -}} d", "a b 10.1.0.7 c8.8.4.4d"),
+        (
+            "{{GetAllInterfaces|include network 10.0.0.0/8 | sort -name|join address `, `}}",
+            "10.3.0.1, 10.1.0.7",
+        ),
     ] {
         assert_eq!(found(text).as_deref(), Ok(wanted), "{text}");
     }
@@ -90,11 +115,11 @@ fn attributes_and_math_are_those_of_the_network() {
 #[test]
 fn errors_name_the_part_that_is_wrong() {
     for (text, why) in [
-        ("{{ GetPrivateIP", "without }}"),
-        ("{{ }}", "no function"),
-        ("{{ GetPrivateIP | }}", "no function"),
+        ("{{ GetPrivateIP", "}} is missing"),
+        ("{{ }}", "missing value"),
+        ("{{ GetPrivatIP }}", "did you mean \"GetPrivateIP\"?"),
         ("{{ GetPrivateInterfaces }}", "attr \"address\""),
-        ("{{ range GetAllInterfaces }}", "range is not a go-sockaddr function"),
+        ("{{ range GetAllInterfaces }}", "this range has no end"),
         (r#"{{ GetInterfaceIP "eth0 }}"#, "no closing quote"),
         (r#"{{ GetInterfaceIP "(" }}"#, "missing closing )"),
         (r#"{{ GetAllInterfaces | attr "colour" }}"#, "no attribute \"colour\""),

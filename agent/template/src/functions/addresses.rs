@@ -1,164 +1,119 @@
-//! Expands templates of go-sockaddr to addresses of this machine. An example of a template is
-//! `{{ GetPrivateInterfaces | include "network" "10.0.0.0/8" | attr "address" }}`.
-//!
-//! Supports pipelines of all go-sockaddr functions that are useful in settings. Does not support
-//! the other actions of Go's text/template (`with`, `range`, variables).
+//! The functions of go-sockaddr, which choose addresses of this machine.
 
 use std::cmp::Ordering;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use model::text::network::Network;
 use model::text::regexp;
 
-use super::interface::{Interface, flag};
-
-/// Maximum memory for a compiled regular expression, in bytes.
-const REGEX_BYTES_MAX: usize = 1 << 20;
+use super::{Function, function};
+use crate::context::{Context, REGEX_BYTES_MAX};
+use crate::interface::Interface;
+use crate::value::{Fallible, Value};
 
 /// Maximum length of a template, in bytes.
 const LENGTH_MAX: usize = 4_096;
 
-/// Replaces each `{{ … }}` with its result for these interfaces.
-pub(super) fn expand(text: &str, interfaces: &[Interface]) -> Result<String, String> {
-    if !text.contains("{{") {
-        return Ok(text.to_owned());
-    }
-    if text.len() > LENGTH_MAX {
-        return Err(format!("a template may have at most {LENGTH_MAX} bytes"));
-    }
-    let mut out = String::new();
-    let mut rest = text;
-    while let Some((before, after)) = rest.split_once("{{") {
-        let Some((action, after)) = after.split_once("}}") else {
-            return Err(format!("\"{text}\" has {{{{ without }}}}"));
+pub(super) static FUNCTIONS: &[Function] = &[
+    function("GetAllInterfaces", 0..=0, |c, _| Ok(all(c))),
+    function("GetDefaultInterfaces", 0..=0, |c, _| Ok(list(only(own(c), |one| one.default)))),
+    function("GetPrivateInterfaces", 0..=0, |c, _| Ok(list(usable(own(c), true)))),
+    function("GetPublicInterfaces", 0..=0, |c, _| Ok(list(usable(own(c), false)))),
+    function("GetPrivateIP", 0..=0, |c, _| first(&usable(own(c), true), "address")),
+    function("GetPublicIP", 0..=0, |c, _| first(&usable(own(c), false), "address")),
+    function("GetPrivateIPs", 0..=0, |c, _| addresses(&usable(own(c), true))),
+    function("GetPublicIPs", 0..=0, |c, _| addresses(&usable(own(c), false))),
+    function("GetInterfaceIP", 1..=1, |c, a| {
+        first(&of_interface(own(c), &word(&a[0])?)?, "address")
+    }),
+    function("GetInterfaceIPs", 1..=1, |c, a| addresses(&of_interface(own(c), &word(&a[0])?)?)),
+    function("include", 3..=3, |_, a| {
+        select(&given(&a[2])?, &word(&a[0])?, &word(&a[1])?, true).map(list)
+    }),
+    function("exclude", 3..=3, |_, a| {
+        select(&given(&a[2])?, &word(&a[0])?, &word(&a[1])?, false).map(list)
+    }),
+    function("sort", 2..=2, |_, a| sort(&given(&a[1])?, &word(&a[0])?).map(list)),
+    function("unique", 2..=2, |_, a| {
+        let (by, mut found) = (word(&a[0])?, given(&a[1])?);
+        attribute_of_all(&found, &by)?;
+        found.dedup_by_key(|one| attribute(one, &by));
+        Ok(list(found))
+    }),
+    function("limit", 2..=2, |_, a| {
+        let count = word(&a[0])?;
+        let count = count.parse().map_err(|_| format!("{count:?} is not a number"))?;
+        Ok(list(given(&a[1])?.into_iter().take(count).collect()))
+    }),
+    function("offset", 2..=2, |_, a| {
+        let (count, found) = (word(&a[0])?, given(&a[1])?);
+        let count: isize = count.parse().map_err(|_| format!("{count:?} is not a number"))?;
+        let from_end = found.len().saturating_sub(count.unsigned_abs());
+        let from = if count < 0 { from_end } else { count.unsigned_abs() };
+        Ok(list(found.into_iter().skip(from).collect()))
+    }),
+    function("attr", 2..=2, |_, a| first(&given(&a[1])?, &word(&a[0])?)),
+    function("Attr", 2..=2, |_, a| first(&given(&a[1])?, &word(&a[0])?)),
+    function("join", 3..=3, |_, a| {
+        join(&given(&a[2])?, &word(&a[0])?, &word(&a[1])?).map(Value::text)
+    }),
+    function("math", 3..=3, |_, a| {
+        let what = word(&a[0])?;
+        let value = match a[1] {
+            Value::Int(step) if what != "mask" => format!("{step:+}"),
+            _ => word(&a[1])?,
         };
-        // `{{-` and `-}}` remove the whitespace next to them.
-        let (action, trim_before) = match action.strip_prefix("- ") {
-            Some(action) => (action, true),
-            None => (action, false),
-        };
-        let (action, trim_after) = match action.strip_suffix(" -") {
-            Some(action) => (action, true),
-            None => (action, false),
-        };
-        out.push_str(if trim_before { before.trim_end() } else { before });
-        let fail = |why: String| format!("{{{{{action}}}}}: {why}");
-        out.push_str(&evaluate(action, interfaces).map_err(fail)?);
-        rest = if trim_after { after.trim_start() } else { after };
+        given(&a[2])?.iter().map(|one| math(one, &what, &value)).collect::<Fallible<_>>().map(list)
+    }),
+];
+
+/// Fails if the source of a template is too long.
+pub(crate) fn check_length(source: &str) -> Fallible<()> {
+    match source.len() > LENGTH_MAX {
+        true => Err(format!("a template may have at most {LENGTH_MAX} bytes")),
+        false => Ok(()),
     }
-    out.push_str(rest);
-    Ok(out)
 }
 
-/// Value that one function of a pipeline passes to the next.
-#[derive(Debug, Clone)]
-enum Value {
-    Text(String),
-    List(Vec<Interface>),
+/// Returns all addresses of this machine, which are also the value of `.` in a template.
+pub(crate) fn all(context: &Context<'_>) -> Value {
+    list(own(context).to_vec())
 }
 
-fn evaluate(action: &str, all: &[Interface]) -> Result<String, String> {
-    let mut piped = None;
-    for command in commands(action)? {
-        let Some((name, arguments)) = command.split_first() else {
-            return Err("there is no function".to_owned());
-        };
-        let arguments = arguments.iter().cloned().map(Value::Text);
-        let arguments: Vec<Value> = arguments.chain(piped.take()).collect();
-        piped = Some(call(name, &arguments, all)?);
-    }
-    match piped {
-        Some(Value::Text(text)) => Ok(text),
-        Some(Value::List(_)) => {
-            Err("the result is a list of interfaces, not text: end it with | attr \"address\""
-                .to_owned())
-        }
-        None => Err("there is no function".to_owned()),
+fn own<'a>(context: &Context<'a>) -> &'a [Interface] {
+    &context.inputs.host.interfaces
+}
+
+pub(crate) fn list(interfaces: Vec<Interface>) -> Value {
+    Value::list(interfaces.into_iter().map(|one| Value::Interface(Arc::new(one))).collect())
+}
+
+/// Returns the interfaces in an argument, which is one of them or a list.
+fn given(value: &Value) -> Fallible<Vec<Interface>> {
+    let interface = |item: &Value| match item {
+        Value::Interface(one) => Ok(Interface::clone(one)),
+        other => other.unexpected("a list of interfaces"),
+    };
+    value.items().unwrap_or(std::slice::from_ref(value)).iter().map(interface).collect()
+}
+
+/// Returns an argument that is a string or a number.
+fn word(value: &Value) -> Fallible<String> {
+    match value {
+        Value::Int(number) => Ok(number.to_string()),
+        other => other.str().map(String::from),
     }
 }
 
-/// Splits an action into commands. Each has a function name and its arguments, without quotes.
-fn commands(action: &str) -> Result<Vec<Vec<String>>, String> {
-    let mut commands = vec![Vec::new()];
-    let mut rest = action.trim_start();
-    while let Some(first) = rest.chars().next() {
-        let word;
-        (word, rest) = match first {
-            '|' => {
-                commands.push(Vec::new());
-                rest = rest[1..].trim_start();
-                continue;
-            }
-            '"' | '`' => {
-                let (word, rest) =
-                    rest[1..].split_once(first).ok_or("a string has no closing quote")?;
-                if word.contains('\\') && first == '"' {
-                    return Err("a string with \\ must be between ` and `".to_owned());
-                }
-                (word, rest)
-            }
-            _ => rest.split_at(rest.find([' ', '\t', '\n', '|', '"', '`']).unwrap_or(rest.len())),
-        };
-        if let Some(command) = commands.last_mut() {
-            command.push(word.to_owned());
-        }
-        rest = rest.trim_start();
-    }
-    Ok(commands)
+/// Returns an attribute of the first interface, or an empty string if there is none.
+fn first(list: &[Interface], what: &str) -> Fallible<Value> {
+    attribute_of_all(list, what)?;
+    Ok(Value::text(list.first().and_then(|one| attribute(one, what)).unwrap_or_default()))
 }
 
-fn call(name: &str, arguments: &[Value], all: &[Interface]) -> Result<Value, String> {
-    use Value::{List, Text};
-    let address =
-        |list: Vec<Interface>| list.first().map_or(String::new(), |one| one.ip.to_string());
-    let addresses = |list: Vec<Interface>| join(&list, "address", " ");
-    Ok(match (name, arguments) {
-        ("GetAllInterfaces", []) => List(all.to_vec()),
-        ("GetDefaultInterfaces", []) => List(only(all, |one| one.default)),
-        ("GetPrivateInterfaces", []) => List(usable(all, true)),
-        ("GetPublicInterfaces", []) => List(usable(all, false)),
-        ("GetPrivateIP", []) => Text(address(usable(all, true))),
-        ("GetPublicIP", []) => Text(address(usable(all, false))),
-        ("GetPrivateIPs", []) => Text(addresses(usable(all, true))?),
-        ("GetPublicIPs", []) => Text(addresses(usable(all, false))?),
-        ("GetInterfaceIP", [Text(name)]) => Text(address(of_interface(all, name)?)),
-        ("GetInterfaceIPs", [Text(name)]) => Text(addresses(of_interface(all, name)?)?),
-        ("include", [Text(by), Text(wanted), List(list)]) => List(select(list, by, wanted, true)?),
-        ("exclude", [Text(by), Text(wanted), List(list)]) => List(select(list, by, wanted, false)?),
-        ("sort", [Text(by), List(list)]) => List(sort(list, by)?),
-        ("unique", [Text(by), List(list)]) => {
-            let mut list = list.clone();
-            attribute_of_all(&list, by)?;
-            list.dedup_by_key(|one| attribute(one, by));
-            List(list)
-        }
-        ("limit", [Text(count), List(list)]) => {
-            let count = count.parse().map_err(|_| format!("limit {count:?} is not a number"))?;
-            List(list.iter().take(count).cloned().collect())
-        }
-        ("offset", [Text(count), List(list)]) => {
-            let count: isize =
-                count.parse().map_err(|_| format!("offset {count:?} is not a number"))?;
-            let from_end = list.len().saturating_sub(count.unsigned_abs());
-            let from = if count < 0 { from_end } else { count.unsigned_abs() };
-            List(list.iter().skip(from).cloned().collect())
-        }
-        ("attr" | "Attr", [Text(what), List(list)]) => {
-            attribute_of_all(list, what)?;
-            Text(list.first().and_then(|one| attribute(one, what)).unwrap_or_default())
-        }
-        ("join", [Text(what), Text(between), List(list)]) => Text(join(list, what, between)?),
-        ("math", [Text(what), Text(value), List(list)]) => {
-            let moved = list.iter().map(|one| math(one, what, value));
-            List(moved.collect::<Result<_, _>>()?)
-        }
-        _ => {
-            return Err(format!(
-                "{name} is not a go-sockaddr function with these arguments; Go's other template \
-                 actions are not supported"
-            ));
-        }
-    })
+fn addresses(list: &[Interface]) -> Fallible<Value> {
+    join(list, "address", " ").map(Value::text)
 }
 
 fn only(list: &[Interface], wanted: impl Fn(&Interface) -> bool) -> Vec<Interface> {
@@ -175,7 +130,7 @@ fn usable(all: &[Interface], private: bool) -> Vec<Interface> {
     found
 }
 
-fn of_interface(all: &[Interface], name: &str) -> Result<Vec<Interface>, String> {
+fn of_interface(all: &[Interface], name: &str) -> Fallible<Vec<Interface>> {
     let mut found = select(all, "name", name, true)?;
     found.retain(Interface::is_forwardable);
     found.sort_by(|a, b| by_type(a, b).then(by_size(a, b)));
@@ -196,7 +151,7 @@ fn by_size(a: &Interface, b: &Interface) -> Ordering {
     if a.ip.is_ipv4() == b.ip.is_ipv4() { a.bits.cmp(&b.bits) } else { Ordering::Equal }
 }
 
-fn sort(list: &[Interface], keys: &str) -> Result<Vec<Interface>, String> {
+fn sort(list: &[Interface], keys: &str) -> Fallible<Vec<Interface>> {
     let mut list = list.to_vec();
     // Sort by the last key first, because each sort keeps the order of equal elements.
     for key in keys.split(',').map(str::trim).rev() {
@@ -218,12 +173,7 @@ fn sort(list: &[Interface], keys: &str) -> Result<Vec<Interface>, String> {
     Ok(list)
 }
 
-fn select(
-    list: &[Interface],
-    by: &str,
-    wanted: &str,
-    included: bool,
-) -> Result<Vec<Interface>, String> {
+fn select(list: &[Interface], by: &str, wanted: &str, included: bool) -> Fallible<Vec<Interface>> {
     let mut kept = Vec::new();
     for one in list {
         if matches(one, by, wanted)? == included {
@@ -233,7 +183,7 @@ fn select(
     Ok(kept)
 }
 
-fn matches(one: &Interface, by: &str, wanted: &str) -> Result<bool, String> {
+fn matches(one: &Interface, by: &str, wanted: &str) -> Fallible<bool> {
     let regex = || regexp::compile(wanted, REGEX_BYTES_MAX);
     let mut any = false;
     match by.to_ascii_lowercase().as_str() {
@@ -281,7 +231,7 @@ fn matches(one: &Interface, by: &str, wanted: &str) -> Result<bool, String> {
     Ok(any)
 }
 
-fn has_flag(one: &Interface, name: &str) -> Result<bool, String> {
+fn has_flag(one: &Interface, name: &str) -> Fallible<bool> {
     let link_local = match one.ip {
         IpAddr::V4(ip) => ip.is_link_local(),
         IpAddr::V6(ip) => ip.is_unicast_link_local(),
@@ -291,10 +241,10 @@ fn has_flag(one: &Interface, name: &str) -> Result<bool, String> {
         "up" => one.is_up(),
         "down" => !one.is_up(),
         "forwardable" => one.is_forwardable(),
-        "broadcast" => one.flags & flag::BROADCAST != 0,
-        "loopback" => one.flags & flag::LOOPBACK != 0 || one.ip.is_loopback(),
-        "point-to-point" => one.flags & flag::POINT_TO_POINT != 0,
-        "multicast" => one.flags & flag::MULTICAST != 0,
+        "broadcast" => one.flags & Interface::BROADCAST != 0,
+        "loopback" => one.flags & Interface::LOOPBACK != 0 || one.ip.is_loopback(),
+        "point-to-point" => one.flags & Interface::POINT_TO_POINT != 0,
+        "multicast" => one.flags & Interface::MULTICAST != 0,
         "global unicast" => unicast && !link_local,
         "link-local unicast" => link_local,
         "unspecified" => one.ip.is_unspecified(),
@@ -345,7 +295,7 @@ fn attribute(one: &Interface, what: &str) -> Option<String> {
 
 /// Fails if the interfaces have no attribute with this name. If the list is empty, any name is
 /// accepted.
-fn attribute_of_all(list: &[Interface], what: &str) -> Result<(), String> {
+fn attribute_of_all(list: &[Interface], what: &str) -> Fallible<()> {
     match list.first() {
         Some(one) if attribute(one, what).is_none() => {
             Err(format!("there is no attribute {what:?}"))
@@ -354,13 +304,13 @@ fn attribute_of_all(list: &[Interface], what: &str) -> Result<(), String> {
     }
 }
 
-fn join(list: &[Interface], what: &str, between: &str) -> Result<String, String> {
+fn join(list: &[Interface], what: &str, between: &str) -> Fallible<String> {
     attribute_of_all(list, what)?;
     let texts: Vec<String> = list.iter().filter_map(|one| attribute(one, what)).collect();
     Ok(texts.join(between))
 }
 
-fn math(one: &Interface, what: &str, value: &str) -> Result<Interface, String> {
+fn math(one: &Interface, what: &str, value: &str) -> Fallible<Interface> {
     let fail = || format!("math {what:?} does not take {value:?}");
     let (ip, width) = number(one.ip);
     let (first, last, _) = range(one);
@@ -389,6 +339,3 @@ fn math(one: &Interface, what: &str, value: &str) -> Result<Interface, String> {
     };
     Ok(Interface { ip: address(moved, width), ..one.clone() })
 }
-
-#[cfg(test)]
-mod tests;

@@ -1,0 +1,133 @@
+//! Everything that a template can learn about the world: its reads, their answers, and facts about
+//! the machine.
+
+use std::collections::{BTreeMap, HashMap};
+use std::fmt;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use model::Name;
+use model::catalog::protection::Threshold;
+use model::row::AppFileIdV1;
+use model::rpc::{Body, Op};
+
+use crate::interface::Interface;
+
+/// Data that a template needs.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[expect(missing_docs, reason = "the line above each variant says what its fields are")]
+pub enum Read {
+    /// Keys, services, nodes or datacenters. `dc` is empty for our datacenter.
+    Cluster { op: Op, dc: Name, namespace: Name },
+    /// A file of the configuration centre, with the content that this node should have.
+    AppFile { file: AppFileIdV1, namespace: Name },
+    /// A file on this machine, which must be inside the folder `sandbox` if there is one.
+    File { path: String, sandbox: Option<String> },
+    /// Whether this path exists on this machine.
+    FileExists(String),
+    /// The IP addresses of a host.
+    Addresses(String),
+    /// The SRV records of a DNS name.
+    SrvRecords(String),
+}
+
+/// The result of a [`Read`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Answer {
+    /// For [`Read::Cluster`].
+    Rows(Arc<Body>),
+    /// For [`Read::AppFile`]; `None` if the file does not exist.
+    AppFile(Option<AppFile>),
+    /// For [`Read::File`].
+    File(Bytes),
+    /// For [`Read::FileExists`].
+    FileExists(bool),
+    /// For [`Read::Addresses`].
+    Addresses(Vec<IpAddr>),
+    /// For [`Read::SrvRecords`].
+    SrvRecords(Vec<SrvRecord>),
+    /// No server has answered so far, for this reason. The template waits.
+    Unavailable(String),
+    /// The read was refused or has failed, for this reason. So does the template.
+    Failed(String),
+}
+
+impl Answer {
+    /// Returns the answer for rows from a server. `is_filtered` says whether rows were left out
+    /// because the token may not read them. If that leaves none, the read has failed.
+    pub fn of_rows(rows: Body, is_filtered: bool) -> Self {
+        let is_empty = match &rows {
+            Body::KvEntries(rows) => rows.is_empty(),
+            Body::Nodes(rows) => rows.is_empty(),
+            Body::Services(rows) => rows.is_empty(),
+            Body::Instances(rows) => rows.is_empty(),
+            Body::Node(node) => node.is_none(),
+            _ => false,
+        };
+        match is_empty && is_filtered {
+            true => Self::Failed("the token may read none of the results".into()),
+            false => Self::Rows(Arc::new(rows)),
+        }
+    }
+}
+
+/// The content of a file of the configuration centre.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AppFile {
+    /// The bytes, as they were published.
+    pub content: Bytes,
+    /// Whether the format of the file is `properties`.
+    pub is_properties: bool,
+    /// Whether the content must stay out of messages.
+    pub is_secret: bool,
+}
+
+/// A DNS record that names a server (RFC 2782).
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[expect(missing_docs, reason = "RFC 2782 defines the fields")]
+pub struct SrvRecord {
+    pub target: String,
+    pub port: u16,
+    pub priority: u16,
+    pub weight: u16,
+}
+
+/// The answers that are known so far.
+pub type Answers = HashMap<Read, Answer>;
+
+/// Facts about the node that renders templates.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct Host {
+    /// Name of the node.
+    pub node: String,
+    /// Name of the node's datacenter.
+    pub datacenter: String,
+    /// The protection threshold of services that have none of their own.
+    pub protection_threshold: Threshold,
+    /// The environment variables.
+    pub environment: BTreeMap<String, String>,
+    /// The addresses of the machine.
+    pub interfaces: Vec<Interface>,
+}
+
+// The environment can contain secrets.
+impl fmt::Debug for Host {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Host").field("node", &self.node).finish_non_exhaustive()
+    }
+}
+
+/// The inputs of one rendering.
+#[derive(Clone, Copy)]
+pub struct Inputs<'a> {
+    /// The answers to earlier renderings' reads.
+    pub answers: &'a Answers,
+    /// The node.
+    pub host: &'a Host,
+    /// The time since 1970.
+    pub now: Duration,
+    /// Tells whether the rendering has taken too long, and must stop.
+    pub is_overdue: &'a dyn Fn() -> bool,
+}
