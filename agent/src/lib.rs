@@ -14,6 +14,7 @@
 //! | [`dns`] | the DNS server |
 //! | [`events`] | user events that this node has received |
 //! | `remote_exec` | runs programs for `muster exec` |
+//! | [`templates`] | renders templates into files |
 //! | `containers` | registers the containers of this node |
 //! | `checks` | runs health checks |
 //! | [`local`] | services and checks of this node, and anti-entropy |
@@ -23,6 +24,7 @@
 //! | `trust` | verifies the certificates of the servers that checks and watches connect to |
 //! | [`telemetry`] | metrics and profiles of the process |
 //! | `token_backend` | asks the servers about tokens before the agent has a certificate |
+//! | `wan_address` | replaces the addresses in answers about other datacenters |
 //! | `file_shares` | divides the open files among the parts of the agent |
 
 mod checks;
@@ -42,8 +44,10 @@ pub mod local;
 mod remote_exec;
 mod run;
 pub mod telemetry;
+pub mod templates;
 mod token_backend;
 mod trust;
+mod wan_address;
 mod wan_pool;
 
 pub use config::Config;

@@ -26,6 +26,7 @@ use crate::http::{ApiContext, Control, LogSource};
 use crate::local::{self, LocalError, LocalRegistry};
 use crate::remote_exec::RemoteExec;
 use crate::telemetry::Telemetry;
+use crate::templates::{self, TemplateSources};
 use crate::token_backend::TokenBackend;
 use crate::{checks, dns, http};
 
@@ -170,6 +171,14 @@ pub async fn start(
     };
     dns::start(dns_listeners, dns_sources, tasks)?;
     let (reloadable, reloadable_settings) = watch::channel(Arc::new(config.reloadable.clone()));
+    let template_sources = TemplateSources {
+        config: Arc::clone(&config),
+        settings: reloadable.subscribe(),
+        tokens: tokens.subscribe(),
+        view: Arc::clone(&view),
+        clock: clock.clone(),
+    };
+    let templates = templates::start(template_sources, tasks);
     let events = Arc::new(Events::default());
     let files = FileFollower::start(
         &config.cluster(),
@@ -193,7 +202,7 @@ pub async fn start(
         metrics,
         log,
     };
-    let routes = http::node_routes(&local, &events, containers);
+    let routes = http::node_routes(&local, &events, containers, templates);
     let http_connections = http::start(context, routes, http_listeners, tasks);
     let agent = Agent {
         config,

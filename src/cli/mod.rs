@@ -22,6 +22,7 @@ mod query;
 mod services;
 mod session;
 mod snapshot;
+mod template;
 mod top;
 mod watch;
 
@@ -101,6 +102,7 @@ fn commands() -> Vec<Command> {
     commands.extend(services::COMMANDS);
     commands.extend(session::COMMANDS);
     commands.extend(snapshot::COMMANDS);
+    commands.extend(template::COMMANDS);
     commands.extend(tls::COMMANDS);
     commands.push(control::containers::COMMAND);
     commands.push(migrate::COMMAND);

@@ -18,6 +18,7 @@ const APPLIED: &[&str] = &[
     "syslog_facility",
     "auto_reload_config",
     "node_meta",
+    "template_dirs",
     "discard_check_output",
     "advertise_reconnect_timeout",
     "leave_on_terminate",
@@ -62,6 +63,7 @@ const SHOWN: &[&str] = &[
     "primary_datacenter",
     "data_dir",
     "pid_file",
+    "template_dirs",
     "domain",
     "alt_domain",
     "server_name",
@@ -132,7 +134,7 @@ pub(crate) fn compare(
             new.take_setting(path, running);
         }
     }
-    for path in ["services", "checks", "watches", "config_entries.bootstrap"] {
+    for path in ["services", "checks", "watches", "template", "config_entries.bootstrap"] {
         let values = |tree: &Tree| {
             let blocks = tree.blocks(path).iter();
             blocks.map(|block| block.value().clone()).collect::<Vec<_>>()

@@ -323,6 +323,9 @@ static KEYS: &[Key] = &[
     key("discard_check_output", Bool, Built),
     key("enable_central_service_config", Bool, Later),
     key("default_intention_policy", Text, Later),
+    // Settings for templates, which Consul does not have.
+    key("template", Objects, Built),
+    key("template_dirs", Texts, Built),
     // Settings for the registration of containers, which Consul does not have.
     key("containers.enabled", Bool, Built),
     key("containers.socket", Text, Built),

@@ -7,6 +7,7 @@
 //! | [`block`] | services, checks and watches as read from files |
 //! | [`mod@definitions`] | service and check definitions in these blocks |
 //! | [`entry`] | config entries in these blocks, and in files of their own |
+//! | [`templates`] | `template` blocks, and the folders of confd |
 //! | [`lines`] | line numbers of values in files |
 //! | [`tree`] | settings merged from several sources |
 //! | [`origins`] | where each setting was set; adds file and line to errors |
@@ -35,7 +36,7 @@ mod origins;
 pub(super) mod reloader;
 mod sources;
 mod stamps;
-mod template;
+mod templates;
 #[cfg(test)]
 mod tests;
 pub(crate) mod text;
@@ -53,6 +54,9 @@ pub(crate) use entry::EntryFile;
 pub(crate) use model::text::shortened;
 pub(crate) use sources::{flags, load, services};
 pub(crate) use stamps::{FileStamps, certificates};
+pub(crate) use templates::{
+    definitions as template_definitions, host as template_host, read_block, read_resource,
+};
 pub(crate) use tree::Tree;
 
 /// Maximum number of mistakes of one kind that are reported for a file.

@@ -28,7 +28,7 @@ const VERBATIM: [&str; 5] =
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Tree {
     values: BTreeMap<&'static str, Value>,
-    /// Services, checks, watches and config entries, whose inner keys are read later.
+    /// Services, checks, watches, templates and config entries, whose inner keys are read later.
     blocks: BTreeMap<&'static str, Vec<Block>>,
     /// Where the settings in `values` were set.
     origins: Origins,
@@ -162,6 +162,7 @@ impl Tree {
             "service" | "services" => Some("services"),
             "check" | "checks" => Some("checks"),
             "watches" => Some("watches"),
+            "template" => Some("template"),
             "config_entries.bootstrap" => Some("config_entries.bootstrap"),
             _ => None,
         };
@@ -329,8 +330,8 @@ impl Tree {
         self.values.get(path)?.as_object()
     }
 
-    /// Returns the blocks of `services`, `checks`, `watches` or `config_entries.bootstrap`, in the
-    /// order of their sources.
+    /// Returns the blocks of `services`, `checks`, `watches`, `template` or
+    /// `config_entries.bootstrap`, in the order of their sources.
     pub(crate) fn blocks(&self, path: &str) -> &[Block] {
         self.blocks.get(path).map_or(&[], Vec::as_slice)
     }

@@ -16,7 +16,7 @@ fn every_route_has_its_methods_and_no_others() {
             "GET",
             "agent/self agent/host agent/version agent/metrics agent/metrics/stream agent/members \
              agent/services agent/checks agent/service/x agent/health/service/id/x \
-             agent/health/service/name/x agent/containers \
+             agent/health/service/name/x agent/containers agent/templates \
              catalog/datacenters catalog/nodes catalog/services catalog/service/x catalog/connect/x \
              catalog/node/x catalog/node-services/x catalog/lease/keepalive/x health/node/x \
              health/checks/x health/state/any health/service/x health/connect/x session/info/x session/node/x session/list \

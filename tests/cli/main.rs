@@ -28,6 +28,7 @@ mod query;
 mod secure_setup;
 mod session;
 mod shell;
+mod template;
 mod tls;
 mod top;
 mod watch;
@@ -102,6 +103,8 @@ fn exit_codes_and_help() {
         &["watch"],
         &["event"],
         &["top"],
+        &["template", "render"],
+        &["template", "status"],
         &["tls", "ca", "create"],
         &["tls", "cert", "create"],
         &["keygen"],

@@ -43,5 +43,6 @@ mod secrets;
 mod snapshot;
 mod storm;
 mod survive;
+mod templates;
 mod tls;
 mod watchers;

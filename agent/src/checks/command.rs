@@ -31,7 +31,8 @@ pub(super) async fn probe(argv: &[String], timeout: Duration, limit: usize) -> P
         }
     };
     let mut tail = OutputTail::new(limit);
-    let ended = tokio::time::timeout(timeout, wait(&mut group, &mut output, &mut tail)).await;
+    let ended =
+        tokio::time::timeout(timeout, wait_for_exit(&mut group, &mut output, &mut tail)).await;
     match ended {
         Ok(Ok(exit)) => ProbeResult::new(status_of(exit.code().map(i64::from)), tail.into_text()),
         Ok(Err(cause)) => ProbeResult::new(Status::Critical, cause.to_string()),
@@ -68,7 +69,7 @@ pub(super) fn timed_out(timeout: Duration, output: OutputTail) -> ProbeResult {
 
 /// Reads output until the program has ended and the output pipe is closed. If the pipe stays open,
 /// stops when [`DRAIN`] has passed since the end of the program.
-async fn wait(
+pub(crate) async fn wait_for_exit(
     group: &mut ProcessGroup,
     output: &mut pipe::Receiver,
     tail: &mut OutputTail,

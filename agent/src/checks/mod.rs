@@ -35,7 +35,7 @@ mod tcp;
 mod threshold;
 mod udp;
 
-pub(crate) use command::start_aside;
+pub(crate) use command::{start_aside, wait_for_exit};
 pub(crate) use docker::{DockerClient, DockerError, DockerStream};
 pub(crate) use runner::run;
 

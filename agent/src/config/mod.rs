@@ -4,6 +4,7 @@
 
 mod containers;
 mod http_access;
+mod templates;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -26,6 +27,9 @@ use tls::Credentials;
 
 pub use self::containers::ContainerSettings;
 pub use self::http_access::HttpAccess;
+pub use self::templates::{
+    Destination, ReloadCommand, TemplateDefinition, TemplateSettings, TemplateWait, shell_words,
+};
 use crate::definition::{CheckDefinition, ServiceDefinition, SidecarPorts};
 use crate::trust::ClientTls;
 
@@ -233,6 +237,8 @@ pub struct ReloadableSettings {
     pub services: Vec<ServiceDefinition>,
     /// Checks that configuration files define on their own, not as part of a service.
     pub checks: Vec<CheckDefinition>,
+    /// Templates that the agent renders.
+    pub templates: TemplateSettings,
     /// Metadata of the node, without the entries that the agent adds.
     pub node_meta: BTreeMap<String, String>,
     /// Whether to discard the output of checks.

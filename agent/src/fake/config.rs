@@ -76,6 +76,7 @@ pub(crate) fn reloadable() -> ReloadableSettings {
         log_level: "info".into(),
         services: Vec::new(),
         checks: Vec::new(),
+        templates: Default::default(),
         node_meta: BTreeMap::new(),
         discard_check_output: false,
         dns: DnsSettings::default(),

@@ -20,12 +20,12 @@ use super::context::ApiContext;
 use super::dispatcher::ContextRef;
 use super::error::ApiError;
 use super::reads::shared_reads::SharedReads;
-use super::reads::wan_address;
 use super::reads::watch_groups::WatchGroupRef;
 use super::request::namespace::{self, NamespaceUse};
 use super::request::options::{self, Options};
 use super::request::params::Params;
 use super::response::ApiResponse;
+use crate::wan_address;
 
 /// While a read that limits the age of its answer is blocked, the agent checks repeatedly whether
 /// there is a leader. This is the minimum time between two checks.

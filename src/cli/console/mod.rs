@@ -1,7 +1,7 @@
 //! What all commands need from their terminal: flags, input, output and signals.
 
 pub(crate) mod flags;
-pub(super) mod input;
+pub(crate) mod input;
 pub(super) mod out;
 pub(super) mod progress;
 pub(super) mod signals;

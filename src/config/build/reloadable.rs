@@ -8,8 +8,8 @@ use super::limits::{self, RECONNECT_TIMEOUT_MIN};
 use super::node::NodeSettings;
 use super::{acl, dns, pace, tls};
 use crate::config::block::Block;
-use crate::config::definitions;
 use crate::config::tree::Tree;
+use crate::config::{definitions, templates};
 use crate::watch::Definition;
 
 /// Reads the settings that can change while the agent runs, except the watches.
@@ -23,14 +23,22 @@ pub(super) fn reloadable(
     let pairs = node_meta.iter().map(|(key, value)| (key.as_str(), value.as_str()));
     metadata::validate(pairs, metadata::ReservedKeys::Refused)
         .map_err(|error| tree.locate_at(&["node_meta"], error))?;
+    let protection_threshold = node.tunables.protection_threshold();
     Ok(ReloadableSettings {
         log_level: log_level(tree)?,
         services,
         checks,
+        templates: templates::settings(
+            tree,
+            &node.name,
+            &node.datacenter,
+            protection_threshold,
+            warnings,
+        )?,
         node_meta,
         discard_check_output: tree.is_on("discard_check_output"),
         dns: dns::read(tree, warnings)?,
-        protection_threshold: node.tunables.protection_threshold(),
+        protection_threshold,
         http_response_headers: tree.text_map("http_config.response_headers"),
         http_max_conns_per_client: limits::http_conns_per_client(tree),
         rpc_limits: limits::rpc(tree)?,

@@ -19,6 +19,7 @@ pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
     ("GET /v1/agent/profile", "", ""),
     ("GET /v1/agent/gossip", "", ""),
     ("GET /v1/agent/containers", "", ""),
+    ("GET /v1/agent/templates", "", ""),
     ("GET /v1/agent/members", "", ""),
     ("GET /v1/agent/services", "", ""),
     ("GET /v1/agent/service/<id>", "web", ""),

@@ -49,6 +49,7 @@ use crate::config::Config;
 use crate::containers::Containers;
 use crate::events::Events;
 use crate::local::LocalRegistry;
+use crate::templates::TemplateStatuses;
 
 /// Returns the routes that need nothing but the [`ApiContext`](super::ApiContext).
 pub(super) fn routes(config: &Config) -> Vec<Route> {
@@ -78,14 +79,17 @@ pub(super) fn routes(config: &Config) -> Vec<Route> {
     .concat()
 }
 
-/// Returns the routes that also need the services, checks, events and containers of this node.
+/// Returns the routes that also need the services, checks, events, containers and templates of this
+/// node.
 pub(crate) fn node_routes(
     local: &Arc<LocalRegistry>,
     events: &Arc<Events>,
     containers: Containers,
+    templates: TemplateStatuses,
 ) -> Vec<Route> {
     let containers = in_any_namespace(agent::container_routes(containers));
-    [agent::routes(local), event::routes(events), containers].concat()
+    let templates = in_any_namespace(agent::template_routes(templates));
+    [agent::routes(local), event::routes(events), containers, templates].concat()
 }
 
 /// Applies [`Route::namespaced`] to all routes of a family.

@@ -34,6 +34,7 @@ const FILES: &[&str] = &[
     include_str!("families/events.txt"),
     include_str!("families/coordinates.txt"),
     include_str!("families/agent.txt"),
+    include_str!("families/templates.txt"),
     include_str!("families/containers.txt"),
     include_str!("families/operator.txt"),
     include_str!("families/acl.txt"),

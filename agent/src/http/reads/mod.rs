@@ -5,9 +5,7 @@
 //! | `cached` | answers from the agent's cache, or from the last known answers |
 //! | `shared_reads` | requests that wait for a change of the same data share one read |
 //! | `watch_groups` | these requests also share one encoded response |
-//! | `wan_address` | replaces the addresses in answers about other datacenters |
 
 pub(super) mod cached;
 pub(super) mod shared_reads;
-pub(super) mod wan_address;
 pub(super) mod watch_groups;

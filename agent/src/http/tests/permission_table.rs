@@ -18,8 +18,12 @@ async fn routes() -> Vec<Route> {
     let local = local.await.expect("it starts");
     tasks.stop();
     let own = vec![openapi::route(&[])];
-    [api::routes(&config), api::node_routes(&local, &Arc::default(), Default::default()), own]
-        .concat()
+    [
+        api::routes(&config),
+        api::node_routes(&local, &Arc::default(), Default::default(), Default::default()),
+        own,
+    ]
+    .concat()
 }
 
 /// Returns the permissions in the table, by route. Several rows can belong to the same route.

@@ -14,6 +14,7 @@ mod node;
 mod permission;
 mod profile;
 mod services;
+mod templates;
 #[cfg(test)]
 mod tests;
 mod token;
@@ -31,6 +32,7 @@ use crate::http::error::ApiError;
 use crate::local::{LocalError, LocalRegistry};
 
 pub(crate) use containers::routes as container_routes;
+pub(crate) use templates::routes as template_routes;
 pub(crate) use token::routes as token_routes;
 
 /// Returns the routes of `/v1/agent`, except `/v1/agent/token`. `local` holds this node's services

@@ -1,0 +1,82 @@
+//! Settings of the templates that the agent renders.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::row::SecretV1;
+use template::{Host, Template};
+
+/// All templates of the agent.
+#[derive(Debug, Clone, Default)]
+pub struct TemplateSettings {
+    /// The templates. Each has its own destination.
+    pub definitions: Vec<Arc<TemplateDefinition>>,
+    /// What templates know about this node.
+    pub host: Arc<Host>,
+}
+
+/// A template, the file that it writes, and the commands that belong to that file.
+#[derive(Debug)]
+pub struct TemplateDefinition {
+    /// The parsed template.
+    pub template: Template,
+    /// The file that the template comes from; `None` if its text is in the configuration.
+    pub source: Option<PathBuf>,
+    /// The file to write.
+    pub destination: Destination,
+    /// Command line that checks a new file, whose path is `{{.src}}`.
+    pub check: Option<Template>,
+    /// Command that makes a program read the new file.
+    pub reload: Option<ReloadCommand>,
+    /// How long changes are collected.
+    pub wait: TemplateWait,
+    /// Token for the reads. If it is `None`, the agent's default token is used.
+    pub token: Option<SecretV1>,
+}
+
+/// The file that a template writes. An attribute that is `None` stays as it is in the old file.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Destination {
+    /// Absolute path of the file.
+    pub path: PathBuf,
+    /// Permission bits.
+    pub mode: Option<u32>,
+    /// Id of the owner.
+    pub user: Option<u32>,
+    /// Id of the group.
+    pub group: Option<u32>,
+    /// Whether missing folders are created.
+    pub creates_folders: bool,
+    /// Whether the old file is kept, with `.bak` after its name.
+    pub keeps_backup: bool,
+}
+
+/// The command that runs after a file has changed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ReloadCommand {
+    /// The program and its arguments.
+    pub words: Vec<String>,
+    /// Time after which the program is killed.
+    pub timeout: Duration,
+}
+
+/// How long a template collects changes before it is rendered.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TemplateWait {
+    /// The time without further changes.
+    pub min: Duration,
+    /// The longest time after the first change.
+    pub max: Duration,
+}
+
+impl Default for TemplateWait {
+    fn default() -> Self {
+        Self { min: Duration::from_millis(200), max: Duration::from_secs(2) }
+    }
+}
+
+/// Returns the words that run a command line in a shell.
+pub fn shell_words(line: &str) -> Vec<String> {
+    ["/bin/sh", "-c", line].map(str::to_owned).into()
+}

@@ -1,0 +1,19 @@
+//! `/v1/agent/templates`: the state of this agent's templates. Consul has no such endpoint.
+
+use super::open;
+use crate::http::Route;
+use crate::http::call::Call;
+use crate::http::context::Permission;
+use crate::http::response::ApiResponse;
+use crate::templates::TemplateStatuses;
+
+pub(crate) fn routes(statuses: TemplateStatuses) -> Vec<Route> {
+    let status = move |call: Call| {
+        let view = &call.context.view;
+        let is_outage = view.outage() || !view.leaderless().is_zero();
+        std::future::ready(
+            open(&call).map(|()| ApiResponse::json(statuses.json(is_outage).to_string())),
+        )
+    };
+    vec![Route::get("/v1/agent/templates", status).needs(Permission::AgentRead)]
+}

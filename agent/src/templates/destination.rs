@@ -1,0 +1,250 @@
+//! Replaces the file of a template. All functions block the thread.
+//!
+//! Two hidden files can stand next to the file `NAME`. `.NAME.muster-new` has the new content until
+//! it is renamed. `.NAME.muster-reload` is created before that, and removed after the reload command
+//! has succeeded. So a reload that a crash has prevented is still known at the next start.
+
+use std::fs::{self, File, Metadata, OpenOptions, Permissions};
+use std::io::{self, ErrorKind, Seek as _, Write as _};
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, fchown};
+use std::path::{Path, PathBuf};
+
+use crate::config::Destination;
+
+/// Permissions of a new file, unless its template names others.
+const DEFAULT_MODE: u32 = 0o644;
+
+/// Most symbolic links that are followed.
+const LINKS_MAX: usize = 16;
+
+/// A new file that is not in place yet. Dropping this value removes the file.
+#[derive(Debug)]
+pub(super) struct StagedFile {
+    pub(super) path: PathBuf,
+    /// Whether the file stays when this value is dropped.
+    pub(super) is_kept: bool,
+    target: PathBuf,
+}
+
+impl Drop for StagedFile {
+    fn drop(&mut self) {
+        if !self.is_kept {
+            let _ = fs::remove_file(&self.path);
+        }
+    }
+}
+
+/// Returns `Ok(None)` if an operation has failed because its file does not exist.
+fn if_exists<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+/// Follows symbolic links. Returns the path of the file itself, and its metadata if it exists.
+fn resolve(path: &Path) -> io::Result<(PathBuf, Option<Metadata>)> {
+    let mut path = path.to_owned();
+    for _ in 0..LINKS_MAX {
+        match if_exists(fs::symlink_metadata(&path))? {
+            Some(link) if link.is_symlink() => {
+                // Otherwise, a user who may write to the folder could choose which file is replaced.
+                if link.uid() != 0 && link.uid() != rustix::process::geteuid().as_raw() {
+                    return Err(io::Error::other(
+                        "it is a symbolic link that belongs to another user",
+                    ));
+                }
+                path = folder(&path).join(fs::read_link(&path)?);
+            }
+            Some(other) if !other.is_file() => {
+                return Err(io::Error::other("it is not a regular file"));
+            }
+            found => return Ok((path, found)),
+        }
+    }
+    Err(io::Error::other("too many levels of symbolic links"))
+}
+
+fn folder(path: &Path) -> &Path {
+    path.parent().unwrap_or(path)
+}
+
+fn hidden_sibling(path: &Path, purpose: &str) -> PathBuf {
+    path.with_file_name(format!(
+        ".{}.muster-{purpose}",
+        path.file_name().unwrap_or_default().display()
+    ))
+}
+
+/// Creates a file that only we can read, in place of one that an earlier run has left.
+fn create(path: &Path) -> io::Result<File> {
+    if_exists(fs::remove_file(path))?;
+    OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)
+}
+
+/// Writes the content to a new file next to the destination, whose name ends with `purpose`.
+/// Returns `None` if the destination has this content, mode and owner already.
+pub(super) fn stage(
+    destination: &Destination,
+    content: &[u8],
+    purpose: &str,
+) -> io::Result<Option<StagedFile>> {
+    let (target, old) = resolve(&destination.path)?;
+    let mode =
+        destination.mode.or(old.as_ref().map(|old| old.mode() & 0o7777)).unwrap_or(DEFAULT_MODE);
+    if let Some(old) = &old
+        && (old.len(), old.mode() & 0o7777) == (content.len() as u64, mode)
+        && destination.user.is_none_or(|user| user == old.uid())
+        && destination.group.is_none_or(|group| group == old.gid())
+        && fs::read(&target)? == content
+    {
+        return Ok(None);
+    }
+    if destination.creates_folders {
+        fs::create_dir_all(folder(&target))?;
+    }
+    let staged = StagedFile { path: hidden_sibling(&target, purpose), is_kept: false, target };
+    let mut file = create(&staged.path)?;
+    file.write_all(content)?;
+    if let Some(old) = &old {
+        // An agent that is not root may be able to keep the group, or neither id.
+        let _ = fchown(&file, Some(old.uid()), None);
+        let _ = fchown(&file, None, Some(old.gid()));
+    }
+    set_attributes(&file, destination, Some(mode))?;
+    file.sync_all()?;
+    Ok(Some(staged))
+}
+
+fn set_attributes(file: &File, destination: &Destination, mode: Option<u32>) -> io::Result<()> {
+    if destination.user.is_some() || destination.group.is_some() {
+        fchown(file, destination.user, destination.group).map_err(|error| {
+            io::Error::new(error.kind(), format!("cannot set the owner: {error}"))
+        })?;
+    }
+    mode.map_or(Ok(()), |mode| file.set_permissions(Permissions::from_mode(mode)))
+}
+
+impl StagedFile {
+    /// Puts the file in place. `needs_reload` records first that a reload command must follow.
+    pub(super) fn commit(self, destination: &Destination, needs_reload: bool) -> io::Result<()> {
+        if destination.keeps_backup {
+            self.back_up()?;
+        }
+        if needs_reload {
+            create(&hidden_sibling(&self.target, "reload"))?;
+        }
+        match fs::rename(&self.path, &self.target) {
+            // The file is a mount point, as in a container into which one file is mounted.
+            Err(error) if error.kind() == ErrorKind::ResourceBusy => self.overwrite(destination),
+            renamed => renamed.and_then(|()| File::open(folder(&self.target))?.sync_all()),
+        }
+    }
+
+    fn back_up(&self) -> io::Result<()> {
+        let Some(mut old) = if_exists(File::open(&self.target))? else { return Ok(()) };
+        let mut backup = create(&self.target.with_added_extension("bak"))?;
+        io::copy(&mut old, &mut backup)?;
+        backup.set_permissions(old.metadata()?.permissions())
+    }
+
+    fn overwrite(&self, destination: &Destination) -> io::Result<()> {
+        // The file is shortened afterwards, so that readers never find it empty.
+        let mut file = OpenOptions::new().write(true).open(&self.target)?;
+        set_attributes(&file, destination, destination.mode)?;
+        io::copy(&mut File::open(&self.path)?, &mut file)?;
+        let length = file.stream_position()?;
+        file.set_len(length)?;
+        file.sync_all()
+    }
+}
+
+/// Whether the file was replaced, and its reload command has not succeeded since.
+pub(super) fn needs_reload(destination: &Path) -> bool {
+    resolve(destination).is_ok_and(|(target, _)| hidden_sibling(&target, "reload").exists())
+}
+
+/// Records that the reload command has succeeded.
+pub(super) fn finish_reload(destination: &Path) -> io::Result<()> {
+    if_exists(fs::remove_file(hidden_sibling(&resolve(destination)?.0, "reload"))).map(|_| ())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::symlink;
+
+    use super::*;
+
+    /// Returns whether the file has changed.
+    fn write(destination: &Destination, content: &str) -> io::Result<bool> {
+        let staged = stage(destination, content.as_bytes(), "new")?;
+        staged
+            .map(|staged| staged.commit(destination, false))
+            .transpose()
+            .map(|done| done.is_some())
+    }
+
+    fn state(path: &Path) -> (String, u32) {
+        (
+            fs::read_to_string(path).expect("readable"),
+            fs::metadata(path).expect("it exists").mode() & 0o7777,
+        )
+    }
+
+    #[test]
+    fn file_is_replaced_only_if_content_or_mode_differ() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = dir.path().join("new/a.conf");
+        let mut destination = Destination { path: path.clone(), ..Destination::default() };
+        write(&destination, "1").expect_err("the folder is missing");
+        (destination.creates_folders, destination.keeps_backup) = (true, true);
+        assert!(write(&destination, "1").expect("written"));
+        assert!(!write(&destination, "1").expect("compared"));
+        assert_eq!(state(&path), ("1".into(), 0o644));
+        assert!(
+            write(&Destination { mode: Some(0o600), ..destination.clone() }, "1").expect("written")
+        );
+        let reader = File::open(&path).expect("opened");
+        assert!(write(&destination, "2").expect("written"));
+        assert_eq!(state(&path), ("2".into(), 0o600), "the mode is kept");
+        assert_eq!(state(&dir.path().join("new/a.conf.bak")), ("1".into(), 0o600));
+        assert_eq!(
+            io::read_to_string(reader).expect("readable"),
+            "1",
+            "a reader keeps the old file"
+        );
+        drop(stage(&destination, b"3", "new").expect("staged"));
+        assert_eq!(
+            fs::read_dir(folder(&path)).expect("a folder").count(),
+            2,
+            "nothing is left behind"
+        );
+    }
+
+    #[test]
+    fn links_are_followed_and_other_kinds_of_files_are_refused() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let at = |name: &str| Destination { path: dir.path().join(name), ..Destination::default() };
+        symlink("real", at("link").path).expect("linked");
+        symlink("circle", at("circle").path).expect("linked");
+        fs::create_dir(at("folder").path).expect("created");
+        assert!(write(&at("link"), "1").expect("written"));
+        assert!(at("link").path.is_symlink());
+        assert_eq!(state(&at("real").path).0, "1");
+        for (name, cause) in [("circle", "too many levels"), ("folder", "not a regular file")] {
+            let error = write(&at(name), "1").expect_err(name).to_string();
+            assert!(error.contains(cause), "{error}");
+        }
+    }
+
+    #[test]
+    fn mount_point_is_overwritten_in_place() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let destination = Destination { path: dir.path().join("a"), ..Destination::default() };
+        write(&destination, "a longer text").expect("written");
+        let reader = File::open(&destination.path).expect("opened");
+        let staged = stage(&destination, b"short", "new").expect("staged").expect("changed");
+        staged.overwrite(&destination).expect("written");
+        assert_eq!(io::read_to_string(reader).expect("readable"), "short");
+    }
+}

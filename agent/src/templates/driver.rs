@@ -1,0 +1,382 @@
+//! The task that renders the templates of the agent, and runs their commands.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use cluster::view::View;
+use model::acl::AgentTokens;
+use model::appconfig::AppClient;
+use rt::{Clock, Tasks};
+use template::{Host, Inputs, Outcome, Read, Rendering};
+use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+use super::follow::ReadFollower;
+use super::install::{self, CommandRun, InstallOptions};
+use super::schedule::Schedule;
+use super::status::{LastCommand, TemplateState, TemplateStatus, TemplateStatuses};
+use crate::config::{Config, ReloadableSettings};
+
+/// Time after which a rendering is stopped.
+pub const RENDER_TIME_MAX: Duration = Duration::from_secs(10);
+
+/// Most renderings in a row that find new reads. Each level of reads that depend on other reads
+/// needs one.
+pub const PASSES_MAX: u32 = 64;
+
+/// Most reads of all templates together. Each can keep a request open at a server.
+const READS_MAX: usize = 8_192;
+
+/// Templates that are due within this time belong to the same round. One change can reach them at
+/// slightly different times.
+const ROUND_SLACK: Duration = Duration::from_millis(10);
+
+/// What the templates need from the rest of the agent.
+pub(crate) struct TemplateSources {
+    pub(crate) config: Arc<Config>,
+    pub(crate) settings: watch::Receiver<Arc<ReloadableSettings>>,
+    pub(crate) tokens: watch::Receiver<AgentTokens>,
+    pub(crate) view: Arc<View>,
+    pub(crate) clock: Clock,
+}
+
+/// Starts the task. It begins again with each reload of the settings, and with each new token.
+pub(crate) fn start(sources: TemplateSources, tasks: &Tasks) -> TemplateStatuses {
+    let statuses = TemplateStatuses::default();
+    let mut driver = Driver {
+        sources,
+        tasks: tasks.clone(),
+        statuses: statuses.clone(),
+        wake: Arc::default(),
+        host: Arc::default(),
+        templates: Vec::new(),
+    };
+    driver.load();
+    tasks.spawn_until_stop("templates", driver.run());
+    statuses
+}
+
+struct Driver {
+    sources: TemplateSources,
+    tasks: Tasks,
+    statuses: TemplateStatuses,
+    /// Notified when a template becomes due earlier than before.
+    wake: Arc<Notify>,
+    host: Arc<Host>,
+    templates: Vec<RunningTemplate>,
+}
+
+struct RunningTemplate {
+    status: TemplateStatus,
+    schedule: Arc<Mutex<Schedule>>,
+    follower: Arc<ReadFollower>,
+    /// The reads that are followed. Dropping a guard ends its task.
+    reads: HashMap<Read, DropGuard>,
+    /// Renderings in a row that have lacked answers.
+    passes: u32,
+    /// Whether the file may contain a secret, which the output of commands could quote.
+    is_secret: bool,
+}
+
+/// The result of one template's turn in a round, before its reload command.
+struct Turn {
+    index: usize,
+    state: TemplateState,
+    needs_reload: bool,
+    /// Whether the failure can pass without a change of the data.
+    needs_retry: bool,
+}
+
+impl Turn {
+    /// Records the failure of a step, which is `check`, `write`, `reload` or `render`.
+    fn fail(&mut self, step: &'static str, cause: String, needs_retry: bool) {
+        metrics::counter!("muster.template.failures", "step" => step).increment(1);
+        (self.state, self.needs_retry) = (TemplateState::Failed(cause), needs_retry);
+    }
+}
+
+impl Driver {
+    async fn run(mut self) {
+        loop {
+            let deadline = self.templates.iter().filter_map(RunningTemplate::deadline).min();
+            let now = self.sources.clock.now();
+            let is_due = deadline.is_some_and(|deadline| deadline <= now);
+            let timer = self.sources.clock.sleep_until(deadline.unwrap_or(now));
+            tokio::select! {
+                biased;
+                Ok(()) = self.sources.settings.changed() => self.load(),
+                Ok(()) = self.sources.tokens.changed() => self.load(),
+                () = std::future::ready(()), if is_due => self.round().await,
+                () = self.wake.notified() => {}
+                () = timer, if deadline.is_some() => {}
+            }
+        }
+    }
+
+    /// Replaces all templates by those of the current settings. They are due at once.
+    fn load(&mut self) {
+        let TemplateSources { config, settings, tokens, view, clock } = &mut self.sources;
+        let settings = Arc::clone(&settings.borrow_and_update());
+        let default_token = tokens.borrow_and_update().default.clone();
+        let client = AppClient {
+            id: config.node_name.as_str().into(),
+            node: config.node_name.as_str().into(),
+            address: Some(config.advertise),
+            labels: settings
+                .node_meta
+                .iter()
+                .map(|(name, value)| (name.as_str().into(), value.as_str().into()))
+                .collect(),
+            ..AppClient::default()
+        };
+        let start = |status: TemplateStatus| RunningTemplate {
+            schedule: Arc::new(Mutex::new(Schedule::new(status.definition.wait, clock.now()))),
+            follower: Arc::new(ReadFollower {
+                view: Arc::clone(view),
+                token: status.definition.token.as_ref().unwrap_or(&default_token).0.clone(),
+                client: client.clone(),
+                translates_addresses: config.federation.translate_wan_addrs,
+            }),
+            reads: HashMap::new(),
+            passes: 0,
+            is_secret: false,
+            status,
+        };
+        self.templates =
+            self.statuses.reset(&settings.templates.definitions).into_iter().map(start).collect();
+        self.host = Arc::clone(&settings.templates.host);
+    }
+
+    /// Renders each template that is due, and then runs their reload commands. Equal commands run
+    /// once.
+    async fn round(&mut self) {
+        let mut turns: Vec<Turn> = Vec::new();
+        let mut has_had_turn = vec![false; self.templates.len()];
+        loop {
+            let limit = self.sources.clock.now() + ROUND_SLACK;
+            let is_due = |index: &usize| {
+                !has_had_turn[*index]
+                    && self.templates[*index].deadline().is_some_and(|at| at <= limit)
+            };
+            let Some(index) = (0..self.templates.len()).find(is_due) else { break };
+            if let Some(turn) = self.turn(index).await {
+                has_had_turn[index] = true;
+                turns.push(turn);
+            }
+        }
+        let mut runs: Vec<(Vec<String>, CommandRun)> = Vec::new();
+        // A command that several templates share could quote the file of any of them.
+        let hides_output =
+            turns.iter().any(|turn| turn.needs_reload && self.templates[turn.index].is_secret);
+        // Templates without a reload do not wait for those of the others.
+        turns.sort_by_key(|turn| turn.needs_reload);
+        for mut turn in turns {
+            let definition = Arc::clone(&self.templates[turn.index].status.definition);
+            if let Some(command) = definition.reload.as_ref().filter(|_| turn.needs_reload) {
+                let run = match runs.iter().find(|(words, _)| *words == command.words) {
+                    Some((_, run)) => run.clone(),
+                    None => {
+                        metrics::counter!("muster.template.reloads").increment(1);
+                        let run = install::run_reload(command).await;
+                        runs.push((command.words.clone(), run.clone()));
+                        run
+                    }
+                };
+                if self.record_command(&mut turn, "reload", run, hides_output)
+                    && let Err(cause) = install::finish_reload(&definition).await
+                {
+                    turn.fail("write", cause, false);
+                }
+            }
+            self.finish(turn);
+        }
+    }
+
+    /// Renders a template, and installs its file. Returns `None` if it needs further answers first.
+    async fn turn(&mut self, index: usize) -> Option<Turn> {
+        let mut turn =
+            Turn { index, state: TemplateState::Current, needs_reload: false, needs_retry: false };
+        let outcome =
+            self.render(index).await.and_then(|rendering| self.follow_reads(index, rendering));
+        match outcome {
+            Ok(Outcome::Unanswered) => return None,
+            Ok(Outcome::Done(content)) => {
+                self.install(&mut turn, content).await;
+                return Some(turn);
+            }
+            Ok(Outcome::Waiting(error)) => turn.state = TemplateState::Waiting(error.to_string()),
+            Ok(Outcome::Failed(error)) => turn.fail("render", error.to_string(), false),
+            Err(cause) => turn.fail("render", cause, true),
+        }
+        // The file stays as it is, but an earlier run may have replaced it.
+        turn.needs_reload = install::needs_reload(&self.templates[index].status.definition).await;
+        Some(turn)
+    }
+
+    async fn render(&self, index: usize) -> Result<Rendering, String> {
+        let template = &self.templates[index];
+        let answers = rt::lock(&template.schedule).begin_rendering();
+        let (definition, host) = (Arc::clone(&template.status.definition), Arc::clone(&self.host));
+        let (clock, stop) = (self.sources.clock.clone(), self.tasks.token());
+        let rendering = tokio::task::spawn_blocking(move || {
+            let end = clock.now() + RENDER_TIME_MAX;
+            let is_overdue = || clock.now() > end || stop.is_cancelled();
+            definition.template.render(Inputs {
+                answers: &answers,
+                host: &host,
+                now: clock.wall(),
+                is_overdue: &is_overdue,
+            })
+        });
+        rendering
+            .await
+            .map_err(|_| "the rendering has crashed; please report this defect".to_owned())
+    }
+
+    /// Begins the new reads of a rendering. If it has had all its answers, ends those that it has not
+    /// used.
+    fn follow_reads(&mut self, index: usize, rendering: Rendering) -> Result<Outcome, String> {
+        let Rendering { outcome, reads, is_secret } = rendering;
+        let all: usize = self.templates.iter().map(|template| template.reads.len()).sum();
+        let template = &mut self.templates[index];
+        let new: Vec<&Read> = reads
+            .iter()
+            .map(|(read, _)| read)
+            .filter(|read| !template.reads.contains_key(read))
+            .collect();
+        template.passes = if new.is_empty() { 0 } else { template.passes + 1 };
+        let refusal = if template.passes > PASSES_MAX {
+            Some(format!("the template still finds new reads after {PASSES_MAX} renderings"))
+        } else {
+            (all + new.len() > READS_MAX)
+                .then(|| format!("all templates together may have at most {READS_MAX} reads"))
+        };
+        if new.is_empty() || refusal.is_some() {
+            template.passes = 0;
+            template.end_other_reads(&reads);
+        }
+        if let Some(refusal) = refusal {
+            return Err(refusal);
+        }
+        for read in new {
+            template.begin_read(read, &self.wake, &self.sources.clock, &self.tasks);
+        }
+        // Without an output, it is not known whether the files that the template reads are secret.
+        let reads_files = reads.iter().any(|(read, _)| matches!(read, Read::AppFile { .. }));
+        let is_unknown = matches!(outcome, Outcome::Waiting(_) | Outcome::Failed(_));
+        template.is_secret = is_secret || is_unknown && (reads_files || template.is_secret);
+        template.status.needs_servers =
+            reads_files || reads.iter().any(|(read, _)| matches!(read, Read::Cluster { .. }));
+        template.status.reads = reads.into_iter().map(|(_, label)| label).collect();
+        Ok(outcome)
+    }
+
+    async fn install(&mut self, turn: &mut Turn, content: Vec<u8>) {
+        metrics::counter!("muster.template.renderings").increment(1);
+        let RunningTemplate { status, is_secret, .. } = &mut self.templates[turn.index];
+        let is_secret = *is_secret;
+        status.renderings += 1;
+        status.rendered_ms = Some(self.sources.clock.wall_ms());
+        let options = InstallOptions {
+            runs_commands: true,
+            keeps_rejected: false,
+            staged_suffix: "new".into(),
+        };
+        let installation =
+            match install::install(&status.definition, &self.host, content, options).await {
+                Ok(installation) => installation,
+                Err(cause) => return turn.fail("write", cause, true),
+            };
+        if installation.is_changed {
+            metrics::counter!("muster.template.changes").increment(1);
+            tracing::info!(file = %status.definition.destination.path.display(), "template has replaced its file");
+            status.changes += 1;
+            status.changed_ms = Some(self.sources.clock.wall_ms());
+        }
+        turn.needs_reload = installation.needs_reload;
+        if let Some(run) = installation.check {
+            self.record_command(turn, "check", run, is_secret);
+        }
+    }
+
+    /// Records the run of a command, and returns whether it has succeeded.
+    fn record_command(
+        &mut self,
+        turn: &mut Turn,
+        kind: &'static str,
+        mut run: CommandRun,
+        hides_output: bool,
+    ) -> bool {
+        if hides_output {
+            run.output.clear();
+        }
+        if let Some(failure) = &run.failure {
+            turn.fail(kind, format!("the {kind} command has failed: {failure}"), true);
+        }
+        let has_succeeded = run.failure.is_none();
+        let ended_ms = self.sources.clock.wall_ms();
+        self.templates[turn.index].status.last_command = Some(LastCommand { kind, run, ended_ms });
+        has_succeeded
+    }
+
+    /// Publishes the result of a turn. The log gets only changes of the state.
+    fn finish(&mut self, turn: Turn) {
+        let RunningTemplate { status, schedule, .. } = &mut self.templates[turn.index];
+        match turn.needs_retry {
+            true => rt::lock(schedule).on_failure(self.sources.clock.now()),
+            false => rt::lock(schedule).on_success(),
+        }
+        let file = status.definition.destination.path.display();
+        match (&status.state, &turn.state) {
+            (old, new) if old == new => {}
+            (_, TemplateState::Failed(error)) => {
+                let failed = status
+                    .last_command
+                    .as_ref()
+                    .filter(|last| turn.needs_retry && last.run.failure.is_some());
+                let output =
+                    failed.map(|last| last.run.output.trim_end()).filter(|text| !text.is_empty());
+                tracing::error!(%file, %error, output, "template has failed");
+            }
+            (_, TemplateState::Waiting(cause)) => {
+                tracing::warn!(%file, %cause, "template waits for data")
+            }
+            (TemplateState::Failed(_), _) => tracing::info!(%file, "template works again"),
+            _ => {}
+        }
+        status.state = turn.state;
+        self.statuses.publish(status);
+    }
+}
+
+impl RunningTemplate {
+    fn deadline(&self) -> Option<Instant> {
+        rt::lock(&self.schedule).deadline()
+    }
+
+    fn begin_read(&mut self, read: &Read, wake: &Arc<Notify>, clock: &Clock, tasks: &Tasks) {
+        let end = CancellationToken::new();
+        self.reads.insert(read.clone(), end.clone().drop_guard());
+        rt::lock(&self.schedule).on_read_begun(read.clone());
+        let (follower, schedule) = (Arc::clone(&self.follower), Arc::clone(&self.schedule));
+        let (read, wake, clock) = (read.clone(), Arc::clone(wake), clock.clone());
+        tasks.spawn_until_stop("template-read", async move {
+            let report = |answer| {
+                if rt::lock(&schedule).on_answer(&read, answer, clock.now()) {
+                    wake.notify_one();
+                }
+            };
+            end.run_until_cancelled(follower.follow(&read, &report)).await;
+        });
+    }
+
+    fn end_other_reads(&mut self, used: &[(Read, String)]) {
+        let used: HashSet<&Read> = used.iter().map(|(read, _)| read).collect();
+        let mut schedule = rt::lock(&self.schedule);
+        for (read, _guard) in self.reads.extract_if(|read, _| !used.contains(read)) {
+            schedule.on_read_ended(&read);
+        }
+    }
+}

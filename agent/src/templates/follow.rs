@@ -1,0 +1,146 @@
+//! Keeps the answer to one read of a template current.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use cluster::view::{ASK_HOLD, Subscription, View, ViewError, ViewQuery, is_outage};
+use model::Name;
+use model::appconfig::{AppClient, AppRead, AppReply, ContentBody, FileView};
+use model::row::AppFormatV1;
+use model::rpc::{Body, Consistency, Op, Reply};
+use template::{Answer, AppFile, Read};
+use tokio::time::sleep;
+
+use super::local_reads::read_locally;
+use crate::wan_address;
+
+/// Pause between two looks at a local file, as in consul-template.
+const FILE_PAUSE: Duration = Duration::from_secs(2);
+
+/// Pause between two reads of data whose changes no server reports: DNS records and the list of
+/// datacenters.
+const POLL_PAUSE: Duration = Duration::from_secs(15);
+
+/// Pause after a read has failed. It doubles with each failure, up to [`RETRY_MAX`].
+const RETRY_MIN: Duration = Duration::from_millis(100);
+const RETRY_MAX: Duration = Duration::from_secs(5);
+
+/// Receives each answer, whether it has changed or not.
+type Report<'a> = &'a (dyn Fn(Answer) + Sync);
+
+/// Gets the answers for one template.
+pub(super) struct ReadFollower {
+    pub(super) view: Arc<View>,
+    /// Secret of the template's token.
+    pub(super) token: Name,
+    /// This node as grey rules see it.
+    pub(super) client: AppClient,
+    /// The setting `translate_wan_addrs`.
+    pub(super) translates_addresses: bool,
+}
+
+impl ReadFollower {
+    /// Reports the answers to a read. Never returns.
+    pub(super) async fn follow(&self, read: &Read, report: Report<'_>) {
+        let question = |op, namespace: &Name| ViewQuery {
+            token: Name::clone(&self.token),
+            namespace: Name::clone(namespace),
+            ..ViewQuery::new(op)
+        };
+        let question = match read {
+            Read::Cluster { op, dc, namespace } => {
+                ViewQuery { dc: Name::clone(dc), ..question(op.clone(), namespace) }
+            }
+            Read::AppFile { file, namespace } => {
+                question(AppRead::File(file.clone()).into(), namespace)
+            }
+            Read::File { .. } | Read::FileExists(_) => return poll(read, FILE_PAUSE, report).await,
+            Read::Addresses(_) | Read::SrvRecords(_) => {
+                return poll(read, POLL_PAUSE, report).await;
+            }
+        };
+        let mut pause = RETRY_MIN;
+        loop {
+            let error = self.until_error(&question, report, &mut pause).await;
+            report(match &error {
+                ViewError::Rpc(refusal) if !is_outage(refusal) => Answer::Failed(error.to_string()),
+                _ => Answer::Unavailable(error.to_string()),
+            });
+            sleep(pause).await;
+            pause = (pause * 2).min(RETRY_MAX);
+        }
+    }
+
+    /// Reports answers until the view has none. Each of them resets the `pause` for retries.
+    async fn until_error(
+        &self,
+        question: &ViewQuery,
+        report: Report<'_>,
+        pause: &mut Duration,
+    ) -> ViewError {
+        // The list of datacenters has no index, so a blocking read would not wait.
+        let mut subscription = match question.op {
+            Op::Datacenters => None,
+            _ => match Subscription::new(&self.view, question.clone(), ASK_HOLD) {
+                Ok(subscription) => Some(subscription),
+                Err(error) => return error,
+            },
+        };
+        loop {
+            let answer = match &mut subscription {
+                Some(subscription) => subscription.answer().await,
+                None => {
+                    self.view
+                        .ask(ViewQuery { consistency: Consistency::Default, ..question.clone() })
+                        .await
+                }
+            };
+            match answer {
+                Ok(answer) => report(self.answer(question, &answer.reply)),
+                Err(error) => return error,
+            }
+            *pause = RETRY_MIN;
+            if subscription.is_none() {
+                sleep(POLL_PAUSE).await;
+            }
+        }
+    }
+
+    fn answer(&self, question: &ViewQuery, reply: &Reply) -> Answer {
+        if let Body::AppConfig(found) = &reply.body {
+            return match &**found {
+                AppReply::File(Some(view)) if !view.file.deleted => self.app_file(view),
+                _ => Answer::AppFile(None),
+            };
+        }
+        let mut rows = reply.body.clone();
+        if self.translates_addresses && !question.dc.is_empty() {
+            wan_address::translate(&mut rows);
+        }
+        Answer::of_rows(rows, reply.meta.filtered)
+    }
+
+    fn app_file(&self, view: &FileView) -> Answer {
+        let (release, _) = view.choose(&self.client);
+        match &release.content.body {
+            ContentBody::Plain(text) => Answer::AppFile(Some(AppFile {
+                content: text.0.clone(),
+                is_properties: release.info.format == AppFormatV1::Properties,
+                is_secret: release.content.secret,
+            })),
+            ContentBody::Hidden(cause) | ContentBody::Unavailable(cause) => {
+                Answer::Failed(cause.clone())
+            }
+            ContentBody::Omitted | ContentBody::Encrypted(..) => {
+                Answer::Failed("the server sent no content".into())
+            }
+        }
+    }
+}
+
+async fn poll(read: &Read, pause: Duration, report: Report<'_>) {
+    loop {
+        report(read_locally(read).await);
+        sleep(pause).await;
+    }
+}

@@ -1,0 +1,131 @@
+//! Checks a rendered file and puts it in place, and runs the commands of templates.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::text::duration::GoDuration;
+use template::Host;
+
+use super::destination;
+use crate::checks;
+use crate::config::{ReloadCommand, TemplateDefinition, shell_words};
+use crate::local::status::output::OutputTail;
+
+/// Time after which a check command is killed.
+const CHECK_TIME_MAX: Duration = Duration::from_secs(30);
+
+/// Bytes that are kept of the end of a command's output.
+const OUTPUT_TAIL_BYTES: usize = 4_096;
+
+/// How a file is installed.
+#[derive(Debug, Clone)]
+pub struct InstallOptions {
+    /// Whether the check command runs, and the reload command is expected to follow.
+    pub runs_commands: bool,
+    /// Whether a file that fails its check stays for inspection.
+    pub keeps_rejected: bool,
+    /// End of the name of the new file. Processes that write the same file need different ones.
+    pub staged_suffix: String,
+}
+
+/// What has happened to a rendered file.
+#[derive(Debug, Default)]
+pub struct Installation {
+    /// Whether the destination was replaced.
+    pub is_changed: bool,
+    /// The run of the check command. If it has failed, the destination was not replaced.
+    pub check: Option<CommandRun>,
+    /// Whether the reload command must run, for this change or for an earlier one.
+    pub needs_reload: bool,
+}
+
+/// The result of a check or reload command.
+#[derive(Debug, Clone)]
+pub struct CommandRun {
+    /// `None` if the command did not start, timed out or was ended by a signal.
+    pub exit_code: Option<i32>,
+    /// Why the command has failed; `None` if it has succeeded.
+    pub failure: Option<String>,
+    /// The end of its output.
+    pub output: String,
+}
+
+/// Runs file operations on a thread that may block.
+async fn with_files<T: Send + 'static>(
+    definition: &Arc<TemplateDefinition>,
+    work: impl FnOnce(&TemplateDefinition) -> io::Result<T> + Send + 'static,
+) -> Result<T, String> {
+    let shared = Arc::clone(definition);
+    let done = tokio::task::spawn_blocking(move || work(&shared)).await.map_err(io::Error::other);
+    done.and_then(|result| result)
+        .map_err(|error| format!("cannot write {}: {error}", definition.destination.path.display()))
+}
+
+/// Replaces the destination of a template, if the content differs and passes the check command.
+pub async fn install(
+    definition: &Arc<TemplateDefinition>,
+    host: &Host,
+    content: Vec<u8>,
+    options: InstallOptions,
+) -> Result<Installation, String> {
+    let InstallOptions { runs_commands, keeps_rejected, staged_suffix } = options;
+    let staged = with_files(definition, move |it| {
+        destination::stage(&it.destination, &content, &staged_suffix)
+    });
+    let Some(mut staged) = staged.await? else {
+        let needs_reload = runs_commands && needs_reload(definition).await;
+        return Ok(Installation { needs_reload, ..Installation::default() });
+    };
+    let mut check = None;
+    if let Some(command) = definition.check.as_ref().filter(|_| runs_commands) {
+        let path = staged.path.display().to_string();
+        let line = command.fill(host, &[("src", &path)]).map_err(|error| error.to_string())?;
+        let checked = run(&shell_words(&line), CHECK_TIME_MAX).await;
+        if checked.failure.is_some() {
+            staged.is_kept = keeps_rejected;
+            return Ok(Installation { check: Some(checked), ..Installation::default() });
+        }
+        check = Some(checked);
+    }
+    let needs_reload = runs_commands && definition.reload.is_some();
+    with_files(definition, move |it| staged.commit(&it.destination, needs_reload)).await?;
+    Ok(Installation { is_changed: true, check, needs_reload })
+}
+
+/// Whether the template has replaced its file, and its reload command has not succeeded since.
+pub(super) async fn needs_reload(definition: &Arc<TemplateDefinition>) -> bool {
+    let look = |it: &TemplateDefinition| Ok(destination::needs_reload(&it.destination.path));
+    definition.reload.is_some() && with_files(definition, look).await == Ok(true)
+}
+
+/// Runs a reload command. After a success, call [`finish_reload`] for each of its templates.
+pub async fn run_reload(command: &ReloadCommand) -> CommandRun {
+    run(&command.words, command.timeout).await
+}
+
+/// Records that the reload command of a template has succeeded.
+pub async fn finish_reload(definition: &Arc<TemplateDefinition>) -> Result<(), String> {
+    with_files(definition, |it| destination::finish_reload(&it.destination.path)).await
+}
+
+/// Runs a program. After `timeout`, kills it with all processes that it has started.
+async fn run(words: &[String], timeout: Duration) -> CommandRun {
+    let mut tail = OutputTail::new(OUTPUT_TAIL_BYTES);
+    let ended = match checks::start_aside(words).await {
+        Ok((mut group, mut output)) => {
+            tokio::time::timeout(timeout, checks::wait_for_exit(&mut group, &mut output, &mut tail))
+                .await
+        }
+        Err(error) => Ok(Err(error)),
+    };
+    let (exit_code, failure) = match ended {
+        Ok(Ok(status)) => (status.code(), (!status.success()).then(|| status.to_string())),
+        Ok(Err(error)) => (None, Some(format!("cannot run it: {error}"))),
+        Err(_) => (
+            None,
+            Some(format!("it was killed after {}", GoDuration::from_millis(rt::millis(timeout)))),
+        ),
+    };
+    CommandRun { exit_code, failure, output: tail.into_text() }
+}

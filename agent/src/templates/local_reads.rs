@@ -1,0 +1,72 @@
+//! Answers the reads that need no server: those of files and of DNS.
+
+use std::fs::{self, File};
+use std::io::{self, Read as _};
+use std::net::ToSocketAddrs as _;
+use std::path::Path;
+
+use template::{Answer, OUTPUT_BYTES_MAX, Read};
+
+use super::srv;
+
+/// How the C libraries say that a host has no address. All other errors may pass.
+const NO_SUCH_HOST: [&str; 3] = ["not known", "No address", "does not resolve"];
+
+/// Answers a read of this machine's files or of DNS. Any other read fails.
+pub async fn read_locally(read: &Read) -> Answer {
+    let read = read.clone();
+    // Both disks and name servers can hang.
+    let answer = rt::on_thread("template-read", move || match read {
+        Read::File { path, sandbox } => match content(Path::new(&path), sandbox.as_deref()) {
+            Ok(content) => Answer::File(content.into()),
+            Err(error) => Answer::Failed(error.to_string()),
+        },
+        Read::FileExists(path) => Answer::FileExists(
+            !fs::metadata(path).is_err_and(|error| error.kind() == io::ErrorKind::NotFound),
+        ),
+        Read::Addresses(host) => addresses(&host),
+        Read::SrvRecords(name) => srv::look_up(&name)
+            .map_or_else(|error| Answer::Unavailable(error.to_string()), Answer::SrvRecords),
+        Read::Cluster { .. } | Read::AppFile { .. } => {
+            Answer::Failed("this read needs a server".into())
+        }
+    });
+    answer.await.unwrap_or_else(|error| Answer::Unavailable(error.to_string()))
+}
+
+fn content(path: &Path, sandbox: Option<&str>) -> io::Result<Vec<u8>> {
+    let path = fs::canonicalize(path)?;
+    if let Some(sandbox) = sandbox
+        && !path.starts_with(fs::canonicalize(sandbox)?)
+    {
+        return Err(io::Error::other("the file is outside of sandbox_path"));
+    }
+    // Opening a pipe would block.
+    if !fs::metadata(&path)?.is_file() {
+        return Err(io::Error::other("it is not a regular file"));
+    }
+    let mut content = Vec::new();
+    File::open(path)?.take(OUTPUT_BYTES_MAX as u64 + 1).read_to_end(&mut content)?;
+    if content.len() > OUTPUT_BYTES_MAX {
+        return Err(io::Error::other(format!(
+            "the file has more than {} MiB",
+            OUTPUT_BYTES_MAX >> 20
+        )));
+    }
+    Ok(content)
+}
+
+fn addresses(host: &str) -> Answer {
+    match (host, 0).to_socket_addrs() {
+        Ok(found) => {
+            let mut addresses: Vec<_> = found.map(|address| address.ip()).collect();
+            // Name servers rotate their records, which is no change.
+            addresses.sort();
+            Answer::Addresses(addresses)
+        }
+        Err(error) if NO_SUCH_HOST.iter().any(|words| error.to_string().contains(words)) => {
+            Answer::Addresses(Vec::new())
+        }
+        Err(error) => Answer::Unavailable(error.to_string()),
+    }
+}

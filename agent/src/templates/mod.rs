@@ -1,0 +1,35 @@
+//! Renders templates into files, as consul-template and confd do. The crate `template` computes the
+//! text and names the reads that it needs. This module gets their answers from the view, so templates
+//! keep working while no server can be reached.
+//!
+//! One task renders all templates and runs their commands, one after another. It sleeps until a read
+//! reports a change. `muster template render` uses the public functions for a single template.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `driver` | the task: renders the templates that are due, and then runs their reload commands |
+//! | `schedule` | collects the answers of one template, and decides when it is due (no I/O) |
+//! | `follow` | the tasks that keep the answer of one read current |
+//! | `local_reads`, `srv` | reads of files and of DNS |
+//! | `install` | checks a new file and puts it in place; runs commands |
+//! | `destination` | replaces a file atomically, and remembers that its reload is still to run |
+//! | `status` | the state of each template, for the API |
+
+mod destination;
+mod driver;
+mod follow;
+mod install;
+mod local_reads;
+mod schedule;
+mod srv;
+mod status;
+#[cfg(test)]
+mod tests;
+
+pub use self::driver::{PASSES_MAX, RENDER_TIME_MAX};
+pub(crate) use self::driver::{TemplateSources, start};
+pub use self::install::{
+    CommandRun, InstallOptions, Installation, finish_reload, install, run_reload,
+};
+pub use self::local_reads::read_locally;
+pub(crate) use self::status::TemplateStatuses;

@@ -1,0 +1,172 @@
+//! Collects the answers to the reads of one template, and decides when it is rendered (no I/O).
+
+use std::collections::HashSet;
+use std::time::Duration;
+
+use template::{Answer, Answers, Read};
+use tokio::time::Instant;
+
+use crate::config::TemplateWait;
+
+/// Pause before a failed step is tried again. It doubles with each failure, up to [`RETRY_MAX`].
+const RETRY_MIN: Duration = Duration::from_secs(1);
+const RETRY_MAX: Duration = Duration::from_secs(300);
+
+#[derive(Debug)]
+pub(super) struct Schedule {
+    wait: TemplateWait,
+    answers: Answers,
+    /// Reads that have begun, and have no answer yet.
+    unanswered: HashSet<Read>,
+    /// Times of the first and the last change since the last rendering.
+    changes: Option<(Instant, Instant)>,
+    /// Time of a rendering that needs no change.
+    planned: Option<Instant>,
+    retry_pause: Duration,
+}
+
+impl Schedule {
+    /// Creates the schedule of a template that is due at once.
+    pub(super) fn new(wait: TemplateWait, now: Instant) -> Self {
+        let (answers, unanswered) = Default::default();
+        Self {
+            wait,
+            answers,
+            unanswered,
+            changes: None,
+            planned: Some(now),
+            retry_pause: RETRY_MIN,
+        }
+    }
+
+    /// Returns when the template is due. It never is while it lacks an answer.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        let collected =
+            self.changes.map(|(first, last)| (last + self.wait.min).min(first + self.wait.max));
+        collected.into_iter().chain(self.planned).min().filter(|_| self.unanswered.is_empty())
+    }
+
+    /// Returns the answers for a rendering, which covers all changes so far.
+    pub(super) fn begin_rendering(&mut self) -> Answers {
+        (self.changes, self.planned) = (None, None);
+        self.answers.clone()
+    }
+
+    pub(super) fn on_read_begun(&mut self, read: Read) {
+        self.unanswered.insert(read);
+    }
+
+    pub(super) fn on_read_ended(&mut self, read: &Read) {
+        self.unanswered.remove(read);
+        self.answers.remove(read);
+    }
+
+    /// Records an answer. Returns whether the deadline is earlier than before.
+    pub(super) fn on_answer(&mut self, read: &Read, answer: Answer, now: Instant) -> bool {
+        let before = self.deadline();
+        if self.unanswered.remove(read) {
+            // The rendering that needed this answer has waited already.
+            self.planned = Some(now);
+            self.answers.insert(read.clone(), answer);
+        } else if let Some(known) = self.answers.get_mut(read)
+            && *known != answer
+            // An outage does not replace what is known.
+            && !matches!(answer, Answer::Unavailable(_))
+        {
+            *known = answer;
+            self.changes = Some((self.changes.map_or(now, |(first, _)| first), now));
+        }
+        self.deadline().is_some_and(|deadline| before.is_none_or(|before| deadline < before))
+    }
+
+    /// Plans another attempt after a failure that can pass without a change of the data.
+    pub(super) fn on_failure(&mut self, now: Instant) {
+        self.planned = Some(now + self.retry_pause);
+        self.retry_pause = (self.retry_pause * 2).min(RETRY_MAX);
+    }
+
+    pub(super) fn on_success(&mut self) {
+        self.retry_pause = RETRY_MIN;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(name: &str) -> Read {
+        Read::FileExists(name.to_owned())
+    }
+
+    fn content(number: u64) -> Answer {
+        Answer::File(number.to_string().into())
+    }
+
+    /// Returns the schedule of a template that has rendered the answer 0 of the read `a`.
+    fn rendered(start: Instant) -> Schedule {
+        let mut schedule = Schedule::new(TemplateWait::default(), start);
+        schedule.on_read_begun(read("a"));
+        schedule.on_answer(&read("a"), content(0), start);
+        schedule.begin_rendering();
+        schedule
+    }
+
+    #[test]
+    fn template_is_due_once_all_new_reads_have_answers() {
+        let start = Instant::now();
+        let mut schedule = Schedule::new(TemplateWait::default(), start);
+        assert_eq!(schedule.deadline(), Some(start));
+        schedule.begin_rendering();
+        schedule.on_read_begun(read("a"));
+        schedule.on_read_begun(read("b"));
+        assert!(!schedule.on_answer(&read("a"), content(1), start));
+        assert!(!schedule.on_answer(&read("a"), content(2), start));
+        assert!(schedule.on_answer(&read("b"), Answer::Unavailable("outage".into()), start));
+        assert_eq!(schedule.deadline(), Some(start));
+        assert_eq!(schedule.begin_rendering()[&read("a")], content(2));
+        assert_eq!(schedule.deadline(), None);
+    }
+
+    #[test]
+    fn constant_changes_are_rendered_once_in_each_longest_wait() {
+        let start = Instant::now();
+        let (mut schedule, mut renderings, mut wakes) = (rendered(start), Vec::new(), 0);
+        for ms in 1..=6_000 {
+            let now = start + Duration::from_millis(ms);
+            if schedule.deadline().is_some_and(|deadline| deadline <= now) {
+                schedule.begin_rendering();
+                renderings.push(ms);
+            }
+            if ms <= 5_000 {
+                wakes += u32::from(schedule.on_answer(&read("a"), content(ms), now));
+            }
+        }
+        assert_eq!((renderings, wakes), (vec![2_001, 4_001, 5_200], 3));
+    }
+
+    #[test]
+    fn outages_equal_answers_and_ended_reads_change_nothing() {
+        let start = Instant::now();
+        let mut schedule = rendered(start);
+        schedule.on_answer(&read("a"), Answer::Unavailable("outage".into()), start);
+        schedule.on_answer(&read("a"), content(0), start);
+        schedule.on_answer(&read("ended"), content(1), start);
+        assert_eq!(schedule.deadline(), None);
+        assert_eq!(schedule.begin_rendering(), Answers::from([(read("a"), content(0))]));
+        assert!(schedule.on_answer(&read("a"), Answer::Failed("denied".into()), start));
+    }
+
+    #[test]
+    fn failures_are_retried_after_growing_pauses() {
+        let start = Instant::now();
+        let mut schedule = rendered(start);
+        let pause = |schedule: &mut Schedule| {
+            schedule.on_failure(start);
+            schedule.deadline().map(|deadline| (deadline - start).as_secs())
+        };
+        let pauses: Vec<u64> = (0..11).filter_map(|_| pause(&mut schedule)).collect();
+        assert_eq!(pauses, [1, 2, 4, 8, 16, 32, 64, 128, 256, 300, 300]);
+        schedule.on_success();
+        assert_eq!(pause(&mut schedule), Some(1));
+    }
+}

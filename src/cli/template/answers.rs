@@ -1,0 +1,212 @@
+//! Answers the reads of a template through the HTTP API, and converts the responses back to rows.
+
+use std::sync::Arc;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use model::row::{CheckV1, KvV1, NameMap, NodeV1, ServiceAddressV1, ServiceV1, Status, WeightsV1};
+use model::rpc::{Body, Instance, Op};
+use model::{LogIndex, Name};
+use reqwest::{Method, StatusCode};
+use serde_json::Value;
+use template::{Answer, AppFile, Read};
+
+use crate::cli::client::{self, Agent, AgentResponse};
+
+const NEEDS_NODE_NAME: &str = "the name of the agent's node is unknown: the token needs agent:read";
+
+/// Converts the JSON of a response. It is null if the status was 404.
+type Convert = fn(&Value) -> Body;
+
+/// Gets answers from an agent.
+pub(super) struct AnswerSource<'a> {
+    pub(super) agent: &'a Agent,
+}
+
+impl AnswerSource<'_> {
+    pub(super) fn answer(&self, read: &Read) -> Answer {
+        let answer = match read {
+            Read::Cluster { op, dc, namespace } => self.rows(op, dc, namespace),
+            Read::AppFile { file, namespace } => {
+                let path = client::path("/v1/appconfig/file", &file.path());
+                self.get(&path, vec![("variant", &file.variant)], namespace).map(|response| {
+                    let is_properties = response.header("X-Muster-Format") == Some("properties");
+                    // Whoever runs the command may see the content, and so also errors that quote it.
+                    let file =
+                        AppFile { content: response.body.into(), is_properties, is_secret: false };
+                    Answer::AppFile((response.status == StatusCode::OK).then_some(file))
+                })
+            }
+            local => Ok(self.agent.run(agent::templates::read_locally(local))),
+        };
+        answer.unwrap_or_else(Answer::Failed)
+    }
+
+    /// Sends a request with those parameters that have a value. The status is 200 or 404.
+    fn get<'a>(
+        &self,
+        path: &str,
+        mut query: Vec<(&'a str, &'a str)>,
+        namespace: &'a str,
+    ) -> Result<AgentResponse, String> {
+        query.push(("ns", if namespace == "default" { "" } else { namespace }));
+        query.retain(|(_, value)| !value.is_empty());
+        let response = self.agent.call(Method::GET, path, &query, None)?;
+        // A missing key has no text, and a missing file has an index. Anything else is an error, such
+        // as a missing namespace.
+        let is_absent = response.status == StatusCode::NOT_FOUND
+            && (response.body.is_empty() || response.index > 0);
+        if response.status == StatusCode::OK || is_absent {
+            Ok(response)
+        } else {
+            Err(response.refusal())
+        }
+    }
+
+    fn rows(&self, op: &Op, dc: &str, namespace: &str) -> Result<Answer, String> {
+        let mut query = vec![("dc", dc)];
+        if let Op::Nearest { to, .. } = op {
+            query.push(("near", if to.is_empty() { "_agent" } else { to }));
+        }
+        let key_path = |key: &[u8]| client::path("/v1/kv", &String::from_utf8_lossy(key));
+        let (path, convert): (String, Convert) = match op.unordered() {
+            Op::KvGet { key } => {
+                (key_path(key), |json| Body::KvEntry(items(json).first().map(entry)))
+            }
+            Op::KvList { prefix } => {
+                query.push(("recurse", "true"));
+                (key_path(prefix), |json| Body::KvEntries(items(json).iter().map(entry).collect()))
+            }
+            Op::HealthService { service, .. } => {
+                (client::path("/v1/health/service", service), |json| {
+                    Body::Instances(items(json).iter().map(instance).collect())
+                })
+            }
+            Op::Services { .. } => ("/v1/catalog/services".into(), |json| {
+                Body::Services(members(json).map(|(name, tags)| (name, names(tags))).collect())
+            }),
+            Op::NodeServices { node } if node.is_empty() => return Err(NEEDS_NODE_NAME.into()),
+            Op::NodeServices { node: name } => (client::path("/v1/catalog/node", name), |json| {
+                let services =
+                    members(&json["Services"]).map(|(_, found)| service(found)).collect();
+                Body::Node(json.get("Node").map(|found| (node(found), services)))
+            }),
+            Op::Nodes { .. } => ("/v1/catalog/nodes".into(), |json| {
+                Body::Nodes(items(json).iter().map(node).collect())
+            }),
+            Op::Datacenters => ("/v1/catalog/datacenters".into(), |json| Body::Names(names(json))),
+            _ => return Err("this read has no HTTP request".into()),
+        };
+        let response = self.get(&path, query, namespace)?;
+        let json = if response.status == StatusCode::OK {
+            client::parse(&response.body)?
+        } else {
+            Value::Null
+        };
+        Ok(Answer::of_rows(
+            convert(&json),
+            response.header("X-Consul-Results-Filtered-By-ACLs").is_some(),
+        ))
+    }
+}
+
+fn items(json: &Value) -> &[Value] {
+    json.as_array().map_or(&[], Vec::as_slice)
+}
+
+fn members(json: &Value) -> impl Iterator<Item = (Name, &Value)> {
+    json.as_object().into_iter().flatten().map(|(name, value)| (name.as_str().into(), value))
+}
+
+fn name(json: &Value) -> Name {
+    json.as_str().unwrap_or_default().into()
+}
+
+fn names(json: &Value) -> Vec<Name> {
+    items(json).iter().map(name).collect()
+}
+
+fn name_map(json: &Value) -> Option<NameMap> {
+    json.is_object().then(|| members(json).map(|(key, value)| (key, name(value))).collect())
+}
+
+fn number(json: &Value) -> u64 {
+    json.as_u64().unwrap_or(0)
+}
+
+fn small_number(json: &Value) -> u16 {
+    u16::try_from(number(json)).unwrap_or(u16::MAX)
+}
+
+fn entry(json: &Value) -> Arc<KvV1> {
+    Arc::new(KvV1 {
+        key: name(&json["Key"]).to_string().into(),
+        value: STANDARD.decode(&*name(&json["Value"])).unwrap_or_default().into(),
+        flags: number(&json["Flags"]),
+        lock_index: number(&json["LockIndex"]),
+        session: name(&json["Session"]).parse().ok(),
+        version: 0,
+        lease: None,
+        create_index: LogIndex(number(&json["CreateIndex"])),
+        modify_index: LogIndex(number(&json["ModifyIndex"])),
+    })
+}
+
+fn node(json: &Value) -> Arc<NodeV1> {
+    Arc::new(NodeV1 {
+        name: name(&json["Node"]),
+        id: name(&json["ID"]).parse().ok(),
+        address: name(&json["Address"]),
+        tagged_addresses: name_map(&json["TaggedAddresses"]),
+        meta: name_map(&json["Meta"]),
+        ..NodeV1::default()
+    })
+}
+
+fn service(json: &Value) -> Arc<ServiceV1> {
+    let address = |json: &Value| ServiceAddressV1 {
+        address: name(&json["Address"]),
+        port: small_number(&json["Port"]),
+    };
+    let weights = &json["Weights"];
+    Arc::new(ServiceV1 {
+        id: name(&json["ID"]),
+        name: name(&json["Service"]),
+        tags: names(&json["Tags"]),
+        address: name(&json["Address"]),
+        port: small_number(&json["Port"]),
+        tagged_addresses: members(&json["TaggedAddresses"])
+            .map(|(tag, found)| (tag, address(found)))
+            .collect(),
+        meta: name_map(&json["Meta"]),
+        weights: WeightsV1 {
+            passing: small_number(&weights["Passing"]),
+            warning: small_number(&weights["Warning"]),
+        },
+        enable_tag_override: json["EnableTagOverride"] == true,
+        ..ServiceV1::default()
+    })
+}
+
+fn check(json: &Value) -> Arc<CheckV1> {
+    Arc::new(CheckV1 {
+        node: name(&json["Node"]),
+        id: name(&json["CheckID"]),
+        name: name(&json["Name"]),
+        status: Status::parse(&name(&json["Status"])).unwrap_or_default(),
+        notes: name(&json["Notes"]),
+        output: name(&json["Output"]),
+        service_id: name(&json["ServiceID"]),
+        service_name: name(&json["ServiceName"]),
+        service_tags: names(&json["ServiceTags"]),
+        kind: name(&json["Type"]),
+        create_index: LogIndex(number(&json["CreateIndex"])),
+        modify_index: LogIndex(number(&json["ModifyIndex"])),
+        ..CheckV1::default()
+    })
+}
+
+fn instance(json: &Value) -> Instance {
+    let checks = items(&json["Checks"]).iter().map(check).collect();
+    Instance { node: node(&json["Node"]), service: service(&json["Service"]), checks }
+}

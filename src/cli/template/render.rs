@@ -1,0 +1,210 @@
+//! `template render`: renders one template once, with data from the HTTP API.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use agent::config::TemplateDefinition;
+use agent::templates::{self, CommandRun, InstallOptions, PASSES_MAX, RENDER_TIME_MAX};
+use model::catalog::protection::Threshold;
+use rt::Clock;
+use serde_json::{Value, json};
+use template::{Answers, Host, Inputs, Outcome};
+
+use super::answers::AnswerSource;
+use crate::cli::client::Agent;
+use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag, parse};
+use crate::cli::console::out;
+use crate::cli::{Command, CommandResult};
+use crate::config;
+
+pub(super) const COMMAND: Command = Command {
+    name: "template render",
+    summary: "Renders one template once, on this machine.
+
+A template of consul-template is printed, or written to the destination. A resource of confd, which
+is a .toml file in conf.d, names its own destination and commands. With -config, the argument is the
+destination of a template in the agent's configuration.
+
+    muster template render upstreams.tpl
+    muster template render upstreams.tpl /etc/nginx/conf.d/upstreams.conf
+    muster template render -dry /etc/confd/conf.d/app.toml
+    muster template render -dry -config=/etc/muster.d /etc/nginx/conf.d/upstreams.conf",
+    arguments: "<template> [<destination>]",
+    flags: || FLAGS.to_vec(),
+    client: true,
+    run,
+};
+
+static FLAGS: &[Flag] = &[
+    flag(
+        "config",
+        Kind::List,
+        "File or directory of the agent's configuration that defines the template.",
+    ),
+    flag("dry", Kind::Bool, "Print the result. Write no file, and run no command."),
+    flag("noop", Kind::Bool, "confd's name for -dry."),
+    flag("sync-only", Kind::Bool, "Write the file, but run no check and no reload command."),
+    flag(
+        "keep-stage-file",
+        Kind::Bool,
+        "Keep a new file that fails its check, next to the destination.",
+    ),
+    flag(
+        "wait",
+        Kind::Value,
+        "How long to wait for keys and files that do not exist yet. Default 0s.",
+    ),
+    flag("once", Kind::Bool, "Has no effect: this command always renders once."),
+    flag("onetime", Kind::Bool, "confd's name for -once."),
+];
+
+/// Pause between two attempts while data is missing.
+const PAUSE: Duration = Duration::from_millis(500);
+
+fn run(given: &ParsedArgs) -> CommandResult {
+    if given.get("datacenter").is_some() {
+        return Err(
+            "-datacenter is not supported here: write @NAME after a key or service instead".into(),
+        );
+    }
+    let wait = given.duration("wait")?.unwrap_or_default();
+    let mut agent = Agent::new(given)?;
+    let mut warnings = Vec::new();
+    let (definition, has_destination) = definition(given, agent.namespace(), &mut warnings)?;
+    out::errors(warnings);
+    // Each read names its namespace. A token that the user gives replaces that of the template.
+    agent.leave_namespace();
+    let token = agent.replace_token(None);
+    agent.replace_token(
+        token.or_else(|| definition.token.as_ref().map(|secret| secret.0.to_string())),
+    );
+    let host = host(&agent)?;
+    let content = render(&definition, &AnswerSource { agent: &agent }, &host, wait)?;
+    if !has_destination || given.is("dry") || given.is("noop") {
+        out::raw(&content);
+        return Ok(());
+    }
+    let options = InstallOptions {
+        runs_commands: !given.is("sync-only"),
+        keeps_rejected: given.is("keep-stage-file"),
+        staged_suffix: std::process::id().to_string(),
+    };
+    Ok(agent.run(install(&definition, &host, content, options))?)
+}
+
+/// Returns the template that the arguments name, and whether it has a file to write.
+fn definition(
+    given: &ParsedArgs,
+    namespace: Option<&str>,
+    warnings: &mut Vec<String>,
+) -> Result<(Arc<TemplateDefinition>, bool), String> {
+    let (source, destination) = match (given.rest.as_slice(), given.list("config")) {
+        ([source], []) => (source, None),
+        ([source, destination], []) => (source, Some(destination)),
+        ([destination], paths) => return Ok((configured(paths, destination, warnings)?, true)),
+        (_, []) => return Err("name a template, and optionally the file to write".into()),
+        _ => return Err("with -config, name only the destination of the template".into()),
+    };
+    if let Some(resource) = config::read_resource(Path::new(source), warnings) {
+        return match destination {
+            None => Ok((Arc::new(resource?), true)),
+            Some(_) => Err("a resource of confd names its own destination".into()),
+        };
+    }
+    let path = destination.map_or("/dev/stdout", String::as_str);
+    let block = json!({"source": source, "destination": path, "namespace": namespace});
+    let definition = config::read_block(&block)
+        .map_err(|error| error.trim_start_matches("source: ").to_owned())?;
+    Ok((Arc::new(definition), destination.is_some()))
+}
+
+/// Returns the template with this destination in the agent's configuration.
+fn configured(
+    paths: &[String],
+    destination: &str,
+    warnings: &mut Vec<String>,
+) -> Result<Arc<TemplateDefinition>, String> {
+    let flags: Vec<String> = paths.iter().map(|path| format!("-config-file={path}")).collect();
+    let tree = config::load(&parse(&[&config::flags()], &flags)?)?;
+    let wanted =
+        std::path::absolute(destination).map_err(|error| format!("{destination}: {error}"))?;
+    let found = config::template_definitions(&tree, warnings)?
+        .into_iter()
+        .find(|it| it.destination.path == wanted);
+    found.ok_or_else(|| format!("no template of this configuration writes {}", wanted.display()))
+}
+
+/// Returns what templates know about this machine, with the names of the agent's node and datacenter.
+fn host(agent: &Agent) -> Result<Host, String> {
+    let answer = agent.call(reqwest::Method::GET, "/v1/agent/self", &[], None)?;
+    // A token that may read keys and services need not be allowed to read the agent. The names then
+    // stay empty, and reads that need them fail.
+    let myself: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
+    let name = |field: &str| myself["Config"][field].as_str().unwrap_or_default();
+    config::template_host(name("NodeName"), name("Datacenter"), Threshold::OFF)
+}
+
+fn render(
+    definition: &TemplateDefinition,
+    source: &AnswerSource<'_>,
+    host: &Host,
+    wait: Duration,
+) -> Result<Vec<u8>, String> {
+    let clock = Clock::system();
+    let (start, mut answers, mut passes) = (clock.now(), Answers::new(), 0);
+    while passes <= PASSES_MAX {
+        let end = clock.now() + RENDER_TIME_MAX;
+        let inputs = Inputs {
+            answers: &answers,
+            host,
+            now: clock.wall(),
+            is_overdue: &|| clock.now() > end,
+        };
+        let rendering = definition.template.render(inputs);
+        match rendering.outcome {
+            Outcome::Done(content) => return Ok(content),
+            Outcome::Waiting(_) if clock.now() - start < wait => {
+                std::thread::sleep(PAUSE);
+                (answers, passes) = (Answers::new(), 0);
+            }
+            Outcome::Waiting(error) | Outcome::Failed(error) => return Err(error.to_string()),
+            Outcome::Unanswered => {
+                for (read, _) in rendering.reads {
+                    answers.entry(read).or_insert_with_key(|read| source.answer(read));
+                }
+                passes += 1;
+            }
+        }
+    }
+    Err(format!("the template still finds new reads after {PASSES_MAX} renderings"))
+}
+
+async fn install(
+    definition: &Arc<TemplateDefinition>,
+    host: &Host,
+    content: Vec<u8>,
+    options: InstallOptions,
+) -> Result<(), String> {
+    let installation = templates::install(definition, host, content, options).await?;
+    if let Some(run) = installation.check {
+        report("check", run)?;
+    }
+    let path = definition.destination.path.display();
+    out::line(if installation.is_changed {
+        format!("Wrote {path}")
+    } else {
+        format!("{path} is up to date")
+    });
+    if let Some(command) = definition.reload.as_ref().filter(|_| installation.needs_reload) {
+        report("reload", templates::run_reload(command).await)?;
+        templates::finish_reload(definition).await?;
+    }
+    Ok(())
+}
+
+/// Shows the output of a command, and fails if the command has failed.
+fn report(kind: &str, run: CommandRun) -> Result<(), String> {
+    out::errors(run.output.lines());
+    run.failure.map_or(Ok(()), |failure| Err(format!("the {kind} command has failed: {failure}")))
+}
