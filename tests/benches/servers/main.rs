@@ -35,6 +35,7 @@ mod program;
 mod redis;
 mod table;
 mod target;
+mod templates;
 
 use std::path::Path;
 use std::time::Duration;
@@ -143,6 +144,9 @@ impl Bench<'_> {
         }
         if self.options.has("containers") && self.program.kind == Kind::Muster {
             containers::run(self, table).await?;
+        }
+        if self.options.has("templates") && self.program.kind == Kind::Muster {
+            templates::run(self, table).await?;
         }
         if self.options.has("access") {
             access::run(self, table).await?;

@@ -31,7 +31,7 @@ pub(crate) struct Options {
 }
 
 /// The available measurements, in the order in which they run.
-const SETS: [&str; 19] = [
+const SETS: [&str; 20] = [
     "put",
     "get",
     "lock",
@@ -43,6 +43,7 @@ const SETS: [&str; 19] = [
     "health",
     "dns",
     "containers",
+    "templates",
     "access",
     "tls",
     "datacenters",
