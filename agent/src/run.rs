@@ -176,6 +176,7 @@ pub async fn start(
         settings: reloadable.subscribe(),
         tokens: tokens.subscribe(),
         view: Arc::clone(&view),
+        authorizer: Arc::clone(&authorizer),
         clock: clock.clone(),
     };
     let templates = templates::start(template_sources, tasks);

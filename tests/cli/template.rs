@@ -187,6 +187,7 @@ fn templates_obey_tokens_namespaces_and_grey_rules_and_hide_secrets() {
                 {"contents": "{{ appconfig `shop/password` }}", "destination": at("b"), "token": ROOT,
                  "check_cmd": "cat {{.src}}; false"},
                 {"contents": "{{ range service `consul` }}{{ .Name }}{{ end }}", "destination": at("c"), "token": READER},
+                {"contents": "{{ range service `consul` }}{{ .Name }}{{ end }}", "destination": at("d")},
             ],
         }),
     );
@@ -238,7 +239,8 @@ fn templates_obey_tokens_namespaces_and_grey_rules_and_hide_secrets() {
         &json!({"SecretID": READER, "Policies": [{"Name": "reader"}]}).to_string(),
     );
     until_error(2, "service(consul): the token may read none of the results");
-    assert!(!at("c").exists());
+    until_error(3, "lacks permission 'service:read' on \"consul\"");
+    assert!(!at("c").exists() && !at("d").exists());
     let rules = r#"service_prefix "" { policy = "read" } node_prefix "" { policy = "read" }"#;
     let path = format!("/v1/acl/policy/{}", policy["ID"].as_str().expect("an id"));
     send("PUT", &path, &json!({"Name": "reader", "Rules": rules}).to_string());

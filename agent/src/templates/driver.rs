@@ -4,6 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use cluster::acl::Authorizer;
 use cluster::view::View;
 use model::acl::AgentTokens;
 use model::appconfig::AppClient;
@@ -39,6 +40,7 @@ pub(crate) struct TemplateSources {
     pub(crate) settings: watch::Receiver<Arc<ReloadableSettings>>,
     pub(crate) tokens: watch::Receiver<AgentTokens>,
     pub(crate) view: Arc<View>,
+    pub(crate) authorizer: Arc<Authorizer>,
     pub(crate) clock: Clock,
 }
 
@@ -117,7 +119,8 @@ impl Driver {
 
     /// Replaces all templates by those of the current settings. They are due at once.
     fn load(&mut self) {
-        let TemplateSources { config, settings, tokens, view, clock } = &mut self.sources;
+        let TemplateSources { config, settings, tokens, view, authorizer, clock } =
+            &mut self.sources;
         let settings = Arc::clone(&settings.borrow_and_update());
         let default_token = tokens.borrow_and_update().default.clone();
         let client = AppClient {
@@ -135,6 +138,7 @@ impl Driver {
             schedule: Arc::new(Mutex::new(Schedule::new(status.definition.wait, clock.now()))),
             follower: Arc::new(ReadFollower {
                 view: Arc::clone(view),
+                authorizer: Arc::clone(authorizer),
                 token: status.definition.token.as_ref().unwrap_or(&default_token).0.clone(),
                 client: client.clone(),
                 translates_addresses: config.federation.translate_wan_addrs,

@@ -3,8 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cluster::acl::{AclError, Authorizer};
 use cluster::view::{ASK_HOLD, Subscription, View, ViewError, ViewQuery, is_outage};
 use model::Name;
+use model::acl::{Access, Resource};
 use model::appconfig::{AppClient, AppRead, AppReply, ContentBody, FileView};
 use model::row::AppFormatV1;
 use model::rpc::{Body, Consistency, Op, Reply};
@@ -31,6 +33,7 @@ type Report<'a> = &'a (dyn Fn(Answer) + Sync);
 /// Gets the answers for one template.
 pub(super) struct ReadFollower {
     pub(super) view: Arc<View>,
+    pub(super) authorizer: Arc<Authorizer>,
     /// Secret of the template's token.
     pub(super) token: Name,
     /// This node as grey rules see it.
@@ -95,14 +98,44 @@ impl ReadFollower {
                         .await
                 }
             };
-            match answer {
-                Ok(answer) => report(self.answer(question, &answer.reply)),
+            let mut answer = match answer {
+                Ok(answer) => self.answer(question, &answer.reply),
                 Err(error) => return error,
+            };
+            // Servers do not tell a request without a token that they have left out rows.
+            if self.token.is_empty()
+                && answer.is_empty_list()
+                && let Err(refusal) = self.require_some_rows(question).await
+            {
+                answer = Answer::Failed(refusal.to_string());
             }
+            report(answer);
             *pause = RETRY_MIN;
             if subscription.is_none() {
                 sleep(POLL_PAUSE).await;
             }
+        }
+    }
+
+    /// Fails if the token could see no row of a list, even if there were any.
+    async fn require_some_rows(&self, question: &ViewQuery) -> Result<(), AclError> {
+        let caller = self.authorizer.resolve(&self.token).await?.in_namespace(&question.namespace);
+        let require = |resource, name: &str| caller.require(resource, Access::Read, Some(name));
+        let require_some = |resource, prefix: &[u8]| {
+            if caller.authority().allows_some_below(resource, Access::Read, prefix) {
+                return Ok(());
+            }
+            require(resource, &String::from_utf8_lossy(prefix))
+        };
+        match question.op.unordered() {
+            Op::KvList { prefix } => require_some(Resource::Key, prefix),
+            Op::HealthService { service, .. } => {
+                require(Resource::Service, service).and_then(|()| require_some(Resource::Node, b""))
+            }
+            Op::Services { .. } => require_some(Resource::Service, b""),
+            Op::Nodes { .. } => require_some(Resource::Node, b""),
+            Op::NodeServices { node } => require(Resource::Node, node),
+            _ => Ok(()),
         }
     }
 

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use cluster::acl::{Authorizer, TokenStore};
 use cluster::fake::FakeServers;
 use cluster::view::View;
 use model::LogIndex;
@@ -92,8 +93,12 @@ impl Fixture {
 
     fn start(&mut self) {
         self.tasks = Tasks::new();
+        let config = Arc::new(fake::config());
+        let tokens = Arc::new(TokenStore::open(AgentTokens::default(), None));
+        let (backend, clock) = (self.servers.backend(), Clock::system());
         let sources = TemplateSources {
-            config: Arc::new(fake::config()),
+            authorizer: Authorizer::new(&config.cluster(), tokens, backend, clock, &self.tasks),
+            config,
             settings: self.settings.subscribe(),
             tokens: self.tokens.subscribe(),
             view: View::new(

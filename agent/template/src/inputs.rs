@@ -58,17 +58,23 @@ impl Answer {
     /// Returns the answer for rows from a server. `is_filtered` says whether rows were left out
     /// because the token may not read them. If that leaves none, the read has failed.
     pub fn of_rows(rows: Body, is_filtered: bool) -> Self {
-        let is_empty = match &rows {
+        let answer = Self::Rows(Arc::new(rows));
+        match answer.is_empty_list() && is_filtered {
+            true => Self::Failed("the token may read none of the results".into()),
+            false => answer,
+        }
+    }
+
+    /// Whether this is an answer without rows, of a kind that servers filter for the token.
+    pub fn is_empty_list(&self) -> bool {
+        let Self::Rows(rows) = self else { return false };
+        match &**rows {
             Body::KvEntries(rows) => rows.is_empty(),
             Body::Nodes(rows) => rows.is_empty(),
             Body::Services(rows) => rows.is_empty(),
             Body::Instances(rows) => rows.is_empty(),
             Body::Node(node) => node.is_none(),
             _ => false,
-        };
-        match is_empty && is_filtered {
-            true => Self::Failed("the token may read none of the results".into()),
-            false => Self::Rows(Arc::new(rows)),
         }
     }
 }
