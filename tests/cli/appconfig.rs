@@ -160,7 +160,10 @@ fn marking_a_file_secret_offers_to_remove_its_plain_releases() {
     done(&dev, "appconfig tag set", &["a", "first"]);
     publish(&dev, "a/f", "two");
     let said = done(&dev, "appconfig secret", &["a/f"]);
-    assert!(said.contains("2 unencrypted releases") && said.contains("prune -unencrypted"), "{said}");
+    assert!(
+        said.contains("2 unencrypted releases") && said.contains("prune -unencrypted"),
+        "{said}"
+    );
     let said = done(&dev, "appconfig secret", &["-prune", "a/f"]);
     assert!(said.contains("Removed 1 release") && said.contains("unencrypted: 1\n"), "{said}");
     assert_eq!(done(&dev, "appconfig get", &["a/f"]), "two");
