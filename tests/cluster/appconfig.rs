@@ -41,6 +41,13 @@ fn an_agent_serves_its_files_without_servers_also_after_its_restart() {
     api.put("file/shop/unread", "1");
     api.put("file/cart/a", "a1");
     api.put("file/cart/password?secret", SECRET);
+    // A stream leaves out large content, which its client then reads by its number.
+    let large = ["1", "2"].map(|digit| digit.repeat(70_000));
+    api.put("file/maps/large", &large[0]);
+    assert_eq!(api.get("file/maps/large").status, 200);
+    api.put("file/maps/large", &large[1]);
+    assert_eq!(api.watch(&json!({"Apps": ["maps"]})).changes(), ["large 2 left out"]);
+    assert_eq!(api.get("file/maps/large?release=2").status, 200);
     let index = api.get("file/shop/db").index();
     let mut stream = api.watch(&json!({"Apps": ["cart"]}));
     assert_eq!(stream.changes(), ["a 1 a1".to_owned(), format!("password 1 {SECRET}")]);
@@ -65,6 +72,7 @@ fn an_agent_serves_its_files_without_servers_also_after_its_restart() {
             let source = answer.header("X-Muster-Source");
             assert_eq!((&*answer.text(), source), (content, "last-known-good"), "{path}");
         }
+        assert!(api.get("file/maps/large").text() == large[1], "the large file has gone back");
         let mut stream = canary.watch(&json!({"Files": [{"App": "shop", "Name": "db"}]}));
         assert_eq!(stream.changes(), ["db 2 grey"]);
         // The agent has never read the first file, and never answered the second client.

@@ -39,7 +39,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use model::acl::DownPolicy;
-use model::appconfig::ContentBody;
+use model::appconfig::{AppRead, AppReply, ContentBody, ReleaseSelector};
 use model::backend::Backend;
 use model::gossip::members::Membership;
 use model::rpc::{Body, Consistency, Meta, Op, Reply, RpcError, RpcResult};
@@ -439,7 +439,10 @@ impl LastKnown {
         for (key, info, body) in stored {
             let Some(body) = self.rows_in_memory(&key, body).await else { continue };
             let found = match read.file_read().filter(|_| key != read.bytes) {
-                Some(file) => app_files::narrowed(file, &body),
+                Some(file) => match app_files::narrowed(file, &body) {
+                    None => self.completed(read, &body).await,
+                    found => found,
+                },
                 None => Some((info.index, Body::clone(&body))),
             };
             let Some((index, body)) = found else { continue };
@@ -453,6 +456,26 @@ impl LastKnown {
             return Some(Reply { meta, body });
         }
         None
+    }
+
+    /// Answers the read of a file from the answer about its app, which lacks large contents. The
+    /// clients of streams have read these by their numbers, so they are in other answers.
+    async fn completed(&self, read: &ReadKey, of_app: &Body) -> Option<(LogIndex, Body)> {
+        let AppRead::File(file) = read.file_read()? else { return None };
+        let mut view = app_files::files(of_app).iter().find(|view| view.file.id == *file)?.clone();
+        for release in std::iter::once(&mut view.current).chain(&mut view.grey) {
+            if release.content.body != ContentBody::Omitted {
+                continue;
+            }
+            let number = ReleaseSelector::Number(release.info.number);
+            let key = read.of_other_read(AppRead::Release(file.clone(), number), self.acl)?;
+            let (_, held) = self.answers(read.share()).get(&key, self.clock.wall_ms())?;
+            let body = self.rows_in_memory(&key, held).await?;
+            // After a restore, the same number can stand for another content.
+            let content = app_files::contents(&body).find(|it| it.hash == release.content.hash)?;
+            release.content = content.clone();
+        }
+        Some((view.file.modify_index, AppReply::File(Some(view)).into()))
     }
 
     /// Returns the rows of an answer. Reads them from disk unless they are `held` in memory.

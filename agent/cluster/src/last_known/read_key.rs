@@ -57,12 +57,15 @@ impl ReadKey {
 
     /// Returns this key, followed by those of the answers that may contain its answer.
     pub(super) fn with_wider(&self, acl: bool) -> Vec<Arc<[u8]>> {
-        let mut keys = vec![Arc::clone(&self.bytes)];
-        if let Some((read, dc, namespace)) = self.file.as_deref() {
-            let key = |read: AppRead| Self::new(&read.into(), dc, namespace, &self.token, acl);
-            keys.extend(wider_reads(read).into_iter().filter_map(key).map(|key| key.bytes));
-        }
-        keys
+        let wider = self.file_read().map(wider_reads).unwrap_or_default();
+        let wider = wider.into_iter().filter_map(|read| self.of_other_read(read, acl));
+        std::iter::once(Arc::clone(&self.bytes)).chain(wider).collect()
+    }
+
+    /// Returns the key of another read of files with the same token, datacenter and namespace.
+    pub(super) fn of_other_read(&self, read: AppRead, acl: bool) -> Option<Arc<[u8]>> {
+        let (_, dc, namespace) = self.file.as_deref()?;
+        Self::new(&read.into(), dc, namespace, &self.token, acl).map(|key| key.bytes)
     }
 
     pub(super) fn share(&self) -> Share {
