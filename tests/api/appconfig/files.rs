@@ -84,6 +84,9 @@ fn whole_apps_are_listed_tagged_compared_and_rolled_back() {
     let emptied = api.put("rollback/shop?at=2001-01-01T02:00:00+02:00&prefix=dir/", "");
     assert_eq!(column(&emptied["Files"], "Deleted"), "true true");
     assert_eq!(column(&api.ok("GET", "apps", ""), "Files"), "1");
+    // Paths of keys refuse a no-break space and an ideographic one.
+    api.put("file/other/a%C2%A0b%E3%80%80c", "spaces");
+    assert_eq!(api.get("file/other/a%C2%A0b%E3%80%80c").text(), "spaces");
 }
 
 #[test]
