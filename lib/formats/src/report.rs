@@ -53,7 +53,9 @@ impl<'a> Report<'a> {
     pub(crate) fn add_at(&mut self, line: usize, column: usize, text: &str) {
         if self.problems.len() < PROBLEMS_MAX {
             // At the end of a text, some parsers count a line that does not exist.
-            let line = line.min(1 + self.text.matches('\n').count());
+            if line > 1 + self.text.matches('\n').count() {
+                return self.add(self.text.len(), text);
+            }
             let narrow = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
             let (line, column) = (narrow(line), narrow(column));
             self.problems.push(Problem { line, column, text: text.to_owned() });
