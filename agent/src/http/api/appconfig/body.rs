@@ -45,7 +45,14 @@ pub(super) async fn decode<T: DeserializeOwned + Send + 'static>(
 }
 
 fn from_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-    serde_json::from_str(&encoding::decode(bytes)?).map_err(|error| error.to_string())
+    serde_json::from_str(&encoding::decode(bytes)?).map_err(|error| {
+        // Errors are logged, so they must not quote a misplaced value, which may be a secret.
+        let text = error.to_string();
+        match text.rsplit_once(", expected ").filter(|_| text.starts_with("invalid ")) {
+            Some((_, wanted)) => format!("invalid value, expected {wanted}"),
+            None => text,
+        }
+    })
 }
 
 /// A list of at most [`LIST_MAX`] items.
