@@ -56,9 +56,15 @@ impl<'a> Report<'a> {
             if line > 1 + self.text.matches('\n').count() {
                 return self.add(self.text.len(), text);
             }
+            // Text from web pages has these spaces. Parsers notice them at most one line later.
+            let mut near = self.text.split('\n').take(line).skip(line.saturating_sub(2));
+            let text = match near.any(|line| line.contains('\u{a0}')) {
+                true => format!("{text}; this line or the one before has a no-break space"),
+                false => text.to_owned(),
+            };
             let narrow = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
             let (line, column) = (narrow(line), narrow(column));
-            self.problems.push(Problem { line, column, text: text.to_owned() });
+            self.problems.push(Problem { line, column, text });
         }
     }
 

@@ -122,6 +122,7 @@ fn other_encodings_pass_only_where_the_format_allows_them() {
     let advice = "this character is not UTF-8; save the file as UTF-8";
     assert_eq!(problems(Format::Xml, b"<a>\xe9</a>"), [format!("1:4: {advice}")]);
     assert_eq!(problems(Format::Yaml, b"a: 1\r\n\xc3\xa9: \xe9"), [format!("2:4: {advice}")]);
+    assert!(problems(Format::Yaml, "a:\u{a0}1\nb: 2\n")[0].ends_with("has a no-break space"));
     assert!(problems(Format::Yaml, "a: 1\n\0b: [")[0].starts_with("2:1: zero byte"));
 }
 

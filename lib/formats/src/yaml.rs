@@ -42,6 +42,9 @@ fn explain(error: &str) -> Cow<'_, str> {
         | "invalid indentation in quoted scalar" => {
             "the quote is not closed, or its next line is not indented"
         }
+        "invalid indentation" | "invalid indentation in flow construct" => {
+            "wrong indentation; lines inside brackets must also be indented more than their key"
+        }
         "while parsing node, found unknown anchor" => {
             "the alias names no anchor; a value that begins with * needs quotes"
         }
