@@ -241,6 +241,9 @@ fn templates_obey_tokens_namespaces_and_grey_rules_and_hide_secrets() {
     until_error(2, "service(consul): the token may read none of the results");
     until_error(3, "lacks permission 'service:read' on \"consul\"");
     assert!(!at("c").exists() && !at("d").exists());
+    let list = write(dir.path(), "list.tpl", "{{ service `consul` }}");
+    let (code, _, err) = run(&dev, &["template", "render"], &[&list]);
+    assert!(code == 1 && err.contains("this needs a token with service:read"), "{err}");
     let rules = r#"service_prefix "" { policy = "read" } node_prefix "" { policy = "read" }"#;
     let path = format!("/v1/acl/policy/{}", policy["ID"].as_str().expect("an id"));
     send("PUT", &path, &json!({"Name": "reader", "Rules": rules}).to_string());

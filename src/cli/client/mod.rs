@@ -172,6 +172,10 @@ impl Agent {
         self.query.retain(|(parameter, _)| parameter != "ns");
     }
 
+    pub(super) fn has_token(&self) -> bool {
+        self.token.is_some()
+    }
+
     /// Sets the token of the following requests, and returns the previous one.
     pub(super) fn replace_token(&mut self, token: Option<String>) -> Option<String> {
         std::mem::replace(&mut self.token, token)

@@ -8,7 +8,7 @@ use model::row::{CheckV1, KvV1, NameMap, NodeV1, ServiceAddressV1, ServiceV1, St
 use model::rpc::{Body, Instance, Op};
 use model::{LogIndex, Name};
 use reqwest::{Method, StatusCode};
-use serde_json::Value;
+use serde_json::{Value, json};
 use template::{Answer, AppFile, Read};
 
 use crate::cli::client::{self, Agent, AgentResponse};
@@ -103,10 +103,34 @@ impl AnswerSource<'_> {
         } else {
             Value::Null
         };
-        Ok(Answer::of_rows(
-            convert(&json),
-            response.header("X-Consul-Results-Filtered-By-ACLs").is_some(),
-        ))
+        let is_filtered = response.header("X-Consul-Results-Filtered-By-ACLs").is_some();
+        let answer = Answer::of_rows(convert(&json), is_filtered);
+        // A request without a token is not told that rows were left out.
+        let may_deny = response.header("X-Consul-Default-Acl-Policy") == Some("deny");
+        if answer.is_empty_list() && may_deny && !self.agent.has_token() {
+            self.require_read(op, dc, namespace)?;
+        }
+        Ok(answer)
+    }
+
+    /// Fails if the agent says that the subject of a list may not be read.
+    fn require_read(&self, op: &Op, dc: &str, namespace: &str) -> Result<(), String> {
+        let (resource, name) = match op.unordered() {
+            Op::KvList { prefix } => ("key", String::from_utf8_lossy(prefix).into_owned()),
+            Op::HealthService { service, .. } => ("service", service.to_string()),
+            Op::NodeServices { node } => ("node", node.to_string()),
+            Op::Nodes { .. } => ("node", String::new()),
+            _ => ("service", String::new()),
+        };
+        let question = json!([{"Resource": resource, "Segment": name, "Access": "read"}]);
+        let (path, query) = ("/v1/internal/acl/authorize", [("dc", dc), ("ns", namespace)]);
+        let body = Some(question.to_string().into_bytes());
+        let response = self.agent.call(Method::POST, path, &query, body)?;
+        let answers: Value = serde_json::from_slice(&response.body).unwrap_or_default();
+        if answers[0]["Allow"] == false {
+            return Err(format!("this needs a token with {resource}:read"));
+        }
+        Ok(())
     }
 }
 
