@@ -164,6 +164,10 @@ impl Rules {
     ) -> Option<ServiceDefinition> {
         let &ServicePort { port, address, variables, has_siblings } = port;
         let name = variables.get("name").unwrap_or_else(|| base_name(&container.config.image));
+        if let Some(why) = unusable_name(name) {
+            reasons.refuse(&format!("port {port}: {why}; set another SERVICE_NAME"));
+            return None;
+        }
         let name = if has_siblings && !variables.is_own("name") {
             format!("{name}-{}", port.number)
         } else {
@@ -207,6 +211,15 @@ impl Rules {
 fn base_name(image: &str) -> &str {
     let last = image.rsplit('/').next().unwrap_or_default();
     last.split([':', '@']).next().unwrap_or_default()
+}
+
+/// Says why a container cannot have a service with this name.
+fn unusable_name(name: &str) -> Option<&'static str> {
+    match name.to_ascii_lowercase().as_str() {
+        "consul" => Some("the service consul lists the servers"),
+        "sha256" => Some("the image has only an id"),
+        _ => None,
+    }
 }
 
 /// Returns the variables that become metadata. Those that break its rules are left out, because

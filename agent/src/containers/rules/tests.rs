@@ -57,6 +57,19 @@ fn each_published_port_is_a_service_named_after_the_image() {
 }
 
 #[test]
+fn name_of_the_servers_and_id_of_an_image_are_refused() {
+    for (image, why) in [
+        ("hashicorp/consul:1.21", "the service consul lists the servers"),
+        ("sha256:0123abcd", "the image has only an id"),
+    ] {
+        let mut found = description(&[]);
+        found["Config"]["Image"] = image.into();
+        let refusal = format!("port 80/tcp: {why}; set another SERVICE_NAME");
+        assert_eq!(lines(ContainerSettings::default(), &parsed(&found)), [refusal]);
+    }
+}
+
+#[test]
 fn variables_of_a_port_win_over_general_ones() {
     let env = [
         "SERVICE_443_NAME=https",
