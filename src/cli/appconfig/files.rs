@@ -191,7 +191,7 @@ fn approve_draft(api: &Api, file: &FileName) -> Result<u64, Failure> {
     let release = api.describe(file)?.unwrap_or_default().live_release();
     if draft.base != release && api.given.get("cas").is_none() {
         let change = match release {
-            0 => "deleted".to_owned(),
+            0 => "deleted, or this token may not read it".to_owned(),
             _ => format!("published as release {release}"),
         };
         let publish = format!("publish -cas={release}");
