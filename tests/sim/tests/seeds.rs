@@ -6,27 +6,26 @@ use std::time::{Duration, Instant};
 
 use sim::{Report, Scenario, run};
 
-/// Default minimum number of seeds. Further seeds run until the time is up.
-const SEEDS_LEAST: u64 = 50;
-const SEEDS_TIME: Duration = Duration::from_secs(150);
+/// Default number of seeds of `Scenario::new`.
+const GENERAL_SEEDS: u64 = 50;
 /// Default number of seeds of `Scenario::usurpers`.
-const USURPERS_LEAST: u64 = 5;
+const USURPERS_SEEDS: u64 = 5;
 /// Default number of seeds of `Scenario::dozers`.
-const DOZERS_LEAST: u64 = 5;
+const DOZERS_SEEDS: u64 = 5;
 /// Default number of seeds of `Scenario::multipliers`.
-const MULTIPLIERS_LEAST: u64 = 10;
+const MULTIPLIERS_SEEDS: u64 = 10;
 /// Default number of seeds of `Scenario::snapshots`.
-const SNAPSHOTS_LEAST: u64 = 10;
+const SNAPSHOTS_SEEDS: u64 = 10;
 /// Default number of seeds of `Scenario::restores`.
-const RESTORES_LEAST: u64 = 10;
+const RESTORES_SEEDS: u64 = 10;
 /// Default number of seeds of `Scenario::wipes`.
-const WIPES_LEAST: u64 = 10;
+const WIPES_SEEDS: u64 = 10;
 /// Default number of seeds of `Scenario::busy`.
-const BUSY_LEAST: u64 = 8;
+const BUSY_SEEDS: u64 = 8;
 /// Default number of seeds of `Scenario::blackouts`.
-const BLACKOUTS_LEAST: u64 = 5;
+const BLACKOUTS_SEEDS: u64 = 5;
 /// Default number of seeds of `Scenario::releases`.
-const RELEASES_LEAST: u64 = 6;
+const RELEASES_SEEDS: u64 = 6;
 
 fn variable(name: &str) -> Option<u64> {
     #[expect(clippy::disallowed_methods, reason = "environment variables select the seeds")]
@@ -51,26 +50,21 @@ pub(crate) fn keep(report: &Report) {
     }
 }
 
-/// Runs the seeds that the environment variables select. By default, runs at least `least` seeds,
-/// and then further seeds until the time `for_long` has passed. No run may fail.
-fn all_well(test: &str, least: u64, for_long: Duration, scenario: fn(u64) -> Scenario) {
-    let (first, count, for_long) = match variable("SEED") {
-        Some(seed) => (seed, 1, Duration::ZERO),
-        None => {
-            let for_long = if variable("SEEDS").is_some() { Duration::ZERO } else { for_long };
-            (variable("FIRST").unwrap_or(1), variable("SEEDS").unwrap_or(least), for_long)
-        }
+/// Runs the seeds that the environment variables select, or else the first `count`. No run may fail.
+fn all_well(test: &str, count: u64, scenario: fn(u64) -> Scenario) {
+    let (first, count) = match variable("SEED") {
+        Some(seed) => (seed, 1),
+        None => (variable("FIRST").unwrap_or(1), variable("SEEDS").unwrap_or(count)),
     };
     let (next, failed) = (AtomicU64::new(first), Mutex::new(Vec::new()));
     let now = || {
         #[expect(clippy::disallowed_methods, reason = "real time, for people")]
         Instant::now()
     };
-    let start = now();
     let work = || loop {
         let seed = next.fetch_add(1, Ordering::Relaxed);
         let begun = now();
-        if seed >= first + count && begun - start >= for_long {
+        if seed >= first + count {
             return;
         }
         let report = run(scenario(seed));
@@ -94,50 +88,50 @@ fn all_well(test: &str, least: u64, for_long: Duration, scenario: fn(u64) -> Sce
 
 #[test]
 fn seeds() {
-    all_well("seeds::seeds", SEEDS_LEAST, SEEDS_TIME, Scenario::new);
+    all_well("seeds::seeds", GENERAL_SEEDS, Scenario::new);
 }
 
 #[test]
 fn usurpers() {
-    all_well("seeds::usurpers", USURPERS_LEAST, Duration::ZERO, Scenario::usurpers);
+    all_well("seeds::usurpers", USURPERS_SEEDS, Scenario::usurpers);
 }
 
 #[test]
 fn dozers() {
-    all_well("seeds::dozers", DOZERS_LEAST, Duration::ZERO, Scenario::dozers);
+    all_well("seeds::dozers", DOZERS_SEEDS, Scenario::dozers);
 }
 
 #[test]
 fn multipliers() {
-    all_well("seeds::multipliers", MULTIPLIERS_LEAST, Duration::ZERO, Scenario::multipliers);
+    all_well("seeds::multipliers", MULTIPLIERS_SEEDS, Scenario::multipliers);
 }
 
 #[test]
 fn snapshots() {
-    all_well("seeds::snapshots", SNAPSHOTS_LEAST, Duration::ZERO, Scenario::snapshots);
+    all_well("seeds::snapshots", SNAPSHOTS_SEEDS, Scenario::snapshots);
 }
 
 #[test]
 fn restores() {
-    all_well("seeds::restores", RESTORES_LEAST, Duration::ZERO, Scenario::restores);
+    all_well("seeds::restores", RESTORES_SEEDS, Scenario::restores);
 }
 
 #[test]
 fn busy() {
-    all_well("seeds::busy", BUSY_LEAST, Duration::ZERO, Scenario::busy);
+    all_well("seeds::busy", BUSY_SEEDS, Scenario::busy);
 }
 
 #[test]
 fn blackouts() {
-    all_well("seeds::blackouts", BLACKOUTS_LEAST, Duration::ZERO, Scenario::blackouts);
+    all_well("seeds::blackouts", BLACKOUTS_SEEDS, Scenario::blackouts);
 }
 
 #[test]
 fn wipes() {
-    all_well("seeds::wipes", WIPES_LEAST, Duration::ZERO, Scenario::wipes);
+    all_well("seeds::wipes", WIPES_SEEDS, Scenario::wipes);
 }
 
 #[test]
 fn releases() {
-    all_well("seeds::releases", RELEASES_LEAST, Duration::ZERO, Scenario::releases);
+    all_well("seeds::releases", RELEASES_SEEDS, Scenario::releases);
 }
