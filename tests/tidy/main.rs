@@ -19,6 +19,7 @@ mod links;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use regex::Regex;
 
@@ -242,9 +243,9 @@ fn the_binary_carries_no_simulator_and_no_planted_bug() {
         assert!(read(&root().join(file)).contains(text), "{file}: the text has changed");
     }
     for binary in [env!("CARGO_BIN_EXE_muster"), env!("CARGO_BIN_EXE_agent")] {
-        let bytes = fs::read(binary).expect("the binary was built for this test");
-        let found = bytes.windows(text.len()).any(|part| part == text.as_bytes());
-        assert!(!found, "{binary} contains the simulator: build without --workspace");
+        // A search of our own would need many seconds in a debug build.
+        let search = Command::new("grep").args(["-qF", text, binary]).status().expect("grep runs");
+        assert_eq!(search.code(), Some(1), "{binary} has the simulator: build without --workspace");
     }
     for path in manifests().iter().filter(|path| !path.starts_with(root().join("tests"))) {
         let manifest = read(path);
@@ -257,6 +258,13 @@ fn the_binary_carries_no_simulator_and_no_planted_bug() {
         }
         assert!(!manifest.contains("default = ["), "{} has default features", path.display());
     }
+}
+
+#[test]
+fn the_chart_shows_the_results_of_the_benchmark() {
+    let drawn = Command::new(root().join("scripts/draw-benchmarks")).output().expect("it runs");
+    let committed = read(&root().join("docs/reference/benchmarks.svg"));
+    assert!(drawn.stdout == committed.as_bytes(), "run scripts/draw-benchmarks as its head says");
 }
 
 #[test]
