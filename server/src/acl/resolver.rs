@@ -32,7 +32,7 @@ const NOT_BOOTSTRAPPED: &str = "ACL system must be bootstrapped before making an
 /// Maximum number of characters of a token's description that stand for its user.
 const USER_CHARS_MAX: usize = 128;
 
-/// Who has sent a request, for the audit log and the history of releases.
+/// The sender of a request, for the audit log and the history of releases.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct TokenHolder {
     pub(crate) accessor: AclId,

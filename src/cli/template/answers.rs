@@ -31,7 +31,7 @@ impl AnswerSource<'_> {
                 let path = client::path("/v1/appconfig/file", &file.path());
                 self.get(&path, vec![("variant", &file.variant)], namespace).map(|response| {
                     let is_properties = response.header("X-Muster-Format") == Some("properties");
-                    // Whoever runs the command may see the content, and so also errors that quote it.
+                    // The user of this command may read the content, so errors may quote it.
                     let file =
                         AppFile { content: response.body.into(), is_properties, is_secret: false };
                     Answer::AppFile((response.status == StatusCode::OK).then_some(file))
