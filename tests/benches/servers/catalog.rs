@@ -3,9 +3,9 @@
 use serde_json::json;
 use tokio::task::JoinSet;
 
-use super::client::asked;
-use super::http::Http;
-use super::target::Target;
+use crate::clients::client::asked;
+use crate::clients::http::Http;
+use crate::clients::target::Target;
 
 /// Number of clients that fill the catalog.
 const FILLERS: u64 = 8;

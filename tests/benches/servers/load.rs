@@ -9,9 +9,9 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
-use super::client::Client;
-use super::program::Kind;
-use super::target::Target;
+use crate::clients::client::Client;
+use crate::clients::target::Target;
+use crate::programs::program::Kind;
 
 /// Number of keys that are repeatedly written and read.
 pub(crate) const KEYS: u64 = 10_000;
@@ -36,7 +36,7 @@ pub(crate) enum Work {
     /// Registers an instance of a service in the catalog, or deregisters it again.
     Churn,
     /// Reads the healthy instances of a random service. `services` is the number of services that
-    /// [`super::catalog::fill`] created.
+    /// [`crate::catalog::fill`] created.
     Health {
         services: u64,
     },

@@ -3,49 +3,33 @@
 
 #![expect(clippy::print_stdout, reason = "the tables are what this program is for")]
 
-mod access;
-mod agents;
-mod appconfig;
-mod bare;
 mod catalog;
 #[path = "../../support/certificates.rs"]
 mod certificates;
-mod change;
-mod checks;
-mod client;
-mod cluster;
-mod containers;
-mod datacenters;
-mod dns;
+mod clients;
 #[path = "../../support/docker.rs"]
 #[expect(dead_code, reason = "only tests let Docker fail")]
 mod docker;
-mod encryption;
-mod fanout;
-mod http;
-mod http2;
-mod idle;
-mod keys;
-mod large_catalog;
 mod load;
+mod measurements;
 mod options;
-mod park;
-mod processes;
-mod program;
-mod redis;
+mod programs;
 mod table;
-mod target;
-mod templates;
 
 use std::path::Path;
 use std::time::Duration;
 
-use cluster::Cluster;
+use clients::target::Target;
 use load::Work;
+use measurements::{
+    access, appconfig, change, checks, containers, datacenters, dns, encryption, fanout, idle,
+    keys, large_catalog, park, templates,
+};
 use options::Options;
-use program::{Kind, Program};
+use programs::bare;
+use programs::cluster::Cluster;
+use programs::program::{Kind, Program};
 use table::{Figures, Table};
-use target::Target;
 
 /// Number of clients for most measurements. Reads of keys are only measured with this many clients
 /// or more.

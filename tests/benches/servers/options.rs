@@ -5,9 +5,9 @@ use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use super::agents::AGENTS_MAX;
-use super::appconfig::FEW_FILES;
-use super::large_catalog::PER_NODE;
+use crate::measurements::appconfig::FEW_FILES;
+use crate::measurements::large_catalog::PER_NODE;
+use crate::programs::agents::AGENTS_MAX;
 
 /// Maximum number of watchers.
 const WATCHERS_MAX: usize = 100_000;

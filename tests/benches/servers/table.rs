@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use super::load::Run;
-use super::program::Kind;
+use crate::load::Run;
+use crate::programs::program::Kind;
 
 /// The results of one measurement for one kind of server. A value is `None` if it was not measured.
 #[derive(Debug, Clone, Copy, Default)]

@@ -5,10 +5,10 @@ use std::time::Duration;
 use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::client::asked;
-use super::cluster::Cluster;
-use super::http::Http;
-use super::load::Run;
+use crate::clients::client::asked;
+use crate::clients::http::Http;
+use crate::load::Run;
+use crate::programs::cluster::Cluster;
 
 /// Number of changes to measure.
 const CHANGES: usize = 200;

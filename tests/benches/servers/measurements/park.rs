@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use super::client::asked;
-use super::cluster::Cluster;
-use super::fanout::Watched;
-use super::http::Http;
-use super::program::Kind;
+use crate::clients::client::asked;
+use crate::clients::http::Http;
+use crate::measurements::fanout::Watched;
+use crate::programs::cluster::Cluster;
+use crate::programs::program::Kind;
 
 /// Number of waiting queries.
 pub(crate) const PARKED: usize = 5_000;

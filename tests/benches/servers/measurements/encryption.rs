@@ -8,11 +8,11 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::{ClientConfig, RootCertStore};
 use serde_json::json;
 
-use super::certificates::Authority;
-use super::cluster::{Cluster, Extra};
-use super::load::{self, Work};
-use super::table::Table;
-use super::{Bench, USUAL};
+use crate::certificates::Authority;
+use crate::load::{self, Work};
+use crate::programs::cluster::{Cluster, Extra};
+use crate::table::Table;
+use crate::{Bench, USUAL};
 
 /// Name in the certificate of the servers. Servers recognise each other by it.
 pub(crate) const SERVER_NAME: &str = "server.dc1.consul";

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use rustls::ClientConfig;
 
-use super::program::Kind;
+use crate::programs::program::Kind;
 
 /// The address of a server, and what each request to it needs.
 #[derive(Clone)]

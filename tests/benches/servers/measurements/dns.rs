@@ -6,12 +6,12 @@ use std::time::Duration;
 use tokio::net::UdpSocket;
 use tokio::time::timeout;
 
-use super::catalog::{self, Size};
-use super::cluster::Cluster;
-use super::load::Work;
-use super::table::Table;
-use super::target::Target;
-use super::{Bench, USUAL};
+use crate::catalog::{self, Size};
+use crate::clients::target::Target;
+use crate::load::Work;
+use crate::programs::cluster::Cluster;
+use crate::table::Table;
+use crate::{Bench, USUAL};
 
 /// The catalog. Three instances fit into a response without EDNS.
 pub(crate) const SIZE: Size = Size { services: 100, instances: 3, nodes: 10 };

@@ -8,14 +8,14 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::catalog;
-use super::client::asked;
-use super::cluster::Cluster;
-use super::http::Http;
-use super::http2::Http2;
-use super::load::Run;
-use super::program::Kind;
-use super::redis::Redis;
+use crate::catalog;
+use crate::clients::client::asked;
+use crate::clients::http::Http;
+use crate::clients::http2::Http2;
+use crate::clients::redis::Redis;
+use crate::load::Run;
+use crate::programs::cluster::Cluster;
+use crate::programs::program::Kind;
 
 /// Number of changes to measure.
 const CHANGES: u64 = 20;

@@ -3,13 +3,14 @@
 use base64::Engine as _;
 use serde_json::json;
 
-use super::dns::{self, Resolver};
-use super::http::Http;
-use super::load::{KEYS, Work};
-use super::program::Kind;
-use super::redis::Redis;
-use super::target::Target;
-use super::{appconfig, catalog, datacenters};
+use crate::catalog;
+use crate::clients::http::Http;
+use crate::clients::redis::Redis;
+use crate::clients::target::Target;
+use crate::load::{KEYS, Work};
+use crate::measurements::dns::{self, Resolver};
+use crate::measurements::{appconfig, datacenters};
+use crate::programs::program::Kind;
 
 /// Size of a value, in bytes.
 pub(crate) const VALUE_BYTES: usize = 256;

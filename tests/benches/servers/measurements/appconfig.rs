@@ -8,15 +8,15 @@ use serde_json::json;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use super::client::asked;
-use super::cluster::Cluster;
-use super::fanout::{self, Watched};
-use super::http::Http;
-use super::load::Work;
-use super::program::Kind;
-use super::table::{Figures, Table};
-use super::target::Target;
-use super::{Bench, USUAL, plural};
+use crate::clients::client::asked;
+use crate::clients::http::Http;
+use crate::clients::target::Target;
+use crate::load::Work;
+use crate::measurements::fanout::{self, Watched};
+use crate::programs::cluster::Cluster;
+use crate::programs::program::Kind;
+use crate::table::{Figures, Table};
+use crate::{Bench, USUAL, plural};
 
 /// Number of files of each app. This is also the number of files that are read, unless the
 /// measurement is about many files.

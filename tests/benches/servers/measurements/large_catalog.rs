@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::cluster::Cluster;
-use super::fanout::{self, Watched};
-use super::load::Work;
-use super::table::{Figures, Table};
-use super::{Bench, catalog};
+use crate::load::Work;
+use crate::measurements::fanout::{self, Watched};
+use crate::programs::cluster::Cluster;
+use crate::table::{Figures, Table};
+use crate::{Bench, catalog};
 
 /// Number of clients that read.
 const CLIENTS: usize = 16;

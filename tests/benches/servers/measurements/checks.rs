@@ -8,10 +8,10 @@ use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use super::Bench;
-use super::cluster::{Cluster, Extra};
-use super::program::Kind;
-use super::table::{Figures, Table};
+use crate::Bench;
+use crate::programs::cluster::{Cluster, Extra};
+use crate::programs::program::Kind;
+use crate::table::{Figures, Table};
 
 /// Number of checks. Each opens a TCP connection.
 pub(crate) const CHECKS: usize = 10_000;

@@ -7,12 +7,12 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::Bench;
-use super::client::asked;
-use super::cluster::{Cluster, Extra, PATIENCE};
-use super::http::Http;
-use super::load::{self, Run};
-use super::table::{Figures, Table};
+use crate::Bench;
+use crate::clients::client::asked;
+use crate::clients::http::Http;
+use crate::load::{self, Run};
+use crate::programs::cluster::{Cluster, Extra, PATIENCE};
+use crate::table::{Figures, Table};
 
 /// Number of instances that the first template lists.
 const INSTANCES: u16 = 1_000;

@@ -6,12 +6,12 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::Bench;
-use super::cluster::{Cluster, Extra, PATIENCE};
-use super::dns::Resolver;
-use super::docker::{FakeDocker, container};
-use super::load::Run;
-use super::table::{Figures, Table};
+use crate::Bench;
+use crate::docker::{FakeDocker, container};
+use crate::load::Run;
+use crate::measurements::dns::Resolver;
+use crate::programs::cluster::{Cluster, Extra, PATIENCE};
+use crate::table::{Figures, Table};
 
 /// Number of containers, each with a service of its own.
 const CONTAINERS: u16 = 500;

@@ -5,12 +5,13 @@ use std::time::Duration;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use super::client::Client;
-use super::cluster::{Cluster, Extra, PATIENCE};
-use super::load::{self, Work};
-use super::table::Table;
-use super::target::Target;
-use super::{Bench, agents};
+use crate::Bench;
+use crate::clients::client::Client;
+use crate::clients::target::Target;
+use crate::load::{self, Work};
+use crate::programs::agents;
+use crate::programs::cluster::{Cluster, Extra, PATIENCE};
+use crate::table::Table;
 
 /// Name of the other datacenter.
 pub(crate) const OTHER: &str = "dc2";

@@ -6,14 +6,14 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::catalog::{self, Size};
-use super::client::asked;
-use super::cluster::{Cluster, Extra, PATIENCE};
-use super::http::Http;
-use super::load::{self, Work};
-use super::table::Table;
-use super::target::Target;
-use super::{Bench, USUAL};
+use crate::catalog::{self, Size};
+use crate::clients::client::asked;
+use crate::clients::http::Http;
+use crate::clients::target::Target;
+use crate::load::{self, Work};
+use crate::programs::cluster::{Cluster, Extra, PATIENCE};
+use crate::table::Table;
+use crate::{Bench, USUAL};
 
 /// Secret of the token that may do everything.
 const MANAGEMENT: &str = "5a2e2f0c-5b0e-4ac1-9b9d-0d6b3a1f7c11";

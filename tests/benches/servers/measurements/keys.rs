@@ -6,11 +6,11 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::client::{BULK_KEYS, Client, VALUE_BYTES};
-use super::cluster::{Cluster, PATIENCE};
-use super::load::Work;
-use super::program::Program;
-use super::target::Target;
+use crate::clients::client::{BULK_KEYS, Client, VALUE_BYTES};
+use crate::clients::target::Target;
+use crate::load::Work;
+use crate::programs::cluster::{Cluster, PATIENCE};
+use crate::programs::program::Program;
 
 /// Number of clients that write the keys, with transactions.
 const LOADERS: u64 = 4;

@@ -9,11 +9,11 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::client::asked;
-use super::cluster::{Cluster, PATIENCE};
-use super::http::Http;
-use super::processes::Processes;
-use super::program::Program;
+use crate::clients::client::asked;
+use crate::clients::http::Http;
+use crate::programs::cluster::{Cluster, PATIENCE};
+use crate::programs::processes::Processes;
+use crate::programs::program::Program;
 
 /// Address of the first agent. The other agents have the following addresses.
 const FIRST: Ipv4Addr = Ipv4Addr::new(127, 77, 0, 1);

@@ -14,7 +14,7 @@ use hyper_util::service::TowerToHyperService;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
-use super::checks::{CHECKS, INTERVAL};
+use crate::measurements::checks::{CHECKS, INTERVAL};
 
 /// First command-line argument that makes the benchmark program run as the baseline. The next
 /// argument is the address to listen on. Health checks connect to the addresses after it.

@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::cluster::Cluster;
-use super::processes::Processes;
-use super::table::{Figures, Table};
-use super::{Bench, agents};
+use crate::Bench;
+use crate::programs::agents;
+use crate::programs::cluster::Cluster;
+use crate::programs::processes::Processes;
+use crate::table::{Figures, Table};
 
 /// Number of servers.
 const SERVERS: u32 = 3;

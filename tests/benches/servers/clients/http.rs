@@ -8,8 +8,8 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use super::encryption::SERVER_NAME;
-use super::target::Target;
+use crate::clients::target::Target;
+use crate::measurements::encryption::SERVER_NAME;
 
 /// Maximum size of a response, in bytes.
 const ANSWER_BYTES_MAX: usize = 64 << 20;

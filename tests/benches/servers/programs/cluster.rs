@@ -9,11 +9,11 @@ use std::{fs, io};
 
 use serde_json::Value;
 
-use super::bare;
-use super::http::Http;
-use super::processes::Processes;
-use super::program::{Kind, Program};
-use super::target::Target;
+use crate::clients::http::Http;
+use crate::clients::target::Target;
+use crate::programs::bare;
+use crate::programs::processes::Processes;
+use crate::programs::program::{Kind, Program};
 
 /// Maximum time for servers to form a cluster, or to load their data.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(120);

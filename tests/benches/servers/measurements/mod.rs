@@ -1,0 +1,16 @@
+//! The measurements of Consul's API and of Muster's own features, one in each module.
+
+pub(crate) mod access;
+pub(crate) mod appconfig;
+pub(crate) mod change;
+pub(crate) mod checks;
+pub(crate) mod containers;
+pub(crate) mod datacenters;
+pub(crate) mod dns;
+pub(crate) mod encryption;
+pub(crate) mod fanout;
+pub(crate) mod idle;
+pub(crate) mod keys;
+pub(crate) mod large_catalog;
+pub(crate) mod park;
+pub(crate) mod templates;
