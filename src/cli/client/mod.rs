@@ -504,7 +504,11 @@ pub(crate) fn escape(text: &str) -> String {
     out
 }
 
-fn token(given: &ParsedArgs, environment: VariableLookup) -> Result<Option<String>, String> {
+/// Returns the token from the flags or the environment.
+pub(super) fn token(
+    given: &ParsedArgs,
+    environment: VariableLookup,
+) -> Result<Option<String>, String> {
     let read = |path: &str| {
         let fail = |why: String| format!("cannot read token file {path}: {why}");
         let bytes =

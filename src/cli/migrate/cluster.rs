@@ -8,9 +8,10 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::fields::{list, text};
+use super::source::{about_source, client_flags};
 use crate::cli::Failure;
-use crate::cli::client::{self, Agent, AgentResponse, parse};
-use crate::cli::console::flags::{self, ParsedArgs};
+use crate::cli::client::{Agent, AgentResponse, parse};
+use crate::cli::console::flags::ParsedArgs;
 
 /// Time limit of a request, which may return all keys of a cluster.
 const REQUEST_MAX: Duration = Duration::from_secs(120);
@@ -74,15 +75,15 @@ impl Cluster {
         let address = given.get("from").unwrap_or_default();
         let scheme = address.split_once("://").map_or("http", |(scheme, _)| scheme);
         if address.is_empty() || !["http", "https", "unix"].contains(&scheme) {
-            return Err("-from must be host:port, http://…, https://… or unix://…".into());
+            let others = super::SOURCES.iter().map(|source| format!(", {}://…", source.scheme));
+            let others: String = others.collect();
+            return Err(format!(
+                "-from must be host:port, http://…, https://…{others} or unix://…"
+            )
+            .into());
         }
-        let mut args = vec![format!("-http-addr={address}")];
-        for flag in client::FLAGS {
-            let value = given.get(&format!("from-{}", flag.name));
-            args.extend(value.map(|value| format!("-{}={value}", flag.name)));
-        }
-        let agent = Agent::with_environment(&flags::parse(&[client::FLAGS], &args)?, |_| None);
-        let agent = agent.map_err(|error| about_source(&error))?;
+        let agent = Agent::with_environment(&client_flags(given, address)?, |_| None);
+        let agent = agent.map_err(|error| about_source("Consul", &error))?;
         let source = Self { name: "Consul", agent, token_flag: "-from-token" };
         source.management_secret()?;
         Ok(source)
@@ -194,7 +195,7 @@ impl Cluster {
         let response = self.agent.run(self.agent.send(method, path, query, body, limit));
         response.map_err(|error| {
             RequestError::Unavailable(match self.name {
-                "Consul" => about_source(&error),
+                "Consul" => about_source("Consul", &error),
                 name => format!("{name}: {error}"),
             })
         })
@@ -224,13 +225,4 @@ pub(super) fn require_muster(agent: &Value) -> Result<(), Failure> {
         Some(_) => Ok(()),
         None => Err("the target is not Muster; name a Muster agent with -http-addr".into()),
     }
-}
-
-/// Rewrites an error of the HTTP client, so that its advice names the flags for Consul.
-fn about_source(error: &str) -> String {
-    let mut text = format!("Consul: {error}");
-    for flag in ["ca-file", "client-cert", "client-key", "tls-server-name"] {
-        text = text.replace(&format!(" -{flag}"), &format!(" -from-{flag}"));
-    }
-    text
 }

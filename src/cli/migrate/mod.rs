@@ -2,7 +2,8 @@
 //!
 //! `read` turns the responses of a cluster into the types of `inventory`. `plan` compares two
 //! inventories without any I/O, and `write` carries out the result. `copy`, `compare` and `follow`
-//! combine these steps. `data_dir` is separate: it works on one machine, with files.
+//! combine these steps. `data_dir` is separate: it works on one machine, with files. `source`
+//! selects the module of another system by the scheme of `-from`.
 
 mod cluster;
 mod compare;
@@ -13,11 +14,16 @@ mod follow;
 mod inventory;
 mod plan;
 mod read;
+mod source;
 mod write;
 
 use self::cluster::ClusterPair;
+use self::source::{Mode, Source};
 use super::console::flags::{Flag, Kind, ParsedArgs, flag};
 use super::{Command, CommandResult, no_arguments};
+
+/// The sources other than Consul.
+static SOURCES: &[Source] = &[];
 
 static FLAGS: &[Flag] = &[
     flag(
@@ -79,10 +85,25 @@ fn run(given: &ParsedArgs) -> CommandResult {
         return Err("-stale cannot be used: a migration needs current data".into());
     }
     let mode = modes.first().copied();
+    if given.get("from").is_some() && given.get("from-data-dir").is_some() {
+        return Err("-from and -from-data-dir cannot be used together".into());
+    }
+    for source in SOURCES {
+        let Some(address) = source.address(given)? else { continue };
+        let mode = match mode {
+            None => Mode::Copy,
+            Some("dry-run") => Mode::DryRun,
+            Some("compare") => Mode::Compare,
+            Some("follow") => Mode::Follow,
+            Some(mode) => {
+                return Err(format!("-{mode} does not work with {}://", source.scheme).into());
+            }
+        };
+        return (source.run)(given, &address, mode);
+    }
     match (given.get("from"), given.get("from-data-dir"), mode) {
-        (Some(_), Some(_), _) => Err("-from and -from-data-dir cannot be used together".into()),
-        (None, Some(dir), None | Some("dry-run")) => data_dir::run(given, dir, mode.is_some()),
-        (None, Some(_), Some(mode)) => {
+        (_, Some(dir), None | Some("dry-run")) => data_dir::run(given, dir, mode.is_some()),
+        (_, Some(_), Some(mode)) => {
             Err(format!("-{mode} does not work with -from-data-dir").into())
         }
         (_, None, Some("cleanup")) => follow::clean_up(given),
