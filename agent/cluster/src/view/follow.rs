@@ -15,8 +15,12 @@ use super::{IDLE_MAX, ViewAnswer, ViewError};
 use crate::last_known::{AnswerWithOrigin, is_configuration};
 
 /// Maximum time that a blocking read waits for a change. Up to a quarter of this time is added at
-/// random, so that the reads of different entries do not end together.
+/// random, so that the reads of all entries do not end together.
 const WAIT: Duration = Duration::from_secs(120);
+
+/// Waits end at multiples of this time, in milliseconds. So reads without changes are renewed in
+/// groups, and an idle agent wakes up once for each group instead of once for each read.
+const WAIT_STEP_MS: u64 = 2_000;
 
 /// How long an update may look for a server before the update counts as failed.
 const RENEW_HOLD: Duration = Duration::from_secs(7);
@@ -27,11 +31,13 @@ const RENEW_PAUSE: Duration = Duration::from_millis(10);
 
 /// Maximum network traffic in bytes per second for one question whose rows change all the time.
 /// After each change, the whole answer is sent to every agent that caches it. So the pause after an
-/// update grows with the answer: 50 ms for 30 instances of a service, 3.5 s for 2,000.
-///
-/// Changes during a pause are sent together. The first change after a long time without changes is
-/// sent at once, whatever its size.
+/// update grows with the answer: 50 ms for 30 instances of a service, 3.5 s for 2,000. Changes during
+/// a pause are sent together.
 const BYTES_PER_SECOND: usize = 64 << 10;
+
+/// Pauses that an entry may skip after a quiet time. So a short series of changes arrives without
+/// delay, also in a large service.
+pub(super) const BURST: Duration = Duration::from_secs(20);
 
 /// Like [`BYTES_PER_SECOND`], for configuration files and keys. They are often large, change
 /// seldom, and people wait for their changes.
@@ -68,6 +74,7 @@ pub(super) async fn follow(guard: &EntryGuard, hold: Duration) {
         Err(error) => return entry.fail(ViewError::Rpc(error)),
     };
     let (mut confirmed_ms, mut pause) = (table.now_ms(), RENEW_PAUSE);
+    let mut budget = TrafficBudget::default();
     let mut recheck = Recheck::new(table.permissions.as_ref(), &entry.question);
     if let Some(first) = entry.answer() {
         recheck.on_answer(confirmed_ms, &first.reply.body);
@@ -99,9 +106,9 @@ pub(super) async fn follow(guard: &EntryGuard, hold: Duration) {
                 let size;
                 (index, size) = keep(guard, index, reply);
                 pause = match (changed, early) {
-                    (true, _) => after_change(size, &entry.question.op),
+                    (true, _) => budget.on_change(confirmed_ms, size, &entry.question.op),
                     (false, true) => longer(pause),
-                    (false, false) => RENEW_PAUSE,
+                    (false, false) => Duration::ZERO,
                 };
             }
             Err(error) if is_outage(&error) => {
@@ -145,8 +152,10 @@ async fn renew(
     entry.set_paused(Some(table.now_ms()));
     tokio::time::sleep(pause + table.rng.jitter(pause / 4)).await;
     entry.set_paused(None);
-    let left_ms = due_ms.map_or(u64::MAX, |due_ms| due_ms.saturating_sub(table.now_ms()));
-    let wait_ms = rt::millis(WAIT + table.rng.jitter(WAIT / 4)).min(left_ms);
+    let now_ms = table.now_ms();
+    let end_ms = now_ms + rt::millis(WAIT + table.rng.jitter(WAIT / 4));
+    let end_ms = (end_ms - end_ms % WAIT_STEP_MS).min(due_ms.unwrap_or(u64::MAX));
+    let wait_ms = end_ms.saturating_sub(now_ms);
     let min_index = if wait_ms == 0 { LogIndex::ZERO } else { index };
     let request = Request { min_index, wait_ms, ..entry.question.request(RENEW_HOLD) };
     let reply = table.backend.ask(request).await?;
@@ -179,11 +188,24 @@ fn measured(reply: Reply) -> (Arc<ViewAnswer>, usize, usize) {
     (Arc::new(ViewAnswer { reply }), size, memory)
 }
 
-/// Returns the pause after an update with an answer of this size in bytes.
-fn after_change(size: usize, op: &Op) -> Duration {
-    let rate = if is_configuration(op) { CONFIGURATION_BYTES_PER_SECOND } else { BYTES_PER_SECOND };
-    let ms = u64::try_from(size.saturating_mul(1_000) / rate).unwrap_or(u64::MAX);
-    Duration::from_millis(ms).clamp(RENEW_PAUSE, SIZE_PAUSE_MAX)
+/// Limits the traffic of one entry to its rate, apart from a [`BURST`].
+#[derive(Default)]
+struct TrafficBudget {
+    /// The time until which the answers so far use up the rate.
+    used_until_ms: u64,
+}
+
+impl TrafficBudget {
+    /// Records an update with an answer of this size in bytes, and returns the pause after it.
+    fn on_change(&mut self, now_ms: u64, size: usize, op: &Op) -> Duration {
+        let rate =
+            if is_configuration(op) { CONFIGURATION_BYTES_PER_SECOND } else { BYTES_PER_SECOND };
+        let cost_ms = u64::try_from(size.saturating_mul(1_000) / rate).unwrap_or(u64::MAX);
+        self.used_until_ms =
+            self.used_until_ms.max(now_ms) + cost_ms.min(rt::millis(SIZE_PAUSE_MAX));
+        let ahead = Duration::from_millis(self.used_until_ms - now_ms);
+        ahead.saturating_sub(BURST).clamp(RENEW_PAUSE, SIZE_PAUSE_MAX)
+    }
 }
 
 fn longer(pause: Duration) -> Duration {

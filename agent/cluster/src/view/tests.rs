@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use model::rpc::{Body, Meta};
 use tokio::time::Instant;
 
-use super::follow::SIZE_PAUSE_MAX;
+use super::follow::{BURST, SIZE_PAUSE_MAX};
 use super::*;
 use crate::fake::FakeServers;
 
@@ -263,7 +263,7 @@ async fn answers_are_kept_while_no_server_can_be_reached() {
 #[tokio::test(start_paused = true)]
 async fn large_answer_that_changes_constantly_is_read_rarely() {
     const SECONDS: u64 = 20;
-    for (size, fetched) in [(100, 150..1_500), (200 << 10, 5..10)] {
+    for (size, fetched) in [(100, 150..1_500), (200 << 10, 11..16)] {
         let ViewFixture { servers, view, .. } = fixture();
         let name = "x".repeat(size);
         servers.put(1, &[&name]);
@@ -275,11 +275,14 @@ async fn large_answer_that_changes_constantly_is_read_rarely() {
         }
         let count = servers.asked() - asked;
         assert!(fetched.contains(&count), "{size} bytes: {count} times");
-        // After a quiet time, a change arrives at once.
-        tokio::time::sleep(SIZE_PAUSE_MAX * 2).await;
-        servers.put(1_000_000, &["last"]);
-        tokio::time::sleep(Duration::from_millis(20)).await;
-        assert_eq!(names(&view.ask(question("web")).await.expect("held")), ["last"]);
+        // After a quiet time, each of a few changes arrives at once.
+        tokio::time::sleep(BURST + SIZE_PAUSE_MAX * 2).await;
+        for change in 1_000_000..1_000_005 {
+            servers.put(change, &[&name, &change.to_string()]);
+            tokio::time::sleep(Duration::from_millis(20)).await;
+            let held = view.ask(question("web")).await.expect("held");
+            assert_eq!(held.reply.meta.index.0, change);
+        }
     }
 }
 

@@ -20,9 +20,10 @@ const INSTANCES: u16 = 1_000;
 const CHANGES: u16 = 10;
 /// The template's `wait`.
 const WAIT: Duration = Duration::from_millis(200);
-/// Time between two changes. It is longer than the pause of the agent's cache after an answer of
-/// this size.
-const CHANGE_GAP: Duration = Duration::from_secs(4);
+/// Time after the registration of all instances, in which the agent's cache stops limiting its traffic.
+const QUIET: Duration = Duration::from_secs(25);
+/// Time from a new file to the next change.
+const CHANGE_GAP: Duration = Duration::from_millis(100);
 /// Pause between two looks at a file.
 const LOOK: Duration = Duration::from_millis(1);
 
@@ -58,6 +59,7 @@ async fn change(bench: &Bench<'_>, table: &mut Table) -> Result<(), String> {
         register(&mut http, number, 10_000 + number).await?;
     }
     until_file(&file, &format!(":{};", 10_000 + INSTANCES - 1)).await?;
+    sleep(QUIET).await;
     let (sync_us, before) = (load::fdatasync_us(&dir)?, cluster.cpu());
     let mut latencies = Vec::new();
     for number in 0..CHANGES {
