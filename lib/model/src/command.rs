@@ -17,8 +17,9 @@ pub use self::properties::{CommandProperties, DataGrowth};
 use crate::appconfig::AppCommandV1;
 use crate::id::{AclId, LeaseId, LogIndex, Name, NodeId, QueryId, SessionId};
 use crate::row::{
-    AclAuthMethodV1, AclBindingRuleV1, AclPolicyV1, AclRoleV1, AclTokenV1, AutopilotV1, CheckV1,
-    ConfigEntryV1, ConnectCaV1, NodeCoordinateV1, NodeV1, PreparedQueryV1, ServiceV1, SessionV1,
+    AclAuthMethodV1, AclBindingRuleV1, AclPolicyV1, AclRoleV1, AclTokenV1, AclUserV1, AutopilotV1,
+    CheckV1, ConfigEntryV1, ConnectCaV1, NodeCoordinateV1, NodeV1, PreparedQueryV1, ServiceV1,
+    SessionV1,
 };
 use crate::txn::TxnOpV1;
 
@@ -303,7 +304,7 @@ pub enum AclCommandV1 {
     /// Delete the objects with these keys. Ignores those that do not exist. Deleting an auth method
     /// also deletes its binding rules and the tokens that it created. If the method creates only
     /// local tokens, global tokens with the same method name stay, because they come from a method
-    /// of the primary datacenter.
+    /// of the primary datacenter. Deleting a token also deletes its user.
     Delete(Vec<AclKeyV1>),
 }
 
@@ -315,6 +316,9 @@ impl AclCommandV1 {
     /// keeps the index of the earlier one. If a token already has this secret, the command changes
     /// nothing. So each new leader can propose it.
     pub const INITIAL_MANAGEMENT: LogIndex = LogIndex(u64::MAX);
+
+    /// Version of the replicated state's format that introduced users.
+    pub const USERS_STATE_VERSION: u32 = 9;
 }
 
 /// Condition of [`AclCommandV1::Put`].
@@ -338,6 +342,7 @@ pub enum AclRowV1 {
     Role(Box<AclRoleV1>),
     AuthMethod(Box<AclAuthMethodV1>),
     BindingRule(Box<AclBindingRuleV1>),
+    User(Box<AclUserV1>),
 }
 
 /// Identifies an object of access control.
@@ -353,6 +358,8 @@ pub enum AclKeyV1 {
     AuthMethod(Name),
     /// Id of a binding rule.
     BindingRule(AclId),
+    /// Accessor id of a user's token. Deleting this key leaves the token.
+    User(AclId),
 }
 
 /// Body of [`Command::ConfigEntryV1`]. The outcome of `Put` and `Delete` says whether their

@@ -20,8 +20,8 @@ use serde::{Deserialize, Serialize};
 use crate::id::{LogIndex, Name, NodeId, SessionId};
 
 pub use acl::{
-    AclAuthMethodV1, AclBindingRuleV1, AclPolicyV1, AclRoleV1, AclTokenV1, NodeIdentityV1,
-    ServiceIdentityV1, TemplatedPolicyV1,
+    AclAuthMethodV1, AclBindingRuleV1, AclPolicyV1, AclRoleV1, AclTokenV1, AclUserV1,
+    NodeIdentityV1, ServiceIdentityV1, TemplatedPolicyV1,
 };
 pub use appconfig::{
     AppAuthorV1, AppConditionV1, AppContentV1, AppDataKeyV1, AppDraftV1, AppFileIdV1, AppFileV1,
@@ -400,7 +400,7 @@ impl Default for AutopilotV1 {
 }
 
 /// A secret text. Debug output shows `(hidden)`, to keep the secret out of logs and responses.
-#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SecretV1(pub Name);
 
 impl std::fmt::Debug for SecretV1 {

@@ -7,6 +7,7 @@
 //! - disks that are full ([`disk`]), and outputs that lose data ([`Outage`]),
 //! - limits for open connections ([`ConnectionLimit`]), rates of requests ([`RateLimit`]) and open
 //!   files ([`raise_open_files`]),
+//! - a limit for wrong passwords ([`AttemptLimit`]),
 //! - requests that several callers share ([`SharedRequests`]),
 //! - futures that are rarely ready ([`only_when_woken()`]),
 //! - settings that a reload changes ([`Tunable`]),
@@ -16,6 +17,7 @@
 //! This crate contains no application logic. The logic of the protocols does no I/O and does not
 //! use this crate: it gets the time and a random source as arguments.
 
+mod attempt_limit;
 mod clock;
 mod connection_limit;
 pub mod disk;
@@ -35,6 +37,7 @@ mod tasks;
 mod thread;
 mod tunable;
 
+pub use attempt_limit::AttemptLimit;
 pub use clock::{Clock, millis};
 pub use connection_limit::{ConnectionLimit, ConnectionPermit, TooManyConnections};
 pub use fatal::{fatal, fatal_on_panic, panic_as_error};

@@ -3,14 +3,16 @@
 use std::sync::{Arc, Mutex};
 
 use futures_util::FutureExt as _;
-use model::Name;
-use model::acl::{AclIdentity, AclRead, AclReply, DownPolicy};
+use model::acl::{AclIdentity, AclRead, AclReply, DownPolicy, PasswordLogin, SignedText};
 use model::backend::Backend;
+use model::row::SecretV1;
 use model::rpc::{Body, Consistency, Op, Request, RpcError};
+use model::{AclId, Name};
 use rt::{Clock, SharedRequest, SharedRequests, Tasks};
 
 use super::cache::{ENTRIES_MAX, SECRET_BYTES_MAX, TokenCache, TokenState};
-use super::{AclError, Caller, TokenStore};
+use super::login::{LoginClient, Logins};
+use super::{AclError, Caller, LoginError, TokenStore};
 use crate::settings::{AclSettings, ClusterSettings};
 
 /// How long a request about a token may wait for a server, in milliseconds.
@@ -40,6 +42,7 @@ pub struct Authorizer {
     requests: SharedRequests<Name, ResolvedToken>,
     unlimited: Arc<Caller>,
     recovery: Arc<Caller>,
+    logins: Arc<Logins>,
 }
 
 impl Authorizer {
@@ -54,6 +57,7 @@ impl Authorizer {
         Arc::new(Self {
             settings: config.acl,
             server: config.server,
+            logins: Arc::new(Logins::new(config, Arc::clone(&backend), clock.clone())),
             tokens,
             backend,
             clock,
@@ -86,6 +90,61 @@ impl Authorizer {
                 None => Err(RpcError::Busy.into()),
             },
         }
+    }
+
+    /// Returns the secret of the token for a user's name and password. The password can also be the
+    /// secret of a token; the name is then ignored. While ACLs are disabled, every name and password
+    /// is accepted, and the secret is empty.
+    ///
+    /// An accepted password is remembered for `token_ttl`, and for as long as no server responds. So
+    /// callers can ask for each request of their clients.
+    pub async fn log_in(
+        self: &Arc<Self>,
+        name: &str,
+        password: &str,
+        client: LoginClient,
+    ) -> Result<Name, LoginError> {
+        if !self.settings.enabled {
+            return Ok(Name::default());
+        }
+        let secret = Name::from(password);
+        let login = PasswordLogin { name: name.into(), password: SecretV1(Name::clone(&secret)) };
+        match self.logins.with_password(login, client).await {
+            // Servers of older releases have no users.
+            Err(LoginError::Rpc(error)) if error.is_foreign() => {
+                match self.resolve(&secret).await {
+                    Ok(_) => Ok(secret),
+                    Err(_) => Err(LoginError::Refused),
+                }
+            }
+            // Without servers, a secret gets what it would get as the token of a request.
+            Err(LoginError::Rpc(error))
+                if is_outage(&error)
+                    && !error.is_limited()
+                    && password.parse::<AclId>().is_ok() =>
+            {
+                Ok(secret)
+            }
+            result => result,
+        }
+    }
+
+    /// Returns the secret of the token that has signed a request. The caller must check that the
+    /// time in the signed text is recent. While ACLs are disabled, every signature is accepted, and
+    /// the secret is empty.
+    ///
+    /// The agent remembers secrets as [`Authorizer::log_in`] remembers passwords, and checks further
+    /// signatures itself. Its own token needs `node:write` for its node.
+    pub async fn verify_signature(
+        &self,
+        signed: SignedText,
+        client: LoginClient,
+    ) -> Result<Name, LoginError> {
+        if !self.settings.enabled {
+            return Ok(Name::default());
+        }
+        let agent_token = Name::clone(&self.tokens.current().for_agent().0);
+        self.logins.with_signature(signed, agent_token, client).await
     }
 
     /// Returns the time at which a token expires, in Unix milliseconds; 0 if it never does. Returns

@@ -16,3 +16,15 @@ pub enum AclError {
     #[error("{0}")]
     Internal(String),
 }
+
+/// Why a password or a signature did not yield a token.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum LoginError {
+    /// The name, the password or the signature is wrong.
+    #[error("invalid name or credentials")]
+    Refused,
+    /// The credentials could not be checked now, so the client should try again later. After too
+    /// many wrong attempts, this is [`RpcError::Busy`].
+    #[error("{0}")]
+    Rpc(#[from] RpcError),
+}

@@ -6,6 +6,8 @@
 //! | `caller` | what the token of a request may do |
 //! | `cache` | what the servers said about tokens (no I/O) |
 //! | `authorizer` | asks the servers about tokens, and applies `acl.down_policy` in an outage |
+//! | `login` | turns passwords and signatures of clients into tokens |
+//! | `login_cache` | the passwords and signing keys that servers have accepted (no I/O) |
 //! | `error` | why a token was refused, or could not be checked |
 //! | `tokens` | the tokens of the agent itself: configured, or set over HTTP |
 //! | `file` | the file with the tokens that were set over HTTP |
@@ -15,11 +17,14 @@ mod cache;
 mod caller;
 mod error;
 mod file;
+mod login;
+mod login_cache;
 #[cfg(test)]
 mod tests;
 mod tokens;
 
 pub use authorizer::Authorizer;
 pub use caller::Caller;
-pub use error::AclError;
+pub use error::{AclError, LoginError};
+pub use login::LoginClient;
 pub use tokens::{TokenError, TokenKind, TokenStore};

@@ -12,6 +12,7 @@
 //! | `tokens` | the tokens that an agent uses for its own requests |
 //! | `down_policy` | the choices for tokens that cannot be checked |
 //! | `request` | requests and replies for tokens, policies and the other objects |
+//! | `user` | requests and replies for users, passwords and signatures |
 
 mod authority;
 mod builtin;
@@ -26,6 +27,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 mod tokens;
+mod user;
 
 pub use authority::{Access, Authority, Decision, Resource};
 pub use builtin::{
@@ -42,3 +44,7 @@ pub use request::{
 pub use rules::{Level, ListedRule, Rules, RulesError};
 pub use shared::{SharedRules, UnreadablePolicy};
 pub use tokens::AgentTokens;
+pub use user::{
+    ACCESS_KEY_PREFIX, AclUser, AclUserInput, LOGIN_REFUSED, PASSWORD_BYTES_MAX, PasswordLogin,
+    SignedText, USER_NAME_BYTES_MAX,
+};

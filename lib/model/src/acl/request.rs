@@ -8,14 +8,16 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::user::{AclUser, AclUserInput, PasswordLogin, SignedText};
 use crate::id::{AclId, Name};
 use crate::row::{
     AclAuthMethodV1, AclBindingRuleV1, AclPolicyV1, AclRoleV1, AclTokenV1, NameMap, NodeIdentityV1,
     SecretV1, ServiceIdentityV1, TemplatedPolicyV1,
 };
 
-/// A read. All reads can block, except `Identity` and `Replication`. Only `OwnToken`, `Identity`,
-/// `Replication` and `OidcMethods` need no permission; the others need `acl:read`.
+/// A read. All reads can block, except `Identity`, `Replication`, `Login` and `SigningToken`.
+/// `OwnToken`, `Identity`, `Replication`, `OidcMethods` and `Login` need no permission. The others
+/// need `acl:read`, unless their comment names another permission.
 #[expect(missing_docs, reason = "the line above each variant says what its fields are")]
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum AclRead {
@@ -53,6 +55,15 @@ pub enum AclRead {
     Replication,
     /// Lists the auth methods of type `oidc` without their settings, for users who want to log in.
     OidcMethods,
+    /// Reads the user with this name.
+    User { name: Name },
+    /// Lists all users.
+    Users,
+    /// Returns the token of the user with this name and password. If the password is the secret of
+    /// a token, returns that token, whatever the name is.
+    Login(Box<PasswordLogin>),
+    /// Returns the token that has made a signature, for the agent of this node. Needs `node:write`.
+    SigningToken { node: Name, signed: Box<SignedText> },
 }
 
 /// Selects tokens. At most one field may be set; the others are empty.
@@ -115,6 +126,12 @@ pub enum AclWrite {
     OidcStart(OidcStart),
     /// Ends a login at an OpenID Connect provider, and creates a token.
     OidcCallback(OidcCallback),
+    /// Creates a user and its token.
+    UserCreate(AclUserInput),
+    /// Changes a user's token. A new password also gives the token a new secret.
+    UserUpdate(AclUserInput),
+    /// Deletes a user and its token.
+    UserDelete { name: Name },
 }
 
 impl AclWrite {
@@ -253,6 +270,8 @@ pub enum AclReply {
     Deleted(bool),
     /// For `OidcStart`: the address at which the user logs in.
     LoginUrl(SecretV1),
+    /// Users, and the names of the policies and roles to which their tokens link.
+    Users(Vec<AclUser>, AclNames),
 }
 
 /// Names of policies and roles by id. Links whose id is missing here point to nothing, and clients

@@ -3,8 +3,8 @@
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use super::{
-    CatalogWriteV1, Command, ConfigEntryCommandV1, KvCommandV1, LeaseCommandV1, NodeWriteV1,
-    PreparedQueryCommandV1, RegisterV1,
+    AclCommandV1, AclKeyV1, AclRowV1, CatalogWriteV1, Command, ConfigEntryCommandV1, KvCommandV1,
+    LeaseCommandV1, NodeWriteV1, PreparedQueryCommandV1, RegisterV1,
 };
 use crate::appconfig::AppCommandV1;
 use crate::txn::{CatalogVerbV1, KvVerbV1, TxnOpV1};
@@ -81,7 +81,7 @@ impl Command {
                 let is_deletion = matches!(write, PreparedQueryCommandV1::Delete(_));
                 ("prepared query", 6, (0, if is_deletion { Negligible } else { ClientData }))
             }
-            Command::AclV1(_) => ("access control", 7, NO_PAYLOAD),
+            Command::AclV1(write) => ("access control", write.state_version(), NO_PAYLOAD),
             Command::ConfigEntryV1(write) => ("config entry", 8, write.payload()),
             Command::LeaseV1(write) => {
                 let payload = match write {
@@ -97,6 +97,17 @@ impl Command {
             }
         };
         CommandProperties { name, state_version, bytes: SMALL_FIELDS_BYTES + carried, growth }
+    }
+}
+
+impl AclCommandV1 {
+    fn state_version(&self) -> u32 {
+        let has_users = match self {
+            Self::Bootstrap { .. } => false,
+            Self::Put(rows, _) => rows.iter().any(|row| matches!(row, AclRowV1::User(_))),
+            Self::Delete(keys) => keys.iter().any(|key| matches!(key, AclKeyV1::User(_))),
+        };
+        if has_users { Self::USERS_STATE_VERSION } else { 7 }
     }
 }
 

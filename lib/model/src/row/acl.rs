@@ -43,6 +43,22 @@ pub struct AclTokenV1 {
     pub modify_index: LogIndex,
 }
 
+/// A user: a name and a password for one token. Deleting the token deletes the user.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AclUserV1 {
+    /// Accessor id of the user's token, and the key of this row. In a secondary datacenter, the
+    /// token can arrive later than the user.
+    pub accessor: AclId,
+    /// Name in its original case. Names are unique without regard to case.
+    pub name: Name,
+    /// Hash of the password with its algorithm, costs and salt, in the PHC string format.
+    pub password_hash: SecretV1,
+    /// Index of the log entry that created the user.
+    pub create_index: LogIndex,
+    /// Index of the log entry that last changed the password.
+    pub modify_index: LogIndex,
+}
+
 /// Gives a token the permissions that a service needs.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ServiceIdentityV1 {

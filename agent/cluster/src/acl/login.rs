@@ -1,0 +1,224 @@
+//! Turns the passwords and signatures of clients into tokens. The servers check them, and the agent
+//! remembers those that were accepted.
+//!
+//! The agent also limits wrong attempts. Otherwise its cache would confirm guesses faster than the
+//! servers allow.
+
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use model::Name;
+use model::acl::{AclRead, AclReply, DownPolicy, LOGIN_REFUSED, PasswordLogin, SignedText};
+use model::backend::Backend;
+use model::rpc::{Body, ClientProtocol, Consistency, Op, Request, RpcError};
+use rt::{AttemptLimit, Clock, SharedRequests};
+
+use super::LoginError;
+use super::login_cache::{AcceptedLogin, CredentialId, LoginCache, digest, has_signed};
+use crate::settings::{AclSettings, ClusterSettings};
+
+/// How long a login may wait for a server, in milliseconds.
+const HOLD_MS: u64 = 5_000;
+/// After this many milliseconds without a reachable server, logins no longer wait for one.
+const OUTAGE_AFTER_MS: u64 = 1_000;
+/// Time for which remembered credentials count as confirmed after no server could check them.
+const RETRY: Duration = Duration::from_secs(5);
+/// Maximum number of different credentials that servers check at once for this agent.
+const REQUESTS_MAX: usize = 1_024;
+/// Number of wrong attempts that one address can make at once with one name.
+const FAILURES_MAX: u32 = 20;
+/// Time after which one more wrong attempt is possible.
+const FAILURE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The client that presents credentials, for the audit log and the limit of wrong attempts.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct LoginClient {
+    /// Address of the client; `None` on a Unix socket.
+    pub address: Option<IpAddr>,
+    /// Protocol in which the client has asked.
+    pub protocol: ClientProtocol,
+}
+
+/// The address of a client, and the name that it presents.
+type AttemptKey = (Option<IpAddr>, Name);
+
+pub(super) struct Logins {
+    settings: AclSettings,
+    node: Name,
+    server: bool,
+    backend: Arc<dyn Backend>,
+    clock: Clock,
+    cache: Mutex<LoginCache>,
+    attempts: Mutex<AttemptLimit<AttemptKey>>,
+    /// Running requests. Clients with the same credentials share one.
+    requests: SharedRequests<CredentialId, Result<Name, LoginError>>,
+}
+
+impl Logins {
+    pub(super) fn new(config: &ClusterSettings, backend: Arc<dyn Backend>, clock: Clock) -> Self {
+        Self {
+            settings: config.acl,
+            node: config.node_name.as_str().into(),
+            server: config.server,
+            backend,
+            clock,
+            cache: Mutex::default(),
+            attempts: Mutex::new(AttemptLimit::new(FAILURE_INTERVAL, FAILURES_MAX)),
+            requests: SharedRequests::new(REQUESTS_MAX),
+        }
+    }
+
+    pub(super) async fn with_password(
+        self: &Arc<Self>,
+        login: PasswordLogin,
+        client: LoginClient,
+    ) -> Result<Name, LoginError> {
+        if login.password.0.is_empty() || !login.is_within_limits() {
+            return Err(LoginError::Refused);
+        }
+        let (id, name) = (CredentialId::of_password(&login), Name::clone(&login.name));
+        let known = rt::lock(&self.cache).get(&id);
+        let request = request(AclRead::Login(Box::new(login)), client);
+        let token = self.check(name, id.clone(), known, request).await?;
+        Ok(self.remember(id, token))
+    }
+
+    pub(super) async fn with_signature(
+        self: &Arc<Self>,
+        signed: SignedText,
+        agent_token: Name,
+        client: LoginClient,
+    ) -> Result<Name, LoginError> {
+        if !signed.is_within_limits() {
+            return Err(LoginError::Refused);
+        }
+        let name = Name::clone(&signed.key_name);
+        let keys = rt::lock(&self.cache).signing_keys(&name);
+        let known = keys.into_iter().find(|key| has_signed(&key.token, &signed));
+        // The token of a signature may be unknown yet. Then only equal requests can be shared.
+        let shared = known.as_ref().map_or_else(
+            || {
+                CredentialId::Digest(digest(&[
+                    name.as_bytes(),
+                    &signed.text[..],
+                    &signed.signature[..],
+                ]))
+            },
+            |known| known.id.clone(),
+        );
+        let read = AclRead::SigningToken { node: Name::clone(&self.node), signed: signed.into() };
+        let request = Request { token: agent_token, ..request(read, client) };
+        let token = self.check(Name::clone(&name), shared, known, request).await?;
+        Ok(self.remember(CredentialId::SigningKey(name, Name::clone(token.secret())), token))
+    }
+
+    /// Decides about credentials with what is `known` about them, or else with `request`. Callers
+    /// with the same `shared` send one request together.
+    async fn check(
+        self: &Arc<Self>,
+        name: Name,
+        shared: CredentialId,
+        known: Option<AcceptedLogin>,
+        request: Request,
+    ) -> Result<CheckedToken, LoginError> {
+        let (attempt, now) = ((request.client, name), self.clock.now());
+        if !rt::lock(&self.attempts).allows(&attempt, now) {
+            return Err(RpcError::Busy.into());
+        }
+        if let Some(known) = known.as_ref().filter(|known| now < known.fresh_until) {
+            return Ok(CheckedToken::Cached(Name::clone(&known.token)));
+        }
+        let is_guess = known.is_none();
+        let running = self.requests.join(shared, || {
+            if is_guess {
+                rt::lock(&self.attempts).begin(&attempt, now);
+            }
+            let this = Arc::clone(self);
+            Box::pin(async move {
+                let token = this.ask(request).await?;
+                if is_guess {
+                    rt::lock(&this.attempts).succeed(&attempt, this.clock.now());
+                }
+                Ok(token)
+            })
+        });
+        let extends = self.settings.down_policy != DownPolicy::Deny;
+        match (running.ok_or(RpcError::Busy)?.await, known) {
+            (Ok(token), _) => Ok(CheckedToken::Confirmed(token, self.settings.token_ttl)),
+            (Err(LoginError::Rpc(error)), Some(known)) if extends && is_temporary(&error) => {
+                Ok(CheckedToken::Confirmed(known.token, RETRY))
+            }
+            (Err(LoginError::Refused), Some(known)) => {
+                rt::lock(&self.cache).remove(&known.id);
+                Err(LoginError::Refused)
+            }
+            (Err(error), _) => Err(error),
+        }
+    }
+
+    fn remember(&self, id: CredentialId, checked: CheckedToken) -> Name {
+        match checked {
+            CheckedToken::Cached(token) => token,
+            CheckedToken::Confirmed(token, time) => {
+                let fresh_until = self.clock.now() + time;
+                let login = AcceptedLogin { id, token: Name::clone(&token), fresh_until };
+                rt::lock(&self.cache).put(login);
+                token
+            }
+        }
+    }
+
+    async fn ask(&self, request: Request) -> Result<Name, LoginError> {
+        let link = self.backend.link();
+        if !self.server && !link.connected && link.since_ms >= OUTAGE_AFTER_MS {
+            return Err(RpcError::NoServers.into());
+        }
+        let body = match self.backend.ask(request).await {
+            Err(RpcError::Forbidden(text)) if text == LOGIN_REFUSED => {
+                return Err(LoginError::Refused);
+            }
+            answer => answer?.body,
+        };
+        if let Body::Acl(reply) = body
+            && let AclReply::Tokens(tokens, _) = *reply
+            && let Some(token) = tokens.first()
+        {
+            return Ok(Name::clone(&token.secret.0));
+        }
+        Err(RpcError::Protocol("the server sent an unexpected type of response".to_owned()).into())
+    }
+}
+
+/// The secret of the token for valid credentials.
+enum CheckedToken {
+    /// The cache has the credentials already.
+    Cached(Name),
+    /// The credentials need no further check for this time.
+    Confirmed(Name, Duration),
+}
+
+impl CheckedToken {
+    fn secret(&self) -> &Name {
+        let (Self::Cached(secret) | Self::Confirmed(secret, _)) = self;
+        secret
+    }
+}
+
+/// Any server can check credentials, also without a leader. It first catches up if it has one.
+fn request(read: AclRead, client: LoginClient) -> Request {
+    Request {
+        consistency: Consistency::Stale,
+        hold_ms: HOLD_MS,
+        client: client.address,
+        protocol: client.protocol,
+        ..Request::new(Op::AclRead(read))
+    }
+}
+
+/// Whether an error says nothing about the credentials or the agent's own token.
+fn is_temporary(error: &RpcError) -> bool {
+    error.may_retry()
+        || error.is_limited()
+        || matches!(error, RpcError::NoServers | RpcError::NoPathToDatacenter)
+}
