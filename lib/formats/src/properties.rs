@@ -3,7 +3,8 @@
 //! A file that is not Unicode is Latin-1, as for Java's resource bundles. If a key is repeated, its
 //! last value counts.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use crate::report::{Problem, Report};
 use crate::source::Source;
@@ -19,21 +20,40 @@ const BLANKS: [char; 3] = [' ', '\t', '\x0c'];
 
 /// Returns the keys and values of a properties file, or its first problem.
 pub fn parse(content: &[u8]) -> Result<BTreeMap<String, String>, Problem> {
+    let (_, properties) = list(content)?;
+    Ok(properties.into_iter().map(|property| (property.key, property.value)).collect())
+}
+
+/// A key with its value, and its place in a file.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Property {
+    /// The key without escapes.
+    pub key: String,
+    /// The value without escapes.
+    pub value: String,
+    /// The bytes of its lines in the text that [`list`] returns, with the last line end.
+    pub lines: Range<usize>,
+}
+
+/// Returns the text of a properties file with `\n` as line end, and its properties in their order,
+/// including repeated ones. Fails with the first problem.
+pub fn list(content: &[u8]) -> Result<(String, Vec<Property>), Problem> {
     let source = Source::new(content);
     let mut report = Report::new(&source.text);
-    let mut properties = BTreeMap::new();
+    let mut properties = Vec::new();
     if source.check_encoding(true, &mut report) {
         properties = read(&source.text, &mut report);
     }
-    report.into_problems().into_iter().next().map_or(Ok(properties), Err)
+    let problem = report.into_problems().into_iter().next();
+    problem.map_or_else(|| Ok((source.text.into_owned(), properties)), Err)
 }
 
 pub(crate) fn check(text: &str, report: &mut Report) {
     read(text, report);
 }
 
-fn read(text: &str, report: &mut Report) -> BTreeMap<String, String> {
-    let mut properties = BTreeMap::new();
+fn read(text: &str, report: &mut Report) -> Vec<Property> {
+    let (mut properties, mut keys) = (Vec::new(), BTreeSet::new());
     let mut lines = text.split('\n').scan(0, |end, line| {
         let trimmed = line.trim_start_matches(BLANKS);
         *end += line.len() + 1;
@@ -50,8 +70,10 @@ fn read(text: &str, report: &mut Report) -> BTreeMap<String, String> {
             let text = format!("the value is longer than {} KiB", VALUE_BYTES_MAX >> 10);
             report.add(line.offset(value_start), &text);
         }
-        properties.insert(key, value);
-        if properties.len() > KEYS_MAX {
+        let start = text[..line.offset(0)].trim_end_matches(BLANKS).len();
+        keys.insert(key.clone());
+        properties.push(Property { key, value, lines: start..text.len().min(line.end + 1) });
+        if keys.len() > KEYS_MAX {
             report.add(line.offset(0), &format!("the file has more than {KEYS_MAX} keys"));
             break;
         }
@@ -65,6 +87,8 @@ struct LogicalLine {
     text: String,
     /// The start of each joined part: its position in `text`, and its offset in the file.
     parts: Vec<(usize, usize)>,
+    /// The offset in the file of the end of the last part.
+    end: usize,
 }
 
 impl LogicalLine {
@@ -77,6 +101,7 @@ impl LogicalLine {
             }
             line.parts.push((line.text.len(), offset));
             line.text.push_str(text);
+            line.end = offset + text.len();
             let backslashes = text.len() - text.trim_end_matches('\\').len();
             if backslashes.is_multiple_of(2) {
                 break;
