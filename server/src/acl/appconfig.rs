@@ -68,7 +68,10 @@ impl AppPermissions<'_> {
                 }
             }
             AppRead::DataKeys => self.operator(Access::Read),
-            AppRead::Apps { .. } | AppRead::List { .. } | AppRead::Binding { .. } => Ok(()),
+            AppRead::Apps { .. }
+            | AppRead::List { .. }
+            | AppRead::Binding { .. }
+            | AppRead::Layers { .. } => Ok(()),
         }
     }
 
@@ -116,6 +119,17 @@ impl AppPermissions<'_> {
         match (reply, read) {
             (AppReply::Files(views), AppRead::Files { app, .. }) if !self.reads_all(app) => {
                 removed = retain(views, limit, |view| self.reads(&view.file.id));
+            }
+            (AppReply::Files(views), AppRead::Layers { app, name, .. }) => {
+                // Without its own files, an app would get the public values that they replace.
+                let mut own = views.iter().filter(|view| view.file.id.app == *app);
+                own.try_for_each(|view| self.file(Access::Read, &view.file.id))?;
+                let first = views.first().map(|view| view.file.id.clone());
+                removed = retain(views, limit, |view| self.reads(&view.file.id));
+                if views.is_empty() {
+                    let missing = || AppFileIdV1::new(Name::clone(app), Name::clone(name));
+                    self.file(Access::Read, &first.unwrap_or_else(missing))?;
+                }
             }
             (AppReply::Apps(apps), _) => removed = retain(apps, limit, |app| self.recount(app)),
             (AppReply::List(rows), AppRead::List { deleted, .. }) => {

@@ -38,6 +38,7 @@ fn describe_read(read: &AppRead) -> Description {
         }
         AppRead::Draft(id) => ("appconfig.draft.read", vec![file(id)]),
         AppRead::Files { app, .. }
+        | AppRead::Layers { app, .. }
         | AppRead::List { app, .. }
         | AppRead::Tags { app }
         | AppRead::Tag { app, .. }

@@ -25,7 +25,11 @@ pub(crate) fn app_read(app: &Name, variant: &Name) -> AppRead {
 pub(super) fn content_read(op: &Op) -> Option<&AppRead> {
     let Op::AppConfig(op) = op else { return None };
     let AppOp::Read { read, not_before: LogIndex::ZERO } = &**op else { return None };
-    matches!(read, AppRead::File(_) | AppRead::Files { .. } | AppRead::Release(..)).then_some(read)
+    let has_contents = matches!(
+        read,
+        AppRead::File(_) | AppRead::Files { .. } | AppRead::Layers { .. } | AppRead::Release(..)
+    );
+    has_contents.then_some(read)
 }
 
 /// Returns the reads whose answers may contain the answer to `read`. So a file that was sent in a

@@ -101,6 +101,10 @@ pub enum AppRead {
     Binding { key: Bytes },
     /// The data keys of the namespace, without the keys themselves.
     DataKeys,
+    /// The files of an app that have this name in upper or lower case, followed by the public files
+    /// of other apps that have it, all in one of the `variants`. Includes deleted files. Reply:
+    /// `Files`. A blocking read does not wake when a file ceases to be public.
+    Layers { app: Name, name: Name, variants: Vec<Name> },
 }
 
 /// Selects a release of a file.

@@ -217,6 +217,10 @@ pub(super) fn ops() -> Vec<(&'static str, Op)> {
         ("appconfig policy", AppRead::Policy { app: app() }.into()),
         ("appconfig binding", AppRead::Binding { key: "k/a".into() }.into()),
         ("appconfig data keys", AppRead::DataKeys.into()),
+        (
+            "appconfig layers",
+            AppRead::Layers { app: app(), name: "f".into(), variants: vec!["eu".into()] }.into(),
+        ),
         ("appconfig write", write.into()),
         ("appconfig rotate", AppOp::RotateDataKey.into()),
         ("appconfig rewrap", AppOp::RewrapDataKeys.into()),

@@ -24,7 +24,7 @@ mod tombstones;
 
 pub(crate) use acl::Acl;
 pub use appconfig::AppWriteTarget;
-pub(crate) use appconfig::{App, AppConfig, FileHistory};
+pub(crate) use appconfig::{App, AppConfig, FileHistory, public_files_id};
 pub(crate) use checks::Checks;
 pub(crate) use config_entries::ConfigEntries;
 pub(crate) use coordinates::Coordinates;

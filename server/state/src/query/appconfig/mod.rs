@@ -1,7 +1,7 @@
 //! Reads of the configuration centre.
 //!
-//! The reads that applications wait with, `File` and `Files`, have the index of their files. All
-//! others have the index of their tables, but wake only for their own file or app.
+//! The reads that applications wait with, `File`, `Files` and `Layers`, have the index of their
+//! files. All others have the index of their tables, but wake only for their own file or app.
 
 mod lists;
 mod tables;
@@ -19,7 +19,7 @@ use self::views::ViewBuilder;
 use super::QueryResult;
 use crate::change::Table;
 use crate::state::Space;
-use crate::table::{AppConfig, FileHistory};
+use crate::table::{AppConfig, FileHistory, public_files_id};
 use crate::watch::WatchedData;
 
 pub(super) fn read(space: &Space, read: &AppRead) -> QueryResult {
@@ -38,6 +38,13 @@ pub(super) fn read(space: &Space, read: &AppRead) -> QueryResult {
             };
             own_index = Some(index);
             let mut views = ViewBuilder::limited(tables, *content_bytes_max);
+            AppReply::Files(files.into_iter().filter_map(|file| views.file(file)).collect())
+        }
+        AppRead::Layers { app, name, variants } => {
+            let files = layers(tables, app, name, variants);
+            let indexes = files.iter().map(|file| file.row.modify_index);
+            own_index = Some(indexes.fold(space.indexes.file_extinction, LogIndex::max));
+            let mut views = ViewBuilder::limited(tables, u32::MAX);
             AppReply::Files(files.into_iter().filter_map(|file| views.file(file)).collect())
         }
         AppRead::Apps { after, .. } => AppReply::Apps(lists::apps(tables, after)),
@@ -96,6 +103,9 @@ pub(super) fn watched(read: &AppRead) -> Vec<WatchedData> {
             Some(ids) => ids.iter().map(|id| of_file(AppFiles, id)).collect(),
             None => vec![of_app(AppFiles, app)],
         },
+        AppRead::Layers { app, name, .. } => {
+            vec![of_app(AppFiles, app), of_file(AppFiles, &public_files_id(name))]
+        }
         AppRead::Apps { .. } => {
             [AppFiles, AppDrafts, AppTags, AppPolicies].map(WatchedData::Table).into()
         }
@@ -158,6 +168,18 @@ fn files_of_app<'a>(
         has_variant(id, variant) && names.as_ref().is_none_or(|names| names.contains(&id.name))
     });
     (files.map(|(_, file)| &**file).collect(), app.files_index.max(extinction))
+}
+
+fn layers<'a>(
+    tables: &'a AppConfig,
+    app: &str,
+    name: &str,
+    variants: &[Name],
+) -> Vec<&'a FileHistory> {
+    let own = tables.app(app).into_iter().flat_map(|app| app.files.values()).map(|file| &**file);
+    let own = own.filter(|file| file.row.id.name.eq_ignore_ascii_case(name));
+    let public = tables.public_files(name).filter(|file| &*file.row.id.app != app);
+    own.chain(public).filter(|file| variants.contains(&file.row.id.variant)).collect()
 }
 
 fn has_variant(id: &AppFileIdV1, variant: Option<&Name>) -> bool {

@@ -43,6 +43,8 @@ pub(crate) struct AppConfig {
     data_key_users: OrdMap<u32, u64>,
     /// The policies that bind a prefix, by prefix. No prefix begins with another.
     bindings: OrdMap<Arc<[u8]>, Arc<AppPolicyV1>>,
+    /// The public files, including deleted ones, by their names in lower case.
+    public: OrdSet<(Name, AppFileIdV1)>,
     /// The files that have a removable release, by the time of their oldest one.
     by_age: FileQueue,
     /// The files by the time at which retention next removes one of their releases.
@@ -71,6 +73,14 @@ impl AppConfig {
     /// Returns a file unless it is deleted.
     pub(crate) fn live_file(&self, id: &AppFileIdV1) -> Option<&FileHistory> {
         self.file(id).filter(|file| !file.row.deleted)
+    }
+
+    /// Returns the public files that have this name in upper or lower case, ordered by app.
+    pub(crate) fn public_files(&self, name: &str) -> impl Iterator<Item = &FileHistory> {
+        let first = public_files_id(name);
+        let name = Name::clone(&first.name);
+        let rest = self.public.range::<_, (Name, AppFileIdV1)>((Name::clone(&name), first)..);
+        rest.take_while(move |(other, _)| *other == name).filter_map(|(_, id)| self.file(id))
     }
 
     /// Returns the row of a draft, even if the draft has ended.
@@ -310,6 +320,11 @@ impl AppConfig {
 
     fn count_file(&mut self, app: &Name, before: Option<&AppFileV1>, after: Option<&AppFileV1>) {
         let rows = [before, after];
+        let [old, new] = rows.map(|row| {
+            let id = &row.filter(|row| row.public)?.id;
+            Some((public_files_id(&id.name).name, id.clone()))
+        });
+        reindex_key(&mut self.public, old, new);
         let [was, is] = rows.map(|row| usize::from(row.is_some_and(|row| !row.deleted)));
         if was != is {
             self.live_files = self.live_files + is - was;
@@ -338,6 +353,11 @@ impl AppConfig {
             count_down(&mut self.data_key_users, id);
         }
     }
+}
+
+/// Returns the identity under which reads wait for all public files with this name. No file has it.
+pub(crate) fn public_files_id(name: &str) -> AppFileIdV1 {
+    AppFileIdV1::new(Name::default(), name.to_ascii_lowercase())
 }
 
 /// Lowers a counter by one, and removes it when it reaches 0.

@@ -9,7 +9,7 @@ use model::row::{
 };
 use model::{LogIndex, Name, wire};
 
-use super::{App, AppConfig, verify};
+use super::{App, AppConfig, public_files_id, verify};
 use crate::change::{Change, Row};
 use crate::hash::RunningHash;
 use crate::intern::Interner;
@@ -170,6 +170,9 @@ impl Record for Arc<AppFileV1> {
     fn touch(&self, change: &Change, touched: &mut AffectedData) {
         touch_file(&self.id, change, touched);
         touch_app(&self.id.app, change, touched);
+        if self.public {
+            touch_file(&public_files_id(&self.id.name), change, touched);
+        }
     }
 
     fn admit(&self, _: &Space) -> Result<(), &'static str> {

@@ -255,3 +255,34 @@ fn a_restore_brings_back_files_with_a_higher_index() {
     }
     assert_eq!(machine.edit(publish("f", "next")).files[0].release, 2);
 }
+
+#[test]
+fn layers_are_own_and_public_files_with_a_name_in_any_case() {
+    let mut machine = Machine::default();
+    let put = |path: &str, variant: &str, public: bool| {
+        let attributes = AppAttributesV1 { public: Some(public), ..Default::default() };
+        let content = plain("a");
+        let edit =
+            FileEditV1::Publish { content, attributes, import: false, force: false, cas: None };
+        AppChangeV1::File(AppFileIdV1::parse(path, variant).expect("valid"), edit)
+    };
+    let layers = |machine: &Machine| {
+        let variants = vec![Name::default(), "eu".into()];
+        match machine.reply(AppRead::Layers { app: APP.into(), name: "Db".into(), variants }) {
+            AppReply::Files(views) => views.iter().map(|it| it.file.id.to_string()).collect(),
+            other => vec![format!("{other:?}")],
+        }
+    };
+    for (path, variant, public) in [
+        ("base/DB", "", true),
+        ("base/DB", "us", true),
+        ("base/db2", "", true),
+        ("shop/db", "eu", true),
+        ("web/db", "", false),
+    ] {
+        machine.edit(put(path, variant, public));
+    }
+    assert_eq!(layers(&machine), ["shop/db (variant eu)", "base/DB"]);
+    machine.edit(put("base/DB", "", false));
+    assert_eq!(layers(&machine), ["shop/db (variant eu)"]);
+}
