@@ -41,7 +41,7 @@ pub(crate) async fn run(bench: &Bench<'_>, table: &mut Table) -> Result<(), Stri
             "interval": interval, "timeout": "5s"})
     };
     let checks: Vec<Value> = probed.iter().cycle().take(CHECKS).enumerate().map(check).collect();
-    let extra = Extra { settings: json!({"checks": checks}), probed };
+    let extra = Extra { settings: json!({"checks": checks}), probed, protocol: None };
     let cluster = Cluster::start_with(bench.program, 1, &bench.dir.join("checks"), extra).await?;
     sleep(SETTLE).await;
     let before = cluster.cpu();

@@ -22,7 +22,7 @@ const LOOK: Duration = Duration::from_millis(2);
 
 pub(crate) async fn run(bench: &Bench<'_>, table: &mut Table) -> Result<(), String> {
     let docker = FakeDocker::start();
-    let extra = Extra { settings: json!({"containers": docker.settings()}), probed: Vec::new() };
+    let extra = Extra { settings: json!({"containers": docker.settings()}), ..Extra::default() };
     let cluster =
         Cluster::start_with(bench.program, 1, &bench.dir.join("containers"), extra).await?;
     let connected = Resolver::connect(cluster.dns_address(0)).await;

@@ -40,7 +40,7 @@ pub(crate) async fn run(bench: &Bench<'_>, table: &mut Table) -> Result<(), Stri
 }
 
 async fn start(bench: &Bench<'_>, dir: &Path, templates: Vec<Value>) -> Result<Cluster, String> {
-    let extra = Extra { settings: json!({"template": templates}), probed: Vec::new() };
+    let extra = Extra { settings: json!({"template": templates}), ..Extra::default() };
     Cluster::start_with(bench.program, 1, dir, extra).await
 }
 

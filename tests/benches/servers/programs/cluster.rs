@@ -20,7 +20,7 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
 /// Pause between two checks of whether the servers are ready.
 const LOOK: Duration = Duration::from_millis(20);
 /// Number of ports that one server needs.
-const PORTS: usize = 6;
+const PORTS: usize = 7;
 
 /// Settings that only some measurements need.
 #[derive(Debug, Clone, Default)]
@@ -30,6 +30,8 @@ pub(crate) struct Extra {
     pub(crate) settings: Value,
     /// Addresses to which the bare program connects, as health checks do.
     pub(crate) probed: Vec<SocketAddr>,
+    /// Name of a protocol adapter that Muster turns on; see [`Cluster::protocol_address`].
+    pub(crate) protocol: Option<&'static str>,
 }
 
 /// Running servers of one kind on loopback addresses.
@@ -83,7 +85,7 @@ impl Cluster {
     }
 
     fn agent(&self, command: &mut Command, n: usize, dir: &Path) -> io::Result<()> {
-        let [http, server, lan, wan, dns, https] = self.ports[n];
+        let [http, server, lan, wan, dns, https, protocol] = self.ports[n];
         let mut settings = serde_json::json!({
             "server": true,
             "bootstrap_expect": self.ports.len(),
@@ -108,6 +110,9 @@ impl Cluster {
         }
         if settings.get("cert_file").is_some() {
             settings["ports"]["https"] = https.into();
+        }
+        if let Some(name) = self.extra.protocol {
+            settings["ports"][name] = protocol.into();
         }
         let path = dir.join("settings.json");
         fs::write(&path, settings.to_string())?;
@@ -149,6 +154,15 @@ impl Cluster {
     /// Returns the address of server `n` for clients with HTTPS.
     pub(crate) fn https_address(&self, n: usize) -> SocketAddr {
         ([127, 0, 0, 1], self.ports[n][5]).into()
+    }
+
+    /// Returns the leader's address for clients of [`Extra::protocol`]. Other servers than Muster
+    /// have their own protocol on their usual address.
+    pub(crate) async fn protocol_address(&self) -> Result<SocketAddr, String> {
+        let leader = self.leader().await?;
+        let ports = self.ports.iter().find(|ports| ports[0] == leader.port());
+        let ports = ports.filter(|_| self.kind() == Kind::Muster);
+        Ok(ports.map_or(leader, |ports| (leader.ip(), ports[6]).into()))
     }
 
     /// Returns the address of server `n` for DNS queries.
