@@ -15,7 +15,9 @@ pub use self::namespace::{NamespaceCommandV1, NamespaceSettingsV1};
 pub use self::outcome::{Outcome, Rejection};
 pub use self::properties::{CommandProperties, DataGrowth};
 use crate::appconfig::AppCommandV1;
+use crate::history::HistoryCommandV1;
 use crate::id::{AclId, LeaseId, LogIndex, Name, NodeId, QueryId, SessionId};
+use crate::range::RangeTxnV1;
 use crate::row::{
     AclAuthMethodV1, AclBindingRuleV1, AclPolicyV1, AclRoleV1, AclTokenV1, AclUserV1, AutopilotV1,
     CheckV1, ConfigEntryV1, ConnectCaV1, NodeCoordinateV1, NodeV1, PreparedQueryV1, ServiceV1,
@@ -120,6 +122,10 @@ pub enum Command {
     NamespaceV1(Box<NamespaceCommandV1>),
     /// Change files, drafts, tags, policies or data keys of the configuration centre.
     AppConfigV1(Box<AppCommandV1>),
+    /// Compare, read, write and delete ranges of keys.
+    RangeTxnV1(Box<RangeTxnV1>),
+    /// Turn the history on, change its settings, or compact it.
+    HistoryV1(HistoryCommandV1),
 }
 
 /// Identifies one restore; chosen by the leader.

@@ -26,6 +26,8 @@
 //! | [`namespace`] | names and limits of namespaces |
 //! | [`appconfig`] | the configuration centre: its command, requests, limits and grey rules |
 //! | [`txn`] | operations of a transaction and their results |
+//! | [`range`] | transactions on ranges of keys, with etcd's rules |
+//! | [`history`] | reads of recent changes, and the settings for keeping them |
 //! | [`query`] | requests to write and run prepared queries |
 //! | [`rpc`] | requests and replies between agents and servers |
 //! | [`backend`] | the interface of agents to the servers |
@@ -41,9 +43,11 @@ pub mod catalog;
 pub mod command;
 pub mod config_entry;
 pub mod gossip;
+pub mod history;
 pub mod id;
 pub mod namespace;
 pub mod query;
+pub mod range;
 pub mod row;
 pub mod rpc;
 pub mod text;

@@ -23,8 +23,10 @@ use crate::appconfig::AppOp;
 use crate::command::{NamespaceCommandV1, RetryV1};
 use crate::config_entry::{ConfigEntryRead, ConfigEntryWrite};
 use crate::gossip::event::UserEvent;
+use crate::history::HistoryOp;
 use crate::id::{LeaseId, LogIndex, Name, NodeId, SessionId};
 use crate::query::{QueryExecution, QueryWrite, RemoteExecution};
+use crate::range::RangeTxnV1;
 use crate::row::{
     AutopilotV1, CheckV1, NameMap, NodeCoordinateV1, NodeV1, ServiceCheckRefV1, ServiceV1,
     SessionBehavior, SessionV1,
@@ -303,6 +305,19 @@ pub enum Op {
     NamespaceWrite(Box<NamespaceCommandV1>),
     /// Reads or changes the configuration centre. There is no fallback for older servers.
     AppConfig(Box<AppOp>),
+    /// Compares, reads, writes and deletes ranges of keys; see [`crate::range`]. For this operation
+    /// and the next two, there is no fallback for older servers.
+    RangeTxn(Box<RangeTxnV1>),
+    /// Reads recent changes, or changes how they are kept; see [`crate::history`].
+    History(Box<HistoryOp>),
+    /// Runs `op`, which is `KvGet`, `KvList` or `KvKeys`, on the keys as they were after the log
+    /// entry `index`. The reply has the usual body, and this index. Errors are
+    /// [`Rejection::Range`](crate::command::Rejection::Range).
+    AtIndex {
+        index: LogIndex,
+        #[serde(deserialize_with = "inner")]
+        op: Box<Op>,
+    },
 }
 
 /// Decodes the operations inside another operation. They cannot contain further operations, so that
@@ -379,10 +394,11 @@ impl std::hash::Hash for AutopilotWrite {
 }
 
 impl Op {
-    /// Returns the inner operation of `Op::Nearest`, and any other operation unchanged.
+    /// Returns the inner operation of `Op::Nearest` or `Op::AtIndex`, and any other operation
+    /// unchanged.
     pub fn unordered(&self) -> &Op {
         match self {
-            Op::Nearest { op, .. } => op,
+            Op::Nearest { op, .. } | Op::AtIndex { op, .. } => op,
             op => op,
         }
     }

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::appconfig::{AppOutcomeV1, AppRejectionV1};
 use crate::id::NodeId;
+use crate::range::{RangeRejectionV1, RangeTxnOutcomeV1};
 use crate::txn::TxnOutcomeV1;
 
 /// Result of applying a command, returned to the caller.
@@ -19,6 +20,8 @@ pub enum Outcome {
     Txn(TxnOutcomeV1),
     /// What a command of the configuration centre changed.
     AppConfig(Box<AppOutcomeV1>),
+    /// Results of a transaction on ranges of keys.
+    RangeTxn(Box<RangeTxnOutcomeV1>),
 }
 
 /// Reasons for rejecting a command. The error texts are Consul's, because clients match them.
@@ -61,6 +64,9 @@ pub enum Rejection {
     /// The configuration centre rejected the request.
     #[error("{0}")]
     AppConfig(Box<AppRejectionV1>),
+    /// A transaction on ranges of keys, or an operation on the history, was rejected.
+    #[error("{0}")]
+    Range(RangeRejectionV1),
 }
 
 /// End of the text of [`Rejection::deregistered_everywhere`].

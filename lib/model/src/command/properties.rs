@@ -7,6 +7,7 @@ use super::{
     LeaseCommandV1, NodeWriteV1, PreparedQueryCommandV1, RegisterV1,
 };
 use crate::appconfig::AppCommandV1;
+use crate::range::{RangeStepV1, RangeTxnV1};
 use crate::txn::{CatalogVerbV1, KvVerbV1, TxnOpV1};
 
 /// Estimated size in bytes of the small fields of a command. The same estimate is used for each
@@ -91,6 +92,8 @@ impl Command {
                 ("catalog lease", 8, payload)
             }
             Command::DeregisterEverywhereV1(_) => ("deregister everywhere", 8, NO_PAYLOAD),
+            Command::RangeTxnV1(txn) => ("range transaction", 9, txn.payload()),
+            Command::HistoryV1(_) => ("history", 9, NO_PAYLOAD),
             Command::NamespaceV1(_) => ("namespace", 9, NO_PAYLOAD),
             Command::AppConfigV1(write) => {
                 ("application configuration", AppCommandV1::STATE_VERSION, write.payload())
@@ -150,6 +153,14 @@ impl AppCommandV1 {
     fn payload(&self) -> Payload {
         let growth =
             if self.only_removes() { DataGrowth::Negligible } else { DataGrowth::ClientData };
+        (crate::wire::encoded_length(self), growth)
+    }
+}
+
+impl RangeTxnV1 {
+    fn payload(&self) -> Payload {
+        let puts = self.any_step(&mut |step| matches!(step, RangeStepV1::Put(_)));
+        let growth = if puts { DataGrowth::ClientData } else { DataGrowth::Negligible };
         (crate::wire::encoded_length(self), growth)
     }
 }

@@ -1,6 +1,7 @@
 //! What agents and servers must know about an operation without running it.
 
 use super::{Op, TxnOp};
+use crate::history::HistoryOp;
 
 /// The properties of an [`Op`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,6 +40,10 @@ impl Op {
             // Servers refuse anything but a read inside this operation.
             Op::Nearest { op, .. } => OpProperties { is_write: false, ..op.properties() },
             Op::AppConfig(op) => OpProperties { is_write: op.is_write(), ..OTHER },
+            Op::RangeTxn(txn) => OpProperties { is_write: txn.is_write(), ..OTHER },
+            Op::History(op) => {
+                OpProperties { is_write: matches!(**op, HistoryOp::Write(_)), ..OTHER }
+            }
             Op::Txn(ops) if ops.iter().any(TxnOp::is_write) => WRITE,
             Op::Register(_)
             | Op::Deregister { .. }
@@ -65,6 +70,7 @@ impl Op {
             Op::KvGet { .. }
             | Op::KvList { .. }
             | Op::KvKeys { .. }
+            | Op::AtIndex { .. }
             | Op::LockedKeys { .. }
             | Op::SessionGet { .. }
             | Op::SessionList

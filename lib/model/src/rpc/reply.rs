@@ -8,8 +8,10 @@ use serde::{Deserialize, Serialize};
 use crate::acl::AclReply;
 use crate::appconfig::AppReply;
 use crate::catalog::overview::{CatalogHealth, FullNode};
+use crate::history::{ChangeBatch, HistoryStatus};
 use crate::id::{LogIndex, Name, NodeId, QueryId, SessionId};
 use crate::query::QueryOutcome;
+use crate::range::RangeTxnOutcomeV1;
 use crate::row::{
     AutopilotV1, CheckV1, ConfigEntryV1, ConnectCaV1, ConnectRootV1, KvV1, NameMap, NamespaceV1,
     NodeCoordinateV1, NodeV1, PreparedQueryV1, ServiceV1, SessionV1,
@@ -159,6 +161,12 @@ pub enum Body {
     Namespaces(Vec<Arc<NamespaceV1>>),
     /// `AppConfig`.
     AppConfig(Box<AppReply>),
+    /// `RangeTxn`.
+    RangeTxn(Box<RangeTxnOutcomeV1>),
+    /// `History`, for a read of changes.
+    Changes(Box<ChangeBatch>),
+    /// `History`, for everything else.
+    History(Vec<HistoryStatus>),
 }
 
 /// A key that a session has locked.
