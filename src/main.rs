@@ -7,6 +7,7 @@ mod config;
 mod escape;
 mod log;
 mod process;
+mod protocols;
 #[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
 mod static_glibc;
 mod watch;

@@ -5,6 +5,9 @@ use std::collections::BTreeMap;
 
 use crate::{manifests, read};
 
+/// The crates of this repository that a protocol adapter may use.
+const OF_ADAPTERS: &[&str] = &["model", "formats", "rt", "cluster", "adapter"];
+
 /// For each crate: its name, the crates of this repository that it may use, and the libraries that
 /// it must not use.
 const RULES: &[(&str, &[&str], &[&str])] = &[
@@ -19,6 +22,12 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
     ("gossip", &["model", "rt"], &["openraft", "redb", "axum"]),
     ("cluster", &["model", "rt", "tls"], &["openraft", "foca", "axum"]),
     ("listener", &["model", "rt", "tls"], &["openraft", "foca"]),
+    ("adapter", &["model", "rt", "tls", "cluster", "listener"], &["openraft", "foca"]),
+    ("apollo", OF_ADAPTERS, &[]),
+    ("etcd", OF_ADAPTERS, &[]),
+    ("eureka", OF_ADAPTERS, &[]),
+    ("nacos", OF_ADAPTERS, &[]),
+    ("spring", OF_ADAPTERS, &[]),
     (
         "agent",
         &["model", "formats", "rt", "tls", "net", "gossip", "cluster", "listener", "template"],
@@ -28,14 +37,17 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
         "muster",
         &[
             "model", "rt", "tls", "net", "gossip", "cluster", "listener", "agent", "server",
-            "formats", "template",
+            "formats", "template", "adapter", "apollo", "etcd", "eureka", "nacos", "spring",
         ],
         &[],
     ),
     ("sim", &["model", "rt", "tls", "net", "gossip", "state", "server"], &[]),
     (
         "fuzz",
-        &["formats", "template", "net", "gossip", "cluster", "listener", "agent", "server"],
+        &[
+            "formats", "template", "net", "gossip", "cluster", "listener", "agent", "server",
+            "adapter", "apollo", "etcd", "eureka", "nacos", "spring",
+        ],
         &[],
     ),
     ("base2histogram", &[], &[]),

@@ -6,6 +6,7 @@
 //!
 //! | module | contents |
 //! |---|---|
+//! | `handles` | [`Cluster`]: the other parts together, as protocol adapters get them |
 //! | [`view`] | a cache of reads that follows changes; equal reads share one entry |
 //! | [`last_known`] | the last answers of the servers, for the time in which none can be reached |
 //! | [`appconfig`] | follows configuration files for clients, and reports these clients to the leader |
@@ -19,11 +20,13 @@ pub mod acl;
 pub mod appconfig;
 #[cfg(any(test, feature = "fake"))]
 pub mod fake;
+mod handles;
 pub mod last_known;
 pub mod record;
 mod rpc_limits;
 mod settings;
 pub mod view;
 
+pub use handles::Cluster;
 pub use rpc_limits::{LimitedBackend, RpcLimits};
 pub use settings::{AclSettings, ClusterSettings, LastKnownSettings, ShareLimits};

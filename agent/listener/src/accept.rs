@@ -1,6 +1,6 @@
 //! The accept loop: applies the limit of connections, and starts a task for each connection.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use rt::{ConnectionLimit, ConnectionPermit, Tasks, TooManyConnections};
@@ -20,6 +20,12 @@ const REFUSALS_MAX: usize = 256;
 
 /// Serves the connections of one protocol. It is cloned for each connection.
 pub trait ConnectionServer: Clone + Send + 'static {
+    /// Gets the address and port of a TCP client, before its connection is served.
+    fn set_peer(&mut self, _address: SocketAddr) {}
+
+    /// Gets the verified certificate of a client, before its connection is served.
+    fn set_certificate(&mut self, _der: &[u8]) {}
+
     /// Serves one connection until it ends, or until the agent stops. `client` is `None` for a Unix
     /// socket. The connection counts against the limit until `permit` is dropped.
     fn serve<S>(
@@ -85,12 +91,13 @@ pub async fn accept<P: ConnectionServer>(
 fn begin<P: ConnectionServer>(
     accepted: AcceptedConnection,
     tls: Option<&Acceptor>,
-    server: P,
+    mut server: P,
     tasks: &Tasks,
     permit: ConnectionPermit,
 ) {
     let client = accepted.client();
-    if let AcceptedConnection::Tcp(stream, _) = &accepted {
+    if let AcceptedConnection::Tcp(stream, peer) = &accepted {
+        server.set_peer(*peer);
         let _ = stream.set_nodelay(true);
     }
     match (accepted, tls) {
@@ -109,6 +116,9 @@ fn begin<P: ConnectionServer>(
                     secured = tls.accept(accepted) => secured,
                 };
                 if let Some(stream) = secured {
+                    if let Some([certificate, ..]) = stream.get_ref().1.peer_certificates() {
+                        server.set_certificate(certificate);
+                    }
                     server.serve(stream, client, permit).await;
                 }
             });

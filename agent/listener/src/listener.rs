@@ -97,6 +97,12 @@ impl Listener {
         Ok(Self { socket, https: true })
     }
 
+    /// Binds a TCP port for another protocol than Consul's API, with or without TLS.
+    pub async fn bind_tcp(address: SocketAddr, tls: bool) -> io::Result<Self> {
+        let listener = with_keepalive(TcpListener::bind(address).await?)?;
+        Ok(Self { socket: ListeningSocket::Tcp(listener), https: tls })
+    }
+
     /// Returns the TCP address with the actual port; `None` for a Unix socket.
     pub fn tcp_address(&self) -> Option<SocketAddr> {
         match &self.socket {

@@ -116,11 +116,7 @@ impl From<AclError> for ApiError {
 
 impl From<ViewError> for ApiError {
     fn from(error: ViewError) -> Self {
-        ApiError::Rpc(match error {
-            ViewError::Outage => RpcError::NoServers,
-            ViewError::Stopping => RpcError::Leaving,
-            ViewError::Rpc(error) => error,
-        })
+        ApiError::Rpc(error.into())
     }
 }
 

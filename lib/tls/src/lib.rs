@@ -10,7 +10,7 @@
 //! | [`PeerVerifier`] (`verifier`) | applies these rules in handshakes |
 //! | [`Lifetime`] (`expiry`) | when certificates expire |
 //! | [`CertificateIssuer`] (`issuer`) | signs certificates with an authority from files |
-//! | `names` | checks the names in the certificates of servers |
+//! | `names` | reads and checks the names in certificates |
 //! | `auto_encrypt` | certificates that servers issue to agents |
 //! | [`RpcTls`] (`rpc`) | which RPC connections use TLS, and which certificates they need |
 //! | [`TlsError`] (`error`) | errors in settings and files |
@@ -35,6 +35,7 @@ pub use error::TlsError;
 pub use expiry::{CertificateRole, Lifetime};
 pub use explain::{explain, explain_server, find_error};
 pub use issuer::CertificateIssuer;
+pub use names::common_name;
 pub use provider::{is_obsolete_suite, provider};
 pub use rpc::{RpcTls, RpcTlsSource, ServerNames, current};
 pub use settings::{Settings, Version};

@@ -1,4 +1,4 @@
-//! Checks the names in the certificates of servers.
+//! Reads and checks the names in certificates.
 
 use rustls::pki_types::{CertificateDer, ServerName};
 
@@ -8,4 +8,11 @@ pub(crate) fn is_for_server(certificate: &CertificateDer<'_>, name: &str) -> boo
     let Ok(certificate) = webpki::EndEntityCert::try_from(certificate) else { return false };
     ServerName::try_from(name)
         .is_ok_and(|name| certificate.verify_is_valid_for_subject_name(&name).is_ok())
+}
+
+/// Returns the common name in the subject of a certificate in DER format.
+pub fn common_name(certificate: &[u8]) -> Option<String> {
+    let (_, certificate) = x509_parser::parse_x509_certificate(certificate).ok()?;
+    let name = certificate.subject().iter_common_name().next()?.as_str().ok()?;
+    Some(name.to_owned())
 }

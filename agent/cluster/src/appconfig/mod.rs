@@ -9,11 +9,13 @@
 //! |---|---|
 //! | `long_poll` | waits until the content of one file changes for one client |
 //! | `stream` | follows many files and apps for one client |
+//! | `file_watch` | follows a changing set of files for the client of a protocol adapter |
 //! | `client_files` | finds what differs from the files that a client has (no I/O) |
 //! | `hash` | hashes of contents as text |
 //! | `subscribers` | lists the clients that wait, and reports them to the leader |
 
 mod client_files;
+mod file_watch;
 mod hash;
 mod long_poll;
 mod stream;
@@ -31,6 +33,7 @@ use model::rpc::{Body, ClientProtocol, Reply, RpcError};
 use rt::{Clock, Tasks};
 
 pub use self::client_files::{FileChange, KnownFile};
+pub use self::file_watch::{FileAnswer, FileWatch};
 pub use self::hash::{hash_text, parse_hash};
 pub use self::long_poll::{PollAnswer, PollCondition};
 pub use self::stream::{FileStream, STREAM_FILES_MAX, StreamRequest, StreamUpdate};

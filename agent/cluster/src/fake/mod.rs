@@ -8,4 +8,4 @@ mod setup;
 pub use files::file_at;
 pub use membership::{FakeMembership, member};
 pub use servers::FakeServers;
-pub use setup::{identity, policy, settings, until_closed};
+pub use setup::{cluster, identity, policy, settings, until_closed};

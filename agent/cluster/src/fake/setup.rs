@@ -8,13 +8,16 @@ use model::acl::{AclIdentity, AgentTokens};
 use model::backend::Backend;
 use model::id::{AclId, LogIndex};
 use model::row::AclPolicyV1;
-use rt::{Clock, Tasks};
+use rt::{Clock, Rng, Tasks};
 use tokio::time::sleep;
 
 use super::FakeMembership;
 use crate::acl::{Authorizer, TokenStore};
+use crate::appconfig::FileFollower;
+use crate::handles::Cluster;
 use crate::last_known::{FILE, OutagePolicy};
 use crate::settings::{AclSettings, ClusterSettings, LastKnownSettings};
+use crate::view::View;
 
 /// Returns the settings of the server `n1`.
 pub fn settings() -> ClusterSettings {
@@ -49,6 +52,16 @@ pub fn policy(backend: Arc<dyn Backend>, config: &ClusterSettings, tasks: &Tasks
     let tokens = Arc::new(TokenStore::open(AgentTokens::default(), None));
     let authorizer = Authorizer::new(config, tokens, Arc::clone(&backend), clock.clone(), tasks);
     OutagePolicy::start(config, backend, FakeMembership::alone(), authorizer, clock, tasks)
+}
+
+/// Returns the access of the server `n1` to `backend`.
+pub fn cluster(backend: Arc<dyn Backend>, tasks: &Tasks) -> Cluster {
+    let (config, clock, servers) = (settings(), Clock::system(), || Arc::clone(&backend));
+    let tokens = Arc::new(TokenStore::open(AgentTokens::default(), None));
+    let authorizer = Authorizer::new(&config, Arc::clone(&tokens), servers(), clock.clone(), tasks);
+    let view = View::new(servers(), clock.clone(), Rng::from_seed(1), tasks);
+    let files = FileFollower::start(&config, Arc::clone(&view), servers(), tokens, clock, tasks);
+    Cluster { backend, view, authorizer, files }
 }
 
 /// Waits until an agent that is stopping has closed its file in this folder.

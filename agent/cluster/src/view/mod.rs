@@ -140,6 +140,16 @@ pub enum ViewError {
     Rpc(#[from] RpcError),
 }
 
+impl From<ViewError> for RpcError {
+    fn from(error: ViewError) -> Self {
+        match error {
+            ViewError::Outage => Self::NoServers,
+            ViewError::Stopping => Self::Leaving,
+            ViewError::Rpc(error) => error,
+        }
+    }
+}
+
 /// The agent's cache for reads from its [`Backend`].
 pub struct View {
     table: Arc<EntryTable>,

@@ -10,12 +10,27 @@ impl ClientProtocol {
     pub const RPC: Self = Self(0);
     /// The HTTP API.
     pub const HTTP: Self = Self(1);
+    /// The protocol of etcd.
+    pub const ETCD: Self = Self(2);
+    /// The protocol of Nacos.
+    pub const NACOS: Self = Self(3);
+    /// The protocol of Eureka.
+    pub const EUREKA: Self = Self(4);
+    /// The protocol of Apollo.
+    pub const APOLLO: Self = Self(5);
+    /// The protocol of Spring Cloud Config.
+    pub const SPRING_CONFIG: Self = Self(6);
 
     /// Returns the name that users see.
     pub fn name(self) -> &'static str {
         match self {
             Self::RPC => "rpc",
             Self::HTTP => "http",
+            Self::ETCD => "etcd",
+            Self::NACOS => "nacos",
+            Self::EUREKA => "eureka",
+            Self::APOLLO => "apollo",
+            Self::SPRING_CONFIG => "spring_config",
             _ => "unknown",
         }
     }

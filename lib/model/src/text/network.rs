@@ -1,6 +1,6 @@
 //! Networks in CIDR notation, such as those from which members or clients are allowed to connect.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
 
 /// A network: an address and the length of its prefix in bits, as in `10.0.0.0/8`.
@@ -66,9 +66,42 @@ pub fn is_this_machine(host: &str) -> bool {
     address.is_ok_and(|ip| ip.to_canonical().is_loopback() || ip.is_unspecified())
 }
 
+/// Returns the client's address. Each proxy appends that of its own peer to `X-Forwarded-For`, so
+/// the list can be believed from its end up to the first address that is not a trusted proxy.
+pub fn forwarded_client(peer: IpAddr, forwarded: &[u8], proxies: &[Network]) -> IpAddr {
+    let mut client = peer;
+    for entry in forwarded.rsplit(|byte| *byte == b',') {
+        if !proxies.iter().any(|network| network.contains(client)) {
+            break;
+        }
+        let text = String::from_utf8_lossy(entry.trim_ascii());
+        match text.parse::<IpAddr>().or_else(|_| text.parse::<SocketAddr>().map(|it| it.ip())) {
+            Ok(earlier) => client = earlier,
+            Err(_) => break,
+        }
+    }
+    client.to_canonical()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn forwarded_addresses_count_only_from_trusted_proxies() {
+        let proxies: [Network; 1] = ["192.0.2.0/24".parse().expect("a network")];
+        for (peer, forwarded, wanted) in [
+            ("198.51.100.1", "203.0.113.1", "198.51.100.1"),
+            ("192.0.2.1", "", "192.0.2.1"),
+            ("192.0.2.1", "unknown", "192.0.2.1"),
+            ("192.0.2.1", "203.0.113.1:4711", "203.0.113.1"),
+            ("192.0.2.1", "203.0.113.9, 203.0.113.1, 192.0.2.2", "203.0.113.1"),
+            ("::ffff:198.51.100.1", "", "198.51.100.1"),
+        ] {
+            let found = forwarded_client(peer.parse().expect(peer), forwarded.as_bytes(), &proxies);
+            assert_eq!(found.to_string(), wanted, "{peer} {forwarded}");
+        }
+    }
 
     #[test]
     fn hosts_of_this_machine_are_recognized() {

@@ -1,14 +1,12 @@
 //! Reads how a client describes itself to grey rules: `X-Muster-Client:
 //! id=i7;app=shop;labels=a=1,b=2`.
 
-use std::net::{IpAddr, SocketAddr};
-
 use cluster::appconfig::FileClient;
 use http::HeaderName;
 use model::Name;
 use model::appconfig::AppClient;
 use model::rpc::ClientProtocol;
-use model::text::network::Network;
+use model::text::network::forwarded_client;
 use percent_encoding::percent_decode;
 
 use crate::http::call::Call;
@@ -28,7 +26,7 @@ pub(super) fn identity(call: &Call) -> Result<AppClient, ApiError> {
     let header = |name: &HeaderName| call.headers.get(name).map_or(&[][..], |it| it.as_bytes());
     let proxies = &call.context.config.http_access.trusted_proxies;
     Ok(AppClient {
-        address: call.client.map(|peer| address(peer, header(&FORWARDED), proxies)),
+        address: call.client.map(|peer| forwarded_client(peer, header(&FORWARDED), proxies)),
         node: Name::clone(call.context.files.node()),
         ..parse(header(&CLIENT)).map_err(ApiError::BadRequest)?
     })
@@ -82,23 +80,6 @@ fn decoded(text: &[u8]) -> Name {
     Name::from(&*percent_decode(text).decode_utf8_lossy())
 }
 
-/// Returns the client's address. Each proxy appends that of its own peer to `X-Forwarded-For`, so
-/// the list can be believed from its end up to the first address that is not a trusted proxy.
-fn address(peer: IpAddr, forwarded: &[u8], proxies: &[Network]) -> IpAddr {
-    let mut client = peer;
-    for entry in forwarded.rsplit(|byte| *byte == b',') {
-        if !proxies.iter().any(|network| network.contains(client)) {
-            break;
-        }
-        let text = String::from_utf8_lossy(entry.trim_ascii());
-        match text.parse::<IpAddr>().or_else(|_| text.parse::<SocketAddr>().map(|it| it.ip())) {
-            Ok(earlier) => client = earlier,
-            Err(_) => break,
-        }
-    }
-    client.to_canonical()
-}
-
 #[cfg(test)]
 mod tests {
     use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -124,22 +105,6 @@ mod tests {
             let client = parse(format!("id={a};labels={b}={c}").as_bytes()).expect("valid");
             prop_assert_eq!(&*client.id, id.as_str());
             prop_assert_eq!(client.labels, vec![(Name::from(name), Name::from(value))]);
-        }
-    }
-
-    #[test]
-    fn forwarded_addresses_count_only_from_trusted_proxies() {
-        let proxies: [Network; 1] = ["192.0.2.0/24".parse().expect("a network")];
-        for (peer, forwarded, wanted) in [
-            ("198.51.100.1", "203.0.113.1", "198.51.100.1"),
-            ("192.0.2.1", "", "192.0.2.1"),
-            ("192.0.2.1", "unknown", "192.0.2.1"),
-            ("192.0.2.1", "203.0.113.1:4711", "203.0.113.1"),
-            ("192.0.2.1", "203.0.113.9, 203.0.113.1, 192.0.2.2", "203.0.113.1"),
-            ("::ffff:198.51.100.1", "", "198.51.100.1"),
-        ] {
-            let found = address(peer.parse().expect(peer), forwarded.as_bytes(), &proxies);
-            assert_eq!(found.to_string(), wanted, "{peer} {forwarded}");
         }
     }
 }

@@ -1,0 +1,110 @@
+//! The identity and the end of a client's connection.
+
+use std::hash::{DefaultHasher, Hash, Hasher as _};
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use model::backend::BoxFuture;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use crate::AdapterContext;
+
+/// Number of equal polls that are answered without a pause within [`REPEAT_PERIOD`].
+const REPEATS_MAX: u32 = 5;
+
+/// The period in which equal polls are counted, and the pause for a client that sends too many.
+const REPEAT_PERIOD: Duration = Duration::from_secs(2);
+
+/// The bytes of a connection, after the TLS handshake if there is one.
+pub trait ClientStream: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> ClientStream for S {}
+
+/// Serves the connections of a listener.
+pub trait ConnectionHandler: Send + Sync {
+    /// Serves one connection. Must return soon after [`Connection::closing`].
+    fn serve(
+        self: Arc<Self>,
+        stream: Box<dyn ClientStream>,
+        connection: Arc<Connection>,
+    ) -> BoxFuture<'static, ()>;
+}
+
+/// A client's connection, which all its requests share.
+#[derive(Debug)]
+pub struct Connection {
+    /// A number that no other connection to this process has.
+    pub id: u64,
+    /// Address and port of the other end.
+    pub peer: SocketAddr,
+    /// Common name in the client's certificate, if it has shown one that was verified.
+    pub common_name: Option<String>,
+    closing: CancellationToken,
+    pub(crate) closed: CancellationToken,
+    last_poll: Mutex<Option<RepeatedPoll>>,
+}
+
+/// The last poll of a connection that was answered at once.
+#[derive(Debug)]
+struct RepeatedPoll {
+    hash: u64,
+    count: u32,
+    since: Instant,
+}
+
+impl Connection {
+    /// Creates the record of a new connection.
+    pub fn new(context: &AdapterContext, peer: SocketAddr, common_name: Option<String>) -> Self {
+        static NEXT_ID: AtomicU64 = AtomicU64::new(1);
+        Self {
+            id: NEXT_ID.fetch_add(1, Ordering::Relaxed),
+            peer: SocketAddr::new(peer.ip().to_canonical(), peer.port()),
+            common_name,
+            closing: context.tasks.token().child_token(),
+            closed: CancellationToken::new(),
+            last_poll: Mutex::default(),
+        }
+    }
+
+    /// Closes the connection. Running requests get three seconds to finish.
+    pub fn close(&self) {
+        self.closing.cancel();
+    }
+
+    /// Waits until [`Connection::close`] is called, or the agent stops. Requests that have no end of
+    /// their own should end then.
+    pub async fn closing(&self) {
+        self.closing.cancelled().await;
+    }
+
+    /// Waits until the connection has ended. The futures of its requests are dropped before that.
+    pub async fn closed(&self) {
+        self.closed.cancelled().await;
+    }
+
+    /// Slows down a client that ignores the answers to its long polls. Call it before answering a
+    /// poll that did not wait, with what the client says that it has. Pauses if the connection has
+    /// sent the same more than five times in two seconds.
+    pub async fn pace(&self, context: &AdapterContext, poll: &[u8]) {
+        if self.is_repeating(poll, context.clock.now()) {
+            let protocol = context.protocol.name();
+            metrics::counter!("muster.protocol.polls_delayed", "protocol" => protocol).increment(1);
+            let _ = tokio::time::timeout(REPEAT_PERIOD, self.closing()).await;
+        }
+    }
+
+    fn is_repeating(&self, poll: &[u8], now: Instant) -> bool {
+        let mut hasher = DefaultHasher::new();
+        poll.hash(&mut hasher);
+        let hash = hasher.finish();
+        let mut last = rt::lock(&self.last_poll);
+        last.take_if(|last| last.hash != hash || now >= last.since + REPEAT_PERIOD);
+        let last = last.get_or_insert(RepeatedPoll { hash, count: 0, since: now });
+        last.count = last.count.saturating_add(1);
+        last.count > REPEATS_MAX
+    }
+}

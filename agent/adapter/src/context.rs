@@ -1,0 +1,165 @@
+//! What the agent gives to an adapter.
+
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+use cluster::Cluster;
+use cluster::acl::{LoginClient, LoginError};
+use cluster::appconfig::{FileAnswer, FileClient};
+use cluster::view::{ASK_HOLD, ViewAnswer, ViewQuery};
+use model::Name;
+use model::appconfig::{AppClient, AppRead};
+use model::backend::BoxFuture;
+use model::gossip::members::Membership;
+use model::rpc::{ClientProtocol, Op, Request, RpcError, RpcResult};
+use model::text::network::Network;
+use rt::{Clock, Rng, Tasks};
+
+use crate::{AdapterSettings, ListenerSettings};
+
+/// The parts and settings of the agent that all adapters share.
+#[derive(Clone)]
+pub struct AgentServices {
+    /// Access to the servers.
+    pub cluster: Cluster,
+    /// The members of the datacenter.
+    pub members: Arc<dyn Membership>,
+    /// Name of this node.
+    pub node_name: Name,
+    /// Name of the datacenter.
+    pub datacenter: Name,
+    /// Address that this node announces to others.
+    pub advertise: IpAddr,
+    /// Whether requests need permissions.
+    pub acl_enabled: bool,
+    /// Longest time that a request waits for a leader, in milliseconds.
+    pub hold_ms: u64,
+    /// Networks of the proxies whose header `X-Forwarded-For` counts.
+    pub trusted_proxies: Vec<Network>,
+}
+
+/// Everything that an adapter needs to serve one listener.
+pub struct AdapterContext {
+    /// The adapter's protocol.
+    pub protocol: ClientProtocol,
+    /// The adapter's own settings.
+    pub settings: AdapterSettings,
+    /// Port, namespace and default token of the listener.
+    pub listener: ListenerSettings,
+    /// The parts of the agent.
+    pub agent: AgentServices,
+    /// Source of the time.
+    pub clock: Clock,
+    /// Source of random numbers.
+    pub rng: Rng,
+    /// Tasks that stop with the agent.
+    pub tasks: Tasks,
+}
+
+/// The client on whose behalf an adapter sends an operation.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Sender {
+    /// Secret of its token; empty for the anonymous token.
+    pub token: Name,
+    /// Namespace of its request.
+    pub namespace: Name,
+    /// Its address, for the audit log and the history of files.
+    pub address: Option<IpAddr>,
+}
+
+impl AdapterContext {
+    /// Returns the sender for a client, in the listener's namespace. Without a token of its own, the
+    /// client gets that of the listener.
+    pub fn sender(&self, token: Option<Name>, address: Option<IpAddr>) -> Sender {
+        Sender {
+            token: token.unwrap_or_else(|| Name::clone(&self.listener.token)),
+            namespace: Name::clone(&self.listener.namespace),
+            address,
+        }
+    }
+
+    /// Returns the sender for a client with a name and a password, which may be a token's secret.
+    /// Accepted passwords are cached, so this can be called for each request.
+    pub async fn log_in(
+        &self,
+        name: &str,
+        password: &str,
+        address: Option<IpAddr>,
+    ) -> Result<Sender, LoginError> {
+        let client = LoginClient { address, protocol: self.protocol };
+        let token = self.agent.cluster.authorizer.log_in(name, password, client).await?;
+        Ok(self.sender(Some(token), address))
+    }
+
+    /// Creates the request for an operation. Change its consistency or wait if necessary, and pass
+    /// it to [`AdapterContext::send`].
+    pub fn request(&self, sender: &Sender, op: Op) -> Request {
+        Request {
+            token: Name::clone(&sender.token),
+            namespace: Name::clone(&sender.namespace),
+            hold_ms: self.agent.hold_ms,
+            client: sender.address,
+            protocol: self.protocol,
+            ..Request::new(op)
+        }
+    }
+
+    /// Sends a request to the servers.
+    pub fn send(&self, request: Request) -> BoxFuture<'static, RpcResult> {
+        self.agent.cluster.backend.ask(request)
+    }
+
+    /// Sends an operation to the leader.
+    pub fn ask(&self, sender: &Sender, op: Op) -> BoxFuture<'static, RpcResult> {
+        self.send(self.request(sender, op))
+    }
+
+    /// Creates the question for the view. All clients with one token share its entry.
+    pub fn question(&self, sender: &Sender, op: Op) -> ViewQuery {
+        ViewQuery {
+            token: Name::clone(&sender.token),
+            namespace: Name::clone(&sender.namespace),
+            ..ViewQuery::new(op)
+        }
+    }
+
+    /// Reads through the view, which also answers while no server can be reached.
+    pub async fn read(&self, sender: &Sender, op: Op) -> Result<Arc<ViewAnswer>, RpcError> {
+        Ok(self.agent.cluster.view.ask(self.question(sender, op)).await?)
+    }
+
+    /// Reads [`AppRead::File`] or [`AppRead::Files`] through the view.
+    pub async fn read_files(&self, sender: &Sender, read: AppRead) -> Result<FileAnswer, RpcError> {
+        FileAnswer::new(self.read(sender, read.into()).await?)
+    }
+
+    /// Returns a client as grey rules see it, without id, app and labels.
+    pub fn app_client(&self, sender: &Sender) -> AppClient {
+        let node = Name::clone(&self.agent.node_name);
+        AppClient { address: sender.address, node, ..AppClient::default() }
+    }
+
+    /// Returns a client that follows configuration files.
+    pub fn file_client(&self, sender: &Sender, identity: AppClient) -> FileClient {
+        FileClient {
+            identity,
+            protocol: self.protocol,
+            dc: Name::default(),
+            namespace: Name::clone(&sender.namespace),
+            token: Name::clone(&sender.token),
+            hold: ASK_HOLD,
+        }
+    }
+
+    /// Returns the address at which clients reach the listener. It is the advertised address if the
+    /// listener accepts connections on all addresses.
+    pub fn address(&self) -> SocketAddr {
+        let own = self.listener.addresses.first().filter(|ip| !ip.is_unspecified());
+        SocketAddr::new(*own.unwrap_or(&self.agent.advertise), self.listener.port)
+    }
+
+    /// Returns the URL of [`AdapterContext::address`], without a slash at its end.
+    pub fn url(&self) -> String {
+        format!("{}://{}", self.listener.scheme(), self.address())
+    }
+}

@@ -1,0 +1,52 @@
+//! Sorts the errors of the servers into the kinds that all protocols have.
+
+use http::StatusCode;
+use model::command::Rejection;
+use model::rpc::RpcError;
+
+/// The kind of an [`RpcError`], from which an adapter chooses the error of its protocol.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ErrorKind {
+    /// The token does not exist.
+    UnknownToken,
+    /// The token lacks a permission.
+    Denied,
+    /// There are too many requests. This one had no effect.
+    Busy,
+    /// No server could answer, or the servers run an older release. A write may have been applied.
+    Unavailable,
+    /// The object does not exist.
+    NotFound,
+    /// The servers have refused the request, and would do so again.
+    Refused,
+}
+
+impl ErrorKind {
+    /// Returns the kind of an error.
+    pub fn of(error: &RpcError) -> Self {
+        match error {
+            _ if error.is_limited() => Self::Busy,
+            RpcError::AclNotFound => Self::UnknownToken,
+            RpcError::PermissionDenied(_) | RpcError::Forbidden(_) => Self::Denied,
+            RpcError::NotFound(_) => Self::NotFound,
+            RpcError::Rejected(Rejection::OutcomeUnknown) => Self::Unavailable,
+            RpcError::Rejected(Rejection::Other(text)) if text.contains(" state version ") => {
+                Self::Unavailable
+            }
+            RpcError::Rejected(_) => Self::Refused,
+            _ => Self::Unavailable,
+        }
+    }
+
+    /// Returns the usual status of HTTP for this kind.
+    pub fn status(self) -> StatusCode {
+        match self {
+            Self::UnknownToken => StatusCode::UNAUTHORIZED,
+            Self::Denied => StatusCode::FORBIDDEN,
+            Self::Busy => StatusCode::TOO_MANY_REQUESTS,
+            Self::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+            Self::NotFound => StatusCode::NOT_FOUND,
+            Self::Refused => StatusCode::BAD_REQUEST,
+        }
+    }
+}

@@ -1,0 +1,128 @@
+//! Encodes messages, and creates responses.
+
+use std::convert::Infallible;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use axum::body::Body;
+use bytes::Bytes;
+use futures_util::stream::{self, BoxStream};
+use futures_util::{Stream, StreamExt as _};
+use http::{HeaderMap, StatusCode};
+use hyper::body::Frame;
+use tokio::sync::mpsc;
+
+use super::Status;
+use super::status::STATUS;
+use crate::http::{HttpResponse, response};
+
+/// Size of the prefix of a message: a flag for compression, and the length.
+pub(super) const PREFIX_BYTES: usize = 5;
+
+/// An encoded message with its prefix. Clones share the bytes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Message(Bytes);
+
+impl Message {
+    /// Encodes a message of Protocol Buffers.
+    pub fn encode(message: &impl prost::Message) -> Self {
+        let mut framed = Self::buffer(message.encoded_len());
+        // A vector grows as needed, so this cannot fail.
+        let _ = message.encode(&mut framed);
+        Self::finish(framed)
+    }
+
+    /// Copies a message that is already encoded.
+    pub fn copy_from(encoded: &[u8]) -> Self {
+        let mut framed = Self::buffer(encoded.len());
+        framed.extend_from_slice(encoded);
+        Self::finish(framed)
+    }
+
+    /// Returns a buffer with room for the prefix and `capacity` bytes. Append the encoded message to
+    /// it, and pass it to [`Message::finish`].
+    pub fn buffer(capacity: usize) -> Vec<u8> {
+        let mut framed = Vec::with_capacity(PREFIX_BYTES + capacity);
+        framed.resize(PREFIX_BYTES, 0);
+        framed
+    }
+
+    /// Creates the message from a [`Message::buffer`].
+    pub fn finish(mut framed: Vec<u8>) -> Self {
+        if let Some(([_, length @ ..], rest)) = framed.split_first_chunk_mut::<PREFIX_BYTES>() {
+            *length = u32::try_from(rest.len()).unwrap_or(u32::MAX).to_be_bytes();
+        }
+        Self(framed.into())
+    }
+
+    /// Returns the encoded message without its prefix.
+    pub fn payload(&self) -> &[u8] {
+        self.0.get(PREFIX_BYTES..).unwrap_or_default()
+    }
+}
+
+/// Sends the messages of a response. An error ends the call with it. The call ends with `OK` when
+/// all senders are dropped. `closed` tells when the client has gone.
+pub type MessageSender = mpsc::Sender<Result<Message, Status>>;
+
+/// Creates the response to a unary call, or the error for any call.
+pub fn unary(result: Result<Message, Status>) -> HttpResponse {
+    match result {
+        Ok(message) => streaming(stream::iter([Ok(message)])),
+        Err(status) => {
+            let mut response = grpc_response(Body::empty());
+            status.write(response.headers_mut());
+            response
+        }
+    }
+}
+
+/// Creates a response with the messages of a stream, up to its end or its first error.
+///
+/// The stream is only polled while the client reads, so it needs no queue and no task. It is dropped
+/// when the client has gone.
+pub fn streaming(
+    messages: impl Stream<Item = Result<Message, Status>> + Send + 'static,
+) -> HttpResponse {
+    grpc_response(Body::new(MessageBody(Some(messages.boxed()))))
+}
+
+/// Creates a response whose messages another task sends. Its queue holds `capacity` messages, at
+/// least one. If it is full, the client reads too slowly: `send` waits, and `try_send` fails.
+pub fn channel(capacity: usize) -> (MessageSender, HttpResponse) {
+    let (sender, mut receiver) = mpsc::channel(capacity);
+    (sender, streaming(stream::poll_fn(move |cx| receiver.poll_recv(cx))))
+}
+
+fn grpc_response(body: Body) -> HttpResponse {
+    response(StatusCode::OK, "application/grpc", body)
+}
+
+/// Whether a response has the status `INTERNAL` or `UNAVAILABLE` in its headers.
+pub(crate) fn is_server_error(response: &HttpResponse) -> bool {
+    response.headers().get(STATUS).is_some_and(|code| matches!(code.as_bytes(), b"13" | b"14"))
+}
+
+/// The messages of a response, followed by the trailers. `None` after the trailers.
+struct MessageBody(Option<BoxStream<'static, Result<Message, Status>>>);
+
+impl hyper::body::Body for MessageBody {
+    type Data = Bytes;
+    type Error = Infallible;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+        let Some(messages) = &mut self.0 else { return Poll::Ready(None) };
+        let status = match ready!(messages.poll_next_unpin(cx)) {
+            Some(Ok(message)) => return Poll::Ready(Some(Ok(Frame::data(message.0)))),
+            Some(Err(status)) => status,
+            None => Status::OK,
+        };
+        self.0 = None;
+        let mut trailers = HeaderMap::new();
+        status.write(&mut trailers);
+        Poll::Ready(Some(Ok(Frame::trailers(trailers))))
+    }
+}

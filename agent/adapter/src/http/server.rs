@@ -1,0 +1,236 @@
+//! Serves the HTTP/1 or HTTP/2 of one connection.
+//!
+//! The streams of an HTTP/2 connection run in the task of that connection. They share one lock
+//! anyway, and so a call needs no task of its own, and many responses leave in one write.
+
+use std::convert::Infallible;
+use std::future::poll_fn;
+use std::pin::{Pin, pin};
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use axum::body::Body;
+use bytes::{Bytes, BytesMut};
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
+use hyper::body::Incoming;
+use hyper::server::conn::{http1, http2};
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use listener::{Activity, GuardedStream, HEAD};
+use model::backend::BoxFuture;
+use tokio::io::AsyncReadExt as _;
+use tokio::task::coop::unconstrained;
+use tokio::time::timeout;
+
+use super::{HttpRequest, HttpResponse};
+use crate::{AdapterContext, ClientStream, Connection, ConnectionHandler};
+
+/// The first bytes of an HTTP/2 connection (RFC 9113 §3.4).
+const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+
+/// Maximum size of the request line and the headers together, in bytes.
+const HEAD_BYTES_MAX: u32 = 64 << 10;
+
+/// Maximum number of concurrent streams of an HTTP/2 connection.
+const STREAMS_MAX: u32 = 10_000;
+
+/// Number of bytes that a client may send on a stream, and on all streams of a connection, before
+/// the handlers read them.
+const RECEIVE_WINDOWS: (u32, u32) = (1 << 20, 4 << 20);
+
+/// The body of a response is not polled while its stream has this many unsent bytes.
+const SEND_BUFFER_BYTES: usize = 128 << 10;
+
+/// Time without a frame after which an HTTP/2 client is pinged, and time for its answer.
+const PING_AFTER: Duration = Duration::from_secs(20);
+
+/// Time in which running requests can finish when a connection is closed.
+const CLOSE_GRACE: Duration = Duration::from_secs(3);
+
+/// Answers the requests of a listener.
+pub trait HttpHandler: Send + Sync + 'static {
+    /// Answers a request. The future is dropped if the client gives up, and so is the body of the
+    /// response. Long computations delay the other requests of the connection.
+    fn handle(self: Arc<Self>, request: HttpRequest) -> BoxFuture<'static, HttpResponse>;
+}
+
+/// Returns the handler for connections whose requests `handler` answers.
+pub fn server(
+    context: &Arc<AdapterContext>,
+    handler: Arc<dyn HttpHandler>,
+) -> Arc<dyn ConnectionHandler> {
+    let protocol = context.protocol.name();
+    Arc::new(HttpServer {
+        context: Arc::clone(context),
+        handler,
+        requests: metrics::counter!("muster.protocol.requests", "protocol" => protocol),
+        failures: metrics::counter!("muster.protocol.requests_failed", "protocol" => protocol),
+    })
+}
+
+struct HttpServer {
+    context: Arc<AdapterContext>,
+    handler: Arc<dyn HttpHandler>,
+    requests: metrics::Counter,
+    failures: metrics::Counter,
+}
+
+impl ConnectionHandler for HttpServer {
+    fn serve(
+        self: Arc<Self>,
+        mut stream: Box<dyn ClientStream>,
+        connection: Arc<Connection>,
+    ) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let front = tokio::select! {
+                biased;
+                () = connection.closing() => return,
+                front = timeout(HEAD, first_bytes(&mut stream)) => front,
+            };
+            let Ok(Some(front)) = front else { return };
+            let is_http2 = front.starts_with(PREFACE);
+            let stream = GuardedStream::new(stream, front, Arc::default());
+            let served = match is_http2 {
+                true => self.serve_http2(stream, connection).boxed(),
+                false => self.serve_http1(stream, connection).boxed(),
+            };
+            if let Err(error) = served.await {
+                tracing::debug!(%error, "connection of a protocol adapter ended early");
+            }
+        })
+    }
+}
+
+type GuardedClient = GuardedStream<Box<dyn ClientStream>>;
+
+impl HttpServer {
+    /// Passes a request to the handler. The connection is not idle until the response is sent.
+    fn answer(
+        self: &Arc<Self>,
+        request: http::Request<Incoming>,
+        connection: &Arc<Connection>,
+        activity: Option<&Arc<Activity>>,
+    ) -> impl Future<Output = Result<HttpResponse, Infallible>> + use<> {
+        self.requests.increment(1);
+        let (this, busy) = (Arc::clone(self), activity.map(Activity::begin));
+        let request =
+            HttpRequest::new(&self.context, request.map(Body::new), Arc::clone(connection));
+        Arc::clone(&self.handler).handle(request).map(move |response| {
+            if response.status().is_server_error() || crate::grpc::is_server_error(&response) {
+                this.failures.increment(1);
+            }
+            Ok(match busy {
+                Some(busy) => response.map(|body| busy.until_sent(body)),
+                None => response,
+            })
+        })
+    }
+
+    async fn serve_http1(
+        self: Arc<Self>,
+        stream: GuardedClient,
+        connection: Arc<Connection>,
+    ) -> hyper::Result<()> {
+        let (activity, own) = (stream.activity(), Arc::clone(&connection));
+        let service = service_fn(move |request| self.answer(request, &own, Some(&activity)));
+        let served = http1::Builder::new()
+            // `GuardedStream` has this limit.
+            .header_read_timeout(None)
+            .max_buf_size(HEAD_BYTES_MAX as usize)
+            .title_case_headers(true)
+            .serve_connection(TokioIo::new(stream), service);
+        let mut served = pin!(served);
+        tokio::select! {
+            biased;
+            ended = served.as_mut() => return ended,
+            () = rt::only_when_woken(Box::pin(connection.closing())) => {}
+        }
+        served.as_mut().graceful_shutdown();
+        timeout(CLOSE_GRACE, served).await.unwrap_or(Ok(()))
+    }
+
+    async fn serve_http2(
+        self: Arc<Self>,
+        stream: GuardedClient,
+        connection: Arc<Connection>,
+    ) -> hyper::Result<()> {
+        // Clients keep their connections without calls, so pings decide whether one is dead.
+        let _never_idle = stream.activity().begin();
+        let own = Arc::clone(&connection);
+        let service = service_fn(move |request| self.answer(request, &own, None));
+        let mut streams = OpenStreams::default();
+        let served = http2::Builder::new(streams.new.clone())
+            .timer(TokioTimer::new())
+            .keep_alive_interval(PING_AFTER)
+            .keep_alive_timeout(PING_AFTER)
+            .max_concurrent_streams(STREAMS_MAX)
+            // A client that gives up many calls at once is no reason to end its other calls.
+            .max_pending_accept_reset_streams(STREAMS_MAX as usize)
+            .max_header_list_size(HEAD_BYTES_MAX)
+            .initial_stream_window_size(RECEIVE_WINDOWS.0)
+            .initial_connection_window_size(RECEIVE_WINDOWS.1)
+            .max_send_buf_size(SEND_BUFFER_BYTES)
+            .auto_date_header(false)
+            .serve_connection(TokioIo::new(stream), service);
+        let mut served = pin!(served);
+        tokio::select! {
+            biased;
+            ended = poll_fn(|cx| streams.poll_with(served.as_mut(), cx)) => return ended,
+            () = rt::only_when_woken(Box::pin(connection.closing())) => {}
+        }
+        served.as_mut().graceful_shutdown();
+        let rest = poll_fn(|cx| streams.poll_with(served.as_mut(), cx));
+        timeout(CLOSE_GRACE, rest).await.unwrap_or(Ok(()))
+    }
+}
+
+/// Reads until it is clear whether the client uses HTTP/2. Returns `None` if it disconnects.
+async fn first_bytes(stream: &mut Box<dyn ClientStream>) -> Option<Bytes> {
+    let mut front = BytesMut::with_capacity(PREFACE.len());
+    while front.len() < PREFACE.len() && PREFACE.starts_with(&front) {
+        stream.read_buf(&mut front).await.ok().filter(|length| *length > 0)?;
+    }
+    Some(front.freeze())
+}
+
+/// The streams that hyper has accepted, and that have not been polled yet.
+#[derive(Clone, Default)]
+struct NewStreams(Arc<Mutex<Vec<BoxFuture<'static, ()>>>>);
+
+impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for NewStreams {
+    fn execute(&self, stream: F) {
+        rt::lock(&self.0).push(Box::pin(stream));
+    }
+}
+
+/// The streams of an HTTP/2 connection.
+#[derive(Default)]
+struct OpenStreams {
+    new: NewStreams,
+    running: FuturesUnordered<BoxFuture<'static, ()>>,
+}
+
+impl OpenStreams {
+    /// Polls the streams, and then their connection, which sends what they have written.
+    fn poll_with(
+        &mut self,
+        connection: Pin<&mut impl Future<Output = hyper::Result<()>>>,
+        cx: &mut Context<'_>,
+    ) -> Poll<hyper::Result<()>> {
+        self.poll_running(cx);
+        let ended = connection.poll(cx);
+        let before = self.running.len();
+        self.running.extend(rt::lock(&self.new.0).drain(..));
+        if self.running.len() > before {
+            self.poll_running(cx);
+        }
+        ended
+    }
+
+    fn poll_running(&mut self, cx: &mut Context<'_>) {
+        // With tokio's budget, thousands of woken streams would be polled many times in vain.
+        while let Poll::Ready(Some(())) = unconstrained(self.running.next()).poll_unpin(cx) {}
+    }
+}

@@ -1,0 +1,39 @@
+//! The parts that all protocol adapters share. An adapter lets the clients of another system use
+//! Muster: it translates their requests into operations, and the replies back.
+//!
+//! An adapter implements [`Adapter`], and is listed in `src/protocols.rs`. For each of its listeners
+//! it gets an [`AdapterContext`], and returns a [`ConnectionHandler`]. Adapters that use HTTP or
+//! gRPC get that handler from [`http::server`].
+//!
+//! | module | contents |
+//! |---|---|
+//! | `start` | binds the ports of an adapter, and accepts its connections |
+//! | `protocol` | the trait [`Adapter`] |
+//! | [`grpc`] | messages, statuses and streams of gRPC |
+//! | [`http`] | serves HTTP/1 and HTTP/2; parameters, bodies and responses |
+//! | `long_poll` | waits for changes of configuration files |
+//! | `context` | what the agent gives to an adapter; sends operations to the servers |
+//! | `connection` | the identity and the end of a connection; slows down clients that poll without pause |
+//! | `error` | sorts the errors of the servers into the kinds that all protocols have |
+//! | `settings` | the settings of an adapter and of its listeners |
+//! | `fake` | a context for unit tests; other crates need the feature `fake` |
+
+mod connection;
+mod context;
+mod error;
+#[cfg(any(test, feature = "fake"))]
+mod fake;
+pub mod grpc;
+pub mod http;
+mod long_poll;
+mod protocol;
+mod settings;
+mod start;
+
+pub use self::connection::{ClientStream, Connection, ConnectionHandler};
+pub use self::context::{AdapterContext, AgentServices, Sender};
+pub use self::error::ErrorKind;
+pub use self::long_poll::long_poll;
+pub use self::protocol::Adapter;
+pub use self::settings::{AdapterSettings, ListenerSettings, Setting, SettingKind};
+pub use self::start::{BoundListener, EnabledAdapter};

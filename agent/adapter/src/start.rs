@@ -1,0 +1,131 @@
+//! Binds the ports of an adapter, and accepts its connections.
+
+use std::fmt;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+
+use listener::{Acceptor, ConnectionServer, Listener};
+use rt::{Clock, ConnectionLimit, ConnectionPermit, Rng, Tasks};
+use tokio::io::{AsyncRead, AsyncWrite};
+
+use crate::{
+    Adapter, AdapterContext, AdapterSettings, AgentServices, Connection, ConnectionHandler,
+    ListenerSettings,
+};
+
+/// A listener that the settings ask for, with its adapter.
+#[derive(Clone)]
+pub struct EnabledAdapter {
+    /// The adapter.
+    pub adapter: &'static dyn Adapter,
+    /// The adapter's own settings.
+    pub settings: AdapterSettings,
+    /// The listener.
+    pub listener: ListenerSettings,
+    /// Path of the setting with the listener's port, for messages.
+    pub port_setting: String,
+}
+
+/// Leaves out the settings, because they contain secrets.
+impl fmt::Debug for EnabledAdapter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} = {}", self.port_setting, self.listener.port)
+    }
+}
+
+impl EnabledAdapter {
+    /// Returns all addresses to listen on, including those with the adapter's extra ports.
+    pub fn sockets(&self) -> Vec<SocketAddr> {
+        let distances = [0].iter().chain(self.adapter.extra_ports());
+        let ports = distances.filter_map(|distance| self.listener.port.checked_add(*distance));
+        let addresses = &self.listener.addresses;
+        ports.flat_map(|port| addresses.iter().map(move |ip| SocketAddr::new(*ip, port))).collect()
+    }
+
+    /// Binds the ports. Clients wait until [`BoundListener::start`] is called.
+    pub async fn bind(self) -> Result<BoundListener, String> {
+        let mut sockets = Vec::new();
+        for address in self.sockets() {
+            sockets
+                .push(Listener::bind_tcp(address, self.listener.tls).await.map_err(|cause| {
+                format!(
+                    "cannot listen for clients of {} on {address}: {cause}; choose another port \
+                     with {}",
+                    self.adapter.title(),
+                    self.port_setting
+                )
+            })?);
+        }
+        Ok(BoundListener { enabled: self, sockets })
+    }
+}
+
+/// A listener of an adapter whose ports are bound.
+pub struct BoundListener {
+    enabled: EnabledAdapter,
+    sockets: Vec<Listener>,
+}
+
+impl BoundListener {
+    /// Starts the adapter, and accepts connections until `tasks` stop. All adapters share the limit
+    /// `connections`.
+    pub fn start(
+        self,
+        agent: AgentServices,
+        tls: &Acceptor,
+        connections: &ConnectionLimit,
+        clock: Clock,
+        rng: Rng,
+        tasks: &Tasks,
+    ) -> Result<(), String> {
+        let EnabledAdapter { adapter, settings, listener, .. } = self.enabled;
+        let (protocol, tasks) = (adapter.protocol(), tasks.clone());
+        let context =
+            Arc::new(AdapterContext { protocol, settings, listener, agent, clock, rng, tasks });
+        let server = AdapterServer {
+            handler: adapter.start(Arc::clone(&context))?,
+            open: metrics::gauge!("muster.protocol.connections", "protocol" => protocol.name()),
+            context: Arc::clone(&context),
+            peer: SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), 0),
+            common_name: None,
+        };
+        for socket in self.sockets {
+            let (tls, server, tasks) = (tls.clone(), server.clone(), context.tasks.clone());
+            let accept = listener::accept(socket, tls, server, connections.clone(), tasks);
+            context.tasks.spawn("adapter.accept", accept);
+        }
+        Ok(())
+    }
+}
+
+/// Passes accepted connections to the handler of an adapter.
+#[derive(Clone)]
+struct AdapterServer {
+    handler: Arc<dyn ConnectionHandler>,
+    open: metrics::Gauge,
+    context: Arc<AdapterContext>,
+    peer: SocketAddr,
+    common_name: Option<String>,
+}
+
+impl ConnectionServer for AdapterServer {
+    fn set_peer(&mut self, address: SocketAddr) {
+        self.peer = address;
+    }
+
+    fn set_certificate(&mut self, der: &[u8]) {
+        self.common_name = tls::common_name(der);
+    }
+
+    async fn serve<S>(self, stream: S, _client: Option<IpAddr>, _permit: ConnectionPermit)
+    where
+        S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    {
+        let connection = Arc::new(Connection::new(&self.context, self.peer, self.common_name));
+        self.open.increment(1.0);
+        self.handler.serve(Box::new(stream), Arc::clone(&connection)).await;
+        self.open.decrement(1.0);
+        connection.close();
+        connection.closed.cancel();
+    }
+}
