@@ -6,6 +6,7 @@ use model::backend::Backend;
 
 use crate::acl::Authorizer;
 use crate::appconfig::FileFollower;
+use crate::leases::{InstanceWriter, LeaseKeeper};
 use crate::view::View;
 
 /// An agent's access to the servers, on behalf of its clients. Clones share everything.
@@ -19,4 +20,8 @@ pub struct Cluster {
     pub authorizer: Arc<Authorizer>,
     /// Follows configuration files, and lists their subscribers.
     pub files: Arc<FileFollower>,
+    /// Renews client leases.
+    pub leases: Arc<LeaseKeeper>,
+    /// Registers, changes and removes instances.
+    pub instances: Arc<InstanceWriter>,
 }

@@ -10,6 +10,7 @@
 //! | [`view`] | a cache of reads that follows changes; equal reads share one entry |
 //! | [`last_known`] | the last answers of the servers, for the time in which none can be reached |
 //! | [`appconfig`] | follows configuration files for clients, and reports these clients to the leader |
+//! | [`leases`] | renews client leases and registers instances, in batches |
 //! | [`acl`] | what the token of a request may do, and the tokens of the agent itself |
 //! | `rpc_limits` | limits the requests that clients cause at the servers |
 //! | [`record`] | encodes the records in the agent's files |
@@ -22,6 +23,7 @@ pub mod appconfig;
 pub mod fake;
 mod handles;
 pub mod last_known;
+pub mod leases;
 pub mod record;
 mod rpc_limits;
 mod settings;

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use model::backend::{Backend, BoxFuture, ByteStream, Link};
-use model::rpc::{Op, Reply, Request, RpcError, RpcResult};
+use model::rpc::{Reply, Request, RpcError, RpcResult};
 use rt::{Clock, Rate, RateLimit};
 
 /// Limits for requests to the servers.
@@ -61,7 +61,7 @@ impl Backend for LimitedBackend {
     fn ask(&self, mut request: Request) -> BoxFuture<'static, RpcResult> {
         // Do not limit renewals. Without them, a session would lose its locks, and a lease its
         // services.
-        if !matches!(request.op, Op::SessionRenew { .. } | Op::LeaseRenew { .. })
+        if !request.op.is_renewal()
             && let Err(error) = self.admit()
         {
             return Box::pin(std::future::ready(Err(error)));
@@ -100,6 +100,8 @@ impl Backend for LimitedBackend {
 
 #[cfg(test)]
 mod tests {
+    use model::rpc::Op;
+
     use super::*;
     use crate::fake::FakeServers;
 

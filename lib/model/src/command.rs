@@ -15,8 +15,10 @@ pub use self::namespace::{NamespaceCommandV1, NamespaceSettingsV1};
 pub use self::outcome::{Outcome, Rejection};
 pub use self::properties::{CommandProperties, DataGrowth};
 use crate::appconfig::AppCommandV1;
+use crate::client_lease::ClientLeaseCommandV1;
 use crate::history::HistoryCommandV1;
 use crate::id::{AclId, LeaseId, LogIndex, Name, NodeId, QueryId, SessionId};
+use crate::instance::InstanceCommandV1;
 use crate::range::RangeTxnV1;
 use crate::row::{
     AclAuthMethodV1, AclBindingRuleV1, AclPolicyV1, AclRoleV1, AclTokenV1, AclUserV1, AutopilotV1,
@@ -126,6 +128,10 @@ pub enum Command {
     RangeTxnV1(Box<RangeTxnV1>),
     /// Turn the history on, change its settings, or compact it.
     HistoryV1(HistoryCommandV1),
+    /// Create, end or revive client leases.
+    ClientLeaseV1(Box<ClientLeaseCommandV1>),
+    /// Register, change or remove instances of Nacos or Eureka.
+    InstancesV1(Box<InstanceCommandV1>),
 }
 
 /// Identifies one restore; chosen by the leader.

@@ -22,6 +22,8 @@
 //! | [`row`] | rows of the tables: replicated, stored in snapshots, sent by servers |
 //! | [`command`] | commands of the Raft log and their outcomes |
 //! | [`catalog`] | rules about nodes, services and checks |
+//! | [`client_lease`] | leases of the clients of etcd, Nacos and Eureka |
+//! | [`instance`] | instances of Nacos and Eureka, and their view of all instances |
 //! | [`config_entry`] | config entries: kinds, fields and rules, and requests for them |
 //! | [`namespace`] | names and limits of namespaces |
 //! | [`appconfig`] | the configuration centre: its command, requests, limits and grey rules |
@@ -40,11 +42,13 @@ pub mod api;
 pub mod appconfig;
 pub mod backend;
 pub mod catalog;
+pub mod client_lease;
 pub mod command;
 pub mod config_entry;
 pub mod gossip;
 pub mod history;
 pub mod id;
+pub mod instance;
 pub mod namespace;
 pub mod query;
 pub mod range;

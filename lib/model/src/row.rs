@@ -7,7 +7,9 @@
 
 mod acl;
 mod appconfig;
+mod client_lease;
 mod config_entry;
+mod instance;
 mod lease;
 mod namespace;
 mod prepared_query;
@@ -28,7 +30,12 @@ pub use appconfig::{
     AppFormatV1, AppNetworkV1, AppPolicyV1, AppReleaseInfoV1, AppReleaseKindV1, AppReleaseV1,
     AppRetentionV1, AppRuleV1, AppTagV1,
 };
+pub use client_lease::{ClientKindV1, ClientLeaseV1, LeaseKeyV1};
 pub use config_entry::ConfigEntryV1;
+pub use instance::{
+    InstanceDetailsV1, InstanceKeyV1, InstanceOverrideV1, InstanceStatusV1, InstanceWeightV1,
+    KeptOverrideV1, ServiceSettingsV1,
+};
 pub use lease::LeaseV1;
 pub use namespace::{NamespaceLimitsV1, NamespaceV1};
 pub use prepared_query::{
@@ -257,8 +264,7 @@ pub struct KvV1 {
     pub session: Option<SessionId>,
     /// Version of the key: 1 when created, and one more with each change.
     pub version: u64,
-    /// Id of the lease that owns the key. Always `None`, because no client can create such leases
-    /// yet.
+    /// Id of the client lease of etcd that owns the key.
     pub lease: Option<u64>,
     /// Index of the log entry that created the key. Set when the command is applied.
     pub create_index: LogIndex,

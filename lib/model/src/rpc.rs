@@ -20,11 +20,13 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::acl::{AclRead, AclWrite};
 use crate::appconfig::AppOp;
+use crate::client_lease::LeaseOp;
 use crate::command::{NamespaceCommandV1, RetryV1};
 use crate::config_entry::{ConfigEntryRead, ConfigEntryWrite};
 use crate::gossip::event::UserEvent;
 use crate::history::HistoryOp;
 use crate::id::{LeaseId, LogIndex, Name, NodeId, SessionId};
+use crate::instance::InstanceOp;
 use crate::query::{QueryExecution, QueryWrite, RemoteExecution};
 use crate::range::RangeTxnV1;
 use crate::row::{
@@ -318,6 +320,11 @@ pub enum Op {
         #[serde(deserialize_with = "inner")]
         op: Box<Op>,
     },
+    /// Grants, renews, revokes or reads client leases. For this operation and the next one, there
+    /// is no fallback for older servers.
+    ClientLease(Box<LeaseOp>),
+    /// Reads or changes instances for the clients of Nacos and Eureka.
+    ClientInstances(Box<InstanceOp>),
 }
 
 /// Decodes the operations inside another operation. They cannot contain further operations, so that

@@ -140,5 +140,5 @@ fn files_of(reply: &Reply) -> Result<&[FileView], RpcError> {
             _ => {}
         }
     }
-    Err(RpcError::Protocol("the server sent an unexpected type of response".into()))
+    Err(RpcError::unexpected_reply())
 }

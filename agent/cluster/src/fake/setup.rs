@@ -16,6 +16,7 @@ use crate::acl::{Authorizer, TokenStore};
 use crate::appconfig::FileFollower;
 use crate::handles::Cluster;
 use crate::last_known::{FILE, OutagePolicy};
+use crate::leases::{InstanceWriter, LeaseKeeper};
 use crate::settings::{AclSettings, ClusterSettings, LastKnownSettings};
 use crate::view::View;
 
@@ -61,7 +62,9 @@ pub fn cluster(backend: Arc<dyn Backend>, tasks: &Tasks) -> Cluster {
     let authorizer = Authorizer::new(&config, Arc::clone(&tokens), servers(), clock.clone(), tasks);
     let view = View::new(servers(), clock.clone(), Rng::from_seed(1), tasks);
     let files = FileFollower::start(&config, Arc::clone(&view), servers(), tokens, clock, tasks);
-    Cluster { backend, view, authorizer, files }
+    let leases = LeaseKeeper::new(Arc::clone(&backend), Clock::system(), tasks);
+    let instances = InstanceWriter::new(Arc::clone(&leases));
+    Cluster { backend, view, authorizer, files, leases, instances }
 }
 
 /// Waits until an agent that is stopping has closed its file in this folder.

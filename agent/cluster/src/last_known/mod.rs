@@ -502,6 +502,7 @@ fn rows(body: &Body) -> Option<usize> {
         Body::Nodes(rows) => rows.len(),
         Body::Services(rows) => rows.len(),
         Body::Instances(rows) => rows.len(),
+        Body::ClientInstances(reply) => reply.instances.len() + reply.names.len(),
         Body::Checks(rows) => rows.len(),
         Body::Names(rows) => rows.len(),
         Body::Node(found) => found.as_ref().map_or(0, |(_, services)| 1 + services.len()),

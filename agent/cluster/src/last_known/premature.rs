@@ -26,6 +26,9 @@ pub(super) fn is_premature(body: &Body, known: usize, members: Option<&Members>)
         Body::Instances(rows) => {
             rows.iter().flat_map(|row| &row.checks).any(|check| is_wrong(check))
         }
+        Body::ClientInstances(reply) => {
+            reply.instances.iter().flat_map(|it| &it.rows.checks).any(|check| is_wrong(check))
+        }
         Body::Checks(rows) => rows.iter().any(|check| is_wrong(check)),
         Body::FullNodes(rows) => {
             rows.iter().flat_map(|row| &row.checks).any(|check| is_wrong(check))

@@ -35,6 +35,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::backend::Backend;
+use model::instance::InstanceRead;
 use model::rpc::{Consistency, Op, Reply, Request, RpcError};
 use model::{LogIndex, Name};
 use rt::{Clock, Rng, Tasks};
@@ -104,6 +105,7 @@ impl ViewQuery {
         self.consistency == Consistency::Stale
             && !self.op.is_write()
             && !matches!(self.op, Op::AllInstances { .. } | Op::PreparedQueryExecute(_))
+            && InstanceRead::of(&self.op).is_none_or(InstanceRead::is_followed)
     }
 
     fn request(&self, hold: Duration) -> Request {

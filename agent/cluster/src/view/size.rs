@@ -2,7 +2,7 @@
 
 use std::mem::size_of;
 
-use model::row::{CheckV1, NodeV1, ServiceV1};
+use model::row::{CheckV1, InstanceDetailsV1, NodeV1, ServiceV1};
 use model::rpc::{Body, Instance};
 
 /// Memory of an entry without its answer, in bytes: its task, its place in the table, and its
@@ -20,6 +20,10 @@ pub(super) fn memory(rows: &Body, encoded: usize) -> usize {
             let row = size_of::<Instance>() + size_of::<NodeV1>() + size_of::<ServiceV1>();
             let checks: usize = rows.iter().map(|row| row.checks.len()).sum();
             rows.len() * row + checks * size_of::<CheckV1>()
+        }
+        Body::ClientInstances(reply) => {
+            let catalog = size_of::<NodeV1>() + size_of::<ServiceV1>() + size_of::<CheckV1>();
+            reply.instances.len() * (catalog + size_of::<InstanceDetailsV1>())
         }
         Body::Node(Some((_, services))) => {
             size_of::<NodeV1>() + services.len() * size_of::<ServiceV1>()

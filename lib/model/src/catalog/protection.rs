@@ -108,8 +108,12 @@ impl Protection {
 /// Returns whether the instance or its node is in maintenance mode. A maintenance check that is
 /// passing does not count, because it asks the agent to end the maintenance.
 pub fn in_maintenance(instance: &Instance) -> bool {
-    let marks = |id: &str| id == NODE_MAINTENANCE || id.starts_with(SERVICE_MAINTENANCE);
-    instance.checks.iter().any(|check| marks(&check.id) && check.status != Status::Passing)
+    instance.checks.iter().any(|it| is_maintenance_check(&it.id) && it.status != Status::Passing)
+}
+
+/// Returns whether the check with this id marks maintenance mode.
+pub fn is_maintenance_check(id: &str) -> bool {
+    id == NODE_MAINTENANCE || id.starts_with(SERVICE_MAINTENANCE)
 }
 
 #[cfg(test)]

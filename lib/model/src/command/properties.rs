@@ -7,6 +7,8 @@ use super::{
     LeaseCommandV1, NodeWriteV1, PreparedQueryCommandV1, RegisterV1,
 };
 use crate::appconfig::AppCommandV1;
+use crate::client_lease::ClientLeaseCommandV1;
+use crate::instance::InstanceChangeV1;
 use crate::range::{RangeStepV1, RangeTxnV1};
 use crate::txn::{CatalogVerbV1, KvVerbV1, TxnOpV1};
 
@@ -94,6 +96,16 @@ impl Command {
             Command::DeregisterEverywhereV1(_) => ("deregister everywhere", 8, NO_PAYLOAD),
             Command::RangeTxnV1(txn) => ("range transaction", 9, txn.payload()),
             Command::HistoryV1(_) => ("history", 9, NO_PAYLOAD),
+            Command::ClientLeaseV1(write) => {
+                let is_grant = matches!(**write, ClientLeaseCommandV1::Grant { .. });
+                let growth = if is_grant { ClientData } else { Negligible };
+                ("client lease", 9, (crate::wire::encoded_length(write), growth))
+            }
+            Command::InstancesV1(write) => {
+                let only_removes = write.changes.iter().all(InstanceChangeV1::only_removes);
+                let growth = if only_removes { Negligible } else { DataGrowth::Catalog };
+                ("instances of Nacos and Eureka", 9, (crate::wire::encoded_length(write), growth))
+            }
             Command::NamespaceV1(_) => ("namespace", 9, NO_PAYLOAD),
             Command::AppConfigV1(write) => {
                 ("application configuration", AppCommandV1::STATE_VERSION, write.payload())

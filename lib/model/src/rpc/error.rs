@@ -75,6 +75,11 @@ impl RpcError {
         Self::Rejected(Rejection::Other(LEADER_LIMITED.to_owned()))
     }
 
+    /// Creates the error for a reply whose body does not fit the request.
+    pub fn unexpected_reply() -> Self {
+        Self::Protocol("the server sent an unexpected type of response".to_owned())
+    }
+
     /// Whether this is the error [`RpcError::leader_limited`].
     pub fn is_leader_limited(&self) -> bool {
         matches!(self, Self::Rejected(Rejection::Other(text)) if text == LEADER_LIMITED)

@@ -1,7 +1,9 @@
 //! What agents and servers must know about an operation without running it.
 
 use super::{Op, TxnOp};
+use crate::client_lease::LeaseOp;
 use crate::history::HistoryOp;
+use crate::instance::InstanceOp;
 
 /// The properties of an [`Op`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,6 +46,12 @@ impl Op {
             Op::History(op) => {
                 OpProperties { is_write: matches!(**op, HistoryOp::Write(_)), ..OTHER }
             }
+            Op::ClientLease(op) => OpProperties { is_write: op.is_write(), ..OTHER },
+            Op::ClientInstances(op) => match &**op {
+                InstanceOp::Read { read, .. } if read.is_discovery() => DISCOVERY,
+                InstanceOp::Read { .. } => OTHER,
+                InstanceOp::Write(..) => WRITE,
+            },
             Op::Txn(ops) if ops.iter().any(TxnOp::is_write) => WRITE,
             Op::Register(_)
             | Op::Deregister { .. }
@@ -97,6 +105,12 @@ impl Op {
             | Op::Namespaces { .. }
             | Op::CatalogHealth => OTHER,
         }
+    }
+
+    /// Whether the operation only restarts the timers of sessions or leases.
+    pub fn is_renewal(&self) -> bool {
+        matches!(self, Op::SessionRenew { .. } | Op::LeaseRenew { .. })
+            || matches!(self, Op::ClientLease(op) if matches!(**op, LeaseOp::Renew(..)))
     }
 
     /// Short for [`OpProperties::is_write`].

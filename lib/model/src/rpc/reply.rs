@@ -8,8 +8,10 @@ use serde::{Deserialize, Serialize};
 use crate::acl::AclReply;
 use crate::appconfig::AppReply;
 use crate::catalog::overview::{CatalogHealth, FullNode};
+use crate::client_lease::LeaseReply;
 use crate::history::{ChangeBatch, HistoryStatus};
 use crate::id::{LogIndex, Name, NodeId, QueryId, SessionId};
+use crate::instance::InstanceReply;
 use crate::query::QueryOutcome;
 use crate::range::RangeTxnOutcomeV1;
 use crate::row::{
@@ -167,6 +169,10 @@ pub enum Body {
     Changes(Box<ChangeBatch>),
     /// `History`, for everything else.
     History(Vec<HistoryStatus>),
+    /// `ClientLease`.
+    ClientLease(Box<LeaseReply>),
+    /// `ClientInstances`, for a read.
+    ClientInstances(Box<InstanceReply>),
 }
 
 /// A key that a session has locked.

@@ -1,0 +1,252 @@
+//! Renews client leases at the leader.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use model::backend::{Backend, BoxFuture};
+use model::client_lease::{LEASES_MAX, LeaseOp, LeaseReply, RENEWALS_MAX, RenewalResult};
+use model::row::LeaseKeyV1;
+use model::rpc::RpcError;
+use model::{LogIndex, Name};
+use rt::{Clock, Tasks};
+use tokio::sync::{oneshot, watch};
+use tokio::time::{Instant, sleep};
+
+use super::ClientScope;
+use super::queues::ScopeQueues;
+use crate::view::is_outage;
+
+/// Time for which renewals in the background are collected.
+const COLLECT_TIME: Duration = Duration::from_millis(100);
+
+/// Pause after a renewal that no server has answered.
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+
+/// Maximum number of scopes with renewals in the background. Renewals of further ones are dropped.
+/// Only an outage, in which tokens cannot be checked, lets that many accumulate.
+const SCOPES_MAX: usize = 20_000;
+
+/// Maximum number of lost leases whose clients have not learnt of it yet. Beyond it, all are
+/// forgotten; the next renewal finds them again.
+const LOST_MAX: usize = 100_000;
+
+/// The id of a lease, and where to send the answer to its renewal.
+type WaitingRenewal = (u64, oneshot::Sender<Result<Renewal, RpcError>>);
+
+/// Renews leases for the clients of this agent.
+pub struct LeaseKeeper {
+    pub(super) backend: Arc<dyn Backend>,
+    pub(super) tasks: Tasks,
+    clock: Clock,
+    started: Instant,
+    confirmed: Mutex<ScopeQueues<WaitingRenewal>>,
+    /// The leases to renew in the background. Each scope in this map has a task.
+    background: Mutex<BTreeMap<ClientScope, BTreeSet<u64>>>,
+    /// Leases, with their namespace, that the leader did not renew in the background.
+    lost: Mutex<BTreeSet<(LeaseKeyV1, Name)>>,
+}
+
+/// The leader's answer to a renewal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Renewal {
+    /// Whether the lease was renewed.
+    pub result: RenewalResult,
+    /// The revision of the namespace's keys before the renewal.
+    pub revision: LogIndex,
+}
+
+/// Keeps a lease alive until it is dropped. That does not end the lease: if the client has left,
+/// send [`InstanceChangeV1::EndLease`](model::instance::InstanceChangeV1::EndLease).
+pub struct HeldLease {
+    token: Arc<Mutex<Name>>,
+    losses: watch::Receiver<()>,
+}
+
+impl LeaseKeeper {
+    /// Creates a keeper. It has no task while it has nothing to renew.
+    pub fn new(backend: Arc<dyn Backend>, clock: Clock, tasks: &Tasks) -> Arc<Self> {
+        Arc::new(Self {
+            backend,
+            tasks: tasks.clone(),
+            started: clock.now(),
+            clock,
+            confirmed: Mutex::default(),
+            background: Mutex::default(),
+            lost: Mutex::default(),
+        })
+    }
+
+    /// Renews a lease, and returns the leader's answer. The renewal is queued by this call, so a
+    /// caller may start many before it waits for the first.
+    pub fn renew(
+        self: &Arc<Self>,
+        scope: &ClientScope,
+        id: u64,
+    ) -> BoxFuture<'static, Result<Renewal, RpcError>> {
+        let (sender, answer) = oneshot::channel();
+        let queued = rt::lock(&self.confirmed).push(scope, (id, sender));
+        if queued == Ok(true) {
+            let task = Arc::clone(self).send_confirmed(scope.clone());
+            self.tasks.spawn_until_stop("lease renewals", task);
+        }
+        Box::pin(async move {
+            queued?;
+            answer.await.unwrap_or(Err(RpcError::Leaving))
+        })
+    }
+
+    /// Renews a lease in the background, within about 100 ms or after an outage. Returns false
+    /// instead if the leader did not know the lease or refused the token at the previous renewal.
+    /// The client must then register again.
+    pub fn renew_later(self: &Arc<Self>, scope: &ClientScope, id: u64) -> bool {
+        if self.forget_loss(scope, id) {
+            return false;
+        }
+        let mut background = rt::lock(&self.background);
+        if let Some(ids) = background.get_mut(scope) {
+            if ids.len() < LEASES_MAX {
+                ids.insert(id);
+            }
+        } else if background.len() < SCOPES_MAX {
+            background.insert(scope.clone(), [id].into());
+            drop(background);
+            let task = Arc::clone(self).send_background(scope.clone());
+            self.tasks.spawn_until_stop("lease renewals", task);
+        }
+        true
+    }
+
+    /// Renews a lease three times in each `ttl`, for as long as the result exists.
+    pub fn hold(self: &Arc<Self>, scope: ClientScope, id: u64, ttl: Duration) -> HeldLease {
+        let token = Arc::new(Mutex::new(Name::clone(&scope.token)));
+        let (report, losses) = watch::channel(());
+        let (keeper, current) = (Arc::clone(self), Arc::clone(&token));
+        self.tasks.spawn_until_stop("held lease", async move {
+            let renewing = async {
+                let mut pause = ttl / 3;
+                loop {
+                    keeper.clock.sleep_until(keeper.aligned(pause)).await;
+                    let token = Name::clone(&rt::lock(&current));
+                    let answer = keeper.renew(&ClientScope { token, ..scope.clone() }, id).await;
+                    pause = ttl / 3;
+                    match answer.map(|renewal| renewal.result) {
+                        Ok(RenewalResult::Renewed(_)) => {}
+                        Err(error) if is_outage(&error) => pause = RETRY_PAUSE,
+                        Ok(_) | Err(_) => report.send_replace(()),
+                    }
+                }
+            };
+            tokio::select! {
+                () = report.closed() => {}
+                () = renewing => {}
+            }
+        });
+        HeldLease { token, losses }
+    }
+
+    /// Forgets that a lease was lost, and returns whether it was.
+    pub(super) fn forget_loss(&self, scope: &ClientScope, id: u64) -> bool {
+        let mut lost = rt::lock(&self.lost);
+        !lost.is_empty() && lost.remove(&scope.lease(id))
+    }
+
+    /// Returns the end of a pause, rounded up so that many held leases are renewed together.
+    fn aligned(&self, pause: Duration) -> Instant {
+        let end_ms = rt::millis(self.clock.now() + pause - self.started);
+        self.started + Duration::from_millis(end_ms.next_multiple_of(rt::millis(COLLECT_TIME)))
+    }
+
+    async fn send_confirmed(self: Arc<Self>, scope: ClientScope) {
+        let take = || rt::lock(&self.confirmed).take(&scope, RENEWALS_MAX, |_| 1);
+        while let Some(mut batch) = take() {
+            match self.send(&scope, batch.iter().map(|(id, _)| *id).collect()).await {
+                Ok((revision, results)) => {
+                    for ((_, sender), result) in batch.into_iter().zip(results) {
+                        let _ = sender.send(Ok(Renewal { result, revision }));
+                    }
+                }
+                Err(error) => {
+                    // The others would only wait for the same error.
+                    batch.extend(rt::lock(&self.confirmed).take_all(&scope));
+                    for (_, sender) in batch {
+                        let _ = sender.send(Err(error.clone()));
+                    }
+                }
+            }
+        }
+    }
+
+    async fn send_background(self: Arc<Self>, scope: ClientScope) {
+        loop {
+            sleep(COLLECT_TIME).await;
+            let Some(ids) = self.take_background(&scope) else { return };
+            for ids in ids.chunks(RENEWALS_MAX) {
+                let results = loop {
+                    match self.send(&scope, ids.to_vec()).await {
+                        Ok((_, results)) => break results,
+                        Err(error) if is_outage(&error) => sleep(RETRY_PAUSE).await,
+                        Err(_) => break vec![RenewalResult::Denied; ids.len()],
+                    }
+                };
+                let mut lost = rt::lock(&self.lost);
+                if lost.len() > LOST_MAX {
+                    lost.clear();
+                }
+                let failed = ids.iter().zip(results);
+                let failed = failed.filter(|(_, it)| !matches!(it, RenewalResult::Renewed(_)));
+                lost.extend(failed.map(|(id, _)| scope.lease(*id)));
+            }
+        }
+    }
+
+    /// Takes the leases to renew in the background. If there is none, removes the scope.
+    fn take_background(&self, scope: &ClientScope) -> Option<Vec<u64>> {
+        let mut background = rt::lock(&self.background);
+        let ids = std::mem::take(background.get_mut(scope)?);
+        if ids.is_empty() {
+            background.remove(scope);
+            return None;
+        }
+        drop(background);
+        Some(ids.into_iter().collect())
+    }
+
+    async fn send(
+        &self,
+        scope: &ClientScope,
+        ids: Vec<u64>,
+    ) -> Result<(LogIndex, Vec<RenewalResult>), RpcError> {
+        let count = ids.len();
+        let reply = self.backend.ask(scope.request(LeaseOp::Renew(scope.kind, ids).into())).await?;
+        match LeaseReply::try_from(reply.body)? {
+            LeaseReply::Renewed(results) if results.len() == count => {
+                Ok((reply.meta.index, results))
+            }
+            _ => Err(RpcError::unexpected_reply()),
+        }
+    }
+}
+
+impl ClientScope {
+    fn lease(&self, id: u64) -> (LeaseKeyV1, Name) {
+        (LeaseKeyV1 { kind: self.kind, id }, Name::clone(&self.namespace))
+    }
+}
+
+impl HeldLease {
+    /// Uses this token for further renewals.
+    pub fn set_token(&self, token: Name) {
+        *rt::lock(&self.token) = token;
+    }
+
+    /// Returns each time the leader does not know the lease or refuses the token. The holder should
+    /// then register its instances again. A lease also ends with its last instance, also if that
+    /// has moved to another lease. Cancelling the call loses nothing.
+    pub async fn lost(&mut self) {
+        if self.losses.changed().await.is_err() {
+            // The agent is stopping.
+            std::future::pending().await
+        }
+    }
+}

@@ -1,0 +1,45 @@
+//! Client leases and the instances that belong to them, for the protocol adapters.
+//!
+//! Thousands of clients renew and register through one agent. Their requests wait in a queue for
+//! each [`ClientScope`] while the previous request of that queue is on its way, and then go to the
+//! leader together. A queue has a task only while it is not empty.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `keeper` | renewals: confirmed, in the background, or for as long as a connection is open |
+//! | `writer` | registrations and other changes of instances |
+//! | `queues` | the queues |
+
+mod keeper;
+mod queues;
+mod writer;
+
+use model::Name;
+use model::row::ClientKindV1;
+use model::rpc::{ClientProtocol, Op, Request};
+
+pub use self::keeper::{HeldLease, LeaseKeeper, Renewal};
+pub use self::writer::InstanceWriter;
+
+/// What the requests have in common that can be sent together.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ClientScope {
+    /// The protocol of the clients.
+    pub kind: ClientKindV1,
+    /// Namespace of their leases and instances.
+    pub namespace: Name,
+    /// Secret of their token; empty if they are anonymous.
+    pub token: Name,
+}
+
+impl ClientScope {
+    fn request(&self, op: Op) -> Request {
+        let protocol = match self.kind {
+            ClientKindV1::Etcd => ClientProtocol::ETCD,
+            ClientKindV1::Nacos => ClientProtocol::NACOS,
+            ClientKindV1::Eureka => ClientProtocol::EUREKA,
+        };
+        let (namespace, token) = (Name::clone(&self.namespace), Name::clone(&self.token));
+        Request { namespace, token, protocol, ..Request::new(op) }
+    }
+}
