@@ -5,14 +5,15 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use cluster::LimitedBackend;
 use cluster::acl::{Authorizer, TokenStore};
 use cluster::appconfig::FileFollower;
 use cluster::last_known::{LastKnown, OutagePolicy};
+use cluster::leases::{InstanceWriter, LeaseKeeper};
 use cluster::view::{PermissionWatch, View};
+use cluster::{Cluster, LimitedBackend};
 use gossip::join::{self, JoinExhausted};
 use gossip::{Gossip, announce, upload};
-use listener::Listener;
+use listener::{Acceptor, Listener};
 use model::backend::Backend;
 use model::catalog::protection::Threshold;
 use model::gossip::members::Membership;
@@ -73,7 +74,7 @@ pub enum StartError {
 pub struct Agent {
     config: Arc<Config>,
     local: Arc<LocalRegistry>,
-    last_known: Option<Arc<LastKnown>>,
+    cluster: Cluster,
     reloadable: watch::Sender<Arc<ReloadableSettings>>,
     dns: watch::Sender<Arc<DnsSettings>>,
     protection_threshold: watch::Sender<Threshold>,
@@ -151,7 +152,6 @@ pub async fn start(
     let asked = Arc::clone(&for_clients);
     let permissions = PermissionWatch::new(&config.cluster(), Arc::clone(&backend), tasks);
     let view = View::with_policy(policy, permissions, asked, clock.clone(), rng.clone(), tasks);
-    let last_known = view.last_known().map(Arc::clone);
     let (dns, dns_settings) = watch::channel(Arc::new(config.reloadable.dns.clone()));
     let (protection_threshold, threshold) = watch::channel(config.reloadable.protection_threshold);
     let dns_sources = dns::Sources {
@@ -189,6 +189,15 @@ pub async fn start(
         clock.clone(),
         tasks,
     );
+    let leases = LeaseKeeper::new(Arc::clone(&for_clients), clock.clone(), tasks);
+    let cluster = Cluster {
+        backend: Arc::clone(&for_clients),
+        view: Arc::clone(&view),
+        authorizer: Arc::clone(&authorizer),
+        files: Arc::clone(&files),
+        instances: InstanceWriter::new(Arc::clone(&leases)),
+        leases,
+    };
     let context = ApiContext {
         config: Arc::clone(&config),
         reloadable: reloadable_settings,
@@ -208,7 +217,7 @@ pub async fn start(
     let agent = Agent {
         config,
         local,
-        last_known,
+        cluster,
         reloadable,
         dns,
         protection_threshold,
@@ -292,7 +301,18 @@ impl Agent {
 
     /// Returns the last known answers of the servers, if the agent stores them.
     pub fn last_known(&self) -> Option<Arc<LastKnown>> {
-        self.last_known.clone()
+        self.cluster.view.last_known().map(Arc::clone)
+    }
+
+    /// Returns the agent's access to the servers, for protocol adapters.
+    pub fn cluster(&self) -> &Cluster {
+        &self.cluster
+    }
+
+    /// Returns what performs TLS handshakes with the newest certificate of HTTPS.
+    pub fn tls(&self) -> Acceptor {
+        let settings = self.reloadable.subscribe();
+        Acceptor::new(move || settings.borrow().https.clone(), self.config.tls.handshake_timeout)
     }
 
     /// Stops writing to the catalog. Called when this node leaves the cluster, because the leader

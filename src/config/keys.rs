@@ -1,5 +1,11 @@
 //! All settings that Consul knows, their types, and how this release handles them.
 
+use std::sync::LazyLock;
+
+use adapter::SettingKind;
+
+use crate::protocols::ADAPTERS;
+
 /// Type of a setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Type {
@@ -52,14 +58,44 @@ const fn key(path: &'static str, kind: Type, support: Support) -> Key {
     Key { path, kind, support }
 }
 
+/// Returns all settings.
+fn all() -> impl Iterator<Item = &'static Key> {
+    static OF_ADAPTERS: LazyLock<Vec<Key>> = LazyLock::new(of_adapters);
+    KEYS.iter().chain(OF_ADAPTERS.iter())
+}
+
+/// Derives the settings of the protocol adapters. Their paths live as long as the process.
+fn of_adapters() -> Vec<Key> {
+    let mut keys = Vec::new();
+    for adapter in ADAPTERS {
+        let name = adapter.protocol().name();
+        let mut add = |path: String, kind| keys.push(key(path.leak(), kind, Built));
+        add(format!("ports.{name}"), Int);
+        add(format!("addresses.{name}"), Text);
+        let shared = [("namespace", Text), ("token", Text), ("tls", Bool), ("listeners", Objects)];
+        let own = adapter.settings().iter().map(|setting| match setting.kind {
+            SettingKind::Text | SettingKind::Secret => (setting.name, Text),
+            SettingKind::Bool => (setting.name, Bool),
+            SettingKind::Number(..) => (setting.name, Int),
+            SettingKind::Duration(..) => (setting.name, Duration),
+            SettingKind::Texts => (setting.name, Texts),
+            SettingKind::TextMap => (setting.name, TextMap),
+        });
+        for (setting, kind) in shared.into_iter().chain(own) {
+            add(format!("{name}.{setting}"), kind);
+        }
+    }
+    keys
+}
+
 /// Returns the setting with this path.
 pub(crate) fn find(path: &str) -> Option<&'static Key> {
-    KEYS.iter().find(|key| key.path == path)
+    all().find(|key| key.path == path)
 }
 
 /// Returns the paths of all settings, without deprecated names.
 pub(super) fn current_paths() -> impl Iterator<Item = &'static str> {
-    KEYS.iter().filter(|key| !matches!(key.support, Alias(_))).map(|key| key.path)
+    all().filter(|key| !matches!(key.support, Alias(_))).map(|key| key.path)
 }
 
 /// Some old settings of Consul also turn on a second setting. Returns the second setting for the
@@ -74,7 +110,7 @@ pub(crate) fn also_enabled_by(path: &str) -> Option<&'static Key> {
 
 /// Returns whether there are settings below this path.
 pub(crate) fn is_group(path: &str) -> bool {
-    KEYS.iter().any(|key| key.path.strip_prefix(path).is_some_and(|rest| rest.starts_with('.')))
+    all().any(|key| key.path.strip_prefix(path).is_some_and(|rest| rest.starts_with('.')))
 }
 
 use Support::{Alias, Built, Guard, Later, Moot};
@@ -467,7 +503,7 @@ mod tests {
     #[test]
     fn paths_are_unique_and_aliases_lead_somewhere() {
         let mut seen = std::collections::BTreeSet::new();
-        for key in KEYS {
+        for key in all() {
             assert!(seen.insert(key.path), "{} stands twice", key.path);
             if let Alias(target) = key.support {
                 assert!(find(target).is_some_and(|key| key.support == Built), "{target}");

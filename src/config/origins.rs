@@ -60,7 +60,7 @@ impl Origins {
             _ => Vec::new(),
         };
         let origins = self.settings.entry(key.path).or_default();
-        if !matches!(key.kind, Type::Texts | Type::TextMap | Type::Object) {
+        if !matches!(key.kind, Type::Texts | Type::TextMap | Type::Object | Type::Objects) {
             origins.clear();
         }
         origins.push(Origin { source: Arc::clone(source), pointer: pointer.to_owned(), elements });

@@ -9,7 +9,7 @@
 use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use serde_json::{Value, json};
 
@@ -17,6 +17,7 @@ use super::block::SettingsSource;
 use super::text::{self, Format};
 use super::tree::Tree;
 use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
+use crate::protocols::ADAPTERS;
 
 /// Maximum size of a configuration file, in bytes.
 const FILE_BYTES_MAX: u64 = 16 << 20;
@@ -34,8 +35,11 @@ enum FlagType {
     Pair,
 }
 
-/// Flags of `agent` that set a setting. Columns: flag, setting, type, help text.
-static SETTINGS: &[(&str, &str, FlagType, &str)] = &[
+/// A flag of `agent` that sets a setting. Columns: flag, setting, type, help text.
+type SettingFlag = (&'static str, &'static str, FlagType, &'static str);
+
+/// The flags that set settings, apart from those of the protocol adapters.
+static SETTINGS: &[SettingFlag] = &[
     (
         "advertise",
         "advertise_addr",
@@ -75,7 +79,12 @@ static SETTINGS: &[(&str, &str, FlagType, &str)] = &[
         FlagType::Int,
         "Bytes of check output to keep. Default 4096.",
     ),
-    ("client", "client_addr", FlagType::Text, "Addresses for HTTP and DNS. Default 127.0.0.1."),
+    (
+        "client",
+        "client_addr",
+        FlagType::Text,
+        "Addresses for HTTP, DNS and protocol adapters. Default 127.0.0.1.",
+    ),
     ("data-dir", "data_dir", FlagType::Text, "Directory for all data."),
     (
         "cluster-label",
@@ -280,9 +289,27 @@ static OTHERS: &[Flag] = &[
     flag("hcl", Kind::List, "Settings in HCL. They override files and other flags."),
 ];
 
+/// Returns all flags that set settings.
+fn setting_flags() -> impl Iterator<Item = &'static SettingFlag> {
+    static OF_ADAPTERS: LazyLock<Vec<SettingFlag>> = LazyLock::new(|| {
+        let mut flags: Vec<SettingFlag> = Vec::new();
+        for adapter in ADAPTERS {
+            let (name, title) = (adapter.protocol().name(), adapter.title());
+            let (flag, path) =
+                (format!("{}-port", name.replace('_', "-")), format!("ports.{name}"));
+            let usual = adapter.usual_port();
+            let help =
+                format!("Port for the clients of {title}, usually {usual}. Default -1: off.");
+            flags.push((flag.leak(), path.leak(), FlagType::Int, help.leak()));
+        }
+        flags
+    });
+    SETTINGS.iter().chain(OF_ADAPTERS.iter())
+}
+
 /// Returns all flags of `agent`, sorted by name.
 pub(crate) fn flags() -> Vec<Flag> {
-    let settings = SETTINGS.iter().map(|(name, _, kind, help)| {
+    let settings = setting_flags().map(|(name, _, kind, help)| {
         let kind = match kind {
             FlagType::Bool => Kind::Bool,
             FlagType::List | FlagType::Pair => Kind::List,
@@ -345,7 +372,7 @@ fn dev_defaults() -> Value {
 }
 
 fn merge_flags(tree: &mut Tree, given: &ParsedArgs, lists: bool) -> Result<(), String> {
-    for (name, path, kind, _) in SETTINGS {
+    for (name, path, kind, _) in setting_flags() {
         if lists != matches!(kind, FlagType::List | FlagType::Pair) {
             continue;
         }
@@ -463,7 +490,7 @@ mod tests {
 
     #[test]
     fn every_flag_has_a_setting_of_its_type_and_a_true_help_text() {
-        for (name, path, kind, help) in SETTINGS {
+        for (name, path, kind, help) in setting_flags() {
             let key = keys::find(path).unwrap_or_else(|| panic!("-{name}: no setting {path}"));
             let fits = match kind {
                 FlagType::Text => matches!(key.kind, keys::Type::Text | keys::Type::Duration),

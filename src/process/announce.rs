@@ -1,12 +1,13 @@
 //! The table that an agent prints when it has started.
 
+use adapter::EnabledAdapter;
 use agent::config::{Config, HttpListen};
 use model::{CONSUL_VERSION, MUSTER_VERSION};
 
 use crate::cli::agent::banner;
 
 /// Prints the agent's name and addresses, and in `-dev` mode also examples of requests.
-pub(super) fn announce(config: &Config) {
+pub(super) fn announce(config: &Config, adapters: &[EnabledAdapter]) {
     let list_or_off = |list: Vec<String>| {
         if list.is_empty() { "off".to_owned() } else { list.join(", ") }
     };
@@ -33,6 +34,12 @@ pub(super) fn announce(config: &Config) {
     ];
     if config.server {
         lines.push(("RPC".to_owned(), format!("{}:{}", config.advertise, config.server_port)));
+    }
+    for enabled in adapters {
+        let (scheme, namespace) = (enabled.listener.scheme(), &enabled.listener.namespace);
+        let url = |address| format!("{scheme}://{address}");
+        let urls = enabled.sockets().into_iter().map(url).collect::<Vec<_>>().join(", ");
+        lines.push((enabled.adapter.title().to_owned(), format!("{urls} (namespace {namespace})")));
     }
     if let (Some(ui), Some(url)) =
         (&config.ui, http.iter().chain(&https).find(|url| url.starts_with("http")))

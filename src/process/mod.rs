@@ -1,6 +1,7 @@
 //! The running process: starts gossip, server and agent in this order, handles signals and control
 //! requests, and stops everything in reverse order.
 
+mod adapters;
 mod announce;
 mod auto_encrypt;
 mod expiry;
@@ -25,11 +26,12 @@ use model::backend::Backend;
 use model::gossip::members::Membership;
 use model::row::ConfigEntryV1;
 use model::{CONSUL_VERSION, MUSTER_VERSION, NodeId};
-use rt::{Clock, Rng, Tasks};
+use rt::{Clock, ConnectionLimit, Rng, Tasks};
 use server::{ClientLimits, MasterKeys, TokenSource};
 use tls::{Lifetime, RpcTls};
 use tokio::sync::{mpsc, watch};
 
+use self::adapters::BoundAdapters;
 use self::announce::announce;
 use self::auto_encrypt::Requester;
 use self::expiry::report_expiry;
@@ -150,6 +152,8 @@ async fn start(
     metrics.rename(settings.naming);
     tasks.spawn_until_stop("metrics", Arc::clone(&metrics).run());
     push::start(&metrics, settings.metrics_destinations, &clock, tasks);
+    let adapters =
+        BoundAdapters::bind(&settings.adapters, settings.adapter_connections_max).await?;
     let mut config = settings.agent;
     let lifetimes = watch::Sender::new(listener_lifetimes(&config.reloadable));
     let expiry = report_expiry(settings.rpc_tls.clone(), lifetimes.subscribe(), clock.clone());
@@ -216,6 +220,8 @@ async fn start(
     };
     let agent =
         agent::start(config.clone(), outside, tasks).await.map_err(|error| one_line(&error))?;
+    let members = Arc::clone(&gossip) as Arc<dyn Membership>;
+    let adapter_connections = adapters.start(&config, &agent, members, &clock, rng, tasks)?;
     if let Some(wan) = &wan {
         wan.open();
     }
@@ -226,7 +232,7 @@ async fn start(
     watches.set(settings.watches);
     // Print no banner if the log is JSON, because a JSON log must not contain other text.
     if !settings.log_json {
-        announce(&config);
+        announce(&config, &settings.adapters);
     }
     if manager.listens() {
         let (manager, backend) = (Arc::clone(&manager), Arc::clone(&backend));
@@ -238,6 +244,7 @@ async fn start(
     Ok(RunningProcess {
         config,
         agent,
+        adapter_connections,
         backend,
         gossip,
         wan,
@@ -259,6 +266,7 @@ async fn start(
 struct RunningProcess {
     config: Config,
     agent: Agent,
+    adapter_connections: ConnectionLimit,
     backend: Arc<dyn Backend>,
     gossip: Arc<Gossip>,
     wan: Option<Arc<Gossip>>,

@@ -88,6 +88,8 @@ impl RunningProcess {
         let new = &reloaded.settings;
         let agent = new.agent.reloadable.clone();
         self.agent.reload(agent).await.map_err(|error| one_line(&error))?;
+        let per_client = new.agent.reloadable.http_max_conns_per_client;
+        self.adapter_connections.set_per_address_max(per_client);
         let rpc_tls = Arc::clone(&new.rpc_tls.borrow());
         self.rpc_tls.send_modify(|current| {
             rpc_tls.inherit(current);

@@ -1,10 +1,15 @@
 //! The protocol adapters of a real process. Stock clients run from `scripts/test-protocols`.
 
+#[path = "../support/certificates.rs"]
+mod certificates;
+#[path = "../support/grpc.rs"]
+mod grpc;
 #[path = "../support/mod.rs"]
 mod support;
 
 mod apollo;
 mod etcd;
 mod eureka;
+mod harness;
 mod nacos;
 mod spring;

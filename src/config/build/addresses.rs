@@ -3,6 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
+use adapter::EnabledAdapter;
 use agent::config::HttpListen;
 
 use super::ports::Ports;
@@ -94,7 +95,7 @@ fn joins_other_machines(tree: &Tree, interfaces: &[Interface]) -> Result<bool, S
 }
 
 /// Returns the addresses on which a service for clients listens: its own setting, or `client_addr`.
-fn client_addresses(
+pub(super) fn client_addresses(
     tree: &Tree,
     path: &str,
     interfaces: &[Interface],
@@ -145,6 +146,7 @@ pub(super) fn check_collisions(
     tree: &Tree,
     agent: &mut agent::Config,
     server: Option<&server::Config>,
+    adapters: &[EnabledAdapter],
     warnings: &mut Vec<String>,
 ) -> Result<(), String> {
     let mut listeners: Vec<(&str, SocketAddr)> = vec![("Serf LAN", agent.serf_lan_bind)];
@@ -158,6 +160,10 @@ pub(super) fn check_collisions(
     listeners.extend(agent.dns_tls.iter().map(|address| ("DNS over TLS", *address)));
     listeners.extend(agent.dns_https.iter().map(|address| ("DNS over HTTPS", *address)));
     listeners.extend(server.map(|server| ("RPC", server.rpc_bind)));
+    for enabled in adapters {
+        let title = enabled.adapter.title();
+        listeners.extend(enabled.sockets().into_iter().map(|address| (title, address)));
+    }
     if let Some((bind, required)) =
         agent.federation.pool.as_ref().map(|pool| (pool.bind, pool.required))
     {
@@ -179,6 +185,9 @@ pub(super) fn check_collisions(
         for (second, other) in listeners.iter().skip(i + 1) {
             if collide(*one, *other) {
                 let error = format!("{second} address {other} already configured for {first}");
+                if let Some(enabled) = adapters.iter().rfind(|it| it.sockets().contains(other)) {
+                    return Err(format!("{}: {error}", enabled.port_setting));
+                }
                 return Err(tree.locate_at(&colliding_settings(tree, [*second, *first]), error));
             }
         }

@@ -8,6 +8,7 @@
 //! | [`role`] | whether the node runs a server, bootstraps a cluster, and votes |
 //! | [`ports`] | ports |
 //! | [`addresses`] | addresses to listen on and to advertise |
+//! | [`protocols`] | ports, addresses and blocks of the protocol adapters |
 //! | [`limits`] | maximum sizes and times that the agent and the server share, and rate limits |
 //! | [`agent_config`] | all other settings of the agent |
 //! | [`server_config`] | all other settings of the server |
@@ -52,6 +53,7 @@ mod master_keys;
 mod node;
 mod pace;
 mod ports;
+mod protocols;
 mod reloadable;
 mod role;
 mod schedule;
@@ -66,6 +68,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use ::tls::{RpcTls, RpcTlsSource};
+use adapter::EnabledAdapter;
 use agent::telemetry::Naming;
 use agent::telemetry::push::Destination;
 use model::NodeId;
@@ -124,6 +127,10 @@ pub(crate) struct Settings {
     pub(crate) agent: agent::Config,
     /// Settings of the server. `None` if this node runs no server.
     pub(crate) server: Option<server::Config>,
+    /// The listeners of the protocol adapters.
+    pub(crate) adapters: Vec<EnabledAdapter>,
+    /// Maximum number of connections of all adapters together.
+    pub(crate) adapter_connections_max: usize,
     /// TLS of RPC, for the server and for connections to servers.
     pub(crate) rpc_tls: RpcTlsSource,
     /// Replaces [`Settings::rpc_tls`] after a reload.
@@ -209,7 +216,10 @@ fn read(
         let text = "watches need the agent's HTTP API; set ports.http or ports.https to a port";
         return Err(format!("{}: {text}", first.origin()));
     }
-    addresses::check_collisions(tree, &mut agent, server.as_ref(), &mut warnings)?;
+    let adapters = protocols::read(tree, &machine.interfaces, &mut warnings)?;
+    let adapter_connections_max =
+        protocols::share_with(tree, &adapters, &mut agent, &mut warnings)?;
+    addresses::check_collisions(tree, &mut agent, server.as_ref(), &adapters, &mut warnings)?;
     let auto_encrypt = auto_encrypt::read(tree, node.role.server, &mut warnings)?;
     let (rpc_tls_sender, rpc_tls) = watch::channel(Arc::new(tls::rpc(tree, &mut warnings)?));
     tls::warn_of_expiry(&rpc_tls.borrow(), &agent.reloadable, &mut warnings);
@@ -232,6 +242,8 @@ fn read(
         server.config_entries = ConfigEntrySource(entry_source);
     }
     Ok(Settings {
+        adapters,
+        adapter_connections_max,
         rpc_tls,
         rpc_tls_sender,
         config_entries,

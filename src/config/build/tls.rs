@@ -33,9 +33,7 @@ pub(super) fn https(tree: &Tree, warnings: &mut Vec<String>) -> Result<Option<Ht
     if tree.int("ports.https").is_none_or(|port| port <= 0) {
         return Ok(None);
     }
-    let block = TlsBlock { tree, name: "https" };
-    let credentials = Credentials::load(&block.settings(warnings)?);
-    let tls = credentials.and_then(HttpsTls::new).map_err(|error| block.describe(&error))?;
+    let tls = load_https(tree, warnings)?;
     if tls.is_none() {
         // Only warn, as Consul does, because the test servers of its Go packages always set this
         // port.
@@ -46,6 +44,16 @@ pub(super) fn https(tree: &Tree, warnings: &mut Vec<String>) -> Result<Option<Ht
         );
     }
     Ok(tls)
+}
+
+/// Reads `tls.https`, and the files that it names. Returns `None` if it has no certificate.
+pub(super) fn load_https(
+    tree: &Tree,
+    warnings: &mut Vec<String>,
+) -> Result<Option<HttpsTls>, String> {
+    let block = TlsBlock { tree, name: "https" };
+    let credentials = Credentials::load(&block.settings(warnings)?);
+    credentials.and_then(HttpsTls::new).map_err(|error| block.describe(&error))
 }
 
 /// Reads the TLS settings of checks. With `enable_agent_tls_for_checks`, checks use the certificate

@@ -1,0 +1,57 @@
+//! Starts the protocol adapters.
+
+use std::sync::Arc;
+
+use adapter::{AgentServices, BoundListener, EnabledAdapter};
+use agent::Agent;
+use agent::config::Config;
+use model::gossip::members::Membership;
+use rt::{Clock, ConnectionLimit, Rng, Tasks};
+
+/// The listeners of all adapters, after their ports were bound.
+pub(super) struct BoundAdapters {
+    listeners: Vec<BoundListener>,
+    connections_max: usize,
+}
+
+impl BoundAdapters {
+    /// Binds all ports, so that one that is in use prevents the start before anything is served.
+    pub(super) async fn bind(
+        enabled: &[EnabledAdapter],
+        connections_max: usize,
+    ) -> Result<Self, String> {
+        let mut listeners = Vec::new();
+        for one in enabled {
+            listeners.push(one.clone().bind().await?);
+        }
+        Ok(Self { listeners, connections_max })
+    }
+
+    /// Serves the clients of the adapters. Returns the limit of their connections.
+    pub(super) fn start(
+        self,
+        config: &Config,
+        agent: &Agent,
+        members: Arc<dyn Membership>,
+        clock: &Clock,
+        rng: &Rng,
+        tasks: &Tasks,
+    ) -> Result<ConnectionLimit, String> {
+        let services = AgentServices {
+            cluster: agent.cluster().clone(),
+            members,
+            node_name: config.node_name.as_str().into(),
+            datacenter: config.datacenter.as_str().into(),
+            advertise: config.advertise,
+            acl_enabled: config.acl.enabled,
+            hold_ms: rt::millis(config.rpc_hold_timeout),
+            trusted_proxies: config.http_access.trusted_proxies.clone(),
+        };
+        let per_client = config.reloadable.http_max_conns_per_client;
+        let (limit, tls) = (ConnectionLimit::new(self.connections_max, per_client), agent.tls());
+        for listener in self.listeners {
+            listener.start(services.clone(), &tls, &limit, clock.clone(), rng.clone(), tasks)?;
+        }
+        Ok(limit)
+    }
+}
