@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use cluster::acl::{Authorizer, TokenStore};
 use cluster::appconfig::FileFollower;
+use cluster::feed::ChangeFeed;
 use cluster::last_known::{LastKnown, OutagePolicy};
 use cluster::leases::{InstanceWriter, LeaseKeeper};
 use cluster::view::{PermissionWatch, View};
@@ -195,6 +196,7 @@ pub async fn start(
         view: Arc::clone(&view),
         authorizer: Arc::clone(&authorizer),
         files: Arc::clone(&files),
+        feed: ChangeFeed::new(Arc::clone(&for_clients), rng.clone(), tasks),
         instances: InstanceWriter::new(Arc::clone(&leases)),
         leases,
     };

@@ -6,6 +6,7 @@ use model::backend::Backend;
 
 use crate::acl::Authorizer;
 use crate::appconfig::FileFollower;
+use crate::feed::ChangeFeed;
 use crate::leases::{InstanceWriter, LeaseKeeper};
 use crate::view::View;
 
@@ -20,6 +21,8 @@ pub struct Cluster {
     pub authorizer: Arc<Authorizer>,
     /// Follows configuration files, and lists their subscribers.
     pub files: Arc<FileFollower>,
+    /// Delivers every change of keys or of the catalog.
+    pub feed: Arc<ChangeFeed>,
     /// Renews client leases.
     pub leases: Arc<LeaseKeeper>,
     /// Registers, changes and removes instances.

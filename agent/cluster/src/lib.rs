@@ -10,6 +10,7 @@
 //! | [`view`] | a cache of reads that follows changes; equal reads share one entry |
 //! | [`last_known`] | the last answers of the servers, for the time in which none can be reached |
 //! | [`appconfig`] | follows configuration files for clients, and reports these clients to the leader |
+//! | [`feed`] | delivers every change of keys or of the catalog to subscribers |
 //! | [`leases`] | renews client leases and registers instances, in batches |
 //! | [`acl`] | what the token of a request may do, and the tokens of the agent itself |
 //! | `rpc_limits` | limits the requests that clients cause at the servers |
@@ -21,6 +22,7 @@ pub mod acl;
 pub mod appconfig;
 #[cfg(any(test, feature = "fake"))]
 pub mod fake;
+pub mod feed;
 mod handles;
 pub mod last_known;
 pub mod leases;

@@ -1,11 +1,13 @@
 //! Fakes for the tests of this crate, and of the crates that use it.
 
 mod files;
+mod history;
 mod membership;
 mod servers;
 mod setup;
 
 pub use files::file_at;
+pub use history::{FakeHistory, HistoryState};
 pub use membership::{FakeMembership, member};
 pub use servers::FakeServers;
 pub use setup::{cluster, identity, policy, settings, until_closed};

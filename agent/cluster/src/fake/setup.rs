@@ -14,6 +14,7 @@ use tokio::time::sleep;
 use super::FakeMembership;
 use crate::acl::{Authorizer, TokenStore};
 use crate::appconfig::FileFollower;
+use crate::feed::ChangeFeed;
 use crate::handles::Cluster;
 use crate::last_known::{FILE, OutagePolicy};
 use crate::leases::{InstanceWriter, LeaseKeeper};
@@ -64,7 +65,8 @@ pub fn cluster(backend: Arc<dyn Backend>, tasks: &Tasks) -> Cluster {
     let files = FileFollower::start(&config, Arc::clone(&view), servers(), tokens, clock, tasks);
     let leases = LeaseKeeper::new(Arc::clone(&backend), Clock::system(), tasks);
     let instances = InstanceWriter::new(Arc::clone(&leases));
-    Cluster { backend, view, authorizer, files, leases, instances }
+    let feed = ChangeFeed::new(servers(), Rng::from_seed(2), tasks);
+    Cluster { backend, view, authorizer, files, feed, leases, instances }
 }
 
 /// Waits until an agent that is stopping has closed its file in this folder.

@@ -20,8 +20,8 @@ use model::rpc::{Consistency, Op, Reply, Request};
 use model::{LogIndex, Name};
 
 use crate::error::EtcdResult;
-use crate::messages::ResponseHeader;
 use crate::local_member::LocalMember;
+use crate::messages::ResponseHeader;
 
 /// The requests or the responses of a streaming method.
 pub(crate) type Messages<T> = BoxStream<'static, EtcdResult<T>>;

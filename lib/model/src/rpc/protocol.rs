@@ -2,7 +2,7 @@
 
 /// The protocol of a client. It is a number and not an enum, so that a server can forward a request
 /// in a protocol that only a later release knows.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ClientProtocol(pub u8);
 
 impl ClientProtocol {

@@ -1,0 +1,163 @@
+//! The client of a feed, and the reads that its subscribers send by themselves.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use model::LogIndex;
+use model::command::Rejection;
+use model::history::{ChangeBatch, ChangesRead, HistoryCommandV1, HistoryOp};
+use model::range::{KEY_BYTES_MAX, KeyRangeV1, RangeEndV1, RangeRejectionV1};
+use model::rpc::{Consistency, Request, RpcError};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+
+use super::shared_read::{ChangeFeed, FeedScope, is_all};
+use super::subscription::ChangeSubscription;
+use crate::view::is_outage;
+
+/// Number of subscribers of one client that can catch up at once. Each holds a reply until the
+/// client has taken it.
+const CATCHING_UP_MAX: usize = 4;
+
+/// A client that subscribes to changes, such as one stream of gRPC. Clones share its limits.
+/// Only a few of its subscriptions catch up at once, so poll all of them or none.
+#[derive(Clone)]
+pub struct FeedClient {
+    /// Consistency of the first read of each subscription, and of the reads that catch up. It
+    /// decides how recent "now" is, and whether these reads need a leader.
+    pub consistency: Consistency,
+    /// Longest time to look for a server, in milliseconds.
+    pub hold_ms: u64,
+    pub(super) feed: Arc<ChangeFeed>,
+    pub(super) scope: Arc<FeedScope>,
+    turns: Arc<Semaphore>,
+}
+
+/// The reply to a read that catches up, with the turn that it occupies.
+pub(super) type OwnReply = (Result<ChangeBatch, RpcError>, Option<OwnedSemaphorePermit>);
+
+impl FeedClient {
+    /// Creates a client whose own reads go to the leader.
+    pub fn new(feed: &Arc<ChangeFeed>, scope: FeedScope) -> Self {
+        Self {
+            consistency: Consistency::Default,
+            hold_ms: 7_000,
+            feed: Arc::clone(feed),
+            scope: Arc::new(scope),
+            turns: Arc::new(Semaphore::new(CATCHING_UP_MAX)),
+        }
+    }
+
+    /// Subscribes to the changes of a range of keys, or with `None` of the whole topic. They begin
+    /// after the index `after`, which may be in the future, or else now. Turns the history on if it
+    /// is off.
+    ///
+    /// Fails if no server answers, if the token is refused, and with a [`RangeRejectionV1`] if the
+    /// history is forbidden or does not reach back far enough.
+    pub async fn subscribe(
+        &self,
+        range: Option<&KeyRangeV1>,
+        after: Option<LogIndex>,
+    ) -> Result<ChangeSubscription, RpcError> {
+        let range = match range {
+            Some(range) => detached(range)?,
+            None => KeyRangeV1 { start: Bytes::new(), end: RangeEndV1::Open },
+        };
+        let first = ChangesRead { continues: false, ..self.read(&range, after) };
+        let batch = match self.ask(first.clone()).await {
+            Err(RpcError::Rejected(Rejection::Range(RangeRejectionV1::HistoryOff))) => {
+                let enable = HistoryOp::Write(HistoryCommandV1::Enable(self.scope.topic));
+                let enable = self.request(Request::new(enable.into()));
+                let not_before = self.feed.backend.ask(enable).await?.meta.index;
+                self.ask(ChangesRead { not_before, ..first }).await?
+            }
+            reply => reply?,
+        };
+        ChangeSubscription::new(self.clone(), range, after, batch)
+    }
+
+    /// Returns the current revision of the topic, with a linearizable read. The token must be able
+    /// to subscribe to `range`.
+    pub async fn revision(&self, range: &KeyRangeV1) -> Result<LogIndex, RpcError> {
+        let client = Self { consistency: Consistency::Consistent, ..self.clone() };
+        Ok(client.ask(self.read(range, None)).await?.revision)
+    }
+
+    /// Starts a read of the changes after `after`, which is repeated during an outage. The servers
+    /// have reported the revision `seen` before. If `is_delayed`, the read begins after a pause.
+    pub(super) fn catch_up(
+        &self,
+        range: &KeyRangeV1,
+        after: LogIndex,
+        seen: LogIndex,
+        is_delayed: bool,
+    ) -> oneshot::Receiver<OwnReply> {
+        metrics::counter!("muster.stream.catch_ups").increment(1);
+        let read = ChangesRead { not_before: seen, ..self.read(range, Some(after)) };
+        let request = self.request(read.into_request(0));
+        let (feed, turns) = (Arc::clone(&self.feed), Arc::clone(&self.turns));
+        self.run(async move {
+            let mut pause = Duration::ZERO;
+            if is_delayed {
+                feed.back_off(&mut pause).await;
+            }
+            let turn = turns.acquire_owned().await.ok();
+            loop {
+                match feed.ask(request.clone(), seen).await {
+                    Err(error) if is_outage(&error) => feed.back_off(&mut pause).await,
+                    reply => return (reply, turn),
+                }
+            }
+        })
+    }
+
+    async fn ask(&self, read: ChangesRead) -> Result<ChangeBatch, RpcError> {
+        let (feed, request) = (Arc::clone(&self.feed), self.request(read.into_request(0)));
+        let reply = self.run(async move { feed.ask(request, LogIndex::ZERO).await });
+        reply.await.unwrap_or(Err(RpcError::Leaving))
+    }
+
+    /// Runs a read in a task, until its receiver is dropped. A caller may be polled only while its
+    /// client reads, and a request that is not polled would occupy the server.
+    fn run<T: Send + 'static>(
+        &self,
+        read: impl Future<Output = T> + Send + 'static,
+    ) -> oneshot::Receiver<T> {
+        let (mut sender, receiver) = oneshot::channel();
+        self.feed.tasks.spawn_until_stop("change feed read", async move {
+            let reply = tokio::select! {
+                biased;
+                () = sender.closed() => return,
+                reply = read => reply,
+            };
+            // Sending fails only if the subscriber has just gone.
+            let _ = sender.send(reply);
+        });
+        receiver
+    }
+
+    fn read(&self, range: &KeyRangeV1, after: Option<LogIndex>) -> ChangesRead {
+        self.scope.read(if is_all(range) { Vec::new() } else { vec![range.clone()] }, after)
+    }
+
+    fn request(&self, request: Request) -> Request {
+        Request {
+            consistency: self.consistency,
+            hold_ms: self.hold_ms,
+            ..self.scope.request(request)
+        }
+    }
+}
+
+/// Copies a range, so that it does not keep the buffer of a connection alive.
+fn detached(range: &KeyRangeV1) -> Result<KeyRangeV1, RangeRejectionV1> {
+    let copy = |key: &Bytes| match key.len() <= KEY_BYTES_MAX {
+        true => Ok(Bytes::copy_from_slice(key)),
+        false => Err(RangeRejectionV1::RequestTooLarge),
+    };
+    let end = match &range.end {
+        RangeEndV1::Before(end) => RangeEndV1::Before(copy(end)?),
+        end => end.clone(),
+    };
+    Ok(KeyRangeV1 { start: copy(&range.start)?, end })
+}

@@ -1,0 +1,289 @@
+//! The reads that subscribers share, and the task that runs each of them.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+use std::task::Waker;
+use std::time::Duration;
+
+use model::backend::Backend;
+use model::history::{ChangeBatch, ChangesRead, TopicV1};
+use model::range::{KeyRangeV1, RangeEndV1, RangeRejectionV1};
+use model::rpc::{Body, ClientProtocol, Consistency, Request, RpcError};
+use model::{LogIndex, Name};
+use rt::{Rng, Tasks};
+use tokio::sync::Notify;
+
+use super::change::FeedChange;
+use super::distributor::{Distributor, NextRead, SubscriberId};
+use crate::view::is_outage;
+
+/// Maximum number of shared reads. A client agent's connection to a server must keep room for the
+/// view and for other requests.
+const READS_MAX: usize = 4_096;
+/// Maximum number of subscribers.
+const SUBSCRIBERS_MAX: usize = 250_000;
+
+/// Size of the changes that one read keeps in addition to its last reply, and that all reads keep
+/// together, in bytes.
+const RECENT_BYTES_MAX: usize = 4 << 20;
+const ALL_RECENT_BYTES_MAX: usize = 128 << 20;
+
+/// Time that a read waits for a change. Each reply moves the position of quiet subscribers, so that
+/// it stays within the history, and shows that the token is still valid.
+const WAIT: Duration = Duration::from_secs(8);
+
+/// Pause after a failed read. It doubles each time, up to the maximum.
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(2);
+
+/// What subscribers must have in common to share a read.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct FeedScope {
+    /// Datacenter to ask; empty for ours.
+    pub dc: Name,
+    /// Namespace of the data.
+    pub namespace: Name,
+    /// Keys, or the catalog.
+    pub topic: TopicV1,
+    /// Secret of the token; empty for the anonymous one.
+    pub token: Name,
+    /// Protocol of the clients.
+    pub protocol: ClientProtocol,
+    /// Whether a subscription is refused, or ends, unless the token may read every key of its range.
+    /// If not, the changes that the token may not read are left out.
+    pub needs_whole_ranges: bool,
+}
+
+/// The agent's source of changes. Subscribe with a [`FeedClient`](super::FeedClient).
+pub struct ChangeFeed {
+    pub(super) backend: Arc<dyn Backend>,
+    pub(super) rng: Rng,
+    pub(super) tasks: Tasks,
+    scopes: Mutex<BTreeMap<FeedScope, ScopeReads>>,
+    reads: AtomicUsize,
+    subscribers: AtomicUsize,
+}
+
+/// The shared reads of one scope.
+#[derive(Default)]
+struct ScopeReads {
+    reads: Vec<Arc<SharedRead>>,
+    /// Whether the servers have refused a read of the whole topic.
+    is_restricted: bool,
+}
+
+pub(super) struct SharedRead {
+    is_whole: bool,
+    pub(super) core: Mutex<Distributor>,
+    /// Ends the wait of the current request.
+    interrupt: Notify,
+}
+
+/// The place of a subscriber in a shared read. Dropping it removes the subscriber.
+pub(super) struct SubscriberGuard {
+    feed: Arc<ChangeFeed>,
+    pub(super) read: Arc<SharedRead>,
+    pub(super) id: SubscriberId,
+}
+
+impl FeedScope {
+    /// Sets the fields of a request that the scope determines.
+    pub(super) fn request(&self, request: Request) -> Request {
+        let Self { dc, namespace, token, protocol, .. } = self.clone();
+        Request { dc, namespace, token, protocol, ..request }
+    }
+
+    /// Creates a read that continues a stream. `ranges` is empty for the whole topic.
+    pub(super) fn read(&self, ranges: Vec<KeyRangeV1>, after: Option<LogIndex>) -> ChangesRead {
+        let (needs_whole_ranges, first) =
+            (self.needs_whole_ranges, ChangesRead::new(self.topic, after));
+        ChangesRead { ranges, continues: true, needs_whole_ranges, ..first }
+    }
+}
+
+impl ChangeFeed {
+    /// Creates the feed. It has tasks only while it has subscribers.
+    pub fn new(backend: Arc<dyn Backend>, rng: Rng, tasks: &Tasks) -> Arc<Self> {
+        let (reads, subscribers) = (AtomicUsize::new(0), AtomicUsize::new(0));
+        let (tasks, scopes) = (tasks.clone(), Mutex::default());
+        Arc::new(Self { backend, rng, tasks, scopes, reads, subscribers })
+    }
+
+    /// Adds a subscriber that wants the changes after `taken`. If it needs a new read, that begins
+    /// after `revision`.
+    pub(super) fn join(
+        self: &Arc<Self>,
+        scope: &FeedScope,
+        range: &KeyRangeV1,
+        taken: LogIndex,
+        revision: LogIndex,
+    ) -> Result<SubscriberGuard, RpcError> {
+        if self.subscribers.load(Ordering::Relaxed) >= SUBSCRIBERS_MAX {
+            return Err(RpcError::Busy);
+        }
+        let mut scopes = rt::lock(&self.scopes);
+        let (reads, is_restricted) =
+            scopes.get(scope).map_or((&[][..], false), |own| (&own.reads[..], own.is_restricted));
+        // The newest read is the one of the whole topic, or the one that is most likely to have room.
+        let mut candidates = reads.iter().rev().filter(|read| read.is_whole || !is_all(range));
+        if let Some(guard) = candidates.find_map(|read| self.try_join(read, range, taken)) {
+            return Ok(guard);
+        }
+        if self.reads.load(Ordering::Relaxed) >= READS_MAX {
+            return Err(RpcError::Busy);
+        }
+        let is_full = reads.iter().any(|read| !rt::lock(&read.core).is_closed());
+        let is_whole = is_all(range) || (is_full && !is_restricted);
+        let core = Mutex::new(Distributor::new(is_whole, revision));
+        let read = Arc::new(SharedRead { is_whole, core, interrupt: Notify::new() });
+        let guard = self.try_join(&read, range, taken).ok_or(RpcError::Busy)?;
+        scopes.entry(scope.clone()).or_default().reads.push(Arc::clone(&read));
+        let count = self.reads.fetch_add(1, Ordering::Relaxed) + 1;
+        metrics::gauge!("muster.stream.reads").set(count as f64);
+        drop(scopes);
+        let (feed, scope) = (Arc::clone(self), scope.clone());
+        self.tasks.spawn_until_stop("change feed", async move {
+            let ended = feed.follow(&scope, &read).await;
+            feed.remove(&scope, &read, ended.err());
+        });
+        Ok(guard)
+    }
+
+    fn try_join(
+        self: &Arc<Self>,
+        read: &Arc<SharedRead>,
+        range: &KeyRangeV1,
+        taken: LogIndex,
+    ) -> Option<SubscriberGuard> {
+        let id = read
+            .update(|core, _| core.has_room_for(range).then(|| core.join(range.clone(), taken)))?;
+        let count = self.subscribers.fetch_add(1, Ordering::Relaxed) + 1;
+        metrics::gauge!("muster.stream.subscribers").set(count as f64);
+        Some(SubscriberGuard { feed: Arc::clone(self), read: Arc::clone(read), id })
+    }
+
+    /// Sends requests until the read has no subscribers, or the servers refuse one.
+    async fn follow(&self, scope: &FeedScope, read: &Arc<SharedRead>) -> Result<(), RpcError> {
+        let (mut pause, mut is_first) = (Duration::ZERO, true);
+        while let Some(next) = read.update(Distributor::begin_read) {
+            let NextRead { ranges, after, not_before, may_wait } = next;
+            let wait = if may_wait { WAIT + self.rng.jitter(WAIT / 4) } else { Duration::ZERO };
+            let request = ChangesRead { not_before, ..scope.read(ranges, Some(after)) };
+            let request = scope.request(request.into_request(rt::millis(wait)));
+            // A read that does not wait is never interrupted, so that the position keeps moving.
+            let reply = tokio::select! {
+                biased;
+                reply = self.ask(Request { consistency: Consistency::Stale, ..request }, after) => reply,
+                () = read.interrupt.notified(), if may_wait => continue,
+            };
+            match reply {
+                Ok(ChangeBatch { entries, complete, revision, .. }) => {
+                    let reads = self.reads.load(Ordering::Relaxed).max(1);
+                    let bytes_max = RECENT_BYTES_MAX.min(ALL_RECENT_BYTES_MAX / reads);
+                    let changes = FeedChange::all(entries);
+                    read.update(|core, woken| {
+                        if complete < revision {
+                            core.on_unfinished();
+                        }
+                        core.on_reply(changes, complete, bytes_max, woken);
+                    });
+                    if std::mem::take(&mut is_first) && read.is_whole {
+                        self.close_narrow_reads(scope);
+                    }
+                    pause = Duration::ZERO;
+                    // Let the subscribers run, even if the next reply is ready at once.
+                    tokio::task::yield_now().await;
+                }
+                Err(error) if is_outage(&error) => {
+                    read.update(|core, _| core.on_unfinished());
+                    self.back_off(&mut pause).await;
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends a read of changes. `seen` is a revision that the servers have reported before, and at
+    /// most the read's `not_before`.
+    pub(super) async fn ask(
+        &self,
+        request: Request,
+        seen: LogIndex,
+    ) -> Result<ChangeBatch, RpcError> {
+        match self.backend.ask(request).await?.body {
+            // The server has caught up with its leader, so this is no longer the same cluster.
+            Body::Changes(batch) if batch.revision < seen => {
+                Err(RangeRejectionV1::Future { newest: batch.revision }.into())
+            }
+            Body::Changes(batch) => Ok(*batch),
+            _ => Err(RpcError::Protocol("the server sent an unexpected type of response".into())),
+        }
+    }
+
+    /// Waits after a failure, each time longer.
+    pub(super) async fn back_off(&self, pause: &mut Duration) {
+        *pause = (*pause * 2).clamp(RETRY_PAUSE, RETRY_PAUSE_MAX);
+        tokio::time::sleep(*pause / 2 + self.rng.jitter(*pause / 2)).await;
+    }
+
+    /// Makes the subscribers of a scope move to its read of the whole topic.
+    fn close_narrow_reads(&self, scope: &FeedScope) {
+        let reads = rt::lock(&self.scopes).get(scope).map(|own| own.reads.clone());
+        for read in reads.iter().flatten().filter(|read| !read.is_whole) {
+            read.update(Distributor::close);
+            read.interrupt.notify_one();
+        }
+    }
+
+    /// Ends a read. Its subscribers then ask by themselves, so that each learns whether the `error`
+    /// concerns it.
+    fn remove(&self, scope: &FeedScope, read: &Arc<SharedRead>, error: Option<RpcError>) {
+        let mut scopes = rt::lock(&self.scopes);
+        if let Some(own) = scopes.get_mut(scope) {
+            let is_denied = error.is_some_and(|error| error.range_rejection().is_none());
+            own.is_restricted |= read.is_whole && is_denied;
+            own.reads.retain(|other| !Arc::ptr_eq(other, read));
+            if own.reads.is_empty() {
+                scopes.remove(scope);
+            }
+        }
+        let count = self.reads.fetch_sub(1, Ordering::Relaxed) - 1;
+        metrics::gauge!("muster.stream.reads").set(count as f64);
+        drop(scopes);
+        read.update(Distributor::close);
+    }
+}
+
+impl SharedRead {
+    /// Changes the core, and then wakes the subscribers and the task as it demands.
+    pub(super) fn update<T>(
+        &self,
+        change: impl FnOnce(&mut Distributor, &mut Vec<Waker>) -> T,
+    ) -> T {
+        let (mut core, mut woken) = (rt::lock(&self.core), Vec::new());
+        let was_urgent = core.is_urgent();
+        let result = change(&mut core, &mut woken);
+        let has_become_urgent = core.is_urgent() && !was_urgent;
+        drop(core);
+        if has_become_urgent {
+            self.interrupt.notify_one();
+        }
+        woken.into_iter().for_each(Waker::wake);
+        result
+    }
+}
+
+impl Drop for SubscriberGuard {
+    fn drop(&mut self) {
+        rt::lock(&self.read.core).leave(self.id);
+        let count = self.feed.subscribers.fetch_sub(1, Ordering::Relaxed) - 1;
+        metrics::gauge!("muster.stream.subscribers").set(count as f64);
+    }
+}
+
+/// Whether a range has all keys.
+pub(super) fn is_all(range: &KeyRangeV1) -> bool {
+    range.end == RangeEndV1::Open && matches!(range.start[..], [] | [0])
+}
