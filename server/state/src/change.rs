@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::kv_row::KvRow;
 use crate::state::Space;
-use crate::table::{Record, Rows};
+use crate::table::{HistoryRowV1, HistoryTopicV1, Record, Rows};
 
 /// Defines [`Table`] and [`Row`] from a list of tables and their row types. Methods of both enums
 /// call the [`Record`] implementation of the row type.
@@ -157,6 +157,10 @@ tables! {
     AppDrafts: AppDraft(Arc<AppDraftV1>),
     /// Tags of apps.
     AppTags: AppTag(Arc<AppTagV1>),
+    /// Settings of the history of each topic.
+    HistoryTopics: HistoryTopic(Arc<HistoryTopicV1>),
+    /// The changes that the history keeps. They are not listed as changes themselves.
+    HistoryRows: HistoryRow(Arc<HistoryRowV1>),
 }
 
 /// The nodes and services whose own indexes were raised by a change of the catalog. The indexes of

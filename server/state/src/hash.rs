@@ -51,7 +51,10 @@ impl RunningHash {
         match outcome {
             Outcome::Done => self.number(1),
             Outcome::Bool(held) => self.number(2 + u64::from(*held)),
-            Outcome::Txn(_) | Outcome::AppConfig(_) | Outcome::Rejected(_) => self.bytes(content),
+            Outcome::Txn(_)
+            | Outcome::RangeTxn(_)
+            | Outcome::AppConfig(_)
+            | Outcome::Rejected(_) => self.bytes(content),
         }
     }
 
@@ -91,6 +94,7 @@ pub(crate) fn encoded_content(outcome: &Outcome) -> Vec<u8> {
     match outcome {
         Outcome::Done | Outcome::Bool(_) => Vec::new(),
         Outcome::Txn(done) => wire::append(buffer(), Kind::SnapshotBlock, done),
+        Outcome::RangeTxn(done) => wire::append(Vec::with_capacity(64), Kind::SnapshotBlock, done),
         Outcome::AppConfig(done) => wire::append(buffer(), Kind::SnapshotBlock, done),
         Outcome::Rejected(why) => wire::append(buffer(), Kind::SnapshotBlock, why),
     }

@@ -16,6 +16,7 @@
 //! | [`apply()`] | turns log entries into outcomes and changes |
 //! | [`change`] | the rows that a log entry changed, before and after the change |
 //! | [`query()`], [`watch_keys`] | reads with their indexes, and what wakes blocking reads |
+//! | `range` | comparisons and reads of ranges of keys, now and in the past |
 //! | [`watch`] | registry of blocking reads; the cost of a write depends on the reads it wakes |
 //! | [`snapshot`] | writes the state as sorted blocks and reads it back |
 //! | [`stage`] | receives a restore in pieces before it replaces the state |
@@ -34,6 +35,7 @@ mod intern;
 mod invariant;
 mod kv_row;
 mod query;
+mod range;
 mod retries;
 pub mod snapshot;
 pub mod stage;
@@ -47,7 +49,8 @@ pub mod watch;
 pub use apply::apply;
 pub use change::{Change, Changes, RaisedIndexes, Row, Table};
 pub use kv_row::{KvNumbers, KvRow};
-pub use query::{AclTables, AppTables, AppUsage, QueryResult, query, watch_keys};
+pub use query::{AclTables, AppTables, AppUsage, QueryResult, query, query_revisions, watch_keys};
 pub use state::{Sizes, State};
 pub use table::AppWriteTarget;
+pub use table::{HistoryRowV1, HistoryTopicV1};
 pub use watch::{Registry, Waiter, WatchKey, WatchedData};

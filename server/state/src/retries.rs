@@ -94,6 +94,8 @@ pub(crate) enum KeptOutcome {
     Bool(bool),
     /// The results or errors of a transaction, as [`encoded_content`].
     Txn(Arc<[u8]>),
+    /// The results of a transaction on ranges, as [`encoded_content`].
+    RangeTxn(Arc<[u8]>),
     /// The results of the configuration centre, as [`encoded_content`].
     AppConfig(Arc<[u8]>),
     /// The reason for a rejection, as [`encoded_content`].
@@ -107,6 +109,7 @@ impl KeptOutcome {
             Outcome::Done => Self::Done,
             Outcome::Bool(held) => Self::Bool(*held),
             Outcome::Txn(_) => Self::Txn(content.into()),
+            Outcome::RangeTxn(_) => Self::RangeTxn(content.into()),
             Outcome::AppConfig(_) => Self::AppConfig(content.into()),
             Outcome::Rejected(_) => Self::Rejected(content.into()),
         }
@@ -117,6 +120,7 @@ impl KeptOutcome {
             Self::Done => Outcome::Done,
             Self::Bool(held) => Outcome::Bool(*held),
             Self::Txn(content) => Outcome::Txn(decoded(content)),
+            Self::RangeTxn(content) => Outcome::RangeTxn(decoded(content)),
             Self::AppConfig(content) => Outcome::AppConfig(decoded(content)),
             Self::Rejected(content) => Outcome::Rejected(decoded(content)),
         }
@@ -126,9 +130,10 @@ impl KeptOutcome {
     pub(crate) fn bytes(&self) -> usize {
         match self {
             Self::Done | Self::Bool(_) => weight_of_content(&[]),
-            Self::Txn(content) | Self::AppConfig(content) | Self::Rejected(content) => {
-                weight_of_content(content)
-            }
+            Self::Txn(content)
+            | Self::RangeTxn(content)
+            | Self::AppConfig(content)
+            | Self::Rejected(content) => weight_of_content(content),
         }
     }
 }
@@ -399,6 +404,7 @@ mod tests {
             Outcome::Txn(Ok(vec![TxnResultV1::Node(Arc::new(node))])),
             Outcome::Txn(Err(vec![TxnErrorV1::lock_delay(1, b"k")])),
             Outcome::AppConfig(Box::default()),
+            Outcome::RangeTxn(Box::default()),
             Outcome::Rejected(Rejection::SessionCheck("c".into())),
         ] {
             let kept = KeptOutcome::from(outcome.clone());

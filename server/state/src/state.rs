@@ -17,7 +17,7 @@ use crate::kv_row::KvRow;
 use crate::retries::Retries;
 use crate::stage::StagedRestore;
 use crate::table::{
-    Acl, AppConfig, Checks, ConfigEntries, Coordinates, Kv, Leases, LockDelays, Nodes,
+    Acl, AppConfig, Checks, ConfigEntries, Coordinates, History, Kv, Leases, LockDelays, Nodes,
     PreparedQueries, RemovedServices, Services, Sessions, Tombstones,
 };
 
@@ -78,6 +78,7 @@ pub(crate) struct Space {
     pub(crate) leases: Leases,
     pub(crate) removed_services: RemovedServices,
     pub(crate) appconfig: Arc<AppConfig>,
+    pub(crate) history: Arc<History>,
     pub(crate) indexes: Indexes,
 }
 
@@ -296,6 +297,7 @@ impl Space {
     /// their remaining time.
     pub(crate) fn restored(&mut self, index: LogIndex, then_ms: u64, now_ms: u64) {
         self.indexes.restored(index);
+        Arc::make_mut(&mut self.history).restored(index);
         // Tombstones are not needed any more: every index is now above those for which blocking
         // reads wait.
         self.tombstones = Tombstones::default();

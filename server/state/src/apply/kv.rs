@@ -129,7 +129,8 @@ impl ApplyContext<'_> {
         Ok(self.acquire_despite_delay(put, session)?.is_some())
     }
 
-    /// Stores a key, and returns its [`KvNumbers`]. An unchanged key raises no index.
+    /// Stores a key, and returns its [`KvNumbers`]. An unchanged key raises no index. Like a put
+    /// of etcd that names no lease, the write takes the key out of its client lease.
     ///
     /// `lock` gets the numbers of the key before the write. It returns the new lock index and the
     /// session that holds the lock, or `None` if the key must not be written.
@@ -144,6 +145,7 @@ impl ApplyContext<'_> {
             && old.lock_index == lock_index
             && old.flags == put.flags
             && old.session == session
+            && old.lease.is_none()
             && *value == put.value
         {
             return Some(*old);
@@ -154,7 +156,7 @@ impl ApplyContext<'_> {
             lock_index,
             session,
             version: old.map_or(1, |old| old.version.saturating_add(1)),
-            lease: old.and_then(|old| old.lease),
+            lease: None,
             create_index: old.map_or(self.index, |old| old.create_index),
             modify_index: self.index,
         };
@@ -164,7 +166,7 @@ impl ApplyContext<'_> {
         Some(numbers)
     }
 
-    fn put_key(&mut self, row: KvRow) {
+    pub(super) fn put_key(&mut self, row: KvRow) {
         let before = self.space.kv.put(row.clone());
         self.raise(Table::Kv);
         self.changed(before, Some(row), None);

@@ -10,11 +10,13 @@ mod catalog;
 mod cluster;
 mod config_entry;
 mod coordinate;
+mod history;
 mod kv;
 mod lease;
 mod live_nodes;
 mod namespace;
 mod prepared_query;
+mod range_txn;
 mod register;
 mod removed_service;
 mod session;
@@ -78,6 +80,9 @@ fn apply_one(state: &mut State, index: LogIndex, envelope: &EnvelopeV1) -> (Outc
     }
     for change in &changes {
         hash.change(change, &mut content);
+    }
+    if !changes.is_empty() {
+        state.space(&envelope.namespace).history.hash(&mut hash);
     }
     match &envelope.command {
         Command::StateVersionV1(_)
@@ -220,6 +225,8 @@ impl<'a> ApplyContext<'a> {
             Command::ConfigEntryV1(command) => Ok(self.config_entry(command)),
             Command::LeaseV1(command) => self.lease(command),
             Command::DeregisterEverywhereV1(gone) => self.deregister_everywhere(gone),
+            Command::RangeTxnV1(txn) => self.range_txn(txn),
+            Command::HistoryV1(command) => self.history(*command),
             Command::AppConfigV1(command) => self.appconfig(command, envelope.wall_ms),
             Command::TombstoneReapV1(_)
             | Command::TickV1
@@ -234,6 +241,9 @@ impl<'a> ApplyContext<'a> {
         self.end_empty_leases();
         if self.space.appconfig.has_bindings() {
             self.release_bound_keys(envelope);
+        }
+        if self.space.history.is_on() && !self.changes.is_empty() {
+            Arc::make_mut(&mut self.space.history).record(&self.changes, self.index, self.now_ms);
         }
         (outcome.unwrap_or_else(Outcome::Rejected), self.changes)
     }

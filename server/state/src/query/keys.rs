@@ -4,6 +4,7 @@ use std::sync::LazyLock;
 
 use model::appconfig::AppOp;
 use model::config_entry::ConfigEntryRead;
+use model::history::HistoryOp;
 use model::row::NameMap;
 use model::rpc::{CheckStateFilter, Op};
 use model::{DEFAULT_NAMESPACE, Name, SessionId};
@@ -66,6 +67,10 @@ fn watched(op: &Op) -> Vec<WatchedData> {
         Op::AppConfig(op) => match &**op {
             AppOp::Read { read, .. } => super::appconfig::watched(read),
             _ => Vec::new(),
+        },
+        Op::History(op) => match &**op {
+            HistoryOp::Changes(read) => super::history::watched(read),
+            HistoryOp::Status | HistoryOp::Write(_) => Vec::new(),
         },
         Op::SessionList => vec![WatchedData::Table(Table::Sessions)],
         Op::SessionsOfNode { node } => vec![WatchedData::NodeSessions(fold(node))],
@@ -142,7 +147,9 @@ fn watched(op: &Op) -> Vec<WatchedData> {
         | Op::PreparedQueryExecute(_)
         | Op::PreparedQueryExplain { .. }
         | Op::PreparedQueryRemote(_)
+        | Op::AtIndex { .. }
         // Transactions never block, not even if they only read.
+        | Op::RangeTxn(_)
         | Op::Txn(_) => Vec::new(),
     }
 }

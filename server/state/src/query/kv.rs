@@ -33,10 +33,20 @@ pub(super) fn list(space: &Space, prefix: &Bytes) -> QueryResult {
 }
 
 pub(super) fn keys(space: &Space, prefix: &Bytes, separator: &Bytes) -> QueryResult {
-    let mut newest = None;
+    let mut newest: Option<LogIndex> = None;
+    let note = |row: &&KvRow| newest = newest.max(Some(row.modify_index()));
+    let keys = fold_keys(space.kv.under(prefix).inspect(note), prefix, separator);
+    QueryResult::new(index(space, prefix, newest), Body::Keys(keys))
+}
+
+/// Returns the keys of sorted rows, each up to the first separator after the prefix.
+pub(super) fn fold_keys<'a>(
+    rows: impl Iterator<Item = &'a KvRow>,
+    prefix: &[u8],
+    separator: &[u8],
+) -> Vec<Bytes> {
     let mut keys: Vec<Bytes> = Vec::new();
-    for row in space.kv.under(prefix) {
-        newest = newest.max(Some(row.modify_index()));
+    for row in rows {
         let key = fold_key(row.key(), prefix.len(), separator);
         // Keys that are truncated to the same text share all bytes up to the separator, so they are
         // adjacent. Comparing with the last key therefore removes all duplicates.
@@ -44,7 +54,7 @@ pub(super) fn keys(space: &Space, prefix: &Bytes, separator: &Bytes) -> QueryRes
             keys.push(Bytes::copy_from_slice(key));
         }
     }
-    QueryResult::new(index(space, prefix, newest), Body::Keys(keys))
+    keys
 }
 
 /// Returns the locked keys. The store lists them separately, so other keys do not slow down the

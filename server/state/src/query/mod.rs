@@ -10,6 +10,7 @@ mod catalog;
 mod config_entry;
 mod coordinate;
 mod health;
+mod history;
 mod keys;
 mod kv;
 mod namespace;
@@ -28,6 +29,7 @@ use crate::state::{Space, State};
 
 pub use acl::AclTables;
 pub use appconfig::{AppTables, AppUsage};
+pub use history::query_revisions;
 pub use keys::watch_keys;
 
 /// Result of a read.
@@ -50,7 +52,8 @@ impl QueryResult {
     }
 }
 
-/// Runs an operation that reads tables. Returns `None` for all other operations.
+/// Runs an operation that reads tables. Returns `None` for all other operations, and for those of
+/// [`query_revisions`].
 pub fn query(state: &State, namespace: &str, op: &Op) -> Option<QueryResult> {
     let space = state.space(namespace);
     Some(match op {
@@ -141,6 +144,9 @@ pub fn query(state: &State, namespace: &str, op: &Op) -> Option<QueryResult> {
         | Op::AclWrite(_)
         | Op::ConfigEntryWrite(_)
         | Op::NamespaceWrite(_)
+        | Op::RangeTxn(_)
+        | Op::History(_)
+        | Op::AtIndex { .. }
         | Op::Txn(_) => return None,
     })
 }

@@ -12,7 +12,7 @@ use crate::indexes::Indexes;
 use crate::retries::{KeptOutcome, Origin};
 use crate::stage::StagedRestore;
 use crate::state::{Space, State};
-use crate::table::Filler;
+use crate::table::{Filler, link_loaded_history};
 
 /// Reasons why a snapshot cannot be loaded.
 #[derive(Debug, thiserror::Error)]
@@ -273,6 +273,7 @@ impl Loader {
 
     fn close_space(&mut self) -> Result<(), &'static str> {
         unique(self.filler.finish(&mut self.space.kv))?;
+        link_loaded_history(&mut self.space)?;
         if let Some(name) = self.namespace.take() {
             let space = std::mem::take(&mut self.space);
             self.state.spaces.insert(name, Arc::new(space));

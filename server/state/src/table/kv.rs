@@ -7,6 +7,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use imbl::OrdSet;
+use model::range::KeyRangeV1;
 use model::{LogIndex, Name, SessionId};
 
 use super::record::{Record, Rows, cap_both};
@@ -67,6 +68,18 @@ impl Kv {
             .range::<_, [u8]>((Bound::Included(prefix), Bound::Unbounded))
             .map(|ByKey(row)| row)
             .take_while(move |row| row.key().starts_with(prefix))
+    }
+
+    /// Rows of a range, in byte order.
+    pub(crate) fn in_range<'a>(
+        &'a self,
+        range: &KeyRangeV1,
+    ) -> impl Iterator<Item = &'a KvRow> + use<'a> {
+        // A search for one key is much cheaper than that for both ends of a range.
+        let single = range.is_single().then(|| self.get(&range.start)).flatten();
+        let several = (!range.is_single() && !range.is_empty())
+            .then(|| self.rows.range::<_, [u8]>(range.bounds()));
+        single.into_iter().chain(several.into_iter().flatten().map(|ByKey(row)| row))
     }
 
     /// Keys that a session has locked, in byte order.

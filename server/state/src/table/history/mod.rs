@@ -1,0 +1,172 @@
+//! The history of a namespace: for each topic, its settings and its recent changes.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `change` | one change, in memory and in snapshots |
+//! | `log` | the changes of a topic, by index and by key |
+//! | `records` | snapshots and invariants |
+
+mod change;
+mod log;
+mod records;
+
+use model::LogIndex;
+use model::history::{HistoryModeV1, HistorySettingsV1, TopicV1};
+use model::range::RangeRejectionV1;
+use serde::{Deserialize, Serialize};
+
+pub use self::change::HistoryRowV1;
+use self::change::KeptChange;
+use self::log::ChangeLog;
+pub(crate) use self::records::link_loaded_history;
+use crate::change::{Change, Table};
+use crate::hash::RunningHash;
+use crate::state::Space;
+
+/// Age in milliseconds at which a change is removed after a compaction. Running streams have this
+/// time to read it.
+const COMPACTED_AGE_MS: u64 = 60_000;
+/// Number of changes after which a write stops removing those that are too old.
+const EXPIRED_PER_WRITE: usize = 64;
+
+/// The settings of a topic's history, and how far back it reaches.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HistoryTopicV1 {
+    pub(crate) topic: TopicV1,
+    pub(crate) settings: HistorySettingsV1,
+    /// While the history is on, it has exactly the changes above this index.
+    pub(crate) oldest: LogIndex,
+    /// The revision of the last compaction; 0 if there was none.
+    pub(crate) compacted: LogIndex,
+}
+
+/// The history of one topic.
+#[derive(Debug, Clone)]
+pub(crate) struct TopicHistory {
+    pub(crate) row: HistoryTopicV1,
+    pub(crate) log: ChangeLog,
+}
+
+/// The histories of all topics.
+#[derive(Debug, Clone)]
+pub(crate) struct History {
+    topics: [TopicHistory; TopicV1::ALL.len()],
+    /// The changes of a snapshot, until [`link_loaded_history`] moves them to their topics.
+    loaded: Vec<HistoryRowV1>,
+}
+
+/// Returns the tables of a topic.
+pub(crate) fn topic_tables(topic: TopicV1) -> &'static [Table] {
+    match topic {
+        TopicV1::Kv => &[Table::Kv],
+        TopicV1::Catalog => &[Table::Nodes, Table::Services, Table::Checks, Table::InstanceDetails],
+    }
+}
+
+impl Space {
+    /// Index of the last change of a topic; 0 if there was none.
+    pub(crate) fn last_change(&self, topic: TopicV1) -> LogIndex {
+        self.indexes.max(topic_tables(topic))
+    }
+
+    /// The revision that clients see. It is never 0, which stands for "now" in their requests.
+    pub(crate) fn revision(&self, topic: TopicV1) -> LogIndex {
+        self.last_change(topic).max(LogIndex(1))
+    }
+}
+
+impl Default for History {
+    fn default() -> Self {
+        Self { topics: TopicV1::ALL.map(TopicHistory::new), loaded: Vec::new() }
+    }
+}
+
+impl History {
+    pub(crate) fn topic(&self, topic: TopicV1) -> &TopicHistory {
+        &self.topics[topic as usize]
+    }
+
+    pub(crate) fn topic_mut(&mut self, topic: TopicV1) -> &mut TopicHistory {
+        &mut self.topics[topic as usize]
+    }
+
+    /// Whether the changes of any topic are kept.
+    pub(crate) fn is_on(&self) -> bool {
+        self.topics.iter().any(TopicHistory::is_on)
+    }
+
+    /// Appends the changes of the log entry with this index, and removes old ones.
+    pub(crate) fn record(&mut self, changes: &[Change], index: LogIndex, now_ms: u64) {
+        for history in self.topics.iter_mut().filter(|history| history.is_on()) {
+            let tables = topic_tables(history.row.topic);
+            for change in changes.iter().filter(|change| tables.contains(&change.table)) {
+                history.log.push(KeptChange::of(change, now_ms));
+            }
+            history.trim(index, now_ms);
+        }
+    }
+
+    /// Empties the history after a restore with this index. The settings stay.
+    pub(crate) fn restored(&mut self, index: LogIndex) {
+        for history in &mut self.topics {
+            let oldest = if history.is_on() { index } else { LogIndex::ZERO };
+            history.row = HistoryTopicV1 { oldest, compacted: LogIndex::ZERO, ..history.row };
+            history.log = ChangeLog::default();
+        }
+    }
+
+    /// Adds what is kept to the hash that replicas compare. The rows were added when they changed.
+    pub(crate) fn hash(&self, hash: &mut RunningHash) {
+        for history in self.topics.iter().filter(|history| history.is_on()) {
+            hash.number(history.row.oldest.0);
+            hash.number(history.log.bytes());
+        }
+    }
+}
+
+impl TopicHistory {
+    fn new(topic: TopicV1) -> Self {
+        let (settings, zero) = (HistorySettingsV1::DEFAULT, LogIndex::ZERO);
+        let row = HistoryTopicV1 { topic, settings, oldest: zero, compacted: zero };
+        Self { row, log: ChangeLog::default() }
+    }
+
+    pub(crate) fn is_on(&self) -> bool {
+        self.row.settings.mode == HistoryModeV1::On
+    }
+
+    pub(crate) fn require_on(&self) -> Result<(), RangeRejectionV1> {
+        match self.row.settings.mode {
+            HistoryModeV1::On => Ok(()),
+            HistoryModeV1::Off => Err(RangeRejectionV1::HistoryOff),
+            HistoryModeV1::Forbidden => Err(RangeRejectionV1::HistoryForbidden),
+        }
+    }
+
+    /// Changes the mode. A history that is turned on begins after the index `last_change`.
+    pub(crate) fn set_mode(&mut self, mode: HistoryModeV1, last_change: LogIndex) {
+        if mode != self.row.settings.mode {
+            self.row.settings.mode = mode;
+            self.row.oldest = if self.is_on() { last_change } else { LogIndex::ZERO };
+            self.log = ChangeLog::default();
+        }
+    }
+
+    /// Removes whole entries from the start. The entry with this index stays, however large it is.
+    fn trim(&mut self, index: LogIndex, now_ms: u64) {
+        let HistoryTopicV1 { settings, compacted, .. } = self.row;
+        let mut removed = 0;
+        while let Some(first) = self.log.first().filter(|first| first.index < index) {
+            let age_ms = now_ms.saturating_sub(first.time_ms);
+            let is_expired = age_ms >= settings.age_ms_max
+                || (first.index < compacted && age_ms >= COMPACTED_AGE_MS);
+            let must_go = first.index == self.row.oldest || self.log.bytes() > settings.bytes_max;
+            if !(must_go || (is_expired && removed < EXPIRED_PER_WRITE)) {
+                return;
+            }
+            self.row.oldest = first.index;
+            self.log.remove_first();
+            removed += 1;
+        }
+    }
+}
