@@ -8,11 +8,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use model::acl::{Access, Resource};
 use model::config_entry::ConfigEntryRead;
+use model::history::HistoryOp;
 use model::row::{CheckV1, PreparedQueryV1, SecretV1};
 use model::rpc::{AddressOwner, Body, Instance, Op, RpcError};
 use model::txn::TxnResultV1;
 
-use super::{HIDDEN, PERMISSION_DENIED, Subject, config_entry};
+use super::{HIDDEN, PERMISSION_DENIED, Subject, config_entry, ranges};
 
 /// Returns whether the ACL rules for prepared queries apply to a query. They apply if the query has
 /// a name or is a template. All other queries are protected only by their id, which cannot be
@@ -25,7 +26,7 @@ pub(crate) fn has_acl_prefix(query: &PreparedQueryV1) -> bool {
 /// separator, the keys end at the separator. Such short keys do not show which complete keys the
 /// token may read. So [`filter()`] gets the complete keys, and shortens them itself.
 pub(crate) fn needs_whole_keys(subject: &Subject, op: &Op) -> bool {
-    matches!(op, Op::KvKeys { separator, .. } if !separator.is_empty())
+    matches!(op.unordered(), Op::KvKeys { separator, .. } if !separator.is_empty())
         && !subject.reads_all(Resource::Key)
 }
 
@@ -113,6 +114,11 @@ pub(crate) fn filter(subject: &Subject, op: &Op, mut body: Body) -> Result<(Body
             }
             rows.len() < before
         }
+        Body::Changes(batch) => {
+            let Op::History(op) = op else { return Err(super::unexpected_response()) };
+            let HistoryOp::Changes(read) = &**op else { return Err(super::unexpected_response()) };
+            ranges::filter_changes(subject, read, batch)
+        }
         Body::Txn(Ok(results)) => {
             results.retain(|result| reads_result(subject, result));
             // As in Consul, the response to a transaction does not say that results were removed.
@@ -122,6 +128,8 @@ pub(crate) fn filter(subject: &Subject, op: &Op, mut body: Body) -> Result<(Body
         // checked before the operation.
         Body::Txn(Err(_))
         | Body::KvEntry(_)
+        | Body::RangeTxn(_)
+        | Body::History(_)
         | Body::Address(_)
         | Body::Names(_)
         | Body::RaftServers { .. }
@@ -169,7 +177,7 @@ fn reads_key(subject: &Subject, key: &[u8]) -> bool {
     subject.allows(Resource::Key, Access::Read, key)
 }
 
-fn reads_check(subject: &Subject, check: &CheckV1) -> bool {
+pub(super) fn reads_check(subject: &Subject, check: &CheckV1) -> bool {
     subject.reads(Resource::Node, &check.node)
         && (check.service_name.is_empty() || subject.reads(Resource::Service, &check.service_name))
 }

@@ -8,6 +8,7 @@
 //! | `need` | the permissions that operations need |
 //! | `config_entry` | who may read and write a config entry |
 //! | `appconfig` | who may read and change what in the configuration centre |
+//! | `ranges` | who may use ranges of keys, and the history |
 //! | `names` | valid names of roles, policies and auth methods |
 //! | `filter` | removes from responses what the token may not read |
 //! | `read`, `write` | reads and changes of tokens, policies, roles, auth methods and binding rules |
@@ -24,6 +25,7 @@ mod filter;
 pub(crate) mod login;
 mod names;
 mod need;
+mod ranges;
 mod read;
 pub(crate) mod remote;
 mod resolver;

@@ -4,11 +4,13 @@ use model::SessionId;
 use model::acl::{Access, Resource};
 use model::appconfig::AppOp;
 use model::catalog::compare::same_node;
+use model::history::HistoryOp;
+use model::range::RangeTxnV1;
 use model::row::{CheckV1, NodeV1, ServiceV1};
 use model::rpc::{Registration, RpcError};
 use state::State;
 
-use super::{AppPermissions, PERMISSION_DENIED, Subject, config_entry, rejected};
+use super::{AppPermissions, PERMISSION_DENIED, Subject, config_entry, ranges, rejected};
 
 /// Permission that an operation needs. Borrows the names from the operation, so that creating a
 /// value is cheap.
@@ -75,6 +77,10 @@ pub(crate) enum RequiredPermission<'a> {
     StoreInstance(&'a ServiceV1),
     /// The permissions for an operation of the configuration centre; see [`AppPermissions`].
     AppConfig(&'a AppOp),
+    /// `key:read` or `key:write` for every key of each range that a transaction names.
+    RangeTxn(&'a RangeTxnV1),
+    /// The permissions for an operation on the history.
+    History(&'a HistoryOp),
 }
 
 impl RequiredPermission<'_> {
@@ -136,6 +142,8 @@ impl RequiredPermission<'_> {
             RequiredPermission::AppConfig(op) => {
                 AppPermissions { subject, state, namespace }.check(op)
             }
+            RequiredPermission::RangeTxn(txn) => ranges::check_txn(subject, txn),
+            RequiredPermission::History(op) => ranges::check_history(subject, op),
             RequiredPermission::Register(registration) => checker.register(registration),
             RequiredPermission::Deregister { node, service, check } => {
                 checker.deregister(node, service, check)

@@ -3,6 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use model::acl::{ANONYMOUS_ACCESSOR, Access, AclIdentity, Authority, Resource, SharedRules};
+use model::range::KeyRangeV1;
 use model::rpc::RpcError;
 use model::{DEFAULT_NAMESPACE, Name};
 
@@ -160,6 +161,14 @@ impl Subject {
         match self.0.as_deref().is_none_or(allowed) {
             true => Ok(()),
             false => Err(self.refusal(resource, Access::Write, prefix)),
+        }
+    }
+
+    /// Fails unless an access is allowed for every key of a range.
+    pub(super) fn require_range(&self, access: Access, range: &KeyRangeV1) -> Result<(), RpcError> {
+        match self.0.as_deref().and_then(|grant| grant.authority.denied_key(access, range)) {
+            Some(key) => Err(self.refusal(Resource::Key, access, &key)),
+            None => Ok(()),
         }
     }
 

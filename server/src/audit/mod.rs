@@ -8,10 +8,12 @@
 //! |---|---|
 //! | `operation` | which operations get a line, and what they and their objects are called |
 //! | `appconfig` | the same for the configuration centre |
+//! | `ranges` | the same for ranges of keys, and for the history |
 //! | `result` | how a request has ended |
 
 mod appconfig;
 mod operation;
+mod ranges;
 mod result;
 
 use std::net::IpAddr;

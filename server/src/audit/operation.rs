@@ -9,7 +9,7 @@ use model::row::AclTokenV1;
 use model::rpc::{Body, KvWrite, Op, Registration, TxnOp};
 use model::txn::{KvVerbV1, TxnOpV1};
 
-use super::appconfig;
+use super::{appconfig, ranges};
 use crate::acl::HIDDEN;
 
 /// Maximum number of bytes of a name that a line shows.
@@ -80,7 +80,9 @@ pub(super) fn describe(op: &Op) -> Description {
         | Op::FullNodes { .. }
         | Op::CatalogHealth
         | Op::Coordinates => ("catalog.read", Vec::new()),
-        Op::Nearest { op, .. } => describe(op),
+        Op::Nearest { op, .. } | Op::AtIndex { op, .. } => describe(op),
+        Op::RangeTxn(txn) => ranges::describe_txn(txn),
+        Op::History(op) => ranges::describe_history(op),
         Op::Register(registration) => ("catalog.register", registered(registration)),
         Op::Deregister { node: name, service_id, check_id } => {
             let mut objects = node(name);

@@ -34,6 +34,7 @@ impl AuditResult {
     fn of_body(body: &Body) -> Self {
         match body {
             Body::Bool(false) => Self::Conflict,
+            Body::RangeTxn(outcome) if !outcome.succeeded => Self::Conflict,
             // The errors of a transaction are only texts.
             Body::Txn(Err(errors)) => {
                 match errors.iter().any(|error| error.what.starts_with("Permission denied")) {

@@ -79,7 +79,7 @@ impl Meters {
     pub(super) fn wrote(&self, op: &Op, took: Duration) {
         let timer = match op {
             Op::Kv(_) => &self.kv,
-            Op::Txn(_) => &self.txn,
+            Op::Txn(_) | Op::RangeTxn(_) => &self.txn,
             Op::Register(_) => &self.register,
             Op::Deregister { .. } => &self.deregister,
             Op::SessionCreate(_) | Op::SessionDestroy { .. } => &self.session,

@@ -211,6 +211,7 @@ impl Endpoint {
         let is_leader = || self.leadership.get().is_leader;
         self.parts.config.client_limits.admit(rule.kind, is_leader, &self.parts.clock)?;
         self.admit_namespace(request)?;
+        family::range::check_limits(&request.op)?;
         let elsewhere = self.other_datacenter(request, caller)?;
         let class = match rule.class {
             RequestClass::Read if request.min_index > LogIndex::ZERO => RequestClass::Watch,

@@ -5,6 +5,7 @@
 use model::acl::{Access, AclRead, AclWrite, Resource};
 use model::appconfig::AppOp;
 use model::config_entry::ConfigEntryRead;
+use model::history::HistoryOp;
 use model::rpc::{KvWrite, LockHolders, Op};
 
 use super::admission::RequestClass;
@@ -106,6 +107,7 @@ pub(crate) fn rule(op: &Op) -> Rule {
         Op::KvGet { .. }
         | Op::KvList { .. }
         | Op::KvKeys { .. }
+        | Op::AtIndex { .. }
         | Op::SessionGet { .. }
         | Op::SessionList
         | Op::SessionsOfNode { .. }
@@ -187,6 +189,9 @@ pub(crate) fn rule(op: &Op) -> Rule {
             // Only the leader has the subscribers, which it keeps in memory.
             AppOp::Subscribers(_) => Rule { target: Target::Leader, ..Rule::read() },
         },
+        Op::History(op) if **op == HistoryOp::Status => Rule::read().exempt(),
+        Op::RangeTxn(_) | Op::History(_) if op.is_write() => Rule::write(),
+        Op::RangeTxn(_) | Op::History(_) => Rule::read(),
         Op::Txn(_) if op.is_write() => Rule::write(),
         Op::Txn(_) => Rule::read(),
         // Agents write their services and the results of checks in batches. A batch may only
@@ -210,7 +215,9 @@ pub(crate) fn need(op: &Op) -> RequiredPermission<'_> {
         Op::HealthService { service, connect: true, .. } => {
             RequiredPermission::Permission(Resource::Service, Access::Read, service.as_bytes())
         }
-        Op::Nearest { op, .. } => need(op),
+        Op::Nearest { op, .. } | Op::AtIndex { op, .. } => need(op),
+        Op::RangeTxn(txn) => RequiredPermission::RangeTxn(txn),
+        Op::History(op) => RequiredPermission::History(op),
         // The response also shows which sessions the node has.
         Op::LockedKeys { holders: LockHolders::Node(node), .. } => {
             RequiredPermission::ReadOnNode(Resource::Session, node)
@@ -324,6 +331,8 @@ pub(crate) fn is_namespaced(op: &Op) -> bool {
             | Op::LockedKeys { .. }
             | Op::Kv(_)
             | Op::Txn(_)
+            | Op::RangeTxn(_)
+            | Op::History(_)
             | Op::Nodes { .. }
             | Op::Services { .. }
             | Op::AllInstances { .. }

@@ -286,7 +286,11 @@ impl LeaderContext {
         match proposed.unwrap_or_else(|_| Err(late()))? {
             (
                 index,
-                Outcome::Done | Outcome::Bool(_) | Outcome::Txn(Ok(_)) | Outcome::AppConfig(_),
+                Outcome::Done
+                | Outcome::Bool(_)
+                | Outcome::Txn(Ok(_))
+                | Outcome::RangeTxn(_)
+                | Outcome::AppConfig(_),
             ) => Ok(index),
             (_, Outcome::Rejected(rejection)) => Err(RpcError::Rejected(rejection)),
             (_, Outcome::Txn(Err(errors))) => {

@@ -9,6 +9,7 @@ use super::rules::{Level, Rules};
 use super::table::FoundRule;
 use crate::id::{AclId, Name};
 use crate::namespace::DEFAULT_NAMESPACE;
+use crate::range::{KeyRangeV1, prefix_end};
 use crate::text::duration::quote;
 
 /// The kind of object that a permission is for.
@@ -239,6 +240,25 @@ impl Authority {
     pub fn allows_read_below(&self, resource: Resource, prefix: &[u8]) -> bool {
         let rule = || self.rule_below(resource, Access::Read, prefix);
         self.unlimited || self.verdict(resource, Access::Read, rule())
+    }
+
+    /// Returns a key of a range for which an access is not allowed, whether the key exists or not.
+    /// An empty range counts as its start.
+    pub fn denied_key(&self, access: Access, range: &KeyRangeV1) -> Option<Vec<u8>> {
+        let is_denied = |key: &[u8]| !self.allows(Resource::Key, access, key);
+        if is_denied(&range.start) {
+            return Some(range.start.to_vec());
+        }
+        if range.is_single() {
+            return None;
+        }
+        // The decision can only change at a label, right after it, and after the keys below it.
+        let prefix = range.common_prefix();
+        let mut edges = self.table(Resource::Key).below(Resource::Key, &prefix).flat_map(|rule| {
+            let label = rule.label.as_bytes();
+            [Some(label.to_vec()), Some([label, &[0]].concat()), prefix_end(label)]
+        });
+        edges.find_map(|edge| edge.filter(|key| range.contains(key) && is_denied(key)))
     }
 
     /// Whether an access to at least one object of a resource is allowed.

@@ -41,7 +41,7 @@ pub(super) struct FoundRule<'a> {
     pub(super) entry: &'a MergedRule,
     /// Whether the rule is for all names that begin with `label`.
     prefix: bool,
-    label: &'a str,
+    pub(super) label: &'a str,
 }
 
 impl FoundRule<'_> {

@@ -5,6 +5,7 @@
 //! | `acl` | permissions, tokens and policies, see [`crate::acl`] |
 //! | `query` | prepared queries, see [`crate::query`] |
 //! | `namespace` | the namespaces of requests; changes of namespaces |
+//! | `range` | transactions on ranges of keys; the history |
 //! | `archive` | operations with bodies: saving and restoring the state |
 //! | `certificate` | certificates for agents (`auto_encrypt`) |
 //! | `operator` | status, Raft configuration, peers, events |
@@ -15,3 +16,4 @@ mod certificate;
 pub(super) mod namespace;
 mod operator;
 pub(super) mod query;
+pub(super) mod range;

@@ -13,13 +13,6 @@ use crate::endpoint::{Endpoint, ReadConfirmation, rejected};
 use crate::planted::{Bug, planted};
 
 impl Endpoint {
-    /// Whether a read names an index in `not_before` that this server has not applied yet.
-    pub(super) fn is_behind(&self, op: &Op) -> bool {
-        file_read(op).is_some_and(|(_, not_before)| {
-            not_before > LogIndex::ZERO && not_before > self.parts.consensus.state().applied()
-        })
-    }
-
     /// Waits until this server has applied all that the leader has. It does not wait for the index
     /// that the client names, because that may come from a cluster that was since replaced.
     pub(super) async fn catch_up(&self) -> Result<(), RpcError> {
@@ -62,7 +55,7 @@ impl Endpoint {
 }
 
 /// Returns the read of the configuration centre that an operation is, with its `not_before`.
-fn file_read(op: &Op) -> Option<(&AppRead, LogIndex)> {
+pub(super) fn file_read(op: &Op) -> Option<(&AppRead, LogIndex)> {
     let Op::AppConfig(op) = op else { return None };
     let AppOp::Read { read, not_before } = &**op else { return None };
     Some((read, *not_before))

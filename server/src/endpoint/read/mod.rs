@@ -17,11 +17,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use model::LogIndex;
+use model::history::HistoryOp;
 use model::rpc::{Body, Meta, Op, Reply, Request, RpcError, RpcResult};
-use state::{QueryResult, State, query, watch_keys};
+use state::{QueryResult, State, query, query_revisions, watch_keys};
 use tokio::time::Instant;
 
-use super::family::namespace;
+use super::family::{namespace, range};
 use super::{AdmittedRequest, Endpoint, ReadConfirmation, ReadProgress, rejected};
 use crate::acl::{self, Subject};
 
@@ -67,7 +68,7 @@ impl Endpoint {
         let mut woken = false;
         loop {
             let state = self.parts.consensus.state();
-            let found = look(&state, request)?;
+            let found = look(&state, request, &request.op)?;
             if found.missing && progress.missing {
                 // As in Consul, a blocking read of a missing object waits until the object exists.
                 // An increase of the table's index alone does not end the wait.
@@ -107,6 +108,8 @@ impl Endpoint {
                 let found = if is_current { found } else { look_for(&subject, &latest, request)? };
                 return self.answer(request, &subject, found);
             }
+            let pause = range::skip_other_changes(&mut request.op, &found.body);
+            let pause_end = pause.map_or(wait_end, |pause| wait_end.min(self.now() + pause));
             drop((state, found));
             // Most wake-ups end the read. If nothing has changed for this read, it registers again
             // and repeats the check.
@@ -118,9 +121,22 @@ impl Endpoint {
             tokio::select! {
                 biased;
                 () = parked => woken = true,
-                () = self.parts.clock.sleep_until(wait_end) => {}
+                () = self.parts.clock.sleep_until(pause_end) => {}
             }
         }
+    }
+
+    /// Whether a read names an index that this server must have applied, and has not.
+    fn is_behind(&self, op: &Op) -> bool {
+        let not_before = match op {
+            Op::AtIndex { index, .. } => *index,
+            Op::History(op) => match &**op {
+                HistoryOp::Changes(read) => read.not_before,
+                HistoryOp::Status | HistoryOp::Write(_) => LogIndex::ZERO,
+            },
+            op => appconfig::file_read(op).map_or(LogIndex::ZERO, |(_, not_before)| not_before),
+        };
+        not_before > LogIndex::ZERO && not_before > self.parts.consensus.state().applied()
     }
 
     pub(super) async fn confirm(&self, confirm: ReadConfirmation) -> Result<(), RpcError> {
@@ -191,6 +207,8 @@ impl Endpoint {
     }
 
     fn answer(&self, request: &Request, subject: &Subject, found: QueryResult) -> RpcResult {
+        let index =
+            if let Body::Changes(batch) = &found.body { batch.complete } else { found.index };
         let body = match (found.body, &request.op) {
             // No autopilot configuration has been written yet, so autopilot uses this server's
             // settings.
@@ -203,7 +221,7 @@ impl Endpoint {
             }
             (Body::AppConfig(mut reply), _) => {
                 let filtered = self.present_files(request, subject, &mut reply)?;
-                let meta = Meta { filtered, ..self.meta(found.index, request.consistency) };
+                let meta = Meta { filtered, ..self.meta(index, request.consistency) };
                 return Ok(Reply { meta, body: Body::AppConfig(reply) });
             }
             (body, _) => body,
@@ -213,14 +231,18 @@ impl Endpoint {
         if let (Body::LockedKeys(rows), Op::LockedKeys { limit, .. }) = (&mut body, &request.op) {
             rows.truncate(usize::try_from(*limit).unwrap_or(usize::MAX));
         }
-        Ok(Reply { meta: Meta { filtered, ..self.meta(found.index, request.consistency) }, body })
+        Ok(Reply { meta: Meta { filtered, ..self.meta(index, request.consistency) }, body })
     }
 }
 
-fn look(state: &State, request: &Request) -> Result<QueryResult, RpcError> {
+/// Runs `op`, which is the operation of the request or stands in for it.
+fn look(state: &State, request: &Request, op: &Op) -> Result<QueryResult, RpcError> {
     namespace::require(state, &request.namespace)?;
-    let found = match &request.op {
-        op @ Op::AclRead(_) => acl::look(state, op, &request.token),
+    let found = match op {
+        Op::AclRead(_) => acl::look(state, op, &request.token),
+        Op::RangeTxn(_) | Op::History(_) | Op::AtIndex { .. } => {
+            query_revisions(state, &request.namespace, op)?
+        }
         op => query(state, &request.namespace, op),
     };
     found.ok_or_else(|| rejected("this operation does not read tables"))
@@ -228,13 +250,14 @@ fn look(state: &State, request: &Request) -> Result<QueryResult, RpcError> {
 
 /// Like [`look`], for a response that will be filtered for this subject.
 fn look_for(subject: &Subject, state: &State, request: &Request) -> Result<QueryResult, RpcError> {
-    if let Op::KvKeys { prefix, .. } = &request.op
+    if let Op::KvKeys { prefix, .. } = request.op.unordered()
         && acl::needs_whole_keys(subject, &request.op)
     {
-        namespace::require(state, &request.namespace)?;
-        let op = Op::KvKeys { prefix: prefix.clone(), separator: Bytes::new() };
-        return query(state, &request.namespace, &op)
-            .ok_or_else(|| rejected("this operation does not read tables"));
+        let mut op = Op::KvKeys { prefix: prefix.clone(), separator: Bytes::new() };
+        if let Op::AtIndex { index, .. } = request.op {
+            op = Op::AtIndex { index, op: Box::new(op) };
+        }
+        return look(state, request, &op);
     }
-    look(state, request)
+    look(state, request, &request.op)
 }

@@ -2,13 +2,10 @@
 
 use model::SessionId;
 use model::command::{KvCommandV1, KvPutV1, Rejection};
+use model::range::KEY_BYTES_MAX;
 use model::rpc::{KvWrite, RpcError};
 
 use crate::endpoint::rejected;
-
-/// Maximum length of a key in bytes. Consul has no such limit, but keys are held in memory and in
-/// indexes.
-pub(super) const KEY_BYTES_MAX: usize = 64 << 10;
 
 /// Result of validating a write to a key.
 #[derive(Debug, PartialEq, Eq)]

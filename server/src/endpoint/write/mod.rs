@@ -150,6 +150,8 @@ impl Endpoint {
                 // removed because of missing permissions.
                 Ok((index, acl::filter(frame.subject, op, body)?.0))
             }
+            Op::RangeTxn(txn) => self.propose(frame, Command::RangeTxnV1(txn.clone())).await,
+            Op::History(op) => self.write_history(frame, op).await,
             Op::TransferLeader { to } => self.transfer(*to).await,
             Op::RemovePeer { id } => self.remove_peer(*id).await,
             Op::AutopilotConfigure { configuration, cas } => {
@@ -334,6 +336,7 @@ fn body_of(outcome: Outcome) -> Result<Body, RpcError> {
         Outcome::Done => Ok(Body::Done),
         Outcome::Bool(held) => Ok(Body::Bool(held)),
         Outcome::Txn(done) => Ok(Body::Txn(done)),
+        Outcome::RangeTxn(done) => Ok(Body::RangeTxn(done)),
         Outcome::AppConfig(outcome) => {
             Ok(AppReply::Written { outcome: *outcome, problems: Vec::new() }.into())
         }

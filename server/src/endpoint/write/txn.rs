@@ -4,10 +4,10 @@
 use model::Name;
 use model::acl::{Access, Resource};
 use model::api::sizes;
+use model::range::KEY_BYTES_MAX;
 use model::rpc::{Op, Request, RpcError, TxnOp};
 use model::txn::{CatalogVerbV1, KvTxnV1, KvVerbV1, OPERATIONS_MAX, TxnErrorV1, TxnOpV1};
 
-use super::key::KEY_BYTES_MAX;
 use super::register;
 use crate::acl::RequiredPermission;
 use crate::endpoint::{Caller, Endpoint, ReadConfirmation, rejected};

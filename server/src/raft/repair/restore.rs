@@ -237,9 +237,14 @@ impl Node {
         };
         let done = tokio::time::timeout(PROPOSE_MAX, tries).await;
         match done.unwrap_or_else(|_| Err(errors::unknown_outcome()))? {
-            (index, Outcome::Done | Outcome::Bool(_) | Outcome::Txn(_) | Outcome::AppConfig(_)) => {
-                Ok(index)
-            }
+            (
+                index,
+                Outcome::Done
+                | Outcome::Bool(_)
+                | Outcome::Txn(_)
+                | Outcome::RangeTxn(_)
+                | Outcome::AppConfig(_),
+            ) => Ok(index),
             (_, Outcome::Rejected(reason)) => Err(RpcError::Rejected(reason)),
         }
     }

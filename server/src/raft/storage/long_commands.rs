@@ -7,6 +7,7 @@ use model::appconfig::{AppChangeV1, FileEditV1};
 use model::command::{
     CatalogWriteV1, Command, DeregisterV1, EnvelopeV1, KvCommandV1, NodeWriteV1, RegisterV1,
 };
+use model::range::{RangeStepV1, RangeTxnV1};
 use model::row::Status;
 use model::txn::{KvVerbV1, TxnOpV1};
 use state::State;
@@ -16,6 +17,8 @@ use state::State;
 const COMMANDS_MAX: usize = 64;
 /// Like [`COMMANDS_MAX`], if each command writes a single key, which takes much less time.
 const KEYS_MAX: usize = 512;
+/// Maximum number of comparisons and steps of a transaction on ranges that is applied quickly.
+const RANGE_STEPS_MAX: usize = 8;
 /// Maximum number of locks and prepared queries of a session that can be ended quickly.
 const OWNED_MAX: usize = 8;
 /// Maximum size in bytes of all these commands together.
@@ -32,7 +35,11 @@ pub(super) fn takes_long<'a>(
     bytes > BYTES_MAX
         || commands.into_iter().any(|(_, envelope)| {
             count += 1;
-            if !matches!(envelope.command, Command::KvV1(_)) {
+            let writes_one_key = match &envelope.command {
+                Command::RangeTxnV1(txn) => txn.success.len().max(txn.failure.len()) <= 1,
+                command => matches!(command, Command::KvV1(_)),
+            };
+            if !writes_one_key {
                 commands_max = COMMANDS_MAX;
             }
             count > commands_max || !changes_few_rows(envelope, state)
@@ -53,6 +60,7 @@ fn changes_few_rows(envelope: &EnvelopeV1, state: &State) -> bool {
             removes_few(gone, &envelope.namespace, state)
         }
         Command::TxnV1(ops) => ops.len() <= COMMANDS_MAX && ops.iter().all(uses_one_key),
+        Command::RangeTxnV1(txn) => uses_few_keys(txn),
         Command::SessionDestroyV1(id) => {
             !state.session_owns_more_than(&envelope.namespace, *id, OWNED_MAX)
         }
@@ -76,6 +84,19 @@ fn removes_few(gone: &DeregisterV1, namespace: &str, state: &State) -> bool {
 /// Returns whether an operation of a transaction reads or writes at most one key.
 fn uses_one_key(op: &TxnOpV1) -> bool {
     matches!(op, TxnOpV1::Kv(op) if !matches!(op.verb, KvVerbV1::GetTree | KvVerbV1::DeleteTree))
+}
+
+/// Returns whether a transaction on ranges is short, and uses only the current rows of single keys.
+fn uses_few_keys(txn: &RangeTxnV1) -> bool {
+    let RangeTxnV1 { comparisons, success, failure } = txn;
+    comparisons.len() + success.len() + failure.len() <= RANGE_STEPS_MAX
+        && comparisons.iter().all(|comparison| comparison.range.is_single())
+        && success.iter().chain(failure).all(|step| match step {
+            RangeStepV1::Put(_) => true,
+            RangeStepV1::Delete(delete) => delete.range.is_single(),
+            RangeStepV1::Read(read) => read.range.is_single() && read.revision == LogIndex::ZERO,
+            RangeStepV1::Txn(_) => false,
+        })
 }
 
 /// Returns whether a registration can only change a few rows. A critical check ends the sessions

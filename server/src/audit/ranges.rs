@@ -1,0 +1,49 @@
+//! Names transactions on ranges of keys and operations on the history, and their objects.
+
+use model::history::{HistoryCommandV1, HistoryOp};
+use model::range::{KeyRangeV1, RangeEndV1, RangeStepV1, RangeTxnV1};
+
+use super::operation::{Description, object, shortened};
+
+/// A transaction with one step and no condition has the name of Consul's operation.
+pub(super) fn describe_txn(txn: &RangeTxnV1) -> Description {
+    let name = match (&txn.comparisons[..], &txn.success[..]) {
+        ([], [RangeStepV1::Put(_)]) => "kv.write",
+        ([], [RangeStepV1::Delete(_)]) => "kv.delete",
+        ([], [RangeStepV1::Read(read)]) if read.range.is_single() => "kv.read",
+        ([], [RangeStepV1::Read(_)]) => "kv.list",
+        _ => "txn",
+    };
+    let mut objects: Vec<String> = Vec::new();
+    for (_, range) in txn.accesses() {
+        let object = range_object(&range);
+        if objects.len() < super::OBJECTS_MAX && !objects.contains(&object) {
+            objects.push(object);
+        }
+    }
+    (name, objects)
+}
+
+pub(super) fn describe_history(op: &HistoryOp) -> Description {
+    let (name, topic) = match op {
+        HistoryOp::Status => return ("operator.read", Vec::new()),
+        HistoryOp::Changes(read) => ("history.read", read.topic),
+        HistoryOp::Write(command) => match command {
+            HistoryCommandV1::Enable(topic) => ("history.enable", *topic),
+            HistoryCommandV1::Configure { topic, .. } => ("history.configure", *topic),
+            HistoryCommandV1::Compact(_) => ("history.compact", command.topic()),
+        },
+    };
+    (name, vec![object("topic", topic.name())])
+}
+
+fn range_object(range: &KeyRangeV1) -> String {
+    let prefix = range.common_prefix();
+    let end = match &range.end {
+        RangeEndV1::Single => return object("key", &range.start),
+        _ if *range == KeyRangeV1::prefix(prefix.clone()) => return object("key-prefix", prefix),
+        RangeEndV1::Before(end) => shortened(end),
+        RangeEndV1::Open => String::new(),
+    };
+    format!("{}..{end}", object("key-range", &range.start))
+}
