@@ -440,7 +440,8 @@ fn broke_off(error: &reqwest::Error) -> String {
     format!("the agent's response was cut off: {}; try again", root(error))
 }
 
-fn root(error: &reqwest::Error) -> &dyn std::error::Error {
+/// Returns the innermost cause of an error.
+pub(super) fn root(error: &reqwest::Error) -> &dyn std::error::Error {
     let mut cause: &dyn std::error::Error = error;
     while let Some(next) = cause.source() {
         cause = next;

@@ -97,6 +97,11 @@ impl Cluster {
         Ok(target)
     }
 
+    /// Runs a future to completion on the calling thread.
+    pub(super) fn run<T>(&self, work: impl Future<Output = T>) -> T {
+        self.agent.run(work)
+    }
+
     /// Returns the secret of the token in use, or `None` if the cluster has no ACLs.
     ///
     /// Fails unless the token has all permissions. A cluster silently leaves out what a token may

@@ -16,8 +16,13 @@ pub(super) fn run(pair: &ClusterPair) -> CommandResult {
     let mut lines = comparison.differences();
     lines.extend(omissions.iter().filter(|omission| omission.is_error).map(Omission::line));
     let (source, target, _) = read_keys(pair)?;
-    lines.extend(keys::differences(&source, &target));
+    lines.extend(keys::differences("Consul", &source, &target));
     lines.extend(nodes::differences(&read::nodes(&pair.source)?, &read::nodes(&pair.target)?));
+    report(lines)
+}
+
+/// Prints the differences, and fails if there are any.
+pub(super) fn report(lines: Vec<String>) -> CommandResult {
     if lines.is_empty() {
         out::line("No differences");
         return Ok(());

@@ -2,7 +2,7 @@
 
 use model::AclId;
 
-use super::cluster::{ClusterPair, RequestError};
+use super::cluster::{Cluster, ClusterPair, RequestError};
 use super::inventory::{Keys, NodeOwner, Omission};
 use super::plan::keys::{self, KeyRecord};
 use super::plan::nodes;
@@ -18,6 +18,11 @@ pub(super) fn run(pair: &ClusterPair, dry_run: bool) -> CommandResult {
     for stage in [copy_objects, copy_keys, copy_nodes] {
         errors += report(&stage(pair, dry_run)?);
     }
+    verdict(errors)
+}
+
+/// Fails if a copy had errors.
+pub(super) fn verdict(errors: usize) -> CommandResult {
     match errors {
         0 => Ok(()),
         _ => Err(format!("the copy is incomplete; errors above: {errors}").into()),
@@ -34,8 +39,13 @@ pub(super) fn report(omissions: &[Omission]) -> usize {
 }
 
 fn summary(what: &str, total: usize, written: usize, dry_run: bool) {
+    summary_for("Consul", what, total, written, dry_run);
+}
+
+/// Prints how many objects the source with this name has, and how many were written.
+pub(super) fn summary_for(source: &str, what: &str, total: usize, written: usize, dry_run: bool) {
     let verb = if dry_run { "to write" } else { "written" };
-    out::line(format!("{what}: {total} in Consul, {written} {verb}"));
+    out::line(format!("{what}: {total} in {source}, {written} {verb}"));
 }
 
 /// The objects of both clusters, without the token that is used for Muster.
@@ -112,8 +122,21 @@ fn copy_keys(pair: &ClusterPair, dry_run: bool) -> Result<Vec<Omission>, Request
         let what = format!("the lock on {}", keys::describe(name));
         omissions.push(Omission::note(what, "its program must acquire it again"));
     }
-    let mut changes = keys::copies(&source, &target);
-    for name in keys::take_locked(&mut changes, &target) {
+    let written = write_keys(&pair.target, &source, &target, dry_run, &mut omissions)?;
+    summary("Keys", source.len(), written, dry_run);
+    Ok(omissions)
+}
+
+/// Gives Muster, which has the keys `target`, all keys of the source. Returns the number of writes.
+pub(super) fn write_keys(
+    muster: &Cluster,
+    source: &Keys,
+    target: &Keys,
+    dry_run: bool,
+    omissions: &mut Vec<Omission>,
+) -> Result<usize, RequestError> {
+    let mut changes = keys::copies(source, target);
+    for name in keys::take_locked(&mut changes, target) {
         omissions.push(Omission::error(keys::describe(name), "a session in Muster holds it"));
     }
     let mut refused = Vec::new();
@@ -124,12 +147,12 @@ fn copy_keys(pair: &ClusterPair, dry_run: bool) -> Result<Vec<Omission>, Request
         }));
     } else {
         let progress = Progress::count("Copying keys", changes.len() as u64);
-        refused = write::keys(&pair.target, &changes, |done| progress.add(done))?;
+        refused = write::keys(muster, &changes, |done| progress.add(done))?;
     }
-    summary("Keys", source.len(), changes.len() - refused.len(), dry_run);
+    let written = changes.len() - refused.len();
     omissions
         .extend(refused.into_iter().map(|(name, why)| Omission::error(keys::describe(name), why)));
-    Ok(omissions)
+    Ok(written)
 }
 
 fn copy_nodes(pair: &ClusterPair, dry_run: bool) -> Result<Vec<Omission>, RequestError> {

@@ -9,6 +9,7 @@ mod cluster;
 mod compare;
 mod copy;
 mod data_dir;
+mod etcd;
 mod fields;
 mod follow;
 mod inventory;
@@ -23,13 +24,13 @@ use super::console::flags::{Flag, Kind, ParsedArgs, flag};
 use super::{Command, CommandResult, no_arguments};
 
 /// The sources other than Consul.
-static SOURCES: &[Source] = &[];
+static SOURCES: &[Source] = &[self::etcd::SOURCE];
 
 static FLAGS: &[Flag] = &[
     flag(
         "from",
         Kind::Value,
-        "Address of a Consul agent: host:port, http://…, https://… or unix://….",
+        "Address of a Consul agent: host:port, http://…, https://… or unix://…. Or of another system: etcd://[user:password@]host:port.",
     ),
     flag("dry-run", Kind::Bool, "Print what would be copied, and change nothing."),
     flag("compare", Kind::Bool, "List the differences. The exit code is 0 only if there are none."),
@@ -48,13 +49,18 @@ static FLAGS: &[Flag] = &[
         Kind::Value,
         "Data directory of this machine's Consul agent. Registers its services and checks with the Muster agent.",
     ),
-    flag("from-token", Kind::Value, "Token for Consul, with the policy global-management."),
+    flag("from-prefix", Kind::Value, "Copy only those keys of etcd that have this prefix."),
+    flag(
+        "from-token",
+        Kind::Value,
+        "Token for Consul, with the policy global-management. For other systems, the password of the user in -from.",
+    ),
     flag("from-token-file", Kind::Value, "File that holds this token."),
-    flag("from-ca-file", Kind::Value, "Like -ca-file, for Consul."),
-    flag("from-ca-path", Kind::Value, "Like -ca-path, for Consul."),
-    flag("from-client-cert", Kind::Value, "Like -client-cert, for Consul."),
-    flag("from-client-key", Kind::Value, "Like -client-key, for Consul."),
-    flag("from-tls-server-name", Kind::Value, "Like -tls-server-name, for Consul."),
+    flag("from-ca-file", Kind::Value, "Like -ca-file, for the source."),
+    flag("from-ca-path", Kind::Value, "Like -ca-path, for the source."),
+    flag("from-client-cert", Kind::Value, "Like -client-cert, for the source."),
+    flag("from-client-key", Kind::Value, "Like -client-key, for the source."),
+    flag("from-tls-server-name", Kind::Value, "Like -tls-server-name, for the source."),
 ];
 
 pub(super) const COMMAND: Command = Command {
@@ -64,10 +70,12 @@ pub(super) const COMMAND: Command = Command {
 Copies keys, policies, roles, tokens with their secrets, auth methods, binding rules,
 prepared queries, config entries and external nodes, and names what it cannot copy.
 It can be run again. Environment variables apply only to Muster.
+From etcd, it copies the keys that have no lease.
 
     muster migrate -from=http://consul:8500 -from-token-file=consul.token -dry-run
     muster migrate -from=http://consul:8500 -from-token-file=consul.token -follow
-    muster migrate -from-data-dir=/opt/consul",
+    muster migrate -from-data-dir=/opt/consul
+    muster migrate -from=etcd://etcd1:2379 -namespace=kubernetes",
     arguments: "",
     flags: || FLAGS.to_vec(),
     client: true,

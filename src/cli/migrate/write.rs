@@ -20,7 +20,7 @@ const BATCH_KEYS_MAX: usize = 64;
 const BATCH_BYTES_MAX: usize = 128 << 10;
 
 /// Separates a refusal, which is returned as `Some`, from an unavailable cluster.
-fn refusal(result: Result<(), RequestError>) -> Result<Option<String>, RequestError> {
+pub(super) fn refusal(result: Result<(), RequestError>) -> Result<Option<String>, RequestError> {
     match result {
         Ok(()) => Ok(None),
         Err(RequestError::Refused(why)) => Ok(Some(why)),

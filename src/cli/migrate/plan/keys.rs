@@ -112,7 +112,7 @@ pub(crate) fn take_locked<'a>(changes: &mut Vec<KeyChange<'a>>, target: &Keys) -
 }
 
 /// Returns one line for each difference.
-pub(crate) fn differences(source: &Keys, target: &Keys) -> Vec<String> {
+pub(crate) fn differences(source_name: &str, source: &Keys, target: &Keys) -> Vec<String> {
     let changed = source.iter().filter_map(|(name, content)| {
         let Some(old) = target.get(name) else { return Some((name, Difference::OnlyInSource)) };
         let fields = [("Flags", old.flags != content.flags), ("Value", old.value != content.value)];
@@ -122,7 +122,7 @@ pub(crate) fn differences(source: &Keys, target: &Keys) -> Vec<String> {
     });
     let extra = target.keys().filter(|name| !source.contains_key(*name));
     let all = changed.chain(extra.map(|name| (name, Difference::OnlyInTarget)));
-    all.map(|(name, difference)| difference.line(&describe(name))).collect()
+    all.map(|(name, difference)| difference.line_for(source_name, &describe(name))).collect()
 }
 
 pub(crate) fn describe(name: &str) -> String {

@@ -20,8 +20,13 @@ impl Difference {
     }
 
     pub(super) fn line(&self, what: &str) -> String {
+        self.line_for("Consul", what)
+    }
+
+    /// Like [`Difference::line`], for the source with this name.
+    pub(super) fn line_for(&self, source: &str, what: &str) -> String {
         match self {
-            Self::OnlyInSource => format!("only in Consul: {what}"),
+            Self::OnlyInSource => format!("only in {source}: {what}"),
             Self::OnlyInTarget => format!("only in Muster: {what}"),
             Self::Fields(names) => format!("different: {what}: {}", names.join(", ")),
         }
