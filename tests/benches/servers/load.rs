@@ -108,11 +108,33 @@ pub(crate) async fn run(
     // Connect all clients first. While others send requests, this could take longer than the warm-up.
     let mut connected = Vec::with_capacity(clients);
     for seed in 0..clients {
-        connected.push(match work {
+        let client = match work {
             Work::Resolve => Client::resolver(target, seed as u64).await?,
             _ => Client::connect(target, seed as u64).await?,
-        });
+        };
+        connected.push((client, work));
     }
+    repeat(connected, time, cpu).await
+}
+
+/// A client that performs one kind of operation.
+pub(crate) trait Stepper: Send + 'static {
+    /// Performs the operation once.
+    fn step(&mut self) -> impl Future<Output = Result<(), String>> + Send;
+}
+
+impl Stepper for (Client, Work) {
+    fn step(&mut self) -> impl Future<Output = Result<(), String>> + Send {
+        self.0.step(self.1)
+    }
+}
+
+/// Like [`run`], with clients that are connected already.
+pub(crate) async fn repeat(
+    connected: Vec<impl Stepper>,
+    time: Duration,
+    cpu: impl Fn() -> Duration,
+) -> Result<Run, String> {
     let mut all = JoinSet::new();
     let begin = Instant::now() + WARM_UP;
     for mut client in connected {
@@ -123,7 +145,7 @@ pub(crate) async fn run(
                 if asked >= begin + time {
                     return Ok::<_, String>(latencies);
                 }
-                client.step(work).await?;
+                client.step().await?;
                 if asked >= begin {
                     latencies.push(asked.elapsed());
                 }

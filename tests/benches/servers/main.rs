@@ -106,6 +106,12 @@ impl Bench<'_> {
         if self.options.has("checks") && checks::fits(kind) {
             checks::run(self, table).await?;
         }
+        if self.options.has("etcd") && matches!(kind, Kind::Muster | Kind::Etcd) {
+            measurements::etcd::run(self, table).await?;
+        }
+        if self.options.has("history") && kind == Kind::Muster {
+            measurements::etcd::history(self, table).await?;
+        }
         if self.options.has("appconfig") && kind == Kind::Muster {
             appconfig::next_to_keys(self, table).await?;
         }

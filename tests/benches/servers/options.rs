@@ -24,6 +24,7 @@ pub(crate) struct Options {
     pub(crate) watchers: usize,
     pub(crate) subscribers: Vec<usize>,
     pub(crate) files: u64,
+    pub(crate) leases: u64,
     pub(crate) agents: u32,
     pub(crate) only: Vec<String>,
     pub(crate) muster: Option<PathBuf>,
@@ -31,7 +32,7 @@ pub(crate) struct Options {
 }
 
 /// The available measurements, in the order in which they run.
-const SETS: [&str; 20] = [
+const SETS: &[&str] = &[
     "put",
     "get",
     "lock",
@@ -49,6 +50,8 @@ const SETS: [&str; 20] = [
     "datacenters",
     "idle",
     "checks",
+    "etcd",
+    "history",
     "appconfig",
     "push",
     "files",
@@ -65,8 +68,9 @@ impl Options {
             watchers: 1_000,
             subscribers: vec![1_000, 10_000],
             files: 100_000,
+            leases: 100_000,
             agents: 10,
-            only: SETS.map(str::to_owned).to_vec(),
+            only: SETS.iter().map(|set| (*set).to_owned()).collect(),
             muster: None,
             peers: None,
         };
@@ -89,6 +93,7 @@ impl Options {
                     options.subscribers = each.collect::<Result<_, _>>()?;
                 }
                 "--files" => options.files = within(&arg, &value, 2 * FEW_FILES..=FILES_MAX)?,
+                "--leases" => options.leases = within(&arg, &value, 1..=1_000_000)?,
                 "--agents" => options.agents = within(&arg, &value, 1..=AGENTS_MAX)?,
                 "--clients" => {
                     let parsed: Result<_, _> = value.split(',').map(str::parse).collect();

@@ -73,15 +73,20 @@ impl Http {
         Ok((head.status, body))
     }
 
-    /// Sends a POST whose response is a stream, which [`Http::next_chunk`] then reads.
-    pub(crate) async fn open_stream(&mut self, path: &str, body: &[u8]) -> io::Result<()> {
-        let head = self.begin("POST", path, body).await?;
+    /// Sends a request whose response is a stream, which [`Http::next_chunk`] then reads.
+    pub(crate) async fn open_stream(
+        &mut self,
+        method: &str,
+        path: &str,
+        body: &[u8],
+    ) -> io::Result<()> {
+        let head = self.begin(method, path, body).await?;
         self.answer.drain(..head.bytes);
         if head.status == 200 && head.body_bytes.is_none() {
             return Ok(());
         }
         let text = String::from_utf8_lossy(&self.answer);
-        Err(io::Error::other(format!("POST {path}: {} {text}", head.status)))
+        Err(io::Error::other(format!("{method} {path}: {} {text}", head.status)))
     }
 
     /// Waits for the next part of a stream.

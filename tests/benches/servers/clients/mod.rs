@@ -1,6 +1,7 @@
 //! Clients for the protocols of the measured servers.
 
 pub(crate) mod client;
+pub(crate) mod grpc;
 pub(crate) mod http;
 pub(crate) mod http2;
 pub(crate) mod redis;

@@ -34,7 +34,7 @@ const CONNECTIONS_MAX: usize = 10_000;
 const STREAMS: usize = 100;
 
 /// The time at which a client received a response, or the reason why it did not.
-type Heard = Result<Instant, String>;
+pub(crate) type Heard = Result<Instant, String>;
 
 /// The data that the blocking queries watch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -217,7 +217,7 @@ async fn follow(mut http: Http, heard: mpsc::Sender<Heard>) {
     const MARK: &[u8] = b"\"Release\"";
     let request = json!({"Files": [{"App": NAME, "Name": NAME}]}).to_string();
     let following = async {
-        http.open_stream("/v1/appconfig/watch", request.as_bytes()).await?;
+        http.open_stream("POST", "/v1/appconfig/watch", request.as_bytes()).await?;
         loop {
             let is_release = http.next_chunk().await?.windows(MARK.len()).any(|part| part == MARK);
             if is_release && heard.send(Ok(Instant::now())).await.is_err() {
@@ -239,7 +239,10 @@ async fn subscribe(mut redis: Redis, heard: mpsc::Sender<Heard>) {
 }
 
 /// Waits until each client has received one response. Returns the times of the responses.
-async fn all(answers: &mut mpsc::Receiver<Heard>, count: usize) -> Result<Vec<Instant>, String> {
+pub(crate) async fn all(
+    answers: &mut mpsc::Receiver<Heard>,
+    count: usize,
+) -> Result<Vec<Instant>, String> {
     let mut times = Vec::with_capacity(count);
     let every = async {
         while times.len() < count {

@@ -8,6 +8,7 @@ pub(crate) mod containers;
 pub(crate) mod datacenters;
 pub(crate) mod dns;
 pub(crate) mod encryption;
+pub(crate) mod etcd;
 pub(crate) mod fanout;
 pub(crate) mod idle;
 pub(crate) mod keys;
