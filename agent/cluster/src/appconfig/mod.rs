@@ -37,7 +37,8 @@ pub use self::file_watch::{FileAnswer, FileWatch};
 pub use self::hash::{hash_text, parse_hash};
 pub use self::long_poll::{PollAnswer, PollCondition};
 pub use self::stream::{FileStream, STREAM_FILES_MAX, StreamRequest, StreamUpdate};
-use self::subscribers::{SubscriberGuard, Subscribers};
+pub use self::subscribers::SubscriberGuard;
+use self::subscribers::Subscribers;
 use crate::acl::TokenStore;
 pub use crate::last_known::STREAM_CONTENT_BYTES_MAX;
 use crate::settings::ClusterSettings;
@@ -98,7 +99,8 @@ impl FileFollower {
         &self.subscribers.node
     }
 
-    fn subscribe(&self, client: &FileClient, read: AppRead) -> Result<Subscription, ViewError> {
+    /// Follows a read of files for a client. Fails if the agent follows too many already.
+    pub fn subscribe(&self, client: &FileClient, read: AppRead) -> Result<Subscription, ViewError> {
         let question = client.question(read);
         if self.view.subscribed() >= self.followed_max && self.view.held(&question).is_none() {
             return Err(RpcError::Busy.into());
@@ -108,7 +110,11 @@ impl FileFollower {
 
     /// Lists a client as a subscriber until the result is dropped. Clients of files in other
     /// datacenters are not listed.
-    fn enlist(&self, client: &FileClient, files: Vec<SubscribedFile>) -> Option<SubscriberGuard> {
+    pub fn enlist(
+        &self,
+        client: &FileClient,
+        files: Vec<SubscribedFile>,
+    ) -> Option<SubscriberGuard> {
         client.dc.is_empty().then(|| {
             self.subscribers.add(Subscriber {
                 client: client.identity.clone(),

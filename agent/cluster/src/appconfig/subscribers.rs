@@ -28,7 +28,7 @@ pub(super) struct Subscribers {
 }
 
 /// Keeps a client in the list.
-pub(super) struct SubscriberGuard {
+pub struct SubscriberGuard {
     subscriber: Arc<Mutex<Subscriber>>,
     all: Arc<Subscribers>,
 }

@@ -1,11 +1,50 @@
-//! Lets the clients of Apollo use Muster.
+//! Serves the clients of Apollo from the configuration centre: the meta service, the config service
+//! and the open API, all on one port.
+//!
+//! An appId is an app, a cluster is a variant, and a namespace is a file. In this crate, the word
+//! "namespace" has Apollo's meaning.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `handler` | finds the route of a request; the meta service |
+//! | `configs` | `/configs` and `/configfiles` |
+//! | `notifications` | the long polls |
+//! | `openapi` | the open API |
+//! | `reader` | reads the files of a namespace, never older than the client knows them |
+//! | `credentials` | finds the token of a request, also by its signature |
+//! | `layers` | chooses the releases that a client gets (no I/O) |
+//! | `document` | the items in the content of a file, and their changes (no I/O) |
+//! | `names` | translates the names of namespaces and clusters (no I/O) |
+//! | `error` | errors in Apollo's form |
+
+mod configs;
+mod credentials;
+mod document;
+mod error;
+mod handler;
+mod layers;
+mod names;
+mod notifications;
+mod openapi;
+mod reader;
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use adapter::http::{self, HttpHandler, HttpRequest, HttpResponse, StatusCode};
-use adapter::{Adapter, AdapterContext, ConnectionHandler};
-use model::backend::BoxFuture;
+use adapter::{Adapter, AdapterContext, AdapterSettings, ConnectionHandler, Setting, SettingKind};
 use model::rpc::ClientProtocol;
+
+use self::handler::ApolloHandler;
+
+/// Java's client gives up a poll after 90 s.
+const POLL_TIMEOUTS: SettingKind =
+    SettingKind::Duration(Duration::from_secs(1), Duration::from_secs(85));
+
+const SETTINGS: &[Setting] = &[
+    Setting::new("advertise", SettingKind::Texts),
+    Setting::new("envs", SettingKind::TextMap),
+    Setting::new("poll_timeout", POLL_TIMEOUTS),
+];
 
 /// The adapter for the clients of Apollo.
 pub struct ApolloAdapter;
@@ -23,15 +62,21 @@ impl Adapter for ApolloAdapter {
         8080
     }
 
-    fn start(&self, context: Arc<AdapterContext>) -> Result<Arc<dyn ConnectionHandler>, String> {
-        Ok(http::server(&context, Arc::new(Router)))
+    fn settings(&self) -> &'static [Setting] {
+        SETTINGS
     }
-}
 
-struct Router;
+    fn check(&self, settings: &AdapterSettings) -> Result<(), String> {
+        let is_url = |url: &str| url.starts_with("http://") || url.starts_with("https://");
+        match settings.texts("advertise").into_iter().find(|url| !is_url(url)) {
+            Some(url) => {
+                Err(format!("apollo.advertise: {url:?} must begin with http:// or https://"))
+            }
+            None => Ok(()),
+        }
+    }
 
-impl HttpHandler for Router {
-    fn handle(self: Arc<Self>, _request: HttpRequest) -> BoxFuture<'static, HttpResponse> {
-        Box::pin(async { http::empty(StatusCode::NOT_FOUND) })
+    fn start(&self, context: Arc<AdapterContext>) -> Result<Arc<dyn ConnectionHandler>, String> {
+        Ok(adapter::http::server(&context, Arc::new(ApolloHandler::new(&context))))
     }
 }

@@ -1,0 +1,171 @@
+//! `/configs` and `/configfiles`: the released values of a namespace.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+
+use adapter::Sender;
+use adapter::http::{HttpResponse, Params, StatusCode, empty, response, text};
+use bytes::Bytes;
+use model::LogIndex;
+use model::appconfig::ContentBody;
+use model::row::AppFormatV1;
+use serde_json::{Map, Value};
+
+use crate::document::{Document, write_property};
+use crate::error::{ApolloError, ApolloResult, JSON};
+use crate::layers::{Layer, NamespaceQuery, release_key};
+use crate::names;
+use crate::reader::{FileReader, bytes_of};
+
+/// Maximum size of all cached values in bytes. The cache is emptied when it is full.
+const CACHED_BYTES_MAX: usize = 64 << 20;
+/// Memory of an entry of the cache without its values, in bytes.
+const ENTRY_BYTES: usize = 256;
+
+/// The form of a response.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ResponseForm {
+    /// The values in JSON, with the release key.
+    Config,
+    /// Only the values in JSON.
+    Json,
+    /// The values as a properties file.
+    Properties,
+    /// The file itself, or its values if it is a properties file.
+    Raw,
+}
+
+/// The hash of each layer's content with whether it has properties, and whether the result is JSON.
+type CacheKey = (Vec<([u8; 32], bool)>, bool);
+
+/// Encoded values. All clients that get the same contents share them.
+#[derive(Default)]
+pub(crate) struct ValueCache(Mutex<(BTreeMap<CacheKey, Bytes>, usize)>);
+
+impl ValueCache {
+    fn get(&self, key: &CacheKey) -> Option<Bytes> {
+        rt::lock(&self.0).0.get(key).cloned()
+    }
+
+    fn put(&self, key: CacheKey, values: Bytes) {
+        let (entries, bytes) = &mut *rt::lock(&self.0);
+        let size = ENTRY_BYTES + values.len();
+        if *bytes + size > CACHED_BYTES_MAX {
+            (*entries, *bytes) = Default::default();
+        }
+        if entries.insert(key, values).is_none() {
+            *bytes += size;
+        }
+    }
+}
+
+/// A request for the values of a namespace.
+pub(crate) struct ConfigRequest<'a> {
+    pub(crate) reader: &'a FileReader,
+    pub(crate) cache: &'a ValueCache,
+    pub(crate) sender: &'a Sender,
+    pub(crate) query: &'a Params,
+}
+
+impl ConfigRequest<'_> {
+    pub(crate) async fn answer(
+        &self,
+        form: ResponseForm,
+        [app, cluster, namespace]: [&str; 3],
+    ) -> ApolloResult<HttpResponse> {
+        let asked = NamespaceQuery::new(app, cluster, self.query.filled("dataCenter"), namespace)?;
+        let announced = self.query.filled("messages").map_or(LogIndex::ZERO, newest_message);
+        let answer = self.reader.files(self.sender, &asked, announced).await?;
+        let client = self.reader.client(self.sender, &asked.app, self.query);
+        let layers = asked.layers(answer.files(), &client);
+        let Some(first) = layers.first().copied() else {
+            return Err(ApolloError::not_found(format!(
+                "Could not load configurations with appId: {app}, clusterName: {cluster}, \
+                 namespace: {namespace}"
+            )));
+        };
+        // A token that may not read a secret must not get it from the cache either.
+        for content in layers.iter().map(|layer| &layer.release.content) {
+            if content.secret && content.body != ContentBody::Omitted {
+                bytes_of(content)?;
+            }
+        }
+        let content_type = match first.release.info.format {
+            AppFormatV1::Properties => None,
+            AppFormatV1::Json => Some(JSON),
+            AppFormatV1::Yaml => Some("application/yaml;charset=UTF-8"),
+            AppFormatV1::Xml => Some("application/xml;charset=UTF-8"),
+            AppFormatV1::Text | AppFormatV1::Toml => Some("text/plain;charset=UTF-8"),
+        };
+        Ok(match (form, content_type) {
+            (ResponseForm::Raw, Some(content_type)) => {
+                response(StatusCode::OK, content_type, self.document(first).await?.text)
+            }
+            (ResponseForm::Raw | ResponseForm::Properties, _) => {
+                text(StatusCode::OK, self.values(&layers, false).await?)
+            }
+            (ResponseForm::Json, _) => {
+                response(StatusCode::OK, JSON, self.values(&layers, true).await?)
+            }
+            (ResponseForm::Config, _) => {
+                let key = release_key(&layers);
+                // Some clients do not escape the plus sign between two keys.
+                if self.query.get("releaseKey").is_some_and(|own| own.replace(' ', "+") == key) {
+                    return Ok(empty(StatusCode::NOT_MODIFIED));
+                }
+                let id = &first.view.file.id;
+                let used = if id.app == asked.app { names::cluster(&id.variant) } else { cluster };
+                let head = format!(
+                    r#"{{"appId":"{app}","cluster":{},"namespaceName":{},"releaseKey":"{key}","configurations":"#,
+                    Value::from(used),
+                    Value::from(namespace),
+                );
+                let values = self.values(&layers, true).await?;
+                response(StatusCode::OK, JSON, [head.as_bytes(), &values[..], &b"}"[..]].concat())
+            }
+        })
+    }
+
+    async fn document(&self, layer: Layer<'_>) -> ApolloResult<Document> {
+        let content = Box::pin(self.reader.content(self.sender, layer)).await?;
+        Document::parse(layer.release.info.format, &content)
+    }
+
+    /// Returns the values of all layers as JSON, or else as properties. Earlier layers win.
+    async fn values(&self, layers: &[Layer<'_>], as_json: bool) -> ApolloResult<Bytes> {
+        let mut key: CacheKey = (Vec::new(), as_json);
+        for Layer { release, .. } in layers {
+            key.0.push((release.content.hash, release.info.format == AppFormatV1::Properties));
+        }
+        // Last known answers lack the hashes of some secrets.
+        let has_hashes = key.0.iter().all(|(hash, _)| *hash != [0; 32]);
+        if let Some(values) = self.cache.get(&key) {
+            return Ok(values);
+        }
+        let mut all = Map::new();
+        for layer in layers.iter().rev() {
+            self.document(*layer).await?.add_to(&mut all);
+        }
+        let values =
+            Bytes::from(if as_json { Value::Object(all).to_string() } else { lines(&all) });
+        if has_hashes {
+            self.cache.put(key, values.clone());
+        }
+        Ok(values)
+    }
+}
+
+fn lines(values: &Map<String, Value>) -> String {
+    let mut text = String::new();
+    for (key, value) in values {
+        write_property(&mut text, key, value.as_str().unwrap_or_default(), true);
+    }
+    text
+}
+
+/// Returns the highest id in the messages that the client got with its notifications.
+fn newest_message(messages: &str) -> LogIndex {
+    let messages: Value = serde_json::from_str(messages).unwrap_or_default();
+    let ids = messages["details"].as_object().into_iter().flat_map(Map::values);
+    LogIndex(ids.filter_map(Value::as_u64).max().unwrap_or(0))
+}

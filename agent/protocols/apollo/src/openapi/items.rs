@@ -1,0 +1,102 @@
+//! The items of a namespace or a branch.
+
+use serde_json::{Value, json};
+
+use super::call::Call;
+use super::location::Location;
+use super::working_copy::WorkingCopy;
+use crate::document::Item;
+use crate::error::{ApolloError, ApolloResult, date};
+
+/// Number of items of a page, unless the request names another.
+const PAGE_ITEMS: usize = 50;
+
+/// Describes an item. Its author and time are those of the last change of any item.
+pub(super) fn describe(copy: &WorkingCopy, item: &Item) -> Value {
+    let of_draft = copy.draft.as_ref().map(|draft| (&*draft.author.user, draft.time_ms));
+    let info = copy.file.as_ref().map(|view| &view.current.info);
+    let of_release = info.map(|info| (&*info.author.user, info.time_ms));
+    let (author, time_ms) = of_draft.or(of_release).unwrap_or_default();
+    audited(json!({"key": item.key, "value": item.value, "comment": item.comment}), author, time_ms)
+}
+
+/// Adds the fields that all objects of the open API have.
+pub(super) fn audited(mut object: Value, author: &str, time_ms: u64) -> Value {
+    for event in ["Created", "LastModified"] {
+        object[format!("dataChange{event}By")] = author.into();
+        object[format!("dataChange{event}Time")] = date(time_ms).into();
+    }
+    object
+}
+
+pub(super) async fn page(call: &Call<'_>, location: &Location) -> ApolloResult<Value> {
+    let number = |name: &str, usual: usize| {
+        let invalid = |_| ApolloError::invalid(format!("{name} must be a number from 0"));
+        call.query.filled(name).map_or(Ok(usual), |text| text.parse().map_err(invalid))
+    };
+    let (page, size) = (number("page", 0)?, number("size", PAGE_ITEMS)?);
+    let copy = WorkingCopy::load(call, location).await?;
+    let items = copy.document.items.iter().skip(page.saturating_mul(size)).take(size);
+    let content: Value = items.map(|item| describe(&copy, item)).collect();
+    Ok(json!({"page": page, "size": size, "total": copy.document.items.len(), "content": content}))
+}
+
+pub(super) async fn get(call: &Call<'_>, location: &Location, key: &str) -> ApolloResult<Value> {
+    let copy = WorkingCopy::load(call, location).await?;
+    Ok(describe(&copy, copy.document.item(key).ok_or_else(|| missing(key))?))
+}
+
+pub(super) async fn create(call: &Call<'_>, location: &Location) -> ApolloResult<Value> {
+    let key = call.required("key")?;
+    let copy = WorkingCopy::load(call, location).await?;
+    if copy.document.item(key).is_some() {
+        return Err(ApolloError::invalid(format!("item already exists for itemKey:{key}")));
+    }
+    let item = set(call, location, copy, key).await?;
+    let item = json!({"key": item.key, "value": item.value, "comment": item.comment});
+    Ok(audited(item, call.text("dataChangeCreatedBy"), call.reader.context.clock.wall_ms()))
+}
+
+pub(super) async fn update(call: &Call<'_>, location: &Location, key: &str) -> ApolloResult<Value> {
+    if call.required("key")? != key {
+        return Err(ApolloError::invalid("Key in path and payload is not consistent"));
+    }
+    let copy = WorkingCopy::load(call, location).await?;
+    let may_create =
+        call.query.get("createIfNotExists").is_some_and(|it| it.eq_ignore_ascii_case("true"));
+    if !may_create && copy.document.item(key).is_none() {
+        return Err(missing(key));
+    }
+    set(call, location, copy, key).await.map(|_| Value::Null)
+}
+
+pub(super) async fn remove(call: &Call<'_>, location: &Location, key: &str) -> ApolloResult<Value> {
+    let mut copy = WorkingCopy::load(call, location).await?;
+    copy.document.item(key).ok_or_else(|| missing(key))?;
+    copy.document = copy.document.changed(&[], &[key])?;
+    call.write(vec![copy.save(location)], "").await.map(|_| Value::Null)
+}
+
+/// Saves the item in the body. It keeps its comment if the body has none.
+async fn set(
+    call: &Call<'_>,
+    location: &Location,
+    mut copy: WorkingCopy,
+    key: &str,
+) -> ApolloResult<Item> {
+    let value = match &call.body["value"] {
+        Value::String(text) => text.clone(),
+        scalar @ (Value::Number(_) | Value::Bool(_)) => scalar.to_string(),
+        _ => return Err(ApolloError::invalid("value must be a text")),
+    };
+    let old = copy.document.item(key).map(|old| old.comment.as_str());
+    let comment = call.body["comment"].as_str().or(old).unwrap_or_default().to_owned();
+    let item = Item { key: key.to_owned(), value, comment };
+    copy.document = copy.document.changed(std::slice::from_ref(&item), &[])?;
+    call.write(vec![copy.save(location)], "").await?;
+    Ok(item)
+}
+
+fn missing(key: &str) -> ApolloError {
+    ApolloError::not_found(format!("item not found for itemKey:{key}"))
+}

@@ -1,0 +1,96 @@
+//! Reads and saves the unpublished state of a namespace or a branch.
+
+use model::appconfig::{DraftView, FileEditV1, FileView, PlainText, ReleaseSelector, ReleaseView};
+use model::row::AppFormatV1;
+use serde_json::{Value, json};
+
+use super::call::{Call, FileChange};
+use super::location::{Location, no_branch};
+use crate::document::Document;
+use crate::error::ApolloResult;
+use crate::reader::bytes_of;
+
+/// The items that the next release would have. A branch has only those that differ.
+pub(super) struct WorkingCopy {
+    pub(super) document: Document,
+    /// The rules of a branch, in Apollo's form.
+    pub(super) rules: Value,
+    /// The published file.
+    pub(super) file: Option<FileView>,
+    /// The stored draft.
+    pub(super) draft: Option<DraftView>,
+}
+
+impl WorkingCopy {
+    /// Without a draft, the items are those of the current release. If another release has appeared
+    /// since the draft was saved, they are those of that release with the changes of the draft.
+    pub(super) async fn load(call: &Call<'_>, location: &Location) -> ApolloResult<Self> {
+        let draft = call.draft(&location.draft()).await?;
+        let file = call.file(&location.file).await?;
+        let usual_format = || AppFormatV1::of_file_name(&location.file.name);
+        let format = file.as_ref().map_or_else(usual_format, |view| view.file.format);
+        let current = || match &file {
+            Some(view) => document_of(&view.current),
+            None => Document::parse(format, b""),
+        };
+        let mut rules = Value::Null;
+        let document = match &draft {
+            None if location.is_branch => return Err(no_branch()),
+            None => current()?,
+            Some(draft) if location.is_branch => {
+                let branch: Value =
+                    serde_json::from_slice(&bytes_of(&draft.content)?).unwrap_or_default();
+                rules = branch["rules"].clone();
+                Document::parse(format, branch["text"].as_str().unwrap_or_default().as_bytes())?
+            }
+            Some(draft) => {
+                let saved = Document::parse(draft.format, &bytes_of(&draft.content)?)?;
+                if draft.base == current_number(file.as_ref()) || draft.format != format {
+                    saved
+                } else {
+                    let base = call.release(&location.file, ReleaseSelector::Number(draft.base));
+                    let base = match base.await? {
+                        Some(base) => document_of(&base)?,
+                        None => Document::parse(format, b"")?,
+                    };
+                    current()?.merged(&base, &saved)?
+                }
+            }
+        };
+        Ok(Self { document, rules, file, draft })
+    }
+
+    /// Returns the number of the current release; 0 if there is none.
+    pub(super) fn current(&self) -> u64 {
+        current_number(self.file.as_ref())
+    }
+
+    /// Returns the change that stores this state. It fails if the draft has changed since `load`.
+    pub(super) fn save(&self, location: &Location) -> FileChange {
+        let (format, text, base) = match location.is_branch {
+            true => (AppFormatV1::Json, branch_text(&self.document.text, &self.rules), None),
+            false => (self.document.format, self.document.text.clone(), Some(self.current())),
+        };
+        let edit = FileEditV1::SaveDraft {
+            content: PlainText(text.into()),
+            format: Some(format),
+            secret: self.file.as_ref().is_some_and(|view| view.file.secret),
+            base,
+            cas: Some(self.draft.as_ref().map_or(0, |draft| draft.revision)),
+        };
+        (location.draft(), edit)
+    }
+}
+
+/// Returns the content of a branch's draft.
+pub(super) fn branch_text(items: &str, rules: &Value) -> String {
+    json!({"text": items, "rules": rules}).to_string()
+}
+
+fn current_number(file: Option<&FileView>) -> u64 {
+    file.map_or(0, |view| view.file.current)
+}
+
+pub(super) fn document_of(release: &ReleaseView) -> ApolloResult<Document> {
+    Document::parse(release.info.format, &bytes_of(&release.content)?)
+}
