@@ -16,6 +16,7 @@ pub use self::outcome::{Outcome, Rejection};
 pub use self::properties::{CommandProperties, DataGrowth};
 use crate::appconfig::AppCommandV1;
 use crate::client_lease::ClientLeaseCommandV1;
+use crate::etcd_auth::EtcdAuthCommandV1;
 use crate::history::HistoryCommandV1;
 use crate::id::{AclId, LeaseId, LogIndex, Name, NodeId, QueryId, SessionId};
 use crate::instance::InstanceCommandV1;
@@ -132,6 +133,8 @@ pub enum Command {
     ClientLeaseV1(Box<ClientLeaseCommandV1>),
     /// Register, change or remove instances of Nacos or Eureka.
     InstancesV1(Box<InstanceCommandV1>),
+    /// Change etcd's users or roles.
+    EtcdAuthV1(Box<EtcdAuthCommandV1>),
 }
 
 /// Identifies one restore; chosen by the leader.
@@ -413,7 +416,7 @@ pub enum KvCommandV1 {
     Cas(KvPutV1, LogIndex),
     /// Set and lock, unless another session holds the lock or a lock-delay is active.
     Acquire(KvPutV1, SessionId),
-    /// Set and unlock, if the session holds the lock.
+    /// Set and unlock, if the session holds the lock. If it waits for the lock, it stops waiting.
     Release(KvPutV1, SessionId),
     /// Delete one key. Succeeds even if the key does not exist.
     Delete(Bytes),
@@ -422,6 +425,12 @@ pub enum KvCommandV1 {
     DeleteCas(Bytes, LogIndex),
     /// Delete all keys with this prefix.
     DeleteTree(Bytes),
+    /// Like `Acquire`. If the lock cannot be acquired now, the session waits for it in a queue. While
+    /// sessions wait, only the first of them can acquire the lock.
+    AcquireOrWait(KvPutV1, SessionId),
+    /// Give the lock on this key to the first waiter, if it is free. Other commands do this by
+    /// themselves, except at the end of a lock-delay and after a restore.
+    PassLock(Bytes),
 }
 
 /// A key, its new value and flags.

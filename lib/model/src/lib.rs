@@ -27,6 +27,7 @@
 //! | [`config_entry`] | config entries: kinds, fields and rules, and requests for them |
 //! | [`namespace`] | names and limits of namespaces |
 //! | [`appconfig`] | the configuration centre: its command, requests, limits and grey rules |
+//! | [`etcd_auth`] | etcd's users and roles: their command and requests, and what they allow |
 //! | [`txn`] | operations of a transaction and their results |
 //! | [`range`] | transactions on ranges of keys, with etcd's rules |
 //! | [`history`] | reads of recent changes, and the settings for keeping them |
@@ -45,6 +46,7 @@ pub mod catalog;
 pub mod client_lease;
 pub mod command;
 pub mod config_entry;
+pub mod etcd_auth;
 pub mod gossip;
 pub mod history;
 pub mod id;

@@ -9,8 +9,10 @@ mod acl;
 mod appconfig;
 mod client_lease;
 mod config_entry;
+mod etcd_auth;
 mod instance;
 mod lease;
+mod lock_waiter;
 mod namespace;
 mod prepared_query;
 mod removed_service;
@@ -32,11 +34,13 @@ pub use appconfig::{
 };
 pub use client_lease::{ClientKindV1, ClientLeaseV1, LeaseKeyV1};
 pub use config_entry::ConfigEntryV1;
+pub use etcd_auth::{EtcdAuthRowV1, EtcdAuthStatusV1, EtcdPermissionV1, EtcdRoleV1, EtcdUserV1};
 pub use instance::{
     InstanceDetailsV1, InstanceKeyV1, InstanceOverrideV1, InstanceStatusV1, InstanceWeightV1,
     KeptOverrideV1, ServiceSettingsV1,
 };
 pub use lease::LeaseV1;
+pub use lock_waiter::LockWaiterV1;
 pub use namespace::{NamespaceLimitsV1, NamespaceV1};
 pub use prepared_query::{
     PreparedQueryV1, QueryFailoverV1, QueryServiceV1, QueryTargetV1, QueryTemplateV1,

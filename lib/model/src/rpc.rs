@@ -23,6 +23,7 @@ use crate::appconfig::AppOp;
 use crate::client_lease::LeaseOp;
 use crate::command::{NamespaceCommandV1, RetryV1};
 use crate::config_entry::{ConfigEntryRead, ConfigEntryWrite};
+use crate::etcd_auth::EtcdAuthOp;
 use crate::gossip::event::UserEvent;
 use crate::history::HistoryOp;
 use crate::id::{LeaseId, LogIndex, Name, NodeId, SessionId};
@@ -40,7 +41,7 @@ pub use self::properties::OpProperties;
 pub use self::protocol::ClientProtocol;
 pub use self::reply::{
     AddressOwner, AutopilotServer, AutopilotState, Body, ConnectRoot, ConnectRoots, CoordinateMap,
-    Instance, LockedKey, Meta, RaftServer, Reply, RpcResult, Usage,
+    Instance, LockQueue, LockedKey, Meta, RaftServer, Reply, RpcResult, Usage,
 };
 
 /// Consistency mode of a read (Consul API docs, "Consistency Modes").
@@ -70,7 +71,8 @@ impl Consistency {
 /// A request to a server: an operation, and the fields that all requests have.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Request {
-    /// Secret of the caller's token; empty if anonymous.
+    /// Secret of the caller's token; empty if anonymous. For an etcd client, an encoded
+    /// [`EtcdCaller`](crate::etcd_auth::EtcdCaller).
     pub token: Name,
     /// Target datacenter. Empty means the datacenter of the server that receives the request.
     pub dc: Name,
@@ -325,6 +327,12 @@ pub enum Op {
     ClientLease(Box<LeaseOp>),
     /// Reads or changes instances for the clients of Nacos and Eureka.
     ClientInstances(Box<InstanceOp>),
+    /// Reads or changes etcd's users and roles. There is no fallback for older servers.
+    EtcdAuth(Box<EtcdAuthOp>),
+    /// Reads who holds the lock on a key, and who waits for it. With a `session`, no other waiter is
+    /// listed, and a blocking read wakes only when this session begins or stops waiting. Fallback
+    /// for older servers, which have no waiters: [`Op::KvGet`].
+    LockQueue { key: Bytes, session: Option<SessionId> },
 }
 
 /// Decodes the operations inside another operation. They cannot contain further operations, so that
@@ -523,6 +531,9 @@ pub enum KvWrite {
     DeleteCas { key: Bytes, index: LogIndex },
     /// Delete all keys with this prefix.
     DeleteTree { prefix: Bytes },
+    /// Like `Acquire`, but the session waits in a queue if it cannot have the lock now. There is no
+    /// fallback for older servers.
+    AcquireOrWait { key: Bytes, value: Bytes, flags: u64, session: Name },
 }
 
 /// A session to create. The handler has filled in the defaults.

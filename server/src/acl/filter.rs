@@ -8,6 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use model::acl::{Access, Resource};
 use model::config_entry::ConfigEntryRead;
+use model::etcd_auth::EtcdAuthReply;
 use model::history::HistoryOp;
 use model::row::{CheckV1, PreparedQueryV1, SecretV1};
 use model::rpc::{AddressOwner, Body, Instance, Op, RpcError};
@@ -119,6 +120,12 @@ pub(crate) fn filter(subject: &Subject, op: &Op, mut body: Body) -> Result<(Body
             let HistoryOp::Changes(read) = &**op else { return Err(super::unexpected_response()) };
             ranges::filter_changes(subject, read, batch)
         }
+        Body::EtcdAuth(reply) => {
+            if let EtcdAuthReply::OwnPermissions(own) = &mut **reply {
+                *own = subject.etcd_roles().cloned();
+            }
+            false
+        }
         Body::Txn(Ok(results)) => {
             results.retain(|result| reads_result(subject, result));
             // As in Consul, the response to a transaction does not say that results were removed.
@@ -130,6 +137,7 @@ pub(crate) fn filter(subject: &Subject, op: &Op, mut body: Body) -> Result<(Body
         | Body::KvEntry(_)
         | Body::RangeTxn(_)
         | Body::History(_)
+        | Body::LockQueue(_)
         | Body::Address(_)
         | Body::Names(_)
         | Body::RaftServers { .. }

@@ -13,6 +13,8 @@
 //! | `filter` | removes from responses what the token may not read |
 //! | `read`, `write` | reads and changes of tokens, policies, roles, auth methods and binding rules |
 //! | `login` | exchanges credentials of other systems for tokens |
+//! | `password` | hashes and checks passwords, and limits wrong ones |
+//! | `etcd` | checks etcd's users and roles |
 //! | `remote` | asks the primary datacenter about tokens that are not replicated |
 //!
 //! [`crate::endpoint`] calls all of this. The tasks in [`crate::leader`] create the built-in objects,
@@ -20,11 +22,13 @@
 
 mod appconfig;
 pub(crate) mod config_entry;
+pub(crate) mod etcd;
 mod expansion;
 mod filter;
 pub(crate) mod login;
 mod names;
 mod need;
+mod password;
 mod ranges;
 mod read;
 pub(crate) mod remote;
@@ -45,12 +49,13 @@ pub(crate) use self::appconfig::AppPermissions;
 pub(crate) use self::filter::{filter, has_acl_prefix, needs_whole_keys};
 pub(crate) use self::login::{LoginClient, OidcLogins, verify};
 pub(crate) use self::need::RequiredPermission;
-pub(crate) use self::read::{check_id, is_expired, look, owner_of_read, present};
+pub(crate) use self::password::{Passwords, login_refused};
+pub(crate) use self::read::{check_id, is_expired, look, owner_of_read, present, signing_token};
 pub(crate) use self::resolver::{Resolver, TokenHolder};
 pub(crate) use self::subject::Subject;
 pub(crate) use self::write::{
     Change, Credentials, LoginWay, OwningDatacenter, WriteContext, bootstrap, check_sizes,
-    empty_token, log_in, log_out, method_of_login, owner_of_write, plan,
+    create_user, empty_token, log_in, log_out, method_of_login, owner_of_write, plan, update_user,
 };
 use crate::config::Config;
 

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use model::acl::{AclRead, AclReply, ExpandedToken, TokenFilter};
+use aws_lc_rs::hmac;
+use model::acl::{ACCESS_KEY_PREFIX, AclRead, AclReply, ExpandedToken, SignedText, TokenFilter};
 use model::row::{AclTokenV1, SecretV1};
 use model::rpc::{Body, Op, RpcError};
 use model::{AclId, Name};
-use state::{QueryResult, State, query};
+use state::{AclTables, QueryResult, State, query};
 
 use super::expansion::Expansion;
 use super::login::hide_client_secret;
@@ -63,9 +64,13 @@ pub(crate) fn owner_of_read(read: &AclRead, config: &Config) -> Result<OwningDat
         return Ok(OwningDatacenter::Here);
     };
     match read {
-        AclRead::Token { .. } | AclRead::OwnToken { .. } | AclRead::Tokens(_) => {
-            Ok(OwningDatacenter::Primary(primary))
-        }
+        AclRead::Token { .. }
+        | AclRead::OwnToken { .. }
+        | AclRead::Tokens(_)
+        | AclRead::User { .. }
+        | AclRead::Users
+        | AclRead::Login { .. }
+        | AclRead::SigningToken { .. } => Ok(OwningDatacenter::Primary(primary)),
         AclRead::AuthMethod { .. }
         | AclRead::AuthMethods
         | AclRead::OidcMethods
@@ -110,6 +115,28 @@ pub(crate) fn look(state: &State, op: &Op, secret: &str) -> Option<QueryResult> 
     Some(found)
 }
 
+/// Returns the token that has made a signature, unless it has expired.
+pub(crate) fn signing_token(
+    tables: &AclTables,
+    signed: &SignedText,
+    now_ms: u64,
+) -> Option<Arc<AclTokenV1>> {
+    if !signed.is_within_limits() {
+        return None;
+    }
+    let has_signed = |token: &Arc<AclTokenV1>| {
+        SignedText::keys_of(&token.secret.0).iter().any(|key| {
+            let key = hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, key.as_bytes());
+            hmac::verify(&key, &signed.text, &signed.signature).is_ok()
+        })
+    };
+    let candidates = match signed.key_name.parse().ok().and_then(|id| tables.token(id)) {
+        Some(token) => vec![token],
+        None => tables.tokens_described(&format!("{ACCESS_KEY_PREFIX}{}", signed.key_name)),
+    };
+    candidates.into_iter().find(|token| !is_expired(token, now_ms) && has_signed(token))
+}
+
 /// Removes expired tokens from a response, and hides the secrets of tokens and OIDC clients if the
 /// reader may not change them. Fails if the client asked for one token and it has expired.
 pub(crate) fn present(
@@ -139,6 +166,16 @@ pub(crate) fn present(
         AclReply::ExpandedToken(found) if is_expired(&found.token, now_ms) => return expired(),
         AclReply::ExpandedToken(found) => hide(&mut found.token),
         AclReply::AuthMethods(rows) if hides => rows.iter_mut().for_each(hide_client_secret),
+        AclReply::Users(rows, _) => {
+            rows.retain(|row| !is_expired(&row.token, now_ms));
+            for row in rows {
+                Arc::make_mut(&mut row.token).secret = SecretV1(HIDDEN.into());
+                // Other datacenters need the hashes for their copies.
+                if hides {
+                    Arc::make_mut(&mut row.user).password_hash = SecretV1(HIDDEN.into());
+                }
+            }
+        }
         AclReply::Policies(_)
         | AclReply::Roles(..)
         | AclReply::AuthMethods(_)

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use metrics::Histogram;
 use model::acl::{ANONYMOUS_ACCESSOR, ANONYMOUS_SECRET, AclIdentity, SharedRules};
+use model::etcd_auth::EtcdCaller;
 use model::row::{AclPolicyV1, AclTokenV1};
 use model::rpc::RpcError;
 use model::{AclId, LogIndex, Name};
@@ -36,15 +37,18 @@ const USER_CHARS_MAX: usize = 128;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct TokenHolder {
     pub(crate) accessor: AclId,
-    /// The beginning of the token's description. Empty if it has none, or if only the primary
-    /// datacenter has the token.
+    /// The name of the token's user, or else the beginning of its description. Empty if it has
+    /// neither, or if only the primary datacenter has the token.
     pub(crate) user: Name,
 }
 
 impl TokenHolder {
-    pub(crate) fn of(token: &AclTokenV1) -> Self {
-        let user: String = token.description.chars().take(USER_CHARS_MAX).collect();
-        Self { accessor: token.accessor, user: user.into() }
+    pub(crate) fn of(token: &AclTokenV1, tables: &AclTables) -> Self {
+        let user = match tables.user_of(token.accessor) {
+            Some(user) => Name::clone(&user.name),
+            None => token.description.chars().take(USER_CHARS_MAX).collect::<String>().into(),
+        };
+        Self { accessor: token.accessor, user }
     }
 }
 
@@ -94,7 +98,7 @@ impl Resolver {
     pub(crate) async fn resolve(&self, secret: &str) -> Result<Subject, RpcError> {
         let Some(enabled) = &self.0 else { return Ok(Subject::unlimited()) };
         let began = enabled.clock.now();
-        let secret = if secret.is_empty() { ANONYMOUS_SECRET } else { secret };
+        let secret = secret_in(secret);
         let found = match enabled.known(secret) {
             Some(found) => found,
             // Boxed, because this future is large and most requests do not need it.
@@ -108,9 +112,10 @@ impl Resolver {
     /// are disabled or this server does not know the token.
     pub(crate) fn holder(&self, secret: &str) -> Option<TokenHolder> {
         let enabled = self.0.as_ref()?;
-        let secret = if secret.is_empty() { ANONYMOUS_SECRET } else { secret };
-        if let Some(token) = enabled.consensus.state().acl().token_by_secret(secret) {
-            return Some(TokenHolder::of(&token));
+        let secret = secret_in(secret);
+        let tables = enabled.consensus.state().acl();
+        if let Some(token) = tables.token_by_secret(secret) {
+            return Some(TokenHolder::of(&token, &tables));
         }
         let subject = enabled.known(secret)?.ok()?;
         Some(TokenHolder { accessor: subject.identity()?.accessor, user: Name::default() })
@@ -210,6 +215,14 @@ impl EnabledResolver {
         cache.free_memory(&self.rules);
         cache.put(secret.into(), cached);
         Ok(subject)
+    }
+}
+
+/// Returns the secret of the ACL token for the token of a request.
+fn secret_in(token: &str) -> &str {
+    match EtcdCaller::secret_in(token) {
+        "" => ANONYMOUS_SECRET,
+        secret => secret,
     }
 }
 

@@ -3,6 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use model::acl::{ANONYMOUS_ACCESSOR, Access, AclIdentity, Authority, Resource, SharedRules};
+use model::etcd_auth::{EtcdPermissions, KeySet};
 use model::range::KeyRangeV1;
 use model::rpc::RpcError;
 use model::{DEFAULT_NAMESPACE, Name};
@@ -15,8 +16,10 @@ const LISTED: [Resource; 4] = [Resource::Key, Resource::Node, Resource::Service,
 /// The token of a request, and what it may do in one namespace. Clones share their data.
 #[derive(Debug, Clone)]
 pub(crate) struct Subject(
-    /// `None` if everything is allowed, because ACLs are disabled.
+    /// `None` if ACLs are disabled.
     Option<Arc<Grant>>,
+    /// The keys to which the roles of an etcd user restrict the token.
+    Option<Arc<EtcdPermissions>>,
 );
 
 #[derive(Debug)]
@@ -32,7 +35,7 @@ struct Grant {
 impl Subject {
     /// Returns a subject that may do everything.
     pub(crate) const fn unlimited() -> Self {
-        Self(None)
+        Self(None, None)
     }
 
     /// Combines the policies of a token. Fails if the rules of a policy cannot be parsed: ignoring
@@ -45,7 +48,7 @@ impl Subject {
         let authority =
             rules.compile(&mut identity).map_err(|error| rejected(error.to_string()))?;
         let readable = OnceLock::new();
-        Ok(Self(Some(Arc::new(Grant { identity, authority, readable, key_list_policy }))))
+        Ok(Self(Some(Arc::new(Grant { identity, authority, readable, key_list_policy })), None))
     }
 
     /// Returns what the token may do in a namespace. `self` must be for `default`, as a new subject
@@ -53,12 +56,36 @@ impl Subject {
     pub(crate) fn in_namespace(self, namespace: &Name) -> Self {
         let grant = self.0.as_deref().filter(|_| &**namespace != DEFAULT_NAMESPACE);
         let Some(grant) = grant else { return self };
-        Self(Some(Arc::new(Grant {
-            identity: grant.identity.clone(),
-            authority: grant.authority.in_namespace(namespace),
-            readable: OnceLock::new(),
-            key_list_policy: grant.key_list_policy,
-        })))
+        Self(
+            Some(Arc::new(Grant {
+                identity: grant.identity.clone(),
+                authority: grant.authority.in_namespace(namespace),
+                readable: OnceLock::new(),
+                key_list_policy: grant.key_list_policy,
+            })),
+            None,
+        )
+    }
+
+    /// Restricts the subject to the keys that the roles of an etcd user allow.
+    pub(super) fn with_etcd_roles(self, roles: Option<EtcdPermissions>) -> Self {
+        Self(self.0, roles.map(Arc::new))
+    }
+
+    /// Returns what the roles of the etcd user allow. `None` if there is no such restriction.
+    pub(super) fn etcd_roles(&self) -> Option<&EtcdPermissions> {
+        self.1.as_deref()
+    }
+
+    /// Returns the keys to which etcd's roles restrict an access, if they apply to the resource.
+    fn etcd_keys(&self, resource: Resource, access: Access) -> Option<&KeySet> {
+        self.etcd_roles().filter(|_| resource == Resource::Key).map(|roles| roles.keys(access))
+    }
+
+    /// Whether etcd's roles allow an access to all objects whose names begin with this prefix.
+    fn etcd_allows_below(&self, resource: Resource, access: Access, prefix: &[u8]) -> bool {
+        let keys = self.etcd_keys(resource, access);
+        keys.is_none_or(|keys| keys.covers(&KeyRangeV1::prefix(prefix.to_vec())))
     }
 
     /// Returns the token's accessor id and policies. `None` if ACLs are disabled.
@@ -72,9 +99,9 @@ impl Subject {
         self.identity().is_some_and(|token| token.expires_ms > 0 && token.expires_ms <= now_ms())
     }
 
-    /// Whether ACLs are disabled, so that everything is allowed.
+    /// Whether everything is allowed, because ACLs are disabled and no roles of etcd apply.
     pub(crate) fn is_unlimited(&self) -> bool {
-        self.0.is_none()
+        self.0.is_none() && self.1.is_none()
     }
 
     /// Whether the request uses the anonymous token, usually because the client has sent no token.
@@ -85,6 +112,7 @@ impl Subject {
     /// Whether an access is allowed. `name` is empty for resources without names.
     pub(crate) fn allows(&self, resource: Resource, access: Access, name: &[u8]) -> bool {
         self.0.as_deref().is_none_or(|grant| grant.authority.allows(resource, access, name))
+            && self.etcd_keys(resource, access).is_none_or(|keys| keys.contains(name))
     }
 
     /// Whether an access to at least one object of a resource is allowed.
@@ -103,7 +131,7 @@ impl Subject {
             let is_readable = |listed: &Resource| grant.authority.allows_read_all(*listed);
             let find = || LISTED.into_iter().filter(is_readable).collect();
             grant.readable.get_or_init(find).contains(&resource)
-        })
+        }) && self.etcd_allows_below(resource, Access::Read, b"")
     }
 
     /// Whether lists show a namespace to the token: `default`, those in which it may read something,
@@ -142,6 +170,7 @@ impl Subject {
     /// Whether the token may read all objects whose names begin with this prefix.
     pub(super) fn reads_all_below(&self, resource: Resource, prefix: &[u8]) -> bool {
         self.0.as_deref().is_none_or(|grant| grant.authority.allows_read_below(resource, prefix))
+            && self.etcd_allows_below(resource, Access::Read, prefix)
     }
 
     /// Whether the token may read at least one object whose name begins with this prefix.
@@ -158,7 +187,9 @@ impl Subject {
         prefix: &[u8],
     ) -> Result<(), RpcError> {
         let allowed = |grant: &Grant| grant.authority.allows_write_below(resource, prefix);
-        match self.0.as_deref().is_none_or(allowed) {
+        let is_allowed = self.0.as_deref().is_none_or(allowed)
+            && self.etcd_allows_below(resource, Access::Write, prefix);
+        match is_allowed {
             true => Ok(()),
             false => Err(self.refusal(resource, Access::Write, prefix)),
         }
@@ -166,6 +197,9 @@ impl Subject {
 
     /// Fails unless an access is allowed for every key of a range.
     pub(super) fn require_range(&self, access: Access, range: &KeyRangeV1) -> Result<(), RpcError> {
+        if self.etcd_keys(Resource::Key, access).is_some_and(|keys| !keys.covers(range)) {
+            return Err(etcd_refusal());
+        }
         match self.0.as_deref().and_then(|grant| grant.authority.denied_key(access, range)) {
             Some(key) => Err(self.refusal(Resource::Key, access, &key)),
             None => Ok(()),
@@ -173,6 +207,9 @@ impl Subject {
     }
 
     pub(super) fn refusal(&self, resource: Resource, access: Access, name: &[u8]) -> RpcError {
+        if self.etcd_keys(resource, access).is_some_and(|keys| !keys.contains(name)) {
+            return etcd_refusal();
+        }
         let name = resource.has_names().then_some(name);
         let text = self.0.as_deref().map(|grant| {
             let accessor = (!self.is_anonymous()).then_some(grant.identity.accessor);
@@ -180,4 +217,9 @@ impl Subject {
         });
         RpcError::PermissionDenied(text.unwrap_or_default())
     }
+}
+
+/// Returns the error for a request that the roles of its etcd user do not allow.
+pub(super) fn etcd_refusal() -> RpcError {
+    RpcError::PermissionDenied("the roles of the etcd user do not allow this".to_owned())
 }

@@ -9,9 +9,11 @@
 //! | `operation` | which operations get a line, and what they and their objects are called |
 //! | `appconfig` | the same for the configuration centre |
 //! | `ranges` | the same for ranges of keys, and for the history |
+//! | `etcd_auth` | the same for etcd's users and roles |
 //! | `result` | how a request has ended |
 
 mod appconfig;
+mod etcd_auth;
 mod operation;
 mod ranges;
 mod result;
@@ -87,6 +89,11 @@ impl AuditLine {
             self.fields.accessor = Some(accessor.to_string());
             self.fields.user = Some(user).filter(|user| !user.is_empty());
         }
+    }
+
+    /// Names the etcd user that has sent the request, in place of the user of its token.
+    pub(crate) fn name_etcd_user(&mut self, name: &str) {
+        self.fields.user = Some(format!("etcd:{name}").into());
     }
 
     /// Hides the names of tokens for which `is_secret` is true. People confuse the two ids of a

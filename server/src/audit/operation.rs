@@ -4,6 +4,7 @@
 use model::acl::{AclRead, AclReply, AclWrite};
 use model::command::NamespaceCommandV1;
 use model::config_entry::{ConfigEntryRead, ConfigEntryWrite};
+use model::etcd_auth::EtcdAuthReply;
 use model::query::QueryWrite;
 use model::row::AclTokenV1;
 use model::rpc::{Body, KvWrite, Op, Registration, TxnOp};
@@ -37,6 +38,8 @@ pub(crate) fn is_audited_write(op: &Op) -> bool {
 pub(crate) fn reveals_secret(op: &Op, body: &Body) -> bool {
     match (op, body) {
         (Op::SnapshotSave, _) => true,
+        (Op::AclRead(AclRead::Login { .. } | AclRead::SigningToken { .. }), _) => true,
+        (_, Body::EtcdAuth(reply)) => matches!(**reply, EtcdAuthReply::Token(_)),
         (_, Body::AppConfig(reply)) => !appconfig::revealed_files(reply).is_empty(),
         (Op::AclRead(AclRead::Token { .. } | AclRead::Tokens(_)), Body::Acl(reply)) => {
             let is_shown = |token: &AclTokenV1| &*token.secret.0 != HIDDEN;
@@ -53,7 +56,7 @@ pub(crate) fn reveals_secret(op: &Op, body: &Body) -> bool {
 pub(super) fn describe(op: &Op) -> Description {
     let node = |name: &str| vec![object("node", name)];
     match op {
-        Op::KvGet { key } => ("kv.read", vec![object("key", key)]),
+        Op::KvGet { key } | Op::LockQueue { key, .. } => ("kv.read", vec![object("key", key)]),
         Op::KvList { prefix } | Op::KvKeys { prefix, .. } => {
             ("kv.list", vec![object("key-prefix", prefix)])
         }
@@ -123,6 +126,13 @@ pub(super) fn describe(op: &Op) -> Description {
         Op::AclRead(AclRead::Token { accessor, .. }) => {
             ("acl.read", vec![object("token", &**accessor)])
         }
+        Op::AclRead(AclRead::Login { login, .. }) => {
+            ("acl.login", vec![object("user", &*login.name)])
+        }
+        Op::AclRead(AclRead::SigningToken { signed, .. }) => {
+            ("acl.login", vec![object("access-key", &*signed.key_name)])
+        }
+        Op::EtcdAuth(op) => super::etcd_auth::describe(op),
         Op::AclRead(_) => ("acl.read", Vec::new()),
         Op::AclWrite(write) => describe_acl_write(write),
         Op::AppConfig(op) => appconfig::describe(op),
@@ -164,6 +174,9 @@ pub(super) fn returned_objects(body: &Body) -> Vec<String> {
                 let rows = rows.iter().take(super::OBJECTS_MAX);
                 rows.map(|row| object("token", row.accessor.to_string())).collect()
             }
+            AclReply::Users(rows, _) => {
+                rows.iter().map(|row| object("token", row.user.accessor.to_string())).collect()
+            }
             AclReply::Policies(rows) => {
                 rows.iter().map(|row| object("policy", row.id.to_string())).collect()
             }
@@ -199,7 +212,9 @@ pub(super) fn combine(
 fn describe_key_write(write: &KvWrite) -> Description {
     let (name, kind, key) = match write {
         KvWrite::Set { key, .. } | KvWrite::Cas { key, .. } => ("kv.write", "key", key),
-        KvWrite::Acquire { key, .. } => ("kv.acquire", "key", key),
+        KvWrite::Acquire { key, .. } | KvWrite::AcquireOrWait { key, .. } => {
+            ("kv.acquire", "key", key)
+        }
         KvWrite::Release { key, .. } => ("kv.release", "key", key),
         KvWrite::Delete { key } | KvWrite::DeleteCas { key, .. } => ("kv.delete", "key", key),
         KvWrite::DeleteTree { prefix } => ("kv.delete", "key-prefix", prefix),
@@ -230,6 +245,12 @@ fn describe_acl_write(write: &AclWrite) -> Description {
         AclWrite::Login { auth_method, .. } => ("acl.login", "auth-method", auth_method),
         AclWrite::OidcStart(start) => ("acl.login.begin", "auth-method", &start.auth_method),
         AclWrite::OidcCallback(callback) => ("acl.login", "auth-method", &callback.auth_method),
+        AclWrite::UserCreate(user) => ("acl.user.create", "user", &user.name),
+        AclWrite::UserUpdate(user) if user.password.0.is_empty() => {
+            ("acl.user.update", "user", &user.name)
+        }
+        AclWrite::UserUpdate(user) => ("acl.user.password", "user", &user.name),
+        AclWrite::UserDelete { name } => ("acl.user.delete", "user", name),
         AclWrite::Logout => ("acl.logout", "", ""),
     };
     (name, if id.is_empty() { Vec::new() } else { vec![object(kind, id)] })

@@ -2,6 +2,7 @@
 
 use model::appconfig::AppRejectionV1;
 use model::command::Rejection;
+use model::etcd_auth::EtcdAuthErrorV1;
 use model::rpc::{Body, Reply, RpcError};
 use serde::Serialize;
 
@@ -57,6 +58,7 @@ impl AuditResult {
             RpcError::PermissionDenied(_) | RpcError::AclNotFound | RpcError::Forbidden(_) => {
                 Self::Denied
             }
+            RpcError::Rejected(Rejection::EtcdAuth(EtcdAuthErrorV1::UserEmpty)) => Self::Denied,
             RpcError::Broken(_) | RpcError::Rejected(Rejection::OutcomeUnknown) => Self::Unknown,
             RpcError::Rejected(Rejection::AppConfig(rejection))
                 if matches!(**rejection, AppRejectionV1::Conflict { .. }) =>

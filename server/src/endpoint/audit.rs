@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
+use model::etcd_auth::EtcdCaller;
 use model::rpc::{Op, Reply, Request, RpcError};
 
 use super::Endpoint;
+use crate::acl::etcd;
 use crate::audit::{AuditLine, AuditResult, is_audited_write, reveals_secret};
 
 impl Endpoint {
@@ -51,6 +53,15 @@ impl Endpoint {
         let sink = Arc::clone(self.parts.config.audit.as_ref()?);
         let mut line = AuditLine::new(sink, request, self.parts.clock.wall_ms());
         line.identify(|| self.resolver.holder(&request.token));
+        if let Some(caller) = EtcdCaller::decode(&request.token) {
+            let state = self.parts.consensus.state();
+            let tables = state.etcd_auth(&request.namespace);
+            if let Some(user) =
+                etcd::user_of(caller, tables).ok().filter(|_| tables.status().enabled)
+            {
+                line.name_etcd_user(&user.name);
+            }
+        }
         if matches!(request.op, Op::AclRead(_) | Op::AclWrite(_)) {
             let tables = self.parts.consensus.state().acl();
             line.hide_secrets(|id| tables.token_by_secret(id).is_some());

@@ -40,6 +40,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use model::command::{Rejection, RetryV1};
+use model::etcd_auth::EtcdAuthOp;
 use model::gossip::members::Membership;
 use model::rpc::{
     Body, Consistency, Meta, Op, Reply, Request, RpcError, RpcResult, datacenter_name,
@@ -59,7 +60,7 @@ use self::route::{
     ReadConfirmation, Route, ServerStatus, TimeLimits, is_for_others, may_retry, route,
 };
 use self::table::{RetryPolicy, Rule, rule};
-use crate::acl::{OidcLogins, Resolver};
+use crate::acl::{OidcLogins, Passwords, Resolver};
 use crate::config::Config;
 use crate::consensus::{Consensus, Leadership};
 use crate::datacenters::Datacenters;
@@ -115,6 +116,7 @@ pub(crate) struct Endpoint {
     /// Regular expressions of prepared queries.
     patterns: RegexCache,
     oidc_logins: OidcLogins,
+    passwords: Passwords,
     /// Has a permit for each check of a large file's format that may run.
     format_checks: Arc<Semaphore>,
     /// Counts how often this server has had no leader for at least [`read::LEADERLESS`]. A normal
@@ -138,6 +140,7 @@ impl Endpoint {
         let EndpointParts { config, consensus, datacenters, clock, tasks, .. } = &parts;
         let resolver = Resolver::new(config, consensus, datacenters, clock, tasks);
         let delays = parts.consensus.delays();
+        let passwords = Passwords::new(clock.clone());
         Arc::new(Self {
             parts,
             resolver,
@@ -149,6 +152,7 @@ impl Endpoint {
             delays,
             patterns: RegexCache::default(),
             oidc_logins: OidcLogins::default(),
+            passwords,
             format_checks: Arc::new(Semaphore::new(FORMAT_CHECKS_MAX)),
             leader_losses: AtomicU64::new(0),
             started,
@@ -326,6 +330,12 @@ impl Endpoint {
                     if !errors.is_empty() {
                         return self.reply(LogIndex(1), Body::Txn(Err(errors)));
                     }
+                }
+                if let Op::EtcdAuth(op) = &request.op
+                    && let EtcdAuthOp::Authenticate(login) = &**op
+                {
+                    self.confirm(confirm).await?;
+                    return Box::pin(self.authenticate_etcd(request, login)).await;
                 }
                 match rule.target {
                     table::Target::Tables if crate::query::runs(&request.op) => {

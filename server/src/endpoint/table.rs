@@ -5,6 +5,7 @@
 use model::acl::{Access, AclRead, AclWrite, Resource};
 use model::appconfig::AppOp;
 use model::config_entry::ConfigEntryRead;
+use model::etcd_auth::{EtcdAuthOp, EtcdAuthRead};
 use model::history::HistoryOp;
 use model::rpc::{KvWrite, LockHolders, Op};
 
@@ -132,6 +133,7 @@ pub(crate) fn rule(op: &Op) -> Rule {
         | Op::FullNodes { .. }
         | Op::CatalogHealth
         | Op::LockedKeys { .. }
+        | Op::LockQueue { .. }
         | Op::Namespaces { .. }
         | Op::ConnectRoots => Rule::read(),
         // Agents ask for the permissions of their clients' tokens. Without a response, they would
@@ -140,6 +142,8 @@ pub(crate) fn rule(op: &Op) -> Rule {
             Rule::read().exempt()
         }
         Op::AclRead(_) => Rule::read(),
+        Op::EtcdAuth(op) if op.is_write() => Rule::write(),
+        Op::EtcdAuth(_) => Rule::read(),
         // An inner operation that does not read tables is rejected later, when it runs.
         Op::Nearest { op, .. } => Rule { target: Target::Tables, ..rule(op) },
         // Only the leader has autopilot's state, which it keeps in memory.
@@ -209,7 +213,9 @@ pub(crate) fn rule(op: &Op) -> Rule {
 pub(crate) fn need(op: &Op) -> RequiredPermission<'_> {
     let operator = |access| RequiredPermission::Permission(Resource::Operator, access, b"");
     match op {
-        Op::KvGet { key } => RequiredPermission::Permission(Resource::Key, Access::Read, key),
+        Op::KvGet { key } | Op::LockQueue { key, .. } => {
+            RequiredPermission::Permission(Resource::Key, Access::Read, key)
+        }
         Op::KvList { prefix } | Op::KvKeys { prefix, .. } => RequiredPermission::ListKeys(prefix),
         // A token that may not read a service must not find the service's proxies either.
         Op::HealthService { service, connect: true, .. } => {
@@ -282,6 +288,7 @@ pub(crate) fn need(op: &Op) -> RequiredPermission<'_> {
             KvWrite::Set { key, .. }
             | KvWrite::Cas { key, .. }
             | KvWrite::Acquire { key, .. }
+            | KvWrite::AcquireOrWait { key, .. }
             | KvWrite::Release { key, .. }
             | KvWrite::Delete { key }
             | KvWrite::DeleteCas { key, .. } => {
@@ -307,6 +314,19 @@ pub(crate) fn need(op: &Op) -> RequiredPermission<'_> {
         Op::AclRead(AclRead::OwnToken { .. } | AclRead::Replication | AclRead::OidcMethods) => {
             RequiredPermission::Nothing
         }
+        Op::AclRead(AclRead::Login { .. }) => RequiredPermission::Nothing,
+        // The reply contains the secret of a client's token, which only an agent may learn.
+        Op::AclRead(AclRead::SigningToken { node, .. }) => {
+            RequiredPermission::WriteOnNode(Resource::Node, node)
+        }
+        Op::EtcdAuth(op) => match **op {
+            EtcdAuthOp::Authenticate(_) | EtcdAuthOp::Read(EtcdAuthRead::Status) => {
+                RequiredPermission::Nothing
+            }
+            EtcdAuthOp::Read(EtcdAuthRead::OwnPermissions) => RequiredPermission::ValidToken,
+            // Users and roles can lock all other etcd clients out of the namespace.
+            _ => RequiredPermission::WriteKeysBelow(b""),
+        },
         Op::AclRead(AclRead::Identity) => RequiredPermission::ValidToken,
         Op::AclRead(_) => RequiredPermission::Permission(Resource::Acl, Access::Read, b""),
         Op::AclWrite(write) => match **write {
@@ -352,6 +372,7 @@ pub(crate) fn is_namespaced(op: &Op) -> bool {
             | Op::LeaseRenew { .. }
             | Op::LeaseRevoke { .. }
             | Op::AppConfig(_)
+            | Op::EtcdAuth(_)
     )
 }
 

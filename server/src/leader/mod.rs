@@ -32,6 +32,7 @@ mod coordinates;
 mod copy_rounds;
 mod expiry;
 mod failed_node;
+mod lock_queue;
 mod membership;
 mod reconcile;
 mod schedule;
@@ -244,6 +245,7 @@ async fn start_epoch_tasks(context: LeaderContext, tasks: Tasks) {
     }
     expiry::begin(&context);
     tasks.spawn_until_stop("session expiry", expiry::run(context.clone()));
+    tasks.spawn_until_stop("lock queue", lock_queue::run(context.clone()));
     tasks.spawn_until_stop("member reconcile", reconcile::run(context.clone()));
     tasks.spawn_until_stop("autopilot seed", autopilot::seed(context.clone()));
     tasks.spawn_until_stop("certificate authority", connect::seed(context.clone()));

@@ -9,6 +9,7 @@ use model::row::{
     NamespaceV1, NodeCoordinateV1, NodeV1, PreparedQueryV1, RemovedServiceV1, ServiceV1, SessionV1,
     TombstoneV1,
 };
+use model::row::{AclUserV1, EtcdAuthRowV1, LockWaiterV1};
 use model::wire::{self, Kind};
 use model::{LogIndex, Name, NodeId};
 use serde::{Deserialize, Serialize};
@@ -161,6 +162,12 @@ tables! {
     HistoryTopics: HistoryTopic(Arc<HistoryTopicV1>),
     /// The changes that the history keeps. They are not listed as changes themselves.
     HistoryRows: HistoryRow(Arc<HistoryRowV1>),
+    /// Users with passwords.
+    AclUsers: AclUser(Arc<AclUserV1>),
+    /// etcd's users and roles.
+    EtcdAuth: EtcdAuth(Arc<EtcdAuthRowV1>),
+    /// Sessions that wait for locks.
+    LockWaiters: LockWaiter(Arc<LockWaiterV1>),
 }
 
 /// The nodes and services whose own indexes were raised by a change of the catalog. The indexes of

@@ -51,6 +51,6 @@ pub use change::{Change, Changes, RaisedIndexes, Row, Table};
 pub use kv_row::{KvNumbers, KvRow};
 pub use query::{AclTables, AppTables, AppUsage, QueryResult, query, query_revisions, watch_keys};
 pub use state::{Sizes, State};
-pub use table::AppWriteTarget;
+pub use table::{AppWriteTarget, EtcdAuthTables};
 pub use table::{HistoryRowV1, HistoryTopicV1};
 pub use watch::{Registry, Waiter, WatchKey, WatchedData};

@@ -17,8 +17,9 @@ use crate::kv_row::KvRow;
 use crate::retries::Retries;
 use crate::stage::StagedRestore;
 use crate::table::{
-    Acl, AppConfig, Checks, ConfigEntries, Coordinates, History, Kv, Leases, LockDelays, Nodes,
-    PreparedQueries, RemovedServices, Services, Sessions, Tombstones,
+    Acl, AppConfig, Checks, ConfigEntries, Coordinates, EtcdAuthTables, History, Kv, Leases,
+    LockDelays, LockWaiters, Nodes, PreparedQueries, RemovedServices, Services, Sessions,
+    Tombstones,
 };
 
 /// Sizes of some tables, over all namespaces.
@@ -79,6 +80,8 @@ pub(crate) struct Space {
     pub(crate) removed_services: RemovedServices,
     pub(crate) appconfig: Arc<AppConfig>,
     pub(crate) history: Arc<History>,
+    pub(crate) etcd_auth: Arc<EtcdAuthTables>,
+    pub(crate) lock_waiters: Arc<LockWaiters>,
     pub(crate) indexes: Indexes,
 }
 

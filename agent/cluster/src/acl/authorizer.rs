@@ -3,11 +3,11 @@
 use std::sync::{Arc, Mutex};
 
 use futures_util::FutureExt as _;
+use model::Name;
 use model::acl::{AclIdentity, AclRead, AclReply, DownPolicy, PasswordLogin, SignedText};
 use model::backend::Backend;
 use model::row::SecretV1;
 use model::rpc::{Body, Consistency, Op, Request, RpcError};
-use model::{AclId, Name};
 use rt::{Clock, SharedRequest, SharedRequests, Tasks};
 
 use super::cache::{ENTRIES_MAX, SECRET_BYTES_MAX, TokenCache, TokenState};
@@ -116,14 +116,6 @@ impl Authorizer {
                     Ok(_) => Ok(secret),
                     Err(_) => Err(LoginError::Refused),
                 }
-            }
-            // Without servers, a secret gets what it would get as the token of a request.
-            Err(LoginError::Rpc(error))
-                if is_outage(&error)
-                    && !error.is_limited()
-                    && password.parse::<AclId>().is_ok() =>
-            {
-                Ok(secret)
             }
             result => result,
         }

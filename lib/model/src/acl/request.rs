@@ -59,9 +59,9 @@ pub enum AclRead {
     User { name: Name },
     /// Lists all users.
     Users,
-    /// Returns the token of the user with this name and password. If the password is the secret of
-    /// a token, returns that token, whatever the name is.
-    Login(Box<PasswordLogin>),
+    /// Returns the token of the user with this name and password. With `accepts_secret`, the
+    /// password can also be the secret of any token, whatever the name is.
+    Login { login: Box<PasswordLogin>, accepts_secret: bool },
     /// Returns the token that has made a signature, for the agent of this node. Needs `node:write`.
     SigningToken { node: Name, signed: Box<SignedText> },
 }

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::appconfig::{AppOutcomeV1, AppRejectionV1};
+use crate::etcd_auth::EtcdAuthErrorV1;
 use crate::id::NodeId;
 use crate::range::{RangeRejectionV1, RangeTxnOutcomeV1};
 use crate::txn::TxnOutcomeV1;
@@ -67,6 +68,9 @@ pub enum Rejection {
     /// A transaction on ranges of keys, or an operation on the history, was rejected.
     #[error("{0}")]
     Range(RangeRejectionV1),
+    /// etcd's users and roles do not permit the request.
+    #[error("{0}")]
+    EtcdAuth(EtcdAuthErrorV1),
 }
 
 /// End of the text of [`Rejection::deregistered_everywhere`].

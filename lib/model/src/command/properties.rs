@@ -8,8 +8,10 @@ use super::{
 };
 use crate::appconfig::AppCommandV1;
 use crate::client_lease::ClientLeaseCommandV1;
+use crate::etcd_auth::EtcdAuthCommandV1;
 use crate::instance::InstanceChangeV1;
 use crate::range::{RangeStepV1, RangeTxnV1};
+use crate::row::LockWaiterV1;
 use crate::txn::{CatalogVerbV1, KvVerbV1, TxnOpV1};
 
 /// Estimated size in bytes of the small fields of a command. The same estimate is used for each
@@ -53,7 +55,13 @@ impl Command {
         let (name, state_version, (carried, growth)) = match self {
             Command::RegisterV1(register) => ("register", 1, register.payload()),
             Command::DeregisterV1(_) => ("deregister", 1, NO_PAYLOAD),
+            Command::KvV1(write @ (KvCommandV1::AcquireOrWait(..) | KvCommandV1::PassLock(_))) => {
+                ("lock queue", LockWaiterV1::STATE_VERSION, write.payload())
+            }
             Command::KvV1(write) => ("kv", 1, write.payload()),
+            Command::EtcdAuthV1(_) => {
+                ("etcd's users", EtcdAuthCommandV1::STATE_VERSION, NO_PAYLOAD)
+            }
             Command::SessionCreateV1(_) => ("session create", 1, (0, ClientData)),
             Command::SessionDestroyV1(_) => ("session destroy", 1, NO_PAYLOAD),
             Command::TombstoneReapV1(_) => ("tombstone reap", 1, NO_PAYLOAD),
@@ -137,13 +145,17 @@ impl RegisterV1 {
 impl KvCommandV1 {
     fn payload(&self) -> Payload {
         match self {
-            Self::Set(put) | Self::Cas(put, _) | Self::Acquire(put, _) => {
+            Self::Set(put)
+            | Self::Cas(put, _)
+            | Self::Acquire(put, _)
+            | Self::AcquireOrWait(put, _) => {
                 (put.key.len() + put.value.len(), DataGrowth::ClientData)
             }
             Self::Release(put, _) => (put.key.len() + put.value.len(), DataGrowth::Negligible),
-            Self::Delete(key) | Self::DeleteCas(key, _) | Self::DeleteTree(key) => {
-                (key.len(), DataGrowth::Negligible)
-            }
+            Self::Delete(key)
+            | Self::DeleteCas(key, _)
+            | Self::DeleteTree(key)
+            | Self::PassLock(key) => (key.len(), DataGrowth::Negligible),
         }
     }
 }

@@ -52,6 +52,7 @@ impl Op {
                 InstanceOp::Read { .. } => OTHER,
                 InstanceOp::Write(..) => WRITE,
             },
+            Op::EtcdAuth(op) => OpProperties { is_write: op.is_write(), ..OTHER },
             Op::Txn(ops) if ops.iter().any(TxnOp::is_write) => WRITE,
             Op::Register(_)
             | Op::Deregister { .. }
@@ -80,6 +81,7 @@ impl Op {
             | Op::KvKeys { .. }
             | Op::AtIndex { .. }
             | Op::LockedKeys { .. }
+            | Op::LockQueue { .. }
             | Op::SessionGet { .. }
             | Op::SessionList
             | Op::SessionsOfNode { .. }

@@ -9,6 +9,7 @@ use crate::acl::AclReply;
 use crate::appconfig::AppReply;
 use crate::catalog::overview::{CatalogHealth, FullNode};
 use crate::client_lease::LeaseReply;
+use crate::etcd_auth::EtcdAuthReply;
 use crate::history::{ChangeBatch, HistoryStatus};
 use crate::id::{LogIndex, Name, NodeId, QueryId, SessionId};
 use crate::instance::InstanceReply;
@@ -173,6 +174,23 @@ pub enum Body {
     ClientLease(Box<LeaseReply>),
     /// `ClientInstances`, for a read.
     ClientInstances(Box<InstanceReply>),
+    /// `EtcdAuth`.
+    EtcdAuth(Box<EtcdAuthReply>),
+    /// `LockQueue`.
+    LockQueue(Box<LockQueue>),
+}
+
+/// The holder of a lock, and the sessions that wait for it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LockQueue {
+    /// The session that holds the lock.
+    pub holder: Option<SessionId>,
+    /// Whether a lock-delay keeps all sessions from acquiring the lock.
+    pub is_delayed: bool,
+    /// Number of all waiters.
+    pub length: u64,
+    /// The waiters that were asked for, the next one first.
+    pub waiters: Vec<SessionId>,
 }
 
 /// A key that a session has locked.

@@ -1,8 +1,8 @@
 //! Decides which datacenter carries out a change.
 //!
-//! The primary datacenter owns policies, roles and global tokens; the others have copies. Each
-//! datacenter has its own auth methods and local tokens, except for secondary datacenters that do
-//! not replicate tokens: they have no auth methods and no local tokens.
+//! The primary datacenter owns policies, roles, users and global tokens; the others have copies.
+//! Each datacenter has its own auth methods and local tokens, except for secondary datacenters that
+//! do not replicate tokens: they have no auth methods and no local tokens.
 
 use model::Name;
 use model::acl::AclWrite;
@@ -49,7 +49,10 @@ pub(crate) fn owner_of_write(
         | AclWrite::PolicyDelete { .. }
         | AclWrite::RoleCreate(_)
         | AclWrite::RoleUpdate(_)
-        | AclWrite::RoleDelete { .. } => false,
+        | AclWrite::RoleDelete { .. }
+        | AclWrite::UserCreate(_)
+        | AclWrite::UserUpdate(_)
+        | AclWrite::UserDelete { .. } => false,
         AclWrite::AuthMethodPut(_)
         | AclWrite::AuthMethodDelete { .. }
         | AclWrite::BindingRuleCreate(_)

@@ -7,7 +7,7 @@
 //! | module | purpose |
 //! |---|---|
 //! | `datacenter` | which datacenter owns an object |
-//! | `token`, `policy`, `role`, `method` | changes of one kind of object |
+//! | `token`, `policy`, `role`, `method`, `user` | changes of one kind of object |
 //! | `links` | policies, roles and identities that tokens and roles have |
 //! | `sizes` | limits on descriptions and other free texts |
 //! | `bootstrap` | the first token |
@@ -22,6 +22,7 @@ mod policy;
 mod role;
 mod sizes;
 mod token;
+mod user;
 
 use model::acl::{AclRead, AclWrite, RESERVED_PREFIX};
 use model::command::{AclCommandV1, AclKeyV1, AclPutModeV1, AclRowV1};
@@ -36,6 +37,7 @@ pub(crate) use self::datacenter::{OwningDatacenter, owner_of_write};
 pub(crate) use self::login::{Credentials, LoginWay, log_in, log_out, method_of_login};
 pub(crate) use self::sizes::check_sizes;
 pub(crate) use self::token::empty_token;
+pub(crate) use self::user::{create_user, update_user};
 use super::read::lookup_id;
 use super::rejected;
 use crate::config::Config;
@@ -73,6 +75,7 @@ impl Change {
             AclRowV1::Role(row) => AclRead::Role { id: id(&row.id) },
             AclRowV1::AuthMethod(row) => AclRead::AuthMethod { name: Name::clone(&row.name) },
             AclRowV1::BindingRule(row) => AclRead::BindingRule { id: id(&row.id) },
+            AclRowV1::User(row) => AclRead::User { name: Name::clone(&row.name) },
         };
         Self::Put(AclCommandV1::Put(vec![row], mode), read)
     }
@@ -91,8 +94,8 @@ impl Change {
     }
 }
 
-/// Validates a change. Does not handle the first token, logins and logouts: see [`bootstrap()`],
-/// [`log_in`] and [`log_out`].
+/// Validates a change. Does not handle the first token, logins, logouts and passwords: see
+/// [`bootstrap()`], [`log_in`], [`log_out`], [`create_user`] and [`update_user`].
 pub(crate) fn plan(write: &AclWrite, context: &WriteContext<'_>) -> Result<Change, RpcError> {
     match write {
         AclWrite::TokenCreate(input) => token::create(input, context),
@@ -121,7 +124,10 @@ pub(crate) fn plan(write: &AclWrite, context: &WriteContext<'_>) -> Result<Chang
             let row = context.tables.binding_rule(lookup_id("binding rule", id)?);
             Ok(Change::delete(row, |row| AclKeyV1::BindingRule(row.id)))
         }
+        AclWrite::UserDelete { name } => user::delete(name, context),
         AclWrite::Bootstrap { .. }
+        | AclWrite::UserCreate(_)
+        | AclWrite::UserUpdate(_)
         | AclWrite::Login { .. }
         | AclWrite::Logout
         | AclWrite::OidcStart(_)

@@ -2,7 +2,7 @@
 //! objects with longer texts stay readable and are replicated.
 
 use model::Name;
-use model::acl::AclWrite;
+use model::acl::{AclUserInput, AclWrite};
 use model::row::{NameMap, NodeIdentityV1, ServiceIdentityV1, TemplatedPolicyV1};
 use model::rpc::RpcError;
 
@@ -15,7 +15,10 @@ const TEXT_BYTES_MAX: usize = 64 << 10;
 /// own.
 pub(crate) fn check_sizes(write: &AclWrite) -> Result<(), RpcError> {
     let sizes = match write {
-        AclWrite::TokenCreate(token) | AclWrite::TokenUpdate(token) => vec![
+        AclWrite::TokenCreate(token)
+        | AclWrite::TokenUpdate(token)
+        | AclWrite::UserCreate(AclUserInput { token, .. })
+        | AclWrite::UserUpdate(AclUserInput { token, .. }) => vec![
             ("Description", token.description.len()),
             datacenters(
                 &token.service_identities,
@@ -53,6 +56,7 @@ pub(crate) fn check_sizes(write: &AclWrite) -> Result<(), RpcError> {
         | AclWrite::RoleDelete { .. }
         | AclWrite::AuthMethodDelete { .. }
         | AclWrite::BindingRuleDelete { .. }
+        | AclWrite::UserDelete { .. }
         | AclWrite::Logout => Vec::new(),
     };
     match sizes.into_iter().find(|(_, bytes)| *bytes > TEXT_BYTES_MAX) {

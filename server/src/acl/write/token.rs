@@ -19,6 +19,21 @@ pub(super) fn create(
     input: &AclTokenInput,
     context: &WriteContext<'_>,
 ) -> Result<Change, RpcError> {
+    Ok(Change::create(AclRowV1::Token(Box::new(new_row(input, context)?))))
+}
+
+pub(super) fn update(
+    input: &AclTokenInput,
+    context: &WriteContext<'_>,
+) -> Result<Change, RpcError> {
+    Ok(Change::update(AclRowV1::Token(Box::new(changed_row(input, context)?))))
+}
+
+/// Validates a new token.
+pub(super) fn new_row(
+    input: &AclTokenInput,
+    context: &WriteContext<'_>,
+) -> Result<AclTokenV1, RpcError> {
     let accessor = match &*input.accessor {
         "" => context.new_id,
         text => check_chosen("AccessorID", text)?,
@@ -58,13 +73,14 @@ pub(super) fn create(
         created_ms: context.now_ms,
         ..permissions
     };
-    Ok(Change::create(AclRowV1::Token(Box::new(row.spelled(&input.accessor)))))
+    Ok(row.spelled(&input.accessor))
 }
 
-pub(super) fn update(
+/// Validates a change of a token, and returns the token after it.
+pub(super) fn changed_row(
     input: &AclTokenInput,
     context: &WriteContext<'_>,
-) -> Result<Change, RpcError> {
+) -> Result<AclTokenV1, RpcError> {
     let accessor: AclId =
         input.accessor.parse().map_err(|_| rejected("AccessorID is not a valid UUID"))?;
     let stored = context.tables.token(accessor).filter(|row| !is_expired(row, context.now_ms));
@@ -93,7 +109,7 @@ pub(super) fn update(
         created_ms: stored.created_ms,
         ..permissions
     };
-    Ok(Change::update(AclRowV1::Token(Box::new(row.spelled(&stored.accessor_text())))))
+    Ok(row.spelled(&stored.accessor_text()))
 }
 
 /// Creates a token with the permissions of another one.

@@ -3,6 +3,7 @@
 
 use model::acl::{AclRead, AclReply, AclWrite};
 use model::command::{AclCommandV1, Command};
+use model::etcd_auth::EtcdCaller;
 use model::rpc::{Body, Op, Request, RpcError, RpcResult};
 use model::{AclId, LogIndex, Name};
 use tokio::time::Instant;
@@ -26,7 +27,7 @@ impl Endpoint {
         &self,
         request: &Request,
     ) -> Result<Subject, RpcError> {
-        if !self.parts.config.acl.enabled {
+        if !self.has_rules_for(request) {
             return Ok(Subject::unlimited());
         }
         match self.authorize_once(request).await {
@@ -35,12 +36,20 @@ impl Endpoint {
         }
     }
 
+    /// Whether ACLs are enabled, or etcd's users and roles may apply to the request.
+    fn has_rules_for(&self, request: &Request) -> bool {
+        self.parts.config.acl.enabled || EtcdCaller::decode(&request.token).is_some()
+    }
+
     async fn authorize_once(&self, request: &Request) -> Result<Subject, RpcError> {
         let need = need(&request.op);
         let secret = if matches!(need, RequiredPermission::Nothing) { "" } else { &*request.token };
         let subject = self.resolver.resolve(secret).await?.in_namespace(&request.namespace);
-        need.check(&subject, &self.parts.consensus.state(), &request.namespace)?;
-        Ok(subject)
+        let state = self.parts.consensus.state();
+        match EtcdCaller::decode(&request.token) {
+            Some(caller) => acl::etcd::authorize(subject, need, caller, request, &state),
+            None => need.check(&subject, &state, &request.namespace).map(|()| subject),
+        }
     }
 
     /// Called when a check has failed. Waits until this server has applied the newest log entries,
@@ -115,7 +124,7 @@ impl Endpoint {
         request: &Request,
         caller: Caller,
     ) -> Result<Subject, RpcError> {
-        if !self.parts.config.acl.enabled || !caller.needs_token() {
+        if !self.has_rules_for(request) || !caller.needs_token() {
             return Ok(Subject::unlimited());
         }
         self.confirm(ReadConfirmation::Lease).await?;
@@ -144,6 +153,10 @@ impl Endpoint {
                 let subject = self.authorize(request).await?;
                 let identity = subject.identity().cloned();
                 AclReply::Identity(identity.ok_or(RpcError::AclNotFound)?)
+            }
+            AclRead::Login { .. } | AclRead::SigningToken { .. } => {
+                self.confirm(confirm).await?;
+                Box::pin(self.log_in(request, read)).await?
             }
             AclRead::Replication => {
                 self.confirm(confirm).await?;
@@ -229,6 +242,16 @@ impl Endpoint {
                 };
                 acl::log_in(&credentials, &self.write_context(request))?
             }
+            AclWrite::UserCreate(input) | AclWrite::UserUpdate(input) => {
+                drop(context);
+                let hash = self.passwords.hash(&input.password, &self.parts.rng).await?;
+                match write {
+                    AclWrite::UserCreate(_) => {
+                        acl::create_user(input, hash, &self.write_context(request))?
+                    }
+                    _ => acl::update_user(input, hash, &self.write_context(request))?,
+                }
+            }
             AclWrite::Logout => acl::log_out(&context)?,
             write => acl::plan(write, &context)?,
         };
@@ -245,7 +268,15 @@ impl Endpoint {
                 let state = self.parts.consensus.state();
                 let found = acl::look(&state, &Op::AclRead(read), "");
                 let found = found.ok_or_else(|| rejected("the new object cannot be read"))?;
-                Ok((index, found.body))
+                match found.body {
+                    // Only a login reveals the secret of a user's token.
+                    Body::Acl(reply) if matches!(*reply, AclReply::Users(..)) => {
+                        let now_ms = self.parts.clock.wall_ms();
+                        let reply = acl::present(frame.subject, &AclRead::Users, *reply, now_ms)?;
+                        Ok((index, Body::Acl(Box::new(reply))))
+                    }
+                    body => Ok((index, body)),
+                }
             }
         }
     }
@@ -299,6 +330,9 @@ fn changes_token(write: &AclWrite) -> bool {
             | AclWrite::TokenUpdate(_)
             | AclWrite::TokenClone { .. }
             | AclWrite::TokenDelete { .. }
+            | AclWrite::UserCreate(_)
+            | AclWrite::UserUpdate(_)
+            | AclWrite::UserDelete { .. }
             | AclWrite::Logout
     )
 }
@@ -311,6 +345,7 @@ fn deletes(write: &AclWrite) -> bool {
             | AclWrite::RoleDelete { .. }
             | AclWrite::AuthMethodDelete { .. }
             | AclWrite::BindingRuleDelete { .. }
+            | AclWrite::UserDelete { .. }
             | AclWrite::Logout
     )
 }

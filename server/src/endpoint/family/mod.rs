@@ -3,6 +3,8 @@
 //! | module | purpose |
 //! |---|---|
 //! | `acl` | permissions, tokens and policies, see [`crate::acl`] |
+//! | `login` | logins with a password or a signature |
+//! | `etcd_auth` | etcd's users and roles |
 //! | `query` | prepared queries, see [`crate::query`] |
 //! | `namespace` | the namespaces of requests; changes of namespaces |
 //! | `range` | transactions on ranges of keys; the history |
@@ -13,6 +15,8 @@
 pub(super) mod acl;
 pub(super) mod archive;
 mod certificate;
+mod etcd_auth;
+mod login;
 pub(super) mod namespace;
 mod operator;
 pub(super) mod query;

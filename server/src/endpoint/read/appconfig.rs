@@ -15,7 +15,7 @@ use crate::planted::{Bug, planted};
 impl Endpoint {
     /// Waits until this server has applied all that the leader has. It does not wait for the index
     /// that the client names, because that may come from a cluster that was since replaced.
-    pub(super) async fn catch_up(&self) -> Result<(), RpcError> {
+    pub(in crate::endpoint) async fn catch_up(&self) -> Result<(), RpcError> {
         match self.leadership.get() {
             _ if planted(Bug::NotBeforeIgnored) => Ok(()),
             // A lease would not do: a follower may have applied an entry before the leader.
@@ -69,7 +69,7 @@ fn name_authors(state: &State, releases: &mut [ReleaseView]) {
         if let Some(token) =
             release.info.author.accessor.parse().ok().and_then(|id| tables.token(id))
         {
-            Arc::make_mut(&mut release.info).author.user = TokenHolder::of(&token).user;
+            Arc::make_mut(&mut release.info).author.user = TokenHolder::of(&token, &tables).user;
         }
     }
 }

@@ -20,6 +20,7 @@ pub(super) fn check(write: &KvWrite, value_bytes_max: usize) -> Result<CheckedWr
         KvWrite::Set { key, value, .. }
         | KvWrite::Cas { key, value, .. }
         | KvWrite::Acquire { key, value, .. }
+        | KvWrite::AcquireOrWait { key, value, .. }
         | KvWrite::Release { key, value, .. } => (key, Some(value)),
         KvWrite::Delete { key } | KvWrite::DeleteCas { key, .. } => (key, None),
         KvWrite::DeleteTree { prefix } => {
@@ -46,11 +47,10 @@ pub(super) fn check(write: &KvWrite, value_bytes_max: usize) -> Result<CheckedWr
             KvCommandV1::Cas(put(key, value, *flags), *index)
         }
         KvWrite::Acquire { key, value, flags, session } => {
-            let Some(session) = parse(session)? else {
-                let invalid = Rejection::InvalidSession(session.to_string());
-                return Err(RpcError::Rejected(invalid));
-            };
-            KvCommandV1::Acquire(put(key, value, *flags), session)
+            KvCommandV1::Acquire(put(key, value, *flags), parse_valid(session)?)
+        }
+        KvWrite::AcquireOrWait { key, value, flags, session } => {
+            KvCommandV1::AcquireOrWait(put(key, value, *flags), parse_valid(session)?)
         }
         KvWrite::Release { key, value, flags, session } => {
             // As in Consul, it is no error to release a lock with an invalid session id. The result
@@ -70,6 +70,10 @@ fn parse(text: &str) -> Result<Option<SessionId>, RpcError> {
         return Err(RpcError::Rejected(Rejection::MissingSession));
     }
     Ok(text.parse().ok())
+}
+
+fn parse_valid(text: &str) -> Result<SessionId, RpcError> {
+    parse(text)?.ok_or_else(|| RpcError::Rejected(Rejection::InvalidSession(text.to_owned())))
 }
 
 #[cfg(test)]

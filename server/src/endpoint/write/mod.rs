@@ -172,6 +172,7 @@ impl Endpoint {
                 Ok((index, Body::PreparedQueryId(id)))
             }
             Op::NamespaceWrite(command) => self.write_namespace(frame, command).await,
+            Op::EtcdAuth(op) => Box::pin(self.write_etcd_auth(frame, op)).await,
             Op::LeaseCreate(new) => self.create_lease(frame, new).await,
             Op::LeaseRenew { id } => self.renew_lease(frame.namespace, id).await,
             Op::LeaseRevoke { id } => self.revoke_lease(frame, id).await,

@@ -1,5 +1,5 @@
-//! Copies policies, roles and tokens from the primary datacenter. Only the leader of a secondary
-//! datacenter does this.
+//! Copies policies, roles, tokens and users from the primary datacenter. Only the leader of a
+//! secondary datacenter does this.
 //!
 //! The objects keep their ids, so the links between them stay valid. Tokens are copied only if
 //! `enable_token_replication` is on. Local tokens are valid only in their own datacenter, so they
@@ -20,12 +20,12 @@ use futures_util::stream::FuturesUnordered;
 use model::acl::{AclRead, AclReplication, AclReply, TokenFilter};
 use model::backend::BoxFuture;
 use model::command::{AclCommandV1, Command};
-use model::row::{AclPolicyV1, AclRoleV1, AclTokenV1};
+use model::row::{AclPolicyV1, AclRoleV1, AclTokenV1, AclUserV1};
 use model::rpc::{Body, Op, Request, RpcError, RpcResult};
 use model::{LogIndex, Name};
 
 use self::changes::{ReplicatedObject, changes, replicated_tokens, surplus};
-use crate::acl::{primary_datacenter, rejected, unexpected_response};
+use crate::acl::{HIDDEN, primary_datacenter, rejected, unexpected_response};
 use crate::config::Config;
 use crate::leader::LeaderContext;
 
@@ -246,6 +246,9 @@ impl Replication<'_> {
                 // round has already copied newer objects, or the primary datacenter has restored an
                 // archive. Reading the objects again is right in both cases.
                 self.copy(kind, Some(list).filter(|list| list.index > known)).await?;
+            } else if kind == ObjectKind::Tokens {
+                // An upgrade may have made users possible since the last change of the tokens.
+                self.copy_users().await?;
             }
             let now_ms = self.context.clock.wall_ms();
             self.context.duties.replication.update(|status| status.success_ms = now_ms);
@@ -295,6 +298,9 @@ impl Replication<'_> {
             lists.push((*kind, list));
         }
         for (kind, list) in lists.into_iter().rev() {
+            if kind == ObjectKind::Tokens {
+                self.copy_users().await?;
+            }
             for command in self.commands(&list.rows, self.copied(kind) == LogIndex::ZERO)? {
                 let command = Command::AclV1(command);
                 self.context.propose("acl-replication", command, PROPOSE_MAX).await?;
@@ -304,6 +310,39 @@ impl Replication<'_> {
                 *kind.index(status) = list.index.0;
                 status.success_ms = now_ms;
             });
+        }
+        Ok(())
+    }
+
+    /// Copies the users. Each change of a user also changes its token, so users need no blocking
+    /// read of their own. They are read after the tokens and stored before them, so that an old
+    /// password never leads to a new secret.
+    async fn copy_users(&self) -> Result<(), RpcError> {
+        if self.context.consensus.state().version() < AclCommandV1::USERS_STATE_VERSION {
+            return Ok(());
+        }
+        let token = self.context.config.acl.tokens.get().replication.0;
+        let request = Request { token, ..Request::new(Op::AclRead(AclRead::Users)) };
+        let body = match self.context.datacenters.ask(&self.primary, request).await {
+            // A primary datacenter with an older release has no users.
+            Err(error) if error.is_foreign() => return Ok(()),
+            answer => answer?.body,
+        };
+        let Body::Acl(reply) = body else { return Err(unexpected_response()) };
+        let AclReply::Users(theirs, _) = *reply else { return Err(unexpected_response()) };
+        let theirs: Vec<_> = theirs.into_iter().map(|row| row.user).collect();
+        if theirs.iter().any(|user| &*user.password_hash.0 == HIDDEN) {
+            return Err(rejected("the replication token needs acl:write to copy users"));
+        }
+        let ours = self.context.consensus.state().acl();
+        // A user must not lead to a local token that has the same accessor id.
+        let is_global =
+            |user: &Arc<AclUserV1>| ours.token(user.accessor).is_none_or(|own| !own.local);
+        let theirs: Vec<_> = theirs.into_iter().filter(is_global).collect();
+        let commands = logged_changes(&ours.users(), &theirs, false);
+        drop(ours);
+        for command in commands {
+            self.context.propose("acl-replication", Command::AclV1(command), PROPOSE_MAX).await?;
         }
         Ok(())
     }

@@ -78,6 +78,7 @@ impl ApplyContext<'_> {
     }
 
     fn try_put_acl_rows(&mut self, rows: &[AclRowV1], mode: AclPutModeV1) -> Result<(), Rejection> {
+        check_user_secret(&self.space.acl, rows, mode)?;
         // First remove all rows that are replaced, so that two rows can swap their names in one
         // command.
         let replaced: Vec<Option<Row>> =
@@ -100,6 +101,11 @@ impl ApplyContext<'_> {
     fn delete_acl_row(&mut self, key: &AclKeyV1) {
         if let AclKeyV1::AuthMethod(name) = key {
             self.delete_rows_of_method(&fold(name));
+        }
+        if let AclKeyV1::Token(accessor) = key
+            && self.space.acl.users.get(*accessor).is_some()
+        {
+            self.delete_acl_row(&AclKeyV1::User(*accessor));
         }
         let Some(row) = self.space.acl.remove(key) else { return };
         self.raise(row.table());
@@ -132,6 +138,7 @@ fn key(row: &AclRowV1) -> AclKeyV1 {
         AclRowV1::Role(row) => AclKeyV1::Role(row.id),
         AclRowV1::AuthMethod(row) => AclKeyV1::AuthMethod(Name::clone(&row.name)),
         AclRowV1::BindingRule(row) => AclKeyV1::BindingRule(row.id),
+        AclRowV1::User(row) => AclKeyV1::User(row.accessor),
     }
 }
 
@@ -158,6 +165,7 @@ fn stamped(row: &AclRowV1, old: Option<&Row>, index: LogIndex) -> Row {
         AclRowV1::Role(row) => stamp!(AclRole, row),
         AclRowV1::AuthMethod(row) => stamp!(AclAuthMethod, row),
         AclRowV1::BindingRule(row) => stamp!(AclBindingRule, row),
+        AclRowV1::User(row) => stamp!(AclUser, row),
     }
 }
 
@@ -180,6 +188,7 @@ fn check_key(
                 format!("Invalid Auth Method: An Auth Method with Name {name} already exists")
             }
             AclRowV1::BindingRule(row) => exists("Binding Rule", row.id),
+            AclRowV1::User(row) => exists("User", row.accessor),
         }));
     }
     if !replaces && mode == AclPutModeV1::Update {
@@ -189,9 +198,25 @@ fn check_key(
             AclRowV1::Role(row) => rejected(format!("cannot find role {}", row.id)),
             AclRowV1::AuthMethod(row) => unknown_method(&row.name),
             AclRowV1::BindingRule(row) => rejected(format!("cannot find binding rule {}", row.id)),
+            AclRowV1::User(row) => rejected(format!("cannot find user {}", quote(&row.name))),
         });
     }
     Ok(())
+}
+
+/// Checks that an update of a user's token alone keeps its secret. The leader may have prepared the
+/// update before the password changed, and it would then bring back the old secret.
+fn check_user_secret(acl: &Acl, rows: &[AclRowV1], mode: AclPutModeV1) -> Result<(), Rejection> {
+    match rows {
+        [AclRowV1::Token(row)]
+            if mode == AclPutModeV1::Update
+                && acl.users.get(row.accessor).is_some()
+                && acl.tokens.get(row.accessor).is_some_and(|old| old.secret != row.secret) =>
+        {
+            Err(rejected("the password of the token's user has just changed: try again"))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Checks that the names, secrets and accessor ids of other rows differ from those of this row.
@@ -212,6 +237,7 @@ fn check_unique(acl: &Acl, row: &AclRowV1, replaces: bool) -> Result<(), Rejecti
             ("Policy", &row.name, acl.policies.named(&fold(&row.name)).is_some())
         }
         AclRowV1::Role(row) => ("Role", &row.name, acl.roles.named(&fold(&row.name)).is_some()),
+        AclRowV1::User(row) => ("User", &row.name, acl.users.named(&fold(&row.name)).is_some()),
         AclRowV1::AuthMethod(_) | AclRowV1::BindingRule(_) => return Ok(()),
     };
     // Consul's error message depends on whether the object is new.

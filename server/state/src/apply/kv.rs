@@ -13,9 +13,9 @@ use crate::kv_row::{KvNumbers, KvRow};
 /// What a command writes to a key.
 #[derive(Clone, Copy)]
 pub(super) struct Put<'a> {
-    key: &'a [u8],
-    value: &'a [u8],
-    flags: u64,
+    pub(super) key: &'a [u8],
+    pub(super) value: &'a [u8],
+    pub(super) flags: u64,
 }
 
 impl<'a> From<&'a KvPutV1> for Put<'a> {
@@ -47,8 +47,13 @@ impl ApplyContext<'_> {
             }
             KvCommandV1::Release(put, session) => {
                 named(&put.key)?;
-                self.release(put.into(), *session).is_some()
+                self.release(put.into(), *session).is_some() || self.leave_queue(&put.key, *session)
             }
+            KvCommandV1::AcquireOrWait(put, session) => {
+                named(&put.key)?;
+                self.acquire_or_wait(put, *session)?
+            }
+            KvCommandV1::PassLock(key) => self.pass_lock(key),
             KvCommandV1::Delete(key) => {
                 named(key)?;
                 self.delete_key(key);
@@ -94,7 +99,12 @@ impl ApplyContext<'_> {
         if self.space.sessions.get(session).is_none() {
             return Err(Rejection::InvalidSession(session.to_string()));
         }
-        Ok(self.write(put, |old| {
+        let first = self.space.lock_waiters.first(put.key).map(|first| first.session);
+        let written = self.write(put, |old| {
+            let holder = old.and_then(|old| old.session);
+            if holder.is_none() && first.is_some_and(|first| first != session) {
+                return None;
+            }
             let lock_index = match old {
                 None => 1,
                 Some(old) => match old.session {
@@ -104,7 +114,11 @@ impl ApplyContext<'_> {
                 },
             };
             Some((lock_index, Some(session)))
-        }))
+        });
+        if written.is_some() && first == Some(session) {
+            self.leave_queue(put.key, session);
+        }
+        Ok(written)
     }
 
     pub(super) fn release(&mut self, put: Put<'_>, session: SessionId) -> Option<KvNumbers> {
@@ -122,7 +136,7 @@ impl ApplyContext<'_> {
         });
     }
 
-    fn acquire(&mut self, put: Put<'_>, session: SessionId) -> Result<bool, Rejection> {
+    pub(super) fn acquire(&mut self, put: Put<'_>, session: SessionId) -> Result<bool, Rejection> {
         if self.space.lock_delays.active(put.key, self.now_ms) {
             return Ok(false);
         }

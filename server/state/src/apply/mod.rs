@@ -10,10 +10,12 @@ mod catalog;
 mod cluster;
 mod config_entry;
 mod coordinate;
+mod etcd_auth;
 mod history;
 mod kv;
 mod lease;
 mod live_nodes;
+mod lock_queue;
 mod namespace;
 mod prepared_query;
 mod range_txn;
@@ -222,6 +224,7 @@ impl<'a> ApplyContext<'a> {
             }
             Command::PreparedQueryV1(command) => self.prepared_query(command),
             Command::AclV1(command) => self.acl(command),
+            Command::EtcdAuthV1(command) => self.etcd_auth(command),
             Command::ConfigEntryV1(command) => Ok(self.config_entry(command)),
             Command::LeaseV1(command) => self.lease(command),
             Command::DeregisterEverywhereV1(gone) => self.deregister_everywhere(gone),
@@ -239,6 +242,9 @@ impl<'a> ApplyContext<'a> {
             | Command::RestoreAbortV1(_) => Ok(Outcome::Done),
         };
         self.end_empty_leases();
+        if !self.space.lock_waiters.is_empty() {
+            self.pass_freed_locks();
+        }
         if self.space.appconfig.has_bindings() {
             self.release_bound_keys(envelope);
         }

@@ -51,6 +51,7 @@ impl ApplyContext<'_> {
         let Some(session) = self.space.sessions.remove(id) else { return };
         self.raise(Table::Sessions);
         self.changed(Some(Arc::clone(&session)), None, None);
+        self.leave_all_queues(id);
 
         let keys: Vec<Bytes> = self.space.kv.held_by(id).cloned().collect();
         // Round up, so that a short delay does not become zero.

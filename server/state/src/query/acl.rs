@@ -5,8 +5,10 @@
 
 use std::sync::Arc;
 
-use model::acl::{AclNames, AclRead, AclReply, TokenFilter};
-use model::row::{AclAuthMethodV1, AclBindingRuleV1, AclPolicyV1, AclRoleV1, AclTokenV1, SecretV1};
+use model::acl::{AclNames, AclRead, AclReply, AclUser, TokenFilter};
+use model::row::{
+    AclAuthMethodV1, AclBindingRuleV1, AclPolicyV1, AclRoleV1, AclTokenV1, AclUserV1, SecretV1,
+};
 use model::rpc::Body;
 use model::{AclId, LogIndex};
 
@@ -16,12 +18,13 @@ use crate::fold::{fold, fold_str, same};
 use crate::state::{Space, State};
 use crate::table::Acl;
 
-const TABLES: [Table; 5] = [
+const TABLES: [Table; 6] = [
     Table::AclTokens,
     Table::AclPolicies,
     Table::AclRoles,
     Table::AclAuthMethods,
     Table::AclBindingRules,
+    Table::AclUsers,
 ];
 
 /// Returns the tables that the response to a read depends on.
@@ -40,7 +43,13 @@ pub(super) fn tables_of(read: &AclRead) -> &'static [Table] {
             &[Table::AclAuthMethods]
         }
         AclRead::BindingRule { .. } | AclRead::BindingRules { .. } => &[Table::AclBindingRules],
-        AclRead::Identity | AclRead::Replication => &[],
+        AclRead::User { .. } | AclRead::Users => {
+            &[Table::AclUsers, Table::AclTokens, Table::AclPolicies, Table::AclRoles]
+        }
+        AclRead::Identity
+        | AclRead::Replication
+        | AclRead::Login { .. }
+        | AclRead::SigningToken { .. } => &[],
     }
 }
 
@@ -81,7 +90,11 @@ pub(super) fn read(space: &Space, read: &AclRead) -> Option<QueryResult> {
             "" => acl.binding_rules.iter().cloned().collect(),
             _ => acl.binding_rules.of_method(&fold(auth_method)).cloned().collect(),
         }),
+        AclRead::User { name } => users(acl, one(acl.users.named(&fold(name)))),
+        AclRead::Users => users(acl, acl.users.iter().cloned().collect()),
         AclRead::Token { expanded: true, .. }
+        | AclRead::Login { .. }
+        | AclRead::SigningToken { .. }
         | AclRead::OwnToken { .. }
         | AclRead::Identity
         | AclRead::Replication => return None,
@@ -100,6 +113,7 @@ fn is_list(read: &AclRead) -> bool {
             | AclRead::AuthMethods
             | AclRead::OidcMethods
             | AclRead::BindingRules { .. }
+            | AclRead::Users
     )
 }
 
@@ -110,6 +124,7 @@ fn is_empty(reply: &AclReply) -> bool {
         AclReply::Roles(rows, _) => rows.is_empty(),
         AclReply::AuthMethods(rows) => rows.is_empty(),
         AclReply::BindingRules(rows) => rows.is_empty(),
+        AclReply::Users(rows, _) => rows.is_empty(),
         AclReply::ExpandedToken(_)
         | AclReply::Identity(_)
         | AclReply::Replication(_)
@@ -131,6 +146,17 @@ fn tokens(acl: &Acl, rows: Vec<Arc<AclTokenV1>>) -> AclReply {
     let policies = rows.iter().flat_map(|row| &row.policies);
     let names = acl.names(policies, rows.iter().flat_map(|row| &row.roles));
     AclReply::Tokens(rows, names)
+}
+
+/// Leaves out users whose token has not been copied from the primary datacenter yet.
+fn users(acl: &Acl, rows: Vec<Arc<AclUserV1>>) -> AclReply {
+    let with_token = |user: Arc<AclUserV1>| {
+        Some(AclUser { token: Arc::clone(acl.tokens.get(user.accessor)?), user })
+    };
+    let rows: Vec<AclUser> = rows.into_iter().filter_map(with_token).collect();
+    let policies = rows.iter().flat_map(|row| &row.token.policies);
+    let names = acl.names(policies, rows.iter().flat_map(|row| &row.token.roles));
+    AclReply::Users(rows, names)
 }
 
 fn roles(acl: &Acl, rows: Vec<Arc<AclRoleV1>>) -> AclReply {
@@ -195,6 +221,27 @@ impl AclTables {
     /// Returns all tokens, ordered by accessor id.
     pub fn tokens(&self) -> Vec<Arc<AclTokenV1>> {
         self.space.acl.tokens.iter().cloned().collect()
+    }
+
+    /// Returns the tokens with this description, even if they have expired. Looks at all tokens.
+    pub fn tokens_described(&self, description: &str) -> Vec<Arc<AclTokenV1>> {
+        let tokens = self.space.acl.tokens.iter();
+        tokens.filter(|row| *row.description == *description).cloned().collect()
+    }
+
+    /// Returns the user with this name, without regard to case.
+    pub fn user_named(&self, name: &str) -> Option<Arc<AclUserV1>> {
+        self.space.acl.users.named(&fold_str(name)).cloned()
+    }
+
+    /// Returns the user of the token with this accessor id.
+    pub fn user_of(&self, accessor: AclId) -> Option<Arc<AclUserV1>> {
+        self.space.acl.users.get(accessor).cloned()
+    }
+
+    /// Returns all users, ordered by name.
+    pub fn users(&self) -> Vec<Arc<AclUserV1>> {
+        self.space.acl.users.iter().cloned().collect()
     }
 
     /// Returns the tokens that have expired at `now_ms` (Unix time in milliseconds), in the order

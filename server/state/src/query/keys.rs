@@ -45,6 +45,12 @@ fn watched(op: &Op) -> Vec<WatchedData> {
             vec![WatchedData::KvPrefix(prefix.clone())]
         }
         Op::LockedKeys { .. } => vec![WatchedData::Locks],
+        Op::LockQueue { key, session } => {
+            let queue = WatchedData::LockQueue(Box::new((key.clone(), *session)));
+            let holder = session.is_none().then(|| WatchedData::KvKey(key.clone()));
+            std::iter::once(queue).chain(holder).collect()
+        }
+        Op::EtcdAuth(_) => vec![WatchedData::Table(Table::EtcdAuth)],
         Op::SessionGet { id } => {
             id.parse::<SessionId>().map(WatchedData::Session).into_iter().collect()
         }

@@ -9,10 +9,12 @@ mod appconfig;
 mod catalog;
 mod config_entry;
 mod coordinate;
+mod etcd_auth;
 mod health;
 mod history;
 mod keys;
 mod kv;
+mod lock_queue;
 mod namespace;
 mod overview;
 mod prepared_query;
@@ -61,6 +63,10 @@ pub fn query(state: &State, namespace: &str, op: &Op) -> Option<QueryResult> {
         Op::KvList { prefix } => kv::list(space, prefix),
         Op::KvKeys { prefix, separator } => kv::keys(space, prefix, separator),
         Op::LockedKeys { holders, .. } => kv::locked(space, holders),
+        Op::LockQueue { key, session } => {
+            lock_queue::read(space, key, *session, state.cluster_time_ms)
+        }
+        Op::EtcdAuth(op) => etcd_auth::read(space, op)?,
         Op::SessionGet { id } => session::get(space, id),
         Op::SessionList => session::list(space),
         Op::SessionsOfNode { node } => session::of_node(space, &fold(node)),

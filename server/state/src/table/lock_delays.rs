@@ -19,6 +19,12 @@ impl LockDelays {
         self.rows.get(key).is_some_and(|until_ms| *until_ms > now_ms)
     }
 
+    /// Returns the cluster time in milliseconds at which the key can be locked again; 0 if it has no
+    /// lock-delay.
+    pub(crate) fn until_ms(&self, key: &[u8]) -> u64 {
+        self.rows.get(key).copied().unwrap_or(0)
+    }
+
     /// Sets the cluster time in milliseconds at which the key can be locked again. Replaces the
     /// previous time even if that time is later, because the session that ended last decides.
     pub(crate) fn put(&mut self, key: Bytes, until_ms: u64) -> Option<u64> {

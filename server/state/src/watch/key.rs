@@ -44,6 +44,8 @@ pub enum WatchedData {
     /// The sessions that hold locks. A key that is locked or unlocked wakes the read, but other
     /// writes of keys do not.
     Locks,
+    /// The sessions that wait for the lock on a key, or only one of them.
+    LockQueue(Box<(Bytes, Option<SessionId>)>),
     /// The instances of a service, their nodes and checks.
     Service(Name),
     /// The mesh-capable instances that serve a service, their nodes and checks.
@@ -110,6 +112,7 @@ impl WatchedData {
             | WatchedData::Status(_)
             | WatchedData::Address(_) => Table::Nodes,
             WatchedData::Session(_) | WatchedData::NodeSessions(_) => Table::Sessions,
+            WatchedData::LockQueue(_) => Table::LockWaiters,
             WatchedData::NodeCoordinates(_) => Table::Coordinates,
             WatchedData::PreparedQuery(_) => Table::PreparedQueries,
             WatchedData::ConfigEntry(..) | WatchedData::ConfigKind(_) => Table::ConfigEntries,

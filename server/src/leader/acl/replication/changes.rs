@@ -7,7 +7,8 @@ use std::sync::Arc;
 use model::acl::RESERVED_PREFIX;
 use model::command::{AclCommandV1, AclKeyV1, AclPutModeV1, AclRowV1};
 use model::row::{
-    AclPolicyV1, AclRoleV1, AclTokenV1, NodeIdentityV1, ServiceIdentityV1, TemplatedPolicyV1,
+    AclPolicyV1, AclRoleV1, AclTokenV1, AclUserV1, NodeIdentityV1, ServiceIdentityV1,
+    TemplatedPolicyV1,
 };
 use model::{AclId, LogIndex, Name};
 
@@ -135,6 +136,38 @@ impl ReplicatedObject for AclTokenV1 {
 
     fn key(id: AclId) -> AclKeyV1 {
         AclKeyV1::Token(id)
+    }
+}
+
+impl ReplicatedObject for AclUserV1 {
+    const PLURAL: &str = "users";
+
+    fn label(&self) -> String {
+        self.name.to_string()
+    }
+
+    fn id(&self) -> AclId {
+        self.accessor
+    }
+
+    fn unique(&self) -> String {
+        self.name.to_lowercase()
+    }
+
+    fn indexes(&mut self) -> [&mut LogIndex; 2] {
+        [&mut self.create_index, &mut self.modify_index]
+    }
+
+    fn size(&self) -> usize {
+        64 + self.name.len() + self.password_hash.0.len()
+    }
+
+    fn into_row(self) -> AclRowV1 {
+        AclRowV1::User(Box::new(self))
+    }
+
+    fn key(id: AclId) -> AclKeyV1 {
+        AclKeyV1::User(id)
     }
 }
 

@@ -9,10 +9,15 @@ mod named;
 mod policies;
 mod roles;
 mod tokens;
+mod users;
+
+use std::sync::Arc;
 
 use model::acl::AclNames;
 use model::command::AclKeyV1;
-use model::row::{AclPolicyV1, AclRoleV1, NodeIdentityV1, ServiceIdentityV1, TemplatedPolicyV1};
+use model::row::{
+    AclPolicyV1, AclRoleV1, AclUserV1, NodeIdentityV1, ServiceIdentityV1, TemplatedPolicyV1,
+};
 use model::{AclId, Name};
 
 use self::auth_methods::AclAuthMethods;
@@ -34,6 +39,8 @@ pub(crate) struct Acl {
     pub(crate) roles: NamedRows<AclRoleV1>,
     pub(crate) auth_methods: AclAuthMethods,
     pub(crate) binding_rules: AclBindingRules,
+    /// Users by the accessor id of their token.
+    pub(crate) users: Arc<NamedRows<AclUserV1>>,
 }
 
 impl Acl {
@@ -45,6 +52,7 @@ impl Acl {
             AclKeyV1::Role(id) => self.roles.remove(*id).map(Row::from),
             AclKeyV1::AuthMethod(name) => self.auth_methods.remove(&fold(name)).map(Row::from),
             AclKeyV1::BindingRule(id) => self.binding_rules.remove(*id).map(Row::from),
+            AclKeyV1::User(id) => Arc::make_mut(&mut self.users).remove(*id).map(Row::from),
         }
     }
 
@@ -56,6 +64,7 @@ impl Acl {
             AclKeyV1::Role(id) => self.roles.get(*id).is_some(),
             AclKeyV1::AuthMethod(name) => self.auth_methods.get(&fold(name)).is_some(),
             AclKeyV1::BindingRule(id) => self.binding_rules.get(*id).is_some(),
+            AclKeyV1::User(id) => self.users.get(*id).is_some(),
         }
     }
 

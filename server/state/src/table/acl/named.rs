@@ -1,4 +1,4 @@
-//! A table of rows that have an id and a unique name: policies and roles.
+//! A table of rows that have an id and a unique name: policies, roles and users.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -78,7 +78,9 @@ impl<R: NamedRow> NamedRows<R> {
             rebuilt.put(Arc::clone(row));
         }
         if rebuilt.by_name != self.by_name || self.by_name.len() != self.rows.len() {
-            return Err("the names of ACL policies or roles do not follow from their rows".into());
+            return Err(
+                "the names of policies, roles or users do not follow from their rows".into()
+            );
         }
         Ok(())
     }

@@ -1,0 +1,15 @@
+//! What the roles of a caller allow, for the decisions that the agent makes itself.
+
+use model::etcd_auth::{EtcdAuthRead, EtcdAuthReply};
+
+use super::methods::read;
+use crate::call::Call;
+use crate::error::{EtcdError, EtcdResult};
+
+/// Fails if clients must log in and the caller lacks the role `root`.
+pub(crate) async fn require_root(call: &Call) -> EtcdResult<()> {
+    match read(call, EtcdAuthRead::OwnPermissions).await? {
+        EtcdAuthReply::OwnPermissions(None) => Ok(()),
+        _ => Err(EtcdError::PERMISSION_DENIED),
+    }
+}

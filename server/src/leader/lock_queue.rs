@@ -1,0 +1,57 @@
+//! Gives free locks to their first waiters, when a lock-delay has ended or an archive was restored.
+//! In all other cases, the log entry that frees a lock passes it on.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use model::command::{Command, KvCommandV1};
+use state::{Table, WatchKey, WatchedData};
+
+use super::{LeaderContext, NAMESPACE};
+
+/// Minimum time between two searches for free locks.
+const ROUND_GAP: Duration = Duration::from_millis(50);
+/// Maximum time for proposing a command.
+const PROPOSE_MAX: Duration = Duration::from_secs(10);
+/// Maximum number of locks that one round passes on.
+const ROUND_MAX: usize = 1_024;
+
+pub(super) async fn run(context: LeaderContext) {
+    let key = |table| WatchKey { namespace: NAMESPACE.into(), watched: WatchedData::Table(table) };
+    let (consensus, clock) = (&context.consensus, &context.clock);
+    // The cluster time in the state advances only with log entries. So count from the moment at
+    // which this task first saw the current value.
+    let mut seen = (consensus.state().cluster_time_ms(), clock.now());
+    loop {
+        let waiters = consensus.registry().register(&[key(Table::LockWaiters)]);
+        if !consensus.state().has_lock_waiters(NAMESPACE) {
+            waiters.await;
+            continue;
+        }
+        // A lock-delay begins only when a session ends.
+        let sessions = consensus.registry().register(&[key(Table::Sessions)]);
+        let (state, now) = (consensus.state(), clock.now());
+        if state.cluster_time_ms() != seen.0 {
+            seen = (state.cluster_time_ms(), now);
+        }
+        let locks = state.unclaimed_locks(NAMESPACE);
+        drop(state);
+        let due_at = |left_ms: u64| seen.1 + Duration::from_millis(left_ms);
+        let next = locks.iter().map(|(_, left_ms)| due_at(*left_ms)).min();
+        let due = locks.into_iter().filter(|(_, left_ms)| due_at(*left_ms) <= now);
+        let passes = due.take(ROUND_MAX).map(|(key, _)| {
+            context.propose("lock-queue", Command::KvV1(KvCommandV1::PassLock(key)), PROPOSE_MAX)
+        });
+        let results = join_all(passes).await;
+        if let Some(error) = results.into_iter().find_map(Result::err) {
+            tracing::debug!(%error, "cannot give a lock to its next waiter; retrying");
+        }
+        clock.sleep_until(now + ROUND_GAP).await;
+        tokio::select! {
+            biased;
+            () = waiters => {}
+            () = sessions => {}
+            () = clock.sleep_until(next.unwrap_or(now)), if next.is_some() => {}
+        }
+    }
+}
