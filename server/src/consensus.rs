@@ -127,6 +127,12 @@ pub trait Consensus: Send + Sync + 'static {
     /// server has applied it. A rejected archive changes nothing.
     fn restore(&self, archive: ByteStream) -> BoxFuture<'static, Result<LogIndex, RpcError>>;
 
+    /// Returns whether this server refuses data of clients as a leader, because disks are nearly
+    /// full.
+    fn is_disk_low(&self) -> bool {
+        false
+    }
+
     /// Returns the recent delays of this server, which explain slow requests.
     fn delays(&self) -> Delays {
         Delays::default()

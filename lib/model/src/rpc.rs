@@ -41,7 +41,7 @@ pub use self::properties::OpProperties;
 pub use self::protocol::ClientProtocol;
 pub use self::reply::{
     AddressOwner, AutopilotServer, AutopilotState, Body, ConnectRoot, ConnectRoots, CoordinateMap,
-    Instance, LockQueue, LockedKey, Meta, RaftServer, Reply, RpcResult, Usage,
+    Instance, LockQueue, LockedKey, Meta, RaftServer, Reply, RpcResult, ServerStatus, Usage,
 };
 
 /// Consistency mode of a read (Consul API docs, "Consistency Modes").
@@ -333,6 +333,9 @@ pub enum Op {
     /// listed, and a blocking read wakes only when this session begins or stops waiting. Fallback
     /// for older servers, which have no waiters: [`Op::KvGet`].
     LockQueue { key: Bytes, session: Option<SessionId> },
+    /// Reads what one server knows about Raft and the keys of a namespace, also without a leader.
+    /// There is no fallback for older servers.
+    ServerStatus,
 }
 
 /// Decodes the operations inside another operation. They cannot contain further operations, so that

@@ -139,6 +139,7 @@ pub(crate) fn filter(subject: &Subject, op: &Op, mut body: Body) -> Result<(Body
         | Body::History(_)
         | Body::LockQueue(_)
         | Body::Address(_)
+        | Body::ServerStatus(_)
         | Body::Names(_)
         | Body::RaftServers { .. }
         | Body::Done

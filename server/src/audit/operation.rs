@@ -156,6 +156,7 @@ pub(super) fn describe(op: &Op) -> Description {
         }
         Op::StatusLeader
         | Op::StatusPeers
+        | Op::ServerStatus
         | Op::Datacenters
         | Op::CoordinateMaps
         | Op::ConnectRoots => ("status.read", Vec::new()),

@@ -355,7 +355,7 @@ impl Endpoint {
                     }
                     table::Target::Here | table::Target::LeaderUnlessStale => {
                         self.authorize(request).await?;
-                        self.status(&request.op)
+                        self.status(request)
                     }
                     table::Target::Gossip => {
                         self.authorize(request).await?;

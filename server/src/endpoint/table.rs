@@ -151,6 +151,7 @@ pub(crate) fn rule(op: &Op) -> Rule {
         Op::AutopilotConfigure { .. } => Rule::session().exempt(),
         Op::StatusLeader
         | Op::StatusPeers
+        | Op::ServerStatus
         | Op::Datacenters
         | Op::CoordinateMaps
         | Op::AgentCertificate(_) => Rule::here(),
@@ -262,6 +263,7 @@ pub(crate) fn need(op: &Op) -> RequiredPermission<'_> {
         Op::ConnectRoots
         | Op::StatusLeader
         | Op::StatusPeers
+        | Op::ServerStatus
         | Op::Datacenters
         | Op::CoordinateMaps => RequiredPermission::Nothing,
         Op::AutopilotConfiguration
@@ -364,6 +366,7 @@ pub(crate) fn is_namespaced(op: &Op) -> bool {
             | Op::HealthChecks { .. }
             | Op::HealthState { .. }
             | Op::CatalogHealth
+            | Op::ServerStatus
             | Op::Usage
             | Op::Register(_)
             | Op::Deregister { .. }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::backend::{BoxFuture, ByteStream};
-use model::command::Outcome;
+use model::command::{DataGrowth, Outcome};
 use model::rpc::{RaftServer, RpcError};
 use model::{LogIndex, Name, NodeId};
 use openraft::{LinearizerOption, ReadPolicy, ServerState};
@@ -215,6 +215,10 @@ impl Consensus for Raft {
 
     fn restore(&self, archive: ByteStream) -> BoxFuture<'static, Result<LogIndex, RpcError>> {
         Box::pin(Arc::clone(&self.0).restore(archive))
+    }
+
+    fn is_disk_low(&self) -> bool {
+        self.0.inbound.disk_space.admit(DataGrowth::ClientData).is_err()
     }
 
     fn delays(&self) -> Delays {

@@ -280,6 +280,11 @@ impl State {
         self.space(namespace).kv.get(key).map(KvRow::unpack_shared)
     }
 
+    /// Size of all keys and values of a namespace, in bytes.
+    pub fn kv_bytes(&self, namespace: &str) -> u64 {
+        self.space(namespace).kv.bytes() as u64
+    }
+
     /// Returns the tables of a namespace; empty ones if nothing was ever written in it.
     pub(crate) fn space(&self, namespace: &str) -> &Space {
         static EMPTY: LazyLock<Space> = LazyLock::new(Space::default);

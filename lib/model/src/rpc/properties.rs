@@ -87,6 +87,7 @@ impl Op {
             | Op::SessionsOfNode { .. }
             | Op::StatusLeader
             | Op::StatusPeers
+            | Op::ServerStatus
             | Op::RaftConfiguration
             | Op::AutopilotConfiguration
             | Op::AutopilotState

@@ -178,6 +178,8 @@ pub enum Body {
     EtcdAuth(Box<EtcdAuthReply>),
     /// `LockQueue`.
     LockQueue(Box<LockQueue>),
+    /// `ServerStatus`.
+    ServerStatus(Box<ServerStatus>),
 }
 
 /// The holder of a lock, and the sessions that wait for it.
@@ -191,6 +193,27 @@ pub struct LockQueue {
     pub length: u64,
     /// The waiters that were asked for, the next one first.
     pub waiters: Vec<SessionId>,
+}
+
+/// What one server knows about Raft and the keys of a namespace.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ServerStatus {
+    /// Id of the cluster's certificate authority, if it has one.
+    pub cluster_id: Option<Name>,
+    /// The current term.
+    pub term: u64,
+    /// The leader, if one is known.
+    pub leader: Option<NodeId>,
+    /// The servers in the Raft configuration, without their names.
+    pub servers: Vec<RaftServer>,
+    /// Index of the last log entry that the server has applied.
+    pub applied: LogIndex,
+    /// The [revision](crate::range) of the keys.
+    pub revision: LogIndex,
+    /// Size of all keys and values, in bytes.
+    pub kv_bytes: u64,
+    /// Whether the server refuses writes as a leader, because disks are nearly full.
+    pub is_disk_low: bool,
 }
 
 /// A key that a session has locked.

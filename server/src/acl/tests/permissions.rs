@@ -109,7 +109,8 @@ fn expected(op: &Op) -> (Needs, Option<Op>) {
         Op::HealthChecks { .. } => (Needs::Token, Op::HealthState { state: None, meta }),
         Op::HealthState { .. } => (Needs::Token, Op::StatusLeader),
         Op::StatusLeader => (Needs::Nothing, Op::StatusPeers),
-        Op::StatusPeers => (Needs::Nothing, Op::Datacenters),
+        Op::StatusPeers => (Needs::Nothing, Op::ServerStatus),
+        Op::ServerStatus => (Needs::Nothing, Op::Datacenters),
         Op::Datacenters => (Needs::Nothing, Op::RaftConfiguration),
         Op::RaftConfiguration => (Needs::Read, Op::Register(Box::new(registration()))),
         Op::Register(_) => {

@@ -6,8 +6,9 @@ use std::time::Duration;
 use model::gossip::event::Event;
 use model::gossip::members::{Member, MemberState, MembershipError};
 use model::row::{CoordinateV1, NodeCoordinateV1};
-use model::rpc::{Body, CoordinateMap, Op, RpcError, RpcResult};
+use model::rpc::{Body, CoordinateMap, Op, Request, RpcError, RpcResult, ServerStatus};
 use model::{LogIndex, Name, NodeId};
+use state::Table;
 use tokio::time::sleep;
 
 use crate::endpoint::{Endpoint, rejected};
@@ -20,9 +21,9 @@ const BUSY_PAUSE: Duration = Duration::from_millis(100);
 
 impl Endpoint {
     /// Handles operations that this server can answer immediately.
-    pub(in crate::endpoint) fn status(&self, op: &Op) -> RpcResult {
+    pub(in crate::endpoint) fn status(&self, request: &Request) -> RpcResult {
         let consensus = &self.parts.consensus;
-        let body = match op {
+        let body = match &request.op {
             Op::StatusLeader => {
                 let leader = consensus.leadership().get().leader;
                 Body::Address(leader.map_or("".into(), |(_, at)| at.to_string().into()))
@@ -31,6 +32,7 @@ impl Endpoint {
                 let (_, servers) = consensus.configuration();
                 Body::Names(servers.into_iter().map(|server| server.address).collect())
             }
+            Op::ServerStatus => Body::ServerStatus(Box::new(self.own_status(&request.namespace))),
             Op::Datacenters => Body::Names(self.datacenters()),
             Op::CoordinateMaps => Body::CoordinateMaps(self.coordinate_maps()),
             Op::RaftConfiguration => {
@@ -49,6 +51,26 @@ impl Endpoint {
             _ => return Err(rejected("this operation is not a status request")),
         };
         self.reply(LogIndex::ZERO, body)
+    }
+
+    fn own_status(&self, namespace: &str) -> ServerStatus {
+        let consensus = &self.parts.consensus;
+        let (state, leadership) = (consensus.state(), consensus.leadership().get());
+        let (_, mut servers) = consensus.configuration();
+        // The operation needs no permission, unlike reading the names of nodes.
+        for server in &mut servers {
+            server.node = Name::default();
+        }
+        ServerStatus {
+            cluster_id: state.connect().map(|authority| Name::clone(&authority.cluster_id)),
+            term: leadership.term,
+            leader: leadership.leader.map(|(id, _)| id),
+            servers,
+            applied: state.applied(),
+            revision: state.table_index(namespace, Table::Kv).max(LogIndex(1)),
+            kv_bytes: state.kv_bytes(namespace),
+            is_disk_low: consensus.is_disk_low(),
+        }
     }
 
     /// Passes a user event to gossip. If gossip has too many events, waits for up to `hold`, then

@@ -119,6 +119,7 @@ fn watched(op: &Op) -> Vec<WatchedData> {
         Op::HealthState { state: Some(CheckStateFilter::Nothing), .. }
         | Op::StatusLeader
         | Op::StatusPeers
+        | Op::ServerStatus
         | Op::Datacenters
         | Op::RaftConfiguration
         | Op::Register(_)

@@ -22,6 +22,8 @@ use crate::watch::{AffectedData, WatchedData};
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Kv {
     rows: OrdSet<ByKey>,
+    /// Size of all keys and values.
+    bytes: usize,
     /// Locked keys by session. The keys are copies, because keys that share a row's memory would
     /// keep replaced rows allocated.
     held: OrdSet<(SessionId, Bytes)>,
@@ -98,6 +100,7 @@ impl Kv {
     pub(crate) fn put(&mut self, row: KvRow) -> Option<KvRow> {
         let session = row.session();
         let before = self.rows.insert(ByKey(row.clone())).map(|ByKey(row)| row);
+        self.bytes = self.bytes + size(&row) - before.as_ref().map_or(0, size);
         let held_by = before.as_ref().and_then(KvRow::session);
         if held_by != session {
             let key = Bytes::copy_from_slice(row.key());
@@ -113,6 +116,7 @@ impl Kv {
 
     pub(crate) fn remove(&mut self, key: &[u8]) -> Option<KvRow> {
         let ByKey(row) = self.rows.remove(key)?;
+        self.bytes -= size(&row);
         if let Some(session) = row.session() {
             self.held.remove(&(session, Bytes::copy_from_slice(key)));
         }
@@ -121,6 +125,10 @@ impl Kv {
 
     pub(crate) fn count(&self) -> usize {
         self.rows.len()
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
     }
 
     /// Number of keys that are locked by a session.
@@ -151,11 +159,18 @@ impl Kv {
                 held.insert((session, Bytes::copy_from_slice(row.key())));
             }
         }
+        if self.iter().map(size).sum::<usize>() != self.bytes {
+            return Err("size of the keys does not follow from the keys".into());
+        }
         if held != self.held {
             return Err("index of held keys does not follow from the keys".into());
         }
         Ok(())
     }
+}
+
+fn size(row: &KvRow) -> usize {
+    row.key().len() + row.value().len()
 }
 
 impl Record for KvRow {
