@@ -39,7 +39,7 @@ pub(crate) struct Credentials<'a> {
 #[derive(Clone)]
 pub(crate) struct Call {
     pub(crate) member: Arc<LocalMember>,
-    /// Secret of the ACL token with which the call acts; empty if anonymous.
+    /// The token for requests to the servers, from `auth::identify`.
     pub(crate) token: Name,
     pub(crate) client: Option<IpAddr>,
 }
@@ -48,12 +48,9 @@ impl Call {
     /// Creates a request with the caller's token, in the namespace of the listener. A read is
     /// linearizable.
     pub(crate) fn request(&self, op: Op) -> Request {
-        Request {
-            token: self.token.clone(),
-            client: self.client,
-            consistency: Consistency::Consistent,
-            ..self.member.request(op)
-        }
+        let context = &self.member.context;
+        let sender = context.sender(Some(Name::clone(&self.token)), self.client);
+        Request { consistency: Consistency::Consistent, ..context.request(&sender, op) }
     }
 
     /// Sends [`Call::request`] to the servers.

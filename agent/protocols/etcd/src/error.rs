@@ -2,9 +2,11 @@
 
 use std::borrow::Cow;
 
+use adapter::ErrorKind;
+use adapter::grpc::{Code, Status};
 use model::command::Rejection;
+use model::range::RangeRejectionV1;
 use model::rpc::RpcError;
-use tonic::Code;
 
 /// The result of a method.
 pub(crate) type EtcdResult<T> = Result<T, EtcdError>;
@@ -22,6 +24,10 @@ impl EtcdError {
         Self::fixed(Code::OutOfRange, "etcdserver: mvcc: required revision has been compacted");
     pub(crate) const FUTURE_REVISION: Self =
         Self::fixed(Code::OutOfRange, "etcdserver: mvcc: required revision is a future revision");
+    pub(crate) const EMPTY_KEY: Self =
+        Self::fixed(Code::InvalidArgument, "etcdserver: key is not provided");
+    pub(crate) const KEY_NOT_FOUND: Self =
+        Self::fixed(Code::InvalidArgument, "etcdserver: key not found");
     pub(crate) const LEASE_NOT_FOUND: Self =
         Self::fixed(Code::NotFound, "etcdserver: requested lease not found");
     pub(crate) const PERMISSION_DENIED: Self =
@@ -53,19 +59,93 @@ impl EtcdError {
 
 impl From<RpcError> for EtcdError {
     fn from(error: RpcError) -> Self {
-        match error {
-            _ if error.is_limited() => Self::TOO_MANY_REQUESTS,
-            RpcError::NoLeader | RpcError::NoServers | RpcError::Leaving => Self::NO_LEADER,
-            RpcError::NotReady
-            | RpcError::Broken(_)
-            | RpcError::Rejected(Rejection::OutcomeUnknown) => Self::TIMED_OUT,
-            RpcError::PermissionDenied(_) | RpcError::Forbidden(_) => Self::PERMISSION_DENIED,
-            RpcError::AclNotFound => Self::INVALID_TOKEN,
-            RpcError::Protocol(_) => Self::fixed(
-                Code::Unavailable,
-                "muster: etcd's API is available once all servers have been upgraded",
-            ),
-            _ => Self::new(Code::FailedPrecondition, format!("muster: {error}")),
+        match (&error, ErrorKind::of(&error)) {
+            (RpcError::Rejected(Rejection::Range(reason)), _) => (*reason).into(),
+            (RpcError::Rejected(Rejection::Other(text)), _)
+                if text.starts_with("disk space exhausted") =>
+            {
+                Self::fixed(Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded")
+            }
+            (RpcError::NoLeader | RpcError::NoServers | RpcError::Leaving, _) => Self::NO_LEADER,
+            (RpcError::Protocol(_) | RpcError::Rejected(Rejection::Other(_)), ErrorKind::Unavailable) => {
+                Self::new(
+                    Code::Unavailable,
+                    format!("muster: all servers must be upgraded first: {error}"),
+                )
+            }
+            (_, ErrorKind::Unavailable) => Self::TIMED_OUT,
+            (_, ErrorKind::Busy) => Self::TOO_MANY_REQUESTS,
+            (_, ErrorKind::Denied) => Self::PERMISSION_DENIED,
+            (_, ErrorKind::UnknownToken) => Self::INVALID_TOKEN,
+            (_, ErrorKind::NotFound | ErrorKind::Refused) => {
+                Self::new(Code::FailedPrecondition, format!("muster: {error}"))
+            }
+        }
+    }
+}
+
+impl From<RangeRejectionV1> for EtcdError {
+    fn from(reason: RangeRejectionV1) -> Self {
+        let invalid = |text| Self::fixed(Code::InvalidArgument, text);
+        match reason {
+            RangeRejectionV1::EmptyKey => Self::EMPTY_KEY,
+            RangeRejectionV1::TooManySteps => {
+                invalid("etcdserver: too many operations in txn request")
+            }
+            RangeRejectionV1::DuplicateKey => {
+                invalid("etcdserver: duplicate key given in txn request")
+            }
+            RangeRejectionV1::RequestTooLarge => Self::TOO_LARGE,
+            RangeRejectionV1::KeyNotFound => Self::KEY_NOT_FOUND,
+            RangeRejectionV1::LeaseNotFound => Self::LEASE_NOT_FOUND,
+            RangeRejectionV1::TooOld { .. } | RangeRejectionV1::HistoryOff => Self::COMPACTED,
+            RangeRejectionV1::Future { .. } => Self::FUTURE_REVISION,
+            RangeRejectionV1::ResultTooLarge => {
+                Self::new(Code::ResourceExhausted, format!("muster: {reason}"))
+            }
+            RangeRejectionV1::HistoryForbidden => {
+                Self::new(Code::FailedPrecondition, format!("muster: {reason}"))
+            }
+        }
+    }
+}
+
+impl From<Status> for EtcdError {
+    fn from(status: Status) -> Self {
+        Self { code: status.code, text: status.message }
+    }
+}
+
+impl From<prost::DecodeError> for EtcdError {
+    fn from(error: prost::DecodeError) -> Self {
+        Status::from(error).into()
+    }
+}
+
+impl From<EtcdError> for Status {
+    fn from(error: EtcdError) -> Self {
+        Self::new(error.code, error.text)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_tell_clients_whether_to_try_again() {
+        let other = |text: &str| RpcError::Rejected(Rejection::Other(text.to_owned()));
+        for (error, code, text) in [
+            (RpcError::NoServers, Code::Unavailable, "no leader"),
+            (RpcError::Broken("lost".into()), Code::Unavailable, "timed out"),
+            (RpcError::Rejected(Rejection::OutcomeUnknown), Code::Unavailable, "timed out"),
+            (RpcError::Protocol("unknown".into()), Code::Unavailable, "upgraded"),
+            (RpcError::agent_limited(), Code::ResourceExhausted, "too many requests"),
+            (other("disk space exhausted: …"), Code::ResourceExhausted, "space exceeded"),
+            (other("no such thing"), Code::FailedPrecondition, "muster: no such thing"),
+        ] {
+            let found = EtcdError::from(error);
+            assert!(found.code == code && found.text.contains(text), "{found:?}");
         }
     }
 }

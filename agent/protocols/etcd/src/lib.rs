@@ -4,25 +4,55 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | [`messages`] | the messages, which are also useful to clients |
-//! | `error` | etcd's errors |
+//! | `serve` | gRPC, the gateway, and the plain HTTP endpoints |
+//! | `methods` | the table of all methods |
+//! | `kv` | the service KV |
+//! | `watch` | the service Watch |
+//! | `lease` | the service Lease |
+//! | `election` | the services Lock and Election |
+//! | `auth` | the service Auth, and who the caller is |
+//! | `members` | the list of members |
+//! | `maintenance` | status, alarms, hashes and health checks |
+//! | `method` | a method on encoded messages |
 //! | `call` | the context of one call, and the forms that a method can have |
 //! | `local_member` | what the calls of one listener share |
-//! | `methods` | the table of all methods |
-//! | `auth` | the service Auth; `identify(&LocalMember, Credentials) -> EtcdResult<Name>` (async) |
-//! | `watch` | the service Watch; `watch(Call, Messages<WatchRequest>) -> Messages<WatchResponse>` |
+//! | `error` | etcd's errors |
+//! | [`messages`] | the messages, which are also useful to clients |
 
+mod auth;
 mod call;
+mod election;
 mod error;
+mod kv;
+mod lease;
 mod local_member;
+mod maintenance;
+mod members;
 pub mod messages;
+mod method;
+mod methods;
+mod serve;
+mod watch;
 
+use std::net::{Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
-use adapter::http::{self, HttpHandler, HttpRequest, HttpResponse, StatusCode};
-use adapter::{Adapter, AdapterContext, ConnectionHandler};
-use model::backend::BoxFuture;
+use adapter::{
+    Adapter, AdapterContext, AdapterSettings, ConnectionHandler, ListenerSettings, Setting,
+    SettingKind, http,
+};
 use model::rpc::ClientProtocol;
+
+use self::members::ADVERTISE_HOST;
+use self::serve::Router;
+
+/// Name and default of the setting that limits the size of a request. The default is etcd's.
+const REQUEST_BYTES_MAX: (&str, u64) = ("max_request_bytes", 3 << 19);
+
+const SETTINGS: &[Setting] = &[
+    Setting::new(REQUEST_BYTES_MAX.0, SettingKind::Number(1 << 10, 8 << 20)),
+    Setting::new(ADVERTISE_HOST, SettingKind::Text),
+];
 
 /// The adapter for the clients of etcd.
 pub struct EtcdAdapter;
@@ -40,15 +70,35 @@ impl Adapter for EtcdAdapter {
         2379
     }
 
-    fn start(&self, context: Arc<AdapterContext>) -> Result<Arc<dyn ConnectionHandler>, String> {
-        Ok(http::server(&context, Arc::new(Router)))
+    fn settings(&self) -> &'static [Setting] {
+        SETTINGS
     }
-}
 
-struct Router;
+    fn check(&self, settings: &AdapterSettings) -> Result<(), String> {
+        let Some(host) = settings.text(ADVERTISE_HOST) else { return Ok(()) };
+        let is_name = host.bytes().all(|c| c.is_ascii_alphanumeric() || b".-_".contains(&c));
+        if is_name || host.parse::<Ipv6Addr>().is_ok() {
+            return Ok(());
+        }
+        Err(format!(
+            "etcd.{ADVERTISE_HOST} must be a host name or an IP address, without scheme and port"
+        ))
+    }
 
-impl HttpHandler for Router {
-    fn handle(self: Arc<Self>, _request: HttpRequest) -> BoxFuture<'static, HttpResponse> {
-        Box::pin(async { http::empty(StatusCode::NOT_FOUND) })
+    fn server_tag(
+        &self,
+        settings: &AdapterSettings,
+        listener: &ListenerSettings,
+        address: SocketAddr,
+    ) -> Option<(String, String)> {
+        let url = members::url(listener, settings.text(ADVERTISE_HOST), address);
+        Some((members::tag_name(listener), url))
+    }
+
+    fn start(&self, context: Arc<AdapterContext>) -> Result<Arc<dyn ConnectionHandler>, String> {
+        let (name, default) = REQUEST_BYTES_MAX;
+        let request_bytes_max = context.settings.number(name).unwrap_or(default) as usize;
+        let router = Router::new(Arc::clone(&context), request_bytes_max);
+        Ok(http::server(&context, Arc::new(router)))
     }
 }

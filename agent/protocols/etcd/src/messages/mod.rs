@@ -18,12 +18,7 @@ pub fn revision(index: LogIndex) -> i64 {
 
 /// Returns the `range_end` that selects all keys with this prefix.
 pub fn prefix_end(prefix: &[u8]) -> Bytes {
-    let Some(last) = prefix.iter().rposition(|byte| *byte < u8::MAX) else {
-        return Bytes::from_static(&[0]);
-    };
-    let mut end = prefix[..=last].to_vec();
-    end[last] += 1;
-    end.into()
+    model::range::prefix_end(prefix).map_or(Bytes::from_static(&[0]), Bytes::from)
 }
 
 impl From<&KvV1> for KeyValue {
@@ -36,18 +31,5 @@ impl From<&KvV1> for KeyValue {
             value: row.value.clone(),
             lease: row.lease.unwrap_or(0).cast_signed(),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_prefix_ends_after_its_last_key() {
-        assert_eq!(prefix_end(b"app/"), &b"app0"[..]);
-        assert_eq!(prefix_end(b"a\xff\xff"), &b"b"[..]);
-        assert_eq!(prefix_end(b"\xff"), &b"\0"[..]);
-        assert_eq!(prefix_end(b""), &b"\0"[..]);
     }
 }

@@ -1,0 +1,115 @@
+//! The service KV. Each request becomes one transaction on ranges of keys.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `requests` | turns requests into the steps of a transaction |
+//! | `responses` | turns the results of steps into responses |
+
+mod requests;
+mod responses;
+
+use std::sync::atomic::Ordering;
+
+use adapter::ErrorKind;
+use model::LogIndex;
+use model::history::{HistoryCommandV1, HistoryOp, TopicV1};
+use model::range::{RangeRejectionV1, RangeStepV1, RangeTxnOutcomeV1, RangeTxnV1};
+use model::rpc::{Body, Consistency, Op, Request, RpcError};
+
+use crate::call::Call;
+use crate::error::{EtcdError, EtcdResult};
+use crate::messages::response_op::Response;
+use crate::messages::{
+    CompactionRequest, DeleteRangeRequest, DeleteRangeResponse, HeaderResponse, PutRequest,
+    PutResponse, RangeRequest, RangeResponse, TxnRequest, TxnResponse,
+};
+
+pub(crate) async fn range(call: Call, request: RangeRequest) -> EtcdResult<RangeResponse> {
+    let consistency = consistency(request.serializable);
+    match run_step(&call, requests::read(request)?, consistency).await? {
+        Response::ResponseRange(response) => Ok(response),
+        _ => Err(EtcdError::UNEXPECTED_REPLY),
+    }
+}
+
+pub(crate) async fn put(call: Call, request: PutRequest) -> EtcdResult<PutResponse> {
+    match run_step(&call, requests::put(request)?, Consistency::Consistent).await? {
+        Response::ResponsePut(response) => Ok(response),
+        _ => Err(EtcdError::UNEXPECTED_REPLY),
+    }
+}
+
+pub(crate) async fn delete_range(
+    call: Call,
+    request: DeleteRangeRequest,
+) -> EtcdResult<DeleteRangeResponse> {
+    match run_step(&call, requests::delete(request)?, Consistency::Consistent).await? {
+        Response::ResponseDeleteRange(response) => Ok(response),
+        _ => Err(EtcdError::UNEXPECTED_REPLY),
+    }
+}
+
+pub(crate) async fn txn(call: Call, request: TxnRequest) -> EtcdResult<TxnResponse> {
+    let consistency = consistency(requests::is_serializable(&request));
+    let txn = requests::txn(request)?;
+    txn.validate()?;
+    let outcome = run(&call, txn, consistency).await?;
+    Ok(TxnResponse { header: call.header(outcome.revision), ..responses::txn(outcome) })
+}
+
+pub(crate) async fn compact(call: Call, request: CompactionRequest) -> EtcdResult<HeaderResponse> {
+    let revision = u64::try_from(request.revision).map_err(|_| EtcdError::COMPACTED)?;
+    prepare_history(&call).await?;
+    let op = HistoryOp::Write(HistoryCommandV1::Compact(LogIndex(revision)));
+    let Body::History(topics) = call.ask(op.into()).await?.body else {
+        return Err(EtcdError::UNEXPECTED_REPLY);
+    };
+    let status = topics.first().ok_or(EtcdError::UNEXPECTED_REPLY)?;
+    Ok(HeaderResponse { header: call.header(status.revision) })
+}
+
+/// Runs a transaction. `consistency` only matters if it has no writes.
+pub(crate) async fn run(
+    call: &Call,
+    txn: RangeTxnV1,
+    consistency: Consistency,
+) -> EtcdResult<RangeTxnOutcomeV1> {
+    if !call.member.knows_history.load(Ordering::Relaxed)
+        && (consistency != Consistency::Stale || call.member.has_leader())
+    {
+        Box::pin(prepare_history(call)).await?;
+    }
+    let request = Request { consistency, ..call.request(Op::RangeTxn(Box::new(txn))) };
+    match call.member.context.send(request).await?.body {
+        Body::RangeTxn(outcome) => Ok(*outcome),
+        _ => Err(EtcdError::UNEXPECTED_REPLY),
+    }
+}
+
+/// Turns the history of the keys on.
+pub(crate) async fn enable_history(call: &Call) -> Result<(), RpcError> {
+    let op = HistoryOp::Write(HistoryCommandV1::Enable(TopicV1::Kv));
+    call.member.context.send(call.request(op.into())).await.map(drop)
+}
+
+/// Turns the history on before a client sees its first revision, because it may start a watch
+/// there. A refusal is no error: the request itself may be allowed, or gets a better error.
+async fn prepare_history(call: &Call) -> EtcdResult<()> {
+    match enable_history(call).await {
+        Err(error) if ErrorKind::of(&error) == ErrorKind::Unavailable => return Err(error.into()),
+        Err(error) if error.range_rejection() != Some(RangeRejectionV1::HistoryForbidden) => {}
+        _ => call.member.knows_history.store(true, Ordering::Relaxed),
+    }
+    Ok(())
+}
+
+async fn run_step(call: &Call, step: RangeStepV1, mode: Consistency) -> EtcdResult<Response> {
+    let mut outcome = run(call, RangeTxnV1::of(step), mode).await?;
+    let result = outcome.results.pop().ok_or(EtcdError::UNEXPECTED_REPLY)?;
+    Ok(responses::step(result, &|revision| call.header(revision)))
+}
+
+/// Returns the consistency of a read.
+fn consistency(is_serializable: bool) -> Consistency {
+    if is_serializable { Consistency::Stale } else { Consistency::Consistent }
+}

@@ -1,0 +1,111 @@
+//! Runs a method for a request with JSON (etcd's documentation, "Why gRPC gateway").
+
+use std::convert::Infallible;
+
+use adapter::grpc::{Code, Message};
+use adapter::http::{self, Body, BodyError, HttpRequest, HttpResponse, Method, StatusCode};
+use futures_util::{StreamExt as _, stream};
+use serde_json::json;
+
+use super::dispatch::Dispatcher;
+use super::json;
+use crate::error::{EtcdError, EtcdResult};
+use crate::method::Handler;
+use crate::methods;
+
+const JSON: &str = "application/json";
+const NOT_FOUND: EtcdError = EtcdError::fixed(Code::NotFound, "Not Found");
+const FROM_BROWSER: EtcdError =
+    EtcdError::fixed(Code::PermissionDenied, "muster: web pages may not use etcd's gateway");
+
+/// Returns the part of a path that names the method, if the path belongs to the gateway.
+pub(super) fn method_path(path: &str) -> Option<&str> {
+    let rest = path.strip_prefix("/v3/").or_else(|| path.strip_prefix("/v3beta/"))?;
+    // Older clients find some methods for leases below `kv/`.
+    Some(rest.strip_prefix("kv/").filter(|rest| rest.starts_with("lease/")).unwrap_or(rest))
+}
+
+pub(super) async fn serve(dispatcher: &Dispatcher, request: HttpRequest) -> HttpResponse {
+    run(dispatcher, request).await.unwrap_or_else(|error| {
+        let body = json!({"error": error.text, "code": error.code as u8, "message": error.text});
+        http::json(status_of(error.code), &body)
+    })
+}
+
+async fn run(dispatcher: &Dispatcher, mut request: HttpRequest) -> EtcdResult<HttpResponse> {
+    let path = method_path(request.path()).filter(|path| !path.is_empty()).ok_or(NOT_FOUND)?;
+    let method = methods::all().iter().find(|method| method.gateway_path == path);
+    let method = method.ok_or(NOT_FOUND)?;
+    if request.method != Method::POST {
+        return Ok(http::text(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed\n"));
+    }
+    // Any page can make its visitor's browser send a POST, but not without this header.
+    if request.headers.contains_key("origin") {
+        return Err(FROM_BROWSER);
+    }
+    // Base64 makes values a third longer.
+    let body = request.read_body(dispatcher.receive_bytes_max() * 3 / 2).await;
+    let body = body.map_err(|error| match error {
+        BodyError::TooLarge(_) => EtcdError::TOO_LARGE,
+        _ => EtcdError::new(Code::InvalidArgument, error.to_string()),
+    })?;
+    let (request_type, response_type) = method.types;
+    match &method.handler {
+        Handler::Unary(run) => {
+            let message = json::decode(request_type, &body, 1)?.pop().unwrap_or_default();
+            let call = dispatcher.begin(method, &request, message.len()).await?;
+            let response = run(call, message).await?;
+            let mut text = Vec::new();
+            json::encode(response_type, response.payload(), &mut text)?;
+            Ok(http::response(StatusCode::OK, JSON, text))
+        }
+        Handler::Stream(run) => {
+            let messages = json::decode(request_type, &body, json::STREAM_MESSAGES_MAX)?;
+            let call = dispatcher.begin(method, &request, 0).await?;
+            let responses = run(call, stream::iter(messages).map(Ok).boxed());
+            // Each line is one chunk of HTTP, because etcd3gw parses each chunk by itself.
+            let lines = dispatcher.supervise(&request, responses).map(move |response| {
+                Ok::<_, Infallible>(result_line(response_type, response).unwrap_or_else(error_line))
+            });
+            Ok(http::response(StatusCode::OK, JSON, Body::from_stream(lines)))
+        }
+        Handler::Refused(error) => Err(error.clone()),
+    }
+}
+
+fn result_line(type_name: &str, response: EtcdResult<Message>) -> EtcdResult<Vec<u8>> {
+    let mut line = br#"{"result":"#.to_vec();
+    json::encode(type_name, response?.payload(), &mut line)?;
+    line.extend_from_slice(b"}\n");
+    Ok(line)
+}
+
+fn error_line(error: EtcdError) -> Vec<u8> {
+    let status = status_of(error.code);
+    let line = json!({"error": {
+        "grpc_code": error.code as u8,
+        "http_code": status.as_u16(),
+        "message": error.text,
+        "http_status": status.canonical_reason(),
+    }});
+    format!("{line}\n").into_bytes()
+}
+
+fn status_of(code: Code) -> StatusCode {
+    match code {
+        Code::Ok => StatusCode::OK,
+        Code::InvalidArgument | Code::FailedPrecondition | Code::OutOfRange => {
+            StatusCode::BAD_REQUEST
+        }
+        Code::Unauthenticated => StatusCode::UNAUTHORIZED,
+        Code::PermissionDenied => StatusCode::FORBIDDEN,
+        Code::NotFound => StatusCode::NOT_FOUND,
+        Code::Cancelled => StatusCode::REQUEST_TIMEOUT,
+        Code::AlreadyExists | Code::Aborted => StatusCode::CONFLICT,
+        Code::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,
+        Code::Unknown | Code::Internal | Code::DataLoss => StatusCode::INTERNAL_SERVER_ERROR,
+        Code::Unimplemented => StatusCode::NOT_IMPLEMENTED,
+        Code::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+        Code::DeadlineExceeded => StatusCode::GATEWAY_TIMEOUT,
+    }
+}

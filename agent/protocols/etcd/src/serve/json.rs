@@ -1,0 +1,129 @@
+//! Translates messages from and to JSON, by the rules of Protocol Buffers.
+//!
+//! The translation uses descriptors instead of generated code. That is slower, but generated code
+//! would add thousands of lines to every build.
+
+use std::sync::LazyLock;
+
+use adapter::grpc::Code;
+use bytes::Bytes;
+use prost::Message as _;
+use prost_reflect::{
+    DescriptorPool, DeserializeOptions, DynamicMessage, MessageDescriptor, SerializeOptions,
+};
+use serde::de::IgnoredAny;
+use serde_json::{Deserializer, Serializer};
+
+use crate::error::{EtcdError, EtcdResult};
+
+/// Maximum number of messages in the body of a streaming request.
+pub(super) const STREAM_MESSAGES_MAX: usize = 10_000;
+
+static DESCRIPTORS: LazyLock<DescriptorPool> = LazyLock::new(|| {
+    let bytes = include_bytes!("../messages/descriptors.bin");
+    DescriptorPool::decode(&bytes[..]).expect("the generator has written valid descriptors")
+});
+
+fn descriptor(type_name: &str) -> MessageDescriptor {
+    let found = DESCRIPTORS.get_message_by_name(&format!("etcd.{type_name}"));
+    found.expect("the types and the descriptors come from the same files")
+}
+
+/// Encodes the JSON objects that follow each other in a body. An empty body is one empty message.
+pub(super) fn decode(type_name: &str, body: &[u8], count_max: usize) -> EtcdResult<Vec<Bytes>> {
+    const OPTIONS: DeserializeOptions = DeserializeOptions::new().deny_unknown_fields(false);
+    let invalid = |text: String| EtcdError::new(Code::InvalidArgument, text);
+    let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
+    let mut values = Deserializer::from_slice(body).into_iter::<IgnoredAny>();
+    let (mut messages, mut start) = (Vec::new(), 0);
+    while let Some(value) = values.next() {
+        value.map_err(|error| invalid(error.to_string()))?;
+        if messages.len() == count_max {
+            return Err(invalid(format!("the body has more JSON values than {count_max}")));
+        }
+        let mut text = Deserializer::from_slice(&body[start..values.byte_offset()]);
+        let message =
+            DynamicMessage::deserialize_with_options(descriptor(type_name), &mut text, &OPTIONS);
+        messages.push(message.map_err(|error| invalid(error.to_string()))?.encode_to_vec().into());
+        start = values.byte_offset();
+    }
+    if messages.is_empty() {
+        messages.push(Bytes::new());
+    }
+    Ok(messages)
+}
+
+/// Appends an encoded message as JSON.
+pub(super) fn encode(type_name: &str, message: &[u8], text: &mut Vec<u8>) -> EtcdResult<()> {
+    const OPTIONS: SerializeOptions = SerializeOptions::new().use_proto_field_name(true);
+    let message = DynamicMessage::decode(descriptor(type_name), message)?;
+    let written = message.serialize_with_options(&mut Serializer::new(text), &OPTIONS);
+    written.map_err(|error| EtcdError::new(Code::Internal, error.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::messages::{PutRequest, RangeRequest};
+    use crate::method::Handler;
+
+    fn range(body: &str) -> EtcdResult<RangeRequest> {
+        Ok(RangeRequest::decode(decode("RangeRequest", body.as_bytes(), 1)?.remove(0))?)
+    }
+
+    #[test]
+    fn every_method_has_descriptors() {
+        for method in crate::methods::all() {
+            if !matches!(method.handler, Handler::Refused(_)) {
+                let (request, response) = method.types;
+                assert_eq!(decode(request, b"{}", 1), Ok(vec![Bytes::new()]));
+                assert_eq!(descriptor(response).name(), response);
+            }
+        }
+    }
+
+    #[test]
+    fn fields_are_accepted_in_all_spellings() {
+        let wanted = RangeRequest {
+            range_end: Bytes::from_static(b"\xfb\xff"),
+            limit: 5,
+            sort_order: 2,
+            ..RangeRequest::default()
+        };
+        for body in [
+            r#"{"range_end": "+/8=", "limit": "5", "sort_order": "DESCEND", "key": null}"#,
+            "\u{feff}{\"rangeEnd\": \"-_8\", \"limit\": 5, \"sortOrder\": 2, \"new\": [1]}\r\n",
+        ] {
+            assert_eq!(range(body).as_ref(), Ok(&wanted), "{body}");
+        }
+        assert_eq!(range(" "), Ok(RangeRequest::default()));
+    }
+
+    #[test]
+    fn malformed_bodies_are_invalid_arguments() {
+        for body in ["{", "[]", "{}{}", "{} x", r#"{"key": "!!"}"#, r#"{"limit": 1e99}"#] {
+            assert_eq!(range(body).map_err(|error| error.code), Err(Code::InvalidArgument), "{body}");
+        }
+        let deep = r#"{"success":[{"request_txn":"#.repeat(10_000) + "{}" + &"}]}".repeat(10_000);
+        assert!(decode("TxnRequest", deep.as_bytes(), 1).is_err());
+    }
+
+    proptest! {
+        #[test]
+        fn streams_of_messages_survive_the_translation(
+            puts in prop::collection::vec(any::<(Vec<u8>, i64, bool)>(), 1..4),
+            gap in "[ \r\n]{0,2}",
+        ) {
+            let (mut text, mut messages) = (Vec::new(), Vec::<Bytes>::new());
+            for (key, lease, prev_kv) in puts {
+                let put = PutRequest { key: key.into(), lease, prev_kv, ..PutRequest::default() };
+                messages.push(put.encode_to_vec().into());
+                encode("PutRequest", &put.encode_to_vec(), &mut text)?;
+                text.extend_from_slice(gap.as_bytes());
+            }
+            prop_assert_eq!(decode("PutRequest", &text, 3)?, messages);
+        }
+    }
+}
