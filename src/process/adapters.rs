@@ -5,8 +5,28 @@ use std::sync::Arc;
 use adapter::{AgentServices, BoundListener, EnabledAdapter};
 use agent::Agent;
 use agent::config::Config;
+use model::Name;
 use model::gossip::members::Membership;
 use rt::{Clock, ConnectionLimit, Rng, Tasks};
+
+/// Maximum size of the tags of all adapters, in bytes. The other tags need the rest of a record.
+const TAG_BYTES_MAX: usize = 450;
+
+/// Returns the tags that a server publishes for its listeners, as many as fit into gossip.
+pub(super) fn server_tags(config: &Config, enabled: &[EnabledAdapter]) -> Vec<(Name, Name)> {
+    let (mut tags, mut bytes) = (Vec::new(), 0);
+    for EnabledAdapter { adapter, settings, listener, .. } in enabled {
+        let tag = adapter.server_tag(settings, listener, listener.address(config.advertise));
+        let Some((name, value)) = tag.filter(|_| config.server) else { continue };
+        bytes += name.len() + value.len();
+        if bytes <= TAG_BYTES_MAX {
+            tags.push((name.into(), value.into()));
+        } else {
+            tracing::warn!(tag = %name, "too many listeners: other servers do not list this one");
+        }
+    }
+    tags
+}
 
 /// The listeners of all adapters, after their ports were bound.
 pub(super) struct BoundAdapters {

@@ -172,7 +172,9 @@ async fn start(
         // program.
         config.serf_wan_port = None;
     }
-    let gossip = gossip::start(config.lan_pool(&build), clock.clone(), rng.clone(), gossip_tasks)
+    let mut lan_pool = config.lan_pool(&build);
+    lan_pool.tags.extend(adapters::server_tags(&config, &settings.adapters));
+    let gossip = gossip::start(lan_pool, clock.clone(), rng.clone(), gossip_tasks)
         .await
         .map_err(|error| one_line(&error))?;
     if let Some(wan) = &wan {

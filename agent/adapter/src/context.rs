@@ -151,11 +151,9 @@ impl AdapterContext {
         }
     }
 
-    /// Returns the address at which clients reach the listener. It is the advertised address if the
-    /// listener accepts connections on all addresses.
+    /// Returns the address at which clients reach the listener.
     pub fn address(&self) -> SocketAddr {
-        let own = self.listener.addresses.first().filter(|ip| !ip.is_unspecified());
-        SocketAddr::new(*own.unwrap_or(&self.agent.advertise), self.listener.port)
+        self.listener.address(self.agent.advertise)
     }
 
     /// Returns the URL of [`AdapterContext::address`], without a slash at its end.

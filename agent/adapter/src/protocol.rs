@@ -1,10 +1,11 @@
 //! The trait that each protocol adapter implements.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use model::rpc::ClientProtocol;
 
-use crate::{AdapterContext, AdapterSettings, ConnectionHandler, Setting};
+use crate::{AdapterContext, AdapterSettings, ConnectionHandler, ListenerSettings, Setting};
 
 /// A protocol adapter. It is a unit struct, which only describes and starts the adapter.
 pub trait Adapter: Sync {
@@ -34,6 +35,17 @@ pub trait Adapter: Sync {
     /// path of a setting, so that it gets the file and line of that setting.
     fn check(&self, _settings: &AdapterSettings) -> Result<(), String> {
         Ok(())
+    }
+
+    /// Returns the name and the value of a tag that a server publishes in gossip for one listener,
+    /// which clients reach at `address`.
+    fn server_tag(
+        &self,
+        _settings: &AdapterSettings,
+        _listener: &ListenerSettings,
+        _address: SocketAddr,
+    ) -> Option<(String, String)> {
+        None
     }
 
     /// Starts to serve one listener, which has one namespace. Must not wait for the servers. An

@@ -1,7 +1,7 @@
 //! The settings of an adapter and of its listeners.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use model::Name;
@@ -98,6 +98,13 @@ pub struct ListenerSettings {
 }
 
 impl ListenerSettings {
+    /// Returns the address at which clients reach the listener: its own, or `advertise` if it accepts
+    /// connections on all addresses. A loopback address is the last choice.
+    pub fn address(&self, advertise: IpAddr) -> SocketAddr {
+        let own = self.addresses.iter().min_by_key(|ip| ip.is_loopback());
+        SocketAddr::new(*own.filter(|ip| !ip.is_unspecified()).unwrap_or(&advertise), self.port)
+    }
+
     /// Returns `https` or `http`.
     pub fn scheme(&self) -> &'static str {
         if self.tls { "https" } else { "http" }
