@@ -61,6 +61,7 @@ impl From<RpcError> for EtcdError {
     fn from(error: RpcError) -> Self {
         match (&error, ErrorKind::of(&error)) {
             (RpcError::Rejected(Rejection::Range(reason)), _) => (*reason).into(),
+            (RpcError::Rejected(Rejection::EtcdAuth(reason)), _) => (*reason).into(),
             (RpcError::Rejected(Rejection::Other(text)), _)
                 if text.starts_with("disk space exhausted") =>
             {

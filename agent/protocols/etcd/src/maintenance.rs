@@ -10,7 +10,6 @@ use prost::Message as _;
 
 use crate::call::{Call, Messages};
 use crate::error::{EtcdError, EtcdResult};
-use crate::kv;
 use crate::local_member::member_id;
 use crate::messages::alarm_request::AlarmAction;
 use crate::messages::health_check_response::ServingStatus;
@@ -18,6 +17,7 @@ use crate::messages::{
     self, AlarmMember, AlarmRequest, AlarmResponse, AlarmType, EmptyRequest, HashKvRequest,
     HashKvResponse, HeaderResponse, HealthCheckResponse, KeyValue, StatusResponse,
 };
+use crate::{auth, kv};
 
 /// The release of etcd that clients are told. Kubernetes sends requests for the progress of watches
 /// only from 3.5.13 on. Some clients parse the three numbers, so there is no suffix.
@@ -67,11 +67,13 @@ pub(crate) async fn alarm(call: Call, request: AlarmRequest) -> EtcdResult<Alarm
 
 /// Does nothing, because servers give memory and disk space back by themselves.
 pub(crate) async fn defragment(call: Call, _: EmptyRequest) -> EtcdResult<HeaderResponse> {
+    auth::require_root(&call).await?;
     Ok(HeaderResponse { header: call.recent_header() })
 }
 
 /// Hashes the keys that one server has at a revision. The token must be allowed to read them all.
 pub(crate) async fn hash(call: Call, request: HashKvRequest) -> EtcdResult<HashKvResponse> {
+    auth::require_root(&call).await?;
     let mut read = RangeReadV1 {
         revision: LogIndex(request.revision.max(0).cast_unsigned()),
         limit: HASH_PAGE_KEYS,

@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use crate::method::Method;
-use crate::{election, kv, lease, maintenance, members, watch};
+use crate::{auth, election, kv, lease, maintenance, members, watch};
 
 const NO_ADDING: &str = "muster: servers are not added through etcd's API; start the server with \
                          -retry-join, or run `muster join`";
@@ -40,6 +40,23 @@ static METHODS: LazyLock<Vec<Method>> = LazyLock::new(|| {
         M::unary("/v3electionpb.Election/Leader", "election/leader", election::leader),
         M::stream("/v3electionpb.Election/Observe", "election/observe", election::observe),
         M::unary("/v3electionpb.Election/Resign", "election/resign", election::resign),
+        M::unary("/etcdserverpb.Auth/Authenticate", "auth/authenticate", auth::authenticate).public(),
+        M::unary("/etcdserverpb.Auth/AuthEnable", "auth/enable", auth::auth_enable),
+        M::unary("/etcdserverpb.Auth/AuthDisable", "auth/disable", auth::auth_disable),
+        M::unary("/etcdserverpb.Auth/AuthStatus", "auth/status", auth::auth_status),
+        M::unary("/etcdserverpb.Auth/UserAdd", "auth/user/add", auth::user_add),
+        M::unary("/etcdserverpb.Auth/UserGet", "auth/user/get", auth::user_get),
+        M::unary("/etcdserverpb.Auth/UserList", "auth/user/list", auth::user_list),
+        M::unary("/etcdserverpb.Auth/UserDelete", "auth/user/delete", auth::user_delete),
+        M::unary("/etcdserverpb.Auth/UserChangePassword", "auth/user/changepw", auth::user_change_password),
+        M::unary("/etcdserverpb.Auth/UserGrantRole", "auth/user/grant", auth::user_grant_role),
+        M::unary("/etcdserverpb.Auth/UserRevokeRole", "auth/user/revoke", auth::user_revoke_role),
+        M::unary("/etcdserverpb.Auth/RoleAdd", "auth/role/add", auth::role_add),
+        M::unary("/etcdserverpb.Auth/RoleGet", "auth/role/get", auth::role_get),
+        M::unary("/etcdserverpb.Auth/RoleList", "auth/role/list", auth::role_list),
+        M::unary("/etcdserverpb.Auth/RoleDelete", "auth/role/delete", auth::role_delete),
+        M::unary("/etcdserverpb.Auth/RoleGrantPermission", "auth/role/grant", auth::role_grant_permission),
+        M::unary("/etcdserverpb.Auth/RoleRevokePermission", "auth/role/revoke", auth::role_revoke_permission),
         M::unary("/etcdserverpb.Cluster/MemberList", "cluster/member/list", members::list),
         M::refused("/etcdserverpb.Cluster/MemberAdd", "cluster/member/add", NO_ADDING),
         M::refused("/etcdserverpb.Cluster/MemberRemove", "cluster/member/remove", NO_REMOVING),

@@ -1,13 +1,14 @@
 //! The methods of the service Auth.
 
+use adapter::grpc::Code;
 use model::Name;
 use model::acl::{LOGIN_REFUSED, PasswordLogin};
 use model::etcd_auth::{EtcdAuthEditV1, EtcdAuthErrorV1, EtcdAuthOp, EtcdAuthRead, EtcdAuthReply};
 use model::range::KeyRangeV1;
 use model::row::{EtcdPermissionV1, SecretV1};
 use model::rpc::{Body, RpcError};
-use tonic::Code;
 
+use super::warning::warn_without_acls;
 use crate::call::Call;
 use crate::error::{EtcdError, EtcdResult};
 use crate::messages::{
@@ -30,14 +31,7 @@ const HASHED_PASSWORD: EtcdError = EtcdError::fixed(
 
 pub(crate) async fn auth_enable(call: Call, _: EmptyRequest) -> EtcdResult<HeaderResponse> {
     let response = edit(&call, EtcdAuthEditV1::Enable).await?;
-    let context = &call.member.context;
-    if !context.agent.acl_enabled {
-        tracing::warn!(
-            namespace = %context.listener.namespace,
-            "etcd's clients must now log in, but the HTTP API can still read and write their keys; \
-             enable ACLs to protect them"
-        );
-    }
+    warn_without_acls(&call.member.context);
     Ok(response)
 }
 

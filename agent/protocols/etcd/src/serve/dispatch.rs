@@ -7,7 +7,6 @@ use adapter::AdapterContext;
 use adapter::grpc::Message;
 use adapter::http::HttpRequest;
 use futures_util::{FutureExt as _, StreamExt as _, stream};
-use model::Name;
 
 use crate::auth;
 use crate::call::{Call, Credentials, Messages};
@@ -50,14 +49,14 @@ impl Dispatcher {
             return Err(EtcdError::NO_LEADER);
         }
         member.refresh_header().await;
-        let token = if method.is_public {
-            Name::clone(&member.context.listener.token)
-        } else {
-            let token = request.header("token").or_else(|| request.header("authorization"));
-            let common_name = request.connection.common_name.as_deref();
-            let token = token.filter(|token| !token.is_empty());
-            auth::identify(&member, Credentials { token, common_name }).await?
+        let credentials = match method.is_public {
+            true => Credentials::default(),
+            false => Credentials {
+                token: request.header("token").or_else(|| request.header("authorization")),
+                common_name: request.connection.common_name.as_deref(),
+            },
         };
+        let token = auth::identify(&member, &credentials)?;
         Ok(Call { member, token, client: Some(request.client) })
     }
 
