@@ -206,6 +206,7 @@ pub async fn start(
         backend: for_clients,
         view,
         files,
+        feed: Arc::clone(&cluster.feed),
         gossip: membership,
         control,
         authorizer,

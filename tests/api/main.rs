@@ -10,6 +10,7 @@ mod agent_acl;
 mod appconfig;
 mod bad_input;
 mod blocking;
+mod changes;
 mod checks;
 mod config;
 mod containers;

@@ -305,6 +305,11 @@ fn the_page_on_watching_is_true() {
 }
 
 #[test]
+fn the_page_on_streams_is_true() {
+    follow("docs/using/streams.md", 9);
+}
+
+#[test]
 fn the_page_on_distances_is_true() {
     follow("docs/using/coordinates.md", 5);
 }

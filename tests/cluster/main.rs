@@ -42,6 +42,7 @@ mod secondary;
 mod secrets;
 mod snapshot;
 mod storm;
+mod streams;
 mod survive;
 mod templates;
 mod tls;

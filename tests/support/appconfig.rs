@@ -83,11 +83,15 @@ impl AppClient {
     /// Opens a stream, which must succeed.
     #[track_caller]
     pub(crate) fn watch(&self, wanted: &Value) -> Lines {
+        self.stream("POST", "/v1/appconfig/watch", &wanted.to_string())
+    }
+
+    /// Sends a request whose response has lines of JSON. It must succeed.
+    #[track_caller]
+    pub(crate) fn stream(&self, method: &str, path: &str, body: &str) -> Lines {
         let mut socket = TcpStream::connect(&self.address).expect("listening");
         socket.set_read_timeout(Some(PATIENCE)).expect("a limit");
-        let body = wanted.to_string();
-        let mut head =
-            "POST /v1/appconfig/watch HTTP/1.1\r\nHost: x\r\nConnection: close\r\n".to_owned();
+        let mut head = format!("{method} {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n");
         for (name, value) in &self.headers {
             head.push_str(&format!("{name}: {value}\r\n"));
         }

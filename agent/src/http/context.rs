@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use cluster::acl::Authorizer;
 use cluster::appconfig::FileFollower;
+use cluster::feed::ChangeFeed;
 use cluster::view::View;
 use model::acl::{Access, Resource};
 use model::backend::{Backend, ByteStream};
@@ -29,6 +30,8 @@ pub struct ApiContext {
     pub view: Arc<View>,
     /// Follows configuration files for clients that wait for changes.
     pub files: Arc<FileFollower>,
+    /// Delivers every change of keys or of the catalog.
+    pub feed: Arc<ChangeFeed>,
     /// Gossip: members of the cluster.
     pub gossip: Arc<dyn Membership>,
     /// Commands to the whole agent.

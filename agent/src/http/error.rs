@@ -1,9 +1,12 @@
 //! Errors of HTTP requests, and the only place that chooses their status codes.
 
+use bytes::Bytes;
 use cluster::acl::AclError;
 use cluster::view::ViewError;
 use http::StatusCode;
+use model::api::json::Json;
 use model::command::Rejection;
+use model::range::RangeRejectionV1;
 use model::rpc::RpcError;
 
 /// An error response. The text is the response body, byte for byte: clients match on it.
@@ -25,6 +28,9 @@ pub enum ApiError {
     /// The object does not exist.
     #[error("{0}")]
     NotFound(String),
+    /// The requested part of the history is not available.
+    #[error("{0}")]
+    Gone(String),
     /// The path exists, but not with this method.
     #[error("method {method} not allowed")]
     Method {
@@ -79,6 +85,7 @@ impl ApiError {
             ApiError::Unauthorized(_) => StatusCode::UNAUTHORIZED,
             ApiError::Forbidden(_) => StatusCode::FORBIDDEN,
             ApiError::NotFound(_) => StatusCode::NOT_FOUND,
+            ApiError::Gone(_) => StatusCode::GONE,
             ApiError::Method { .. } => StatusCode::METHOD_NOT_ALLOWED,
             ApiError::TooLarge { .. } | ApiError::TooLong { .. } | ApiError::TooMuch(_) => {
                 StatusCode::PAYLOAD_TOO_LARGE
@@ -87,6 +94,17 @@ impl ApiError {
             ApiError::Rpc(error) => rpc_status(error),
             ApiError::Internal(text) => text_status(text),
         }
+    }
+
+    /// Returns the line with which this error ends a stream of JSON lines.
+    pub(crate) fn last_line(&self) -> Bytes {
+        let mut json = Json::with_capacity(128);
+        json.object(|fields| {
+            fields.text("Error", &self.to_string());
+            fields.number("Status", self.status().as_u16());
+        });
+        json.raw("\n");
+        json.into_bytes().into()
     }
 
     /// If the agent's default token was refused, adds a note about this token to the text. Without
@@ -145,6 +163,11 @@ fn rpc_status(error: &RpcError) -> StatusCode {
         RpcError::Rejected(Rejection::AppConfig(reason)) => {
             StatusCode::from_u16(reason.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
         }
+        RpcError::Rejected(Rejection::Range(reason)) => match reason {
+            RangeRejectionV1::TooOld { .. } | RangeRejectionV1::HistoryOff => StatusCode::GONE,
+            RangeRejectionV1::HistoryForbidden => StatusCode::CONFLICT,
+            _ => StatusCode::BAD_REQUEST,
+        },
         RpcError::Rejected(rejection) => text_status(&rejection.to_string()),
         RpcError::NoLeader
         | RpcError::NoServers

@@ -217,6 +217,8 @@ pub struct ChangeBatch {
     pub complete: LogIndex,
     /// The revision of the topic on the server that answered.
     pub revision: LogIndex,
+    /// Index of the last log entry that this server has applied.
+    pub applied: LogIndex,
 }
 
 /// The changes of one log entry.

@@ -66,6 +66,7 @@ pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
     ("GET /v1/kv/<key>", "a/b", ""),
     ("GET /v1/kv/<prefix>?keys", "a/", ""),
     ("GET /v1/kv/<prefix>?recurse", "a/", ""),
+    ("GET /v1/stream", "?topic=catalog", ""),
     ("PUT /v1/kv/<key>", "a/b", "2"),
     ("PUT /v1/txn", "", r#"[{"KV": {"Verb": "set", "Key": "a/c", "Value": "MQ=="}}]"#),
     ("DELETE /v1/kv/<key>", "a/b", ""),
@@ -210,8 +211,9 @@ pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
 ];
 
 /// Requests that are only sent with tokens that lack the permission, and why.
-pub(crate) const ONLY_REFUSED: [(&str, &str); 8] = [
+pub(crate) const ONLY_REFUSED: [(&str, &str); 9] = [
     ("GET /v1/catalog/lease/keepalive/<id>", "the response only ends with the lease"),
+    ("GET /v1/stream", "its response has no end"),
     ("GET /v1/agent/monitor", "its response has no end"),
     ("POST /v1/appconfig/watch", "its response has no end"),
     ("GET /v1/agent/metrics/stream", "its response has no end"),

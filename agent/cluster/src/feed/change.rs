@@ -46,7 +46,7 @@ impl FeedChange {
     pub fn key(&self) -> &[u8] {
         match &self.row {
             RowChange::Key(versions) => versions.latest().map_or(&[][..], |row| &row.key[..]),
-            RowChange::Node(_) | RowChange::Service(_) | RowChange::Check(_) => &[],
+            _ => &[],
         }
     }
 

@@ -63,7 +63,8 @@ impl FeedClient {
             Some(range) => detached(range)?,
             None => KeyRangeV1 { start: Bytes::new(), end: RangeEndV1::Open },
         };
-        let first = ChangesRead { continues: false, ..self.read(&range, after) };
+        let not_before = after.unwrap_or_default();
+        let first = ChangesRead { continues: false, not_before, ..self.read(&range, after) };
         let batch = match self.ask(first.clone()).await {
             Err(RpcError::Rejected(Rejection::Range(RangeRejectionV1::HistoryOff))) => {
                 let enable = HistoryOp::Write(HistoryCommandV1::Enable(self.scope.topic));

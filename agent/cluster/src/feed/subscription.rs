@@ -28,6 +28,7 @@ pub struct ChangeSubscription {
     range: KeyRangeV1,
     /// The revision at which the subscription was created.
     revision: LogIndex,
+    applied: LogIndex,
     /// The index after which the subscriber wants changes.
     after: LogIndex,
     /// The highest revision that a server is known to have reached.
@@ -50,7 +51,7 @@ impl ChangeSubscription {
         after: Option<LogIndex>,
         batch: ChangeBatch,
     ) -> Result<Self, RpcError> {
-        let ChangeBatch { entries, complete, revision, .. } = batch;
+        let ChangeBatch { entries, complete, revision, applied } = batch;
         let after = after.unwrap_or(revision);
         let place = client.feed.join(&client.scope, &range, complete.max(after), revision)?;
         let first = FeedUpdate { changes: FeedChange::all(entries), complete };
@@ -59,6 +60,7 @@ impl ChangeSubscription {
             client,
             range,
             revision,
+            applied,
             after,
             seen: revision,
             complete: if first.is_some() { after } else { complete.max(after) },
@@ -72,6 +74,11 @@ impl ChangeSubscription {
     /// Returns the revision of the topic at the time of subscribing.
     pub fn revision(&self) -> LogIndex {
         self.revision
+    }
+
+    /// Returns the index of the last log entry of any kind at the time of subscribing.
+    pub fn applied(&self) -> LogIndex {
+        self.applied
     }
 
     /// Returns the index after which the changes begin.

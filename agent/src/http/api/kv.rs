@@ -30,17 +30,22 @@ fn missing_key<T>() -> Result<T, ApiError> {
 }
 
 async fn get(mut call: Call) -> Result<ApiResponse, ApiError> {
-    let options = call.options()?;
+    let mut options = call.options()?;
+    let past = at_index(&call)?;
+    if past.is_some() {
+        // The past does not change.
+        options.min_index = LogIndex::ZERO;
+    }
     if call.params.has("keys") {
-        return keys(&call, &options).await;
+        return keys(&call, &options, past).await;
     }
     if call.params.has("recurse") {
-        return list(&call, &options).await;
+        return list(&call, &options, past).await;
     }
     if call.rest.is_empty() {
         return missing_key();
     }
-    let op = Op::KvGet { key: std::mem::take(&mut call.rest) };
+    let op = read_at(past, Op::KvGet { key: std::mem::take(&mut call.rest) });
     let reply = call.ask(&options, op).await?;
     let answer = call.encoded(reply.body, |body| match body {
         Body::KvEntry(None) => Ok(ApiResponse::missing()),
@@ -53,6 +58,24 @@ async fn get(mut call: Call) -> Result<ApiResponse, ApiError> {
     Ok(answer.meta(&reply.meta))
 }
 
+/// Parses the index at which a read wants the keys.
+fn at_index(call: &Call) -> Result<Option<LogIndex>, ApiError> {
+    if !call.params.has("at-index") {
+        return Ok(None);
+    }
+    match parse_u64(&call.params.text("at-index")) {
+        Some(index @ 1..) => Ok(Some(LogIndex(index))),
+        _ => Err(ApiError::BadRequest("Invalid at-index: it must be a number above 0".into())),
+    }
+}
+
+fn read_at(past: Option<LogIndex>, op: Op) -> Op {
+    match past {
+        Some(index) => Op::AtIndex { index, op: Box::new(op) },
+        None => op,
+    }
+}
+
 /// Returns a value as it was stored. The headers keep a browser from running it as a script or
 /// page.
 fn raw(value: Bytes) -> ApiResponse {
@@ -62,8 +85,12 @@ fn raw(value: Bytes) -> ApiResponse {
         .header(POLICY, HeaderValue::from_static("sandbox"))
 }
 
-async fn list(call: &Call, options: &Options) -> Result<ApiResponse, ApiError> {
-    let reply = call.ask(options, Op::KvList { prefix: call.rest.clone() }).await?;
+async fn list(
+    call: &Call,
+    options: &Options,
+    past: Option<LogIndex>,
+) -> Result<ApiResponse, ApiError> {
+    let reply = call.ask(options, read_at(past, Op::KvList { prefix: call.rest.clone() })).await?;
     let answer = call.encoded(reply.body, |body| match body {
         Body::KvEntries(rows) if rows.is_empty() => Ok(ApiResponse::missing()),
         Body::KvEntries(rows) => Ok(entries(rows, Name::clone(&call.namespace))),
@@ -109,12 +136,16 @@ fn entries(rows: Vec<Arc<KvV1>>, namespace: Name) -> ApiResponse {
     ApiResponse::json_parts(Box::new(parts), all)
 }
 
-async fn keys(call: &Call, options: &Options) -> Result<ApiResponse, ApiError> {
+async fn keys(
+    call: &Call,
+    options: &Options,
+    past: Option<LogIndex>,
+) -> Result<ApiResponse, ApiError> {
     // Consul also accepts the misspelled name `seperator`, and clients send it.
     let given = |name| call.params.bytes(name);
     let separator = given("separator").or_else(|| given("seperator")).unwrap_or(b"");
     let op = Op::KvKeys { prefix: call.rest.clone(), separator: Bytes::copy_from_slice(separator) };
-    let reply = call.ask(options, op).await?;
+    let reply = call.ask(options, read_at(past, op)).await?;
     let answer = call.encoded(reply.body, |body| match body {
         Body::Keys(list) if list.is_empty() && !call.rest.is_empty() => Ok(ApiResponse::missing()),
         Body::Keys(list) => Ok(ApiResponse::json(api::kv::keys(&list))),

@@ -9,6 +9,7 @@
 //! | `/v1/agent` | `agent` |
 //! | `/v1/appconfig` | `appconfig` |
 //! | `/v1/snapshot` | `snapshot` |
+//! | `/v1/stream` | `stream` |
 //! | `/v1/config` | `config_entry` |
 //! | `/v1/connect` | `connect` |
 //! | `/v1/coordinate` | `coordinate` |
@@ -39,6 +40,7 @@ mod query;
 mod session;
 mod snapshot;
 mod status;
+mod stream;
 mod txn;
 mod ui;
 
@@ -73,6 +75,7 @@ pub(super) fn routes(config: &Config) -> Vec<Route> {
         session::routes(),
         snapshot::routes(),
         in_any_namespace(status::routes()),
+        namespaced(stream::routes()),
         namespaced(txn::routes(config.txn_body_bytes_max, config.kv_value_bytes_max)),
         namespaced(ui::routes()),
     ]

@@ -27,6 +27,7 @@ const FILES: &[&str] = &[
     include_str!("families/health.txt"),
     include_str!("families/catalog.txt"),
     include_str!("families/kv.txt"),
+    include_str!("families/streams.txt"),
     include_str!("families/appconfig.txt"),
     include_str!("families/namespaces.txt"),
     include_str!("families/sessions.txt"),

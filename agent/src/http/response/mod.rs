@@ -112,6 +112,14 @@ impl ApiResponse {
         Self { endless: true, ..Self::stream(body, content_type) }
     }
 
+    /// 200 with an endless body that has one JSON object in each line.
+    pub(crate) fn lines(body: ByteStream) -> Self {
+        // The header asks nginx to pass on each line at once.
+        let unbuffered = HeaderName::from_static("x-accel-buffering");
+        Self::endless(body, "application/x-ndjson")
+            .header(unbuffered, HeaderValue::from_static("no"))
+    }
+
     /// Ends an endless body when the agent stops, so that it does not delay the shutdown.
     pub(crate) fn until(mut self, stop: &CancellationToken) -> Self {
         if self.endless

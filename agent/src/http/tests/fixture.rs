@@ -174,6 +174,7 @@ pub(super) fn open_on(
         reloadable,
         view,
         files,
+        feed: cluster::feed::ChangeFeed::new(Arc::clone(&backend), rng.clone(), &tasks),
         backend,
         gossip: Arc::new(NoMembership),
         control: mpsc::channel(1).0,

@@ -42,7 +42,7 @@ pub fn query_revisions(
         }
         Op::History(op) => match &**op {
             HistoryOp::Changes(read) => {
-                let batch = changes(space, read)?;
+                let batch = changes(space, read, state.applied)?;
                 let has_news = wanted_ranges(read).is_empty() || !batch.entries.is_empty();
                 let index = if has_news { batch.complete } else { LogIndex::ZERO };
                 Some(QueryResult { index, body: Body::Changes(Box::new(batch)), missing: false })
@@ -120,7 +120,11 @@ fn read_past(space: &Space, op: &Op, index: LogIndex) -> Option<Body> {
     })
 }
 
-fn changes(space: &Space, read: &ChangesRead) -> Result<ChangeBatch, RangeRejectionV1> {
+fn changes(
+    space: &Space,
+    read: &ChangesRead,
+    applied: LogIndex,
+) -> Result<ChangeBatch, RangeRejectionV1> {
     let history = space.history.topic(read.topic);
     history.require_on()?;
     let revision = space.revision(read.topic);
@@ -131,7 +135,7 @@ fn changes(space: &Space, read: &ChangesRead) -> Result<ChangeBatch, RangeReject
     if after < oldest {
         return Err(RangeRejectionV1::TooOld { oldest });
     }
-    let mut batch = ChangeBatch { entries: Vec::new(), complete: revision, revision };
+    let mut batch = ChangeBatch { entries: Vec::new(), complete: revision, revision, applied };
     let mut bytes = 0;
     for change in history.log.after(after, wanted_ranges(read)) {
         let last = batch.entries.last().map_or(after, |entry| entry.index);

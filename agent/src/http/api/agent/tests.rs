@@ -91,6 +91,7 @@ impl TestAgent {
             reloadable,
             view,
             files,
+            feed: cluster::feed::ChangeFeed::new(servers.clone(), rng.clone(), &tasks),
             backend: servers.clone(),
             gossip,
             control: orders,

@@ -13,7 +13,7 @@ use model::appconfig::{ContentBody, ContentView};
 use model::rpc::RpcError;
 
 use super::body::{self, WatchBody};
-use super::{client, encode, request};
+use super::{client, request};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::response::ApiResponse;
@@ -46,14 +46,11 @@ pub(super) async fn open(
         let (mut changes, encoded) = state?;
         Some(match changes.next_update().await {
             Ok(update) => (line(&update, &encoded), Some((changes, encoded))),
-            Err(error) => (last_line(&error.into()), None),
+            Err(error) => (ApiError::from(error).last_line(), None),
         })
     });
     let lines = first.chain(rest).map(Ok::<_, RpcError>);
-    // The header asks nginx to pass on each line at once.
-    let unbuffered = http::HeaderName::from_static("x-accel-buffering");
-    let response = ApiResponse::endless(Box::pin(lines), "application/x-ndjson");
-    Ok(response.header(unbuffered, http::HeaderValue::from_static("no")))
+    Ok(ApiResponse::lines(Box::pin(lines)))
 }
 
 fn line(update: &StreamUpdate, encoded: &EncodedContents) -> Bytes {
@@ -75,15 +72,6 @@ fn line(update: &StreamUpdate, encoded: &EncodedContents) -> Bytes {
     });
     json.raw("\n");
     json.into_bytes().into()
-}
-
-fn last_line(error: &ApiError) -> Bytes {
-    let mut json = encode::object(&|fields| {
-        fields.text("Error", &error.to_string());
-        fields.number("Status", error.status().as_u16());
-    });
-    json.push(b'\n');
-    json.into()
 }
 
 /// Writes a change. `room` is the size of the contents that still fit into its line.
