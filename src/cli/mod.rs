@@ -93,6 +93,7 @@ fn commands() -> Vec<Command> {
     commands.extend(exports::COMMANDS);
     commands.extend(keyring::COMMANDS);
     commands.extend(kv::COMMANDS);
+    commands.push(kv::queue::COMMAND);
     commands.extend(membership::COMMANDS);
     commands.extend(namespace::COMMANDS);
     commands.extend(operator::autopilot::COMMANDS);

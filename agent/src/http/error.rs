@@ -107,6 +107,16 @@ impl ApiError {
         json.into_bytes().into()
     }
 
+    /// Explains the error with which servers of an older release answer a request for `feature`.
+    pub(crate) fn or_needs_upgrade(self, feature: &str) -> Self {
+        match self {
+            ApiError::Rpc(error) if error.is_foreign() => ApiError::Internal(format!(
+                "the servers run a release without {feature}: upgrade all of them"
+            )),
+            error => error,
+        }
+    }
+
     /// If the agent's default token was refused, adds a note about this token to the text. Without
     /// the note, the client could not know which token was refused, because it sent none.
     pub(crate) fn of_default_token(self) -> Self {

@@ -1,6 +1,7 @@
 //! `kv get`, `kv put`, `kv delete`.
 
 mod import;
+pub(super) mod queue;
 pub(super) mod transfer;
 mod tree;
 

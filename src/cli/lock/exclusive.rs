@@ -17,6 +17,8 @@ const REFUSED_PAUSE: Duration = Duration::from_secs(5);
 pub(super) struct ExclusiveLock<'a> {
     pub(super) client: KvClient<'a>,
     pub(super) key: String,
+    /// Whether to wait in the lock's queue, instead of competing each time the lock is free.
+    pub(super) queue: bool,
 }
 
 impl ExclusiveLock<'_> {
@@ -26,6 +28,9 @@ impl ExclusiveLock<'_> {
         session: &str,
         deadline: Option<Instant>,
     ) -> Result<Option<HeldLock>, String> {
+        if self.queue {
+            return self.acquire_in_order(session, deadline).await;
+        }
         let mut read = ReadOptions::NOW;
         loop {
             let (entry, index) = self.read(read).await?;
@@ -50,6 +55,36 @@ impl ExclusiveLock<'_> {
             match remaining(deadline, WAIT) {
                 Some(wait) => read.wait = wait,
                 None => return Ok(None),
+            }
+        }
+    }
+
+    /// Like [`ExclusiveLock::acquire`], with the lock's queue. Releasing the lock leaves the queue.
+    async fn acquire_in_order(
+        &self,
+        session: &str,
+        deadline: Option<Instant>,
+    ) -> Result<Option<HeldLock>, String> {
+        // Fails if the key is used for something else.
+        self.read(ReadOptions::NOW).await?;
+        loop {
+            // Once the servers have passed the lock to the session, this changes nothing.
+            let query = [("acquire", session), ("queue", ""), ("flags", FLAGS)];
+            let taken = self.client.put(&self.key, &query, Vec::new()).await;
+            if taken.map_err(|error| format!("failed to acquire lock: {error}"))? {
+                return self.held(session).await.map(Some);
+            }
+            let mut index = 0;
+            loop {
+                let Some(wait) = remaining(deadline, WAIT) else { return Ok(None) };
+                let read = ReadOptions { index, wait, ..ReadOptions::NOW };
+                let waiting = self.client.waiting(&self.key, session, read).await;
+                match waiting
+                    .map_err(|error| format!("failed to read the lock's queue: {error}"))?
+                {
+                    Some(next) => index = next,
+                    None => break,
+                }
             }
         }
     }

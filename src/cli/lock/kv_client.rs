@@ -7,6 +7,7 @@ use reqwest::{Method, StatusCode};
 use tokio::time::sleep;
 
 use super::super::client::{Agent, AgentResponse, parse};
+use super::super::kv::queue::{self, LockQueue};
 use super::super::kv::{Entry, path};
 use super::REQUEST_MAX;
 
@@ -50,33 +51,60 @@ impl KvClient<'_> {
         key: &str,
         read: ReadOptions,
     ) -> Result<(Vec<Entry>, u64), String> {
-        let wait = format!("{}ms", read.wait.as_millis().max(1));
-        let limit = REQUEST_MAX + read.wait + read.wait / 8;
-        let mut index = read.index;
-        let answer = self
-            .send_with_retries(|| {
-                // Only the first attempt uses the index. After a failure, the index may come from
-                // servers that no longer exist.
-                let index = std::mem::take(&mut index).to_string();
-                let mut query = Vec::new();
-                if read.recurse {
-                    query.push(("recurse", ""));
-                }
-                if read.consistent {
-                    query.push(("consistent", ""));
-                }
-                if index != "0" {
-                    query.push(("index", index.as_str()));
-                    query.push(("wait", wait.as_str()));
-                }
-                self.agent.send(Method::GET, &path(key), &query, None, limit)
-            })
-            .await?;
+        let answer = self.get(&path(key), &[], read).await?;
         match answer.status {
             StatusCode::OK => Ok((parse(&answer.body)?, answer.index)),
             StatusCode::NOT_FOUND => Ok((Vec::new(), answer.index)),
             _ => Err(answer.refusal()),
         }
+    }
+
+    /// Returns the index to pass to the next blocking read, or `None` if the session does not wait
+    /// for the lock on this key.
+    pub(super) async fn waiting(
+        &self,
+        key: &str,
+        session: &str,
+        read: ReadOptions,
+    ) -> Result<Option<u64>, String> {
+        let answer = self.get(&queue::path(key), &[("session", session)], read).await?;
+        match answer.status {
+            StatusCode::OK => {
+                let found: LockQueue = parse(&answer.body)?;
+                Ok((!found.waiters.is_empty()).then_some(answer.index))
+            }
+            StatusCode::NOT_FOUND => Err("the agent runs a release without it".to_owned()),
+            _ => Err(answer.refusal()),
+        }
+    }
+
+    async fn get(
+        &self,
+        path: &str,
+        query: &[(&str, &str)],
+        read: ReadOptions,
+    ) -> Result<AgentResponse, String> {
+        let wait = format!("{}ms", read.wait.as_millis().max(1));
+        let limit = REQUEST_MAX + read.wait + read.wait / 8;
+        let mut index = read.index;
+        self.send_with_retries(|| {
+            // Only the first attempt uses the index. After a failure, the index may come from
+            // servers that no longer exist.
+            let index = std::mem::take(&mut index).to_string();
+            let mut query = query.to_vec();
+            if read.recurse {
+                query.push(("recurse", ""));
+            }
+            if read.consistent {
+                query.push(("consistent", ""));
+            }
+            if index != "0" {
+                query.push(("index", index.as_str()));
+                query.push(("wait", wait.as_str()));
+            }
+            self.agent.send(Method::GET, path, &query, None, limit)
+        })
+        .await
     }
 
     /// Writes a key and returns whether the write was applied. The request may be sent more than

@@ -41,6 +41,7 @@ environment has CONSUL_LOCK_HELD, MUSTER_LOCK_KEY and MUSTER_LOCK_SESSION. Witho
 MUSTER_LOCK_INDEX and MUSTER_LOCK_FENCE, a number that grows with each holder.
 
     muster lock jobs/nightly /usr/local/bin/nightly
+    muster lock -queue deploy/web ./deploy
     muster lock -n=3 -timeout=10s -child-exit-code jobs/import 'cd /data && ./import'
 
 Exit code: 0; 1 if the lock could not be acquired or released; 2 with -child-exit-code if the

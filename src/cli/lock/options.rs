@@ -28,6 +28,7 @@ pub(super) static FLAGS: &[Flag] = &[
     ),
     flag("name", Kind::Value, "Name of the session. Default: program and prefix."),
     flag("pass-stdin", Kind::Bool, "Pass stdin to the program. Default: it gets no input."),
+    flag("queue", Kind::Bool, "Wait in a queue, so that commands get the lock in their order."),
     flag("shell", Kind::Bool, "Run the program with $SHELL, else /bin/sh. Default true."),
     flag(
         "timeout",
@@ -45,6 +46,7 @@ pub(super) struct Options {
     pub(super) places: u64,
     pub(super) timeout: Option<Duration>,
     retries: u64,
+    queue: bool,
     shell: bool,
     pass_stdin: bool,
     pub(super) child_exit_code: bool,
@@ -56,6 +58,9 @@ impl Options {
         let places = count(given, "n", "Lock holder limit must be positive")?.unwrap_or(1);
         if places == 0 {
             return Err(verbatim("Lock holder limit must be positive"));
+        }
+        if places > 1 && given.is("queue") {
+            return Err("-queue cannot be used with -n: a semaphore has no queue".into());
         }
         let retries = count(given, "monitor-retry", "Number for 'monitor-retry' must be >= 0")?;
         let [prefix, program @ ..] = &given.rest[..] else {
@@ -74,6 +79,7 @@ impl Options {
             places,
             timeout: timeout(given)?,
             retries: retries.unwrap_or(3),
+            queue: given.is("queue"),
             shell: given.get("shell").and_then(parse_bool).unwrap_or(true),
             pass_stdin: given.is("pass-stdin"),
             child_exit_code: given.is("child-exit-code"),
@@ -92,7 +98,7 @@ impl Options {
         if self.places == 1 {
             let key = join(&self.prefix, ".lock");
             self.say(format!("Setting up lock at path: {key}"));
-            return Lock::Exclusive(ExclusiveLock { client, key });
+            return Lock::Exclusive(ExclusiveLock { client, key, queue: self.queue });
         }
         let (places, prefix) = (self.places, &self.prefix);
         self.say(format!("Setting up semaphore (limit {places}) at prefix: {prefix}"));

@@ -165,13 +165,12 @@ async fn put(call: Call) -> Result<ApiResponse, ApiError> {
     let cas = number(&call, "cas")?;
     let key = call.rest.clone();
     let value = call.bytes()?;
-    let session = |param: &str| name(&call.params.text(param));
     let write = if let Some(index) = cas {
         KvWrite::Cas { key, value, flags, index: LogIndex(index) }
     } else if call.params.has("acquire") {
-        KvWrite::Acquire { key, value, flags, session: session("acquire") }
+        return Box::pin(super::lock::acquire(&call, &options, value, flags)).await;
     } else if call.params.has("release") {
-        KvWrite::Release { key, value, flags, session: session("release") }
+        KvWrite::Release { key, value, flags, session: name(&call.params.text("release")) }
     } else {
         KvWrite::Set { key, value, flags }
     };

@@ -33,6 +33,7 @@ mod health;
 mod keyring;
 mod kv;
 mod lease;
+mod lock;
 mod namespace;
 mod operator;
 mod peering;
@@ -68,6 +69,7 @@ pub(super) fn routes(config: &Config) -> Vec<Route> {
         in_any_namespace(keyring::routes()),
         namespaced(kv::routes(config.kv_value_bytes_max)),
         namespaced(lease::routes()),
+        lock::routes(),
         in_any_namespace(namespace::routes()),
         operator::routes(),
         peering::routes(),
