@@ -715,6 +715,7 @@ interface Writes {
 /** The body and the answer of `POST`, by path. */
 interface Posts {
   '/v1/acl/login': { body: { AuthMethod: string; BearerToken: string }; answer: AclToken };
+  '/v1/acl/login/password': { body: { Name: string; Password: string }; answer: AclToken };
   '/v1/acl/logout': { body: undefined; answer: null };
   '/v1/acl/oidc/auth-url': { body: { AuthMethod: string; RedirectURI: string; ClientNonce: string }; answer: { AuthURL: string } };
   '/v1/acl/oidc/callback': { body: { AuthMethod: string; State: string; Code: string; ClientNonce: string }; answer: AclToken };

@@ -1,4 +1,4 @@
-//! `login` and `logout`: exchange credentials of another system for a token, and delete this token.
+//! `login` and `logout`: exchange a password or other credentials for a token, and delete a token.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
@@ -11,10 +11,12 @@ use serde_json::{Map, Value, json};
 
 use super::super::client::{Agent, parse};
 use super::oidc::{LISTEN_DEFAULT, LoginPage};
-use super::{Command, CommandResult, Failure, body, file_text, no_arguments, required};
+use super::{Command, CommandResult, Failure, body, file_text, no_arguments, password, required};
 use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 
-static LOGIN: [Flag; 6] = [
+static LOGIN: [Flag; 8] = [
+    flag("user", Kind::Value, "Name of a user, to log in with a password."),
+    password::FILE,
     flag("method", Kind::Value, "Name of the auth method."),
     flag(
         "bearer-token-file",
@@ -38,9 +40,10 @@ static LOGIN: [Flag; 6] = [
 pub(super) const COMMANDS: [Command; 2] = [
     Command {
         name: "login",
-        summary: "Exchanges credentials of another system for a token.
+        summary: "Exchanges a password, or credentials of another system, for a token.
 Writes the secret of the token to a file that only its owner can read.
 
+    muster login -user=ann -token-sink-file=token
     muster login -method=ci -bearer-token-file=jwt -token-sink-file=token
     muster kv get -token-file=token web/limit
 
@@ -54,7 +57,7 @@ People can log in with a browser, at an OpenID Connect provider.
     },
     Command {
         name: "logout",
-        summary: "Deletes the token of the command, which must be from a login.
+        summary: "Deletes the token of the command, which must be from a login with an auth method.
 
     muster logout -token-file=token",
         arguments: "",
@@ -73,6 +76,9 @@ struct NewToken {
 
 fn login(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
+    if given.get("user").is_some() {
+        return login_with_password(given);
+    }
     let method = required(given, "method")?;
     if given.get("type") == Some("oidc") {
         return login_with_browser(given, method);
@@ -95,6 +101,20 @@ fn login(given: &ParsedArgs) -> CommandResult {
     let agent = Agent::new(given)?;
     write_secret(sink, || {
         let answer = agent.ok(Method::POST, "/v1/acl/login", &[], body(fields))?;
+        Ok(parse::<NewToken>(&answer)?.secret)
+    })
+}
+
+fn login_with_password(given: &ParsedArgs) -> CommandResult {
+    let mut others = ["method", "type", "bearer-token-file"].into_iter();
+    if let Some(other) = others.find(|name| given.get(name).is_some()) {
+        return Err(format!("-{other} cannot be used with -user").into());
+    }
+    let (name, sink) = (required(given, "user")?, Path::new(required(given, "token-sink-file")?));
+    let agent = Agent::new(given)?;
+    let login = json!({ "Name": name, "Password": password::read(given, false)? }).to_string();
+    write_secret(sink, || {
+        let answer = agent.ok(Method::POST, "/v1/acl/login/password", &[], Some(login.into()))?;
         Ok(parse::<NewToken>(&answer)?.secret)
     })
 }

@@ -2,8 +2,9 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `bootstrap`, `token`, `policy`, `role`, `auth_method`, `binding_rule`, `templated_policy`, `agent_token` | the commands for one kind of object |
-//! | `login` | logs in with credentials of another system, and out |
+//! | `bootstrap`, `token`, `user`, `policy`, `role`, `auth_method`, `binding_rule`, `templated_policy`, `agent_token` | the commands for one kind of object |
+//! | `login` | logs in with a password or with credentials of another system, and out |
+//! | `password` | reads passwords from a file or the terminal |
 //! | `oidc` | waits for a browser in which the user logs in |
 //! | `explain` | says which rule gives or denies a token a permission |
 //! | `object` | finds objects by id, by the beginning of an id, and by name |
@@ -19,6 +20,7 @@ mod explain;
 mod login;
 mod object;
 mod oidc;
+mod password;
 mod permissions;
 mod policy;
 mod role;
@@ -26,6 +28,7 @@ mod show;
 mod templated_policy;
 mod templates;
 mod token;
+mod user;
 
 use model::text::encoding;
 use serde::de::DeserializeOwned;
@@ -51,6 +54,7 @@ pub(super) fn commands() -> Vec<Command> {
     commands.extend(role::COMMANDS);
     commands.extend(templated_policy::COMMANDS);
     commands.extend(token::COMMANDS);
+    commands.extend(user::COMMANDS);
     commands
 }
 

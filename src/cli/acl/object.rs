@@ -36,6 +36,14 @@ pub(super) static TOKEN: ObjectKind = ObjectKind {
     id: "AccessorID",
     builtin: Some(("anonymous", "00000000-0000-0000-0000-000000000002")),
 };
+pub(super) static USER: ObjectKind = ObjectKind {
+    word: "user",
+    title: "User",
+    one: "/v1/acl/user",
+    all: "/v1/acl/users",
+    id: "Name",
+    builtin: None,
+};
 pub(super) static POLICY: ObjectKind = ObjectKind {
     word: "policy",
     title: "Policy",

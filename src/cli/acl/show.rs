@@ -112,6 +112,14 @@ pub(super) struct Token {
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
+pub(super) struct User {
+    name: String,
+    #[serde(flatten)]
+    token: Token,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
 pub(super) struct Policy {
     #[serde(rename = "ID")]
     pub(super) id: String,
@@ -254,6 +262,26 @@ fn token_head(token: &Token, meta: bool) -> FieldLines {
 /// Shows a token.
 pub(super) fn token(token: &Token, meta: bool) -> String {
     let mut lines = token_head(token, meta);
+    lines.links("Policies", &token.permissions.policies);
+    lines.links("Roles", &token.permissions.roles);
+    lines.identities(&token.permissions);
+    lines.text
+}
+
+/// Shows a user.
+pub(super) fn user(User { name, token }: &User, meta: bool) -> String {
+    let mut lines = FieldLines::new(18);
+    lines.field("Name", name);
+    lines.field("AccessorID", &token.accessor);
+    lines.field("Description", &token.description);
+    lines.field("Create Time", go_time(&token.create_time));
+    if let Some(time) = &token.expiration_time {
+        lines.field("Expiration Time", go_time(time));
+    }
+    if meta {
+        lines.field("Create Index", token.meta.create_index);
+        lines.field("Modify Index", token.meta.modify_index);
+    }
     lines.links("Policies", &token.permissions.policies);
     lines.links("Roles", &token.permissions.roles);
     lines.identities(&token.permissions);

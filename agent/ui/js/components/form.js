@@ -54,7 +54,8 @@ export class Form {
     /** @type {Record<string, string>} */
     const values = {};
     for (const [name, value] of new FormData(element)) {
-      if (typeof value === 'string') values[name] = value.trim();
+      // A password may begin or end with a space.
+      if (typeof value === 'string') values[name] = name === 'password' ? value : value.trim();
     }
     try {
       const empty = [...element.elements].find(isMissing);
@@ -120,6 +121,7 @@ export async function askForm(page, { title, action, isDangerous = false, fields
  * @property {boolean} [required]
  * @property {string} [type] as for `<input>`, or `textarea`
  * @property {string} [placeholder]
+ * @property {string} [autocomplete] what the browser may fill in, such as `username`
  * @property {boolean} [isCode] whether the text is for machines, such as an address
  * @property {string} [class] `half` for a field that shares its line with another
  */
@@ -143,7 +145,7 @@ export function field(form, options) {
     type: isArea ? undefined : type.replace('number', 'text'),
     inputmode: type === 'number' ? 'numeric' : undefined,
     rows: isArea ? 3 : undefined,
-    autocomplete: 'off',
+    autocomplete: options.autocomplete ?? 'off',
     spellcheck: 'false',
     'aria-required': String(required),
   }));

@@ -1,6 +1,6 @@
 /**
- * The dialog to sign in: with the secret of a token, with an auth method, at an OpenID Connect provider,
- * or, in a new cluster, by creating the first token.
+ * The dialog to sign in: with the secret of a token, with a password, with an auth method, at an OpenID
+ * Connect provider, or, in a new cluster, by creating the first token.
  */
 
 import { ApiError, get, post, put } from '../api.js';
@@ -28,6 +28,17 @@ const withToken = {
   title: () => say.withToken,
   fields: (form) => field(form, { name: 'secret', label: common.secret, type: 'password', required: true, isCode: true }),
   getToken: readToken,
+};
+
+/** @type {Way} */
+const withPassword = {
+  name: 'password',
+  title: () => say.withPassword,
+  fields: (form) => [
+    field(form, { name: 'user', label: say.user, required: true, autocomplete: 'username' }),
+    field(form, { name: 'password', label: say.password, type: 'password', required: true, autocomplete: 'current-password' }),
+  ],
+  getToken: logInWithPassword,
 };
 
 /** @returns {Way} */
@@ -73,7 +84,7 @@ const withFirstToken = {
  * @returns {Promise<SignedIn | undefined>} `undefined` if the user has cancelled it
  */
 export async function askForToken() {
-  const ways = [withToken, withMethod(), withFirstToken];
+  const ways = [withToken, withPassword, withMethod(), withFirstToken];
   let chosen = withToken;
   /** @type {ProviderMethod[]} */
   let methods = [];
@@ -136,6 +147,16 @@ async function readToken({ secret = '' }) {
   } catch (error) {
     const isUnknown = error instanceof ApiError && error.status === 403;
     throw isUnknown ? new FieldError('secret', common.unknownToken) : error;
+  }
+}
+
+/** @param {Record<string, string>} values */
+async function logInWithPassword({ user: Name = '', password: Password = '' }) {
+  try {
+    return (await post('/v1/acl/login/password', { body: { Name, Password } })).data;
+  } catch (error) {
+    if (!(error instanceof ApiError) || ![403, 429].includes(error.status)) throw error;
+    throw new FieldError('password', error.status === 403 ? say.wrongPassword : say.tooManyAttempts);
   }
 }
 

@@ -6,6 +6,13 @@ import { texts } from '../i18n.js';
 export const say = texts({
   withToken: { en: 'Use a token', zh: '使用令牌登录' },
 
+  // Users
+  withPassword: { en: 'Use a name and password', zh: '使用用户名和密码登录' },
+  user: { en: 'User name', zh: '用户名' },
+  password: { en: 'Password', zh: '密码' },
+  wrongPassword: { en: 'The name or the password is wrong.', zh: '用户名或密码错误。' },
+  tooManyAttempts: { en: 'There were too many attempts. Wait a moment, and try again.', zh: '尝试次数过多，请稍后重试。' },
+
   // Auth methods
   withMethod: { en: 'Use an auth method', zh: '使用认证方法登录' },
   methodText: {

@@ -3,6 +3,7 @@
 //! | module | endpoints |
 //! |---|---|
 //! | `token` | tokens |
+//! | `user` | users, and logins with a password |
 //! | `policy`, `role` | policies, roles |
 //! | `auth_method`, `binding_rule` | auth methods and their binding rules |
 //! | `login` | bootstrap, login, logout |
@@ -26,6 +27,7 @@ mod policy;
 mod role;
 mod template;
 mod token;
+mod user;
 
 use std::sync::Arc;
 
@@ -58,6 +60,7 @@ pub(crate) fn routes() -> Vec<Route> {
         role::routes(),
         template::routes(),
         token::routes(),
+        user::routes(),
     ];
     routes.into_iter().flatten().map(refused_without_acls).collect()
 }

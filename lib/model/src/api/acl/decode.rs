@@ -7,8 +7,8 @@
 use serde_json::Value;
 
 use crate::acl::{
-    AclLink, AclPolicyInput, AclRoleInput, AclTokenInput, AclWrite, BindingRuleInput, OidcCallback,
-    OidcStart, templates,
+    AclLink, AclPolicyInput, AclRoleInput, AclTokenInput, AclUserInput, AclWrite, BindingRuleInput,
+    OidcCallback, OidcStart, PasswordLogin, templates,
 };
 use crate::api::input::{InputError, Object};
 use crate::api::registration::{names, refuse_tenants};
@@ -21,7 +21,30 @@ use crate::text::duration::quote;
 
 /// Parses a token.
 pub fn token(body: &Value) -> Result<AclTokenInput, InputError> {
-    let mut object = Object::new(body, "ACLToken")?;
+    token_in(Object::new(body, "ACLToken")?)
+}
+
+/// Parses a user, which also has the fields of its token.
+pub fn user(body: &Value) -> Result<AclUserInput, InputError> {
+    let mut object = Object::new(body, "ACLUser")?;
+    let PasswordLogin { name, password } = name_and_password(&mut object)?;
+    Ok(AclUserInput { name, password, token: token_in(object)? })
+}
+
+/// Parses the body of `/v1/acl/login/password`.
+pub fn password_login(body: &Value) -> Result<PasswordLogin, InputError> {
+    let mut object = Object::new(body, "ACLPasswordLogin")?;
+    let login = name_and_password(&mut object)?;
+    object.finish()?;
+    Ok(login)
+}
+
+fn name_and_password(object: &mut Object<'_>) -> Result<PasswordLogin, InputError> {
+    let name = object.text(&["Name"])?.into();
+    Ok(PasswordLogin { name, password: SecretV1(object.text(&["Password"])?.into()) })
+}
+
+fn token_in(mut object: Object<'_>) -> Result<AclTokenInput, InputError> {
     let read = AclTokenInput {
         accessor: object.text(&["AccessorID"])?.into(),
         secret: SecretV1(object.text(&["SecretID"])?.into()),

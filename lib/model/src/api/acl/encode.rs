@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::hash;
-use crate::acl::{AclNames, AclReplication, ExpandedToken, Template, template, templates};
+use crate::acl::{AclNames, AclReplication, AclUser, ExpandedToken, Template, template, templates};
 use crate::api::input;
 use crate::api::json::{Json, ObjectWriter};
 use crate::id::{AclId, LogIndex, Name};
@@ -26,6 +26,18 @@ pub fn token(row: &AclTokenV1, names: &AclNames) -> Vec<u8> {
 /// Encodes a list of tokens.
 pub fn tokens(rows: &[Arc<AclTokenV1>], names: &AclNames) -> Vec<u8> {
     list(rows, |fields, row| token_fields(fields, row, names))
+}
+
+/// Encodes a user with the permissions of its token. Neither its password nor its secret is shown.
+pub fn user(row: &AclUser, names: &AclNames) -> Vec<u8> {
+    object(|fields| user_fields(fields, row, names))
+}
+
+/// Encodes a list of users.
+pub fn users(rows: &[AclUser], names: &AclNames) -> Vec<u8> {
+    let mut json = Json::default();
+    json.array(rows, |json, row| json.object(|fields| user_fields(fields, row, names)));
+    json.into_bytes()
 }
 
 /// Encodes the response to `/v1/acl/bootstrap`. Old clients expect the secret in the field `ID`.
@@ -197,6 +209,20 @@ fn token_fields(fields: &mut ObjectWriter<'_>, row: &AclTokenV1, names: &AclName
     fields.name("CreateTime").plain(time(row.created_ms));
     fields.name("Hash").base64_or_null(&hash::token(row));
     indexes(fields, row.create_index, row.modify_index);
+}
+
+fn user_fields(fields: &mut ObjectWriter<'_>, AclUser { user, token }: &AclUser, names: &AclNames) {
+    fields.text("Name", &user.name);
+    fields.text("AccessorID", &token.accessor_text());
+    fields.text("Description", &token.description);
+    links(fields, "Policies", &token.policies, &names.policies);
+    links(fields, "Roles", &token.roles, &names.roles);
+    grants(fields, &token.service_identities, &token.node_identities, &token.templated_policies);
+    if token.expires_ms != 0 {
+        fields.name("ExpirationTime").plain(time(token.expires_ms));
+    }
+    fields.name("CreateTime").plain(time(token.created_ms));
+    indexes(fields, user.create_index, user.modify_index.max(token.modify_index));
 }
 
 fn policy_fields(fields: &mut ObjectWriter<'_>, row: &AclPolicyV1) {

@@ -1,0 +1,112 @@
+//! `acl user create|read|update|delete|list`.
+
+use reqwest::Method;
+use serde_json::{Map, Value};
+
+use super::super::client::{Agent, parse};
+use super::object::USER;
+use super::permissions::{self, OF_TOKENS, SHARED};
+use super::{
+    Command, CommandResult, OUTPUT, OutputFormat, body, no_arguments, password, required,
+    set_texts, show,
+};
+use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
+
+static NAME: Flag = flag("name", Kind::Value, "Name of the user.");
+static DESCRIPTION: Flag = flag("description", Kind::Value, "Description of the user.");
+static UPDATE: [Flag; 3] = [
+    flag("change-password", Kind::Bool, "Ask for a new password on the terminal."),
+    flag("password-file", Kind::Value, "File with a new password. - for stdin."),
+    flag("no-merge", Kind::Bool, "Replace all permissions, instead of adding the given ones."),
+];
+
+const FIELDS: [(&str, &str); 2] = [("name", "Name"), ("description", "Description")];
+
+pub(super) const COMMANDS: [Command; 5] = [
+    Command {
+        name: "acl user create",
+        summary: "Creates a user: a name and a password for a new token.
+Users log in with muster login, in the web UI, and with the clients of other protocols.
+
+    muster acl user create -name=ann -role-name=ops
+    muster acl user create -name=shop -policy-name=shop -password-file=shop.password",
+        arguments: "",
+        flags: || [&[NAME, DESCRIPTION, password::FILE], &SHARED[..], &OF_TOKENS, &OUTPUT].concat(),
+        client: true,
+        run: create,
+    },
+    Command {
+        name: "acl user read",
+        summary: "Shows a user.",
+        arguments: "",
+        flags: || [&[NAME], &OUTPUT[..]].concat(),
+        client: true,
+        run: |given| {
+            let output = OutputFormat::new(given)?;
+            let path = USER.path(required(given, "name")?);
+            output.print(&USER.read(&Agent::new(given)?, &path)?, show::user)
+        },
+    },
+    Command {
+        name: "acl user update",
+        summary: "Changes a user. The given permissions are added to the existing ones.
+A new password gives the user's token a new secret, which ends all earlier logins.
+
+    muster acl user update -name=ann -change-password
+    muster acl user update -name=ann -no-merge -role-name=readers",
+        arguments: "",
+        flags: || [&[NAME, DESCRIPTION], &UPDATE[..], &SHARED, &OF_TOKENS, &OUTPUT].concat(),
+        client: true,
+        run: update,
+    },
+    Command {
+        name: "acl user delete",
+        summary: "Deletes a user and its token.",
+        arguments: "",
+        flags: || vec![NAME],
+        client: true,
+        run: |given| {
+            no_arguments(given)?;
+            USER.delete(&Agent::new(given)?, required(given, "name")?)
+        },
+    },
+    Command {
+        name: "acl user list",
+        summary: "Lists the users.",
+        arguments: "",
+        flags: || OUTPUT.to_vec(),
+        client: true,
+        run: |given| {
+            let output = OutputFormat::new(given)?;
+            let answer = Agent::new(given)?.ok(Method::GET, USER.all, &[], None)?;
+            output.print_all(&answer, "\n", show::user)
+        },
+    },
+];
+
+fn create(given: &ParsedArgs) -> CommandResult {
+    let output = OutputFormat::new(given)?;
+    required(given, "name")?;
+    let agent = Agent::new(given)?;
+    let mut user = Map::new();
+    set_texts(&mut user, given, &FIELDS);
+    permissions::replace(&mut user, permissions::from_flags(&agent, given, "")?);
+    user.insert("Password".to_owned(), password::read(given, true)?.into());
+    output.print(&agent.put(USER.one, &[], body(user))?, show::user)
+}
+
+fn update(given: &ParsedArgs) -> CommandResult {
+    let output = OutputFormat::new(given)?;
+    let agent = Agent::new(given)?;
+    let path = USER.path(required(given, "name")?);
+    let mut user: Map<String, Value> = parse(&USER.read(&agent, &path)?)?;
+    if given.is("no-merge") {
+        user.retain(|field, _| field == "Description");
+    }
+    set_texts(&mut user, given, &FIELDS);
+    permissions::append(&mut user, permissions::from_flags(&agent, given, "")?);
+    if given.is("change-password") || given.get("password-file").is_some() {
+        user.insert("Password".to_owned(), password::read(given, true)?.into());
+    }
+    output.print(&USER.write(&agent, user)?, show::user)
+}
