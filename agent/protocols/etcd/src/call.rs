@@ -4,7 +4,7 @@
 //!
 //! ```text
 //! async fn put(call: Call, request: PutRequest) -> EtcdResult<PutResponse>
-//! fn watch(call: Call, requests: Messages<WatchRequest>) -> Messages<WatchResponse>
+//! fn keep_alive(call: Call, requests: Messages<LeaseId>) -> Messages<LeaseResponse>
 //! ```
 //!
 //! The stream of responses is polled only while the client reads, and is dropped when the client

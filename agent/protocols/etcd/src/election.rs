@@ -250,7 +250,9 @@ async fn changes(
         Ok(_) => Err(EtcdError::UNEXPECTED_REPLY),
         Err(error) => match error.range_rejection() {
             Some(RangeRejectionV1::TooOld { .. }) => Ok(None),
-            Some(RangeRejectionV1::HistoryOff) => Ok(kv::enable_history(call).await.map(|()| None)?),
+            Some(RangeRejectionV1::HistoryOff) => {
+                Ok(kv::enable_history(call).await.map(|()| None)?)
+            }
             _ => Err(error.into()),
         },
     }

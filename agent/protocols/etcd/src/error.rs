@@ -68,12 +68,13 @@ impl From<RpcError> for EtcdError {
                 Self::fixed(Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded")
             }
             (RpcError::NoLeader | RpcError::NoServers | RpcError::Leaving, _) => Self::NO_LEADER,
-            (RpcError::Protocol(_) | RpcError::Rejected(Rejection::Other(_)), ErrorKind::Unavailable) => {
-                Self::new(
-                    Code::Unavailable,
-                    format!("muster: all servers must be upgraded first: {error}"),
-                )
-            }
+            (
+                RpcError::Protocol(_) | RpcError::Rejected(Rejection::Other(_)),
+                ErrorKind::Unavailable,
+            ) => Self::new(
+                Code::Unavailable,
+                format!("muster: all servers must be upgraded first: {error}"),
+            ),
             (_, ErrorKind::Unavailable) => Self::TIMED_OUT,
             (_, ErrorKind::Busy) => Self::TOO_MANY_REQUESTS,
             (_, ErrorKind::Denied) => Self::PERMISSION_DENIED,

@@ -108,7 +108,9 @@ impl Location {
             None => match public_file(call, &inventory.app, name).await? {
                 Some(public) => inventory.location(&public.name, cluster),
                 None => {
-                    return Err(ApolloError::not_found(format!("namespace not found: {namespace}")));
+                    return Err(ApolloError::not_found(format!(
+                        "namespace not found: {namespace}"
+                    )));
                 }
             },
         };

@@ -89,7 +89,8 @@ pub(super) fn txn(request: TxnRequest) -> EtcdResult<RangeTxnV1> {
 pub(super) fn is_serializable(request: &TxnRequest) -> bool {
     let mut all = request.success.iter().chain(&request.failure).peekable();
     all.peek().is_some()
-        && all.all(|op| matches!(&op.request, Some(Request::RequestRange(read)) if read.serializable))
+        && all
+            .all(|op| matches!(&op.request, Some(Request::RequestRange(read)) if read.serializable))
 }
 
 fn steps(ops: Vec<RequestOp>) -> EtcdResult<Vec<RangeStepV1>> {

@@ -104,7 +104,11 @@ mod tests {
     #[test]
     fn malformed_bodies_are_invalid_arguments() {
         for body in ["{", "[]", "{}{}", "{} x", r#"{"key": "!!"}"#, r#"{"limit": 1e99}"#] {
-            assert_eq!(range(body).map_err(|error| error.code), Err(Code::InvalidArgument), "{body}");
+            assert_eq!(
+                range(body).map_err(|error| error.code),
+                Err(Code::InvalidArgument),
+                "{body}"
+            );
         }
         let deep = r#"{"success":[{"request_txn":"#.repeat(10_000) + "{}" + &"}]}".repeat(10_000);
         assert!(decode("TxnRequest", deep.as_bytes(), 1).is_err());
