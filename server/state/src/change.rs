@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use model::row::{
     AclAuthMethodV1, AclBindingRuleV1, AclPolicyV1, AclRoleV1, AclTokenV1, AppDataKeyV1,
-    AppDraftV1, AppFileV1, AppPolicyV1, AppReleaseV1, AppTagV1, CheckV1, ConfigEntryV1, LeaseV1,
-    NamespaceV1, NodeCoordinateV1, NodeV1, PreparedQueryV1, RemovedServiceV1, ServiceV1, SessionV1,
+    AppDraftV1, AppFileV1, AppPolicyV1, AppReleaseV1, AppTagV1, CheckV1, ClientLeaseV1,
+    ConfigEntryV1, InstanceDetailsV1, KeptOverrideV1, LeaseV1, NamespaceV1, NodeCoordinateV1,
+    NodeV1, PreparedQueryV1, RemovedServiceV1, ServiceSettingsV1, ServiceV1, SessionV1,
     TombstoneV1,
 };
 use model::row::{AclUserV1, EtcdAuthRowV1, LockWaiterV1};
@@ -168,6 +169,14 @@ tables! {
     EtcdAuth: EtcdAuth(Arc<EtcdAuthRowV1>),
     /// Sessions that wait for locks.
     LockWaiters: LockWaiter(Arc<LockWaiterV1>),
+    /// Leases of the clients of etcd, Nacos and Eureka.
+    ClientLeases: ClientLease(Arc<ClientLeaseV1>),
+    /// Details of the instances of Nacos and Eureka.
+    InstanceDetails: InstanceDetails(Arc<InstanceDetailsV1>),
+    /// Overrides of instances that have just gone.
+    KeptOverrides: KeptOverride(Arc<KeptOverrideV1>),
+    /// Settings of services.
+    ServiceSettings: ServiceSettings(Arc<ServiceSettingsV1>),
 }
 
 /// The nodes and services whose own indexes were raised by a change of the catalog. The indexes of

@@ -79,7 +79,7 @@ pub(crate) fn with_checks<'a>(
 
 /// Adds the node and the checks to a row. The checks of the node come before `own`, which are the
 /// checks of the instance. `node` is the lower-case name of the node.
-fn instance<'a>(
+pub(crate) fn instance<'a>(
     space: &Space,
     node: &Name,
     row: &Arc<ServiceV1>,

@@ -46,11 +46,13 @@ mod tests;
 mod txn;
 pub mod watch;
 
-pub use apply::apply;
+pub use apply::{ChangeVerdict, apply};
 pub use change::{Change, Changes, RaisedIndexes, Row, Table};
 pub use kv_row::{KvNumbers, KvRow};
-pub use query::{AclTables, AppTables, AppUsage, QueryResult, query, query_revisions, watch_keys};
+pub use query::{
+    AclTables, AppTables, AppUsage, ClientReader, QueryResult, query, query_revisions, watch_keys,
+};
 pub use state::{Sizes, State};
-pub use table::{AppWriteTarget, EtcdAuthTables};
+pub use table::{AppWriteTarget, ClientLeases, EtcdAuthTables};
 pub use table::{HistoryRowV1, HistoryTopicV1};
 pub use watch::{Registry, Waiter, WatchKey, WatchedData};

@@ -192,10 +192,11 @@ impl State {
         self.spaces = restored.spaces;
         for (name, space) in &before {
             // A namespace that the restored state lacks is deleted. It stays, without its other
-            // rows, if it has live catalog leases. `default` always stays, so that its blocking
+            // rows, if it has services with leases. `default` always stays, so that its blocking
             // reads also see a higher index.
             let is_default = &**name == DEFAULT_NAMESPACE;
-            if is_default || space.leases.iter().any(|lease| lease.ttl_ms > 0) {
+            let has_leases = space.leases.iter().any(|lease| lease.ttl_ms > 0);
+            if is_default || has_leases || space.clients.leases.has_instances() {
                 let namespace = space.namespace.clone().filter(|_| !is_default);
                 let empty = || Space { namespace, ..Space::default() }.into();
                 self.spaces.entry(name.clone()).or_insert_with(empty);

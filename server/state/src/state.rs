@@ -17,8 +17,8 @@ use crate::kv_row::KvRow;
 use crate::retries::Retries;
 use crate::stage::StagedRestore;
 use crate::table::{
-    Acl, AppConfig, Checks, ConfigEntries, Coordinates, EtcdAuthTables, History, Kv, Leases,
-    LockDelays, LockWaiters, Nodes, PreparedQueries, RemovedServices, Services, Sessions,
+    Acl, AppConfig, Checks, ClientTables, ConfigEntries, Coordinates, EtcdAuthTables, History, Kv,
+    Leases, LockDelays, LockWaiters, Nodes, PreparedQueries, RemovedServices, Services, Sessions,
     Tombstones,
 };
 
@@ -82,6 +82,7 @@ pub(crate) struct Space {
     pub(crate) history: Arc<History>,
     pub(crate) etcd_auth: Arc<EtcdAuthTables>,
     pub(crate) lock_waiters: Arc<LockWaiters>,
+    pub(crate) clients: Arc<ClientTables>,
     pub(crate) indexes: Indexes,
 }
 
@@ -309,6 +310,10 @@ impl Space {
         // Tombstones are not needed any more: every index is now above those for which blocking
         // reads wait.
         self.tombstones = Tombstones::default();
+        // Their ends are in the time of another cluster.
+        if !self.clients.kept_overrides.is_empty() {
+            self.clients_mut().kept_overrides = Default::default();
+        }
         let delays = std::mem::take(&mut self.lock_delays);
         for (key, until_ms) in delays.rows() {
             self.lock_delays.put(key, now_ms.saturating_add(until_ms.saturating_sub(then_ms)));

@@ -3,7 +3,7 @@
 //!
 //! Such an instance is an ordinary service with one check, on the node [`names::node_name`]. Its
 //! [`InstanceDetailsV1`](crate::row::InstanceDetailsV1) holds the rest. Each change of the details
-//! also stores the row of the service again, so whatever follows the catalog notices it.
+//! also changes the row of the service or of its check, so whatever follows the catalog notices it.
 //!
 //! Consul's API can remove such an instance, and change its service and checks. It then stays in
 //! its lease, and the changes last until the client or an operator changes the details.

@@ -116,6 +116,7 @@ impl ApplyContext<'_> {
         self.raise_or_extinguish(&old, &mut raised);
         self.changed(Some(old), None, Some(raised));
         self.leave_lease(LeasedRow::Service(Name::clone(node), Name::clone(id)));
+        self.remove_details(node, id);
     }
 
     /// Stores a check, and returns its row.

@@ -155,7 +155,7 @@ impl ApplyContext<'_> {
 
     /// Replaces the checks `restored`, which come from the snapshot, by the checks `kept`, which
     /// the node had before the restore.
-    fn replace_checks(
+    pub(super) fn replace_checks(
         &mut self,
         node: &Name,
         restored: Vec<Arc<CheckV1>>,

@@ -7,6 +7,7 @@
 mod acl;
 mod appconfig;
 mod catalog;
+mod clients;
 mod cluster;
 mod config_entry;
 mod coordinate;
@@ -27,8 +28,11 @@ mod txn;
 use std::sync::Arc;
 
 use model::command::{AclCommandV1, Command, EnvelopeV1, Outcome, Rejection};
+use model::row::InstanceDetailsV1;
 use model::{DEFAULT_NAMESPACE, LeaseId, LogIndex, Name};
 
+pub use self::clients::ChangeVerdict;
+pub(crate) use self::clients::judge;
 use crate::change::{Change, Changes, RaisedIndexes, Row, Table};
 use crate::hash::{RunningHash, encoded_content};
 use crate::intern::Interner;
@@ -172,7 +176,9 @@ pub(crate) fn keep_live_nodes(
     // All blocking reads wake after a restore, so the caller does not need the list of changes.
     let mut work = ApplyContext::new(restored, names, Name::default(), index, now_ms);
     work.keep_live_nodes(before);
+    work.keep_leased_instances(before);
     work.end_empty_leases();
+    work.remove_vacated();
     // Sessions may have ended, and deleted their keys.
     work.release_bound_keys(envelope);
 }
@@ -191,6 +197,8 @@ struct ApplyContext<'a> {
     changes: Changes,
     /// Catalog leases to which nothing belongs any more. They end after the command.
     empty_leases: Vec<LeaseId>,
+    /// Details that were removed or moved to another lease. Their leases and nodes may be empty now.
+    left_details: Vec<Arc<InstanceDetailsV1>>,
 }
 
 impl<'a> ApplyContext<'a> {
@@ -202,7 +210,16 @@ impl<'a> ApplyContext<'a> {
         now_ms: u64,
     ) -> Self {
         let (changes, empty_leases) = (Vec::new(), Vec::new());
-        Self { space, names, namespace, index, now_ms, changes, empty_leases }
+        Self {
+            space,
+            names,
+            namespace,
+            index,
+            now_ms,
+            changes,
+            empty_leases,
+            left_details: Vec::new(),
+        }
     }
 
     fn command(mut self, envelope: &EnvelopeV1) -> (Outcome, Changes) {
@@ -230,6 +247,8 @@ impl<'a> ApplyContext<'a> {
             Command::DeregisterEverywhereV1(gone) => self.deregister_everywhere(gone),
             Command::RangeTxnV1(txn) => self.range_txn(txn),
             Command::HistoryV1(command) => self.history(*command),
+            Command::ClientLeaseV1(command) => Ok(self.client_lease(command)),
+            Command::InstancesV1(command) => Ok(self.instances(command, envelope.wall_ms)),
             Command::AppConfigV1(command) => self.appconfig(command, envelope.wall_ms),
             Command::TombstoneReapV1(_)
             | Command::TickV1
@@ -242,6 +261,9 @@ impl<'a> ApplyContext<'a> {
             | Command::RestoreAbortV1(_) => Ok(Outcome::Done),
         };
         self.end_empty_leases();
+        if !self.left_details.is_empty() {
+            self.remove_vacated();
+        }
         if !self.space.lock_waiters.is_empty() {
             self.pass_freed_locks();
         }

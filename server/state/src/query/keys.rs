@@ -5,6 +5,7 @@ use std::sync::LazyLock;
 use model::appconfig::AppOp;
 use model::config_entry::ConfigEntryRead;
 use model::history::HistoryOp;
+use model::instance::InstanceRead;
 use model::row::NameMap;
 use model::rpc::{CheckStateFilter, Op};
 use model::{DEFAULT_NAMESPACE, Name, SessionId};
@@ -78,6 +79,7 @@ fn watched(op: &Op) -> Vec<WatchedData> {
             HistoryOp::Changes(read) => super::history::watched(read),
             HistoryOp::Status | HistoryOp::Write(_) => Vec::new(),
         },
+        Op::ClientInstances(_) => InstanceRead::of(op).map(super::clients::watched).unwrap_or_default(),
         Op::SessionList => vec![WatchedData::Table(Table::Sessions)],
         Op::SessionsOfNode { node } => vec![WatchedData::NodeSessions(fold(node))],
         Op::Nodes { .. } => vec![WatchedData::Table(Table::Nodes)],
@@ -146,6 +148,7 @@ fn watched(op: &Op) -> Vec<WatchedData> {
         | Op::NamespaceWrite(_)
         | Op::EventFire(_)
         | Op::AgentCertificate(_)
+        | Op::ClientLease(_)
         | Op::LeaseCreate(_)
         | Op::LeaseRenew { .. }
         | Op::LeaseRevoke { .. }

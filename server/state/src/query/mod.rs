@@ -7,6 +7,7 @@
 mod acl;
 mod appconfig;
 mod catalog;
+mod clients;
 mod config_entry;
 mod coordinate;
 mod etcd_auth;
@@ -22,6 +23,7 @@ mod session;
 
 use model::LogIndex;
 use model::appconfig::AppOp;
+use model::instance::InstanceRead;
 use model::row::{NameMap, NodeV1};
 use model::rpc::{Body, ConnectRoots, Op};
 
@@ -31,6 +33,7 @@ use crate::state::{Space, State};
 
 pub use acl::AclTables;
 pub use appconfig::{AppTables, AppUsage};
+pub use clients::ClientReader;
 pub use history::query_revisions;
 pub use keys::watch_keys;
 
@@ -112,6 +115,7 @@ pub fn query(state: &State, namespace: &str, op: &Op) -> Option<QueryResult> {
             AppOp::Read { read, .. } => appconfig::read(space, read),
             _ => return None,
         },
+        Op::ClientInstances(_) => state.clients(namespace).read(InstanceRead::of(op)?),
         Op::Nearest { to, op } => {
             let mut answered = query(state, namespace, op)?;
             coordinate::sort(space, &fold(to), &mut answered.body);
@@ -140,6 +144,7 @@ pub fn query(state: &State, namespace: &str, op: &Op) -> Option<QueryResult> {
         | Op::CoordinateUpdate(_)
         | Op::EventFire(_)
         | Op::AgentCertificate(_)
+        | Op::ClientLease(_)
         | Op::LeaseCreate(_)
         | Op::LeaseRenew { .. }
         | Op::LeaseRevoke { .. }

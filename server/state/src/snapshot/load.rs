@@ -273,6 +273,7 @@ impl Loader {
 
     fn close_space(&mut self) -> Result<(), &'static str> {
         unique(self.filler.finish(&mut self.space.kv))?;
+        self.space.check_leases_of_keys()?;
         link_loaded_history(&mut self.space)?;
         if let Some(name) = self.namespace.take() {
             let space = std::mem::take(&mut self.space);

@@ -1,5 +1,5 @@
-//! Keys and values. They can be looked up by key, in byte order, and by the session that holds the
-//! lock.
+//! Keys and values. They can be looked up by key, in byte order, by the session that holds the
+//! lock, and by their client lease.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
@@ -10,11 +10,11 @@ use imbl::OrdSet;
 use model::range::KeyRangeV1;
 use model::{LogIndex, Name, SessionId};
 
-use super::record::{Record, Rows, cap_both};
+use super::record::{Record, Rows, cap_both, reindex_key};
 use crate::change::{Change, Row, Table};
 use crate::hash::RunningHash;
 use crate::intern::Interner;
-use crate::kv_row::KvRow;
+use crate::kv_row::{KvNumbers, KvRow};
 use crate::state::Space;
 use crate::watch::{AffectedData, WatchedData};
 
@@ -27,6 +27,8 @@ pub(crate) struct Kv {
     /// Locked keys by session. The keys are copies, because keys that share a row's memory would
     /// keep replaced rows allocated.
     held: OrdSet<(SessionId, Bytes)>,
+    /// Keys by their client lease, also as copies.
+    leased: OrdSet<(u64, Bytes)>,
 }
 
 /// A row that compares by its key alone.
@@ -97,11 +99,27 @@ impl Kv {
         self.held.iter()
     }
 
+    /// Keys that belong to a client lease, in byte order.
+    pub(crate) fn of_lease(&self, lease: u64) -> impl Iterator<Item = &Bytes> {
+        let rest = self.leased.range((lease, Bytes::new())..);
+        rest.take_while(move |(at, _)| *at == lease).map(|(_, key)| key)
+    }
+
+    /// The client lease of each key that has one.
+    pub(crate) fn leases(&self) -> impl Iterator<Item = u64> {
+        self.leased.iter().map(|(lease, _)| *lease)
+    }
+
     pub(crate) fn put(&mut self, row: KvRow) -> Option<KvRow> {
-        let session = row.session();
+        let KvNumbers { session, lease, .. } = row.numbers();
         let before = self.rows.insert(ByKey(row.clone())).map(|ByKey(row)| row);
         self.bytes = self.bytes + size(&row) - before.as_ref().map_or(0, size);
-        let held_by = before.as_ref().and_then(KvRow::session);
+        let old = before.as_ref().map(KvRow::numbers);
+        let (held_by, old_lease) = old.map_or((None, None), |old| (old.session, old.lease));
+        if old_lease != lease {
+            let leased = |id| (id, Bytes::copy_from_slice(row.key()));
+            reindex_key(&mut self.leased, old_lease.map(leased), lease.map(leased));
+        }
         if held_by != session {
             let key = Bytes::copy_from_slice(row.key());
             if let Some(old) = held_by {
@@ -117,8 +135,12 @@ impl Kv {
     pub(crate) fn remove(&mut self, key: &[u8]) -> Option<KvRow> {
         let ByKey(row) = self.rows.remove(key)?;
         self.bytes -= size(&row);
-        if let Some(session) = row.session() {
+        let KvNumbers { session, lease, .. } = row.numbers();
+        if let Some(session) = session {
             self.held.remove(&(session, Bytes::copy_from_slice(key)));
+        }
+        if let Some(lease) = lease {
+            self.leased.remove(&(lease, Bytes::copy_from_slice(key)));
         }
         Some(row)
     }
@@ -161,6 +183,10 @@ impl Kv {
         }
         if self.iter().map(size).sum::<usize>() != self.bytes {
             return Err("size of the keys does not follow from the keys".into());
+        }
+        let leased = |row: &KvRow| Some((row.numbers().lease?, Bytes::copy_from_slice(row.key())));
+        if self.iter().filter_map(leased).collect::<OrdSet<(u64, Bytes)>>() != self.leased {
+            return Err("index of leased keys does not follow from the keys".into());
         }
         if held != self.held {
             return Err("index of held keys does not follow from the keys".into());

@@ -5,6 +5,7 @@
 mod acl;
 mod appconfig;
 mod checks;
+mod clients;
 mod config_entries;
 mod coordinates;
 mod etcd_auth;
@@ -29,6 +30,8 @@ pub(crate) use acl::Acl;
 pub use appconfig::AppWriteTarget;
 pub(crate) use appconfig::{App, AppConfig, FileHistory, public_files_id};
 pub(crate) use checks::Checks;
+pub use clients::ClientLeases;
+pub(crate) use clients::{ClientTables, fold_key};
 pub(crate) use config_entries::ConfigEntries;
 pub(crate) use coordinates::Coordinates;
 pub use etcd_auth::EtcdAuthTables;

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use equivalent::{Comparable, Equivalent};
 use imbl::OrdMap;
 use model::Name;
+use model::row::InstanceKeyV1;
 
 use crate::fold::empty;
 
@@ -23,6 +24,13 @@ pub(crate) struct RowNames {
     pub(crate) service: Name,
     /// Id of the instance that a check belongs to. Empty in all other rows.
     pub(crate) instance: Name,
+}
+
+impl RowNames {
+    /// Returns the node and the id, for the row of an instance.
+    pub(crate) fn instance_key(&self) -> InstanceKeyV1 {
+        InstanceKeyV1 { node: Name::clone(&self.node), id: Name::clone(&self.id) }
+    }
 }
 
 /// Defines types of keys. Each compares by the listed names, in this order.

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv6Addr};
+use std::ops::Bound;
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
@@ -189,6 +190,15 @@ impl Services {
     /// All rows, ordered by node and id.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&ByNode, &Arc<ServiceV1>)> {
         self.rows.iter()
+    }
+
+    /// The rows that follow this node and id.
+    pub(crate) fn after<'a>(
+        &'a self,
+        node: &Name,
+        id: &Name,
+    ) -> impl Iterator<Item = (&'a ByNode, &'a Arc<ServiceV1>)> + use<'a> {
+        self.rows.range::<_, ByNode>((Bound::Excluded(ByNode::new(node, id)), Bound::Unbounded))
     }
 
     /// All rows, ordered by name, node and id.

@@ -85,6 +85,8 @@ pub enum WatchedData {
     AppFile(Table, Arc<AppFileIdV1>),
     /// The rows that the app with this name has in this table. Releases do not wake such a read.
     App(Table, Name),
+    /// The settings of a service.
+    ServiceSettings(Name),
 }
 
 /// Returns the table that stands for the group of this table. A change wakes only reads that depend
@@ -116,6 +118,7 @@ impl WatchedData {
             WatchedData::NodeCoordinates(_) => Table::Coordinates,
             WatchedData::PreparedQuery(_) => Table::PreparedQueries,
             WatchedData::ConfigEntry(..) | WatchedData::ConfigKind(_) => Table::ConfigEntries,
+            WatchedData::ServiceSettings(_) => Table::ServiceSettings,
             WatchedData::NamespaceDeletion => Table::Namespaces,
             WatchedData::AppFile(table, _) | WatchedData::App(table, _) => *table,
             WatchedData::ConnectRoots => return None,

@@ -1,0 +1,136 @@
+//! Who may read and change client leases, and the instances of Nacos and Eureka.
+//!
+//! No permission names a lease. It needs those for the keys or services that belong to it.
+
+use model::acl::{Access, Resource};
+use model::client_lease::LeaseOp;
+use model::instance::InstanceChangeV1;
+use model::row::{ClientKindV1, ClientLeaseV1, InstanceKeyV1, LeaseKeyV1};
+use model::rpc::RpcError;
+use state::State;
+
+use super::Subject;
+
+/// Checks the permissions of one token in one namespace.
+pub(crate) struct ClientPermissions<'a> {
+    pub(crate) subject: &'a Subject,
+    pub(crate) state: &'a State,
+    pub(crate) namespace: &'a str,
+}
+
+impl ClientPermissions<'_> {
+    /// Fails unless the token may run an operation. Renewals are checked for each lease.
+    pub(crate) fn check(&self, op: &LeaseOp) -> Result<(), RpcError> {
+        match op {
+            LeaseOp::Grant { .. } => self.use_kind(ClientKindV1::Etcd, Access::Write),
+            LeaseOp::Revoke(key) => {
+                self.use_kind(key.kind, Access::Write)?;
+                self.all_attached(*key, Access::Write)
+            }
+            LeaseOp::Renew(..) => Ok(()),
+            LeaseOp::Inspect { key, with_attached } => {
+                self.use_kind(key.kind, Access::Read).or_else(|_| self.read_operator())?;
+                if *with_attached { self.all_attached(*key, Access::Read) } else { Ok(()) }
+            }
+            LeaseOp::List { kind: Some(ClientKindV1::Etcd), .. } => {
+                self.use_kind(ClientKindV1::Etcd, Access::Read).or_else(|_| self.read_operator())
+            }
+            LeaseOp::List { .. } => self.read_operator(),
+        }
+    }
+
+    /// Whether the token may renew a lease. Every token may renew one from before ACLs were
+    /// enabled, so that nothing disappears when they are.
+    pub(crate) fn renews(&self, lease: &ClientLeaseV1) -> bool {
+        lease.owner.is_none() || self.owns(lease) || self.check(&LeaseOp::Revoke(lease.key)).is_ok()
+    }
+
+    /// Fails unless the token may make a change for a client of this kind, or for an operator.
+    pub(crate) fn change(
+        &self,
+        kind: Option<ClientKindV1>,
+        change: &InstanceChangeV1,
+    ) -> Result<(), RpcError> {
+        if self.subject.is_unlimited() {
+            return Ok(());
+        }
+        let tables = self.state.clients(self.namespace);
+        let lease = |id: u64| tables.leases().get(LeaseKeyV1 { kind: kind?, id });
+        match change {
+            InstanceChangeV1::Register(registration) => {
+                self.write_service(&registration.service)?;
+                registration.instances.iter().try_for_each(|new| self.write_instance(&new.key))?;
+                // The registration can change the TTL of all instances in the lease.
+                let stored = registration.lease.and_then(|new| lease(new.id));
+                let foreign = stored.filter(|stored| !self.owns(stored));
+                foreign.map_or(Ok(()), |stored| self.all_attached(stored.key, Access::Write))
+            }
+            InstanceChangeV1::Deregister(key) | InstanceChangeV1::Edit(key, _) => {
+                self.write_instance(key)
+            }
+            InstanceChangeV1::EndLease(id) => {
+                lease(*id).map_or(Ok(()), |stored| self.all_attached(stored.key, Access::Write))
+            }
+            InstanceChangeV1::PutSettings(row) => self.write_settings(&row.name),
+            InstanceChangeV1::DeleteSettings(name) => self.write_settings(name),
+        }
+    }
+
+    /// Requires an access to all keys or instances of a lease.
+    pub(crate) fn all_attached(&self, lease: LeaseKeyV1, access: Access) -> Result<(), RpcError> {
+        let (subject, tables) = (self.subject, self.state.clients(self.namespace));
+        let resource = resource_of(lease.kind);
+        if subject.require_write_below(resource, b"").is_ok() {
+            return Ok(());
+        }
+        let services = tables.instances_of(lease).map(|row| row.name.as_bytes());
+        let mut names = tables.keys_of(lease).map(|key| &key[..]).chain(services);
+        match names.find(|name| !subject.allows(resource, access, name)) {
+            None => Ok(()),
+            Some(name) if subject.allows(resource, Access::Read, name) => {
+                Err(subject.refusal(resource, access, name))
+            }
+            // The refusal must not reveal a name that the token may not read.
+            Some(_) => Err(subject.refusal(resource, access, b"")),
+        }
+    }
+
+    fn owns(&self, lease: &ClientLeaseV1) -> bool {
+        self.subject.identity().is_none_or(|identity| Some(identity.accessor) == lease.owner)
+    }
+
+    /// Requires an access to at least one of the objects that leases of this kind can own.
+    fn use_kind(&self, kind: ClientKindV1, access: Access) -> Result<(), RpcError> {
+        match self.subject.allows_some(resource_of(kind), access) {
+            true => Ok(()),
+            false => Err(self.subject.refusal(resource_of(kind), access, b"")),
+        }
+    }
+
+    fn read_operator(&self) -> Result<(), RpcError> {
+        self.subject.require(Resource::Operator, Access::Read, b"")
+    }
+
+    fn write_service(&self, name: &str) -> Result<(), RpcError> {
+        self.subject.require(Resource::Service, Access::Write, name.as_bytes())
+    }
+
+    fn write_instance(&self, key: &InstanceKeyV1) -> Result<(), RpcError> {
+        let stored = self.state.service(self.namespace, &key.node, &key.id);
+        stored.map_or(Ok(()), |row| self.write_service(&row.name))
+    }
+
+    /// `Web` and `web` are the same service, but rules distinguish them. So this also requires the
+    /// permission for the names that are stored.
+    fn write_settings(&self, name: &str) -> Result<(), RpcError> {
+        self.write_service(name)?;
+        let settings = self.state.clients(self.namespace).settings(name);
+        settings.map_or(Ok(()), |row| self.write_service(&row.name))?;
+        let instances = self.state.instances(self.namespace, name);
+        instances.iter().try_for_each(|row| self.write_service(&row.name))
+    }
+}
+
+fn resource_of(kind: ClientKindV1) -> Resource {
+    if kind.has_instances() { Resource::Service } else { Resource::Key }
+}

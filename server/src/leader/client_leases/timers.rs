@@ -1,0 +1,312 @@
+//! The timers of client leases on the leader (no I/O).
+//!
+//! A timer restarts whenever its lease is renewed or its row is stored. A command that expires a
+//! lease names the row for which the timer ran out. So a renewal that comes too late for the timer
+//! stores the row again, and the order in the log decides.
+//!
+//! The work depends on the leases that change or become due, not on the number of all leases.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
+use std::time::Duration;
+
+use model::client_lease::ClientLeaseCommandV1;
+use model::row::{ClientKindV1, ClientLeaseV1, LeaseKeyV1};
+use model::rpc::RpcError;
+use model::{LogIndex, Name};
+use state::{ClientLeases, ClientReader, State};
+use tokio::time::Instant;
+
+use crate::leader::timers::{TICK, TimerClock};
+
+/// Time that a new leader adds for the leases of instances, in milliseconds. After an outage, agents
+/// need a few seconds to find the servers again.
+pub(super) const RECONNECT_MS: u64 = 10_000;
+
+/// Time after which a lease is expired again if the command had no effect, in milliseconds.
+const RETRY_MS: u64 = 3_000;
+
+/// Maximum number of rows that one command removes, unless a single lease has more.
+const COMMAND_ROWS_MAX: usize = 1_024;
+
+/// Maximum number of rows that the commands of one tick remove.
+const TICK_ROWS_MAX: usize = 4 * COMMAND_ROWS_MAX;
+
+/// A lease of etcd with keys needs a command of its own, because its end is one revision. It counts
+/// as this many rows, which limits the commands of a tick to 256.
+const OWN_COMMAND_ROWS: usize = TICK_ROWS_MAX / 256;
+
+/// Eureka's self-preservation: while more than this percentage of its leases in a namespace are
+/// late, and at least [`LATE_MIN`], a fault of the network is more likely than that of the clients.
+const LATE_PERCENT: usize = 15;
+const LATE_MIN: usize = 5;
+
+/// A lease is late in the last quarter of its TTL, but at most this many milliseconds before its
+/// end. Clients renew at different times, so the first leases would otherwise expire unprotected.
+const LATE_AHEAD_MS: u64 = 60_000;
+
+/// Maximum time for which self-preservation keeps a late lease, in milliseconds.
+pub(super) const PRESERVED_MS: u64 = 600_000;
+
+/// Interval at which self-preservation decides again, in milliseconds.
+const PRESERVED_STEP_MS: u64 = 2_000;
+
+/// Timers of all client leases. A server that does not lead has none and rejects renewals.
+#[derive(Debug, Default)]
+pub(crate) struct LeaseTimers(Mutex<Option<RunningTimers>>);
+
+/// The result of [`LeaseTimers::tick`].
+#[derive(Debug, Default)]
+pub(super) struct DueLeases {
+    /// The commands to propose, with their namespaces.
+    pub(super) commands: Vec<(Name, ClientLeaseCommandV1)>,
+    /// Number of leases in these commands.
+    pub(super) count: usize,
+    /// Time until the next tick. `None` if there are no timers.
+    pub(super) pause: Option<Duration>,
+    /// Estimate of the rows that the commands change.
+    rows: usize,
+}
+
+#[derive(Debug)]
+struct RunningTimers {
+    clock: TimerClock,
+    /// All leases that were stored up to this index have a timer.
+    seen: LogIndex,
+    spaces: BTreeMap<Name, SpaceTimers>,
+}
+
+/// The timers of one namespace. Those of ended leases stay until they are due.
+#[derive(Debug, Default)]
+struct SpaceTimers {
+    by_key: BTreeMap<LeaseKeyV1, LeaseTimer>,
+    /// Each timer once, by [`LeaseTimer::queued_ms`].
+    due: BTreeSet<(u64, LeaseKeyV1)>,
+    is_preserving: bool,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct LeaseTimer {
+    /// Modify index of the row for which the timer runs.
+    stamp: LogIndex,
+    deadline_ms: u64,
+    /// When to look at the timer. A renewal only moves the deadline, which is cheaper.
+    queued_ms: u64,
+    /// Time from which the lease is late.
+    late_ms: u64,
+    is_overdue: bool,
+    /// Whether a command to expire the lease may have been proposed.
+    is_expiring: bool,
+}
+
+impl LeaseTimers {
+    /// Gives every lease its full time, after this server has become leader.
+    pub(in crate::leader) fn begin(&self, state: &State, now: Instant) {
+        let mut spaces = BTreeMap::<Name, SpaceTimers>::new();
+        for namespace in state.namespaces() {
+            for row in state.clients(namespace).leases().changed_after(LogIndex::ZERO) {
+                let reconnect_ms = if row.key.kind.has_instances() { RECONNECT_MS } else { 0 };
+                // The client of an overdue lease may have returned during the outage.
+                let start_ms = reconnect_ms + if row.is_overdue { row.ttl_ms } else { 0 };
+                spaces.entry(Name::clone(namespace)).or_default().start(row, start_ms);
+            }
+        }
+        let running = RunningTimers { clock: TimerClock::new(now), seen: state.applied(), spaces };
+        *rt::lock(&self.0) = Some(running);
+    }
+
+    /// Drops all timers after losing leadership.
+    pub(in crate::leader) fn end(&self) {
+        *rt::lock(&self.0) = None;
+    }
+
+    /// Restarts the timers of these leases. Returns those that are overdue or about to expire, for
+    /// which the caller must propose [`ClientLeaseCommandV1::Revive`].
+    pub(crate) fn renew(
+        &self,
+        namespace: &Name,
+        rows: &[&ClientLeaseV1],
+        now: Instant,
+    ) -> Result<Vec<LeaseKeyV1>, RpcError> {
+        let mut running = rt::lock(&self.0);
+        let running = running.as_mut().ok_or(RpcError::NotReady)?;
+        let now_ms = running.clock.advance(now);
+        let timers = running.spaces.entry(Name::clone(namespace)).or_default();
+        Ok(rows.iter().filter(|row| !timers.renew(row, now_ms)).map(|row| row.key).collect())
+    }
+
+    /// Returns for each lease the milliseconds until it is overdue or ends, rounded down.
+    pub(crate) fn remaining_ms(
+        &self,
+        namespace: &str,
+        rows: &[&ClientLeaseV1],
+        now: Instant,
+    ) -> Result<Vec<u64>, RpcError> {
+        let mut running = rt::lock(&self.0);
+        let running = running.as_mut().ok_or(RpcError::NotReady)?;
+        let now_ms = running.clock.advance(now);
+        let timers = running.spaces.get(namespace);
+        let remaining = rows.iter().map(|row| {
+            let timer = timers.and_then(|timers| timers.by_key.get(&row.key));
+            let timer = timer.filter(|timer| timer.stamp >= row.modify_index);
+            timer.map_or(deadline(row, now_ms), |it| it.deadline_ms).saturating_sub(now_ms + 2)
+        });
+        Ok(remaining.collect())
+    }
+
+    /// Starts the timers of the leases that were stored since the last call, and returns what must
+    /// be expired now.
+    pub(super) fn tick(&self, state: &State, now: Instant) -> DueLeases {
+        let mut due = DueLeases::default();
+        let mut running = rt::lock(&self.0);
+        let Some(RunningTimers { clock, seen, spaces }) = running.as_mut() else { return due };
+        let now_ms = clock.advance(now);
+        for namespace in state.namespaces() {
+            for row in state.clients(namespace).leases().changed_after(*seen) {
+                spaces.entry(Name::clone(namespace)).or_default().start(row, now_ms);
+            }
+        }
+        *seen = state.applied();
+        for (namespace, timers) in spaces.iter_mut() {
+            timers.sweep(state.clients(namespace).leases());
+            timers.take_due(namespace, state.clients(namespace), now_ms, &mut due);
+        }
+        spaces.retain(|_, timers| !timers.by_key.is_empty());
+        let next_ms = spaces.values().filter_map(|it| it.due.first()).map(|(ms, _)| *ms).min();
+        // The clock must be read often enough to notice that the process was suspended.
+        due.pause = next_ms.map(|ms| Duration::from_millis(ms.saturating_sub(now_ms)).min(TICK));
+        due
+    }
+}
+
+impl SpaceTimers {
+    /// Starts the timer of a row, unless it already runs for this row or a newer one.
+    fn start(&mut self, row: &ClientLeaseV1, now_ms: u64) {
+        let old = self.by_key.get(&row.key).copied();
+        if old.is_some_and(|old| old.stamp >= row.modify_index) {
+            return;
+        }
+        if let Some(old) = old {
+            self.due.remove(&(old.queued_ms, row.key));
+        }
+        let deadline_ms = deadline(row, now_ms);
+        let late_ms = match row.is_overdue {
+            true => old.map_or(0, |old| old.late_ms),
+            false => late_from(row, deadline_ms),
+        };
+        let timer = LeaseTimer {
+            stamp: row.modify_index,
+            deadline_ms,
+            queued_ms: deadline_ms,
+            late_ms,
+            is_overdue: row.is_overdue,
+            is_expiring: false,
+        };
+        self.by_key.insert(row.key, timer);
+        self.due.insert((deadline_ms, row.key));
+    }
+
+    /// Returns false if restarting the timer is not enough to keep the lease.
+    fn renew(&mut self, row: &ClientLeaseV1, now_ms: u64) -> bool {
+        match self.by_key.get_mut(&row.key).filter(|timer| timer.stamp >= row.modify_index) {
+            Some(timer) if timer.is_overdue || timer.is_expiring => false,
+            Some(timer) => {
+                timer.deadline_ms = timer.deadline_ms.max(deadline(row, now_ms));
+                timer.late_ms = late_from(row, timer.deadline_ms);
+                true
+            }
+            None => {
+                self.start(row, now_ms);
+                !row.is_overdue
+            }
+        }
+    }
+
+    /// Drops the timers of ended leases once they are the majority. Those with long TTLs would
+    /// otherwise accumulate.
+    fn sweep(&mut self, leases: &ClientLeases) {
+        if self.by_key.len() > 2 * leases.total() {
+            self.by_key.retain(|key, _| leases.get(*key).is_some());
+            self.due.retain(|(_, key)| leases.get(*key).is_some());
+        }
+    }
+
+    fn take_due(
+        &mut self,
+        namespace: &Name,
+        tables: ClientReader<'_>,
+        now_ms: u64,
+        due: &mut DueLeases,
+    ) {
+        let (mut shared, mut shared_rows, mut preserves) = (Vec::new(), 0, None);
+        let expire = |leases| (Name::clone(namespace), ClientLeaseCommandV1::Expire(leases));
+        while due.rows < TICK_ROWS_MAX
+            && let Some((_, key)) = self.due.first().copied().filter(|(ms, _)| *ms <= now_ms)
+        {
+            self.due.pop_first();
+            let timer = self.by_key.get(&key).filter(|_| tables.leases().get(key).is_some());
+            let Some(mut timer) = timer.copied() else {
+                self.by_key.remove(&key);
+                continue;
+            };
+            if timer.deadline_ms > now_ms {
+                timer.queued_ms = timer.deadline_ms;
+            } else if key.kind == ClientKindV1::Eureka
+                && now_ms < timer.late_ms.saturating_add(PRESERVED_MS)
+                && *preserves.get_or_insert_with(|| self.preserves(namespace, tables, now_ms))
+            {
+                timer.queued_ms = (now_ms + 1).next_multiple_of(PRESERVED_STEP_MS);
+            } else {
+                (timer.is_expiring, timer.queued_ms) = (true, now_ms + RETRY_MS);
+                due.count += 1;
+                if tables.keys_of(key).next().is_some() {
+                    due.rows += OWN_COMMAND_ROWS;
+                    due.commands.push(expire(vec![(key, timer.stamp)]));
+                } else {
+                    let rows = tables.instances_of(key).take(COMMAND_ROWS_MAX).count().max(1);
+                    (due.rows, shared_rows) = (due.rows + rows, shared_rows + rows);
+                    shared.push((key, timer.stamp));
+                }
+                if shared_rows >= COMMAND_ROWS_MAX {
+                    shared_rows = 0;
+                    due.commands.push(expire(std::mem::take(&mut shared)));
+                }
+            }
+            self.by_key.insert(key, timer);
+            self.due.insert((timer.queued_ms, key));
+        }
+        if !shared.is_empty() {
+            due.commands.push(expire(shared));
+        }
+    }
+
+    /// Decides whether Eureka's self-preservation is active.
+    fn preserves(&mut self, namespace: &str, tables: ClientReader<'_>, now_ms: u64) -> bool {
+        let (leases, kind) = (tables.leases(), ClientKindV1::Eureka);
+        let timers = self.by_key.range(LeaseKeyV1 { kind, id: 0 }..=LeaseKeyV1 { kind, id: !0 });
+        let late = timers.filter(|(key, it)| it.late_ms <= now_ms && leases.get(**key).is_some());
+        let (late, all) = (late.count(), leases.count(kind));
+        let is_preserving = late >= LATE_MIN && late * 100 > all * LATE_PERCENT;
+        if !std::mem::replace(&mut self.is_preserving, is_preserving) && is_preserving {
+            metrics::counter!("muster.client_leases.preserved").increment(1);
+            tracing::warn!(
+                namespace,
+                late,
+                all,
+                "many instances of Eureka have missed their heartbeats at the same time; keeping \
+                 them for up to ten minutes, because the network may be at fault"
+            );
+        }
+        is_preserving
+    }
+}
+
+/// Returns when a timer that starts now runs out. The clock rounds down, so this adds 1 ms.
+fn deadline(row: &ClientLeaseV1, now_ms: u64) -> u64 {
+    let lasts_ms = if row.is_overdue { row.grace_ms } else { row.ttl_ms };
+    now_ms.saturating_add(lasts_ms).saturating_add(1)
+}
+
+fn late_from(row: &ClientLeaseV1, deadline_ms: u64) -> u64 {
+    deadline_ms.saturating_sub((row.ttl_ms / 4).min(LATE_AHEAD_MS))
+}

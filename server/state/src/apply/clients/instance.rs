@@ -1,0 +1,254 @@
+//! Changes instances and the settings of services.
+
+use std::sync::Arc;
+
+use model::command::Outcome;
+use model::instance::{
+    InstanceChangeV1, InstanceCommandV1, InstanceEditV1, InstanceRegistrationV1, NewInstanceV1,
+};
+use model::row::{
+    ClientKindV1, ClientLeaseV1, InstanceDetailsV1, InstanceKeyV1, KeptOverrideV1, LeaseKeyV1,
+    NodeV1, ServiceSettingsV1, ServiceV1,
+};
+use model::{AclId, Name};
+
+use super::plan::{self, ChangeVerdict};
+use crate::apply::ApplyContext;
+use crate::change::Table;
+use crate::fold::fold;
+use crate::table::{Record, fold_key};
+
+/// Time for which the override of an instance of Nacos outlasts the instance, in milliseconds.
+const KEPT_OVERRIDE_MS: u64 = 60_000;
+
+impl ApplyContext<'_> {
+    /// Applies the changes that are still needed and allowed. The leader has already told the
+    /// others apart, so this skips only changes that a concurrent write has overtaken.
+    pub(in crate::apply) fn instances(
+        &mut self,
+        command: &InstanceCommandV1,
+        wall_ms: u64,
+    ) -> Outcome {
+        let expired: Vec<_> =
+            self.space.clients.kept_overrides.expired(self.now_ms).cloned().collect();
+        expired.iter().for_each(|key| _ = self.take_kept_override(key));
+        for change in &command.changes {
+            if plan::judge(self.space, command.kind, change) != ChangeVerdict::Needed {
+                continue;
+            }
+            match (change, command.kind) {
+                (InstanceChangeV1::Register(registration), Some(kind)) => {
+                    self.register_instances(kind, command.owner, registration, wall_ms);
+                }
+                (InstanceChangeV1::EndLease(id), Some(kind)) => {
+                    self.end_client_lease(LeaseKeyV1 { kind, id: *id });
+                }
+                (InstanceChangeV1::Register(_) | InstanceChangeV1::EndLease(_), None) => {}
+                (InstanceChangeV1::Deregister(key), _) => {
+                    self.remove_service(&fold(&key.node), &fold(&key.id));
+                }
+                (InstanceChangeV1::Edit(key, edits), _) => {
+                    self.edit_instance(&fold_key(key), edits, wall_ms);
+                }
+                (InstanceChangeV1::PutSettings(row), _) => {
+                    self.set_settings(&row.name, Some(row), wall_ms);
+                }
+                (InstanceChangeV1::DeleteSettings(name), _) => {
+                    self.set_settings(name, None, wall_ms);
+                }
+            }
+        }
+        Outcome::Done
+    }
+
+    fn register_instances(
+        &mut self,
+        kind: ClientKindV1,
+        owner: Option<AclId>,
+        registration: &InstanceRegistrationV1,
+        wall_ms: u64,
+    ) {
+        if let Some(lease) = registration.lease.filter(|_| !registration.instances.is_empty()) {
+            let key = LeaseKeyV1 { kind, id: lease.id };
+            let old = self.space.clients.leases.get(key);
+            let create_index = old.map_or(self.index, |old| old.create_index);
+            self.put_client_lease(ClientLeaseV1 {
+                key,
+                ttl_ms: lease.ttl_ms,
+                grace_ms: lease.grace_ms,
+                is_overdue: false,
+                owner,
+                create_index,
+                modify_index: self.index,
+            });
+        }
+        if plan::is_outdated(self.space, kind, registration) {
+            return;
+        }
+        let replaced = plan::replaced(self.space, kind, registration);
+        // Eureka's override belongs to the id of an instance, so it follows to another address.
+        let moved = replaced.first().filter(|_| kind == ClientKindV1::Eureka);
+        let moved = moved.and_then(|key| self.space.clients.details.get(key)?.overrides.clone());
+        for new in &registration.instances {
+            let key = fold_key(&new.key);
+            let old = self.space.clients.details.get(&key).cloned();
+            let mut details = plan::registered(kind, registration, new, old.as_deref());
+            if old.is_none() {
+                let kept = self.take_kept_override(&key).map(|kept| kept.overrides.clone().into());
+                details.overrides = kept.or_else(|| moved.clone());
+            }
+            self.ensure_node(new);
+            self.store_instance(details, plan::registered_service(new), wall_ms);
+        }
+        replaced.iter().for_each(|gone| self.remove_service(&gone.node, &gone.id));
+    }
+
+    fn ensure_node(&mut self, new: &NewInstanceV1) {
+        if self.space.nodes.get(&fold(&new.key.node)).is_none() {
+            self.put_node(NodeV1 {
+                name: Name::clone(&new.key.node),
+                address: Name::clone(&new.address),
+                meta: Some([("external-node".into(), "true".into())].into()),
+                create_index: self.index,
+                modify_index: self.index,
+                ..NodeV1::default()
+            });
+        }
+    }
+
+    /// Edits the details of an instance, and makes its rows follow them. `key` is in lower case.
+    fn edit_instance(&mut self, key: &InstanceKeyV1, edits: &[InstanceEditV1], wall_ms: u64) {
+        let details = self.space.clients.details.get(key).and_then(|old| plan::edited(old, edits));
+        let service = self.space.services.get(&key.node, &key.id).cloned();
+        let Some((details, service)) = details.zip(service) else { return };
+        // An operator can also end a maintenance that was begun through Consul's API.
+        let sets_status = edits.iter().any(|it| matches!(it, InstanceEditV1::OverrideStatus(_)));
+        if sets_status && !details.is_taken_out() {
+            self.remove_check(&key.node, &fold(&plan::maintenance_check(&details).id));
+        }
+        self.store_instance(details, ServiceV1::clone(&service), wall_ms);
+    }
+
+    /// Stores the details of an instance whose node exists, and the rows that follow from them.
+    /// `base` has the other fields of the service. Rows that do not change keep their indexes.
+    fn store_instance(&mut self, mut details: InstanceDetailsV1, base: ServiceV1, wall_ms: u64) {
+        let key = fold_key(&details.key);
+        let Some(node) = self.space.nodes.get(&key.node).map(|row| Name::clone(&row.name)) else {
+            return;
+        };
+        let old = self.space.clients.details.get(&key).cloned();
+        let was_taken_out = old.as_ref().is_some_and(|old| old.is_taken_out());
+        let details = match old {
+            Some(old) if *old == details => {
+                let service = plan::service_row(self.space, &old, base);
+                self.register_service(&node, &service);
+                old
+            }
+            old => {
+                if old.is_none() {
+                    (details.registered_ms, details.create_index) = (wall_ms, self.index);
+                }
+                (details.updated_ms, details.modify_index) = (wall_ms, self.index);
+                let details = self.put_details(details);
+                let stored = self.space.services.get(&key.node, &key.id);
+                let create_index = stored.map_or(self.index, |stored| stored.create_index);
+                let service = plan::service_row(self.space, &details, base);
+                let (node, modify_index) = (Name::clone(&node), self.index);
+                self.put_service(ServiceV1 { node, create_index, modify_index, ..service });
+                details
+            }
+        };
+        self.update_health(&key);
+        if details.is_taken_out() {
+            self.register_check(&node, &plan::maintenance_check(&details));
+        } else if was_taken_out {
+            self.remove_check(&key.node, &fold(&plan::maintenance_check(&details).id));
+        }
+    }
+
+    /// Makes the check of an instance follow its details and its lease. `key` is in lower case.
+    pub(super) fn update_health(&mut self, key: &InstanceKeyV1) {
+        let node = self.space.nodes.get(&key.node).map(|row| Name::clone(&row.name));
+        if let Some((node, details)) = node.zip(self.space.clients.details.get(key)) {
+            let check = plan::health_check(self.space, details);
+            self.register_check(&node, &check);
+        }
+    }
+
+    pub(super) fn put_details(&mut self, row: InstanceDetailsV1) -> Arc<InstanceDetailsV1> {
+        let mut row = Arc::new(row);
+        row.intern(self.names);
+        let before = self.space.clients_mut().details.put(Arc::clone(&row));
+        self.left_details.extend(before.clone().filter(|old| old.lease_key() != row.lease_key()));
+        self.raise(Table::InstanceDetails);
+        self.changed(before, Some(Arc::clone(&row)), None);
+        row
+    }
+
+    /// Removes the details of an instance that was removed. `node` and `id` are in lower case.
+    pub(in crate::apply) fn remove_details(&mut self, node: &Name, id: &Name) {
+        let key = InstanceKeyV1 { node: Name::clone(node), id: Name::clone(id) };
+        let Some(old) = self.space.clients.details.get(&key).cloned() else { return };
+        self.space.clients_mut().details.remove(&key);
+        self.raise(Table::InstanceDetails);
+        self.changed(Some(Arc::clone(&old)), None, None);
+        if let Some(set) = old.overrides.as_ref().filter(|_| old.kind == ClientKindV1::Nacos) {
+            let until_ms = self.now_ms.saturating_add(KEPT_OVERRIDE_MS);
+            let kept = Arc::new(KeptOverrideV1 { key, overrides: (**set).clone(), until_ms });
+            let before = self.space.clients_mut().kept_overrides.put(Arc::clone(&kept));
+            self.raise(Table::KeptOverrides);
+            self.changed(before, Some(kept), None);
+        }
+        self.left_details.push(old);
+    }
+
+    fn take_kept_override(&mut self, key: &InstanceKeyV1) -> Option<Arc<KeptOverrideV1>> {
+        let kept = self.space.clients_mut().kept_overrides.remove(key)?;
+        self.raise(Table::KeptOverrides);
+        self.changed(Some(Arc::clone(&kept)), None, None);
+        Some(kept)
+    }
+
+    /// Ends the leases and removes the nodes that have lost their last instance. Runs after the
+    /// command, because a later change may need them, and a transaction may be undone.
+    pub(in crate::apply) fn remove_vacated(&mut self) {
+        for old in std::mem::take(&mut self.left_details) {
+            let details = &self.space.clients.details;
+            if let Some(lease) = old.lease_key().filter(|it| details.of_lease(*it).next().is_none())
+            {
+                self.end_client_lease(lease);
+            }
+            let node = fold(&old.key.node);
+            let is_used = self.space.nodes.get(&node).is_none_or(|row| row.id.is_some())
+                || self.space.services.on_node(&node).next().is_some()
+                || self.space.checks.on_node(&node).next().is_some()
+                || self.space.sessions.on_node(&node).next().is_some();
+            if !is_used {
+                self.remove_node(&node);
+            }
+        }
+    }
+
+    /// Stores or deletes the settings of a service, and gives its instances the new threshold.
+    fn set_settings(&mut self, name: &Name, new: Option<&ServiceSettingsV1>, wall_ms: u64) {
+        let (name, index) = (fold(name), self.index);
+        let settings = &mut self.space.clients_mut().settings;
+        let before = settings.remove(&name);
+        let create_index = before.as_ref().map_or(index, |old| old.create_index);
+        let after = new.map(|new| {
+            Arc::new(ServiceSettingsV1 { create_index, modify_index: index, ..new.clone() })
+        });
+        if let Some(row) = &after {
+            settings.insert(Name::clone(&name), Arc::clone(row));
+        }
+        let [old, new] = [&before, &after]
+            .map(|row| row.as_ref().map_or(Name::default(), |it| it.protection_threshold.clone()));
+        self.raise(Table::ServiceSettings);
+        self.changed(before, after, None);
+        if old != new {
+            let rows = self.space.services.named_with_keys(&name);
+            let keys: Vec<_> = rows.map(|(names, _)| names.instance_key()).collect();
+            keys.iter().for_each(|key| self.edit_instance(key, &[], wall_ms));
+        }
+    }
+}

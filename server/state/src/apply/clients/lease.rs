@@ -1,0 +1,99 @@
+//! Creates and ends client leases.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use model::client_lease::ClientLeaseCommandV1;
+use model::command::Outcome;
+use model::row::{ClientLeaseV1, InstanceDetailsV1, InstanceKeyV1, LeaseKeyV1};
+
+use crate::apply::ApplyContext;
+use crate::change::Table;
+
+impl ApplyContext<'_> {
+    pub(in crate::apply) fn client_lease(&mut self, command: &ClientLeaseCommandV1) -> Outcome {
+        match command {
+            ClientLeaseCommandV1::Grant { id, ttl_ms, owner } => {
+                let key = LeaseKeyV1::etcd(*id);
+                let is_new = self.space.clients.leases.get(key).is_none();
+                if is_new {
+                    self.put_client_lease(ClientLeaseV1 {
+                        key,
+                        ttl_ms: *ttl_ms,
+                        grace_ms: 0,
+                        is_overdue: false,
+                        owner: *owner,
+                        create_index: self.index,
+                        modify_index: self.index,
+                    });
+                }
+                return Outcome::Bool(is_new);
+            }
+            ClientLeaseCommandV1::Revoke(key) => return Outcome::Bool(self.end_client_lease(*key)),
+            ClientLeaseCommandV1::Expire(leases) => {
+                for (key, index) in leases {
+                    let row = self.space.clients.leases.get(*key);
+                    match row.filter(|row| row.modify_index == *index) {
+                        Some(row) if row.grace_ms > 0 && !row.is_overdue => {
+                            self.set_overdue(*key, true);
+                        }
+                        Some(_) => _ = self.end_client_lease(*key),
+                        None => {}
+                    }
+                }
+            }
+            ClientLeaseCommandV1::Revive(keys) => {
+                keys.iter().for_each(|key| self.set_overdue(*key, false));
+            }
+        }
+        Outcome::Done
+    }
+
+    fn set_overdue(&mut self, key: LeaseKeyV1, is_overdue: bool) {
+        if let Some(old) = self.space.clients.leases.get(key) {
+            let row = ClientLeaseV1 { is_overdue, modify_index: self.index, ..**old };
+            self.put_client_lease(row);
+        }
+    }
+
+    /// Stores a lease. If it becomes or stops being overdue, updates the checks of its instances.
+    pub(super) fn put_client_lease(&mut self, row: ClientLeaseV1) {
+        let (key, is_overdue, row) = (row.key, row.is_overdue, Arc::new(row));
+        let before = self.space.clients_mut().leases.put(Arc::clone(&row));
+        let has_flipped = before.as_ref().is_some_and(|old| old.is_overdue != is_overdue);
+        self.raise(Table::ClientLeases);
+        self.changed(before, Some(row), None);
+        if has_flipped {
+            for instance in self.instances_of_lease(key) {
+                // Some tokens see the changes of details in the history, but not those of checks.
+                if let Some(old) = self.space.clients.details.get(&instance) {
+                    let row = InstanceDetailsV1 { modify_index: self.index, ..(**old).clone() };
+                    self.put_details(row);
+                }
+                self.update_health(&instance);
+            }
+        }
+    }
+
+    /// Ends a lease, and deletes its keys in order or its instances. Returns whether it existed.
+    pub(super) fn end_client_lease(&mut self, key: LeaseKeyV1) -> bool {
+        if self.space.clients.leases.get(key).is_none() {
+            return false;
+        }
+        let before = self.space.clients_mut().leases.remove(key);
+        self.raise(Table::ClientLeases);
+        self.changed(before, None, None);
+        if key.kind.has_instances() {
+            let instances = self.instances_of_lease(key);
+            instances.iter().for_each(|gone| self.remove_service(&gone.node, &gone.id));
+        } else {
+            let keys: Vec<Bytes> = self.space.kv.of_lease(key.id).cloned().collect();
+            keys.iter().for_each(|gone| self.delete_key(gone));
+        }
+        true
+    }
+
+    pub(super) fn instances_of_lease(&self, key: LeaseKeyV1) -> Vec<InstanceKeyV1> {
+        self.space.clients.details.of_lease(key).cloned().collect()
+    }
+}

@@ -1,0 +1,185 @@
+//! Reads of client leases, and of instances with their details.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use model::instance::{
+    CatalogInstance, InstanceChangeV1, InstanceRead, InstanceReply, PAGE_INSTANCES_MAX,
+};
+use model::row::{
+    ClientKindV1, InstanceDetailsV1, InstanceKeyV1, LeaseKeyV1, ServiceSettingsV1, ServiceV1,
+};
+use model::{LogIndex, Name};
+
+use super::{QueryResult, catalog};
+use crate::apply::{ChangeVerdict, judge};
+use crate::change::Table;
+use crate::fold::{fold, fold_str, same};
+use crate::instances::instance;
+use crate::state::{Space, State};
+use crate::table::{ClientLeases, Record, fold_key};
+use crate::watch::WatchedData;
+
+/// The tables from which instances get their rows. Details only change together with these.
+const CATALOG: [Table; 3] = [Table::Services, Table::Nodes, Table::Checks];
+
+/// Size of its rows in bytes at which a page ends, even if it has room for more instances.
+const PAGE_BYTES: usize = 4 << 20;
+
+/// Reads the client leases and the instances with details of one namespace.
+#[derive(Debug, Clone, Copy)]
+pub struct ClientReader<'a>(&'a Space);
+
+impl State {
+    /// Returns access to the client leases and the instances with details of a namespace.
+    pub fn clients(&self, namespace: &str) -> ClientReader<'_> {
+        ClientReader(self.space(namespace))
+    }
+}
+
+impl<'a> ClientReader<'a> {
+    /// Returns the client leases.
+    pub fn leases(self) -> &'a ClientLeases {
+        &self.0.clients.leases
+    }
+
+    /// Returns the keys of a lease, in order.
+    pub fn keys_of(self, lease: LeaseKeyV1) -> impl Iterator<Item = &'a Bytes> {
+        let has_keys = !lease.kind.has_instances();
+        self.0.kv.of_lease(lease.id).take_while(move |_| has_keys)
+    }
+
+    /// Returns the instances of a lease.
+    pub fn instances_of(self, lease: LeaseKeyV1) -> impl Iterator<Item = &'a Arc<ServiceV1>> {
+        let keys = self.0.clients.details.of_lease(lease);
+        keys.filter_map(move |key| self.0.services.get(&key.node, &key.id))
+    }
+
+    /// Returns the number of instances with details.
+    pub fn instance_count(self) -> usize {
+        self.0.clients.details.count()
+    }
+
+    /// Returns the details of an instance.
+    pub fn details(self, key: &InstanceKeyV1) -> Option<&'a Arc<InstanceDetailsV1>> {
+        self.0.clients.details.get(&fold_key(key))
+    }
+
+    /// Returns the settings of a service.
+    pub fn settings(self, service: &str) -> Option<&'a Arc<ServiceSettingsV1>> {
+        self.0.clients.settings.get(&fold_str(service))
+    }
+
+    /// Returns the number of services with settings.
+    pub fn settings_count(self) -> usize {
+        self.0.clients.settings.len()
+    }
+
+    /// Returns what a change for a client of this kind, or for an operator, would do.
+    pub fn judge(self, kind: Option<ClientKindV1>, change: &InstanceChangeV1) -> ChangeVerdict {
+        judge(self.0, kind, change)
+    }
+
+    /// Answers [`InstanceRead::Page`] with the instances for which `is_visible` holds. So the start
+    /// of the next page is never an instance that the reader may not see.
+    pub fn page(
+        self,
+        after: Option<&InstanceKeyV1>,
+        is_visible: &dyn Fn(&CatalogInstance) -> bool,
+    ) -> QueryResult {
+        let after = after.map(fold_key).unwrap_or_default();
+        let rows = self.0.services.after(&after.node, &after.id);
+        let found = rows.filter_map(|(names, _)| self.instance(&names.instance_key()));
+        let (mut reply, mut bytes) = (InstanceReply::default(), 0);
+        for next in found.filter(is_visible) {
+            if reply.instances.len() == PAGE_INSTANCES_MAX || bytes >= PAGE_BYTES {
+                reply.next = reply.instances.last().map(CatalogInstance::key);
+                break;
+            }
+            bytes += next.rows.service.snapshot_bytes()
+                + next.rows.checks.iter().map(Record::snapshot_bytes).sum::<usize>()
+                + next.details.as_ref().map_or(0, Record::snapshot_bytes);
+            reply.instances.push(next);
+        }
+        QueryResult::new(self.0.indexes.max(&CATALOG), reply.into())
+    }
+
+    pub(super) fn read(self, read: &InstanceRead) -> QueryResult {
+        let space = self.0;
+        let keys: BTreeSet<InstanceKeyV1> = match read {
+            InstanceRead::Service(name) => return self.service(&fold(name)),
+            InstanceRead::ServiceNames => return self.service_names(),
+            InstanceRead::Page(after) => return self.page(after.as_ref(), &|_| true),
+            InstanceRead::OfLease(lease) => {
+                space.clients.details.of_lease(*lease).cloned().collect()
+            }
+            InstanceRead::Selected(keys) => {
+                let keys = keys.iter().map(fold_key).collect::<BTreeSet<_>>().into_iter();
+                let (nodes, mut keys): (BTreeSet<_>, BTreeSet<_>) =
+                    keys.partition(|key| key.id.is_empty());
+                for InstanceKeyV1 { node, .. } in &nodes {
+                    let ids = space.services.on_node(node).map(|row| fold(&row.id));
+                    keys.extend(ids.map(|id| InstanceKeyV1 { node: Name::clone(node), id }));
+                }
+                keys
+            }
+        };
+        let instances = keys.iter().filter_map(|key| self.instance(key)).collect();
+        let reply = InstanceReply { instances, ..InstanceReply::default() };
+        QueryResult::new(space.indexes.max(&CATALOG), reply.into())
+    }
+
+    fn service(self, name: &Name) -> QueryResult {
+        let (space, clients) = (self.0, &self.0.clients);
+        let (rows, index) = catalog::instances(space, name, false, &CATALOG);
+        // Both lists are ordered by node and id.
+        let both = rows.iter().zip(space.services.named_with_keys(name));
+        let instances = both.map(|(rows, (names, _))| CatalogInstance {
+            rows: rows.clone(),
+            details: clients.details.get(&names.instance_key()).cloned(),
+        });
+        let settings = clients.settings.get(name).cloned();
+        let of_settings: LogIndex = match &settings {
+            Some(row) => row.modify_index,
+            None => space.indexes.table(Table::ServiceSettings),
+        };
+        let instances = instances.collect();
+        let reply = InstanceReply { instances, settings, ..InstanceReply::default() };
+        QueryResult::new(index.max(of_settings), reply.into())
+    }
+
+    fn service_names(self) -> QueryResult {
+        let space = self.0;
+        let registered = space.services.names_and_tags().iter().map(|(name, _)| name);
+        let all = registered.chain(space.clients.settings.values().map(|row| &row.name));
+        let mut names: Vec<Name> = all.cloned().collect();
+        names.sort_by_cached_key(fold);
+        names.dedup_by(|one, other| same(one, other));
+        let index = space.indexes.max(&[Table::Services, Table::ServiceSettings]);
+        QueryResult::new(index, InstanceReply { names, ..InstanceReply::default() }.into())
+    }
+
+    /// Returns an instance by its key in lower case.
+    fn instance(self, key: &InstanceKeyV1) -> Option<CatalogInstance> {
+        let (space, InstanceKeyV1 { node, id }) = (self.0, key);
+        let service = space.services.get(node, id)?;
+        let rows = instance(space, node, service, space.checks.of_instance(node, id))?;
+        Some(CatalogInstance { rows, details: space.clients.details.get(key).cloned() })
+    }
+}
+
+/// Returns what wakes a blocking read of instances.
+pub(super) fn watched(read: &InstanceRead) -> Vec<WatchedData> {
+    match read {
+        InstanceRead::Service(name) => {
+            vec![WatchedData::Service(fold(name)), WatchedData::ServiceSettings(fold(name))]
+        }
+        InstanceRead::ServiceNames => {
+            [Table::Services, Table::ServiceSettings].map(WatchedData::Table).into()
+        }
+        InstanceRead::Page(_) | InstanceRead::Selected(_) | InstanceRead::OfLease(_) => {
+            CATALOG.map(WatchedData::Table).into()
+        }
+    }
+}

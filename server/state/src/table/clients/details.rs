@@ -1,0 +1,137 @@
+//! Details of instances. They can be looked up by node and id, and by lease and service.
+
+use std::sync::Arc;
+
+use imbl::{OrdMap, OrdSet};
+use model::instance::metadata_bytes;
+use model::row::{InstanceDetailsV1, InstanceKeyV1, LeaseKeyV1};
+use model::{LogIndex, Name};
+
+use super::fold_key;
+use crate::change::{Change, Table};
+use crate::fold::{empty, fold};
+use crate::hash::RunningHash;
+use crate::intern::Interner;
+use crate::state::Space;
+use crate::table::record::{Record, Rows, cap_both, reindex_key};
+use crate::watch::AffectedData;
+
+/// A lease, the name of a service, and an instance.
+type LeasedInstance = (LeaseKeyV1, Name, InstanceKeyV1);
+
+/// Rows by node and id. All keys are in lower case.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct InstanceDetails {
+    rows: OrdMap<InstanceKeyV1, Arc<InstanceDetailsV1>>,
+    by_lease: OrdSet<LeasedInstance>,
+}
+
+fn leased(key: &InstanceKeyV1, row: &InstanceDetailsV1) -> Option<LeasedInstance> {
+    Some((row.lease_key()?, fold(&row.service), key.clone()))
+}
+
+impl InstanceDetails {
+    pub(crate) fn count(&self) -> usize {
+        self.rows.len()
+    }
+
+    pub(crate) fn get(&self, key: &InstanceKeyV1) -> Option<&Arc<InstanceDetailsV1>> {
+        self.rows.get(key)
+    }
+
+    /// The instances of a lease, ordered by service, node and id.
+    pub(crate) fn of_lease(&self, lease: LeaseKeyV1) -> impl Iterator<Item = &InstanceKeyV1> {
+        let rest = self.by_lease.range((lease, empty(), InstanceKeyV1::default())..);
+        rest.take_while(move |(at, ..)| *at == lease).map(|(.., key)| key)
+    }
+
+    /// The instances that a lease has of one service, ordered by node and id.
+    pub(crate) fn of_registration(
+        &self,
+        lease: LeaseKeyV1,
+        service: Name,
+    ) -> impl Iterator<Item = &InstanceKeyV1> {
+        let rest = self.by_lease.range((lease, Name::clone(&service), InstanceKeyV1::default())..);
+        rest.take_while(move |(at, of, _)| *at == lease && *of == service).map(|(.., key)| key)
+    }
+
+    pub(crate) fn put(&mut self, row: Arc<InstanceDetailsV1>) -> Option<Arc<InstanceDetailsV1>> {
+        let key = fold_key(&row.key);
+        let new = leased(&key, &row);
+        let before = self.rows.insert(key.clone(), row);
+        reindex_key(&mut self.by_lease, before.as_ref().and_then(|old| leased(&key, old)), new);
+        before
+    }
+
+    pub(crate) fn remove(&mut self, key: &InstanceKeyV1) -> Option<Arc<InstanceDetailsV1>> {
+        let row = self.rows.remove(key)?;
+        reindex_key(&mut self.by_lease, leased(key, &row), None);
+        Some(row)
+    }
+}
+
+impl Record for Arc<InstanceDetailsV1> {
+    fn type_name(&self) -> &'static str {
+        "InstanceDetails"
+    }
+
+    fn hash_key(&self, hash: &mut RunningHash) {
+        hash.bytes(fold(&self.key.node).as_bytes());
+        hash.bytes(fold(&self.key.id).as_bytes());
+    }
+
+    fn snapshot_bytes(&self) -> usize {
+        let names = self.key.node.len() + self.key.id.len() + self.service.len();
+        let overrides = self.overrides.as_ref().map_or(0, |set| metadata_bytes(&set.metadata));
+        names + self.record.len() + metadata_bytes(&self.metadata) + overrides
+    }
+
+    fn intern(&mut self, names: &Interner) {
+        let row = Arc::make_mut(self);
+        for name in [&mut row.key.node, &mut row.key.id, &mut row.service] {
+            names.name(name);
+        }
+        names.map(&mut row.metadata);
+    }
+
+    fn cap_indexes(&mut self, cap: LogIndex) {
+        let row = Arc::make_mut(self);
+        cap_both(&mut row.create_index, &mut row.modify_index, cap);
+    }
+
+    /// Does nothing, because the service or its check changes in the same log entry.
+    fn touch(&self, _: &Change, _: &mut AffectedData) {}
+
+    fn admit(&self, space: &Space) -> Result<(), &'static str> {
+        if space.services.get(&fold(&self.key.node), &fold(&self.key.id)).is_none() {
+            return Err("details belong to an instance that does not exist");
+        }
+        if self.lease_key().is_some_and(|lease| space.clients.leases.get(lease).is_none()) {
+            return Err("an instance belongs to a lease that does not exist");
+        }
+        Ok(())
+    }
+
+    fn put(self, space: &mut Space) -> bool {
+        space.clients_mut().details.put(self).is_some()
+    }
+
+    fn rows(space: &Space) -> Rows {
+        Box::new(space.clients.details.rows.clone().into_iter().map(|(_, row)| row.into()))
+    }
+
+    /// Invariants: the index matches the rows, and the instance and the lease of each row exist.
+    fn verify(space: &Space) -> Result<(), String> {
+        let details = &space.clients.details;
+        let by_lease: OrdSet<LeasedInstance> =
+            details.rows.iter().filter_map(|(key, row)| leased(key, row)).collect();
+        if by_lease != details.by_lease {
+            return Err("the index of details does not follow from their rows".into());
+        }
+        for (key, row) in &details.rows {
+            space.indexes.verify_row(Table::InstanceDetails, row.create_index, row.modify_index)?;
+            row.admit(space).map_err(|what| format!("{key:?}: {what}"))?;
+        }
+        Ok(())
+    }
+}

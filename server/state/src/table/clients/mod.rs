@@ -1,0 +1,46 @@
+//! The tables for the clients of etcd, Nacos and Eureka.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `leases` | client leases |
+//! | `details` | details of instances |
+//! | `kept_overrides` | overrides of instances that have just gone |
+//! | `settings` | settings of services |
+
+mod details;
+mod kept_overrides;
+mod leases;
+mod settings;
+
+use std::sync::Arc;
+
+use imbl::OrdMap;
+use model::Name;
+use model::row::{InstanceKeyV1, ServiceSettingsV1};
+
+use self::details::InstanceDetails;
+use self::kept_overrides::KeptOverrides;
+pub use self::leases::ClientLeases;
+use crate::fold::fold;
+use crate::state::Space;
+
+/// The tables of a namespace for the clients of etcd, Nacos and Eureka.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ClientTables {
+    pub(crate) leases: ClientLeases,
+    pub(crate) details: InstanceDetails,
+    pub(crate) kept_overrides: KeptOverrides,
+    /// By the lower-case name of the service.
+    pub(crate) settings: OrdMap<Name, Arc<ServiceSettingsV1>>,
+}
+
+impl Space {
+    pub(crate) fn clients_mut(&mut self) -> &mut ClientTables {
+        Arc::make_mut(&mut self.clients)
+    }
+}
+
+/// Returns the key of an instance in lower case, as the tables have it.
+pub(crate) fn fold_key(key: &InstanceKeyV1) -> InstanceKeyV1 {
+    InstanceKeyV1 { node: fold(&key.node), id: fold(&key.id) }
+}
