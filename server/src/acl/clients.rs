@@ -54,30 +54,38 @@ impl ClientPermissions<'_> {
         if self.subject.is_unlimited() {
             return Ok(());
         }
-        let tables = self.state.clients(self.namespace);
-        let lease = |id: u64| tables.leases().get(LeaseKeyV1 { kind: kind?, id });
+        let lease = |id: u64| kind.map(|kind| LeaseKeyV1 { kind, id });
         match change {
             InstanceChangeV1::Register(registration) => {
                 self.write_service(&registration.service)?;
                 registration.instances.iter().try_for_each(|new| self.write_instance(&new.key))?;
-                // The registration can change the TTL of all instances in the lease.
-                let stored = registration.lease.and_then(|new| lease(new.id));
-                let foreign = stored.filter(|stored| !self.owns(stored));
-                foreign.map_or(Ok(()), |stored| self.all_attached(stored.key, Access::Write))
+                registration
+                    .lease
+                    .and_then(|new| lease(new.id))
+                    .map_or(Ok(()), |key| self.join(key))
             }
             InstanceChangeV1::Deregister(key) | InstanceChangeV1::Edit(key, _) => {
                 self.write_instance(key)
             }
             InstanceChangeV1::EndLease(id) => {
-                lease(*id).map_or(Ok(()), |stored| self.all_attached(stored.key, Access::Write))
+                lease(*id).map_or(Ok(()), |key| self.all_attached(key, Access::Write))
             }
             InstanceChangeV1::PutSettings(row) => self.write_settings(&row.name),
             InstanceChangeV1::DeleteSettings(name) => self.write_settings(name),
         }
     }
 
+    /// Fails unless the token may add a key or an instance to a lease. A stranger could otherwise
+    /// keep the owner from revoking the lease, or change its TTL.
+    pub(super) fn join(&self, key: LeaseKeyV1) -> Result<(), RpcError> {
+        match self.state.clients(self.namespace).leases().get(key) {
+            Some(lease) if !self.owns(lease) => self.all_attached(key, Access::Write),
+            _ => Ok(()),
+        }
+    }
+
     /// Requires an access to all keys or instances of a lease.
-    pub(crate) fn all_attached(&self, lease: LeaseKeyV1, access: Access) -> Result<(), RpcError> {
+    fn all_attached(&self, lease: LeaseKeyV1, access: Access) -> Result<(), RpcError> {
         let (subject, tables) = (self.subject, self.state.clients(self.namespace));
         let resource = resource_of(lease.kind);
         if subject.require_write_below(resource, b"").is_ok() {

@@ -10,7 +10,7 @@ use model::etcd_auth::{
     EtcdAuthErrorV1, EtcdAuthOp, EtcdAuthRead, EtcdCaller, EtcdPermissions, EtcdProof, EtcdToken,
 };
 use model::history::{HistoryCommandV1, HistoryOp};
-use model::row::{EtcdUserV1, SecretV1};
+use model::row::{EtcdUserV1, LeaseKeyV1, SecretV1};
 use model::rpc::{Op, Request, RpcError};
 use state::{EtcdAuthTables, State};
 
@@ -94,10 +94,12 @@ fn reads_itself(op: &Op, user: &EtcdUserV1) -> bool {
 fn allows(roles: &EtcdPermissions, op: &Op, state: &State, namespace: &str) -> bool {
     match op {
         // As in etcd, only a user that may write all keys of a lease may add one.
-        Op::RangeTxn(txn) => txn
-            .leases()
-            .into_iter()
-            .all(|id| state.keys_of_lease(namespace, id).all(|key| roles.writable.contains(key))),
+        Op::RangeTxn(txn) => txn.leases().into_iter().all(|id| {
+            state
+                .clients(namespace)
+                .keys_of(LeaseKeyV1::etcd(id))
+                .all(|key| roles.writable.contains(key))
+        }),
         Op::History(op) => !matches!(**op, HistoryOp::Write(HistoryCommandV1::Compact(_))),
         Op::EtcdAuth(_) => false,
         _ => true,

@@ -61,6 +61,15 @@ pub(crate) fn filter(subject: &Subject, op: &Op, mut body: Body) -> Result<(Body
             subject.reads(Resource::Service, name)
         }),
         Body::Instances(rows) => filter_instances(subject, op, rows),
+        Body::ClientInstances(reply) => {
+            let reads = |resource, name: &str| subject.reads(resource, name);
+            let reads_service = |name: &str| subject.reads(Resource::Service, name);
+            reply.settings.take_if(|row| !reads_service(&row.name)).is_some()
+                | retain(subject, &CATALOG, &mut reply.instances, |row| row.is_readable(reads))
+                | retain(subject, &[Resource::Service], &mut reply.names, |name| {
+                    reads_service(name)
+                })
+        }
         Body::Node(found) => match found {
             Some((node, _)) if !subject.reads(Resource::Node, &node.name) => {
                 *found = None;
@@ -138,6 +147,7 @@ pub(crate) fn filter(subject: &Subject, op: &Op, mut body: Body) -> Result<(Body
         | Body::RangeTxn(_)
         | Body::History(_)
         | Body::LockQueue(_)
+        | Body::ClientLease(_)
         | Body::Address(_)
         | Body::ServerStatus(_)
         | Body::Names(_)

@@ -9,6 +9,7 @@
 //! | `config_entry` | who may read and write a config entry |
 //! | `appconfig` | who may read and change what in the configuration centre |
 //! | `ranges` | who may use ranges of keys, and the history |
+//! | `clients` | who may read and change client leases, and the instances of Nacos and Eureka |
 //! | `names` | valid names of roles, policies and auth methods |
 //! | `filter` | removes from responses what the token may not read |
 //! | `read`, `write` | reads and changes of tokens, policies, roles, auth methods and binding rules |
@@ -21,6 +22,7 @@
 //! delete expired tokens, and copy objects from the primary datacenter.
 
 mod appconfig;
+mod clients;
 pub(crate) mod config_entry;
 pub(crate) mod etcd;
 mod expansion;
@@ -46,6 +48,7 @@ use model::row::AclPolicyV1;
 use model::rpc::RpcError;
 
 pub(crate) use self::appconfig::AppPermissions;
+pub(crate) use self::clients::ClientPermissions;
 pub(crate) use self::filter::{filter, has_acl_prefix, needs_whole_keys};
 pub(crate) use self::login::{LoginClient, OidcLogins, verify};
 pub(crate) use self::need::RequiredPermission;

@@ -6,11 +6,13 @@ use model::appconfig::AppOp;
 use model::catalog::compare::same_node;
 use model::history::HistoryOp;
 use model::range::RangeTxnV1;
-use model::row::{CheckV1, NodeV1, ServiceV1};
+use model::row::{CheckV1, LeaseKeyV1, NodeV1, ServiceV1};
 use model::rpc::{Registration, RpcError};
 use state::State;
 
-use super::{AppPermissions, PERMISSION_DENIED, Subject, config_entry, ranges, rejected};
+use super::{
+    AppPermissions, ClientPermissions, PERMISSION_DENIED, Subject, config_entry, ranges, rejected,
+};
 
 /// Permission that an operation needs. Borrows the names from the operation, so that creating a
 /// value is cheap.
@@ -142,7 +144,11 @@ impl RequiredPermission<'_> {
             RequiredPermission::AppConfig(op) => {
                 AppPermissions { subject, state, namespace }.check(op)
             }
-            RequiredPermission::RangeTxn(txn) => ranges::check_txn(subject, txn),
+            RequiredPermission::RangeTxn(txn) => {
+                ranges::check_txn(subject, txn)?;
+                let leases = ClientPermissions { subject, state, namespace };
+                txn.leases().into_iter().try_for_each(|id| leases.join(LeaseKeyV1::etcd(id)))
+            }
             RequiredPermission::History(op) => ranges::check_history(subject, op),
             RequiredPermission::Register(registration) => checker.register(registration),
             RequiredPermission::Deregister { node, service, check } => {

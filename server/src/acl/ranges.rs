@@ -79,7 +79,7 @@ pub(super) fn filter_changes(
         }
         RowChange::Check(rows) => hide(rows, &mut removed, &|row| reads_check(subject, row)),
         RowChange::Details(rows) => {
-            hide(rows, &mut removed, &|row| reads_instance(&row.key.node, &row.service))
+            hide(rows, &mut removed, &|row| subject.reads(Resource::Service, &row.service))
         }
     };
     batch.entries.retain_mut(|entry| {

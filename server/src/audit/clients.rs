@@ -30,7 +30,10 @@ pub(super) fn describe_instances(op: &InstanceOp) -> Description {
             let instances = new.instances.iter().take(super::OBJECTS_MAX);
             let objects = std::iter::once(object("service", &*new.service));
             let objects = objects.chain(instances.map(|it| instance(&it.key))).collect();
-            (if new.instances.is_empty() { "instance.deregister" } else { "instance.register" }, objects)
+            (
+                if new.instances.is_empty() { "instance.deregister" } else { "instance.register" },
+                objects,
+            )
         }
         InstanceChangeV1::Deregister(key) => ("instance.deregister", vec![instance(key)]),
         InstanceChangeV1::EndLease(id) => {
@@ -38,7 +41,9 @@ pub(super) fn describe_instances(op: &InstanceOp) -> Description {
             ("instance.deregister", Vec::from_iter(key.map(lease)))
         }
         InstanceChangeV1::Edit(key, _) => ("instance.edit", vec![instance(key)]),
-        InstanceChangeV1::PutSettings(row) => ("service.write", vec![object("service", &*row.name)]),
+        InstanceChangeV1::PutSettings(row) => {
+            ("service.write", vec![object("service", &*row.name)])
+        }
         InstanceChangeV1::DeleteSettings(name) => {
             ("service.delete", vec![object("service", &**name)])
         }

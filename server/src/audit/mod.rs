@@ -10,9 +10,11 @@
 //! | `appconfig` | the same for the configuration centre |
 //! | `ranges` | the same for ranges of keys, and for the history |
 //! | `etcd_auth` | the same for etcd's users and roles |
+//! | `clients` | the same for client leases, and the instances of Nacos and Eureka |
 //! | `result` | how a request has ended |
 
 mod appconfig;
+mod clients;
 mod etcd_auth;
 mod operation;
 mod ranges;

@@ -2,15 +2,16 @@
 //! `kind:name`. The matches on operations are exhaustive, so a new one needs a name to compile.
 
 use model::acl::{AclRead, AclReply, AclWrite};
+use model::client_lease::LeaseReply;
 use model::command::NamespaceCommandV1;
 use model::config_entry::{ConfigEntryRead, ConfigEntryWrite};
 use model::etcd_auth::EtcdAuthReply;
 use model::query::QueryWrite;
-use model::row::AclTokenV1;
+use model::row::{AclTokenV1, LeaseKeyV1};
 use model::rpc::{Body, KvWrite, Op, Registration, TxnOp};
 use model::txn::{KvVerbV1, TxnOpV1};
 
-use super::{appconfig, ranges};
+use super::{appconfig, clients, ranges};
 use crate::acl::HIDDEN;
 
 /// Maximum number of bytes of a name that a line shows.
@@ -23,7 +24,8 @@ pub(super) type Description = (&'static str, Vec<String>);
 /// all the time get one only if they are refused: results of checks, coordinates and renewals.
 pub(crate) fn is_audited_write(op: &Op) -> bool {
     match op {
-        Op::SessionRenew { .. } | Op::LeaseRenew { .. } | Op::CoordinateUpdate(_) => false,
+        Op::CoordinateUpdate(_) => false,
+        op if op.is_renewal() => false,
         Op::Batch(ops) | Op::AgentWrites { ops, .. } => ops.iter().any(|op| match op {
             Op::Register(registration) => !registration.services.is_empty(),
             op => is_audited_write(op),
@@ -100,6 +102,8 @@ pub(super) fn describe(op: &Op) -> Description {
             combine("catalog.sync", ops.iter().map(describe))
         }
         Op::CoordinateUpdate(update) => ("coordinate.update", node(&update.row.node)),
+        Op::ClientLease(op) => clients::describe_lease(op),
+        Op::ClientInstances(op) => clients::describe_instances(op),
         Op::LeaseCreate(new) => ("lease.create", registered(&new.registration)),
         Op::LeaseRenew { id } => ("lease.renew", vec![object("lease", &**id)]),
         Op::LeaseRevoke { id } => ("lease.revoke", vec![object("lease", &**id)]),
@@ -168,6 +172,10 @@ pub(super) fn returned_objects(body: &Body) -> Vec<String> {
     match body {
         Body::Session(id) => vec![object("session", id.to_string())],
         Body::Lease(lease) => vec![object("lease", lease.id.to_string())],
+        Body::ClientLease(reply) => match **reply {
+            LeaseReply::Granted(Some(id)) => vec![clients::lease(LeaseKeyV1::etcd(id))],
+            _ => Vec::new(),
+        },
         Body::PreparedQueryId(id) => vec![object("query", id.to_string())],
         Body::AppConfig(reply) => appconfig::revealed_files(reply),
         Body::Acl(reply) => match &**reply {

@@ -4,6 +4,7 @@
 
 use model::acl::{Access, AclRead, AclWrite, Resource};
 use model::appconfig::AppOp;
+use model::client_lease::LeaseOp;
 use model::config_entry::ConfigEntryRead;
 use model::etcd_auth::{EtcdAuthOp, EtcdAuthRead};
 use model::history::HistoryOp;
@@ -197,6 +198,19 @@ pub(crate) fn rule(op: &Op) -> Rule {
         Op::History(op) if **op == HistoryOp::Status => Rule::read().exempt(),
         Op::RangeTxn(_) | Op::History(_) if op.is_write() => Rule::write(),
         Op::RangeTxn(_) | Op::History(_) => Rule::read(),
+        Op::ClientLease(op) => match **op {
+            LeaseOp::Grant { .. } => Rule::write(),
+            LeaseOp::Revoke(_) => Rule::session(),
+            LeaseOp::Renew(..) => Rule { again: RetryPolicy::Harmless, ..Rule::session().exempt() },
+            // Only the leader has the timers.
+            LeaseOp::Inspect { .. } | LeaseOp::List { .. } => {
+                Rule { target: Target::Leader, ..Rule::read() }
+            }
+        },
+        Op::ClientInstances(_) if op.is_write() => {
+            Rule { again: RetryPolicy::Harmless, ..Rule::write() }
+        }
+        Op::ClientInstances(_) => Rule::read(),
         Op::Txn(_) if op.is_write() => Rule::write(),
         Op::Txn(_) => Rule::read(),
         // Agents write their services and the results of checks in batches. A batch may only
@@ -259,6 +273,8 @@ pub(crate) fn need(op: &Op) -> RequiredPermission<'_> {
         Op::ConfigEntryRead(_) | Op::ConfigEntryWrite(_) => RequiredPermission::ValidToken,
         // Each operation inside these is authorised separately and has its own error.
         Op::Txn(_) | Op::Batch(_) | Op::AgentWrites { .. } => RequiredPermission::ValidToken,
+        // These depend on what belongs to a lease, and are checked with `ClientPermissions`.
+        Op::ClientLease(_) | Op::ClientInstances(_) => RequiredPermission::ValidToken,
         // Root certificates are public, and load balancers ask for the leader without a token.
         Op::ConnectRoots
         | Op::StatusLeader
@@ -374,6 +390,8 @@ pub(crate) fn is_namespaced(op: &Op) -> bool {
             | Op::LeaseCreate(_)
             | Op::LeaseRenew { .. }
             | Op::LeaseRevoke { .. }
+            | Op::ClientLease(_)
+            | Op::ClientInstances(_)
             | Op::AppConfig(_)
             | Op::EtcdAuth(_)
     )

@@ -82,18 +82,20 @@ impl ExpiringId for LeaseId {
     }
 }
 
-/// Gives all sessions and catalog leases their full time again, after this server has become leader
+/// Gives all sessions and leases their full time again, after this server has become leader
 /// or an archive was restored.
 pub(super) fn begin(context: &LeaderContext) {
     let (state, now) = (context.consensus.state(), context.clock.now());
     context.duties.timers.begin(&SessionId::list(&state), now);
     context.duties.leases.begin(&LeaseId::list(&state), now);
+    context.duties.client_leases.begin(&state, now);
 }
 
 /// Drops all timers after losing leadership.
 pub(super) fn end(duties: &LeaderState) {
     duties.timers.end();
     duties.leases.end();
+    duties.client_leases.end();
 }
 
 pub(super) async fn run(context: LeaderContext) {

@@ -10,6 +10,7 @@
 //! | module | purpose |
 //! |---|---|
 //! | `timers`, `expiry` | TTLs of sessions and catalog leases: logic and its task |
+//! | `client_leases/` | TTLs of the leases of etcd, Nacos and Eureka |
 //! | `catalog`, `absence`, `failed_node`, `reconcile` | registers gossip's members in the catalog |
 //! | `servers`, `membership` | adds gossip's servers to Raft: logic and its task |
 //! | `autopilot/` | health of the servers, promotion, removal of dead servers |
@@ -26,6 +27,7 @@ mod acl;
 mod appconfig;
 mod autopilot;
 mod catalog;
+mod client_leases;
 mod config_entry;
 mod connect;
 mod coordinates;
@@ -56,6 +58,7 @@ use tokio::time::{sleep, timeout};
 
 use self::acl::replication::{self, ReplicationStatus};
 pub(crate) use self::autopilot::AutopilotView;
+use self::client_leases::LeaseTimers;
 pub(crate) use self::coordinates::Coordinates;
 pub(crate) use self::copy_rounds::CopyRounds;
 pub(crate) use self::servers::RecentlyRemoved;
@@ -83,6 +86,8 @@ pub(crate) struct LeaderState {
     pub(crate) timers: TtlTimers<SessionId>,
     /// TTL timers of catalog leases.
     pub(crate) leases: TtlTimers<LeaseId>,
+    /// TTL timers of client leases.
+    pub(crate) client_leases: LeaseTimers,
     /// Servers that an operator removed, which must not be added again immediately.
     pub(crate) recently_removed: RecentlyRemoved,
     /// Autopilot's view of the servers.
@@ -245,6 +250,7 @@ async fn start_epoch_tasks(context: LeaderContext, tasks: Tasks) {
     }
     expiry::begin(&context);
     tasks.spawn_until_stop("session expiry", expiry::run(context.clone()));
+    tasks.spawn_until_stop("client leases", client_leases::run(context.clone()));
     tasks.spawn_until_stop("lock queue", lock_queue::run(context.clone()));
     tasks.spawn_until_stop("member reconcile", reconcile::run(context.clone()));
     tasks.spawn_until_stop("autopilot seed", autopilot::seed(context.clone()));

@@ -50,10 +50,7 @@ pub(crate) struct TtlTimers<Id>(Mutex<Option<Timers<Id>>>);
 
 #[derive(Debug)]
 struct Timers<Id> {
-    /// Clock of the timers: milliseconds since this server became leader. Excludes the time for
-    /// which the process was suspended.
-    clock_ms: u64,
-    last: Instant,
+    clock: TimerClock,
     by_id: BTreeMap<Id, Timer>,
     /// Timers by deadline. Leaves out sessions and leases that are already being ended.
     due: BTreeSet<(u64, Id)>,
@@ -67,6 +64,31 @@ struct Timer {
     ending: bool,
 }
 
+/// The clock of timers: milliseconds since this server became leader. Excludes the time for which
+/// the process was suspended, if it is read at least once in each [`TICK`].
+#[derive(Debug)]
+pub(super) struct TimerClock {
+    ms: u64,
+    last: Instant,
+}
+
+impl TimerClock {
+    pub(super) fn new(now: Instant) -> Self {
+        Self { ms: 0, last: now }
+    }
+
+    /// Advances the clock and returns its time.
+    pub(super) fn advance(&mut self, now: Instant) -> u64 {
+        let step = now.saturating_duration_since(self.last).min(STEP_MAX);
+        let step_ms = rt::millis(step);
+        self.ms += step_ms;
+        // Keep fractions of a millisecond for the next call. Otherwise frequent calls would slow
+        // down the clock.
+        self.last = if step == STEP_MAX { now } else { self.last + Duration::from_millis(step_ms) };
+        self.ms
+    }
+}
+
 impl<Id> Default for TtlTimers<Id> {
     fn default() -> Self {
         Self(Mutex::new(None))
@@ -78,7 +100,7 @@ impl<Id: RenewableId> TtlTimers<Id> {
     /// with their TTLs in milliseconds. Each gets its full time again.
     pub(crate) fn begin(&self, all: &[(Id, u64)], now: Instant) {
         let mut timers =
-            Timers { clock_ms: 0, last: now, by_id: BTreeMap::new(), due: BTreeSet::new() };
+            Timers { clock: TimerClock::new(now), by_id: BTreeMap::new(), due: BTreeSet::new() };
         for (id, ttl_ms) in all {
             timers.start(*id, *ttl_ms);
         }
@@ -95,7 +117,7 @@ impl<Id: RenewableId> TtlTimers<Id> {
     pub(crate) fn renew(&self, id: Id, ttl_ms: u64, now: Instant) -> Result<bool, RpcError> {
         let mut timers = self.lock();
         let timers = timers.as_mut().ok_or(RpcError::NotReady)?;
-        timers.advance(now);
+        timers.clock.advance(now);
         if timers.by_id.get(&id).is_some_and(|timer| timer.ending) {
             return Ok(false);
         }
@@ -108,7 +130,7 @@ impl<Id: RenewableId> TtlTimers<Id> {
     pub(crate) fn sync(&self, all: &[(Id, u64)], now: Instant) {
         let mut timers = self.lock();
         let Some(timers) = timers.as_mut() else { return };
-        timers.advance(now);
+        timers.clock.advance(now);
         let there: BTreeMap<Id, u64> = all.iter().copied().collect();
         let gone: Vec<Id> =
             timers.by_id.keys().filter(|id| !there.contains_key(id)).copied().collect();
@@ -124,11 +146,11 @@ impl<Id: RenewableId> TtlTimers<Id> {
     pub(crate) fn tick(&self, now: Instant) -> Vec<Id> {
         let mut timers = self.lock();
         let Some(timers) = timers.as_mut() else { return Vec::new() };
-        timers.advance(now);
+        timers.clock.advance(now);
         let mut ending = Vec::new();
         while ending.len() < ENDING_MAX
             && let Some((deadline, id)) = timers.due.first().copied()
-            && deadline <= timers.clock_ms
+            && deadline <= timers.clock.ms
         {
             timers.due.pop_first();
             if let Some(timer) = timers.by_id.get_mut(&id) {
@@ -150,7 +172,7 @@ impl<Id: RenewableId> TtlTimers<Id> {
             let pause = RETRY_PAUSE_MS << timer.failures.min(RETRY_DOUBLINGS_MAX);
             timer.failures += 1;
             timer.ending = false;
-            timer.deadline_ms = timers.clock_ms + pause;
+            timer.deadline_ms = timers.clock.ms + pause;
             timers.due.insert((timer.deadline_ms, id));
         }
     }
@@ -161,25 +183,13 @@ impl<Id: RenewableId> TtlTimers<Id> {
 }
 
 impl<Id: RenewableId> Timers<Id> {
-    fn advance(&mut self, now: Instant) {
-        let step = now.saturating_duration_since(self.last).min(STEP_MAX);
-        self.clock_ms += u64::try_from(step.as_millis()).unwrap_or(0);
-        // Keep fractions of a millisecond for the next call. Otherwise frequent calls would slow
-        // down the timers' clock.
-        self.last = if step == STEP_MAX {
-            now
-        } else {
-            self.last + Duration::from_millis(u64::try_from(step.as_millis()).unwrap_or(0))
-        };
-    }
-
     fn start(&mut self, id: Id, ttl_ms: u64) {
         self.remove(id);
         let mut life_ms = ttl_ms.saturating_mul(Id::TTLS);
         if planted(Bug::SessionEndedEarly) {
             life_ms = ttl_ms / 2;
         }
-        let deadline_ms = self.clock_ms.saturating_add(life_ms);
+        let deadline_ms = self.clock.ms.saturating_add(life_ms);
         self.by_id.insert(id, Timer { deadline_ms, failures: 0, ending: false });
         self.due.insert((deadline_ms, id));
     }

@@ -211,6 +211,8 @@ fn expected(op: &Op) -> (Needs, Option<Op>) {
             (Needs::Token, Op::NamespaceWrite(Box::new(delete)))
         }
         Op::NamespaceWrite(_) => (Needs::Write, model::appconfig::AppRead::DataKeys.into()),
+        // The module `clients` tests these, which the chain of examples leaves out.
+        Op::ClientLease(_) | Op::ClientInstances(_) => return (Needs::Token, None),
         // The module `appconfig` tests each operation of this family.
         Op::AppConfig(_) => (Needs::Read, Op::AclRead(AclRead::Identity)),
     };

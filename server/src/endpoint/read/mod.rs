@@ -18,6 +18,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use model::LogIndex;
 use model::history::HistoryOp;
+use model::instance::{CatalogInstance, InstanceOp, InstanceRead};
 use model::rpc::{Body, Meta, Op, Reply, Request, RpcError, RpcResult};
 use state::{QueryResult, State, query, query_revisions, watch_keys};
 use tokio::time::Instant;
@@ -103,8 +104,9 @@ impl Endpoint {
                 let subject = self.authorize(request).await?;
                 let latest = self.parts.consensus.state();
                 // The state may have advanced while leadership was being confirmed.
-                let is_current =
-                    Arc::ptr_eq(&state, &latest) && !acl::needs_whole_keys(&subject, &request.op);
+                let is_current = Arc::ptr_eq(&state, &latest)
+                    && !acl::needs_whole_keys(&subject, &request.op)
+                    && !matches!(InstanceRead::of(&request.op), Some(InstanceRead::Page(_)));
                 let found = if is_current { found } else { look_for(&subject, &latest, request)? };
                 return self.answer(request, &subject, found);
             }
@@ -133,6 +135,10 @@ impl Endpoint {
             Op::History(op) => match &**op {
                 HistoryOp::Changes(read) => read.not_before,
                 HistoryOp::Status | HistoryOp::Write(_) => LogIndex::ZERO,
+            },
+            Op::ClientInstances(op) => match **op {
+                InstanceOp::Read { not_before, .. } => not_before,
+                InstanceOp::Write(..) => LogIndex::ZERO,
             },
             op => appconfig::file_read(op).map_or(LogIndex::ZERO, |(_, not_before)| not_before),
         };
@@ -250,6 +256,11 @@ fn look(state: &State, request: &Request, op: &Op) -> Result<QueryResult, RpcErr
 
 /// Like [`look`], for a response that will be filtered for this subject.
 fn look_for(subject: &Subject, state: &State, request: &Request) -> Result<QueryResult, RpcError> {
+    if let Some(InstanceRead::Page(after)) = InstanceRead::of(&request.op) {
+        namespace::require(state, &request.namespace)?;
+        let is_visible = |it: &CatalogInstance| it.is_readable(|of, name| subject.reads(of, name));
+        return Ok(state.clients(&request.namespace).page(after.as_ref(), &is_visible));
+    }
     if let Op::KvKeys { prefix, .. } = request.op.unordered()
         && acl::needs_whole_keys(subject, &request.op)
     {

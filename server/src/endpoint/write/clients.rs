@@ -106,7 +106,8 @@ impl Endpoint {
         let mut denied = BTreeSet::new();
         let late = {
             let state = consensus.state();
-            let (leases, permissions) = (state.clients(namespace).leases(), frame.permissions(&state));
+            let (leases, permissions) =
+                (state.clients(namespace).leases(), frame.permissions(&state));
             let found = ids.iter().filter_map(|id| leases.get(LeaseKeyV1 { kind, id: *id }));
             let (allowed, refused): (Vec<&ClientLeaseV1>, Vec<_>) =
                 found.map(|row| &**row).partition(|row| permissions.renews(row));
@@ -157,7 +158,8 @@ impl Endpoint {
         rows: &[&Arc<ClientLeaseV1>],
     ) -> Result<Vec<LeaseStatus>, RpcError> {
         let plain: Vec<&ClientLeaseV1> = rows.iter().map(|row| &***row).collect();
-        let remaining = self.parts.duties.client_leases.remaining_ms(namespace, &plain, self.now())?;
+        let remaining =
+            self.parts.duties.client_leases.remaining_ms(namespace, &plain, self.now())?;
         let statuses = rows.iter().zip(remaining).map(|(row, remaining_ms)| LeaseStatus {
             row: Arc::clone(row),
             remaining_ms,
@@ -202,7 +204,8 @@ impl Endpoint {
             }
         }
 
-        let needed = changes.iter().zip(&verdicts).filter(|(_, it)| **it == Ok(ChangeVerdict::Needed));
+        let needed =
+            changes.iter().zip(&verdicts).filter(|(_, it)| **it == Ok(ChangeVerdict::Needed));
         let changes: Vec<_> = needed.map(|(change, _)| change.clone()).collect();
         if !changes.is_empty() {
             let command = InstanceCommandV1 { kind, owner: frame.accessor(), changes };
@@ -238,7 +241,9 @@ impl WriteScope<'_> {
                     admit_lease(state, self.namespace, kind)?;
                 }
                 let added = new.instances.iter().filter(|it| tables.details(&it.key).is_none());
-                Some(added.count()).filter(|it| *it > 0).map_or(0, |it| it + tables.instance_count())
+                Some(added.count())
+                    .filter(|it| *it > 0)
+                    .map_or(0, |it| it + tables.instance_count())
             }
             (InstanceChangeV1::PutSettings(new), _) if tables.settings(&new.name).is_none() => {
                 tables.settings_count() + 1
@@ -246,7 +251,8 @@ impl WriteScope<'_> {
             _ => 0,
         };
         if rows > INSTANCES_MAX {
-            let text = format!("a namespace can have {INSTANCES_MAX} instances or services at most");
+            let text =
+                format!("a namespace can have {INSTANCES_MAX} instances or services at most");
             return Err(rejected(text));
         }
         Ok(tables.judge(kind, change))

@@ -5,11 +5,13 @@
 //! |---|---|
 //! | `register`, `session`, `key`, `txn` | validation and defaults |
 //! | `lease` | catalog leases; deregistration everywhere |
+//! | `clients` | client leases; the instances of Nacos and Eureka |
 //! | `config_entry` | changes of config entries, see [`crate::config_entry`] |
 //! | `appconfig` | the configuration centre, see [`crate::appconfig`] |
 //! | `newcomer` | requests for nodes that the catalog does not know yet |
 
 mod appconfig;
+mod clients;
 mod config_entry;
 mod key;
 mod lease;
@@ -25,6 +27,7 @@ use model::command::{
     AutopilotCommandV1, CatalogWriteV1, Command, DeregisterV1, NodeWriteV1, Outcome, Rejection,
     RetryV1,
 };
+use model::instance::InstanceOp;
 use model::rpc::{Body, CoordinateUpdate, Op, Request, RpcError, RpcResult};
 use model::{LogIndex, Name, NodeId, SessionId};
 
@@ -173,6 +176,13 @@ impl Endpoint {
             }
             Op::NamespaceWrite(command) => self.write_namespace(frame, command).await,
             Op::EtcdAuth(op) => Box::pin(self.write_etcd_auth(frame, op)).await,
+            Op::ClientLease(op) => Box::pin(self.client_lease(frame, op)).await,
+            Op::ClientInstances(op) => match &**op {
+                InstanceOp::Write(kind, changes) => {
+                    Box::pin(self.write_instances(frame, *kind, changes)).await
+                }
+                InstanceOp::Read { .. } => Err(rejected("this operation is not a write")),
+            },
             Op::LeaseCreate(new) => self.create_lease(frame, new).await,
             Op::LeaseRenew { id } => self.renew_lease(frame.namespace, id).await,
             Op::LeaseRevoke { id } => self.revoke_lease(frame, id).await,

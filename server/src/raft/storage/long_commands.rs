@@ -4,11 +4,13 @@
 
 use model::LogIndex;
 use model::appconfig::{AppChangeV1, FileEditV1};
+use model::client_lease::ClientLeaseCommandV1;
 use model::command::{
     CatalogWriteV1, Command, DeregisterV1, EnvelopeV1, KvCommandV1, NodeWriteV1, RegisterV1,
 };
+use model::instance::{InstanceChangeV1, InstanceCommandV1};
 use model::range::{RangeStepV1, RangeTxnV1};
-use model::row::Status;
+use model::row::{LeaseKeyV1, Status};
 use model::txn::{KvVerbV1, TxnOpV1};
 use state::State;
 
@@ -68,6 +70,8 @@ fn changes_few_rows(envelope: &EnvelopeV1, state: &State) -> bool {
             &write.changes[..],
             [AppChangeV1::File(_, edit)] if !matches!(edit, FileEditV1::RemoveReleases(_))
         ),
+        Command::ClientLeaseV1(write) => matches!(**write, ClientLeaseCommandV1::Grant { .. }),
+        Command::InstancesV1(write) => registers_one(write, &envelope.namespace, state),
         Command::SessionCreateV1(_) | Command::TickV1 => true,
         _ => false,
     }
@@ -79,6 +83,17 @@ fn changes_few_rows(envelope: &EnvelopeV1, state: &State) -> bool {
 fn removes_few(gone: &DeregisterV1, namespace: &str, state: &State) -> bool {
     let is_node = gone.service_id.is_none() && gone.check_id.is_none();
     !is_node && !state.has_sessions(namespace, &gone.node)
+}
+
+/// Returns whether a command registers a single instance, in a lease that has few others.
+fn registers_one(write: &InstanceCommandV1, namespace: &str, state: &State) -> bool {
+    let ([InstanceChangeV1::Register(new)], Some(kind)) = (&write.changes[..], write.kind) else {
+        return false;
+    };
+    let lease = new.lease.map(|lease| LeaseKeyV1 { kind, id: lease.id });
+    new.instances.len() == 1
+        && lease
+            .is_none_or(|key| state.clients(namespace).instances_of(key).nth(OWNED_MAX).is_none())
 }
 
 /// Returns whether an operation of a transaction reads or writes at most one key.
