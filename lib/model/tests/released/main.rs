@@ -35,6 +35,7 @@ mod acl;
 mod appconfig;
 mod config_entry;
 mod namespace;
+mod range;
 
 const LIMIT: usize = 1 << 16;
 
@@ -441,6 +442,7 @@ fn written() -> BTreeMap<String, Vec<u8>> {
         .chain(acl::ops())
         .chain(config_entry::ops())
         .chain(namespace::ops())
+        .chain(range::ops())
         .chain(appconfig::ops())
     {
         let request = Request {
@@ -461,6 +463,7 @@ fn written() -> BTreeMap<String, Vec<u8>> {
         .chain(acl::bodies())
         .chain(config_entry::bodies())
         .chain(namespace::bodies())
+        .chain(range::bodies())
         .chain(appconfig::bodies())
     {
         let meta = Meta {
@@ -484,6 +487,7 @@ fn written() -> BTreeMap<String, Vec<u8>> {
         .chain(acl::commands())
         .chain(config_entry::commands())
         .chain(namespace::commands())
+        .chain(range::commands())
         .chain(appconfig::commands());
     for (name, command) in commands {
         let envelope = EnvelopeV1 {

@@ -7,6 +7,7 @@ mod config_entries;
 mod filters;
 mod objects;
 mod permissions;
+mod ranges;
 mod secrets;
 mod tokens;
 mod validation;

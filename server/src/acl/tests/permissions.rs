@@ -210,9 +210,19 @@ fn expected(op: &Op) -> (Needs, Option<Op>) {
             let delete = model::command::NamespaceCommandV1::Delete("dev".into());
             (Needs::Token, Op::NamespaceWrite(Box::new(delete)))
         }
-        Op::NamespaceWrite(_) => (Needs::Write, model::appconfig::AppRead::DataKeys.into()),
         // The module `clients` tests these, which the chain of examples leaves out.
         Op::ClientLease(_) | Op::ClientInstances(_) => return (Needs::Token, None),
+        Op::NamespaceWrite(_) => {
+            let put = model::range::RangeStepV1::Put(model::range::RangePutV1::new("a", "v"));
+            (Needs::Write, Op::RangeTxn(model::range::RangeTxnV1::of(put).into()))
+        }
+        // The module `ranges` tests these families.
+        Op::RangeTxn(_) => (Needs::Write, model::history::HistoryOp::Status.into()),
+        Op::History(_) => {
+            let op = Box::new(Op::KvGet { key: "a".into() });
+            (Needs::Read, Op::AtIndex { index: LogIndex(1), op })
+        }
+        Op::AtIndex { .. } => (Needs::Read, model::appconfig::AppRead::DataKeys.into()),
         // The module `appconfig` tests each operation of this family.
         Op::AppConfig(_) => (Needs::Read, Op::AclRead(AclRead::Identity)),
     };

@@ -2,6 +2,7 @@
 //! rate limits, and other datacenters.
 
 mod blocking;
+mod changes;
 mod datacenters;
 mod events;
 mod hold;

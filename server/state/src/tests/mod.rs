@@ -21,6 +21,7 @@ mod namespaces;
 mod prepared_queries;
 mod properties;
 mod random;
+mod ranges;
 mod removed_services;
 mod restore;
 mod sessions;
