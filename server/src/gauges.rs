@@ -29,6 +29,7 @@ struct Gauges {
     instances: Gauge,
     keys: Gauge,
     locks: Gauge,
+    history_bytes: Gauge,
     namespaces: Gauge,
     sessions: Gauge,
 }
@@ -48,6 +49,7 @@ impl Gauges {
             instances: metrics::gauge!("state.service_instances", "datacenter" => datacenter()),
             keys: metrics::gauge!("state.kv_entries", "datacenter" => datacenter()),
             locks: metrics::gauge!("muster.state.locks", "datacenter" => datacenter()),
+            history_bytes: metrics::gauge!("muster.state.history_bytes", "datacenter" => datacenter()),
             namespaces: metrics::gauge!("muster.state.namespaces", "datacenter" => datacenter()),
             sessions: metrics::gauge!("session_ttl.active"),
         }
@@ -88,6 +90,7 @@ fn measure(gauges: &Gauges, consensus: &dyn Consensus, gossip: &dyn Membership, 
     let sizes = state.sizes();
     for (gauge, size) in [
         (&gauges.nodes, sizes.nodes),
+        (&gauges.history_bytes, sizes.history_bytes),
         (&gauges.services, sizes.services),
         (&gauges.instances, sizes.instances),
         (&gauges.keys, sizes.keys),

@@ -97,6 +97,7 @@ fn commands() -> Vec<Command> {
     commands.extend(membership::COMMANDS);
     commands.extend(namespace::COMMANDS);
     commands.extend(operator::autopilot::COMMANDS);
+    commands.extend(operator::history::COMMANDS);
     commands.extend(operator::raft::COMMANDS);
     commands.extend([operator::usage::COMMAND, raft_reset::COMMAND, rtt::COMMAND]);
     commands.extend(query::COMMANDS);

@@ -238,10 +238,7 @@ fn body(
     }
     let mut limits = Map::new();
     for (flag, field) in LIMITS {
-        let Some(text) = given.get(flag) else { continue };
-        let bytes = parse_size(text).ok_or(format!(
-            "invalid value \"{text}\" for flag -{flag}: use a number of bytes, or one such as 64MiB"
-        ))?;
+        let Some(bytes) = size_flag(given, flag)? else { continue };
         limits.insert(field.to_owned(), Value::from(bytes));
     }
     let description = given.get("description").unwrap_or(description);
@@ -260,9 +257,17 @@ fn print(given: &ParsedArgs, answer: &[u8]) -> CommandResult {
 }
 
 /// Formats a number of bytes in the largest unit that needs no fraction.
-fn size(bytes: u64) -> String {
+pub(super) fn size(bytes: u64) -> String {
     let unit = UNITS.into_iter().find(|(_, unit)| bytes >= *unit && bytes.is_multiple_of(*unit));
     unit.map_or_else(|| bytes.to_string(), |(name, unit)| format!("{}{name}", bytes / unit))
+}
+
+/// Returns the value of a flag that takes a number of bytes.
+pub(super) fn size_flag(given: &ParsedArgs, flag: &str) -> Result<Option<u64>, String> {
+    let Some(text) = given.get(flag) else { return Ok(None) };
+    parse_size(text).map(Some).ok_or(format!(
+        "invalid value \"{text}\" for flag -{flag}: use a number of bytes, or one such as 64MiB"
+    ))
 }
 
 fn parse_size(text: &str) -> Option<u64> {

@@ -21,7 +21,7 @@ fn every_route_has_its_methods_and_no_others() {
              catalog/node/x catalog/node-services/x catalog/lease/keepalive/x health/node/x \
              health/checks/x health/state/any health/service/x health/connect/x session/info/x session/node/x session/list \
              status/leader status/peers operator/raft/configuration operator/autopilot/health \
-             operator/autopilot/state operator/usage peerings acl/replication acl/tokens acl/token/self \
+             operator/autopilot/state operator/usage operator/history peerings acl/replication acl/tokens acl/token/self \
              acl/policies acl/policy/name/x acl/roles acl/role/name/x acl/auth-methods \
              acl/binding-rules acl/templated-policies acl/templated-policy/name/x agent/monitor \
              agent/profile internal/ui/nodes internal/ui/node/x internal/ui/services \
@@ -40,7 +40,7 @@ fn every_route_has_its_methods_and_no_others() {
              catalog/deregister catalog/lease/renew/x catalog/lease/revoke/x session/create \
              session/destroy/x session/renew/x txn acl/bootstrap acl/token acl/policy acl/role \
              acl/auth-method acl/binding-rule config appconfig/batch appconfig/rollback/x \
-             appconfig/promote/x",
+             appconfig/promote/x operator/history/x",
         ),
         (
             "POST",

@@ -68,6 +68,8 @@ fn exit_codes_and_help() {
         &["config", "delete"],
         &["info"],
         &["version"],
+        &["operator", "history", "list"],
+        &["operator", "history", "set"],
         &["operator", "raft", "list-peers"],
         &["operator", "usage", "instances"],
         &["validate"],

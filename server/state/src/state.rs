@@ -35,6 +35,8 @@ pub struct Sizes {
     pub keys: usize,
     /// Number of keys that are locked by a session.
     pub locks: usize,
+    /// Size of the history in bytes.
+    pub history_bytes: usize,
 }
 
 /// All tables with their indexes. A clone is O(1) and serves as a snapshot: [`crate::apply()`] on
@@ -135,6 +137,7 @@ impl State {
             sizes.instances += instances;
             sizes.keys += space.kv.count();
             sizes.locks += space.kv.held_count();
+            sizes.history_bytes += space.history.bytes() as usize;
         }
         sizes
     }

@@ -1,6 +1,7 @@
 //! `operator`: manages the servers.
 
 pub(super) mod autopilot;
+pub(super) mod history;
 pub(super) mod raft;
 pub(super) mod raft_reset;
 pub(super) mod usage;

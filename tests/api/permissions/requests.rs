@@ -184,6 +184,8 @@ pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
     ("GET /v1/appconfig/keys", "", ""),
     // Operators.
     ("GET /v1/operator/usage", "", ""),
+    ("GET /v1/operator/history", "", ""),
+    ("PUT /v1/operator/history/<topic>", "kv", r#"{"MaxAge": "2h"}"#),
     ("GET /v1/peerings", "", ""),
     ("GET /v1/operator/autopilot/configuration", "", ""),
     ("PUT /v1/operator/autopilot/configuration", "", r#"{"CleanupDeadServers": true}"#),

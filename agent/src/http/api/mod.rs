@@ -5,7 +5,7 @@
 //! | `/v1/kv`, `/v1/session`, `/v1/txn` | `kv`, `session`, `txn` |
 //! | `/v1/catalog`, `/v1/health` | `catalog`, `lease`, `health`, common parts in `discovery` |
 //! | `/v1/status`, `/v1/acl` | `status`, `acl` |
-//! | `/v1/operator` | `operator`, `autopilot`, `keyring` |
+//! | `/v1/operator` | `operator`, `autopilot`, `keyring`, `history` |
 //! | `/v1/agent` | `agent` |
 //! | `/v1/appconfig` | `appconfig` |
 //! | `/v1/snapshot` | `snapshot` |
@@ -30,6 +30,7 @@ mod coordinate;
 mod discovery;
 pub mod event;
 mod health;
+mod history;
 mod keyring;
 mod kv;
 mod lease;
@@ -66,6 +67,7 @@ pub(super) fn routes(config: &Config) -> Vec<Route> {
         in_any_namespace(connect::routes()),
         coordinate::routes(),
         namespaced(health::routes()),
+        history::routes(),
         in_any_namespace(keyring::routes()),
         namespaced(kv::routes(config.kv_value_bytes_max)),
         namespaced(lease::routes()),

@@ -95,6 +95,11 @@ impl History {
         self.topics.iter().any(TopicHistory::is_on)
     }
 
+    /// Size of all topics in bytes.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.topics.iter().map(|history| history.log.bytes()).sum()
+    }
+
     /// Appends the changes of the log entry with this index, and removes old ones.
     pub(crate) fn record(&mut self, changes: &[Change], index: LogIndex, now_ms: u64) {
         for history in self.topics.iter_mut().filter(|history| history.is_on()) {
