@@ -1,1 +1,8 @@
-//! The adapter for etcd.
+//! The adapter for etcd. `tests/protocols/clients/etcd/` compares its responses with those of etcd.
+
+mod access;
+mod client;
+mod failures;
+mod gateway;
+mod keys;
+mod locks;
