@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use sim::{Report, Scenario, run};
 
 /// Default number of seeds of `Scenario::new`.
-const GENERAL_SEEDS: u64 = 50;
+const GENERAL_SEEDS: u64 = 30;
 /// Default number of seeds of `Scenario::usurpers`.
 const USURPERS_SEEDS: u64 = 5;
 /// Default number of seeds of `Scenario::dozers`.

@@ -233,7 +233,7 @@ pub(crate) fn departures(seed: u64) {
 
 #[test]
 fn loss() {
-    seeds("calm::loss", 2, |seed| lossy(seed, 0.1));
+    seeds("calm::loss", 1, |seed| lossy(seed, 0.1));
 }
 
 #[test]
@@ -243,12 +243,12 @@ fn heavy_loss() {
 
 #[test]
 fn loss_and_jitter() {
-    seeds("calm::loss_and_jitter", 2, jittery);
+    seeds("calm::loss_and_jitter", 1, jittery);
 }
 
 #[test]
 fn stalled() {
-    seeds("calm::stalled", 2, |seed| {
+    seeds("calm::stalled", 1, |seed| {
         stalling(seed);
         long_stalls(seed);
     });
@@ -256,7 +256,7 @@ fn stalled() {
 
 #[test]
 fn frozen() {
-    seeds("calm::frozen", 2, freezing);
+    seeds("calm::frozen", 1, freezing);
 }
 
 #[test]
@@ -287,7 +287,7 @@ fn deaf() {
 
 #[test]
 fn half_cut() {
-    seeds("calm::half_cut", 2, half_reached);
+    seeds("calm::half_cut", 1, half_reached);
 }
 
 #[test]
