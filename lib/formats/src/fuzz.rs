@@ -3,7 +3,7 @@
 use model::row::AppFormatV1;
 
 use crate::source::Source;
-use crate::{PROBLEMS_MAX, Version, check, compare, properties};
+use crate::{PROBLEMS_MAX, Version, check, compare, flat, properties};
 
 /// Checks the bytes in every format, and compares their halves. Each problem must name a line of
 /// the file, and different contents must never look equal.
@@ -21,6 +21,9 @@ pub fn config_file(bytes: &[u8]) {
         for problem in &problems {
             let is_inside = (1..=lines).contains(&(problem.line as usize)) && problem.column > 0;
             assert!(is_inside && !problem.text.is_empty(), "{format:?}: {problem:?}");
+        }
+        if let Ok(documents) = flat::documents(format, bytes) {
+            assert!(documents.iter().map(Vec::len).sum::<usize>() <= flat::PROPERTIES_MAX);
         }
         if format == AppFormatV1::Properties {
             assert_eq!(properties::parse(bytes).err().as_ref(), problems.first());

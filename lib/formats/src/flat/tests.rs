@@ -1,0 +1,115 @@
+use proptest::prelude::*;
+use serde_json::json;
+
+use super::*;
+
+/// Returns each document as an object of its properties.
+fn flat(format: AppFormatV1, content: impl AsRef<[u8]>) -> Result<Value, Problem> {
+    let object = |document: Vec<FlatProperty>| {
+        Value::Object(document.into_iter().map(|it| (it.key, it.value)).collect())
+    };
+    Ok(documents(format, content.as_ref())?.into_iter().map(object).collect())
+}
+
+#[track_caller]
+fn yaml(text: &str) -> String {
+    flat(AppFormatV1::Yaml, text).expect("valid").to_string()
+}
+
+#[test]
+fn nested_values_get_springs_keys_in_the_order_of_the_file() {
+    for (text, wanted) in [
+        ("z: 1\na: {b: [x, {c: 1}]}", r#"[{"z":1,"a.b[0]":"x","a.b[1].c":1}]"#),
+        (
+            "a: {x.y: 1, '[x.y]': 2, 404: 3, on: 4}",
+            r#"[{"a.x.y":1,"a[x.y]":2,"a.404":3,"a.on":4}]"#,
+        ),
+        ("a: []\nb: {}\nc:\nd: ~", r#"[{"a":"","b":"","c":"","d":""}]"#),
+        ("a.b: 1\nc: 2\na: {b: 3}", r#"[{"a.b":3,"c":2}]"#),
+        ("a: 1\n---\n---\n{}\n---\n- x", r#"[{"a":1},{"document[0]":"x"}]"#),
+        (
+            "a: 'yes'\nb: !!str 1\nc: !!int '2'\nd: |\n  3\n",
+            r#"[{"a":"yes","b":"1","c":2,"d":"3\n"}]"#,
+        ),
+        ("# nothing", "[]"),
+    ] {
+        assert_eq!(yaml(text), wanted, "{text}");
+    }
+}
+
+#[test]
+fn plain_scalars_have_the_types_of_yaml_1_1() {
+    for (texts, wanted) in [
+        (&["yes", "On", "TRUE"][..], json!(true)),
+        (&["no", "off"], json!(false)),
+        (&["90", "+9_0", "0132", "0x5A", "0b1011010", "1:30"], json!(90)),
+        (&["-9223372036854775808"], json!(i64::MIN)),
+        (&["0.5", ".5", "5e-1", "0.5_0"], json!(0.5)),
+    ] {
+        texts.iter().for_each(|text| assert_eq!(plain_scalar(text), wanted, "{text}"));
+    }
+    let long = "9".repeat(50);
+    for text in
+        ["y", "yEs", "089", "1:60", "_1", "1.2.3", ".inf", "1e999", "2024-01-02", "-", &long]
+    {
+        assert_eq!(plain_scalar(text), json!(text));
+    }
+}
+
+#[test]
+fn own_keys_win_over_merged_ones_and_earlier_mappings_over_later_ones() {
+    let text = "a: &a {x: 1, y: [1]}\nb: &b {x: 2, z: 2}\nc: {y: 3, <<: [*a, *b]}\nd: *b";
+    let wanted = r#""c.y":3,"c.x":1,"c.z":2,"d.x":2,"d.z":2}]"#;
+    assert!(yaml(text).ends_with(wanted), "{}", yaml(text));
+}
+
+#[test]
+fn aliases_cannot_make_a_file_large_or_deep() {
+    let level = |n: usize, value: &str| format!("a{n}: &a{n} [{value}]\n");
+    let uses = |n: usize, count: usize| vec![format!("*a{}", n - 1); count].join(",");
+    let wide: String = (1..7).map(|n| level(n, &uses(n, 10))).collect();
+    let deep: String = (1..200).map(|n| level(n, &uses(n, 1))).collect();
+    for (text, said) in [(wide, "more than 100000 properties"), (deep, "levels deep")] {
+        let error = flat(AppFormatV1::Yaml, level(0, "x") + &text).expect_err(said);
+        assert!(error.text.contains(said), "{error}");
+    }
+}
+
+#[test]
+fn problems_and_values_have_their_lines() {
+    for (text, line) in [("a: 1\nb: [", 2), ("a: 1\n\n[x]: 2", 3), ("a: 1\nb: {<<: 5}", 2)] {
+        assert_eq!(flat(AppFormatV1::Yaml, text).expect_err(text).line, line, "{text}");
+    }
+    let places = |format, text: &str| -> Vec<Vec<_>> {
+        let all = documents(format, text.as_bytes()).expect("valid");
+        all.iter().map(|one| one.iter().filter_map(|it| it.place).collect()).collect()
+    };
+    assert_eq!(places(AppFormatV1::Yaml, "\u{feff}a:\r\n  b: 1"), [[(2, 6)]]);
+    let text = "# note\r\na=1\\\r\n 2\r\nb=yes\r\n#---\r\na=3";
+    assert_eq!(places(AppFormatV1::Properties, text), [vec![(2, 1), (4, 1)], vec![(6, 1)]]);
+    let wanted = json!([{"a": "12", "b": "yes"}, {"a": "3"}]);
+    assert_eq!(flat(AppFormatV1::Properties, text), Ok(wanted));
+}
+
+fn values() -> impl Strategy<Value = Value> {
+    let scalar = prop_oneof![
+        any::<bool>().prop_map(Value::from),
+        any::<i64>().prop_map(Value::from),
+        "[a-z0-9:é ]{0,5}".prop_map(Value::from),
+    ];
+    scalar.prop_recursive(4, 30, 4, |inner| {
+        prop_oneof![
+            prop::collection::vec(inner.clone(), 0..4).prop_map(Value::from),
+            prop::collection::vec(("[a-c.]{1,3}", inner), 0..4).prop_map(Value::from_iter),
+        ]
+    })
+}
+
+proptest! {
+    #[test]
+    fn json_has_the_same_properties_when_it_is_read_as_yaml(value in values()) {
+        let text = value.to_string();
+        let wanted = flat(AppFormatV1::Json, &text).expect("valid");
+        prop_assert_eq!(flat(AppFormatV1::Yaml, &text), Ok(wanted));
+    }
+}

@@ -1,0 +1,153 @@
+//! Builds the values of YAML and JSON documents that have passed their checks.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+use saphyr_parser::{Event, Marker, Parser, ScalarStyle};
+use serde_json::Value;
+
+use super::{plain_scalar, problem};
+use crate::DEPTH_MAX;
+use crate::report::{Problem, too_deep};
+
+/// Most members that the merge keys of a file may copy.
+const MERGED_MAX: usize = 1_000_000;
+
+type Place = Option<(u32, u32)>;
+type Member = (Rc<str>, Rc<Node>);
+
+/// A value. Aliases share it, so a tree is never much larger than its file.
+pub(super) struct Node {
+    pub(super) kind: NodeKind,
+    pub(super) place: Place,
+    /// The text of a YAML scalar, for its use as a key.
+    text: Option<Rc<str>>,
+    /// Number of levels of lists and maps in it. Aliases can make it higher than the file's.
+    depth: usize,
+}
+
+pub(super) enum NodeKind {
+    Scalar(Value),
+    List(Vec<Rc<Node>>),
+    Map(Vec<Member>),
+}
+
+impl Node {
+    fn new(kind: NodeKind, place: Place) -> Self {
+        let deepest = match &kind {
+            NodeKind::Scalar(_) => None,
+            NodeKind::List(items) => items.iter().map(|item| item.depth).max(),
+            NodeKind::Map(members) => members.iter().map(|(_, member)| member.depth).max(),
+        };
+        Self { kind, place, text: None, depth: deepest.map_or(0, |depth| depth + 1) }
+    }
+}
+
+/// Returns the only document of a JSON text.
+pub(super) fn of_json(text: &str) -> Result<Vec<Rc<Node>>, Problem> {
+    fn node(value: Value) -> Rc<Node> {
+        let kind = match value {
+            Value::Array(items) => NodeKind::List(items.into_iter().map(node).collect()),
+            Value::Object(members) => NodeKind::Map(
+                members.into_iter().map(|(name, value)| (name.into(), node(value))).collect(),
+            ),
+            scalar => NodeKind::Scalar(scalar),
+        };
+        Rc::new(Node::new(kind, None))
+    }
+    let value = serde_json::from_str(text).map_err(|error| {
+        let place = u32::try_from(error.line()).ok().map(|line| (line, 1));
+        problem(place, error.to_string().split(" at line ").next().unwrap_or_default())
+    })?;
+    Ok(vec![node(value)])
+}
+
+/// Returns the documents of a YAML text.
+pub(super) fn of_yaml(text: &str) -> Result<Vec<Rc<Node>>, Problem> {
+    // The nodes of the collection that is being read, and at last the documents.
+    let mut nodes: Vec<Rc<Node>> = Vec::new();
+    // For each open collection: the nodes of its parent, its anchor and its place.
+    let mut open = Vec::new();
+    let (mut anchors, mut merged) = (BTreeMap::new(), 0);
+    for item in Parser::new_from_str(text) {
+        let (event, span) = item.map_err(|error| problem(place(error.marker()), "invalid YAML"))?;
+        let here = place(&span.start);
+        let (node, anchor) = match event {
+            Event::Scalar(text, style, anchor, tag) => {
+                let is_typed = match tag {
+                    Some(tag) => tag.is_yaml_core_schema() && tag.suffix != "str",
+                    None => style == ScalarStyle::Plain,
+                };
+                let value = if is_typed { plain_scalar(&text) } else { Value::from(&*text) };
+                let text = Some(Rc::from(&*text));
+                (Node { text, ..Node::new(NodeKind::Scalar(value), here) }, anchor)
+            }
+            Event::Alias(anchor) => {
+                nodes.extend(anchors.get(&anchor).map(Rc::clone));
+                continue;
+            }
+            Event::MappingStart(anchor, _) | Event::SequenceStart(anchor, _) => {
+                open.push((std::mem::take(&mut nodes), anchor, here));
+                continue;
+            }
+            end @ (Event::MappingEnd | Event::SequenceEnd) => {
+                let Some((outer, anchor, start)) = open.pop() else { continue };
+                let inner = std::mem::replace(&mut nodes, outer);
+                let kind = match end {
+                    Event::MappingEnd => NodeKind::Map(members(&inner, &mut merged)?),
+                    _ => NodeKind::List(inner),
+                };
+                (Node::new(kind, start), anchor)
+            }
+            _ => continue,
+        };
+        if node.depth > DEPTH_MAX {
+            return Err(problem(node.place, too_deep()));
+        }
+        let node = Rc::new(node);
+        if anchor != 0 {
+            anchors.insert(anchor, Rc::clone(&node));
+        }
+        nodes.push(node);
+    }
+    Ok(nodes)
+}
+
+/// Pairs the keys and values of a mapping. A merge key, `<<`, adds the members of other mappings
+/// that this one lacks. `merged` counts the members that were looked at for this.
+fn members(nodes: &[Rc<Node>], merged: &mut usize) -> Result<Vec<Member>, Problem> {
+    let (pairs, _) = nodes.as_chunks::<2>();
+    let mut names: BTreeSet<&str> =
+        pairs.iter().filter_map(|[key, _]| key.text.as_deref()).collect();
+    let mut all = Vec::with_capacity(pairs.len());
+    for [key, value] in pairs {
+        let name = key.text.as_ref().ok_or_else(|| problem(key.place, "a key must be a scalar"))?;
+        if &**name != "<<" {
+            all.push((Rc::clone(name), Rc::clone(value)));
+            continue;
+        }
+        let others = match &value.kind {
+            NodeKind::List(items) => items.as_slice(),
+            _ => std::slice::from_ref(value),
+        };
+        for other in others {
+            let NodeKind::Map(members) = &other.kind else {
+                return Err(problem(key.place, "only mappings can be merged"));
+            };
+            *merged += 1 + members.len();
+            if *merged > MERGED_MAX {
+                return Err(problem(key.place, format!("more than {MERGED_MAX} keys are merged")));
+            }
+            for member in members {
+                if names.insert(&member.0) {
+                    all.push(member.clone());
+                }
+            }
+        }
+    }
+    Ok(all)
+}
+
+fn place(marker: &Marker) -> Place {
+    u32::try_from(marker.line()).ok().zip(u32::try_from(marker.col() + 1).ok())
+}
