@@ -40,7 +40,7 @@ pub use self::stream::{FileStream, STREAM_FILES_MAX, StreamRequest, StreamUpdate
 pub use self::subscribers::SubscriberGuard;
 use self::subscribers::Subscribers;
 use crate::acl::TokenStore;
-pub use crate::last_known::STREAM_CONTENT_BYTES_MAX;
+pub use crate::last_known::{STREAM_CONTENT_BYTES_MAX, app_read};
 use crate::settings::ClusterSettings;
 use crate::view::{Subscription, View, ViewError, ViewQuery};
 

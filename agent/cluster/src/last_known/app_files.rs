@@ -12,7 +12,7 @@ use model::{LogIndex, Name};
 pub const STREAM_CONTENT_BYTES_MAX: u32 = 64 << 10;
 
 /// Returns the read with which streams follow all files of an app.
-pub(crate) fn app_read(app: &Name, variant: &Name) -> AppRead {
+pub fn app_read(app: &Name, variant: &Name) -> AppRead {
     AppRead::Files {
         app: Name::clone(app),
         variant: Some(Name::clone(variant)),
@@ -29,7 +29,7 @@ pub(super) fn content_read(op: &Op) -> Option<&AppRead> {
         read,
         AppRead::File(_) | AppRead::Files { .. } | AppRead::Layers { .. } | AppRead::Release(..)
     );
-    has_contents.then_some(read)
+    (has_contents || matches!(read, AppRead::Tag { .. })).then_some(read)
 }
 
 /// Returns the reads whose answers may contain the answer to `read`. So a file that was sent in a

@@ -49,7 +49,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 pub use self::app_files::STREAM_CONTENT_BYTES_MAX;
-pub(crate) use self::app_files::app_read;
+pub use self::app_files::app_read;
 use self::contact::ServerContact;
 use self::file::AnswerFile;
 use self::premature::is_premature;

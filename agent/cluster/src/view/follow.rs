@@ -73,7 +73,7 @@ pub(super) async fn follow(guard: &EntryGuard, hold: Duration) {
         }
         Err(error) => return entry.fail(ViewError::Rpc(error)),
     };
-    let (mut confirmed_ms, mut pause) = (table.now_ms(), RENEW_PAUSE);
+    let (mut confirmed_ms, mut pause) = (table.now_ms(), shortest_pause(&entry.question.op));
     let mut budget = TrafficBudget::default();
     let mut recheck = Recheck::new(table.permissions.as_ref(), &entry.question);
     if let Some(first) = entry.answer() {
@@ -149,8 +149,10 @@ async fn renew(
     pause: Duration,
     due_ms: Option<u64>,
 ) -> Result<Reply, RpcError> {
-    entry.set_paused(Some(table.now_ms()));
-    tokio::time::sleep(pause + table.rng.jitter(pause / 4)).await;
+    if !pause.is_zero() {
+        entry.set_paused(Some(table.now_ms()));
+        tokio::time::sleep(pause + table.rng.jitter(pause / 4)).await;
+    }
     entry.set_paused(None);
     let now_ms = table.now_ms();
     let end_ms = now_ms + rt::millis(WAIT + table.rng.jitter(WAIT / 4));
@@ -201,11 +203,18 @@ impl TrafficBudget {
         let rate =
             if is_configuration(op) { CONFIGURATION_BYTES_PER_SECOND } else { BYTES_PER_SECOND };
         let cost_ms = u64::try_from(size.saturating_mul(1_000) / rate).unwrap_or(u64::MAX);
+        let cost_ms = cost_ms.max(rt::millis(RENEW_PAUSE - shortest_pause(op)));
         self.used_until_ms =
             self.used_until_ms.max(now_ms) + cost_ms.min(rt::millis(SIZE_PAUSE_MAX));
         let ahead = Duration::from_millis(self.used_until_ms - now_ms);
-        ahead.saturating_sub(BURST).clamp(RENEW_PAUSE, SIZE_PAUSE_MAX)
+        ahead.saturating_sub(BURST).clamp(shortest_pause(op), SIZE_PAUSE_MAX)
     }
+}
+
+/// Returns the shortest pause after an update. Configuration files have none during a [`BURST`],
+/// because people read a file right after they have published it.
+fn shortest_pause(op: &Op) -> Duration {
+    if matches!(op, Op::AppConfig(_)) { Duration::ZERO } else { RENEW_PAUSE }
 }
 
 fn longer(pause: Duration) -> Duration {
