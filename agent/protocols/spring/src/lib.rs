@@ -1,11 +1,42 @@
-//! Lets the clients of Spring Cloud Config use Muster.
+//! Lets the clients of Spring Cloud Config Server read the files of the configuration centre.
+//!
+//! An application's files are those of the app with its name, and those of the shared app
+//! `application`. The adapter reads all files of both through the view, so that every profile can
+//! be served while no server can be reached.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `server` | answers requests |
+//! | `encryption` | `/encrypt` and `/decrypt` |
+//! | `repository` | reads the files and contents that a request needs |
+//! | `cache` | the bodies of recent responses |
+//! | `render` | turns contents into the body of a response (no I/O, like all further modules) |
+//! | `search` | the names of the files for a request, in Spring's order |
+//! | `route` | finds what a request asks for |
+//! | `settings` | the block `spring_config` |
+//! | `cipher` | encrypts and decrypts `{cipher}` values |
+//! | `error` | the errors that clients get |
+
+mod cache;
+mod cipher;
+mod encryption;
+mod error;
+#[cfg(any(test, fuzzing))]
+pub mod fuzz;
+mod render;
+mod repository;
+mod route;
+mod search;
+mod server;
+mod settings;
 
 use std::sync::Arc;
 
-use adapter::http::{self, HttpHandler, HttpRequest, HttpResponse, StatusCode};
-use adapter::{Adapter, AdapterContext, ConnectionHandler};
-use model::backend::BoxFuture;
+use adapter::{Adapter, AdapterContext, AdapterSettings, ConnectionHandler, Setting};
 use model::rpc::ClientProtocol;
+
+use self::server::ConfigServer;
+use self::settings::SpringSettings;
 
 /// The adapter for the clients of Spring Cloud Config.
 pub struct SpringAdapter;
@@ -23,15 +54,17 @@ impl Adapter for SpringAdapter {
         8888
     }
 
-    fn start(&self, context: Arc<AdapterContext>) -> Result<Arc<dyn ConnectionHandler>, String> {
-        Ok(http::server(&context, Arc::new(Router)))
+    fn settings(&self) -> &'static [Setting] {
+        settings::DECLARED
     }
-}
 
-struct Router;
+    fn check(&self, settings: &AdapterSettings) -> Result<(), String> {
+        SpringSettings::read(settings).map(drop)
+    }
 
-impl HttpHandler for Router {
-    fn handle(self: Arc<Self>, _request: HttpRequest) -> BoxFuture<'static, HttpResponse> {
-        Box::pin(async { http::empty(StatusCode::NOT_FOUND) })
+    fn start(&self, context: Arc<AdapterContext>) -> Result<Arc<dyn ConnectionHandler>, String> {
+        let settings = SpringSettings::read(&context.settings)?;
+        let server = ConfigServer::new(Arc::clone(&context), settings);
+        Ok(adapter::http::server(&context, Arc::new(server)))
     }
 }

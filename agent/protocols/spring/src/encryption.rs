@@ -1,0 +1,103 @@
+//! `/encrypt` and `/decrypt`.
+
+use std::sync::Arc;
+
+use adapter::http::{self, HttpRequest, HttpResponse, StatusCode};
+use adapter::{AdapterContext, Sender};
+use cluster::acl::Caller;
+use model::acl::{Access, Resource};
+use percent_encoding::percent_decode_str;
+use serde_json::json;
+
+use crate::cipher::without_options;
+use crate::error::{SpringError, SpringResult};
+use crate::settings::SpringSettings;
+
+/// Maximum size of a value to encrypt, in bytes. Its encrypted form is at most three times as long.
+const VALUE_BYTES_MAX: usize = 64 << 10;
+
+/// Encrypts the body for a client that may edit at least one file.
+pub(crate) async fn encrypt(
+    context: &AdapterContext,
+    settings: &SpringSettings,
+    sender: &Sender,
+    request: &mut HttpRequest,
+) -> SpringResult<HttpResponse> {
+    let caller = caller(context, sender).await?;
+    let edits = |resource| caller.authority().allows_some(resource, Access::Write);
+    if !edits(Resource::AppConfig) && !edits(Resource::AppConfigDraft) {
+        return Err(denied("'appconfig:write' or 'appconfig_draft:write' on a file"));
+    }
+    let text = read_text(request, VALUE_BYTES_MAX).await?;
+    let Some(key) = &settings.key else { return Ok(no_key()) };
+    let (plain, random) = (without_options(&text), context.rng.bytes16());
+    let sealed = match settings.encrypts_legacy {
+        true => key.encrypt_legacy(plain, random),
+        false => key.encrypt(plain, random),
+    };
+    let sealed = sealed.ok_or_else(|| SpringError::broken("the text cannot be encrypted"))?;
+    Ok(http::text(StatusCode::OK, sealed))
+}
+
+/// Decrypts the body. A value can be from any file, so the client must be allowed to read all
+/// secrets.
+pub(crate) async fn decrypt(
+    context: &AdapterContext,
+    settings: &SpringSettings,
+    sender: &Sender,
+    request: &mut HttpRequest,
+) -> SpringResult<HttpResponse> {
+    if !caller(context, sender).await?.authority().allows_read_all(Resource::AppConfigSecret) {
+        return Err(denied("'appconfig_secret:read' on all files"));
+    }
+    let text = read_text(request, 3 * VALUE_BYTES_MAX).await?;
+    let Some(key) = &settings.key else { return Ok(no_key()) };
+    Ok(match key.decrypt(&text) {
+        Some(plain) => http::text(StatusCode::OK, plain),
+        None => refusal(StatusCode::BAD_REQUEST, "INVALID", "Text not encrypted with this key"),
+    })
+}
+
+pub(crate) fn status(settings: &SpringSettings) -> HttpResponse {
+    match settings.key {
+        Some(_) => http::json(StatusCode::OK, &json!({"status": "OK"})),
+        None => no_key(),
+    }
+}
+
+pub(crate) fn no_public_key() -> HttpResponse {
+    refusal(StatusCode::NOT_FOUND, "NOT_FOUND", "No public key available")
+}
+
+fn no_key() -> HttpResponse {
+    refusal(StatusCode::NOT_FOUND, "NO_KEY", "No key was installed for encryption service")
+}
+
+fn refusal(status: StatusCode, name: &str, description: &str) -> HttpResponse {
+    http::json(status, &json!({"status": name, "description": description}))
+}
+
+fn denied(permission: &str) -> SpringError {
+    SpringError::new(StatusCode::FORBIDDEN, format!("Permission denied: this needs {permission}"))
+}
+
+async fn caller(context: &AdapterContext, sender: &Sender) -> SpringResult<Arc<Caller>> {
+    let caller = context.agent.cluster.authorizer.resolve(&sender.token).await?;
+    Ok(caller.in_namespace(&sender.namespace))
+}
+
+/// Reads the body. `curl -d` calls any text a form, so a form is only decoded if it consists of one
+/// name without a value, as in Spring.
+async fn read_text(request: &mut HttpRequest, bytes_max: usize) -> SpringResult<String> {
+    let body = request.read_body(bytes_max).await?;
+    let not_text = |_| SpringError::bad_request("the body is not UTF-8");
+    let text = str::from_utf8(&body).map_err(not_text)?;
+    let is_form = request.has_content_type("application/x-www-form-urlencoded");
+    match text.strip_suffix('=').filter(|_| is_form) {
+        Some(name) => {
+            let name = name.replace('+', " ");
+            Ok(percent_decode_str(&name).decode_utf8().map_err(not_text)?.into_owned())
+        }
+        None => Ok(text.to_owned()),
+    }
+}

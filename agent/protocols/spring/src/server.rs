@@ -1,0 +1,212 @@
+//! Answers requests.
+
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
+
+use adapter::http::{
+    self, HeaderValue, HttpHandler, HttpRequest, HttpResponse, StatusCode, header,
+};
+use adapter::{AdapterContext, Sender};
+use bytes::Bytes;
+use model::backend::BoxFuture;
+use model::text::shortened;
+use serde_json::{Value, json};
+use tokio::sync::Semaphore;
+
+use crate::cache::{BodyCache, BodyKey};
+use crate::encryption;
+use crate::error::{SpringError, SpringResult};
+use crate::render::{self, LoadedFile, RenderInput};
+use crate::repository::{ChosenFile, ChosenFiles, Repository};
+use crate::route::{ConfigQuery, Output, Route, WITH_ORIGINS};
+use crate::settings::SpringSettings;
+
+/// Number of bodies that are rendered at the same time. Further requests wait.
+const RENDERING_MAX: usize = 2;
+
+/// Maximum size of the body of `/monitor`, in bytes.
+const MONITOR_BYTES_MAX: usize = 64 << 10;
+
+/// Serves one listener.
+pub(crate) struct ConfigServer {
+    context: Arc<AdapterContext>,
+    settings: Arc<SpringSettings>,
+    repository: Repository,
+    bodies: BodyCache,
+    rendering: Arc<Semaphore>,
+}
+
+impl HttpHandler for ConfigServer {
+    fn handle(self: Arc<Self>, mut request: HttpRequest) -> BoxFuture<'static, HttpResponse> {
+        Box::pin(async move {
+            let mut error = match self.answer(&mut request).await {
+                Ok(response) => return response,
+                Err(error) => error,
+            };
+            let is_known = request.header("authorization").or(config_token(&request)).is_some();
+            if error.status == StatusCode::FORBIDDEN && !is_known {
+                error.status = StatusCode::UNAUTHORIZED;
+            }
+            error.response(request.path(), self.context.clock.wall_ms())
+        })
+    }
+}
+
+impl ConfigServer {
+    pub(crate) fn new(context: Arc<AdapterContext>, settings: SpringSettings) -> Self {
+        Self {
+            repository: Repository::new(Arc::clone(&context)),
+            context,
+            settings: Arc::new(settings),
+            bodies: BodyCache::default(),
+            rendering: Arc::new(Semaphore::new(RENDERING_MAX)),
+        }
+    }
+
+    async fn answer(&self, request: &mut HttpRequest) -> SpringResult<HttpResponse> {
+        let (context, settings) = (&*self.context, &*self.settings);
+        match self.route(request)? {
+            Route::Read(query) => self.read(request, query).await,
+            Route::Encrypt => {
+                let sender = self.sender(request).await?;
+                encryption::encrypt(context, settings, &sender, request).await
+            }
+            Route::Decrypt => {
+                let sender = self.sender(request).await?;
+                encryption::decrypt(context, settings, &sender, request).await
+            }
+            Route::EncryptionStatus => Ok(encryption::status(settings)),
+            Route::PublicKey => Ok(encryption::no_public_key()),
+            Route::Health => Ok(http::json(StatusCode::OK, &json!({"status": "UP"}))),
+            // Hooks of git servers announce changes here. Muster knows them already.
+            Route::Monitor => {
+                let params = request.read_params(MONITOR_BYTES_MAX).await?;
+                let paths = params.iter().filter(|(name, _)| *name == "path");
+                Ok(http::json(StatusCode::OK, &Value::from_iter(paths.map(|(_, path)| path))))
+            }
+        }
+    }
+
+    fn route(&self, request: &HttpRequest) -> SpringResult<Route> {
+        let (segments, prefix) = (request.segments(), &self.settings.prefix);
+        let segments: Vec<&str> = segments.iter().map(|part| &**part).collect();
+        let path = match segments.split_at_checked(prefix.len()) {
+            Some((start, rest)) if prefix.iter().eq(start) => rest,
+            _ if segments == ["actuator", "health"] => segments.as_slice(),
+            _ => return Err(SpringError::not_found(format!("use /{}/", prefix.join("/")))),
+        };
+        let accept = request.header("accept").unwrap_or_default();
+        Route::find(&request.method, path, &request.query(), accept)
+    }
+
+    async fn sender(&self, request: &HttpRequest) -> SpringResult<Sender> {
+        let context = &self.context;
+        match config_token(request) {
+            Some(token)
+                if context.agent.acl_enabled && request.header("authorization").is_none() =>
+            {
+                Ok(context.sender(Some(token.into()), Some(request.client)))
+            }
+            _ => Ok(request.sender(context).await?),
+        }
+    }
+
+    async fn read(&self, request: &HttpRequest, query: ConfigQuery) -> SpringResult<HttpResponse> {
+        let sender = self.sender(request).await?;
+        let files = self.repository.choose(&sender, &query, &self.settings.search_paths).await?;
+        let is_empty = files.sources.is_empty() && self.settings.overrides.is_empty();
+        match &query.output {
+            Output::File { name, .. } if files.plain.is_none() => {
+                return Err(SpringError::not_found(format!("Not found: {}", shortened(name))));
+            }
+            Output::File { .. } => {}
+            _ if is_empty && !self.settings.accept_empty => {
+                return Err(SpringError::not_found("the application has no files"));
+            }
+            _ => {}
+        }
+        let modified = last_modified(&files);
+        // A date in the future does not count, because the end of a grey rule leads to an older one.
+        let mut response = match &modified {
+            Some(date) if request.headers.get(header::IF_MODIFIED_SINCE) == Some(date) => {
+                http::empty(StatusCode::NOT_MODIFIED)
+            }
+            _ => {
+                let (key, content_type) =
+                    (BodyKey::of(&query, &files), content_type(&query.output));
+                let body = match self.bodies.get(key) {
+                    Some(body) => body,
+                    None => Box::pin(self.render(&sender, query, &files, key)).await?,
+                };
+                http::response(StatusCode::OK, content_type, body)
+            }
+        };
+        let headers = response.headers_mut();
+        if let Some(date) = modified {
+            headers.insert(header::LAST_MODIFIED, date);
+            headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+        }
+        if files.is_filtered {
+            headers.insert("x-muster-filtered", HeaderValue::from_static("true"));
+        }
+        if self.context.agent.cluster.view.outage() {
+            headers.insert("x-muster-source", HeaderValue::from_static("last-known-good"));
+        }
+        Ok(response)
+    }
+
+    /// Reads the contents, renders the body on a blocking thread, and caches it.
+    async fn render(
+        &self,
+        sender: &Sender,
+        query: ConfigQuery,
+        files: &ChosenFiles,
+        key: BodyKey,
+    ) -> SpringResult<Bytes> {
+        let namespace = sender.namespace.to_string();
+        let mut input = RenderInput { query, namespace, sources: Vec::new(), plain: None };
+        for file in &files.sources {
+            input.sources.push(self.load(sender, file).await?);
+        }
+        if let Some(file) = &files.plain {
+            input.plain = Some(self.load(sender, file).await?);
+        }
+        let permit = Arc::clone(&self.rendering).acquire_owned().await;
+        // Many instances of an application start together.
+        if let Some(body) = self.bodies.get(key) {
+            return Ok(body);
+        }
+        let settings = Arc::clone(&self.settings);
+        let work = tokio::task::spawn_blocking(move || (render::body(&input, &settings), permit));
+        let (body, _permit) = work.await.map_err(|error| SpringError::broken(error.to_string()))?;
+        body.inspect(|body| self.bodies.put(key, body.clone()))
+    }
+
+    async fn load(&self, sender: &Sender, file: &ChosenFile) -> SpringResult<LoadedFile> {
+        let content = self.repository.content(sender, file).await?;
+        let hash = file.release.content.hash;
+        Ok(LoadedFile { id: file.id.clone(), hash, label: file.label, content })
+    }
+}
+
+/// Returns the token in `spring.cloud.config.token`.
+fn config_token(request: &HttpRequest) -> Option<&str> {
+    request.header("x-config-token")
+}
+
+/// Returns the time of the newest release behind a plain file; `None` for other responses.
+fn last_modified(files: &ChosenFiles) -> Option<HeaderValue> {
+    let all = files.sources.iter().chain([files.plain.as_ref()?]);
+    let newest = Duration::from_millis(all.map(|file| file.release.info.time_ms).max()?);
+    HeaderValue::try_from(httpdate::fmt_http_date(UNIX_EPOCH + newest)).ok()
+}
+
+fn content_type(output: &Output) -> &'static str {
+    match output {
+        Output::Environment { origins: true } => WITH_ORIGINS,
+        Output::Environment { origins: false } | Output::Json => "application/json",
+        Output::File { is_binary: true, .. } => "application/octet-stream",
+        Output::File { name, .. } if name.ends_with(".json") => "application/json",
+        Output::File { .. } | Output::Properties | Output::Yaml => "text/plain;charset=UTF-8",
+    }
+}
