@@ -23,6 +23,7 @@ fn every_route_has_its_methods_and_no_others() {
              status/leader status/peers operator/raft/configuration operator/autopilot/health \
              operator/autopilot/state operator/usage operator/history peerings acl/replication acl/tokens acl/token/self \
              acl/policies acl/policy/name/x acl/roles acl/role/name/x acl/auth-methods \
+             acl/users lock/queue/x \
              acl/binding-rules acl/templated-policies acl/templated-policy/name/x agent/monitor \
              agent/profile internal/ui/nodes internal/ui/node/x internal/ui/services \
              internal/ui/catalog-overview internal/ui/locks internal/ui/exported-services \
@@ -39,20 +40,21 @@ fn every_route_has_its_methods_and_no_others() {
              agent/service/deregister/x agent/service/maintenance/x catalog/register \
              catalog/deregister catalog/lease/renew/x catalog/lease/revoke/x session/create \
              session/destroy/x session/renew/x txn acl/bootstrap acl/token acl/policy acl/role \
-             acl/auth-method acl/binding-rule config appconfig/batch appconfig/rollback/x \
+             acl/user acl/auth-method acl/binding-rule config appconfig/batch appconfig/rollback/x \
              appconfig/promote/x operator/history/x",
         ),
         (
             "POST",
             "operator/raft/transfer-leader acl/login acl/logout acl/templated-policy/preview/x \
              internal/acl/authorize acl/oidc/auth-url acl/oidc/callback internal/acl/check \
-             appconfig/check appconfig/watch",
+             appconfig/check appconfig/watch acl/login/password",
         ),
         ("DELETE", "operator/raft/peer"),
         ("GET,PUT", "operator/autopilot/configuration snapshot appconfig/keys"),
         (
             "GET,PUT,DELETE",
             "kv/x query/x acl/token/x acl/policy/x acl/role/x acl/auth-method/x acl/binding-rule/x \
+             acl/user/x \
              appconfig/file/x appconfig/draft/x appconfig/grey/x appconfig/tag/x appconfig/policy/x",
         ),
         ("GET,POST", "query appconfig/diff/x"),

@@ -5,6 +5,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use crate::support::PATIENCE;
+use crate::support::appconfig::AppClient;
 use crate::support::process::{BackgroundProcess, cli};
 use crate::support::provider::{Provider, open};
 use crate::{Muster, Network, eventually, run};
@@ -467,4 +468,47 @@ fn mistakes_in_flags_are_named_without_an_agent() {
         assert_eq!((code, &*out), (1, ""), "{args:?}");
         assert!(err.contains(said), "{args:?}: {err}");
     }
+}
+
+#[test]
+fn a_user_logs_in_with_a_password_and_is_named_as_author() {
+    let (dir, dev) = with_root();
+    AppClient::of(&dev).with("X-Consul-Token", ROOT).wait_until_ready();
+    let file = |name: &str, content: &str| {
+        std::fs::write(dir.path().join(name), content).expect("written");
+        format!("-password-file={}", dir.path().join(name).display())
+    };
+    let (first, second) = (file("first", "\u{feff}pä ss \r\n"), file("second", "other"));
+    let sink = dir.path().join("token");
+    let log_in = |password: &str| {
+        let (code, _, err) = run(
+            &dev,
+            &["login"],
+            &["-user=ann", password, &format!("-token-sink-file={}", sink.display())],
+        );
+        if code == 0 { Ok(std::fs::read_to_string(&sink).expect("written")) } else { Err(err) }
+    };
+    let (code, _, err) = acl(&dev, &["user", "create"], &["-name=Ann"]);
+    assert!(code == 1 && err.contains("use -password-file"), "{err}");
+    let shown = done(&dev, &["user", "create"], &["-name=Ann", &first, "-service-identity=web"]);
+    assert!(shown.starts_with("Name:             Ann\n") && !shown.contains("Secret"), "{shown}");
+    let secret = log_in(&file("plain", "pä ss ")).expect("the same password");
+    assert!(log_in(&second).is_err_and(|err| err.contains("invalid name or credentials")));
+
+    let user = object(&dev, &["user", "update"], &["-name=ann", "-policy-name=global-management"]);
+    assert_eq!(user["ServiceIdentities"], json!([{"ServiceName": "web"}]));
+    let client = AppClient::of(&dev).with("X-Consul-Token", &secret);
+    client.put("file/shop/a.properties", "a=1");
+    let history = client.get("history/shop/a.properties").text();
+    assert!(history.contains(r#""Ann""#), "{history}");
+
+    let user = object(&dev, &["user", "update"], &["-name=ann", "-no-merge", &second]);
+    assert_eq!((&user["Name"], &user["Policies"]), (&json!("Ann"), &Value::Null));
+    assert_eq!(client.get("/v1/acl/token/self").status, 403);
+    assert!(log_in(&first).is_err() && log_in(&second).is_ok_and(|new| new != secret));
+    assert_eq!(object(&dev, &["user", "list"], &[]), json!([user]));
+    assert_eq!(object(&dev, &["user", "read"], &["-name=ANN"]), user);
+    done(&dev, &["user", "delete"], &["-name=ann"]);
+    assert_eq!(done(&dev, &["user", "list"], &[]), "");
+    assert!(log_in(&second).is_err());
 }

@@ -27,6 +27,7 @@ mod forwarding;
 mod handover;
 mod large;
 mod leave;
+mod lock_queue;
 mod logins;
 mod migrating;
 mod namespaces;

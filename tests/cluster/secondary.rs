@@ -4,6 +4,8 @@ use std::path::Path;
 
 use serde_json::json;
 
+use crate::support::appconfig::AppClient;
+use crate::support::http::Answer;
 use crate::support::process::cli;
 use crate::support::{Muster, Network, eventually};
 
@@ -38,6 +40,15 @@ fn run(server: &Muster, command: &str) -> Result<String, String> {
     if code == 0 { Ok(out) } else { Err(err) }
 }
 
+fn log_in(server: &Muster, password: &str) -> Answer {
+    let login = json!({"Name": "ann", "Password": password});
+    server.http("POST", "/v1/acl/login/password", login.to_string())
+}
+
+fn wait_for_login(server: &Muster, password: &str) {
+    eventually("a login", || log_in(server, password).try_json());
+}
+
 fn wait_for_first_round(server: &Muster) {
     eventually("the first round of the replication", || {
         let answer = server.get("/v1/acl/replication");
@@ -50,7 +61,7 @@ fn wait_for_first_round(server: &Muster) {
 fn a_new_secondary_datacenter_logs_what_it_loses_and_shows_its_writes() {
     let dir = tempfile::tempdir().expect("a directory");
     let networks = [Network::new(), Network::new()];
-    let (_near, mut far) =
+    let (mut near, mut far) =
         both(dir.path(), &networks, "enable_token_replication = true", OWN_PRIMARY);
     eventually("a policy of dc2", || run(&far, "acl policy create -name=only-in-dc2"));
     far.kill();
@@ -81,6 +92,16 @@ fn a_new_secondary_datacenter_logs_what_it_loses_and_shows_its_writes() {
     }
     let shown = run(&far, &format!("acl token read -accessor-id={id}")).expect("read");
     assert!((0..5).all(|n| shown.contains(&format!(" - p{n}"))), "{shown}");
+
+    // The secondary datacenter has a copy of each user, so logins need no primary one.
+    for (path, password) in [("user", "first"), ("user/ann", "second")] {
+        let user = json!({"Name": "ann", "Password": password}).to_string();
+        far.put(&format!("/v1/acl/{path}?token={ROOT}"), &user);
+        wait_for_login(&far, password);
+    }
+    near.kill();
+    wait_for_login(&far, "second");
+    assert_eq!(log_in(&far, "first").status, 403);
 }
 
 #[test]
@@ -98,6 +119,10 @@ fn the_down_policy_applies_while_the_primary_datacenter_is_down() {
     };
     far.wait_for_leader();
     write(200, "true");
+    // Without copies of the tokens, the primary datacenter checks passwords.
+    AppClient::of(&near).with("X-Consul-Token", ROOT).wait_until_ready();
+    far.put(&format!("/v1/acl/user?token={ROOT}"), r#"{"Name": "ann", "Password": "x"}"#);
+    assert_eq!([log_in(&far, "x").status, log_in(&far, "y").status], [200, 403]);
     near.kill();
     write(403, "'primary-dc-down' lacks permission 'key:write'");
 }

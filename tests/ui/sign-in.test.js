@@ -118,6 +118,28 @@ test('a login with an auth method creates a token, and signing out deletes it', 
   assert.equal(await page.evaluate(() => localStorage.length + sessionStorage.length), 0);
 });
 
+test('a user signs in with a name and password, and signing out keeps the token', async (t) => {
+  await agent.put('/v1/acl/user', { Name: 'ann', Password: ' pä ss ', ServiceIdentities: [{ ServiceName: 'cart' }] });
+  const page = await open(t, agent, '/ui/dc1/acls/tokens/self');
+  const dialog = page.getByRole('dialog');
+  const submit = dialog.getByRole('button', { name: 'Sign in' });
+  await page.getByRole('banner').getByRole('button', { name: 'Sign in' }).click();
+  await dialog.getByRole('button', { name: 'Use a name and password' }).click();
+  await dialog.getByLabel('User name').fill('ann');
+  await dialog.getByLabel('Password', { exact: true }).fill('pä ss');
+  await submit.click();
+  await dialog.getByText('The name or the password is wrong').waitFor();
+  await dialog.getByLabel('Password', { exact: true }).fill(' pä ss ');
+  await submit.click();
+  await page.getByText('Run service cart').first().waitFor();
+
+  await page.getByRole('button', { name: 'Account' }).click();
+  await page.getByRole('button', { name: 'Sign out' }).click();
+  await page.getByText('You are not signed in').waitFor();
+  assert.equal((await agent.get('/v1/acl/users')).length, 1);
+  assert.equal(await page.evaluate(() => localStorage.length + sessionStorage.length), 0);
+});
+
 test('a provider signs the user in, and sends the browser back to the same page', async (t) => {
   const issuer = await startProvider(t);
   await agent.put('/v1/acl/auth-method', {

@@ -56,6 +56,30 @@ async fn expect(server: &TestServer, table: &[(&str, &str, u16, &str)]) {
 }
 
 #[tokio::test]
+async fn servers_without_queues_still_show_why_a_lock_was_refused() {
+    let server = open(|request| match &request.op {
+        Op::Kv(KvWrite::Acquire { .. }) => reply(Body::Bool(false)),
+        Op::KvGet { key } if key == "held" => {
+            let row = KvV1 { session: Some(SessionId([1; 16])), ..(*entry("held", "")).clone() };
+            reply(Body::KvEntry(Some(Arc::new(row))))
+        }
+        Op::KvGet { key } if key == "free" => {
+            let row = KvV1 { modify_index: LogIndex(1), ..(*entry("free", "")).clone() };
+            reply(Body::KvEntry(Some(Arc::new(row))))
+        }
+        Op::KvGet { .. } => Err(RpcError::NoLeader),
+        _ => Err(RpcError::Protocol("unknown operation".to_owned())),
+    })
+    .await;
+    for (key, reason) in [("held", "held"), ("free", "lock-delay"), ("other", "unknown")] {
+        let seen = server.send("PUT", &format!("/v1/kv/{key}?acquire=s"), "", b"").await;
+        assert_eq!((&*seen.text(), seen.header("x-muster-lock-reason")), ("false", Some(reason)));
+    }
+    let text = "the servers run a release without the lock queue: upgrade all of them";
+    expect(&server, &[("PUT", "/v1/kv/held?acquire=s&queue", 500, text)]).await;
+}
+
+#[tokio::test]
 async fn kv_statuses_and_texts() {
     let server = open(kv_script).await;
     let there = r#"[{"LockIndex":0,"Key":"there","Flags":42,"Value":"PHY+","CreateIndex":31,"ModifyIndex":57}]"#;

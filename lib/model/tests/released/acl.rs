@@ -32,7 +32,7 @@ fn templated() -> Vec<TemplatedPolicyV1> {
     vec![TemplatedPolicyV1 { template, name, datacenters: vec!["dc2".into()] }]
 }
 
-fn token() -> AclTokenV1 {
+pub(super) fn token() -> AclTokenV1 {
     AclTokenV1 {
         accessor: ID,
         secret: SecretV1("secret".into()),

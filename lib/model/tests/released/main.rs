@@ -36,6 +36,7 @@ mod appconfig;
 mod config_entry;
 mod namespace;
 mod range;
+mod users;
 
 const LIMIT: usize = 1 << 16;
 
@@ -440,6 +441,7 @@ fn written() -> BTreeMap<String, Vec<u8>> {
     for (name, op) in ops()
         .into_iter()
         .chain(acl::ops())
+        .chain(users::ops())
         .chain(config_entry::ops())
         .chain(namespace::ops())
         .chain(range::ops())
@@ -461,6 +463,7 @@ fn written() -> BTreeMap<String, Vec<u8>> {
     for (name, body) in bodies()
         .into_iter()
         .chain(acl::bodies())
+        .chain(users::bodies())
         .chain(config_entry::bodies())
         .chain(namespace::bodies())
         .chain(range::bodies())
@@ -485,6 +488,7 @@ fn written() -> BTreeMap<String, Vec<u8>> {
     let commands = commands()
         .into_iter()
         .chain(acl::commands())
+        .chain(users::commands())
         .chain(config_entry::commands())
         .chain(namespace::commands())
         .chain(range::commands())

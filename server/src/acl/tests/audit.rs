@@ -22,7 +22,7 @@ impl AuditSink for Lines {
 }
 
 impl Lines {
-    fn take(&self) -> Vec<Value> {
+    pub(super) fn take(&self) -> Vec<Value> {
         let lines = std::mem::take(&mut *rt::lock(&self.0));
         lines.iter().map(|line| serde_json::from_str(line).expect("JSON")).collect()
     }
@@ -36,7 +36,7 @@ impl Lines {
     }
 }
 
-fn audited() -> (TestEndpoint, Arc<Lines>) {
+pub(super) fn audited() -> (TestEndpoint, Arc<Lines>) {
     let lines = Arc::new(Lines::default());
     (stage_with(|config| config.audit = Some(Arc::clone(&lines) as Arc<dyn AuditSink>)), lines)
 }

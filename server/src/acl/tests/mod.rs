@@ -4,12 +4,14 @@ mod appconfig;
 mod audit;
 mod catalog;
 mod config_entries;
+mod etcd;
 mod filters;
 mod objects;
 mod permissions;
 mod ranges;
 mod secrets;
 mod tokens;
+mod users;
 mod validation;
 
 use std::sync::Arc;

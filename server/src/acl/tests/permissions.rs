@@ -5,6 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use futures_util::stream;
 use model::acl::{AclPolicyInput, AclRead};
 use model::config_entry::{ConfigEntryRead, ConfigEntryWrite};
+use model::etcd_auth::{EtcdAuthEditV1, EtcdAuthOp};
 use model::gossip::event::UserEvent;
 use model::query::{QueryExecution, QueryWrite, RemoteExecution};
 use model::row::{
@@ -205,7 +206,10 @@ fn expected(op: &Op) -> (Needs, Option<Op>) {
         Op::LockedKeys { holders: LockHolders::Node(_), .. } => {
             (Needs::Read, Op::LockedKeys { holders: LockHolders::All, limit: 1 })
         }
-        Op::LockedKeys { .. } => (Needs::Token, Op::Namespaces { name: None }),
+        Op::LockedKeys { .. } => (Needs::Token, Op::LockQueue { key: "a".into(), session: None }),
+        Op::LockQueue { .. } => (Needs::Read, EtcdAuthOp::Edit(EtcdAuthEditV1::Disable).into()),
+        // The module `etcd` tests the other operations of this family.
+        Op::EtcdAuth(_) => (Needs::Write, Op::Namespaces { name: None }),
         Op::Namespaces { .. } => {
             let delete = model::command::NamespaceCommandV1::Delete("dev".into());
             (Needs::Token, Op::NamespaceWrite(Box::new(delete)))
@@ -248,7 +252,12 @@ fn expected_of_read(read: &AclRead) -> (Needs, Option<Op>) {
         AclRead::BindingRule { .. } => {
             (Needs::Read, AclRead::BindingRules { auth_method: "".into() })
         }
-        AclRead::BindingRules { .. } => (Needs::Read, AclRead::OidcMethods),
+        AclRead::BindingRules { .. } => (Needs::Read, AclRead::User { name: text() }),
+        AclRead::User { .. } => (Needs::Read, AclRead::Users),
+        // The module `users` tests logins.
+        AclRead::Users | AclRead::Login { .. } | AclRead::SigningToken { .. } => {
+            (Needs::Read, AclRead::OidcMethods)
+        }
         // These reads need no permission. The module `tokens` tests `OwnToken`.
         AclRead::OidcMethods | AclRead::OwnToken { .. } => {
             let write = AclWrite::PolicyCreate(AclPolicyInput::default());

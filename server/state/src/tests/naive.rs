@@ -117,6 +117,9 @@ impl Naive {
                 }
                 held
             }
+            KvCommandV1::AcquireOrWait(..) | KvCommandV1::PassLock(_) => {
+                unreachable!("the module `lock_queue` has the model of queues")
+            }
             KvCommandV1::Delete(key) => {
                 self.delete(|k| k == key, key, at);
                 true

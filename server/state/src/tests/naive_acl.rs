@@ -31,6 +31,7 @@ fn key(row: &AclRowV1) -> Key {
         AclRowV1::Role(row) => (Table::AclRoles, row.id.to_string()),
         AclRowV1::AuthMethod(row) => (Table::AclAuthMethods, row.name.to_lowercase()),
         AclRowV1::BindingRule(row) => (Table::AclBindingRules, row.id.to_string()),
+        AclRowV1::User(row) => (Table::AclUsers, row.accessor.to_string()),
     }
 }
 
@@ -41,6 +42,7 @@ fn wanted(key: &AclKeyV1) -> Key {
         AclKeyV1::Role(id) => (Table::AclRoles, id.to_string()),
         AclKeyV1::AuthMethod(name) => (Table::AclAuthMethods, name.to_lowercase()),
         AclKeyV1::BindingRule(id) => (Table::AclBindingRules, id.to_string()),
+        AclKeyV1::User(id) => (Table::AclUsers, id.to_string()),
     }
 }
 
@@ -50,6 +52,7 @@ fn claims(row: &AclRowV1) -> BTreeSet<Key> {
         AclRowV1::Token(row) => vec![row.accessor.to_string(), row.secret.0.to_string()],
         AclRowV1::Policy(row) => vec![row.name.to_lowercase()],
         AclRowV1::Role(row) => vec![row.name.to_lowercase()],
+        AclRowV1::User(row) => vec![row.name.to_lowercase()],
         AclRowV1::AuthMethod(_) | AclRowV1::BindingRule(_) => vec![],
     };
     texts.into_iter().map(|text| (key(row).0, text)).collect()
@@ -62,6 +65,7 @@ fn indexes(row: &mut AclRowV1) -> [&mut LogIndex; 2] {
         AclRowV1::Role(row) => [&mut row.create_index, &mut row.modify_index],
         AclRowV1::AuthMethod(row) => [&mut row.create_index, &mut row.modify_index],
         AclRowV1::BindingRule(row) => [&mut row.create_index, &mut row.modify_index],
+        AclRowV1::User(row) => [&mut row.create_index, &mut row.modify_index],
     }
 }
 

@@ -120,6 +120,8 @@ pub(super) fn servers(request: &Request) -> RpcResult {
             AclRead::OidcMethods => methods(true),
             AclRead::BindingRule { id } => rules(&**id == ID),
             AclRead::BindingRules { .. } => rules(false),
+            AclRead::User { .. } | AclRead::Users => AclReply::Users(Vec::new(), names()),
+            AclRead::Login { .. } | AclRead::SigningToken { .. } => tokens(true),
             AclRead::Identity => return identity(request),
             AclRead::Replication => AclReply::Replication(AclReplication::default()),
         },
@@ -139,6 +141,10 @@ pub(super) fn servers(request: &Request) -> RpcResult {
             | AclWrite::RoleDelete { id }
             | AclWrite::BindingRuleDelete { id } => AclReply::Deleted(&**id == ID),
             AclWrite::AuthMethodDelete { name } => AclReply::Deleted(&**name == "m"),
+            AclWrite::UserCreate(_) | AclWrite::UserUpdate(_) => {
+                AclReply::Users(Vec::new(), names())
+            }
+            AclWrite::UserDelete { .. } => AclReply::Deleted(false),
             AclWrite::Logout => AclReply::Deleted(true),
             AclWrite::OidcStart(_) => AclReply::LoginUrl(SecretV1("https://idp/?a=1&b=2".into())),
         },
