@@ -59,6 +59,16 @@ pub enum Bug {
     NotBeforeIgnored,
     /// The first file of a batch gets a log entry of its own.
     BatchSplit,
+    /// A waiting read of changes takes the index up to which it is complete for the next one to read.
+    StreamSkipsEntry,
+    /// A waiting read of changes continues at the revision of its server, even if that is behind.
+    StreamRewound,
+    /// The leader evaluates the comparisons of a transaction on ranges before it proposes it.
+    ComparedBeforeLog,
+    /// A renewal of a client lease is confirmed, but does not restart its timer.
+    RenewalIgnored,
+    /// A session that should wait for a lock only tries to acquire it.
+    WaiterNotQueued,
 }
 
 #[cfg(feature = "planted")]

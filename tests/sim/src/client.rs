@@ -2,6 +2,7 @@
 //! response in the history. If a write gets no response, the client repeats the write with the same
 //! number. Servers apply only one write with this number.
 
+mod ranges;
 mod releases;
 
 use std::sync::Arc;
@@ -20,6 +21,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::history::{Hold, parse};
+use crate::invariants::TtlHolder;
 use crate::linear::Event;
 use crate::objects::{Acquired, GROUP, GroupOp, LockOp, RegisterOp};
 use crate::world::{Running, World};
@@ -107,11 +109,18 @@ impl Client {
             sleep(Duration::from_millis(least + self.world.rng.below(most - least + 1))).await;
             match self.world.rng.below(100) {
                 _ if self.world.is_hushed() => self.read(self.world.rng.below(REGISTERS)).await,
+                _ if self.goes_beyond_consul() => self.use_ranges().await,
                 0..55 => self.use_register().await,
                 55..78 => self.use_group().await,
                 _ => self.use_lock().await,
             }
         }
+    }
+
+    /// Decides at random whether to use a transaction on ranges or the lock queue, if the scenario
+    /// has them.
+    fn goes_beyond_consul(&self) -> bool {
+        self.world.scenario.has_revisions && self.world.rng.below(2) == 0
     }
 
     async fn use_register(&mut self) {
@@ -352,7 +361,8 @@ impl Client {
         let called = self.world.event();
         match self.world.rng.below(100) {
             0..40 => {
-                let write = KvWrite::Acquire { key: key.clone(), value, flags: 0, session: name };
+                let waits = self.goes_beyond_consul();
+                let write = acquire(key.clone(), value, name, waits);
                 let (written, stamp) = self.write(Op::Kv(write)).await;
                 let answer = match written {
                     Written::Yes(Reply { body: Body::Bool(true), .. }) => Some(Acquired::Yes),
@@ -368,7 +378,7 @@ impl Client {
                 self.locked(
                     &key,
                     called,
-                    LockOp::Acquire { session, answer },
+                    LockOp::Acquire { session, waits, answer },
                     answer.is_some(),
                     stamp,
                 );
@@ -382,6 +392,16 @@ impl Client {
                     _ => return,
                 };
                 self.locked(&key, called, LockOp::Release { session, held }, held.is_some(), stamp);
+            }
+            70..92 if self.goes_beyond_consul() => {
+                let Some(server) = self.world.any() else { return };
+                let request = Request::new(Op::LockQueue { key: key.clone(), session: None });
+                if let Some(Ok(Reply { body: Body::LockQueue(queue), .. })) =
+                    self.ask(&server, request).await
+                {
+                    let op = LockOp::Queue { holder: queue.holder, waiters: queue.waiters };
+                    self.locked(&key, called, op, true, None);
+                }
             }
             70..92 => {
                 let Some(server) = self.world.any() else { return };
@@ -449,7 +469,7 @@ impl Client {
                 sleep(Duration::from_millis(300)).await;
                 continue;
             };
-            self.told(id, asked_us, ttl_us);
+            self.told(TtlHolder::Session(id), asked_us, ttl_us);
             let delay_us = delay_ms * (1_000 - self.world.drift_ppm() / 1_000);
             for _ in 0..self.world.rng.below(8) {
                 self.use_delayed(id, delay_us).await;
@@ -459,7 +479,7 @@ impl Client {
                 let asked_us = self.world.trace.now_us();
                 let renew = Request::new(Op::SessionRenew { id: id.to_string().into() });
                 if let Some(Ok(_)) = self.ask(&server, renew).await {
-                    self.told(id, asked_us, ttl_us);
+                    self.told(TtlHolder::Session(id), asked_us, ttl_us);
                 }
             }
             sleep(Duration::from_secs(self.world.rng.below(4))).await;
@@ -475,7 +495,7 @@ impl Client {
         let asked_us = self.world.trace.now_us();
         match self.world.rng.below(10) {
             0..6 => {
-                let write = KvWrite::Acquire { key: key.clone(), value, flags: 0, session };
+                let write = acquire(key.clone(), value, session, self.goes_beyond_consul());
                 let (written, _) = self.write(Op::Kv(write)).await;
                 if let Written::Yes(Reply { body: Body::Bool(true), .. }) = written {
                     let (told_us, left_us) = (self.world.trace.now_us(), None);
@@ -522,7 +542,7 @@ impl Client {
         }
     }
 
-    fn told(&self, id: SessionId, asked_us: u64, ttl_us: u64) {
+    fn told(&self, id: TtlHolder, asked_us: u64, ttl_us: u64) {
         let judged = self.world.invariants().expiry.told(id, asked_us, ttl_us);
         if let Err(what) = judged {
             self.world.fail(what);
@@ -685,6 +705,14 @@ fn row(reply: &Reply) -> Option<&KvV1> {
     match &reply.body {
         Body::KvEntry(row) => row.as_deref(),
         _ => None,
+    }
+}
+
+/// Acquires a lock. With `waits`, the session joins the queue if another one holds the lock.
+fn acquire(key: Bytes, value: Bytes, session: Name, waits: bool) -> KvWrite {
+    match waits {
+        true => KvWrite::AcquireOrWait { key, value, flags: 0, session },
+        false => KvWrite::Acquire { key, value, flags: 0, session },
     }
 }
 

@@ -13,8 +13,8 @@ use model::{LogIndex, SessionId};
 pub(crate) use self::releases::KnownContent;
 use self::releases::Releases;
 use crate::client::{LOCKS, REGISTERS, group_key, lock_key, register_key};
-use crate::invariants::Invariants;
 use crate::invariants::restores::Tables;
+use crate::invariants::{Invariants, TtlHolder};
 use crate::linear::{Event, Object, Verdict, check};
 use crate::objects::{GROUP, Group, GroupOp, Lock, LockOp, Register, RegisterOp};
 
@@ -105,6 +105,10 @@ pub struct Counts {
     pub holds: u64,
     /// Number of acknowledged releases of configuration files.
     pub releases: u64,
+    /// Number of log entries that streams have delivered.
+    pub streamed: u64,
+    /// Number of acknowledged renewals of client leases.
+    pub renewals: u64,
 }
 
 /// Parses the number in a value that a client wrote.
@@ -147,7 +151,7 @@ impl History {
             return Ok(());
         }
         for hold in &self.holds {
-            let alive_us = invariants.expiry.alive_until(hold.session);
+            let alive_us = invariants.expiry.alive_until(TtlHolder::Session(hold.session));
             let end_us =
                 hold.left_us.unwrap_or(alive_us + hold.delay_us).min(alive_us + hold.delay_us);
             let other = self.holds.iter().find(|other| {

@@ -66,6 +66,8 @@ impl Object for Register {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub(crate) struct Lock {
     holder: Option<SessionId>,
+    /// The sessions in the lock's queue, the next one first.
+    waiters: Vec<SessionId>,
     live: BTreeSet<SessionId>,
 }
 
@@ -84,8 +86,10 @@ pub(crate) enum LockOp {
     Begin {
         session: SessionId,
     },
+    /// With `waits`, the session joins the queue if it does not get the lock.
     Acquire {
         session: SessionId,
+        waits: bool,
         answer: Option<Acquired>,
     },
     Release {
@@ -98,11 +102,27 @@ pub(crate) enum LockOp {
     Look {
         holder: Option<SessionId>,
     },
+    Queue {
+        holder: Option<SessionId>,
+        waiters: Vec<SessionId>,
+    },
     /// A restore replaced the lock's holder and the set of existing sessions by these values.
     Restore {
         holder: Option<SessionId>,
         live: BTreeSet<SessionId>,
     },
+}
+
+impl Lock {
+    /// Takes the lock, or its place in the queue, from a session. Returns whether it had one.
+    fn leave(&mut self, session: SessionId) -> bool {
+        let had_one = self.holder == Some(session) || self.waiters.contains(&session);
+        self.waiters.retain(|waiter| *waiter != session);
+        if self.holder == Some(session) {
+            self.holder = (!self.waiters.is_empty()).then(|| self.waiters.remove(0));
+        }
+        had_one
+    }
 }
 
 impl Object for Lock {
@@ -111,7 +131,7 @@ impl Object for Lock {
     fn step(&self, op: &LockOp) -> Option<Self> {
         let mut next = self.clone();
         match op {
-            LockOp::Acquire { session, answer } => {
+            LockOp::Acquire { session, waits, answer } => {
                 let free = self.holder.is_none_or(|holder| holder == *session);
                 let says = match (self.live.contains(session), free) {
                     (false, _) => Acquired::NoSession,
@@ -121,27 +141,30 @@ impl Object for Lock {
                 if says == Acquired::Yes {
                     next.holder = Some(*session);
                 }
+                if says == Acquired::No && *waits && !self.waiters.contains(session) {
+                    next.waiters.push(*session);
+                }
                 answer.is_none_or(|answer| answer == says).then_some(next)
             }
             LockOp::Release { session, held } => {
-                let holds = self.holder == Some(*session);
-                if holds {
-                    next.holder = None;
-                }
+                let holds = next.leave(*session);
                 held.is_none_or(|held| held == holds).then_some(next)
             }
             LockOp::End { session } => {
                 next.live.remove(session);
-                if self.holder == Some(*session) {
-                    next.holder = None;
-                }
+                next.leave(*session);
                 Some(next)
             }
             LockOp::Begin { session } => {
                 next.live.insert(*session);
                 Some(next)
             }
-            LockOp::Restore { holder, live } => Some(Self { holder: *holder, live: live.clone() }),
+            LockOp::Restore { holder, live } => {
+                Some(Self { holder: *holder, waiters: Vec::new(), live: live.clone() })
+            }
+            LockOp::Queue { holder, waiters } => {
+                (self.holder == *holder && self.waiters == *waiters).then_some(next)
+            }
             LockOp::Look { holder } => (self.holder == *holder).then_some(next),
         }
     }
@@ -219,7 +242,8 @@ mod tests {
 
     #[test]
     fn a_lock_has_one_holder_and_is_released_with_its_session() {
-        let acquire = |session, answer| LockOp::Acquire { session, answer: Some(answer) };
+        let acquire =
+            |session, answer| LockOp::Acquire { session, waits: false, answer: Some(answer) };
         let mut lock = Lock::default();
         let restored = |holder, live| LockOp::Restore { holder, live: BTreeSet::from([live]) };
         for (op, fits) in [
@@ -244,6 +268,12 @@ mod tests {
             (acquire(B, Acquired::NoSession), true),
             (LockOp::Release { session: A, held: Some(true) }, true),
             (acquire(A, Acquired::Yes), true),
+            (LockOp::Begin { session: B }, true),
+            (LockOp::Acquire { session: B, waits: true, answer: Some(Acquired::No) }, true),
+            (LockOp::Queue { holder: Some(A), waiters: vec![] }, false),
+            (LockOp::Release { session: A, held: Some(true) }, true),
+            (acquire(A, Acquired::Yes), false),
+            (LockOp::Queue { holder: Some(B), waiters: vec![] }, true),
         ] {
             let next = lock.step(&op);
             assert_eq!(next.is_some(), fits, "{op:?} on {lock:?}");

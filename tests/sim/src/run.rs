@@ -7,12 +7,13 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
-use model::NodeId;
+use model::range::KeyRangeV1;
 use model::row::NodeV1;
 use model::rpc::{KvWrite, Op, Registration, Request};
+use model::{DEFAULT_NAMESPACE, NodeId};
 use tokio::time::{sleep, timeout};
 
-use crate::client::{Client, NODE, REGISTERS, WATCH_MAX, register_key};
+use crate::client::{Client, NODE, REGISTERS, WATCH_MAX, group_key, register_key};
 use crate::history::Counts;
 use crate::net::node_id;
 use crate::scenario::Scenario;
@@ -48,7 +49,7 @@ pub struct Report {
     pub term: u64,
     /// Number of committed entries.
     pub entries: u64,
-    /// Number of sessions that expired.
+    /// Number of sessions and client leases that expired.
     pub expired: usize,
     /// Virtual time that the run took.
     pub time: Duration,
@@ -167,6 +168,9 @@ async fn tell(world: &Arc<World>) -> Result<(), String> {
     if scenario.publishers > 0 {
         within(FORM_MAX, "a policy is set", Client::new(world, 400).keep_all_releases()).await?;
     }
+    if scenario.has_revisions {
+        within(FORM_MAX, "the history is on", Client::new(world, 600).keep_history()).await?;
+    }
     let clients = world.tasks.child();
     for number in 0..scenario.clients {
         clients.spawn("client", Client::new(world, number).run(clients.token()));
@@ -187,6 +191,14 @@ async fn tell(world: &Arc<World>) -> Result<(), String> {
     for number in 0..scenario.publishers {
         clients.spawn("publisher", Client::new(world, 400 + number).publish(clients.token()));
         watchers.spawn_until_stop("subscriber", Client::new(world, 500 + number).subscribe());
+    }
+    let registers = || KeyRangeV1::prefix("register/");
+    let followed = [vec![], vec![registers()], vec![registers(), KeyRangeV1::key(group_key(1))]];
+    let streams = if scenario.has_revisions { followed.len() } else { 0 };
+    for (number, ranges) in followed.into_iter().enumerate().take(streams) {
+        let stream = Client::new(world, 600 + number).follow_changes(ranges);
+        watchers.spawn_until_stop("stream", stream);
+        clients.spawn("leases", Client::new(world, 700 + number).keep_leases(clients.token()));
     }
     for number in scenario.voters + 1..=scenario.voters + scenario.spares {
         world.add(number, false)?;
@@ -214,6 +226,11 @@ async fn tell(world: &Arc<World>) -> Result<(), String> {
     watchers.stop();
     equal(world).await?;
     let invariants = world.invariants();
+    invariants.streams.judge_end(streams, registers())?;
+    let leases = invariants.reference.state().clients(DEFAULT_NAMESPACE).leases().total();
+    if leases > 0 {
+        return Err(format!("{leases} leases did not end, although no client renews them"));
+    }
     world.history().judge(&invariants)
 }
 

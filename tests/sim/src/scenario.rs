@@ -23,6 +23,8 @@ pub struct Scenario {
     pub restorers: usize,
     /// Number of clients that change configuration files. As many others follow these files.
     pub publishers: usize,
+    /// Whether clients also use transactions on ranges, the history, client leases and lock queues.
+    pub has_revisions: bool,
     /// Minimum and maximum pause of a client between requests, in milliseconds.
     pub think_ms: (u64, u64),
     /// Number of entries after which a snapshot is taken.
@@ -186,6 +188,7 @@ impl Scenario {
             clients: 5,
             restorers: 0,
             publishers: 0,
+            has_revisions: false,
             think_ms: (0, 120),
             snapshot_every: 20 + seed % 7 * 40,
             trailing: seed % 5 * 25,
@@ -205,6 +208,11 @@ impl Scenario {
     /// Like [`Self::new`], but shorter, and with clients of configuration files.
     pub fn releases(seed: u64) -> Self {
         Self { chaos: Duration::from_secs(20), clients: 1, publishers: 2, ..Self::new(seed) }
+    }
+
+    /// Like [`Self::new`], but shorter, and with clients that behave like those of etcd.
+    pub fn revisions(seed: u64) -> Self {
+        Self { chaos: Duration::from_secs(20), has_revisions: true, ..Self::new(seed) }
     }
 
     /// Like [`Self::new`], but shorter, and with writes that follow each other so closely that the

@@ -113,22 +113,47 @@ fn a_server_with_an_empty_log_that_takes_part() {
 }
 
 /// Like [`find`], and requires that the invariant with this text has found the bug.
-fn find_in_releases(bug: Bug, invariant: &str) {
-    let failure = find(bug, Scenario::releases).failure.unwrap_or_default();
-    assert!(failure.starts_with(invariant), "{failure}");
+fn find_by(invariant: &str, bug: Bug, scenario: fn(u64) -> Scenario) {
+    let failure = find(bug, scenario).failure.unwrap_or_default();
+    assert!(failure.lines().next().is_some_and(|line| line.contains(invariant)), "{failure}");
 }
 
 #[test]
 fn a_release_that_is_acknowledged_without_a_commit() {
-    find_in_releases(Bug::ReleaseNotCommitted, "a release is lost");
+    find_by("a release is lost", Bug::ReleaseNotCommitted, Scenario::releases);
 }
 
 #[test]
 fn a_read_of_files_that_does_not_wait_for_a_known_index() {
-    find_in_releases(Bug::NotBeforeIgnored, "a client goes back to an older release");
+    find_by("a client goes back to an older release", Bug::NotBeforeIgnored, Scenario::releases);
 }
 
 #[test]
 fn a_batch_of_files_in_two_log_entries() {
-    find_in_releases(Bug::BatchSplit, "a batch is seen in part");
+    find_by("a batch is seen in part", Bug::BatchSplit, Scenario::releases);
+}
+
+#[test]
+fn a_waiting_stream_that_skips_the_next_entry() {
+    find_by("a stream misses", Bug::StreamSkipsEntry, Scenario::revisions);
+}
+
+#[test]
+fn a_stream_that_goes_back_on_a_server_that_is_behind() {
+    find_by("a stream repeats", Bug::StreamRewound, Scenario::revisions);
+}
+
+#[test]
+fn a_comparison_before_the_proposal() {
+    find_by("is not linearizable", Bug::ComparedBeforeLog, Scenario::revisions);
+}
+
+#[test]
+fn a_renewal_that_does_not_extend_its_lease() {
+    find_by("ended early", Bug::RenewalIgnored, Scenario::revisions);
+}
+
+#[test]
+fn a_waiter_that_is_not_queued() {
+    find_by("is not linearizable", Bug::WaiterNotQueued, Scenario::revisions);
 }

@@ -26,6 +26,8 @@ const BUSY_SEEDS: u64 = 8;
 const BLACKOUTS_SEEDS: u64 = 5;
 /// Default number of seeds of `Scenario::releases`.
 const RELEASES_SEEDS: u64 = 6;
+/// Default number of seeds of `Scenario::revisions`.
+const REVISIONS_SEEDS: u64 = 6;
 
 fn variable(name: &str) -> Option<u64> {
     #[expect(clippy::disallowed_methods, reason = "environment variables select the seeds")]
@@ -38,7 +40,7 @@ fn show(seed: u64, report: &Report, took: Duration) {
     let Report { counts, crashes, term, entries, expired, time, .. } = report;
     println!(
         "seed {seed}: {time:?} in {took:.1?}, {counts:?}, {crashes} crashes, term {term}, {entries} \
-         entries, {expired} sessions expired"
+         entries, {expired} sessions and leases expired"
     );
 }
 
@@ -134,4 +136,9 @@ fn wipes() {
 #[test]
 fn releases() {
     all_well("seeds::releases", RELEASES_SEEDS, Scenario::releases);
+}
+
+#[test]
+fn revisions() {
+    all_well("seeds::revisions", REVISIONS_SEEDS, Scenario::revisions);
 }

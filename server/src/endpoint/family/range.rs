@@ -5,11 +5,12 @@ use std::time::Duration;
 use model::LogIndex;
 use model::command::Command;
 use model::history::{ChangesRead, HistoryCommandV1, HistoryModeV1, HistoryOp, HistorySettingsV1};
-use model::range::{REQUEST_BYTES_MAX, RangeRejectionV1};
+use model::range::{REQUEST_BYTES_MAX, RangeRejectionV1, RangeTxnV1};
 use model::rpc::{Body, Op, RpcError};
 
 use crate::endpoint::write::WriteScope;
 use crate::endpoint::{Endpoint, rejected};
+use crate::planted::{Bug, planted};
 
 /// Interval at which a waiting read of changes moves past the writes of other keys.
 const SKIP_INTERVAL: Duration = Duration::from_secs(1);
@@ -51,11 +52,34 @@ pub(in crate::endpoint) fn skip_other_changes(op: &mut Op, found: &Body) -> Opti
     if read.ranges.is_empty() || !batch.entries.is_empty() {
         return None;
     }
-    read.after = read.after.max(Some(batch.complete));
+    read.after = match batch.complete {
+        complete if planted(Bug::StreamSkipsEntry) => {
+            read.after.max(Some(LogIndex(complete.0 + 1)))
+        }
+        complete if planted(Bug::StreamRewound) => Some(complete),
+        complete => read.after.max(Some(complete)),
+    };
     Some(SKIP_INTERVAL)
 }
 
 impl Endpoint {
+    pub(in crate::endpoint) async fn write_ranges(
+        &self,
+        frame: &WriteScope<'_>,
+        txn: &RangeTxnV1,
+    ) -> Result<(LogIndex, Body), RpcError> {
+        let mut txn = Box::new(txn.clone());
+        if planted(Bug::ComparedBeforeLog) {
+            let test = RangeTxnV1 { comparisons: txn.comparisons.clone(), ..RangeTxnV1::default() };
+            let (state, test) = (self.parts.consensus.state(), Op::RangeTxn(test.into()));
+            let found = state::query_revisions(&state, frame.namespace, &test)?.map(|it| it.body);
+            if matches!(found, Some(Body::RangeTxn(outcome)) if outcome.succeeded) {
+                txn.comparisons.clear();
+            }
+        }
+        self.propose(frame, Command::RangeTxnV1(txn)).await
+    }
+
     pub(in crate::endpoint) async fn write_history(
         &self,
         frame: &WriteScope<'_>,

@@ -6,6 +6,7 @@ use model::range::KEY_BYTES_MAX;
 use model::rpc::{KvWrite, RpcError};
 
 use crate::endpoint::rejected;
+use crate::planted::{Bug, planted};
 
 /// Result of validating a write to a key.
 #[derive(Debug, PartialEq, Eq)]
@@ -47,6 +48,9 @@ pub(super) fn check(write: &KvWrite, value_bytes_max: usize) -> Result<CheckedWr
             KvCommandV1::Cas(put(key, value, *flags), *index)
         }
         KvWrite::Acquire { key, value, flags, session } => {
+            KvCommandV1::Acquire(put(key, value, *flags), parse_valid(session)?)
+        }
+        KvWrite::AcquireOrWait { key, value, flags, session } if planted(Bug::WaiterNotQueued) => {
             KvCommandV1::Acquire(put(key, value, *flags), parse_valid(session)?)
         }
         KvWrite::AcquireOrWait { key, value, flags, session } => {

@@ -153,7 +153,7 @@ impl Endpoint {
                 // removed because of missing permissions.
                 Ok((index, acl::filter(frame.subject, op, body)?.0))
             }
-            Op::RangeTxn(txn) => self.propose(frame, Command::RangeTxnV1(txn.clone())).await,
+            Op::RangeTxn(txn) => self.write_ranges(frame, txn).await,
             Op::History(op) => self.write_history(frame, op).await,
             Op::TransferLeader { to } => self.transfer(*to).await,
             Op::RemovePeer { id } => self.remove_peer(*id).await,

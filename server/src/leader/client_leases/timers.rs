@@ -18,6 +18,7 @@ use state::{ClientLeases, ClientReader, State};
 use tokio::time::Instant;
 
 use crate::leader::timers::{TICK, TimerClock};
+use crate::planted::{Bug, planted};
 
 /// Time that a new leader adds for the leases of instances, in milliseconds. After an outage, agents
 /// need a few seconds to find the servers again.
@@ -210,6 +211,7 @@ impl SpaceTimers {
     fn renew(&mut self, row: &ClientLeaseV1, now_ms: u64) -> bool {
         match self.by_key.get_mut(&row.key).filter(|timer| timer.stamp >= row.modify_index) {
             Some(timer) if timer.is_overdue || timer.is_expiring => false,
+            Some(_) if planted(Bug::RenewalIgnored) => true,
             Some(timer) => {
                 timer.deadline_ms = timer.deadline_ms.max(deadline(row, now_ms));
                 timer.late_ms = late_from(row, timer.deadline_ms);

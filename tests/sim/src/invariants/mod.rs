@@ -11,6 +11,7 @@ mod monotone;
 mod order;
 mod replicas;
 pub(crate) mod restores;
+mod streams;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,7 +20,9 @@ use server::sim::{LogPosition, LoggedEntry, RaftStatus};
 use state::State;
 
 pub(crate) use self::committed::Ledger;
+pub(crate) use self::expiry::TtlHolder;
 pub(crate) use self::replicas::Reference;
+pub(crate) use self::streams::Claim;
 
 /// A snapshot of one server.
 pub(crate) struct Sight {
@@ -42,6 +45,7 @@ pub(crate) struct Invariants {
     pub(crate) reference: Reference,
     pub(crate) expiry: expiry::Expiry,
     pub(crate) restores: restores::Restores,
+    pub(crate) streams: streams::Streams,
     leaders: leaders::Leaders,
     matching: matching::Matching,
     completeness: completeness::Completeness,
@@ -99,7 +103,11 @@ impl Invariants {
             }
         }
         let before = self.restores.happened().len();
-        self.reference.follow(&self.ledger, &mut self.restores)?;
+        for change in self.reference.follow(&self.ledger, &mut self.restores)? {
+            self.streams.see(&change);
+            self.expiry.see_change(&change, sight.now_us)?;
+        }
+        self.streams.judge(self.reference.state())?;
         if self.restores.happened().len() > before {
             self.expiry.restored();
         }

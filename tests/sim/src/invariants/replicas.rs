@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use model::LogIndex;
 use model::row::KvV1;
-use state::State;
+use state::{Changes, State};
 use std::sync::Arc;
 
 use super::locks::Locks;
@@ -31,11 +31,13 @@ pub(crate) struct Reference {
 }
 
 impl Reference {
+    /// Applies the entries that were committed since the last call. Returns their changes.
     pub(super) fn follow(
         &mut self,
         ledger: &Ledger,
         restores: &mut Restores,
-    ) -> Result<(), String> {
+    ) -> Result<Changes, String> {
+        let mut made = Vec::new();
         while let Some(committed) = ledger.get(self.next) {
             let index = LogIndex(self.next);
             // Continue with the next entry even after an error. The state would reject the same entry
@@ -61,9 +63,10 @@ impl Reference {
                 if index.0.is_multiple_of(VERIFY_EVERY) {
                     self.state.verify().map_err(|what| format!("state: {what}"))?;
                 }
+                made.extend(done.into_iter().flat_map(|(_, changes)| changes));
             }
         }
-        Ok(())
+        Ok(made)
     }
 
     pub(super) fn see(&mut self, sight: &Sight) -> Result<(), String> {
