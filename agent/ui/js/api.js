@@ -117,13 +117,8 @@ export function remove(path, options) {
  * @returns {Promise<Answer<any>>}
  */
 export async function request(method, path, options = {}) {
-  const { name = '', query = {}, body, signal, timeout = TIMEOUT, token = secret() } = options;
-  const values = Object.entries(query).filter(([, value]) => value !== undefined);
-  const parameters = new URLSearchParams(values.map(([key, value]) => [key, String(value)]));
-  const url = `${path}${encodeURIComponent(name)}${values.length > 0 ? `?${parameters}` : ''}`;
-  /** @type {Record<string, string>} */
-  const headers = {};
-  if (token) headers['X-Consul-Token'] = token;
+  const { body, signal, timeout = TIMEOUT } = options;
+  const { url, headers } = target(path, options);
   const isJson = typeof body === 'object' && !(body instanceof Blob);
   const ends = [AbortSignal.timeout(timeout), ...(signal ? [signal] : [])];
   try {
@@ -146,6 +141,51 @@ export async function request(method, path, options = {}) {
     if (error instanceof ApiError || signal?.aborted) throw error;
     throw new ApiError(0, '');
   }
+}
+
+/**
+ * Yields the objects of a response that has no end. Fails if the agent is silent for too long.
+ *
+ * @param {'/v1/stream'} path
+ * @param {Options & { signal: AbortSignal }} options
+ * @returns {AsyncGenerator<{ Index?: number, Changes?: unknown[] }>}
+ */
+export async function* lines(path, options) {
+  const { url, headers } = target(path, options);
+  const over = new AbortController();
+  let timer = setTimeout(() => over.abort(), TIMEOUT);
+  try {
+    const response = await fetch(url, { headers, signal: AbortSignal.any([options.signal, over.signal]), cache: 'no-store' });
+    if (!response.ok || !response.body) throw new ApiError(response.status, await response.text());
+    const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+    for (let rest = ''; rest.length <= ANSWER_MAX;) {
+      const { done, value } = await reader.read();
+      if (done) return;
+      clearTimeout(timer);
+      timer = setTimeout(() => over.abort(), TIMEOUT);
+      const [first, ...others] = value.split('\n');
+      const texts = [rest + first, ...others];
+      rest = texts.pop() ?? '';
+      for (const text of texts) yield JSON.parse(text);
+    }
+  } finally {
+    clearTimeout(timer);
+    over.abort();
+  }
+}
+
+/**
+ * @param {string} path
+ * @param {Options} options
+ */
+function target(path, { name = '', query = {}, token = secret() }) {
+  const values = Object.entries(query).filter(([, value]) => value !== undefined);
+  const parameters = new URLSearchParams(values.map(([key, value]) => [key, String(value)]));
+  const url = `${path}${encodeURIComponent(name)}${values.length > 0 ? `?${parameters}` : ''}`;
+  /** @type {Record<string, string>} */
+  const headers = {};
+  if (token) headers['X-Consul-Token'] = token;
+  return { url, headers };
 }
 
 /** @param {Response} response */

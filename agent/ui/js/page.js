@@ -15,6 +15,7 @@
 import { changeQuery, here, navigate, pathOf, queryValue } from './address.js';
 import { agent } from './agent.js';
 import * as api from './api.js';
+import { ChangeStream, subjectOf } from './changes.js';
 import { showDialog } from './components/dialog.js';
 import { DEFAULT_NAMESPACE } from './namespaces.js';
 import { Permissions } from './permissions.js';
@@ -26,6 +27,8 @@ import { Watch } from './watch.js';
 export class Page {
   /** @type {Watch<any>[]} */
   #watches = [];
+  /** @type {ChangeStream | undefined} */
+  #stream;
   /** By namespace. @type {Map<string, Permissions>} */
   #permissions = new Map();
 
@@ -79,8 +82,9 @@ export class Page {
   }
 
   /**
-   * Reads data and keeps it current. The first watch of a page learns of changes at once, the others
-   * within seconds; so start with the most important one. `loaded` shows its data and its errors.
+   * Reads data and keeps it current. The first watch of a page learns of changes at once. If it is about
+   * the catalog, so do all others about the catalog. The rest learn of them within seconds; so start
+   * with the most important one. `loaded` shows its data and its errors.
    *
    * Any server may answer, so pages also work without a leader.
    *
@@ -93,7 +97,11 @@ export class Page {
     const query = { stale: true, ...this.query(options) };
     /** @type {import('./watch.js').Read<Reads[Path]>} */
     const read = (more, rest) => api.get(path, { ...options, ...rest, query: { ...query, ...more } });
-    const watch = new Watch(JSON.stringify([path, options.name, query]), read, this.signal);
+    const place = this.query({});
+    const subject = query.dc === place.dc && query.ns === place.ns ? subjectOf(path, options.name ?? '') : undefined;
+    if (subject && this.#watches.length === 0) this.#stream = new ChangeStream(subject, place, this.signal);
+    const stream = subject && this.#stream?.covers(subject) ? this.#stream : undefined;
+    const watch = new Watch(JSON.stringify([path, options.name, query]), read, this.signal, stream);
     this.#watches.push(watch);
     return watch;
   }

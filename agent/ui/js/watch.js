@@ -1,11 +1,12 @@
 /**
- * Data that stays current. A `Watch` reads from the API, and then waits for changes with a blocking
- * query: the agent answers when the data has a higher index than the one that we know.
+ * Data that stays current. A `Watch` reads from the API, and reads again when the data changes. It
+ * learns of changes from the stream of its page (`changes.js`), or else with a blocking query: the
+ * agent answers when the data has a higher index than the one that we know.
  *
  * **Connections.** Over HTTP/1.1, a browser opens at most six connections to an agent, for all tabs
- * together. If blocking queries used them all, clicks would wait for a free one. So each tab has
- * only one blocking query, that of the first watch of the page. Other watches of the page read
- * again every few seconds. Hidden tabs send no requests. So five windows can be open side by side.
+ * together. If waiting requests used them all, clicks would wait for a free one. So each tab has only
+ * one stream or blocking query, that for the first watch of the page. Watches that it does not serve
+ * read again every few seconds. Hidden tabs send no requests. So five windows can be open side by side.
  */
 
 import { ApiError } from './api.js';
@@ -15,6 +16,10 @@ import { redraw } from './dom.js';
 const WAIT = '30s';
 /** Time limit of a blocking query, in milliseconds. The agent may wait up to a sixteenth longer. */
 const WAIT_TIMEOUT = 60_000;
+/** Time after which data is read although the stream has no change, in milliseconds. Permissions can change, too. */
+const UNCHANGED_MAX = 60_000;
+/** With a stream, the pause after a read is at least this many times as long as the read itself. */
+const PAUSE_FACTOR = 4;
 /** Pause between two reads without a blocking query, in milliseconds. */
 const POLL = 5_000;
 /** Shortest pause between two reads, in milliseconds. */
@@ -63,19 +68,22 @@ export class Watch {
   #interrupt = new AbortController();
   #key;
   #read;
+  #stream;
 
   /**
    * @param {string} key identifies the request
    * @param {Read<Data>} read
    * @param {AbortSignal} end ends the watch
+   * @param {import('./changes.js').ChangeStream} [stream] has all changes of the data
    */
-  constructor(key, read, end) {
+  constructor(key, read, end, stream) {
     /** The newest answer; `undefined` before the first one. */
     this.answer = /** @type {import('./api.js').Answer<Data> | undefined} */ (latest.get(key));
     /** Why the last attempt to read failed; `undefined` if it did not. */
     this.error = /** @type {ApiError | undefined} */ (undefined);
     this.#key = key;
     this.#read = read;
+    this.#stream = stream;
     waiting ??= this;
     end.addEventListener('abort', () => {
       if (waiting === this) waiting = undefined;
@@ -117,6 +125,8 @@ export class Watch {
         index = 0;
       }
       if (signal.aborted) index = 0;
+      // Removes the listeners of this round.
+      this.#interrupt.abort();
     }
   }
 
@@ -128,14 +138,24 @@ export class Watch {
    * @param {AbortSignal} signal
    */
   async #readOnce(index, signal) {
-    const blocks = index > 0 && (waiting ??= this) === this;
+    const stream = this.#stream;
+    const [start, streamed] = [performance.now(), stream?.index];
+    const blocks = index > 0 && !streamed && (waiting ??= this) === this;
+    // A stream that opens takes over from the blocking query.
+    if (blocks) stream?.addEventListener('change', () => this.refresh(), { signal });
     const answer = await (blocks
       ? this.#read({ index, wait: WAIT }, { signal, timeout: WAIT_TIMEOUT })
       : this.#read({}, { signal }));
     this.#accept(answer);
     if (answer.index === 0 && waiting === this) waiting = undefined;
     const pause = PAUSE + answer.size / BYTES_PER_MS;
-    await sleep(waiting === this ? pause : Math.max(pause, POLL), signal);
+    await sleep(stream?.index && !blocks ? Math.max(pause, PAUSE_FACTOR * (performance.now() - start)) : pause, signal);
+    if (stream?.index && !this.isOutdated) {
+      const isCurrent = stream.index === streamed || stream.index === answer.index;
+      if (isCurrent) await nextChange(stream, UNCHANGED_MAX, signal);
+      return 0;
+    }
+    if (waiting !== this || stream?.index) await sleep(POLL - pause, signal);
     // After a restore of the data, the index can be lower than before. Then read again without
     // waiting.
     return answer.index < index ? 0 : answer.index;
@@ -176,10 +196,23 @@ export function sleep(ms, signal) {
 }
 
 /**
+ * Resolves when a stream has a change or ends, after a time, or when the signal is aborted.
+ *
+ * @param {EventTarget} stream
+ * @param {number} ms
+ * @param {AbortSignal} signal
+ */
+function nextChange(stream, ms, signal) {
+  const changed = new AbortController();
+  stream.addEventListener('change', () => changed.abort(), { signal });
+  return sleep(ms, AbortSignal.any([signal, changed.signal]));
+}
+
+/**
  * @param {AbortSignal} end
  * @returns {Promise<void>}
  */
-function becomesVisible(end) {
+export function becomesVisible(end) {
   return new Promise((resolve) => {
     end.addEventListener('abort', () => resolve(), { once: true });
     document.addEventListener('visibilitychange', () => resolve(), { once: true, signal: end });

@@ -27,6 +27,7 @@ pub(super) static ASSETS: &[(&str, &[u8])] = files![
     "js/agent.js",
     "js/api.js",
     "js/asked.js",
+    "js/changes.js",
     "js/code/bytes.js",
     "js/code/content.js",
     "js/code/field.js",

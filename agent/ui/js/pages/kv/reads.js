@@ -1,7 +1,7 @@
 /**
  * Everything that a page shows about a folder, read again after each change below it.
  *
- * Only the list of the folder waits for changes, with a blocking query. Its index rises with every
+ * Only the list of the folder waits for changes. Its index rises with every
  * change below the folder, and then the other data is read again when it is drawn: open folders,
  * results of a search, and the selected key.
  */
