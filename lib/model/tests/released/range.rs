@@ -104,7 +104,15 @@ pub(super) fn bodies() -> Vec<(&'static str, Body)> {
         [RangeRejectionV1::TooOld { oldest: revision }, RangeRejectionV1::HistoryForbidden];
     vec![
         ("range transaction", Body::RangeTxn(Box::new(outcome))),
-        ("changes", Body::Changes(Box::new(ChangeBatch { entries, complete: earlier, revision }))),
+        (
+            "changes",
+            Body::Changes(Box::new(ChangeBatch {
+                entries,
+                complete: earlier,
+                revision,
+                applied: revision,
+            })),
+        ),
         ("history", Body::History(vec![status])),
         ("range rejections", Body::Batch(rejections.map(|reason| Err(reason.into())).into())),
     ]
