@@ -52,6 +52,7 @@ interface NodeService {
   EnableTagOverride: boolean;
   Proxy?: object;
   Connect?: object;
+  ModifyIndex?: number;
 }
 
 interface ServiceInstance {
@@ -59,6 +60,17 @@ interface ServiceInstance {
   Service: NodeService;
   /** The checks of the node, then those of the instance. */
   Checks: HealthCheck[];
+}
+
+/** An instance as all protocols see it. Only those of Nacos and Eureka have a `Registration`. */
+interface RegisteredInstance {
+  Node: string;
+  ServiceID: string;
+  Protocol: 'consul' | 'nacos' | 'eureka';
+  Weight: number;
+  Meta: Record<string, string>;
+  Registration?: { Status: string; Weight: number; Lease: string; Time: string };
+  Override?: { Status?: string; Weight?: number };
 }
 
 interface ServiceSummary {
@@ -649,6 +661,7 @@ interface Reads {
   '/v1/catalog/nodes': (CatalogNode & Indexes)[];
   '/v1/coordinate/datacenters': DatacenterCoordinates[];
   '/v1/coordinate/nodes': NodeCoordinate[];
+  '/v1/catalog/instances/': RegisteredInstance[];
   '/v1/event/list': UserEvent[];
   '/v1/health/node/': HealthCheck[];
   '/v1/health/service/': ServiceInstance[];
@@ -702,6 +715,7 @@ interface Writes {
   '/v1/appconfig/rollback/': { body: undefined; answer: ReleaseOutcome | BatchOutcome };
   '/v1/appconfig/tag/': { body: undefined; answer: boolean | BatchOutcome };
   '/v1/catalog/deregister': { body: CatalogDeregistration; answer: true };
+  '/v1/catalog/override': { body: { Node: string; ServiceID: string; TakenOut?: boolean | null; Weight?: number | null }; answer: true };
   '/v1/catalog/register': { body: CatalogRegistration; answer: true };
   '/v1/event/fire/': { body: string; answer: UserEvent };
   '/v1/kv/': { body: Blob; answer: boolean };

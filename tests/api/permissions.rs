@@ -9,7 +9,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use self::requests::{
-    ANY, CHECKS, COORDINATE, GREY_RULE, ONLY_REFUSED, REQUESTS, RULE, SILENT, STATUSES,
+    ANY, CHECKS, COORDINATE, EUREKA_INSTANCE, GREY_RULE, ONLY_REFUSED, REQUESTS, RULE, SILENT,
+    STATUSES,
 };
 use crate::acl::PUBLIC_KEY;
 use crate::support::dns::{dig, short};
@@ -92,7 +93,11 @@ impl Setup {
         let settings = json!({"acl": acl, "encrypt": KEY, "appconfig": appconfig});
         std::fs::write(&file, settings.to_string()).expect("written");
         let file = format!("-config-file={}", file.display());
-        let muster = Muster::dev(dir.path(), &Network::new().ip(1), &["-node=n", &file]);
+        let muster = Muster::dev(
+            dir.path(),
+            &Network::new().ip(1),
+            &["-node=n", "-eureka-port=8761", &file],
+        );
         muster.wait_for_leader();
         let setup = Self { muster, variables: Vec::new(), archive: Vec::new(), dir };
         // A session can only be created once the node is in the catalog. The root certificates take
@@ -203,6 +208,11 @@ impl Setup {
                 self.variables.push((variable, id(&answer.json())));
             }
         }
+        let (eureka, limit) = (format!("{}:8761", self.muster.ip), Duration::from_secs(20));
+        let headers = [("X-Consul-Token", ROOT), ("Content-Type", "application/json")];
+        let body = EUREKA_INSTANCE.as_bytes();
+        let answer = request(&eureka, "POST", "/eureka/apps/ORDERS", &headers, body, limit);
+        assert_eq!(answer.expect("a response").status, 204);
         // It takes a moment until events and coordinates can be read.
         for path in ["/v1/event/list", "/v1/coordinate/node/db1"] {
             eventually(path, || match self.send(ROOT, "GET", path, b"") {

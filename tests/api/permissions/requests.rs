@@ -66,7 +66,8 @@ pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
     ("GET /v1/kv/<key>", "a/b", ""),
     ("GET /v1/kv/<prefix>?keys", "a/", ""),
     ("GET /v1/kv/<prefix>?recurse", "a/", ""),
-    ("GET /v1/stream", "?topic=catalog", ""),
+    // The history of this topic is off, so only some tokens may open the stream.
+    ("GET /v1/stream", "?topic=kv", ""),
     ("GET /v1/lock/queue/<key>", "lock", ""),
     ("PUT /v1/kv/<key>", "a/b", "2"),
     ("PUT /v1/txn", "", r#"[{"KV": {"Verb": "set", "Key": "a/c", "Value": "MQ=="}}]"#),
@@ -107,6 +108,9 @@ pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
     ("GET /v1/catalog/lease/keepalive/<id>", "$lease", ""),
     ("PUT /v1/catalog/lease/renew/<id>", "$lease", ""),
     ("PUT /v1/catalog/lease/revoke/<id>", "$lease", ""),
+    ("PUT /v1/catalog/override", "", OVERRIDE),
+    ("GET /v1/catalog/instances/<service>", "orders", ""),
+    ("GET /v1/client-leases", "", ""),
     // Tokens, policies and the other objects of access control.
     ("GET /v1/acl/replication", "", ""),
     ("GET /v1/acl/token/self", "", ""),
@@ -264,6 +268,12 @@ pub(crate) const STATUSES: [(&str, [u16; 5]); 14] = [
 /// Rows whose responses lack the header about hidden results, as in Consul.
 pub(super) const SILENT: [&str; 1] = ["GET /v1/catalog/connect/<service>"];
 
+/// An instance for Eureka's API, and an override for it.
+pub(super) const EUREKA_INSTANCE: &str = r#"{"instance": {"instanceId": "h7:orders:80",
+    "app": "ORDERS", "hostName": "h7", "ipAddr": "10.0.0.7", "dataCenterInfo": {"name": "MyOwn"},
+    "leaseInfo": {"durationInSecs": 3600}}}"#;
+const OVERRIDE: &str = r#"{"Node": "external-10-0-0-7", "ServiceID": "h7:orders:80",
+    "TakenOut": true, "Weight": 0.5}"#;
 /// A network coordinate of the node `db1`.
 pub(super) const COORDINATE: &str = r#"{"Node": "db1", "Segment": "",
     "Coord": {"Vec": [0, 0, 0, 0, 0, 0, 0, 0], "Error": 0.1, "Adjustment": 0, "Height": 0.00001}}"#;

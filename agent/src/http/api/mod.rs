@@ -10,6 +10,7 @@
 //! | `/v1/appconfig` | `appconfig` |
 //! | `/v1/snapshot` | `snapshot` |
 //! | `/v1/stream` | `stream` |
+//! | `/v1/client-leases`; instances of Nacos and Eureka | `clients` |
 //! | `/v1/config` | `config_entry` |
 //! | `/v1/connect` | `connect` |
 //! | `/v1/coordinate` | `coordinate` |
@@ -24,6 +25,7 @@ pub mod agent;
 pub(super) mod appconfig;
 mod autopilot;
 mod catalog;
+mod clients;
 mod config_entry;
 mod connect;
 mod coordinate;
@@ -63,6 +65,7 @@ pub(super) fn routes(config: &Config) -> Vec<Route> {
         namespaced(appconfig::routes()),
         in_any_namespace(autopilot::routes()),
         catalog::routes(),
+        namespaced(clients::routes()),
         config_entry::routes(),
         in_any_namespace(connect::routes()),
         coordinate::routes(),

@@ -29,6 +29,7 @@ const FILES: &[&str] = &[
     include_str!("families/kv.txt"),
     include_str!("families/streams.txt"),
     include_str!("families/appconfig.txt"),
+    include_str!("families/clients.txt"),
     include_str!("families/namespaces.txt"),
     include_str!("families/sessions.txt"),
     include_str!("families/queries.txt"),

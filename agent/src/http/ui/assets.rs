@@ -168,6 +168,7 @@ pub(super) static ASSETS: &[(&str, &[u8])] = files![
     "js/pages/service/fields.js",
     "js/pages/service/instance.js",
     "js/pages/service/register.js",
+    "js/pages/service/registration.js",
     "js/pages/services.js",
     "js/permissions.js",
     "js/router.js",

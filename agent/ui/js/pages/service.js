@@ -17,6 +17,7 @@ import { compareNames } from '../i18n.js';
 import { say } from '../text/services.js';
 import { addressOf, instanceDetails } from './service/instance.js';
 import { registerService } from './service/register.js';
+import { registrations } from './service/registration.js';
 
 /** Minimum number of instances for which the search field and the filter are shown. */
 const MANY = 6;
@@ -25,6 +26,7 @@ const MANY = 6;
 export default function service(page) {
   const { name = '' } = page.params;
   const instances = page.watch('/v1/health/service/', { name });
+  const registrationOf = registrations(page);
 
   // Consul's addresses of an instance continue with `instances/<node>/<id>`.
   const [part, node, id] = page.rest;
@@ -63,7 +65,7 @@ export default function service(page) {
         shown.length > 0 ? rows(shown, selected && keyOf(selected)) : empty(say.noMatches)),
       selected && h('section.split-details', { 'aria-label': say.details, key: keyOf(selected) },
         h('a.back', { href: page.linkTo({ instance: '' }) }, icon('back'), say.allInstances),
-        instanceDetails(page, selected, instances)));
+        instanceDetails(page, selected, instances, registrationOf(selected))));
   }
 
   return () => [

@@ -48,6 +48,21 @@ export const say = texts({
   }),
   metadata: { en: 'Metadata', zh: '元数据' },
 
+  // Instances of Nacos and Eureka
+  registration: { en: 'Registration', zh: '注册信息' },
+  protocol: { en: 'Protocol', zh: '协议' },
+  firstRegistered: { en: 'Registered', zh: '注册时间' },
+  lease: { en: 'Lease', zh: '租约' },
+  noLease: { en: 'None: it stays until it is deregistered', zh: '无：在注销之前一直保持注册' },
+  clientStatus: { en: 'Status from the client', zh: '客户端上报的状态' },
+  operatorStatus: { en: 'Status from an operator', zh: '运维人员设置的状态' },
+  clientWeight: { en: 'Weight from the client', zh: '客户端上报的权重' },
+  changeWeight: { en: 'Change weight', zh: '修改权重' },
+  overrideHint: {
+    en: 'Stays when the client registers again. Leave it empty to use the weight from the client.',
+    zh: '客户端重新注册后仍然有效。留空则使用客户端上报的权重。',
+  },
+
   // Maintenance
   startMaintenance: { en: 'Start maintenance', zh: '进入维护' },
   endMaintenance: { en: 'End maintenance', zh: '结束维护' },

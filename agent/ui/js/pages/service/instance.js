@@ -12,6 +12,7 @@ import { h } from '../../dom.js';
 import { say } from '../../text/services.js';
 import { deregister, endMaintenance, managerOf, startMaintenance } from './actions.js';
 import { editInstance } from './edit.js';
+import { changeWeight, registrationDetails, takeOut } from './registration.js';
 
 /** The service that the leader registers for each server. It comes back if somebody removes it. */
 export const SERVERS = 'consul';
@@ -20,15 +21,18 @@ export const SERVERS = 'consul';
  * @param {import('../../page.js').Page} page
  * @param {ServiceInstance} instance
  * @param {import('../../watch.js').Watch<ServiceInstance[]>} watch
+ * @param {RegisteredInstance | null | undefined} registered for an instance of Nacos or Eureka; `undefined` while that is unknown
  */
-export function instanceDetails(page, instance, watch) {
+export function instanceDetails(page, instance, watch, registered) {
   const { Node, Service, Checks } = instance;
+  const metadata = Object.entries(registered?.Meta ?? Service.Meta ?? {});
   const maintenance = Checks.find((check) => isMaintenance(check) && check.Status !== 'passing');
   const ofNode = maintenance?.ServiceID === '';
   const checks = Checks.filter((check) => !isMaintenance(check));
   return [
     subheading(Service.ID, badge(healthOf(Checks)),
-      Service.Service !== SERVERS && actions(page, instance, watch, maintenance !== undefined && !ofNode)),
+      Service.Service !== SERVERS && registered !== undefined
+        && actions(page, instance, watch, maintenance !== undefined && !ofNode, registered)),
     maintenance && notice(ofNode && [say.nodeMaintenance(Node.Node), ' '], maintenance.Notes),
     h('h3', say.checks),
     checks.length > 0 ? h('div.checks', checks.map(checkDetails)) : h('p.muted', say.noChecks),
@@ -37,10 +41,11 @@ export function instanceDetails(page, instance, watch) {
       [say.address, copyable(addressOf(instance))],
       [say.node, Node.Node],
       [say.tags, Service.Tags.length > 0 && tags(Service.Tags)],
-      [say.weight, say.weights(Service.Weights)],
+      [say.weight, registered ? String(registered.Weight) : say.weights(Service.Weights)],
       [say.kind, Service.Kind],
     ]),
-    Object.keys(Service.Meta ?? {}).length > 0 && [h('h3', say.metadata), pairs(Object.entries(Service.Meta ?? {}))],
+    registered && registrationDetails(registered),
+    metadata.length > 0 && [h('h3', say.metadata), pairs(metadata)],
   ];
 }
 
@@ -61,17 +66,21 @@ export function addressOf({ Node, Service }) {
  * @param {ServiceInstance} instance
  * @param {import('../../watch.js').Watch<ServiceInstance[]>} watch
  * @param {boolean} inMaintenance
+ * @param {RegisteredInstance | null} registered
  */
-function actions(page, instance, watch, inMaintenance) {
-  const change = inMaintenance ? endMaintenance : startMaintenance;
+function actions(page, instance, watch, inMaintenance, registered) {
+  const change = () => (registered
+    ? takeOut(page, registered, watch, !inMaintenance)
+    : (inMaintenance ? endMaintenance : startMaintenance)(page, instance, watch));
   const mayWrite = page.may('service', instance.Service.Service);
   // The permission for a node is sufficient to remove anything on it.
   const mayRemove = page.may('node', instance.Node.Node) || mayWrite;
   return [
-    mayWrite && h('button', { type: 'button', onclick: () => change(page, instance, watch) },
+    mayWrite && h('button', { type: 'button', onclick: change },
       inMaintenance ? say.endMaintenance : say.startMaintenance),
     mayRemove && menu({ name: 'instance', label: say.more, class: 'square', button: icon('more') }, [
-      mayWrite && managerOf(page, instance) !== 'other agent' && action(`${say.edit}…`, () => editInstance(page, instance, watch)),
+      mayWrite && registered && action(`${say.changeWeight}…`, () => changeWeight(page, registered, watch)),
+      mayWrite && !registered && managerOf(page, instance) !== 'other agent' && action(`${say.edit}…`, () => editInstance(page, instance, watch)),
       action(`${say.deregister}…`, () => deregister(page, instance, watch), { isDangerous: true }),
     ]),
   ];

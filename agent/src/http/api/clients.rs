@@ -1,0 +1,187 @@
+//! `/v1/client-leases`, `/v1/catalog/instances` and `/v1/catalog/override`: what operators see and
+//! change of the leases and instances that clients of other protocols have.
+
+use model::Name;
+use model::api::input::{InputError, Object};
+use model::api::json::{Json, ObjectWriter};
+use model::client_lease::{LeaseOp, LeaseReply, LeaseStatus, PAGE_LEASES_MAX};
+use model::instance::{
+    CatalogInstance, InstanceChangeV1, InstanceEditV1, InstanceOp, InstanceRead, InstanceReply,
+};
+use model::row::{
+    ClientKindV1, InstanceDetailsV1, InstanceKeyV1, InstanceStatusV1, InstanceWeightV1, LeaseKeyV1,
+    NameMap,
+};
+use model::rpc::Body;
+use model::text::date::rfc3339_millis;
+use model::text::duration::GoDuration;
+use serde_json::Value;
+
+use crate::http::call::{Call, decode_failed, unexpected_reply};
+use crate::http::error::ApiError;
+use crate::http::response::ApiResponse;
+use crate::http::route::Route;
+
+/// Default number of leases in a response.
+const LEASES_DEFAULT: u32 = 1_000;
+
+pub(crate) fn routes() -> Vec<Route> {
+    vec![
+        Route::get("/v1/client-leases", leases),
+        Route::watch("/v1/catalog/instances/", instances),
+        Route::put("/v1/catalog/override", put_override),
+    ]
+}
+
+async fn leases(call: Call) -> Result<ApiResponse, ApiError> {
+    let options = call.write_options()?;
+    let kind_named = |name: &str| ClientKindV1::ALL.into_iter().find(|kind| kind.name() == name);
+    let kind = parameter(&call, "protocol", "etcd, nacos or eureka", &kind_named)?;
+    let after = parameter(&call, "after", "the ID of a lease", &|text| {
+        let (kind, id) = text.split_once('/')?;
+        Some(LeaseKeyV1 { kind: kind_named(kind)?, id: u64::from_str_radix(id, 16).ok()? })
+    })?;
+    let limit = parameter(&call, "limit", "a number from 1 to 10000", &|text| {
+        text.parse::<u32>().ok().filter(|limit| (1..=PAGE_LEASES_MAX).contains(limit))
+    })?;
+    let op = LeaseOp::List { kind, after, limit: limit.unwrap_or(LEASES_DEFAULT) };
+    let reply = call.write(&options, op.into()).await.map_err(needs_upgrade)?;
+    let Ok(LeaseReply::Leases(rows)) = LeaseReply::try_from(reply.body) else {
+        return Err(unexpected_reply());
+    };
+    let mut json = Json::default();
+    json.array(&rows, lease);
+    Ok(ApiResponse::json(json.into_bytes()))
+}
+
+/// Parses a parameter of the query, if it is present. `wanted` describes the valid texts.
+fn parameter<T>(
+    call: &Call,
+    name: &str,
+    wanted: &str,
+    parse: &dyn Fn(&str) -> Option<T>,
+) -> Result<Option<T>, ApiError> {
+    let invalid = || ApiError::BadRequest(format!("Invalid {name}: not {wanted}"));
+    call.params.has(name).then(|| parse(&call.params.text(name)).ok_or_else(invalid)).transpose()
+}
+
+async fn instances(call: Call) -> Result<ApiResponse, ApiError> {
+    let (options, service) = (call.options()?, call.named("Missing service name")?);
+    let reply = call.ask(&options, InstanceRead::Service(service).into()).await;
+    let reply = reply.map_err(needs_upgrade)?;
+    let found = InstanceReply::of(&reply.body).map_err(|_| unexpected_reply())?;
+    let (node, id) = (call.params.text("node"), call.params.text("id"));
+    let selects = |wanted: &str, name: &str| wanted.is_empty() || wanted.eq_ignore_ascii_case(name);
+    let selected = found
+        .instances
+        .iter()
+        .filter(|it| selects(&node, &it.rows.service.node) && selects(&id, &it.rows.service.id));
+    let mut json = Json::default();
+    json.array(selected, instance);
+    Ok(ApiResponse::json(json.into_bytes()).meta(&reply.meta))
+}
+
+async fn put_override(call: Call) -> Result<ApiResponse, ApiError> {
+    let options = call.write_options()?;
+    let (key, edits) = override_edits(&call.json()?)?;
+    let op = InstanceOp::Write(None, vec![InstanceChangeV1::Edit(key, edits)]);
+    let reply = call.write(&options, op.into()).await.map_err(needs_upgrade)?;
+    let Body::Batch(mut results) = reply.body else { return Err(unexpected_reply()) };
+    match results.pop().ok_or_else(unexpected_reply)?? {
+        Body::Bool(true) => Ok(ApiResponse::bool(true)),
+        _ => Err(ApiError::NotFound("The node has no instance with this ServiceID".into())),
+    }
+}
+
+/// Parses the body of an override. A field that is `null` removes its part of the override.
+fn override_edits(body: &Value) -> Result<(InstanceKeyV1, Vec<InstanceEditV1>), ApiError> {
+    let parse = || -> Result<_, InputError> {
+        let mut fields = Object::new(body, "Override")?;
+        let (node, id) = (fields.text(&["Node"])?, fields.text(&["ServiceID"])?);
+        let key = InstanceKeyV1 { node: Name::from(node), id: Name::from(id) };
+        let (has_status, is_out) = (fields.has("TakenOut"), fields.bool_option(&["TakenOut"])?);
+        let weight = fields.take_nullable(&["Weight"]);
+        fields.finish()?;
+        Ok((key, has_status.then_some(is_out), weight))
+    };
+    let (key, is_out, weight) = parse().map_err(decode_failed)?;
+    let status =
+        |is_out| if is_out { InstanceStatusV1::OutOfService } else { InstanceStatusV1::Up };
+    let mut edits = Vec::from_iter(is_out.map(|it| InstanceEditV1::OverrideStatus(it.map(status))));
+    if let Some(given) = weight {
+        let weight = given.as_f64().and_then(InstanceWeightV1::new);
+        if weight.is_none() && !given.is_null() {
+            return Err(ApiError::BadRequest("Weight must be a number from 0 to 65535".into()));
+        }
+        edits.push(InstanceEditV1::OverrideWeight(weight));
+    }
+    if key.node.is_empty() || key.id.is_empty() || edits.is_empty() {
+        let text = "Must provide Node, ServiceID, and TakenOut or Weight";
+        return Err(ApiError::BadRequest(text.into()));
+    }
+    Ok((key, edits))
+}
+
+fn needs_upgrade(error: ApiError) -> ApiError {
+    error.or_needs_upgrade("the protocols of etcd, Nacos and Eureka")
+}
+
+fn lease(json: &mut Json, status: &LeaseStatus) {
+    let row = &status.row;
+    json.object(|fields| {
+        fields.text("ID", &lease_id(row.key));
+        fields.name("TTL").plain(GoDuration::from_millis(row.ttl_ms));
+        fields.name("Grace").plain(GoDuration::from_millis(row.grace_ms));
+        fields.name("Remaining").plain(GoDuration::from_millis(status.remaining_ms));
+        fields.bool("Overdue", row.is_overdue);
+        fields.text("Owner", &row.owner.map(|id| id.to_string()).unwrap_or_default());
+        fields.number("CreateIndex", row.create_index.0);
+        fields.number("ModifyIndex", row.modify_index.0);
+    });
+}
+
+/// Returns the protocol and the id, which is hexadecimal as in `etcdctl`.
+fn lease_id(key: LeaseKeyV1) -> String {
+    format!("{}/{:x}", key.kind.name(), key.id)
+}
+
+fn instance(json: &mut Json, instance: &CatalogInstance) {
+    let service = &instance.rows.service;
+    json.object(|fields| {
+        fields.text("Node", &service.node);
+        fields.text("ServiceID", &service.id);
+        fields.text("Protocol", instance.details.as_ref().map_or("consul", |it| it.kind.name()));
+        fields.text("Address", instance.address());
+        fields.number("Port", instance.port());
+        fields.bool("Healthy", instance.is_healthy());
+        fields.bool("TakenOut", instance.is_taken_out());
+        fields.name("Weight").float(instance.weight());
+        metadata(fields, &instance.metadata());
+        if let Some(details) = &instance.details {
+            registration(fields, details);
+        }
+    });
+}
+
+fn registration(fields: &mut ObjectWriter<'_>, details: &InstanceDetailsV1) {
+    fields.name("Registration").object(|fields| {
+        fields.text("Status", details.status.name());
+        fields.name("Weight").float(details.weight.number());
+        fields.text("Lease", &details.lease_key().map(lease_id).unwrap_or_default());
+        fields.text("Time", &rfc3339_millis(details.registered_ms));
+    });
+    let Some(set) = &details.overrides else { return };
+    fields.name("Override").object(|fields| {
+        fields.text_unless_empty("Status", set.status.map_or("", InstanceStatusV1::name));
+        if let Some(weight) = set.weight {
+            fields.name("Weight").float(weight.number());
+        }
+        metadata(fields, &set.metadata);
+    });
+}
+
+fn metadata(fields: &mut ObjectWriter<'_>, pairs: &NameMap) {
+    fields
+        .name("Meta")
+        .object(|fields| pairs.iter().for_each(|(key, it)| fields.key(key).text(it)));
+}

@@ -1,0 +1,89 @@
+/** How an instance of Nacos or Eureka has registered, and the override that outlasts its registrations. */
+
+import { asked } from '../../asked.js';
+import { FieldError, askForm, field } from '../../components/form.js';
+import { pairs } from '../../components/pairs.js';
+import { relativeTime } from '../../components/time.js';
+import { toast } from '../../components/toast.js';
+import { h } from '../../dom.js';
+import { say } from '../../text/services.js';
+
+/** @typedef {import('../../page.js').Page} Page */
+/** @typedef {import('../../watch.js').Watch<ServiceInstance[]>} InstanceWatch */
+
+const WEIGHT_MAX = 65_535;
+
+/** The names of the protocols, which are the same in all languages. */
+const PROTOCOLS = { consul: 'Consul', nacos: 'Nacos', eureka: 'Eureka' };
+
+/**
+ * Returns a function that finds the registration of an instance. It returns `null` for an instance
+ * of Consul's API, and `undefined` until the agent has answered.
+ *
+ * @param {Page} page
+ */
+export function registrations(page) {
+  const ask = asked(page, (/** @type {string} */ name, /** @type {string} */ node, /** @type {string} */ id, /** @type {number} */ _index) =>
+    page.get('/v1/catalog/instances/', { name, query: { node, id } }));
+  return (/** @type {ServiceInstance} */ { Node: { Node }, Service }) => {
+    if (!Node.startsWith('external-')) return null;
+    // Each change of the registration or the override raises the index of the service.
+    const { data, latest, error } = ask(Service.Service, Node, Service.ID, Service.ModifyIndex ?? 0);
+    const found = latest?.find((instance) => instance.Node === Node && instance.ServiceID === Service.ID);
+    if (found?.Registration) return found;
+    return data || error ? null : undefined;
+  };
+}
+
+/** @param {RegisteredInstance} instance */
+export function registrationDetails({ Protocol, Registration, Override }) {
+  return Registration && [
+    h('h3', say.registration),
+    pairs([
+      [say.protocol, PROTOCOLS[Protocol]],
+      [say.firstRegistered, relativeTime(new Date(Registration.Time))],
+      [say.lease, Registration.Lease || say.noLease],
+      [say.clientStatus, Registration.Status],
+      [say.operatorStatus, Override?.Status],
+      [say.clientWeight, Override?.Weight !== undefined && String(Registration.Weight)],
+    ]),
+  ];
+}
+
+/**
+ * Takes an instance out, or puts it back.
+ *
+ * @param {Page} page
+ * @param {RegisteredInstance} instance
+ * @param {InstanceWatch} watch
+ * @param {boolean} isOut
+ */
+export async function takeOut(page, { Node, ServiceID, Registration }, watch, isOut) {
+  // Putting an instance back needs an override only if its client has taken it out.
+  const TakenOut = isOut || Registration?.Status === 'OUT_OF_SERVICE' ? isOut : null;
+  await page.put('/v1/catalog/override', { body: { Node, ServiceID, TakenOut } });
+  toast(isOut ? say.maintenanceStarted : say.maintenanceEnded);
+  watch.refresh();
+}
+
+/**
+ * @param {Page} page
+ * @param {RegisteredInstance} instance
+ * @param {InstanceWatch} watch
+ */
+export async function changeWeight(page, { Node, ServiceID, Override }, watch) {
+  const isDone = await askForm(page, {
+    title: `${say.changeWeight}: ${ServiceID}`,
+    action: say.save,
+    fields: (form) => field(form, { name: 'weight', label: say.weight, value: String(Override?.Weight ?? ''), hint: say.overrideHint }),
+    submit: ({ weight = '' }) => {
+      const Weight = weight.trim() === '' ? null : Number(weight);
+      if (Weight !== null && !(Weight >= 0 && Weight <= WEIGHT_MAX)) throw new FieldError('weight', say.portRange);
+      return page.put('/v1/catalog/override', { body: { Node, ServiceID, Weight } });
+    },
+  });
+  if (isDone) {
+    toast(say.saved);
+    watch.refresh();
+  }
+}
