@@ -12,6 +12,8 @@
 
 mod keeper;
 mod queues;
+#[cfg(test)]
+mod tests;
 mod writer;
 
 use model::Name;

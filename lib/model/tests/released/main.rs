@@ -33,6 +33,7 @@ use model::{AclId, EventId, LeaseId, LogIndex, Name, NodeId, QueryId, SessionId}
 
 mod acl;
 mod appconfig;
+mod clients;
 mod config_entry;
 mod namespace;
 mod range;
@@ -444,6 +445,7 @@ fn written() -> BTreeMap<String, Vec<u8>> {
         .chain(users::ops())
         .chain(config_entry::ops())
         .chain(namespace::ops())
+        .chain(clients::ops())
         .chain(range::ops())
         .chain(appconfig::ops())
     {
@@ -466,6 +468,7 @@ fn written() -> BTreeMap<String, Vec<u8>> {
         .chain(users::bodies())
         .chain(config_entry::bodies())
         .chain(namespace::bodies())
+        .chain(clients::bodies())
         .chain(range::bodies())
         .chain(appconfig::bodies())
     {
@@ -491,6 +494,7 @@ fn written() -> BTreeMap<String, Vec<u8>> {
         .chain(users::commands())
         .chain(config_entry::commands())
         .chain(namespace::commands())
+        .chain(clients::commands())
         .chain(range::commands())
         .chain(appconfig::commands());
     for (name, command) in commands {

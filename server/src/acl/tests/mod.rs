@@ -3,6 +3,7 @@
 mod appconfig;
 mod audit;
 mod catalog;
+mod clients;
 mod config_entries;
 mod etcd;
 mod filters;

@@ -102,7 +102,7 @@ struct LeaseTimer {
 
 impl LeaseTimers {
     /// Gives every lease its full time, after this server has become leader.
-    pub(in crate::leader) fn begin(&self, state: &State, now: Instant) {
+    pub(crate) fn begin(&self, state: &State, now: Instant) {
         let mut spaces = BTreeMap::<Name, SpaceTimers>::new();
         for namespace in state.namespaces() {
             for row in state.clients(namespace).leases().changed_after(LogIndex::ZERO) {

@@ -5,6 +5,7 @@ mod acl;
 mod acl_rows;
 mod appconfig;
 mod catalog;
+mod clients;
 mod cluster;
 mod config_entries;
 mod coordinates;

@@ -1,0 +1,120 @@
+//! Tests of the keeper and the writer, against fake servers.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use futures_util::future::join_all;
+use model::LogIndex;
+use model::client_lease::{LeaseOp, LeaseReply, RenewalResult};
+use model::instance::{InstanceChangeV1, InstanceOp};
+use model::rpc::{Body, Consistency, Meta, Reply, RpcError};
+use rt::{Clock, Tasks};
+use tokio::time::sleep;
+
+use super::*;
+use crate::fake::FakeServers;
+
+/// A keeper whose servers know the leases with even ids, and need 10 ms for a request.
+struct KeeperFixture {
+    keeper: Arc<LeaseKeeper>,
+    servers: FakeServers,
+    is_down: Arc<AtomicBool>,
+    scope: ClientScope,
+}
+
+fn fixture(tasks: &Tasks) -> KeeperFixture {
+    let is_down = Arc::new(AtomicBool::new(false));
+    let down = Arc::clone(&is_down);
+    let answer = move |request: &Request| {
+        let result = |id: &u64| match id % 2 {
+            0 => RenewalResult::Renewed(9_000),
+            _ => RenewalResult::Unknown,
+        };
+        let body = match &request.op {
+            _ if down.load(Ordering::Relaxed) => return Err(RpcError::NoLeader),
+            Op::ClientLease(op) => match &**op {
+                LeaseOp::Renew(_, ids) => {
+                    LeaseReply::Renewed(ids.iter().map(result).collect()).into()
+                }
+                op => panic!("{op:?}"),
+            },
+            Op::ClientInstances(op) => match &**op {
+                InstanceOp::Write(_, changes) => {
+                    let exists = |it: &_| *it != InstanceChangeV1::DeleteSettings("7".into());
+                    Body::Batch(changes.iter().map(|it| Ok(Body::Bool(exists(it)))).collect())
+                }
+                op => panic!("{op:?}"),
+            },
+            op => panic!("{op:?}"),
+        };
+        let meta = Meta {
+            index: LogIndex(5),
+            known_leader: true,
+            last_contact_ms: 0,
+            consistency: Consistency::Default,
+            filtered: false,
+        };
+        Ok(Reply { meta, body })
+    };
+    let servers = FakeServers::delayed(|_| sleep(Duration::from_millis(10)), answer);
+    let keeper = LeaseKeeper::new(servers.backend(), Clock::system(), tasks);
+    let scope =
+        ClientScope { kind: ClientKindV1::Nacos, namespace: "default".into(), token: "".into() };
+    KeeperFixture { keeper, servers, is_down, scope }
+}
+
+#[tokio::test(start_paused = true)]
+async fn many_renewals_and_changes_need_few_requests() {
+    let tasks = Tasks::new();
+    let KeeperFixture { keeper, servers, is_down, scope } = fixture(&tasks);
+    let renewals = join_all((0..10_000).map(|id| keeper.renew(&scope, id))).await;
+    let unknown = Ok(Renewal { result: RenewalResult::Unknown, revision: LogIndex(5) });
+    assert!(renewals.iter().enumerate().all(|(id, found)| (*found == unknown) == (id % 2 == 1)));
+    assert_eq!(servers.request_count(), 2);
+
+    let writer = InstanceWriter::new(keeper);
+    let write_all = || {
+        let change = |n: usize| InstanceChangeV1::DeleteSettings(n.to_string().into());
+        join_all((0..5_000).map(|n| writer.write(&scope, None, change(n))))
+    };
+    let results = write_all().await;
+    assert!(results.iter().enumerate().all(|(n, found)| *found == Ok(n != 7)));
+    assert_eq!(servers.request_count(), 2 + 20);
+    is_down.store(true, Ordering::Relaxed);
+    assert!(write_all().await.iter().all(|found| *found == Err(RpcError::NoLeader)));
+    assert_eq!(servers.request_count(), 2 + 20 + 1, "all fail with the first request");
+}
+
+#[tokio::test(start_paused = true)]
+async fn renewals_in_the_background_outlast_an_outage_and_report_losses() {
+    let tasks = Tasks::new();
+    let KeeperFixture { keeper, servers, is_down, scope } = fixture(&tasks);
+    is_down.store(true, Ordering::Relaxed);
+    for _ in 0..10 {
+        assert!(keeper.renew_later(&scope, 1) && keeper.renew_later(&scope, 2));
+        sleep(Duration::from_secs(5)).await;
+    }
+    is_down.store(false, Ordering::Relaxed);
+    sleep(Duration::from_secs(1)).await;
+    assert_eq!(servers.last_request().op, LeaseOp::Renew(scope.kind, vec![1, 2]).into());
+    let count = servers.request_count();
+    sleep(Duration::from_secs(60)).await;
+    assert_eq!(servers.request_count(), count, "nothing is left to send");
+    assert_eq!([1, 1, 2].map(|id| keeper.renew_later(&scope, id)), [false, true, true]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn held_leases_are_renewed_together_until_they_are_dropped() {
+    let tasks = Tasks::new();
+    let KeeperFixture { keeper, servers, scope, .. } = fixture(&tasks);
+    let mut held = [1, 2].map(|id| keeper.hold(scope.clone(), id, Duration::from_secs(9)));
+    held.iter().for_each(|lease| lease.set_token("new".into()));
+    sleep(Duration::from_secs(10)).await;
+    assert_eq!((servers.request_count(), &*servers.last_request().token), (3, "new"));
+    assert_eq!(held.each_mut().map(|lease| lease.lost().now_or_never().is_some()), [true, false]);
+    drop(held);
+    sleep(Duration::from_secs(60)).await;
+    assert_eq!(servers.request_count(), 3);
+}
