@@ -6,3 +6,4 @@ mod failures;
 mod gateway;
 mod keys;
 mod locks;
+mod watch;
