@@ -39,6 +39,7 @@ use model::instance::InstanceRead;
 use model::rpc::{Consistency, Op, Reply, Request, RpcError};
 use model::{LogIndex, Name};
 use rt::{Clock, Rng, Tasks};
+use tokio::sync::watch;
 
 use entry::CacheEntry;
 use table::EntryTable;
@@ -278,6 +279,17 @@ impl View {
     #[inline]
     pub fn leaderless(&self) -> Duration {
         Duration::from_millis(self.table.leaderless_ms())
+    }
+
+    /// Whether no answer may be used now, because of an outage and `acl.down_policy`.
+    pub fn is_withheld(&self) -> bool {
+        self.table.is_withheld()
+    }
+
+    /// Returns a receiver that is notified when the permissions of the question's token may have
+    /// changed. `None` without ACLs.
+    pub fn permission_changes(&self, question: &ViewQuery) -> Option<watch::Receiver<()>> {
+        self.table.permissions.as_ref().map(|permissions| permissions.subscribe(question))
     }
 
     /// Returns the number of questions in the cache.

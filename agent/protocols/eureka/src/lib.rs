@@ -1,11 +1,45 @@
-//! Lets the clients of Eureka use Muster.
+//! Serves the clients of Eureka from the catalog.
+//!
+//! An application is a service, and each of its instances has a client lease. Clients download the
+//! whole registry, so the agent keeps a copy of it, from which it also answers renewals.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `handler` | finds the route and the token of a request; answers reads |
+//! | `writes` | registrations, renewals and other changes of an instance |
+//! | `copy` | the agent's copies of the registry, with their deltas and encoded responses |
+//! | `catalog` | translates instances to and from those of the catalog (no I/O) |
+//! | `codec` | reads and writes JSON and XML (no I/O) |
+//! | `instance` | an instance as Eureka describes it |
+//! | `error` | refusals and failures |
+
+mod catalog;
+mod codec;
+mod copy;
+mod error;
+#[cfg(any(test, fuzzing))]
+pub mod fuzz;
+mod handler;
+mod instance;
+mod writes;
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use adapter::http::{self, HttpHandler, HttpRequest, HttpResponse, StatusCode};
-use adapter::{Adapter, AdapterContext, ConnectionHandler};
-use model::backend::BoxFuture;
+use adapter::{Adapter, AdapterContext, ConnectionHandler, Setting, SettingKind};
 use model::rpc::ClientProtocol;
+
+pub use self::codec::read_registry;
+use self::handler::EurekaHandler;
+pub use self::instance::Instance;
+
+const HOUR: Duration = Duration::from_secs(3_600);
+
+const SETTINGS: &[Setting] = &[
+    Setting::new("delta_retention", SettingKind::Duration(Duration::from_secs(1), HOUR)),
+    Setting::new("list_other_services", SettingKind::Bool),
+    Setting::new("reap_after", SettingKind::Duration(Duration::ZERO, HOUR)),
+];
 
 /// The adapter for the clients of Eureka.
 pub struct EurekaAdapter;
@@ -23,15 +57,11 @@ impl Adapter for EurekaAdapter {
         8761
     }
 
-    fn start(&self, context: Arc<AdapterContext>) -> Result<Arc<dyn ConnectionHandler>, String> {
-        Ok(http::server(&context, Arc::new(Router)))
+    fn settings(&self) -> &'static [Setting] {
+        SETTINGS
     }
-}
 
-struct Router;
-
-impl HttpHandler for Router {
-    fn handle(self: Arc<Self>, _request: HttpRequest) -> BoxFuture<'static, HttpResponse> {
-        Box::pin(async { http::empty(StatusCode::NOT_FOUND) })
+    fn start(&self, context: Arc<AdapterContext>) -> Result<Arc<dyn ConnectionHandler>, String> {
+        Ok(adapter::http::server(&context, Arc::new(EurekaHandler::new(&context))))
     }
 }

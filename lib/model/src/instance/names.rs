@@ -7,6 +7,10 @@ use crate::id::Name;
 /// The group of Nacos whose services have their plain names in the catalog.
 pub const DEFAULT_GROUP: &str = "DEFAULT_GROUP";
 
+/// Begins the id of the check with which `muster migrate` mirrors the status of an instance. The notes
+/// of the check can have the record of the instance's protocol.
+pub const MIRROR_CHECK: &str = "mirror:";
+
 /// Stands between any other group and the name of a service.
 const GROUP_SEPARATOR: &str = "@@";
 

@@ -1,0 +1,114 @@
+//! Translates instances to and from those of the catalog (no I/O).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::Name;
+use model::instance::names::{MIRROR_CHECK, application_name, instance_id, lease_id};
+use model::instance::{CatalogInstance, InstanceLeaseV1, InstanceRegistrationV1, NewInstanceV1};
+use model::row::{ClientKindV1, InstanceKeyV1, InstanceStatusV1};
+
+use crate::codec::read_record;
+use crate::instance::{Instance, Port, app_name};
+
+/// Says who has put an instance into the catalog. Of instances with the same id, the last kind wins.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Origin {
+    /// `muster migrate` mirrors it from an Eureka server.
+    Mirror,
+    /// A client of another protocol has registered it.
+    Other,
+    /// A client of Eureka has registered it.
+    Eureka,
+}
+
+/// An instance of the catalog as Eureka's clients see it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ListedInstance {
+    /// Its key in the catalog, in lower case.
+    pub(crate) key: InstanceKeyV1,
+    pub(crate) origin: Origin,
+    /// The status that its client gave.
+    pub(crate) own_status: InstanceStatusV1,
+    pub(crate) instance: Arc<Instance>,
+}
+
+impl ListedInstance {
+    pub(crate) fn new(found: &CatalogInstance) -> Self {
+        let details = found.details_of(ClientKindV1::Eureka);
+        let (origin, mut instance) = match details.and_then(|it| read_record(&it.record)) {
+            Some(instance) => (Origin::Eureka, Instance { metadata: found.metadata(), ..instance }),
+            None => match mirrored(found) {
+                Some(instance) => (Origin::Mirror, instance),
+                None => (Origin::Other, of_other_protocol(found)),
+            },
+        };
+        // These fields can also be changed through Consul's API.
+        (instance.app, instance.address) = (app_name(found.service()), found.address().clone());
+        match instance.is_only_secure() {
+            true => instance.secure_port.number = found.port(),
+            false => instance.port.number = found.port(),
+        }
+        let own_status = details.map_or_else(|| found.status(), |details| details.status);
+        // In Eureka, an instance's report of its failure comes before an override.
+        instance.status = if own_status.is_failure() { own_status } else { found.status() };
+        if let Some(details) = &found.details {
+            instance.overridden_status = details.overridden_status();
+            (instance.registered_ms, instance.updated_ms) =
+                (details.registered_ms, details.updated_ms);
+        }
+        instance.dirty_ms = details.map_or(instance.updated_ms, |details| details.version);
+        let key = folded_key(&found.rows.service.node, &found.rows.service.id);
+        Self { key, origin, own_status, instance: Arc::new(instance) }
+    }
+
+    /// Whether a renewal must be refused, so that the client sends its record again. `dirty_ms` is
+    /// the time of the client's record.
+    pub(crate) fn is_outdated(&self, dirty_ms: u64) -> bool {
+        self.own_status == InstanceStatusV1::Unknown || self.instance.dirty_ms < dirty_ms
+    }
+}
+
+/// Returns the record that the check of a mirror has in its notes.
+fn mirrored(found: &CatalogInstance) -> Option<Instance> {
+    let check = found.rows.checks.iter().find(|check| check.id.starts_with(MIRROR_CHECK))?;
+    read_record(check.notes.as_bytes())
+}
+
+fn of_other_protocol(found: &CatalogInstance) -> Instance {
+    let service = &found.rows.service;
+    let id = [&*service.node, &*service.id].join(":").into();
+    let mut instance = Instance::new(id, Name::default(), found.address().clone());
+    instance.metadata = found.metadata();
+    // Spring marks the instances with TLS in this way, in Consul and in Nacos.
+    if instance.metadata.get("secure").is_some_and(|secure| &**secure == "true") {
+        instance.port = Port { number: service.port, is_enabled: false };
+        instance.secure_port.is_enabled = true;
+    }
+    instance.texts[..2].fill(Some(Name::clone(&service.name)));
+    instance
+}
+
+pub(crate) fn folded_key(node: &str, id: &str) -> InstanceKeyV1 {
+    InstanceKeyV1 { node: node.to_lowercase().into(), id: id.to_lowercase().into() }
+}
+
+/// Returns the registration of an instance, and its key in lower case. After its lease has run out,
+/// the instance is critical for the time `grace`.
+pub(crate) fn registration(
+    instance: Instance,
+    grace: Duration,
+) -> (InstanceKeyV1, InstanceRegistrationV1) {
+    let (service, record) = (application_name(&instance.app), instance.record(false).into());
+    let lease = InstanceLeaseV1 {
+        id: lease_id(&service, &instance.id),
+        ttl_ms: u64::from(instance.duration_secs) * 1_000,
+        grace_ms: rt::millis(grace),
+    };
+    let id = instance_id(&service, &instance.id);
+    let base = NewInstanceV1::new(id, Name::clone(&instance.address), instance.main_port());
+    let key = folded_key(&base.key.node, &base.key.id);
+    let Instance { status, metadata, dirty_ms: version, .. } = instance;
+    let instances = vec![NewInstanceV1 { status, metadata, record, version, ..base }];
+    (key, InstanceRegistrationV1 { service, lease: Some(lease), instances })
+}

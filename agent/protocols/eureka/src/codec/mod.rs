@@ -1,0 +1,17 @@
+//! Eureka's JSON and XML (no I/O).
+//!
+//! | module | contents |
+//! |---|---|
+//! | `read` | finds an instance in a tree of JSON, and makes the record that the catalog keeps |
+//! | `xml` | turns XML into such a tree |
+//! | `write` | writes instances and their lists in both formats |
+
+mod read;
+#[cfg(test)]
+mod tests;
+mod write;
+mod xml;
+
+pub use self::read::read_registry;
+pub(crate) use self::read::{read_record, read_registration};
+pub(crate) use self::write::{Action, DocumentWriter, Encoding};

@@ -1,0 +1,323 @@
+//! Keeps a copy of the registry current.
+//!
+//! The change feed says which instances have changed, and the follower then reads these from the
+//! leader. It is the only writer of its copy and sends one read at a time, so the copy never goes back.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use adapter::{AdapterContext, Sender};
+use cluster::acl::Caller;
+use cluster::feed::{FeedClient, FeedScope, FeedUpdate};
+use cluster::view::{ViewAnswer, ViewQuery, is_outage};
+use model::acl::{AclRead, AclReply, Resource};
+use model::history::{RowChange, TopicV1};
+use model::instance::{CatalogInstance, InstanceRead, InstanceReply};
+use model::row::InstanceKeyV1;
+use model::rpc::{Body, Consistency, Op, Request, RpcError};
+use model::{LogIndex, Name};
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use super::shared::RegistryCopy;
+use crate::catalog::{ListedInstance, Origin, folded_key};
+
+/// Time for which a change stays in the delta, unless a setting names another.
+const DELTA_RETENTION: Duration = Duration::from_secs(180);
+/// Time without a request after which a copy is dropped.
+const IDLE_MAX: Duration = Duration::from_secs(600);
+/// Longest time that a read looks for a server.
+const HOLD: Duration = Duration::from_secs(1);
+/// Pause after a failure. It doubles each time, up to the maximum.
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(1);
+/// Maximum number of keys in one read.
+const KEYS_MAX: usize = 256;
+/// A client agent reads the whole registry again some time after a change, so that its last known
+/// answers on disk stay recent. That time is this much for each instance, and a second more.
+const REREAD_PAUSE: Duration = Duration::from_millis(10);
+/// Maximum number of instances for which it does so. More would not fit on its disk.
+const REREAD_INSTANCES_MAX: u32 = 20_000;
+
+/// Whether a caller may see every instance.
+pub(super) fn reads_all(caller: &Caller) -> bool {
+    [Resource::Service, Resource::Node].into_iter().all(|it| caller.authority().allows_read_all(it))
+}
+
+/// The task of one copy.
+pub(super) struct Follower {
+    pub(super) context: Arc<AdapterContext>,
+    /// The caller whose request has created the copy.
+    pub(super) sender: Sender,
+    pub(super) copy: Arc<RegistryCopy>,
+    /// Whether other callers use the copy too, so that the token must be able to read everything.
+    pub(super) is_complete: bool,
+}
+
+impl Follower {
+    /// Runs until the copy is unused or the servers refuse the token. Returns the error for the
+    /// requests that still wait for the copy.
+    pub(super) async fn run(&self) -> RpcError {
+        tokio::select! {
+            error = self.keep_current() => error,
+            () = self.tidy_until_idle() => RpcError::NotReady,
+        }
+    }
+
+    async fn tidy_until_idle(&self) {
+        let AdapterContext { settings, clock, agent, .. } = &*self.context;
+        let retention = settings.duration("delta_retention").unwrap_or(DELTA_RETENTION);
+        let mut used = clock.now();
+        while clock.now() < used + IDLE_MAX {
+            sleep(retention.min(DELTA_RETENTION) / 6).await;
+            self.copy.tidy(clock.now().checked_sub(retention));
+            // During an outage, the copy could not be loaded again.
+            let is_outage = !agent.cluster.view.leaderless().is_zero();
+            if self.copy.is_used.swap(false, Ordering::Relaxed) || is_outage {
+                used = clock.now();
+            }
+        }
+    }
+
+    async fn keep_current(&self) -> RpcError {
+        let question = self.context.question(&self.sender, InstanceRead::Page(None).into());
+        let mut permissions = self.context.agent.cluster.view.permission_changes(&question);
+        let mut pause = RETRY_PAUSE;
+        loop {
+            match self.follow(&mut permissions).await {
+                Ok(()) => {}
+                Err(error) if !is_outage(&error) => return error,
+                Err(error) => {
+                    tracing::debug!(%error, "cannot load the instances for Eureka; retrying");
+                    // The next load covers all writes. Requests must not wait for it.
+                    self.copy.on_handled(self.copy.take_written(&mut BTreeSet::new()));
+                    // Requests need not wait for the next attempt, unless the cluster is starting.
+                    if !self.copy.registry().is_loaded && self.context.agent.cluster.view.outage() {
+                        self.copy.progress.send_modify(|it| it.loaded = Some(Err(error)));
+                    }
+                }
+            }
+            sleep(pause).await;
+            pause = (pause * 2).min(RETRY_PAUSE_MAX);
+        }
+    }
+
+    /// Loads the copy and applies the changes, until it must be loaded again. Without a history of
+    /// the catalog, it only loads the copy.
+    async fn follow(&self, permissions: &mut Option<watch::Receiver<()>>) -> Result<(), RpcError> {
+        let cluster = &self.context.agent.cluster;
+        self.check_token().await?;
+        let scope = FeedScope {
+            dc: Name::default(),
+            namespace: Name::clone(&self.sender.namespace),
+            topic: TopicV1::Catalog,
+            token: Name::clone(&self.sender.token),
+            protocol: self.context.protocol,
+            needs_whole_ranges: false,
+        };
+        let mut client = FeedClient::new(&cluster.feed, scope);
+        client.hold_ms = rt::millis(HOLD);
+        let mut changes = match client.subscribe(None, None).await {
+            Ok(changes) => changes,
+            Err(error) if !is_outage(&error) => return self.load(Consistency::Default).await,
+            Err(error) if self.copy.registry().is_loaded => return Err(error),
+            Err(_) => return self.load(Consistency::Stale).await,
+        };
+        self.load(Consistency::Default).await?;
+        let (mut keys, mut reread_at) = (BTreeSet::new(), None);
+        loop {
+            let reread = async {
+                match reread_at {
+                    Some(at) => self.context.clock.sleep_until(at).await,
+                    None => std::future::pending().await,
+                }
+            };
+            let mut is_reread_due = false;
+            tokio::select! {
+                update = changes.next_update() => match update {
+                    Ok(update) => keys.extend(changed_keys(&update)),
+                    Err(_) => return Ok(()),
+                },
+                () = self.copy.wake.notified() => {}
+                () = changed(permissions) => match self.is_complete {
+                    true => self.check_token().await?,
+                    false => return Ok(()),
+                },
+                () = reread => is_reread_due = true,
+            }
+            if is_reread_due {
+                reread_at = None;
+                self.reread().await;
+            }
+            if self.refresh(&mut keys).await? && cluster.view.last_known().is_some() {
+                let count = u32::try_from(self.copy.registry().len()).unwrap_or(u32::MAX);
+                let pause = (count <= REREAD_INSTANCES_MAX).then(|| REREAD_PAUSE * (100 + count));
+                reread_at = reread_at.or(pause.map(|pause| self.context.clock.now() + pause));
+            }
+        }
+    }
+
+    /// Fails if the copy is for all callers, but its token may no longer read everything.
+    async fn check_token(&self) -> Result<(), RpcError> {
+        let AdapterContext { agent, .. } = &*self.context;
+        if !self.is_complete || !agent.acl_enabled || agent.cluster.view.outage() {
+            return Ok(());
+        }
+        let request = self.request(Op::AclRead(AclRead::Identity));
+        let request = Request { namespace: model::DEFAULT_NAMESPACE.into(), ..request };
+        let reply = match self.context.send(request).await {
+            Err(error) if is_outage(&error) => return Ok(()),
+            reply => reply?,
+        };
+        if let Body::Acl(reply) = reply.body
+            && let AclReply::Identity(identity) = *reply
+            && let Ok(caller) = Caller::new(&identity)
+            && reads_all(&Arc::new(caller).in_namespace(&self.sender.namespace))
+        {
+            return Ok(());
+        }
+        Err(RpcError::Forbidden("the permissions of the token have changed".to_owned()))
+    }
+
+    fn request(&self, op: Op) -> Request {
+        Request { hold_ms: rt::millis(HOLD), ..self.context.request(&self.sender, op) }
+    }
+
+    /// Reads a page through the view, which keeps it for an outage.
+    async fn page(
+        &self,
+        after: Option<InstanceKeyV1>,
+        consistency: Consistency,
+    ) -> Result<Arc<ViewAnswer>, RpcError> {
+        let question = self.context.question(&self.sender, InstanceRead::Page(after).into());
+        let view = &self.context.agent.cluster.view;
+        Ok(view.ask_within(ViewQuery { consistency, ..question }, HOLD).await?)
+    }
+
+    /// Reads all instances. An answer that no leader has confirmed is only used for the first load,
+    /// and then yields an error, so that the load is repeated.
+    async fn load(&self, consistency: Consistency) -> Result<(), RpcError> {
+        let writes = self.copy.take_written(&mut BTreeSet::new());
+        let (mut unseen, was_loaded) = {
+            let registry = self.copy.registry();
+            (BTreeSet::from_iter(registry.keys(&InstanceKeyV1::default())), registry.is_loaded)
+        };
+        let (mut after, mut is_confirmed) = (None, true);
+        let index = loop {
+            let answer = self.page(after, consistency).await?;
+            is_confirmed &= answer.reply.meta.known_leader;
+            if was_loaded && !is_confirmed {
+                return Err(RpcError::NoLeader);
+            }
+            let page = InstanceReply::of(&answer.reply.body)?;
+            self.store(&page.instances, answer.reply.meta.index, &mut unseen);
+            after = page.next.clone();
+            if after.is_none() {
+                break answer.reply.meta.index;
+            }
+            tokio::task::yield_now().await;
+        };
+        self.remove(&unseen, index);
+        self.copy.registry().is_loaded = true;
+        self.copy.on_handled(writes);
+        self.copy.progress.send_modify(|it| it.loaded = Some(Ok(())));
+        if is_confirmed { Ok(()) } else { Err(RpcError::NoLeader) }
+    }
+
+    /// Reads all pages only so that the view stores them.
+    async fn reread(&self) {
+        let mut after = None;
+        while let Ok(answer) = self.page(after, Consistency::Default).await {
+            after = InstanceReply::of(&answer.reply.body).ok().and_then(|page| page.next.clone());
+            if after.is_none() {
+                break;
+            }
+        }
+    }
+
+    /// Reads the instances with the `pending` keys, and those that requests have written. Waits for the end
+    /// of an outage. Returns whether there were any.
+    async fn refresh(&self, pending: &mut BTreeSet<InstanceKeyV1>) -> Result<bool, RpcError> {
+        let writes = self.copy.take_written(pending);
+        let all = Vec::from_iter(std::mem::take(pending));
+        for keys in all.chunks(KEYS_MAX) {
+            let reply = loop {
+                let read = InstanceRead::Selected(keys.to_vec());
+                match self.context.send(self.request(read.into())).await {
+                    Err(error) if is_outage(&error) => {
+                        // Requests must not wait for the end of the outage.
+                        self.copy.on_handled(self.copy.take_written(pending));
+                        sleep(RETRY_PAUSE_MAX / 4).await;
+                    }
+                    reply => break reply?,
+                }
+            };
+            let mut unseen: BTreeSet<InstanceKeyV1> = {
+                let registry = self.copy.registry();
+                keys.iter().flat_map(|key| registry.keys(key)).collect()
+            };
+            self.store(&InstanceReply::of(&reply.body)?.instances, reply.meta.index, &mut unseen);
+            self.remove(&unseen, reply.meta.index);
+        }
+        self.copy.on_handled(writes);
+        Ok(!all.is_empty())
+    }
+
+    /// Stores the instances that are listed, and takes their keys out of `unseen`.
+    fn store(
+        &self,
+        found: &[CatalogInstance],
+        index: LogIndex,
+        unseen: &mut BTreeSet<InstanceKeyV1>,
+    ) {
+        let lists_others = self.context.settings.bool("list_other_services").unwrap_or(true);
+        let listed = found.iter().filter(|found| found.is_application()).map(ListedInstance::new);
+        let listed: Vec<_> =
+            listed.filter(|it| lists_others || it.origin != Origin::Other).collect();
+        let (mut registry, now) = (self.copy.registry(), self.context.clock.now());
+        for instance in listed {
+            unseen.remove(&instance.key);
+            registry.put(instance, index, now);
+        }
+    }
+
+    fn remove(&self, keys: &BTreeSet<InstanceKeyV1>, index: LogIndex) {
+        let (mut registry, now) = (self.copy.registry(), self.context.clock.now());
+        keys.iter().for_each(|key| registry.remove(key, index, now));
+    }
+}
+
+/// Waits until the permissions of the token have changed. Never returns without ACLs.
+async fn changed(permissions: &mut Option<watch::Receiver<()>>) {
+    if let Some(changes) = permissions
+        && changes.changed().await.is_ok()
+    {
+        return;
+    }
+    std::future::pending().await
+}
+
+/// Returns the instances that an update concerns. A key without an id stands for a whole node.
+fn changed_keys(update: &FeedUpdate) -> Vec<InstanceKeyV1> {
+    let mut keys = Vec::new();
+    for change in &update.changes {
+        match &change.row {
+            RowChange::Node(rows) => keys.extend(rows.latest().map(|it| folded_key(&it.name, ""))),
+            RowChange::Service(rows) => {
+                keys.extend(rows.latest().map(|it| folded_key(&it.node, &it.id)));
+            }
+            RowChange::Check(rows) => {
+                // Most changes of checks only concern their output.
+                let [before, after] = [&rows.before, &rows.after]
+                    .map(|row| row.as_ref().map(|it| (it.status, &it.service_id, &it.notes)));
+                let rows = rows.before.iter().chain(&rows.after).filter(|_| before != after);
+                keys.extend(rows.map(|it| folded_key(&it.node, &it.service_id)));
+            }
+            // Details change only together with their service.
+            RowChange::Key(_) | RowChange::Details(_) => {}
+        }
+    }
+    keys
+}

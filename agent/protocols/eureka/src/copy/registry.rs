@@ -1,0 +1,290 @@
+//! The instances that clients see, their recent changes and their hash (no I/O).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
+use std::sync::Arc;
+
+use model::row::{InstanceKeyV1, InstanceStatusV1};
+use model::{LogIndex, Name};
+use tokio::time::Instant;
+
+use crate::catalog::ListedInstance;
+use crate::codec::Action;
+use crate::instance::{Instance, STATUSES};
+
+/// The instances that a request asks for.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Selection {
+    All,
+    /// Those that have changed recently.
+    Delta,
+    App(Name),
+    /// Those with this virtual address, and whether it is one of the secure port.
+    Vip(Name, bool),
+}
+
+/// The contents of a response.
+pub(super) struct Listing {
+    pub(super) version: String,
+    pub(super) hash: String,
+    /// Ordered by application and id.
+    pub(super) instances: Vec<(Arc<Instance>, Action)>,
+}
+
+/// The name of an application, and the id of one of its instances.
+type InstanceName = (Name, Name);
+
+/// Number of instances for each of [`STATUSES`].
+#[derive(Default)]
+struct StatusCounts([u64; 5]);
+
+impl StatusCounts {
+    fn add(&mut self, status: InstanceStatusV1, amount: i64) {
+        for (_, count) in STATUSES.iter().zip(&mut self.0).filter(|(own, _)| **own == status) {
+            *count = count.saturating_add_signed(amount);
+        }
+    }
+
+    /// Returns the text with which clients check their copies, such as `DOWN_1_UP_3_`.
+    fn hash(&self) -> String {
+        let mut hash = String::new();
+        for (status, count) in STATUSES.into_iter().zip(self.0).filter(|(_, count)| *count > 0) {
+            let _ = write!(hash, "{}_{count}_", status.name());
+        }
+        hash
+    }
+}
+
+/// A copy of the catalog in Eureka's form.
+#[derive(Default)]
+pub(crate) struct Registry {
+    names: BTreeMap<InstanceKeyV1, InstanceName>,
+    /// The instances by application and id. While one moves, the catalog has several with the same
+    /// id. Clients see the last of them.
+    apps: BTreeMap<Name, BTreeMap<Name, Vec<ListedInstance>>>,
+    /// The virtual addresses of both ports.
+    vips: BTreeSet<(Name, InstanceName)>,
+    counts: StatusCounts,
+    /// The last change of each instance that has changed recently.
+    recent: BTreeMap<InstanceName, (Arc<Instance>, Action, Instant)>,
+    /// Rises with each change, and is at least the index of that change.
+    version: u64,
+    /// Rises whenever a listing may have changed.
+    generation: u64,
+    /// Whether all instances were loaded once.
+    pub(super) is_loaded: bool,
+}
+
+impl Registry {
+    pub(super) fn len(&self) -> usize {
+        self.names.len()
+    }
+
+    pub(super) fn generation(&self) -> u64 {
+        self.generation
+    }
+
+    pub(crate) fn get(&self, app: &str, id: &str) -> Option<&ListedInstance> {
+        self.apps.get(app)?.get(id)?.last()
+    }
+
+    /// Returns the instance with this id of any application.
+    pub(crate) fn find(&self, id: &str) -> Option<&ListedInstance> {
+        self.apps.values().find_map(|instances| instances.get(id)?.last())
+    }
+
+    /// Returns the keys of the instances that `selector` names: one, all of a node if it has no id, or
+    /// all if it has no node either.
+    pub(super) fn keys(&self, selector: &InstanceKeyV1) -> Vec<InstanceKeyV1> {
+        let matches = |key: &&InstanceKeyV1| {
+            (selector.node.is_empty() || key.node == selector.node)
+                && (selector.id.is_empty() || key.id == selector.id)
+        };
+        self.names
+            .range(selector.clone()..)
+            .map(|(key, _)| key)
+            .take_while(matches)
+            .cloned()
+            .collect()
+    }
+
+    /// Stores an instance that was read at this index.
+    pub(super) fn put(&mut self, new: ListedInstance, index: LogIndex, now: Instant) {
+        let name = (Name::clone(&new.instance.app), Name::clone(&new.instance.id));
+        if self.names.get(&new.key).is_some_and(|old| *old != name) {
+            self.remove(&new.key, index, now);
+        }
+        let key = new.key.clone();
+        self.names.insert(key.clone(), name.clone());
+        self.replace(name, &key, Some(new), index, now);
+    }
+
+    pub(super) fn remove(&mut self, key: &InstanceKeyV1, index: LogIndex, now: Instant) {
+        if let Some(name) = self.names.remove(key) {
+            self.replace(name, key, None, index, now);
+        }
+    }
+
+    fn replace(
+        &mut self,
+        name: InstanceName,
+        key: &InstanceKeyV1,
+        new: Option<ListedInstance>,
+        index: LogIndex,
+        now: Instant,
+    ) {
+        let of_app = self.apps.entry(Name::clone(&name.0)).or_default();
+        let all = of_app.entry(Name::clone(&name.1)).or_insert_with(|| Vec::with_capacity(1));
+        let before = all.last().map(|listed| Arc::clone(&listed.instance));
+        all.retain(|listed| listed.key != *key);
+        all.extend(new);
+        all.sort_by_key(|it| (it.origin, it.instance.updated_ms, it.key.clone()));
+        let after = all.last().map(|listed| Arc::clone(&listed.instance));
+        if after.is_none() {
+            of_app.remove(&name.1);
+            if of_app.is_empty() {
+                self.apps.remove(&name.0);
+            }
+        }
+        if before == after {
+            return;
+        }
+        for (instance, amount) in [(&before, -1), (&after, 1)] {
+            let Some(instance) = instance else { continue };
+            self.counts.add(instance.status, amount);
+            for vip in instance.vips(false).chain(instance.vips(true)) {
+                let entry = (Name::from(vip), name.clone());
+                _ = if amount > 0 { self.vips.insert(entry) } else { self.vips.remove(&entry) };
+            }
+        }
+        // One client ignores the addition of an instance that it knows. It may know those of the
+        // first load, and one that was deleted a moment ago.
+        let is_new = before.is_none() && self.is_loaded && !self.recent.contains_key(&name);
+        let action = match after {
+            None => Action::Deleted,
+            Some(_) if is_new => Action::Added,
+            Some(_) => Action::Modified,
+        };
+        self.recent.extend(after.or(before).map(|instance| (name, (instance, action, now))));
+        self.version = index.0.max(self.version + 1);
+        self.generation += 1;
+    }
+
+    /// Removes the changes before this time from the delta.
+    pub(super) fn forget_changes(&mut self, before: Instant) {
+        let count = self.recent.len();
+        self.recent.retain(|_, (.., at)| *at >= before);
+        self.generation += u64::from(self.recent.len() < count);
+    }
+
+    pub(super) fn listing(&self, selection: &Selection) -> Listing {
+        let added = |listed: &ListedInstance| (Arc::clone(&listed.instance), Action::Added);
+        let visible = |all: &Vec<ListedInstance>| all.last().map(added);
+        let instances: Vec<_> = match selection {
+            Selection::All => {
+                self.apps.values().flat_map(BTreeMap::values).filter_map(visible).collect()
+            }
+            Selection::App(app) => self
+                .apps
+                .get(app)
+                .into_iter()
+                .flat_map(BTreeMap::values)
+                .filter_map(visible)
+                .collect(),
+            Selection::Delta => self
+                .recent
+                .values()
+                .map(|(instance, action, _)| (Arc::clone(instance), *action))
+                .collect(),
+            Selection::Vip(vip, is_secure) => {
+                let first = (Name::clone(vip), InstanceName::default());
+                let names = self.vips.range(first..).take_while(|(other, _)| other == vip);
+                let found = names.filter_map(|(_, (app, id))| self.get(app, id));
+                let has_vip =
+                    |it: &&ListedInstance| it.instance.vips(*is_secure).any(|own| own == &**vip);
+                let (instances, mut counts): (Vec<_>, _) =
+                    (found.filter(has_vip).map(added).collect(), StatusCounts::default());
+                instances.iter().for_each(|(instance, _)| counts.add(instance.status, 1));
+                return Listing { version: "-1".to_owned(), hash: counts.hash(), instances };
+            }
+        };
+        Listing { version: self.version.to_string(), hash: self.counts.hash(), instances }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::catalog::{Origin, folded_key};
+
+    fn listed(node: u8, id: u8, status: InstanceStatusV1) -> ListedInstance {
+        let app = if id.is_multiple_of(2) { "A" } else { "B" };
+        let mut instance =
+            Instance::new(id.to_string().into(), app.into(), node.to_string().into());
+        (instance.status, instance.texts[0]) = (status, Some(format!("all,v{id}").into()));
+        let key = folded_key(&node.to_string(), "i");
+        ListedInstance {
+            key,
+            origin: Origin::Eureka,
+            own_status: status,
+            instance: instance.into(),
+        }
+    }
+
+    fn shown(registry: &Registry, selection: &Selection) -> String {
+        let Listing { version, hash, instances } = registry.listing(selection);
+        let instances = instances.iter().map(|(it, action)| format!(" {}:{action:?}", it.id));
+        format!("{version} {hash}{}", instances.collect::<String>())
+    }
+
+    #[test]
+    fn the_delta_has_the_last_action_of_each_instance_for_a_while() {
+        let (mut registry, start) = (Registry::default(), rt::Clock::system().now());
+        let later = start + Duration::from_secs(9);
+        registry.put(listed(1, 1, InstanceStatusV1::Up), LogIndex(5), start);
+        registry.is_loaded = true;
+        registry.put(listed(2, 2, InstanceStatusV1::Down), LogIndex(5), later);
+        registry.put(listed(2, 2, InstanceStatusV1::Down), LogIndex(9), later);
+        assert_eq!(shown(&registry, &Selection::Delta), "6 DOWN_1_UP_1_ 2:Added 1:Modified");
+        assert_eq!(shown(&registry, &Selection::Vip("v1".into(), false)), "-1 UP_1_ 1:Added");
+        assert_eq!(shown(&registry, &Selection::Vip("v1".into(), true)), "-1 ");
+        registry.remove(&folded_key("2", "i"), LogIndex(20), later);
+        registry.forget_changes(later);
+        assert_eq!(shown(&registry, &Selection::Delta), "20 UP_1_ 2:Deleted");
+    }
+
+    proptest! {
+        #[test]
+        fn a_client_that_applies_deltas_has_the_registry_and_its_hash(
+            steps in prop::collection::vec((0..4_u8, 0..4_u8, 0..7_usize), 0..40),
+        ) {
+            let (mut registry, mut now) = (Registry::default(), rt::Clock::system().now());
+            let mut client = BTreeMap::new();
+            for (node, id, status) in steps {
+                now += Duration::from_secs(1);
+                match STATUSES.get(status) {
+                    Some(status) => registry.put(listed(node, id, *status), LogIndex(1), now),
+                    None => registry.remove(&folded_key(&node.to_string(), "i"), LogIndex(1), now),
+                }
+                registry.forget_changes(now);
+                let delta = registry.listing(&Selection::Delta);
+                for (instance, action) in delta.instances {
+                    let name = (instance.app.clone(), instance.id.clone());
+                    client.remove(&name);
+                    client.extend((action != Action::Deleted).then_some((name, instance)));
+                }
+                let mut counts = StatusCounts::default();
+                client.values().for_each(|instance| counts.add(instance.status, 1));
+                prop_assert_eq!(counts.hash(), delta.hash);
+                for selection in [Selection::All, Selection::Vip("all".into(), false)] {
+                    let all = registry.listing(&selection).instances;
+                    prop_assert!(all.iter().map(|(instance, _)| instance).eq(client.values()));
+                }
+            }
+        }
+    }
+}
