@@ -91,12 +91,12 @@ fn repeat<T: PartialEq>(
 
 /// Prints each problem once for as long as it lasts.
 #[derive(Default)]
-struct ProblemLog {
+pub(super) struct ProblemLog {
     current: BTreeSet<String>,
 }
 
 impl ProblemLog {
-    fn update(&mut self, problems: impl IntoIterator<Item = String>) {
+    pub(super) fn update(&mut self, problems: impl IntoIterator<Item = String>) {
         let problems: BTreeSet<String> = problems.into_iter().collect();
         out::errors(problems.difference(&self.current));
         self.current = problems;
@@ -122,7 +122,7 @@ fn mirror_nodes(pair: &ClusterPair) -> RoundResult {
     Ok(refused)
 }
 
-fn change_nodes(cluster: &Cluster, changes: &[NodeChange]) -> RoundResult {
+pub(super) fn change_nodes(cluster: &Cluster, changes: &[NodeChange]) -> RoundResult {
     let mut refused = Vec::new();
     for change in changes {
         let failures = write::nodes(cluster, std::slice::from_ref(change), drop)?;

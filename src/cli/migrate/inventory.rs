@@ -10,6 +10,8 @@ use super::fields::text;
 pub(crate) const MIRROR_MARK: &str = "muster-mirror-of";
 /// Node metadata that marks the copy of an external node.
 pub(crate) const COPY_MARK: &str = "muster-copied-from";
+/// Node metadata that marks the mirror of instances of Eureka or Nacos. Its value names the source.
+pub(crate) const SOURCE_MARK: &str = "muster-mirror-from";
 
 /// Keys by their names.
 pub(crate) type Keys = BTreeMap<String, KeyContent>;

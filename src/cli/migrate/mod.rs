@@ -3,16 +3,19 @@
 //! `read` turns the responses of a cluster into the types of `inventory`. `plan` compares two
 //! inventories without any I/O, and `write` carries out the result. `copy`, `compare` and `follow`
 //! combine these steps. `data_dir` is separate: it works on one machine, with files. `source`
-//! selects the module of another system by the scheme of `-from`.
+//! selects the module of another system by the scheme of `-from`. `mirror` follows the instances
+//! of such a system.
 
 mod cluster;
 mod compare;
 mod copy;
 mod data_dir;
 mod etcd;
+mod eureka;
 mod fields;
 mod follow;
 mod inventory;
+mod mirror;
 mod plan;
 mod read;
 mod source;
@@ -24,13 +27,13 @@ use super::console::flags::{Flag, Kind, ParsedArgs, flag};
 use super::{Command, CommandResult, no_arguments};
 
 /// The sources other than Consul.
-static SOURCES: &[Source] = &[self::etcd::SOURCE];
+static SOURCES: &[Source] = &[self::etcd::SOURCE, self::eureka::SOURCE];
 
 static FLAGS: &[Flag] = &[
     flag(
         "from",
         Kind::Value,
-        "Address of a Consul agent: host:port, http://…, https://… or unix://…. Or of another system: etcd://[user:password@]host:port.",
+        "Address of a Consul agent: host:port, http://…, https://… or unix://…. Or of another system: etcd://… or eureka://…, each with [user:password@]host:port.",
     ),
     flag("dry-run", Kind::Bool, "Print what would be copied, and change nothing."),
     flag("compare", Kind::Bool, "List the differences. The exit code is 0 only if there are none."),
@@ -71,10 +74,12 @@ Copies keys, policies, roles, tokens with their secrets, auth methods, binding r
 prepared queries, config entries and external nodes, and names what it cannot copy.
 It can be run again. Environment variables apply only to Muster.
 From etcd, it copies the keys that have no lease.
+From Eureka, -follow mirrors the instances.
 
     muster migrate -from=http://consul:8500 -from-token-file=consul.token -dry-run
     muster migrate -from=http://consul:8500 -from-token-file=consul.token -follow
     muster migrate -from-data-dir=/opt/consul
+    muster migrate -from=eureka://eureka1:8761 -follow
     muster migrate -from=etcd://etcd1:2379 -namespace=kubernetes",
     arguments: "",
     flags: || FLAGS.to_vec(),

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::cluster::{Cluster, RequestError};
 use super::fields::{only, text};
-use super::inventory::{COPY_MARK, MIRROR_MARK, ObjectType, Omission};
+use super::inventory::{COPY_MARK, MIRROR_MARK, ObjectType, Omission, SOURCE_MARK};
 use super::plan::keys::KeyChange;
 use super::plan::nodes::{NodeChange, NodeStep};
 use super::plan::objects::ObjectWrite;
@@ -179,7 +179,7 @@ fn change_own_node(cluster: &Cluster, row: &Value, verb: &str) -> Result<(), Req
     let old = Some(&found["Node"]).filter(|old| text(old, "Node").eq_ignore_ascii_case(name));
     let is_ours = |old: &Value| {
         let has = |mark: &str| old["Meta"].get(mark).is_some();
-        has(COPY_MARK) || (has(MIRROR_MARK) && text(old, "ID").is_empty())
+        has(COPY_MARK) || ((has(MIRROR_MARK) || has(SOURCE_MARK)) && text(old, "ID").is_empty())
     };
     let index = match old {
         Some(old) if is_ours(old) => old["ModifyIndex"].clone(),

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::{Difference, stable_hash};
 use crate::cli::migrate::fields::{compact, differing, only, select, text};
 use crate::cli::migrate::inventory::{
-    COPY_MARK, CatalogNode, MIRROR_MARK, NodeOwner, Nodes, Omission,
+    COPY_MARK, CatalogNode, MIRROR_MARK, NodeOwner, Nodes, Omission, SOURCE_MARK,
 };
 
 /// Id of `serfHealth` on a mirror. A leader removes nodes with `serfHealth` that are not members.
@@ -134,6 +134,7 @@ pub(crate) fn mirrors(
 pub(crate) fn cleanup(nodes: &Nodes) -> Vec<NodeChange> {
     let change = |node: &CatalogNode| match node.owner {
         NodeOwner::Mirror => Some(removal(node)),
+        NodeOwner::External if node.row["Meta"].get(SOURCE_MARK).is_some() => Some(removal(node)),
         NodeOwner::Copy => {
             Some(NodeChange { row: unmarked(node), verb: "update", steps: vec![NodeStep::SetRow] })
         }
@@ -142,7 +143,7 @@ pub(crate) fn cleanup(nodes: &Nodes) -> Vec<NodeChange> {
     nodes.values().filter_map(change).collect()
 }
 
-fn removal(node: &CatalogNode) -> NodeChange {
+pub(crate) fn removal(node: &CatalogNode) -> NodeChange {
     NodeChange { row: node.row.clone(), verb: "delete", steps: vec![NodeStep::RemoveNode] }
 }
 
@@ -230,7 +231,7 @@ fn changes(
     changes
 }
 
-fn steps(node: &CatalogNode, mut old: Option<&CatalogNode>) -> Vec<NodeStep> {
+pub(crate) fn steps(node: &CatalogNode, mut old: Option<&CatalogNode>) -> Vec<NodeStep> {
     let mut steps = Vec::new();
     // A write cannot take the id away from a node.
     if old.is_some_and(|old| old.row.get("ID").is_some() && node.row.get("ID").is_none()) {
