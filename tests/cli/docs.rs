@@ -378,6 +378,13 @@ fn the_page_on_access_control_is_true() {
 }
 
 #[test]
+fn the_page_on_users_is_true() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let dev = secured(dir.path(), &Network::new().ip(1), "");
+    follow_on(&dev, dir.path(), "docs/operating/users.md", 10);
+}
+
+#[test]
 fn the_five_minutes_of_the_readme_are_true() {
     follow("README.md", 5);
 }
