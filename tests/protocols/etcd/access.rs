@@ -64,8 +64,23 @@ async fn the_token_limits_the_clients_of_a_client_agent() {
     assert_eq!(app.members().await.members[0].name, format!("{:x}", members[0].id));
 }
 
+/// Returns the settings for an agent whose clients need a certificate of this authority.
+pub(super) fn tls_settings(authority: &Authority) -> String {
+    let server = authority.issue("etcd.test");
+    format!(
+        r#"{PORT}
+        etcd {{ tls = true, advertise_host = "etcd.test" }}
+        tls {{ https {{ ca_file = {:?}, cert_file = {:?}, key_file = {:?}, verify_incoming = true }} }}"#,
+        authority.file, server.certificate, server.key
+    )
+}
+
 /// Connects with TLS, and shows a certificate if there is one.
-async fn connect(ip: &str, authority: &Path, own: Option<&Issued>) -> Result<EtcdClient, String> {
+pub(super) async fn connect(
+    ip: &str,
+    authority: &Path,
+    own: Option<&Issued>,
+) -> Result<EtcdClient, String> {
     let certificate = |file: &Path| CertificateDer::from_pem_file(file).expect("a certificate");
     let mut roots = RootCertStore::empty();
     roots.add(certificate(authority)).expect("an authority");
@@ -96,13 +111,7 @@ async fn tls_admits_only_clients_with_a_certificate() {
     let dir = tempfile::tempdir().expect("a directory");
     let (ours, foreign) =
         (Authority::new(dir.path(), "ours"), Authority::new(dir.path(), "foreign"));
-    let server = ours.issue("etcd.test");
-    let dev = DevAgent::start(&format!(
-        r#"{PORT}
-        etcd {{ tls = true, advertise_host = "etcd.test" }}
-        tls {{ https {{ ca_file = {:?}, cert_file = {:?}, key_file = {:?}, verify_incoming = true }} }}"#,
-        ours.file, server.certificate, server.key
-    ));
+    let dev = DevAgent::start(&tls_settings(&ours));
     let etcd = connect(&dev.ip, &ours.file, Some(&ours.issue("app"))).await.expect("admitted");
     etcd.put("a", "1").await.expect("written");
     assert_eq!(etcd.get("a").await, Ok(Some(bytes("1"))));

@@ -6,4 +6,5 @@ mod failures;
 mod gateway;
 mod keys;
 mod locks;
+mod users;
 mod watch;

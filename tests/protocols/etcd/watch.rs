@@ -11,11 +11,15 @@ use crate::grpc::{GrpcError, GrpcReceiver, GrpcSender};
 use crate::harness::{ACL, ROOT, ServerAndClient, admin, token};
 
 /// A stream with one watcher.
-struct Watch(GrpcSender, GrpcReceiver);
+pub(super) struct Watch(GrpcSender, GrpcReceiver);
 
 impl Watch {
     /// Returns the stream and its first response.
-    async fn open(client: &EtcdClient, key: &str, start_revision: i64) -> (Self, WatchResponse) {
+    pub(super) async fn open(
+        client: &EtcdClient,
+        key: &str,
+        start_revision: i64,
+    ) -> (Self, WatchResponse) {
         let (sender, receiver) =
             client.0.open("/etcdserverpb.Watch/Watch").await.expect("a stream");
         let mut watch = Self(sender, receiver);
@@ -34,12 +38,12 @@ impl Watch {
         self.0.send(&WatchRequest { request_union: Some(request) }).expect("sent");
     }
 
-    async fn next(&mut self) -> Result<WatchResponse, GrpcError> {
+    pub(super) async fn next(&mut self) -> Result<WatchResponse, GrpcError> {
         Ok(patiently("a response", self.1.next()).await?.expect("no end"))
     }
 
     /// Returns the revisions of this many events.
-    async fn revisions(&mut self, count: usize) -> Vec<i64> {
+    pub(super) async fn revisions(&mut self, count: usize) -> Vec<i64> {
         let mut all = Vec::new();
         while all.len() < count {
             let response = self.next().await.expect("a response");

@@ -185,7 +185,13 @@ mod tests {
     fn commands_and_flags_are_completed() {
         for (line, wanted) in [
             ("memb", &["members"][..]),
-            ("kv ", &["delete", "diff", "export", "get", "history", "import", "put", "rollback"]),
+            (
+                "kv ",
+                &[
+                    "delete", "diff", "export", "get", "history", "import", "put", "queue",
+                    "rollback",
+                ],
+            ),
             ("kv ge", &["get"]),
             ("help kv ge", &["get"]),
             ("operator raft l", &["list-peers"]),
