@@ -9,12 +9,15 @@ use std::process::Command;
 
 use serde_json::Value;
 
+use crate::support::http::request;
 use crate::support::process::cli;
-use crate::support::{Muster, Network, eventually, http};
+use crate::support::{Muster, Network, PATIENCE, eventually, http};
 
 /// Enables ACLs. Requests need a token only if they read tokens, or save or restore an archive.
 const ACLS: &str = r#"-hcl=acl { enabled = true default_policy = "allow" tokens {
     initial_management = "6a1253d2-1785-24fd-91c2-f8e78c745511" } }"#;
+/// Opens the ports of the protocols that have data of their own.
+const PORTS: &str = "-hcl=ports { etcd = 2379 nacos = 8848 eureka = 8761 }";
 /// Secret of a token with all permissions.
 const MANAGEMENT: &str = "6a1253d2-1785-24fd-91c2-f8e78c745511";
 
@@ -41,15 +44,20 @@ fn check_state(server: &Muster) {
         assert_eq!(raw(&format!("many/{n}")), format!("value {n}"));
     }
     let lock = &server.json("/v1/kv/lock")[0];
-    let sessions = server.json("/v1/session/list");
-    assert_eq!(sessions[0]["Name"], "holder");
-    assert_eq!((&lock["Session"], &lock["LockIndex"]), (&sessions[0]["ID"], &1.into()));
+    assert_eq!((&lock["Session"], &lock["LockIndex"]), (&session(server, "holder"), &1.into()));
     let web = &server.json("/v1/catalog/service/web")[0];
     assert_eq!((&web["ServiceID"], &web["ServicePort"]), (&"web-1".into(), &8080.into()));
     assert_eq!(
         (&web["ServiceTags"][0], &web["ServiceMeta"]["team"]),
         (&"v1".into(), &"shop".into())
     );
+}
+
+/// Returns the id of the session with this name.
+fn session(server: &Muster, name: &str) -> Value {
+    let sessions = server.json("/v1/session/list");
+    let mut rows = sessions.as_array().expect("a list").iter();
+    rows.find(|row| row["Name"] == name).expect("the session exists")["ID"].clone()
 }
 
 /// Checks the kinds of data that the release 0.1.0 did not have yet.
@@ -88,9 +96,64 @@ fn check_newer(server: &Muster, release: &Path) {
     for table in ["Lease", "RemovedService"] {
         assert_eq!(counts.iter().find(|(name, _)| name == table), Some(&(table.to_owned(), 1)));
     }
-    if !release.ends_with("0.1.0-leases") {
-        check_files(server);
+    if release.ends_with("0.1.0-leases") {
+        return;
     }
+    check_files(server);
+    if !release.ends_with("0.2.0-appconfig") {
+        check_protocols(server);
+    }
+}
+
+/// Checks users, the lock queue, the history, and the data of the clients of other protocols.
+fn check_protocols(server: &Muster) {
+    let login = r#"{"Name": "operator", "Password": "password of operator"}"#;
+    let token = server.http("POST", "/v1/acl/login/password", login).json();
+    assert_eq!(token["Roles"][0]["Name"], "ops", "{token}");
+    assert_eq!(server.json("/v1/lock/queue/lock")["Waiters"][0], session(server, "waiter"));
+
+    // Only the data directory has the key `last`. A restore empties the history.
+    let index = &server.json("/v1/kv/changed")[0]["CreateIndex"];
+    let old = server.get(&format!("/v1/kv/changed?raw&at-index={index}"));
+    assert_eq!(old.text() == "old", server.get("/v1/kv/last").status == 200, "{}", old.text());
+
+    let bearer = format!("Bearer {MANAGEMENT}");
+    let other = |method: &str, port: u16, path: &str, body: &str| {
+        let headers = [("Authorization", bearer.as_str()), ("Accept", "application/json")];
+        let address = format!("{}:{port}", server.ip);
+        eventually(path, || {
+            let answer = request(&address, method, path, &headers, body.as_bytes(), PATIENCE)?;
+            if answer.status == 200 { Ok(answer.json()) } else { Err(answer.text()) }
+        })
+    };
+    let lease = other("POST", 2379, "/v3/lease/timetolive", r#"{"ID": 26, "keys": true}"#);
+    assert_eq!((&lease["grantedTTL"], &lease["keys"][0]), (&"86400".into(), &"ZXRjZA==".into()));
+    assert_eq!(
+        other("POST", 2379, "/v3/auth/user/get", r#"{"name": "app"}"#)["roles"][0],
+        "reader"
+    );
+    let role = other("POST", 2379, "/v3/auth/role/get", r#"{"role": "reader"}"#);
+    assert_eq!(role["perm"][0]["key"], "ZXRjZA==");
+
+    let path = "/eureka/apps/ORDERS/h7:orders:80";
+    let orders = &other("GET", 8761, path, "")["instance"];
+    assert_eq!(
+        (&orders["status"], &orders["vipAddress"]),
+        (&"OUT_OF_SERVICE".into(), &"orders-vip".into())
+    );
+    assert_eq!(orders["metadata"]["management.port"], "81");
+    // A heartbeat still finds the lease.
+    let beat = http(&format!("{}:8761", server.ip), "PUT", path, b"").expect("a response");
+    assert_eq!(beat.status, 200);
+
+    let stock = "serviceName=stock&groupName=SHOP";
+    let host = &other("GET", 8848, &format!("/nacos/v1/ns/instance/list?{stock}"), "")["hosts"][0];
+    assert_eq!((&host["weight"], &host["clusterName"]), (&2.5.into(), &"eu".into()));
+    let service = other("GET", 8848, &format!("/nacos/v1/ns/service?{stock}"), "");
+    assert_eq!(
+        (&service["protectThreshold"], &service["metadata"]["team"]),
+        (&0.5.into(), &"shop".into())
+    );
 }
 
 /// Checks namespaces and configuration files.
@@ -158,7 +221,7 @@ fn data_directories_of_former_releases_open() {
             .status();
         assert!(unpacked.expect("tar runs").success());
         let ip = Network::new().ip(1);
-        let args = ["-server", "-bootstrap", "-node=data", ACLS].map(str::to_owned).to_vec();
+        let args = ["-server", "-bootstrap", "-node=data", ACLS, PORTS].map(str::to_owned).to_vec();
         let own = [
             master_key(dir.path()),
             format!("-bind={ip}"),
@@ -189,7 +252,7 @@ fn archives_of_former_releases_are_restored() {
     for release in releases() {
         let dir = tempfile::tempdir().expect("a folder");
         let server =
-            Muster::dev(dir.path(), &Network::new().ip(1), &[ACLS, &master_key(dir.path())]);
+            Muster::dev(dir.path(), &Network::new().ip(1), &[ACLS, PORTS, &master_key(dir.path())]);
         server.wait_for_leader();
         let archive = std::fs::read(release.join("archive.snap")).expect("it is there");
         let path = format!("/v1/snapshot?token={MANAGEMENT}");
