@@ -101,11 +101,15 @@ impl FileFollower {
 
     /// Follows a read of files for a client. Fails if the agent follows too many already.
     pub fn subscribe(&self, client: &FileClient, read: AppRead) -> Result<Subscription, ViewError> {
-        let question = client.question(read);
+        self.follow(client.question(read), client.hold)
+    }
+
+    /// Like [`FileFollower::subscribe`], for any question. All share the same limit.
+    pub fn follow(&self, question: ViewQuery, hold: Duration) -> Result<Subscription, ViewError> {
         if self.view.subscribed() >= self.followed_max && self.view.held(&question).is_none() {
             return Err(RpcError::Busy.into());
         }
-        Subscription::new(&self.view, question, client.hold)
+        Subscription::new(&self.view, question, hold)
     }
 
     /// Lists a client as a subscriber until the result is dropped. Clients of files in other
