@@ -1,11 +1,43 @@
-//! Lets the clients of Nacos use Muster.
+//! Lets the clients of Nacos use Muster: gRPC for versions 2 and 3, and HTTP for version 1.
+//! docs/protocols/nacos.md describes what they see.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `grpc` | the requests over gRPC, and the sessions that own instances and get pushes |
+//! | `http` | the routes of HTTP, long polls, and pushes over UDP |
+//! | `naming` | instances and services, for both transports |
+//! | `config` | configuration files, for both transports |
+//! | `access` | reads and writes in the namespace of a request |
+//! | `credentials` | access tokens, passwords and signatures |
+//! | `fields` | the parameters of a form or a JSON object |
+//! | `names` | names of namespaces and services |
+//! | `error` | errors with the statuses and codes of Nacos |
+
+mod access;
+mod config;
+mod credentials;
+mod error;
+mod fields;
+mod grpc;
+mod http;
+mod names;
+mod naming;
 
 use std::sync::Arc;
 
-use adapter::http::{self, HttpHandler, HttpRequest, HttpResponse, StatusCode};
-use adapter::{Adapter, AdapterContext, ConnectionHandler};
+use adapter::http::{HttpHandler, HttpRequest, HttpResponse, Params};
+use adapter::{Adapter, AdapterContext, ConnectionHandler, Setting, SettingKind};
 use model::backend::BoxFuture;
 use model::rpc::ClientProtocol;
+
+use self::access::ClusterAccess;
+use self::config::Configs;
+use self::fields::Fields;
+use self::grpc::GrpcApi;
+use self::http::HttpApi;
+use self::names::ServiceName;
+pub use self::names::{namespace_name, namespace_settings};
+use self::naming::Naming;
 
 /// The adapter for the clients of Nacos.
 pub struct NacosAdapter;
@@ -27,15 +59,49 @@ impl Adapter for NacosAdapter {
         &[1_000]
     }
 
+    fn settings(&self) -> &'static [Setting] {
+        &[Setting { name: "udp_push", kind: SettingKind::Bool }]
+    }
+
     fn start(&self, context: Arc<AdapterContext>) -> Result<Arc<dyn ConnectionHandler>, String> {
-        Ok(http::server(&context, Arc::new(Router)))
+        // Datagrams are not encrypted.
+        let udp_push = context.settings.bool("udp_push").unwrap_or(!context.listener.tls);
+        let access = Arc::new(ClusterAccess::new(Arc::clone(&context)));
+        let (naming, configs) = (Naming::new(&access), Configs::new(&access));
+        let grpc = GrpcApi::new(&access, &naming, &configs);
+        let http = HttpApi::new(access, naming, configs, udp_push);
+        Ok(adapter::http::server(&context, Arc::new(Router { grpc, http })))
     }
 }
 
-struct Router;
+/// Both ports serve both transports.
+struct Router {
+    grpc: Arc<GrpcApi>,
+    http: Arc<HttpApi>,
+}
 
 impl HttpHandler for Router {
-    fn handle(self: Arc<Self>, _request: HttpRequest) -> BoxFuture<'static, HttpResponse> {
-        Box::pin(async { http::empty(StatusCode::NOT_FOUND) })
+    fn handle(self: Arc<Self>, request: HttpRequest) -> BoxFuture<'static, HttpResponse> {
+        match adapter::grpc::is_grpc(&request) {
+            true => Box::pin(Arc::clone(&self.grpc).handle(request)),
+            false => Box::pin(Arc::clone(&self.http).handle(request)),
+        }
+    }
+}
+
+/// Reads the bytes as each kind of request, for the fuzzer. Panics if an instance is accepted that
+/// the servers would refuse.
+pub fn fuzz(bytes: &[u8]) {
+    let _ = http::parse_listened(&String::from_utf8_lossy(bytes));
+    let _ = grpc::GrpcRequest::decode(bytes.to_vec().into());
+    let (form, json) = (Params::parse(bytes), fields::parse_json(bytes).unwrap_or_default());
+    for fields in [Fields::Form(&form), Fields::Json(&json)] {
+        let _ = config::file_id(fields);
+        if let Ok(service) = ServiceName::parse(fields)
+            && let Ok(instance) = naming::instance::parse(fields, &service)
+            && let Ok(change) = naming::instance::with_heartbeats(&service, instance)
+        {
+            assert_eq!(change.check(), Ok(()));
+        }
     }
 }

@@ -1,0 +1,192 @@
+//! Reads and writes in the namespace of a request.
+//!
+//! In Nacos, a namespace need not be created. So a missing one is empty for reads, and is created by
+//! the first write.
+
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use adapter::{AdapterContext, ErrorKind, Sender};
+use cluster::view::{ASK_HOLD, Subscription, ViewAnswer, ViewQuery};
+use model::acl::{Access, Resource};
+use model::backend::BoxFuture;
+use model::command::NamespaceCommandV1;
+use model::rpc::{Body, Consistency, Op, RpcError};
+use model::{DEFAULT_NAMESPACE, Name};
+use tokio::time::{Instant, sleep};
+
+use crate::error::{NacosError, NacosResult};
+use crate::names::{SHORT_NAME_BYTES_MAX, is_word, namespace_name, namespace_settings};
+
+/// Time after a write in which reads of the same object go to the leader, in milliseconds. The view
+/// needs some milliseconds to learn of a change, and clients expect to read what they have written.
+const FRESH_MS: u64 = 500;
+
+/// Number of such times that are kept. Objects that share one only cause needless reads.
+const FRESH_SLOTS: usize = 4_096;
+
+/// Longest time that such a read looks for the leader, before the view answers it.
+const FRESH_HOLD: Duration = Duration::from_secs(1);
+
+/// The client of a request, in the namespace that it has named.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct RequestScope {
+    pub(crate) sender: Sender,
+    /// The id of the namespace as the client wrote it.
+    pub(crate) tenant: Name,
+}
+
+/// The adapter's access to the servers.
+pub(crate) struct ClusterAccess {
+    pub(crate) context: Arc<AdapterContext>,
+    /// By the hash of an object: the time until which it is read from the leader, in milliseconds
+    /// since `started`.
+    fresh_until: Vec<AtomicU64>,
+    started: Instant,
+}
+
+impl ClusterAccess {
+    pub(crate) fn new(context: Arc<AdapterContext>) -> Self {
+        let fresh_until = (0..FRESH_SLOTS).map(|_| AtomicU64::new(0)).collect();
+        Self { started: context.clock.now(), context, fresh_until }
+    }
+
+    /// Returns the scope of a client's request that names this namespace.
+    pub(crate) fn scope(&self, sender: &Sender, tenant: &str) -> NacosResult<RequestScope> {
+        if !tenant.trim().is_empty() && !is_word(tenant, SHORT_NAME_BYTES_MAX) {
+            let wanted = "at most 128 bytes without spaces";
+            return Err(NacosError::illegal("namespaceId", wanted).with_code(20_001));
+        }
+        let namespace =
+            namespace_name(tenant).unwrap_or_else(|| Name::clone(&self.context.listener.namespace));
+        Ok(RequestScope { sender: Sender { namespace, ..sender.clone() }, tenant: tenant.into() })
+    }
+
+    /// Reads through the view. `object` is the name that [`ClusterAccess::note_write`] gets. Returns
+    /// `None` if the namespace does not exist.
+    pub(crate) async fn read(
+        &self,
+        sender: &Sender,
+        object: &str,
+        op: Op,
+    ) -> Result<Option<Arc<ViewAnswer>>, RpcError> {
+        let (view, question) =
+            (&self.context.agent.cluster.view, self.context.question(sender, op));
+        if self.now_ms() < self.slot(sender, object).load(Ordering::Relaxed) && self.has_leader() {
+            let fresh = ViewQuery { consistency: Consistency::Default, ..question.clone() };
+            if let Ok(answer) = Box::pin(view.ask_within(fresh, FRESH_HOLD)).await {
+                return Ok(Some(answer));
+            }
+        }
+        if_namespace_exists(view.ask(question).await.map_err(RpcError::from))
+    }
+
+    /// Sends an operation to the leader. Returns `None` if the namespace does not exist.
+    pub(crate) async fn ask(&self, sender: &Sender, op: Op) -> Result<Option<Body>, RpcError> {
+        self.require_servers()?;
+        if_namespace_exists(self.context.ask(sender, op).await.map(|reply| reply.body))
+    }
+
+    /// Sends an operation about namespaces to the leader.
+    pub(crate) async fn ask_in_default(&self, sender: &Sender, op: Op) -> Result<Body, RpcError> {
+        self.require_servers()?;
+        Ok(self.context.ask(&in_default(sender), op).await?.body)
+    }
+
+    /// Fails at once during an outage. Clients give up after three seconds, and then would not learn
+    /// the reason.
+    pub(crate) fn require_servers(&self) -> Result<(), RpcError> {
+        if self.context.agent.cluster.view.outage() { Err(RpcError::NoServers) } else { Ok(()) }
+    }
+
+    pub(crate) fn has_leader(&self) -> bool {
+        let view = &self.context.agent.cluster.view;
+        !view.outage() && view.leaderless().is_zero()
+    }
+
+    /// Makes the next reads of an object see what a client has just written.
+    pub(crate) fn note_write(&self, sender: &Sender, object: &str) {
+        self.slot(sender, object).store(self.now_ms() + FRESH_MS, Ordering::Relaxed);
+    }
+
+    /// Creates the namespace of a request, unless it exists.
+    pub(crate) async fn create_namespace(&self, scope: &RequestScope) -> NacosResult<()> {
+        let name = &scope.sender.namespace;
+        let Some(settings) =
+            namespace_settings(&scope.tenant, "", "").or_else(|| namespace_settings(name, "", ""))
+        else {
+            return Err(NacosError::invalid(format!("namespace {name} does not exist")));
+        };
+        let op = Op::NamespaceWrite(Box::new(NamespaceCommandV1::Create(settings)));
+        self.ask_in_default(&scope.sender, op).await.map(drop).map_err(|error| {
+            let error = NacosError::from(error);
+            let message = format!("cannot create the namespace {name}: {}", error.message);
+            NacosError { message, ..error }
+        })
+    }
+
+    /// Fails unless the client has this access to a service.
+    pub(crate) async fn require_service(
+        &self,
+        sender: &Sender,
+        access: Access,
+        service: &str,
+    ) -> NacosResult<()> {
+        let agent = &self.context.agent;
+        if agent.acl_enabled {
+            let caller = Box::pin(agent.cluster.authorizer.resolve(&sender.token)).await?;
+            let caller = caller.in_namespace(&sender.namespace);
+            caller.require(Resource::Service, access, Some(service))?;
+        }
+        Ok(())
+    }
+
+    /// Follows a read through the view.
+    pub(crate) fn follow(&self, sender: &Sender, op: Op) -> Result<Subscription, RpcError> {
+        Ok(self.context.agent.cluster.files.follow(self.context.question(sender, op), ASK_HOLD)?)
+    }
+
+    /// Waits until a read that has failed with this error is worth repeating.
+    pub(crate) fn pause_after(&self, sender: &Sender, error: &RpcError) -> BoxFuture<'static, ()> {
+        let seconds = if ErrorKind::of(error) == ErrorKind::Denied { 10 } else { 1 };
+        let namespace = error.is_missing_namespace().then(|| {
+            let op = Op::Namespaces { name: Some(Name::clone(&sender.namespace)) };
+            self.follow(&in_default(sender), op)
+        });
+        Box::pin(async move {
+            if let Some(Ok(mut namespace)) = namespace {
+                while let Ok(answer) = namespace.answer().await {
+                    if matches!(&answer.reply.body, Body::Namespaces(rows) if !rows.is_empty()) {
+                        // The next server may not have it yet, so never repeat without a pause.
+                        return sleep(Duration::from_millis(50)).await;
+                    }
+                }
+            }
+            sleep(Duration::from_secs(seconds)).await;
+        })
+    }
+
+    fn slot(&self, sender: &Sender, object: &str) -> &AtomicU64 {
+        let mut hasher = DefaultHasher::new();
+        (&sender.namespace, object).hash(&mut hasher);
+        &self.fresh_until[hasher.finish() as usize % FRESH_SLOTS]
+    }
+
+    fn now_ms(&self) -> u64 {
+        rt::millis(self.context.clock.now() - self.started)
+    }
+}
+
+fn in_default(sender: &Sender) -> Sender {
+    Sender { namespace: DEFAULT_NAMESPACE.into(), ..sender.clone() }
+}
+
+/// Turns the error for a missing namespace into `None`.
+pub(crate) fn if_namespace_exists<T>(result: Result<T, RpcError>) -> Result<Option<T>, RpcError> {
+    match result {
+        Err(error) if error.is_missing_namespace() => Ok(None),
+        result => result.map(Some),
+    }
+}

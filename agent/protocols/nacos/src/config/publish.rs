@@ -1,0 +1,169 @@
+//! Publications and removals. Beta and tag releases are grey rules.
+
+use adapter::Sender;
+use model::Name;
+use model::appconfig::{
+    AppAttributesV1, AppChangeV1, AppRejectionV1, AppWrite, FileEditV1, PlainText, RuleUpdateV1,
+};
+use model::command::Rejection;
+use model::row::{AppConditionV1, AppFileIdV1, AppFormatV1, AppNetworkV1};
+use model::rpc::{Op, RpcError};
+
+use super::{BETA_RULE, Configs, TAG_LABEL, tag_rule};
+use crate::access::RequestScope;
+use crate::error::{NacosError, NacosResult};
+use crate::fields::{Fields, object};
+
+/// The attributes that are stored with a release. Each can be sent under one of several names.
+const ATTRIBUTES: [&[&str]; 6] = [
+    &["appName"],
+    &["encryptedDataKey"],
+    &["configTags", "config_tags"],
+    &["use"],
+    &["effect"],
+    &["schema"],
+];
+
+/// A request to publish a file.
+pub(crate) struct Publication<'a> {
+    pub(crate) content: &'a str,
+    /// The MD5 sum that the file must have, if it exists.
+    pub(crate) cas_md5: Option<&'a str>,
+    /// The addresses that get a beta release, with commas between them.
+    pub(crate) beta_ips: Option<&'a str>,
+    /// The tag, the type and further attributes.
+    pub(crate) fields: Fields<'a>,
+}
+
+impl Configs {
+    pub(crate) async fn publish(
+        &self,
+        scope: &RequestScope,
+        file: &AppFileIdV1,
+        publication: Publication<'_>,
+    ) -> NacosResult<()> {
+        let (sender, mut edit) = (&scope.sender, publication.edit(file)?);
+        if let (Some(md5), FileEditV1::Publish { cas, .. }) = (publication.cas_md5, &mut edit) {
+            *cas = Some(match self.current(sender, file).await? {
+                None => 0,
+                Some(view) if *self.md5(&view.current)? == *md5 => view.file.current,
+                Some(_) => return Err(NacosError::cas_failed()),
+            });
+        }
+        if !self.edit(sender, file, edit.clone()).await? {
+            self.access.create_namespace(scope).await?;
+            if !self.edit(sender, file, edit).await? {
+                return Err(NacosError::unavailable("the namespace has just been deleted"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes a file, or only its grey rule with this id.
+    pub(crate) async fn remove(
+        &self,
+        sender: &Sender,
+        file: &AppFileIdV1,
+        rule: Option<String>,
+    ) -> NacosResult<()> {
+        let edit = match rule {
+            Some(id) => FileEditV1::EndRule { id: Some(id.into()) },
+            None => FileEditV1::Delete { cas: None },
+        };
+        self.edit(sender, file, edit).await.map(drop)
+    }
+
+    /// Changes a file. Returns false if the namespace does not exist.
+    async fn edit(
+        &self,
+        sender: &Sender,
+        file: &AppFileIdV1,
+        edit: FileEditV1<PlainText>,
+    ) -> NacosResult<bool> {
+        let changes = vec![AppChangeV1::File(file.clone(), edit)];
+        // Nacos does not check contents against their types.
+        let op = Op::from(AppWrite { ignore_problems: true, ..AppWrite::new(changes) });
+        let reply = self.ask(sender, op).await.map_err(explained)?;
+        self.access.note_write(sender, &file.name);
+        Ok(reply.is_some())
+    }
+}
+
+fn explained(error: RpcError) -> NacosError {
+    let RpcError::Rejected(Rejection::AppConfig(rejection)) = &error else { return error.into() };
+    match **rejection {
+        AppRejectionV1::Conflict { .. } => NacosError::cas_failed(),
+        AppRejectionV1::NoFile(_) => NacosError::invalid(format!(
+            "{rejection}; publish it for all clients before a beta or tag release"
+        )),
+        _ => NacosError::invalid(rejection.to_string()),
+    }
+}
+
+impl Publication<'_> {
+    fn edit(&self, file: &AppFileIdV1) -> NacosResult<FileEditV1<PlainText>> {
+        if !file.name.chars().all(|c| c.is_alphanumeric() || "_-.:".contains(c)) {
+            return Err(NacosError::illegal("dataId", "made of letters, digits and _ - . :"));
+        }
+        let content = PlainText(self.content.to_owned().into());
+        let named = self.fields.text("type").unwrap_or_default();
+        let format = AppFormatV1::parse(&named);
+        let other = if named == "html" { "html" } else { "text" };
+        let adapter_data = Some(self.attributes(format.map_or(other, AppFormatV1::as_str)).into());
+        if let Some((id, priority, condition)) = self.rule()? {
+            return Ok(FileEditV1::SetRule(RuleUpdateV1 {
+                id: Some(id),
+                priority: Some(priority),
+                conditions: Some(vec![condition]),
+                content: Some(content),
+                adapter_data,
+            }));
+        }
+        // With a data key, the client has encrypted the content itself.
+        let is_encrypted = self.fields.text("encryptedDataKey").is_some();
+        let attributes = AppAttributesV1 {
+            // Clients send `text` by default, so then the file keeps the format of its name.
+            format: format.filter(|format| *format != AppFormatV1::Text),
+            description: self.fields.text("desc").map(Name::from),
+            public: None,
+            secret: (file.name.starts_with("cipher-") && !is_encrypted).then_some(true),
+            adapter_data,
+        };
+        Ok(FileEditV1::Publish { content, attributes, import: false, force: true, cas: None })
+    }
+
+    /// Encodes what [`Attributes`](super::Attributes) reads.
+    fn attributes(&self, content_type: &str) -> Vec<u8> {
+        object(|data| {
+            data.name("nacos").object(|own| {
+                own.text("type", content_type);
+                for names in ATTRIBUTES {
+                    own.text_unless_empty(names[0], &self.fields.any(names).unwrap_or_default());
+                }
+            });
+        })
+    }
+
+    /// Returns id, priority and condition of the grey rule, if this is a beta or tag release.
+    fn rule(&self) -> NacosResult<Option<(Name, i32, AppConditionV1)>> {
+        let mut condition = AppConditionV1::default();
+        let (id, priority) = match (self.beta_ips, self.fields.text("tag")) {
+            (Some(addresses), _) => {
+                let addresses = addresses.split(',').map(str::trim).filter(|it| !it.is_empty());
+                let parsed: Result<Vec<AppNetworkV1>, _> = addresses.map(str::parse).collect();
+                let wanted = "IP addresses with commas between them";
+                condition.addresses = parsed.map_err(|_| NacosError::illegal("betaIps", wanted))?;
+                (BETA_RULE.to_owned(), i32::MAX)
+            }
+            (None, Some(tag)) => {
+                condition.labels.insert(TAG_LABEL.into(), vec![Name::from(&*tag)]);
+                (tag_rule(&tag), i32::MAX - 1)
+            }
+            (None, None) => return Ok(None),
+        };
+        if self.cas_md5.is_some() {
+            return Err(NacosError::invalid("casMd5 cannot be used with betaIps or a tag"));
+        }
+        Ok(Some((id.into(), priority, condition)))
+    }
+}

@@ -1,0 +1,128 @@
+//! The one message of Nacos's gRPC services: the name of a type, headers, and JSON (no I/O).
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use adapter::grpc::Message;
+use bytes::Bytes;
+use model::api::json::ObjectWriter;
+use prost::Message as _;
+use serde_json::Value;
+
+use crate::error::{NacosError, NacosResult};
+use crate::fields::{Fields, object, parse_json};
+
+/// The type of the response to a request that was not understood. Clients send it again at once.
+pub(super) const ERROR_RESPONSE: &str = "ErrorResponse";
+
+#[derive(prost::Message)]
+struct Payload {
+    #[prost(message, optional, tag = "2")]
+    metadata: Option<Metadata>,
+    #[prost(message, optional, tag = "3")]
+    body: Option<JsonBody>,
+}
+
+#[derive(prost::Message)]
+struct Metadata {
+    #[prost(string, tag = "3")]
+    kind: String,
+    #[prost(btree_map = "string, string", tag = "7")]
+    headers: BTreeMap<String, String>,
+    #[prost(string, tag = "8")]
+    client_ip: String,
+}
+
+/// A `google.protobuf.Any` without its type.
+#[derive(prost::Message)]
+struct JsonBody {
+    #[prost(bytes = "bytes", tag = "2")]
+    value: Bytes,
+}
+
+/// A message from a client.
+pub(crate) struct GrpcRequest {
+    /// Name of its type, such as `InstanceRequest`.
+    pub(super) kind: String,
+    headers: BTreeMap<String, String>,
+    /// The address that the client believes to have.
+    pub(super) client_ip: String,
+    pub(super) body: Value,
+}
+
+impl GrpcRequest {
+    pub(crate) fn decode(bytes: Bytes) -> NacosResult<Self> {
+        let payload = Payload::decode(bytes).map_err(|it| NacosError::invalid(it.to_string()))?;
+        let Metadata { kind, headers, client_ip } = payload.metadata.unwrap_or_default();
+        let json = payload.body.unwrap_or_default().value;
+        let body = if json.is_empty() { Value::Null } else { parse_json(&json)? };
+        Ok(Self { kind, headers, client_ip, body })
+    }
+
+    pub(super) fn fields(&self) -> Fields<'_> {
+        Fields::Json(&self.body)
+    }
+
+    /// Returns a header unless it is empty.
+    pub(super) fn header(&self, name: &str) -> Option<&str> {
+        let found = self.headers.iter().find(|(own, _)| own.eq_ignore_ascii_case(name));
+        found.map(|(_, value)| value.as_str()).filter(|value| !value.is_empty())
+    }
+
+    /// Returns an array of the body. It is empty if it is missing.
+    pub(super) fn list(&self, name: &str) -> &[Value] {
+        self.body[name].as_array().map(Vec::as_slice).unwrap_or_default()
+    }
+
+    /// Returns the id that the response repeats.
+    pub(super) fn id(&self) -> &str {
+        self.body["requestId"].as_str().unwrap_or_default()
+    }
+}
+
+fn encode(kind: &str, json: Vec<u8>) -> Message {
+    let metadata = Metadata { kind: kind.to_owned(), ..Metadata::default() };
+    Message::encode(&Payload {
+        metadata: Some(metadata),
+        body: Some(JsonBody { value: json.into() }),
+    })
+}
+
+/// Encodes a response. `fields` is a JSON object or empty, and `failure` is an error's code and text.
+/// No field may be `null`, which the client for Python refuses.
+pub(super) fn response(
+    kind: &str,
+    id: &str,
+    failure: Option<(u16, &str)>,
+    fields: &[u8],
+) -> Message {
+    let (code, message) = failure.unwrap_or_default();
+    let mut json = object(|head| {
+        head.number("resultCode", if failure.is_some() { 500 } else { 200 });
+        head.number("errorCode", code);
+        head.text("message", message);
+        head.text("requestId", id);
+        head.bool("success", failure.is_none());
+    });
+    if let [b'{', rest @ ..] = fields
+        && rest.len() > 1
+    {
+        json.pop();
+        json.push(b',');
+        json.extend_from_slice(rest);
+    }
+    encode(kind, json)
+}
+
+/// Encodes a request to clients. Many can get the same one, because any acknowledgement only counts
+/// as a sign of life: the stream loses nothing while it exists.
+pub(super) fn push(kind: &str, module: &str, fill: &dyn Fn(&mut ObjectWriter<'_>)) -> Message {
+    static NEXT_ID: AtomicU64 = AtomicU64::new(1);
+    let json = object(|request| {
+        request.name("requestId").plain(NEXT_ID.fetch_add(1, Ordering::Relaxed));
+        request.text("module", module);
+        request.name("headers").raw("{}");
+        fill(request);
+    });
+    encode(kind, json)
+}

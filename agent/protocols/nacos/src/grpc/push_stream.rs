@@ -1,0 +1,140 @@
+//! The stream of a connection, with which its session begins and ends.
+//!
+//! It has no task and no queue. The connection asks for the next push when the client has room.
+
+use std::future::poll_fn;
+use std::net::IpAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use adapter::Connection;
+use adapter::grpc::{self, Code, Message, MessageReader, Status};
+use adapter::http::HttpResponse;
+use futures_util::stream;
+use tokio::time::{Instant, Sleep};
+
+use super::GrpcApi;
+use super::payload::{GrpcRequest, push};
+use super::session::Session;
+
+/// Time without a message after which the client is asked for one. Clients send one every 5 s.
+const SILENCE_MAX: Duration = Duration::from_secs(20);
+
+/// Time in which the client must then answer.
+const DETECTION_MAX: Duration = Duration::from_secs(10);
+
+/// What clients may ask for, beyond the requests of Nacos 2.0.
+const ABILITIES: &str =
+    r#"{"supportPersistentInstanceByGrpc":true,"fuzzyWatch":false,"lock":false,"mcp":false}"#;
+
+/// The pushes to one client. Dropping it ends the session and closes the connection.
+pub(super) struct PushStream {
+    api: Arc<GrpcApi>,
+    reader: MessageReader,
+    connection: Arc<Connection>,
+    address: IpAddr,
+    /// `None` until the client has introduced itself.
+    session: Option<Arc<Session>>,
+    timer: Pin<Box<Sleep>>,
+    /// When the client was last asked for a sign of life.
+    asked: Option<Instant>,
+}
+
+impl PushStream {
+    pub(super) fn respond(
+        api: Arc<GrpcApi>,
+        reader: MessageReader,
+        connection: Arc<Connection>,
+        address: IpAddr,
+    ) -> HttpResponse {
+        let timer = Box::pin(tokio::time::sleep(SILENCE_MAX));
+        let this =
+            Box::new(Self { api, reader, connection, address, session: None, timer, asked: None });
+        grpc::streaming(stream::unfold(this, |mut this| async move {
+            let next = this.next_push().await.transpose()?;
+            Some((next, this))
+        }))
+    }
+
+    /// Returns `None` if the stream ends. Clients then connect again, to any of their agents.
+    async fn next_push(&mut self) -> Result<Option<Message>, Status> {
+        let session = match self.session.clone() {
+            Some(session) => session,
+            None => {
+                let (session, acknowledgement) = self.set_up().await?;
+                if acknowledgement.is_some() {
+                    return Ok(acknowledgement);
+                }
+                session
+            }
+        };
+        loop {
+            tokio::select! {
+                biased;
+                received = self.reader.next_message() => match received? {
+                    Some(_) => session.touch(),
+                    None => return Ok(None),
+                },
+                message = poll_fn(|cx| session.poll_push(cx)) => {
+                    self.api.pushes.increment(u64::from(message.is_some()));
+                    return Ok(message);
+                }
+                () = self.connection.closing() => return Ok(None),
+                () = &mut self.timer => {
+                    let (heard, now) = (session.last_heard(), self.api.access.context.clock.now());
+                    if now < heard + SILENCE_MAX {
+                        self.timer.as_mut().reset(heard + SILENCE_MAX);
+                    } else if self.asked.replace(now).is_some_and(|asked| heard < asked) {
+                        return Ok(None);
+                    } else {
+                        self.timer.as_mut().reset(now + DETECTION_MAX);
+                        return Ok(Some(push("ClientDetectionRequest", "internal", &|_| {})));
+                    }
+                }
+            }
+        }
+    }
+
+    /// Waits for the client's introduction. Returns the session, and the answer if it expects one.
+    async fn set_up(&mut self) -> Result<(Arc<Session>, Option<Message>), Status> {
+        let first = tokio::select! {
+            biased;
+            first = self.reader.next_message() => first?,
+            () = self.connection.closing() => None,
+            () = &mut self.timer => None,
+        };
+        let setup = first.and_then(|first| GrpcRequest::decode(first).ok());
+        let setup = setup.filter(|setup| setup.kind == "ConnectionSetupRequest").ok_or(
+            Status::fixed(Code::InvalidArgument, "the stream must begin with its setup request"),
+        )?;
+        let context = &self.api.access.context;
+        let session = Arc::new(Session::new(context, &self.api.configs, &setup, self.address));
+        let mut sessions = rt::lock(&self.api.sessions);
+        if sessions.contains_key(&self.connection.id) {
+            return Err(Status::fixed(Code::AlreadyExists, "the connection has a stream already"));
+        }
+        sessions.insert(self.connection.id, Arc::clone(&session));
+        drop(sessions);
+        self.api.open.increment(1.0);
+        self.session = Some(Arc::clone(&session));
+        // Clients without a table of abilities do not know this request.
+        let acknowledgement = setup.body["abilityTable"].is_object().then(|| {
+            push("SetupAckRequest", "internal", &|ack| ack.name("abilityTable").raw(ABILITIES))
+        });
+        Ok((session, acknowledgement))
+    }
+}
+
+impl Drop for PushStream {
+    fn drop(&mut self) {
+        let Some(session) = self.session.take() else { return };
+        rt::lock(&self.api.sessions).remove(&self.connection.id);
+        self.api.open.decrement(1.0);
+        // If the agent stops, its clients still run, and need time to move to another one.
+        if !self.api.access.context.tasks.is_stopping() {
+            session.end_leases();
+        }
+        self.connection.close();
+    }
+}

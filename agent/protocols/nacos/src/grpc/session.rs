@@ -1,0 +1,285 @@
+//! What belongs to a connection: its instances, subscriptions and followed files.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use adapter::grpc::Message;
+use adapter::{AdapterContext, Sender};
+use futures_util::StreamExt as _;
+use futures_util::stream::{self, AbortHandle, Abortable, BoxStream, SelectAll};
+use model::Name;
+use model::appconfig::AppClient;
+use model::instance::{InstanceChangeV1, InstanceLeaseV1};
+use tokio::time::Instant;
+
+use super::payload::{GrpcRequest, push};
+use crate::config::listeners::{FileListeners, ListenedFile};
+use crate::config::{Configs, TAG_LABEL};
+use crate::error::{NacosError, NacosResult};
+use crate::fields::pairs_of;
+use crate::naming::feed::{FeedReceiver, ServiceSnapshot};
+use crate::naming::hosts::{RecordStyle, ServiceQuery};
+use crate::naming::lease_scope;
+
+/// Time for which instances stay after their agent has gone. The client for Python registers at
+/// another agent only after up to 30 s.
+const LEASE_TTL: Duration = Duration::from_secs(45);
+
+/// Maximum number of subscriptions of a connection.
+const SUBSCRIPTIONS_MAX: usize = 10_000;
+
+/// Maximum number of namespaces in which a connection registers instances.
+const NAMESPACES_MAX: usize = 64;
+
+/// Maximum number of labels of a client. Further ones are ignored.
+const LABELS_MAX: usize = 64;
+
+/// Maximum size of a label with its value, in bytes. Larger ones are ignored.
+const LABEL_BYTES_MAX: usize = 512;
+
+/// A connection whose client has introduced itself.
+pub(super) struct Session {
+    context: Arc<AdapterContext>,
+    /// The client as grey rules see it.
+    identity: AppClient,
+    /// The lease of its instances in each namespace.
+    lease_id: u64,
+    state: Mutex<SessionState>,
+}
+
+struct SessionState {
+    /// Wakes the stream of pushes when there is something new to wait for.
+    waker: Option<Waker>,
+    /// Each yields pushes, or `None` if the session must end.
+    sources: SelectAll<Abortable<BoxStream<'static, Option<Message>>>>,
+    /// By namespace and query.
+    subscriptions: BTreeMap<(Name, ServiceQuery), AbortHandle>,
+    /// By namespace.
+    leases: BTreeMap<Name, SessionLease>,
+    files: FileListeners,
+    last_heard: Instant,
+}
+
+/// The instances of a session in one namespace.
+struct SessionLease {
+    sender: Sender,
+    /// The services that have instances.
+    services: BTreeSet<Name>,
+    /// Stops the renewals.
+    renewals: Option<AbortHandle>,
+}
+
+impl Session {
+    /// Creates the session for a `ConnectionSetupRequest` from this address.
+    pub(super) fn new(
+        context: &Arc<AdapterContext>,
+        configs: &Arc<Configs>,
+        setup: &GrpcRequest,
+        address: IpAddr,
+    ) -> Self {
+        let state = SessionState {
+            waker: None,
+            sources: SelectAll::new(),
+            subscriptions: BTreeMap::new(),
+            leases: BTreeMap::new(),
+            files: FileListeners::new(configs),
+            last_heard: context.clock.now(),
+        };
+        let node = Name::clone(&context.agent.node_name);
+        Self {
+            context: Arc::clone(context),
+            identity: AppClient { node, ..identity(setup, address) },
+            lease_id: context.rng.u64(),
+            state: Mutex::new(state),
+        }
+    }
+
+    /// Returns the client of a request as grey rules see it.
+    pub(super) fn identity(&self, request: &GrpcRequest) -> AppClient {
+        let mut client = self.identity.clone();
+        if let Some(tag) = request.header(TAG_LABEL).filter(|tag| tag.len() <= LABEL_BYTES_MAX) {
+            client.labels.push((TAG_LABEL.into(), tag.into()));
+        }
+        client
+    }
+
+    /// Records a sign of life.
+    pub(super) fn touch(&self) {
+        rt::lock(&self.state).last_heard = self.context.clock.now();
+    }
+
+    pub(super) fn last_heard(&self) -> Instant {
+        rt::lock(&self.state).last_heard
+    }
+
+    /// Returns the lease for a registration. From now on, the end of the session ends it.
+    pub(super) fn lease(&self, sender: &Sender) -> NacosResult<InstanceLeaseV1> {
+        let leases = &mut rt::lock(&self.state).leases;
+        if !leases.contains_key(&sender.namespace) {
+            if leases.len() >= NAMESPACES_MAX {
+                let text = format!("a connection can register in {NAMESPACES_MAX} namespaces");
+                return Err(NacosError::invalid(text));
+            }
+            let new =
+                SessionLease { sender: sender.clone(), services: BTreeSet::new(), renewals: None };
+            leases.insert(Name::clone(&sender.namespace), new);
+        }
+        Ok(InstanceLeaseV1 { id: self.lease_id, ttl_ms: rt::millis(LEASE_TTL), grace_ms: 0 })
+    }
+
+    /// Records whether the session has instances of a service now, and renews its lease while it has
+    /// any.
+    pub(super) fn on_registered(&self, sender: &Sender, service: &Name, has_instances: bool) {
+        let mut state = rt::lock(&self.state);
+        let Some(mut lease) = state.leases.remove(&sender.namespace) else { return };
+        if has_instances {
+            lease.services.insert(Name::clone(service));
+        } else {
+            lease.services.remove(service);
+        }
+        let is_outdated = lease.services.is_empty() || lease.sender.token != sender.token;
+        if let Some(renewals) = lease.renewals.take_if(|_| is_outdated) {
+            renewals.abort();
+        }
+        if lease.renewals.is_none() && !lease.services.is_empty() {
+            let keeper = &self.context.agent.cluster.leases;
+            let mut held = keeper.hold(lease_scope(sender), self.lease_id, LEASE_TTL);
+            // A client registers everything again after it has reconnected. So the agent need not
+            // keep a copy of the instances.
+            let lost = stream::once(async move {
+                held.lost().await;
+                tracing::debug!("closing a connection of Nacos whose instances have expired");
+                None
+            });
+            lease.renewals = Some(state.add_source(lost.boxed()));
+        }
+        lease.sender.clone_from(sender);
+        state.leases.insert(Name::clone(&sender.namespace), lease);
+    }
+
+    /// Pushes `first`, and then each snapshot from `receiver`.
+    pub(super) fn subscribe(
+        &self,
+        key: (Name, ServiceQuery),
+        first: Message,
+        receiver: FeedReceiver,
+    ) -> NacosResult<()> {
+        let later = stream::unfold(receiver, |mut receiver| async move {
+            let message = receiver.next_snapshot().await.ok().map(|snapshot| {
+                snapshot.message.get_or_init(|| service_push(&snapshot, snapshot.time_ms)).clone()
+            });
+            Some((message, receiver))
+        });
+        let mut state = rt::lock(&self.state);
+        // Ended subscriptions also count until the client reads its stream.
+        if state.sources.len() >= SUBSCRIPTIONS_MAX + state.leases.len() {
+            let text = format!("a connection can have at most {SUBSCRIPTIONS_MAX} subscriptions");
+            return Err(NacosError::invalid(text));
+        }
+        let handle = state.add_source(stream::iter([Some(first)]).chain(later).boxed());
+        if let Some(replaced) = state.subscriptions.insert(key, handle) {
+            replaced.abort();
+        }
+        Ok(())
+    }
+
+    pub(super) fn unsubscribe(&self, key: &(Name, ServiceQuery)) {
+        if let Some(subscription) = rt::lock(&self.state).subscriptions.remove(key) {
+            subscription.abort();
+        }
+    }
+
+    pub(super) fn listen(
+        &self,
+        sender: &Sender,
+        client: &AppClient,
+        files: Vec<ListenedFile>,
+    ) -> NacosResult<()> {
+        let mut state = rt::lock(&self.state);
+        state.wake();
+        state.files.add(sender, client, files)
+    }
+
+    pub(super) fn stop_listening(&self, files: &[ListenedFile]) {
+        let mut state = rt::lock(&self.state);
+        state.wake();
+        state.files.remove(files);
+    }
+
+    /// Waits for the next push. Returns `None` if the session must end.
+    pub(super) fn poll_push(&self, cx: &mut Context<'_>) -> Poll<Option<Message>> {
+        let mut state = rt::lock(&self.state);
+        state.waker = Some(cx.waker().clone());
+        if let Poll::Ready(change) = state.files.poll_change(cx) {
+            return Poll::Ready(change.ok().map(|changed| file_push(&changed)));
+        }
+        match state.sources.poll_next_unpin(cx) {
+            Poll::Ready(Some(message)) => Poll::Ready(message),
+            Poll::Ready(None) | Poll::Pending => Poll::Pending,
+        }
+    }
+
+    /// Removes the instances of a client that has gone. If that fails, their lease expires.
+    pub(super) fn end_leases(&self) {
+        let leases = std::mem::take(&mut rt::lock(&self.state).leases);
+        for SessionLease { sender, .. } in leases.into_values() {
+            let change = InstanceChangeV1::EndLease(self.lease_id);
+            let writer = &self.context.agent.cluster.instances;
+            drop(writer.write(&lease_scope(&sender), sender.address, change));
+        }
+    }
+}
+
+impl SessionState {
+    fn add_source(&mut self, source: BoxStream<'static, Option<Message>>) -> AbortHandle {
+        let (source, handle) = stream::abortable(source);
+        self.sources.push(source);
+        self.wake();
+        handle
+    }
+
+    fn wake(&mut self) {
+        if let Some(waker) = self.waker.take() {
+            waker.wake();
+        }
+    }
+}
+
+/// Returns the client that a `ConnectionSetupRequest` describes, without its node.
+fn identity(setup: &GrpcRequest, address: IpAddr) -> AppClient {
+    let given = pairs_of(&setup.body["labels"]).unwrap_or_default();
+    let short = || given.iter().filter(|(key, value)| key.len() + value.len() <= LABEL_BYTES_MAX);
+    let labels = short().take(LABELS_MAX).map(|(key, value)| {
+        // Clients put this prefix before the labels that their users set.
+        let key = key.strip_prefix("app_").unwrap_or(key);
+        (
+            Name::from(if key.eq_ignore_ascii_case(TAG_LABEL) { TAG_LABEL } else { key }),
+            value.clone(),
+        )
+    });
+    let app = short().find(|(key, _)| key.eq_ignore_ascii_case("AppName"));
+    AppClient {
+        app: app.map(|(_, name)| Name::clone(name)).unwrap_or_default(),
+        labels: labels.collect(),
+        // Beta releases name the addresses that clients report, as in Nacos.
+        address: Some(setup.client_ip.parse().unwrap_or(address)),
+        ..AppClient::default()
+    }
+}
+
+/// Encodes the push of a snapshot, with this time.
+pub(super) fn service_push(snapshot: &ServiceSnapshot, time_ms: u64) -> Message {
+    let ServiceSnapshot { query, list, .. } = snapshot;
+    push("NotifySubscriberRequest", "naming", &|request| {
+        request.text("serviceName", &query.service.name);
+        request.text("groupName", &query.service.group);
+        list.write_record(request.name("serviceInfo"), query, time_ms, RecordStyle::V2);
+    })
+}
+
+fn file_push(changed: &ListenedFile) -> Message {
+    push("ConfigChangeNotifyRequest", "config", &|request| changed.write_fields(request))
+}

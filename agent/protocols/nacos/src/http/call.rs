@@ -1,0 +1,120 @@
+//! A request with its parameters, and the forms of answers in each version of the API.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use adapter::http::{self, HeaderMap, HttpResponse, Params, StatusCode};
+use adapter::{AdapterContext, Connection};
+use model::appconfig::AppClient;
+use serde_json::{Value, json};
+
+use crate::access::RequestScope;
+use crate::config::TAG_LABEL;
+use crate::error::{NacosError, NacosResult};
+use crate::fields::Fields;
+
+/// The version of the API in the path.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Version {
+    V1,
+    V2,
+    V3,
+}
+
+/// A request whose client is known.
+pub(super) struct Call {
+    pub(super) version: Version,
+    pub(super) params: Params,
+    pub(super) headers: HeaderMap,
+    pub(super) address: IpAddr,
+    pub(super) connection: Arc<Connection>,
+    pub(super) scope: RequestScope,
+}
+
+/// The result of a request.
+pub(super) enum Answer {
+    /// In version 1, a text is sent without quotes.
+    Value(Value),
+    /// JSON that is encoded already.
+    Encoded(Vec<u8>),
+    /// A response that is sent as it is.
+    Response(HttpResponse),
+}
+
+impl Call {
+    pub(super) fn fields(&self) -> Fields<'_> {
+        Fields::Form(&self.params)
+    }
+
+    /// Returns a header, or else the parameter with its name.
+    pub(super) fn lookup(&self, name: &str) -> Option<&str> {
+        lookup(&self.headers, &self.params, name)
+    }
+
+    /// Returns the client as grey rules see it.
+    pub(super) fn identity(&self, context: &AdapterContext) -> AppClient {
+        let short = |name: &str| self.lookup(name).filter(|value| value.len() <= 512);
+        let mut client = context.app_client(&self.scope.sender);
+        client.app = short("Client-AppName").unwrap_or_default().into();
+        client.labels.extend(short(TAG_LABEL).map(|tag| (TAG_LABEL.into(), tag.into())));
+        client
+    }
+}
+
+/// Returns a header, or else the parameter with its name, unless it is empty.
+pub(super) fn lookup<'a>(
+    headers: &'a HeaderMap,
+    params: &'a Params,
+    name: &str,
+) -> Option<&'a str> {
+    let header = headers.get(name).and_then(|value| value.to_str().ok());
+    header.filter(|value| !value.is_empty()).or_else(|| params.filled(name))
+}
+
+impl Answer {
+    pub(super) fn ok() -> Self {
+        Self::Value("ok".into())
+    }
+
+    /// Returns JSON that is the same in all versions.
+    pub(super) fn bare(value: &Value) -> Self {
+        Self::Response(http::json(StatusCode::OK, value))
+    }
+}
+
+impl Version {
+    pub(super) fn respond(self, result: NacosResult<Answer>) -> HttpResponse {
+        let encoded = match result {
+            Err(error) => return self.refuse(error),
+            Ok(Answer::Response(response)) => return response,
+            Ok(Answer::Value(Value::String(text))) if self == Self::V1 => {
+                return http::text(StatusCode::OK, text);
+            }
+            Ok(Answer::Value(value)) => value.to_string().into_bytes(),
+            Ok(Answer::Encoded(json)) => json,
+        };
+        let body = match self {
+            Self::V1 => encoded,
+            _ => [r#"{"code":0,"message":"success","data":"#.as_bytes(), &encoded[..], &b"}"[..]]
+                .concat(),
+        };
+        http::response(StatusCode::OK, "application/json;charset=UTF-8", body)
+    }
+
+    fn refuse(self, NacosError { status, code, message }: NacosError) -> HttpResponse {
+        match (self, status.as_u16()) {
+            (Self::V1, 400 | 500) => http::text(status, format!("caused: {message};")),
+            (Self::V1, _) => http::text(status, message),
+            _ => http::json(status, &json!({"code": code, "message": message, "data": message})),
+        }
+    }
+}
+
+/// Returns a page of files or releases. `total` is the number on all pages.
+pub(super) fn page(fields: Fields<'_>, total: usize, items: Vec<Value>) -> NacosResult<Answer> {
+    let (number, size) = fields.paging()?;
+    let mut page =
+        json!({"totalCount": total, "pageNumber": number, "pagesAvailable": total.div_ceil(size)});
+    page["pageItems"] = items.into();
+    Ok(Answer::Value(page))
+}

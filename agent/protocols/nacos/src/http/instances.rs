@@ -1,0 +1,296 @@
+//! Registrations, heartbeats, lists, and what operators set for instances.
+
+use std::time::Duration;
+
+use adapter::ErrorKind;
+use futures_util::future::try_join_all;
+use model::acl::Access;
+use model::api::json::Json;
+use model::client_lease::RenewalResult;
+use model::instance::{CHANGES_MAX, CatalogInstance, InstanceChangeV1, InstanceEditV1};
+use model::row::{ClientKindV1, InstanceStatusV1, InstanceWeightV1};
+use serde_json::{Value, json};
+
+use super::HttpApi;
+use super::call::{Answer, Call, Version};
+use crate::error::{NacosError, NacosResult};
+use crate::fields::{Fields, object, parse_json, write_pairs};
+use crate::names::ServiceName;
+use crate::naming::hosts::{RecordStyle, ServiceQuery, distinct, write_host};
+use crate::naming::instance::{self, Endpoint, HeartbeatTimes, cluster_of};
+use crate::naming::lease_scope;
+
+/// Longest time that a heartbeat waits for the leader. It is accepted without an answer after that.
+const RENEWAL_WAIT: Duration = Duration::from_secs(1);
+
+/// The codes in the answer to a heartbeat: it was accepted, or the client must register again.
+const BEAT_ACCEPTED: u32 = 10_200;
+const BEAT_UNKNOWN: u32 = 20_404;
+
+fn no_instance() -> NacosError {
+    NacosError::not_found("no matched ip found!").with_code(NacosError::INSTANCE_NOT_FOUND)
+}
+
+impl HttpApi {
+    pub(super) async fn register(&self, call: &Call) -> NacosResult<Answer> {
+        let (fields, service) = (call.fields(), ServiceName::parse(call.fields())?);
+        // This is the heartbeat of version 3.
+        if fields.flag(&["heartBeat"])? == Some(true) {
+            let ttl_ms = self.renew(call, &service, &Endpoint::parse(fields)?).await?;
+            let unknown = json!({"code": NacosError::INSTANCE_NOT_FOUND,
+                "message": "instance not found", "data": null});
+            return Ok(if ttl_ms.is_some() { Answer::ok() } else { Answer::bare(&unknown) });
+        }
+        self.register_from(call, &service, fields).await?;
+        Ok(Answer::ok())
+    }
+
+    async fn register_from(
+        &self,
+        call: &Call,
+        service: &ServiceName,
+        fields: Fields<'_>,
+    ) -> NacosResult<()> {
+        let instance = instance::parse(fields, service)?;
+        let change = match fields.flag(&["ephemeral"])? {
+            Some(false) => instance::registration(service, None, vec![instance]),
+            _ => instance::with_heartbeats(service, instance)?,
+        };
+        self.naming.write(&call.scope, &service.catalog, change).await.map(drop)
+    }
+
+    pub(super) async fn beat(&self, call: &Call) -> NacosResult<Answer> {
+        let service = ServiceName::parse(call.fields())?;
+        // A light heartbeat only names its instance. A full one describes it.
+        let full =
+            call.params.filled("beat").map(|text| parse_json(text.as_bytes())).transpose()?;
+        let fields = full.as_ref().map_or(call.fields(), Fields::Json);
+        let times = HeartbeatTimes::of(&fields.metadata()?);
+        let ttl_ms = self.renew(call, &service, &Endpoint::parse(fields)?).await?;
+        if ttl_ms.is_none() && full.is_some() {
+            Box::pin(self.register_from(call, &service, fields)).await?;
+        }
+        let is_known = ttl_ms.is_some() || full.is_some();
+        // A light heartbeat does not tell the interval that the instance has chosen.
+        let is_usual = times.interval == HeartbeatTimes::DEFAULT.interval;
+        let longest = ttl_ms.filter(|_| is_usual).map_or(u64::MAX, |ttl_ms| ttl_ms / 3);
+        Ok(Answer::Encoded(object(|answer| {
+            answer.number("clientBeatInterval", times.interval.min(longest));
+            answer.number("code", if is_known { BEAT_ACCEPTED } else { BEAT_UNKNOWN });
+            answer.bool("lightBeatEnabled", is_usual);
+        })))
+    }
+
+    /// Renews the lease of an instance. Returns its TTL in milliseconds, or `None` if it has none.
+    async fn renew(
+        &self,
+        call: &Call,
+        service: &ServiceName,
+        endpoint: &Endpoint,
+    ) -> NacosResult<Option<u64>> {
+        let (sender, keeper) = (&call.scope.sender, &self.access.context.agent.cluster.leases);
+        self.access.require_service(sender, Access::Write, &service.catalog).await?;
+        let (scope, id) = (lease_scope(sender), endpoint.lease_id(service));
+        if self.access.has_leader()
+            && let Ok(answer) = tokio::time::timeout(RENEWAL_WAIT, keeper.renew(&scope, id)).await
+        {
+            match answer.map(|renewal| renewal.result) {
+                Ok(RenewalResult::Renewed(ttl_ms)) => return Ok(Some(ttl_ms)),
+                Ok(RenewalResult::Unknown | RenewalResult::Denied) => return Ok(None),
+                Err(error) if error.is_missing_namespace() => return Ok(None),
+                Err(error) => match ErrorKind::of(&error) {
+                    ErrorKind::Busy | ErrorKind::Unavailable => {}
+                    _ => return Err(error.into()),
+                },
+            }
+        }
+        Ok(keeper.renew_later(&scope, id).then_some(HeartbeatTimes::DEFAULT.timeout))
+    }
+
+    pub(super) async fn deregister(&self, call: &Call) -> NacosResult<Answer> {
+        let (service, endpoint) = target(call)?;
+        let change = InstanceChangeV1::Deregister(endpoint.key(&service));
+        if !self.naming.write(&call.scope, &service.catalog, change).await? {
+            self.refuse_if_foreign(call, &service, &endpoint).await?;
+        }
+        Ok(Answer::ok())
+    }
+
+    /// Fails if the instance that a change did not find belongs to another protocol.
+    async fn refuse_if_foreign(
+        &self,
+        call: &Call,
+        service: &ServiceName,
+        endpoint: &Endpoint,
+    ) -> NacosResult<()> {
+        let reply = self.naming.service(&call.scope.sender, &service.catalog).await?;
+        let is_foreign = |it: &CatalogInstance| it.details_of(ClientKindV1::Nacos).is_none();
+        if reply.instances.iter().any(|it| endpoint.is_of(it) && is_foreign(it)) {
+            return Err(NacosError::denied("this instance was not registered through Nacos's API"));
+        }
+        Ok(())
+    }
+
+    /// Sets what an operator has chosen. If `is_complete`, what is not sent gets its default.
+    pub(super) async fn set_override(&self, call: &Call, is_complete: bool) -> NacosResult<Answer> {
+        let (fields, mut edits) = (call.fields(), Vec::new());
+        let weight = instance::weight(fields)?.or(is_complete.then_some(InstanceWeightV1::ONE));
+        if weight.is_some() {
+            edits.push(InstanceEditV1::OverrideWeight(weight));
+        }
+        if let Some(enabled) = instance::enabled(fields)?.or(is_complete.then_some(true)) {
+            let status =
+                if enabled { InstanceStatusV1::Up } else { InstanceStatusV1::OutOfService };
+            edits.push(InstanceEditV1::OverrideStatus(Some(status)));
+        }
+        if is_complete || fields.text("metadata").is_some() {
+            edits.push(InstanceEditV1::RemoveOverrideMetadata(None));
+            edits.push(InstanceEditV1::AddOverrideMetadata(fields.metadata()?));
+        }
+        self.edit(call, edits).await
+    }
+
+    pub(super) async fn set_health(&self, call: &Call) -> NacosResult<Answer> {
+        let status = match call.fields().flag(&["healthy", "valid"])? {
+            Some(true) => InstanceStatusV1::Up,
+            Some(false) => InstanceStatusV1::Down,
+            None => return Err(NacosError::missing("healthy")),
+        };
+        let (service, endpoint) = target(call)?;
+        let reply = self.naming.service(&call.scope.sender, &service.catalog).await?;
+        let found = distinct(&reply).into_iter().find(|instance| endpoint.is_of(instance));
+        let details = found.and_then(|instance| instance.details_of(ClientKindV1::Nacos));
+        let mut edits = vec![InstanceEditV1::Status(status)];
+        match details {
+            Some(details) if details.lease.is_some() => {
+                return Err(NacosError::invalid("only a persistent instance's health can be set"));
+            }
+            // The new status replaces the one with which the client has switched the instance off.
+            Some(details) if details.is_taken_out() => {
+                edits.push(InstanceEditV1::OverrideStatus(Some(InstanceStatusV1::OutOfService)));
+            }
+            _ => {}
+        }
+        self.edit(call, edits).await
+    }
+
+    async fn edit(&self, call: &Call, edits: Vec<InstanceEditV1>) -> NacosResult<Answer> {
+        let (service, endpoint) = target(call)?;
+        let change = InstanceChangeV1::Edit(endpoint.key(&service), edits);
+        if self.naming.write(&call.scope, &service.catalog, change).await? {
+            return Ok(Answer::ok());
+        }
+        self.refuse_if_foreign(call, &service, &endpoint).await?;
+        let missing = NacosError::invalid(format!("no such instance of the service {service}"));
+        Err(missing.with_code(NacosError::INSTANCE_NOT_FOUND))
+    }
+
+    /// Adds to the operator's metadata of several instances, or removes keys from it.
+    pub(super) async fn change_metadata(&self, call: &Call, adds: bool) -> NacosResult<Answer> {
+        let (fields, service) = (call.fields(), ServiceName::parse(call.fields())?);
+        fields.required("metadata")?;
+        let edit = match (adds, fields.metadata()?) {
+            (true, pairs) => InstanceEditV1::AddOverrideMetadata(pairs),
+            (false, pairs) => {
+                InstanceEditV1::RemoveOverrideMetadata(Some(pairs.keys().cloned().collect()))
+            }
+        };
+        let named = named_instances(fields)?;
+        let reply = self.naming.service(&call.scope.sender, &service.catalog).await?;
+        let (mut updated, mut writes) = (Vec::new(), Vec::new());
+        for instance in &reply.instances {
+            if let Some(details) = instance.details_of(ClientKindV1::Nacos)
+                && named.as_ref().is_none_or(|named| named.iter().any(|it| it.is_of(instance)))
+            {
+                let kind = if details.lease.is_some() { "ephemeral" } else { "persist" };
+                let (ip, port, cluster) =
+                    (instance.address(), instance.port(), cluster_of(instance));
+                updated.push(format!("{ip}:{port}:unknown:{cluster}:{kind}"));
+                writes.push(instance.key());
+            }
+        }
+        for keys in writes.chunks(64) {
+            let mut running = Vec::new();
+            for key in keys {
+                let change = InstanceChangeV1::Edit(key.clone(), vec![edit.clone()]);
+                running.push(self.naming.write(&call.scope, &service.catalog, change));
+            }
+            try_join_all(running).await?;
+        }
+        Ok(Answer::Value(json!({"updated": updated})))
+    }
+
+    pub(super) async fn list_instances(&self, call: &Call) -> NacosResult<Answer> {
+        let (query, sender) = (ServiceQuery::parse(call.fields())?, &call.scope.sender);
+        let time_ms = self.naming.answer_time_ms();
+        let udp_port = call.fields().number::<u16>("udpPort")?.filter(|port| *port > 0);
+        // Behind a proxy, the connection does not come from the client.
+        if let (Some(udp), Some(port)) = (&self.udp, udp_port)
+            && call.address == call.connection.peer.ip()
+        {
+            Box::pin(udp.subscribe((call.address, port).into(), sender, &query)).await;
+        }
+        let list = self.naming.list(sender, &query).await?;
+        Ok(Answer::Encoded(match call.version {
+            Version::V1 => list.record(&query, time_ms, RecordStyle::V1),
+            Version::V2 => list.record(&query, time_ms, RecordStyle::V2),
+            Version::V3 => list.hosts.clone().into_bytes(),
+        }))
+    }
+
+    pub(super) async fn get_instance(&self, call: &Call) -> NacosResult<Answer> {
+        let (service, endpoint) = target(call)?;
+        let reply = self.naming.service(&call.scope.sender, &service.catalog).await?;
+        let found = distinct(&reply).into_iter().find(|instance| endpoint.is_of(instance));
+        let (found, service) = (found.ok_or_else(no_instance)?, service.to_string());
+        if call.version == Version::V3 {
+            let mut json = Json::default();
+            write_host(&mut json, found, &service, false);
+            return Ok(Answer::Encoded(json.into_bytes()));
+        }
+        let (Endpoint { ip, port }, cluster) = (endpoint, cluster_of(found));
+        Ok(Answer::Encoded(object(|answer| {
+            answer.text(
+                if call.version == Version::V1 { "service" } else { "serviceName" },
+                &service,
+            );
+            answer.text("ip", &ip);
+            answer.number("port", port);
+            answer.text("clusterName", cluster);
+            answer.name("weight").raw(&format!("{:?}", found.weight()));
+            answer.bool("healthy", found.is_healthy());
+            answer.text("instanceId", &format!("{ip}#{port}#{cluster}#{service}"));
+            write_pairs(answer.name("metadata"), &found.metadata());
+        })))
+    }
+
+    /// Lists instances as the console of Nacos does, also those that are switched off.
+    pub(super) async fn catalog_instances(&self, call: &Call) -> NacosResult<Answer> {
+        let query = ServiceQuery::parse(call.fields())?;
+        let reply = self.naming.service(&call.scope.sender, &query.service.catalog).await?;
+        let mut all = distinct(&reply);
+        all.retain(|instance| query.selects_cluster_of(instance));
+        let (page, service) = (call.fields().page(&all)?, query.service.to_string());
+        Ok(Answer::Encoded(object(|answer| {
+            answer.number("count", all.len() as u64);
+            answer.name("list").array(page, |json, it| write_host(json, it, &service, false));
+        })))
+    }
+}
+
+fn target(call: &Call) -> NacosResult<(ServiceName, Endpoint)> {
+    Ok((ServiceName::parse(call.fields())?, Endpoint::parse(call.fields())?))
+}
+
+/// Reads the parameter `instances`. Returns `None` if it is missing, which stands for all.
+fn named_instances(fields: Fields<'_>) -> NacosResult<Option<Vec<Endpoint>>> {
+    let Some(text) = fields.text("instances") else { return Ok(None) };
+    match parse_json(text.as_bytes())? {
+        Value::Array(list) if list.len() <= CHANGES_MAX => list
+            .iter()
+            .map(|it| Endpoint::parse(Fields::Json(it)))
+            .collect::<Result<_, _>>()
+            .map(Some),
+        _ => Err(NacosError::illegal("instances", "a JSON array of at most 1024 instances")),
+    }
+}

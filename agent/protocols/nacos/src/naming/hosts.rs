@@ -1,0 +1,235 @@
+//! Selects and encodes the instances that a client gets (no I/O).
+
+use model::Name;
+use model::api::json::Json;
+use model::catalog::protection::{Protection, Threshold};
+use model::instance::{CatalogInstance, InstanceReply};
+use model::row::{ClientKindV1, ServiceSettingsV1, Status};
+use model::rpc::Instance;
+
+use super::instance::{HeartbeatTimes, cluster_of};
+use crate::error::{NacosError, NacosResult};
+use crate::fields::{Fields, write_pairs};
+use crate::names::ServiceName;
+
+/// Time after which clients ask for a list again, in milliseconds.
+pub(crate) const CACHE_MS: u64 = 10_000;
+
+/// Maximum size of the list of clusters in a query, in bytes.
+const CLUSTERS_BYTES_MAX: usize = 1_024;
+
+/// Selects instances of a service.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ServiceQuery {
+    pub(crate) service: ServiceName,
+    /// Names of clusters with commas between them, as the client wrote them. Empty for all.
+    pub(crate) clusters: Name,
+    pub(crate) healthy_only: bool,
+}
+
+impl ServiceQuery {
+    pub(crate) fn parse(fields: Fields<'_>) -> NacosResult<Self> {
+        let clusters = fields.any(&["clusters", "cluster", "clusterName"]).unwrap_or_default();
+        if clusters.len() > CLUSTERS_BYTES_MAX {
+            return Err(NacosError::illegal("clusters", "at most 1024 bytes long"));
+        }
+        // The second spelling is that of the client for Python.
+        let healthy_only = fields.flag(&["healthyOnly", "healthOnly"])?.unwrap_or(false);
+        Ok(Self { service: ServiceName::parse(fields)?, clusters: clusters.into(), healthy_only })
+    }
+
+    pub(crate) fn selects_cluster_of(&self, instance: &CatalogInstance) -> bool {
+        let own = cluster_of(instance);
+        self.clusters.is_empty() || self.clusters.split(',').any(|name| name.trim() == own)
+    }
+}
+
+/// The two spellings of a service's record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RecordStyle {
+    /// Version 1 of the HTTP API, and UDP.
+    V1,
+    /// Everything else.
+    V2,
+}
+
+/// The instances that a query selects.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct HostList {
+    /// A JSON array.
+    pub(crate) hosts: String,
+    /// Whether so few instances are healthy that all are listed as healthy.
+    is_protected: bool,
+}
+
+impl HostList {
+    pub(crate) fn new(reply: &InstanceReply, query: &ServiceQuery) -> Self {
+        let mut listed = distinct(reply);
+        listed.retain(|instance| !instance.is_taken_out() && query.selects_cluster_of(instance));
+        let is_protected = is_protected(&listed, reply.settings.as_deref());
+        listed.retain(|instance| is_protected || !query.healthy_only || instance.is_healthy());
+        let (mut json, service) = (Json::default(), query.service.to_string());
+        json.array(listed, |json, instance| write_host(json, instance, &service, is_protected));
+        Self { hosts: String::from_utf8(json.into_bytes()).unwrap_or_default(), is_protected }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.hosts == "[]"
+    }
+
+    /// Encodes the record of the service. Clients ignore it unless `time_ms` is later than in the
+    /// record that they have.
+    pub(crate) fn write_record(
+        &self,
+        json: &mut Json,
+        query: &ServiceQuery,
+        time_ms: u64,
+        style: RecordStyle,
+    ) {
+        json.object(|record| {
+            match style {
+                RecordStyle::V1 => record.text("name", &query.service.to_string()),
+                RecordStyle::V2 => record.text("name", &query.service.name),
+            }
+            record.text("groupName", &query.service.group);
+            record.text("clusters", &query.clusters);
+            record.number("cacheMillis", CACHE_MS);
+            record.name("hosts").raw(&self.hosts);
+            record.number("lastRefTime", time_ms);
+            record.text("checksum", "");
+            record.bool(if style == RecordStyle::V1 { "allIPs" } else { "allIps" }, false);
+            record.bool("reachProtectionThreshold", self.is_protected);
+            record.bool("valid", true);
+        });
+    }
+
+    /// Like [`HostList::write_record`], into a new buffer.
+    pub(crate) fn record(&self, query: &ServiceQuery, time_ms: u64, style: RecordStyle) -> Vec<u8> {
+        let mut json = Json::with_capacity(self.hosts.len() + 512);
+        self.write_record(&mut json, query, time_ms, style);
+        json.into_bytes()
+    }
+}
+
+/// Returns the instances of a service by address, port and cluster. If several protocols have
+/// registered the same one, that of Nacos counts, or else one that takes requests.
+pub(crate) fn distinct(reply: &InstanceReply) -> Vec<&CatalogInstance> {
+    fn place(instance: &CatalogInstance) -> (&Name, u16, &str) {
+        (instance.address(), instance.port(), cluster_of(instance))
+    }
+    let rank = |instance: &CatalogInstance| {
+        let is_foreign = instance.details_of(ClientKindV1::Nacos).is_none();
+        (is_foreign, instance.is_taken_out(), !instance.is_healthy())
+    };
+    let mut all: Vec<_> = reply.instances.iter().filter(|it| it.is_application()).collect();
+    all.sort_by(|a, b| place(a).cmp(&place(b)).then_with(|| rank(a).cmp(&rank(b))));
+    all.dedup_by(|a, b| place(a) == place(b));
+    all
+}
+
+/// Applies the rule of Nacos if the service has settings. Otherwise the threshold in the metadata of
+/// its instances counts, as in DNS.
+fn is_protected(listed: &[&CatalogInstance], settings: Option<&ServiceSettingsV1>) -> bool {
+    let healthy = listed.iter().filter(|instance| instance.is_healthy()).count();
+    if let Some(threshold) = settings.and_then(|it| Threshold::parse(&it.protection_threshold)) {
+        let all = listed.len() as u64;
+        return all > 0 && healthy as u64 * 1_000_000 <= all * threshold.millionths();
+    }
+    healthy < listed.len() && {
+        let rows: Vec<Instance> = listed.iter().map(|instance| instance.rows.clone()).collect();
+        let is_healthy = |it: &Instance| it.checks.iter().all(|it| it.status != Status::Critical);
+        Protection::decide(&rows, Threshold::OFF, is_healthy).active
+    }
+}
+
+/// Encodes an instance of the service `group@@name`.
+pub(crate) fn write_host(
+    json: &mut Json,
+    instance: &CatalogInstance,
+    service: &str,
+    is_protected: bool,
+) {
+    let (ip, port, cluster) = (instance.address(), instance.port(), cluster_of(instance));
+    let metadata = instance.metadata();
+    let times = HeartbeatTimes::of(&metadata);
+    json.object(|host| {
+        host.text("instanceId", &format!("{ip}#{port}#{cluster}#{service}"));
+        host.text("ip", ip);
+        host.number("port", port);
+        host.name("weight").raw(&format!("{:?}", instance.weight()));
+        host.bool("healthy", is_protected || instance.is_healthy());
+        host.bool("enabled", !instance.is_taken_out());
+        host.bool("ephemeral", instance.details.as_ref().is_some_and(|it| it.lease.is_some()));
+        host.text("clusterName", cluster);
+        host.text("serviceName", service);
+        write_pairs(host.name("metadata"), &metadata);
+        host.number("instanceHeartBeatInterval", times.interval);
+        host.number("instanceHeartBeatTimeOut", times.timeout);
+        host.number("ipDeleteTimeout", times.removal);
+        host.text("instanceIdGenerator", "simple");
+    });
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use model::catalog::protection::METADATA_KEY;
+    use model::row::{CheckV1, NodeV1, ServiceV1};
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    /// Makes an instance from a word such as `3-b`: its port, whether it is healthy (`+`), critical
+    /// (`-`) or in maintenance (`m`), and its cluster. `t` is critical with a threshold of 0.9.
+    fn instance(word: &str) -> CatalogInstance {
+        let (state, cluster) = (&word[1..2], &word[2..]);
+        let service = ServiceV1 {
+            name: "web".into(),
+            address: "10.0.0.1".into(),
+            port: word[..1].parse().expect("a digit"),
+            tags: cluster.chars().map(|name| Name::from(format!("cluster={name}"))).collect(),
+            meta: (state == "t").then(|| [(METADATA_KEY.into(), "0.9".into())].into()),
+            ..ServiceV1::default()
+        };
+        let id = if state == "m" { "_service_maintenance:web" } else { "c" }.into();
+        let status = if state == "+" { Status::Passing } else { Status::Critical };
+        let checks = [Arc::new(CheckV1 { id, status, ..CheckV1::default() })].into_iter().collect();
+        let rows = Instance { node: Arc::new(NodeV1::default()), service: service.into(), checks };
+        CatalogInstance { rows, details: None }
+    }
+
+    #[test]
+    fn lists_follow_clusters_health_and_the_threshold() {
+        for (instances, threshold, clusters, healthy_only, wanted) in [
+            ("2- 1+ 3m", None, "", false, "1+ 2-"),
+            ("2- 1+ 3m", None, "", true, "1+"),
+            ("1- 1+ 1m", None, "", false, "1+"),
+            ("1+ 2+a 3+b", None, "DEFAULT,b", false, "1+ 3+"),
+            ("1- 2-", None, "", false, "1- 2-"),
+            ("1- 2-", Some("0"), "", true, "1+ 2+"),
+            ("1+ 2-", Some("0.5"), "", true, "1+ 2+"),
+            ("1+ 2- 3m", Some("0.49"), "", false, "1+ 2-"),
+            ("1+a 2-b", Some("0.1"), "b", true, "2+"),
+            ("1+ 2t", None, "", true, "1+ 2+"),
+        ] {
+            let settings = threshold.map(|text: &str| {
+                Arc::new(ServiceSettingsV1 {
+                    protection_threshold: text.into(),
+                    ..Default::default()
+                })
+            });
+            let all = instances.split(' ').map(instance).collect();
+            let reply = InstanceReply { instances: all, settings, ..InstanceReply::default() };
+            let asked =
+                json!({"serviceName": "web", "clusters": clusters, "healthyOnly": healthy_only});
+            let query = ServiceQuery::parse(Fields::Json(&asked)).expect("valid");
+            let hosts: Vec<Value> =
+                serde_json::from_str(&HostList::new(&reply, &query).hosts).expect("an array");
+            let word = |host: &Value| {
+                format!("{}{}", host["port"], if host["healthy"] == true { '+' } else { '-' })
+            };
+            assert_eq!(hosts.iter().map(word).collect::<Vec<_>>().join(" "), wanted, "{instances}");
+        }
+    }
+}

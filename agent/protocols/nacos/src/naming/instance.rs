@@ -1,0 +1,224 @@
+//! Turns the instances of requests into registrations (no I/O).
+//!
+//! An instance is identified by its service, address and port. Its cluster is a tag, because some
+//! clients name another cluster in heartbeats and removals than in their registration.
+
+use model::Name;
+use model::instance::names::{lease_id, node_name};
+use model::instance::{
+    CatalogInstance, InstanceChangeV1, InstanceLeaseV1, InstanceRegistrationV1, NewInstanceV1,
+};
+use model::row::{InstanceKeyV1, InstanceStatusV1, InstanceWeightV1, NameMap};
+
+use crate::error::{NacosError, NacosResult};
+use crate::fields::Fields;
+use crate::names::{SHORT_NAME_BYTES_MAX, ServiceName, is_word};
+
+/// The cluster of an instance that names none.
+pub(crate) const DEFAULT_CLUSTER: &str = "DEFAULT";
+
+/// The tag of an instance in another cluster is this text followed by the cluster's name.
+const CLUSTER_TAG: &str = "cluster=";
+
+/// The highest weight of Nacos.
+const WEIGHT_MAX: f64 = 10_000.0;
+
+/// Address and port of an instance.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Endpoint {
+    pub(crate) ip: Name,
+    pub(crate) port: u16,
+}
+
+impl Endpoint {
+    pub(crate) fn parse(fields: Fields<'_>) -> NacosResult<Self> {
+        let ip = fields.required("ip")?;
+        let is_allowed = |c: u8| c.is_ascii_alphanumeric() || b".:-_[]%".contains(&c);
+        if ip.len() > 253 || !ip.bytes().all(is_allowed) {
+            return Err(NacosError::illegal("ip", "an IP address or a host name"));
+        }
+        let port = fields.number("port")?.ok_or_else(|| NacosError::missing("port"))?;
+        Ok(Self { ip: ip.into(), port })
+    }
+
+    /// Returns the key of the instance. Its id differs from those of Eureka, because a program that
+    /// moves between the two registers with both.
+    pub(crate) fn key(&self, service: &ServiceName) -> InstanceKeyV1 {
+        let id = format!("nacos:{}:{}:{}", self.ip, self.port, service.catalog);
+        InstanceKeyV1 { node: node_name(&self.ip), id: id.into() }
+    }
+
+    /// Returns the id of the lease that the heartbeats of the instance renew.
+    pub(crate) fn lease_id(&self, service: &ServiceName) -> u64 {
+        lease_id(&service.catalog, &format!("{}:{}", self.ip, self.port))
+    }
+
+    pub(crate) fn is_of(&self, instance: &CatalogInstance) -> bool {
+        (instance.address(), instance.port()) == (&self.ip, self.port)
+    }
+}
+
+/// The times of heartbeats in milliseconds, which the metadata of an instance can change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct HeartbeatTimes {
+    pub(crate) interval: u64,
+    /// Time without a heartbeat after which the instance is unhealthy.
+    pub(crate) timeout: u64,
+    /// Time without a heartbeat after which it is removed.
+    pub(crate) removal: u64,
+}
+
+impl HeartbeatTimes {
+    pub(crate) const DEFAULT: Self = Self { interval: 5_000, timeout: 15_000, removal: 30_000 };
+
+    pub(crate) fn of(metadata: &NameMap) -> Self {
+        let time = |key: &str, default: u64| {
+            let given = metadata.get(key).and_then(|text| text.parse::<u32>().ok());
+            given.map_or(default, u64::from)
+        };
+        Self {
+            interval: time("preserved.heart.beat.interval", Self::DEFAULT.interval),
+            timeout: time("preserved.heart.beat.timeout", Self::DEFAULT.timeout),
+            removal: time("preserved.ip.delete.timeout", Self::DEFAULT.removal),
+        }
+    }
+}
+
+/// Reads an instance of a service.
+pub(crate) fn parse(fields: Fields<'_>, service: &ServiceName) -> NacosResult<NewInstanceV1> {
+    let endpoint = Endpoint::parse(fields)?;
+    let mut instance = NewInstanceV1::new(endpoint.key(service).id, endpoint.ip, endpoint.port);
+    let cluster = fields.any(&["clusterName", "cluster"]);
+    if let Some(cluster) = cluster.as_deref().filter(|cluster| *cluster != DEFAULT_CLUSTER) {
+        if !is_word(cluster, SHORT_NAME_BYTES_MAX) || cluster.contains(',') {
+            let wanted = "1 to 128 bytes without spaces and commas";
+            return Err(NacosError::illegal("clusterName", wanted));
+        }
+        instance.tags = vec![format!("{CLUSTER_TAG}{cluster}").into()];
+    }
+    instance.status = match (enabled(fields)?, fields.flag(&["healthy"])?) {
+        (Some(false), _) => InstanceStatusV1::OutOfService,
+        (_, Some(false)) => InstanceStatusV1::Down,
+        _ => InstanceStatusV1::Up,
+    };
+    instance.weight = weight(fields)?.unwrap_or(InstanceWeightV1::ONE);
+    instance.metadata = fields.metadata()?;
+    Ok(instance)
+}
+
+pub(crate) fn enabled(fields: Fields<'_>) -> NacosResult<Option<bool>> {
+    fields.flag(&["enabled", "enable"])
+}
+
+pub(crate) fn weight(fields: Fields<'_>) -> NacosResult<Option<InstanceWeightV1>> {
+    let Some(number) = fields.number::<f64>("weight")? else { return Ok(None) };
+    match InstanceWeightV1::new(number).filter(|_| number <= WEIGHT_MAX) {
+        Some(weight) => Ok(Some(weight)),
+        None => Err(NacosError::illegal("weight", "from 0 to 10000").with_code(21_001)),
+    }
+}
+
+/// Returns the registration of instances. Without a lease, they are persistent.
+pub(crate) fn registration(
+    service: &ServiceName,
+    lease: Option<InstanceLeaseV1>,
+    instances: Vec<NewInstanceV1>,
+) -> InstanceChangeV1 {
+    let service = Name::clone(&service.catalog);
+    InstanceChangeV1::Register(InstanceRegistrationV1 { service, lease, instances })
+}
+
+/// Returns the registration of an instance that stays for as long as it sends heartbeats.
+pub(crate) fn with_heartbeats(
+    service: &ServiceName,
+    instance: NewInstanceV1,
+) -> NacosResult<InstanceChangeV1> {
+    let times = HeartbeatTimes::of(&instance.metadata);
+    if times.timeout.min(times.removal) < times.interval {
+        return Err(NacosError::invalid(
+            "Instance 'heart beat interval' must less than 'heart beat timeout' and 'ip delete \
+             timeout'.",
+        ));
+    }
+    let endpoint = Endpoint { ip: Name::clone(&instance.address), port: instance.port };
+    // A heartbeat must make an unhealthy instance healthy, but reads nothing. So such an instance
+    // gets a lease that the heartbeat does not find, which makes it register again.
+    let id = endpoint.lease_id(service) ^ u64::from(instance.status.is_failure());
+    let ttl_ms = times.timeout.min(times.removal).max(1_000);
+    let lease = InstanceLeaseV1 { id, ttl_ms, grace_ms: times.removal.saturating_sub(ttl_ms) };
+    Ok(registration(service, Some(lease), vec![instance]))
+}
+
+/// Returns the cluster of any instance.
+pub(crate) fn cluster_of(instance: &CatalogInstance) -> &str {
+    let mut tags = instance.rows.service.tags.iter();
+    tags.find_map(|tag| tag.strip_prefix(CLUSTER_TAG)).unwrap_or(DEFAULT_CLUSTER)
+}
+
+#[cfg(test)]
+mod tests {
+    use adapter::http::Params;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn lease(query: &str) -> NacosResult<InstanceLeaseV1> {
+        let params =
+            Params::parse(format!("{query}&serviceName=web&ip=10.0.0.1&port=80").as_bytes());
+        let service = ServiceName::parse(Fields::Form(&params))?;
+        match with_heartbeats(&service, parse(Fields::Form(&params), &service)?)? {
+            InstanceChangeV1::Register(InstanceRegistrationV1 { lease: Some(it), .. }) => Ok(it),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn metadata_sets_the_times_of_the_lease() {
+        for (metadata, wanted) in [
+            ("", Some((15_000, 15_000))),
+            ("preserved.heart.beat.timeout=soon", Some((15_000, 15_000))),
+            ("preserved.heart.beat.timeout=6000", Some((6_000, 24_000))),
+            ("preserved.ip.delete.timeout=9000", Some((9_000, 0))),
+            (
+                "preserved.heart.beat.interval=1,preserved.heart.beat.timeout=2",
+                Some((1_000, 29_000)),
+            ),
+            ("preserved.heart.beat.interval=16000", None),
+        ] {
+            let found = lease(&format!("metadata={metadata}")).ok();
+            assert_eq!(found.map(|lease| (lease.ttl_ms, lease.grace_ms)), wanted, "{metadata}");
+        }
+    }
+
+    #[test]
+    fn heartbeats_find_the_lease_in_any_cluster_unless_the_instance_is_unhealthy() {
+        assert_eq!(lease("clusterName=None&enable=False"), lease(""));
+        assert_ne!(lease("healthy=False"), lease(""));
+    }
+
+    #[test]
+    fn invalid_instances_are_refused() {
+        for query in [
+            "ip=a%20b",
+            "port=65536",
+            "port=-1",
+            "weight=10001",
+            "weight=NaN",
+            "weight=-1",
+            "healthy=maybe",
+            "clusterName=a,b",
+        ] {
+            assert!(lease(query).is_err(), "{query}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn the_servers_accept_each_instance_that_is_parsed(
+            query in "serviceName=[a@]{1,4}&ip=[1.:]{1,4}&port=[0-9]{1,5}&weight=[0-9.e]{0,3}\
+                      &metadata=(preserved.ip.delete.timeout=[0-9]{1,12})?",
+        ) {
+            crate::fuzz(query.as_bytes());
+        }
+    }
+}

@@ -1,0 +1,184 @@
+//! Instances and services, for both transports.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `instance` | turns the instances of requests into registrations (no I/O) |
+//! | `hosts` | selects and encodes the instances that a client gets (no I/O) |
+//! | `feed` | follows a service once for all its subscribers |
+
+pub(crate) mod feed;
+pub(crate) mod hosts;
+pub(crate) mod instance;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, Weak};
+
+use adapter::Sender;
+use cluster::leases::ClientScope;
+use cluster::view::ViewAnswer;
+use model::Name;
+use model::acl::Access;
+use model::instance::names::group_and_name;
+use model::instance::{InstanceChangeV1, InstanceRead, InstanceReply};
+use model::row::ClientKindV1;
+use model::rpc::RpcError;
+
+use self::feed::{FeedReceiver, ServiceFeeds, ServiceSnapshot};
+use self::hosts::{HostList, ServiceQuery};
+use crate::access::{ClusterAccess, RequestScope, if_namespace_exists};
+use crate::error::NacosResult;
+
+/// Maximum size of the encoded lists that are kept, in bytes. Beyond it, all are dropped.
+const LISTS_BYTES_MAX: usize = 64 << 20;
+
+/// Memory of a kept list in addition to its text, in bytes.
+const LIST_OVERHEAD_BYTES: usize = 2 << 10;
+
+/// Stands for the names of all services in [`ClusterAccess::read`].
+const ALL_NAMES: &str = "";
+
+/// A list of instances that several clients share: their namespace, token and query.
+type ListKey = (Name, Name, ServiceQuery);
+
+/// Reads and changes instances.
+pub(crate) struct Naming {
+    access: Arc<ClusterAccess>,
+    feeds: Arc<ServiceFeeds>,
+    lists: Mutex<EncodedLists>,
+}
+
+/// The lists that were sent last, each with the answer of the view from which it was made.
+#[derive(Default)]
+struct EncodedLists {
+    lists: BTreeMap<ListKey, (Weak<ViewAnswer>, Arc<HostList>)>,
+    bytes: usize,
+}
+
+impl Naming {
+    pub(crate) fn new(access: &Arc<ClusterAccess>) -> Arc<Self> {
+        let feeds = ServiceFeeds::new(access);
+        Arc::new(Self { access: Arc::clone(access), feeds, lists: Mutex::default() })
+    }
+
+    /// Makes a change in a service. Returns false if its object does not exist.
+    pub(crate) async fn write(
+        &self,
+        scope: &RequestScope,
+        service: &str,
+        change: InstanceChangeV1,
+    ) -> NacosResult<bool> {
+        self.access.require_servers()?;
+        let (sender, writer) = (&scope.sender, &self.access.context.agent.cluster.instances);
+        let send = |change| writer.write(&lease_scope(sender), sender.address, change);
+        let creates = !change.only_removes() && !matches!(change, InstanceChangeV1::Edit(..));
+        let found = match if_namespace_exists(send(change.clone()).await)? {
+            None if creates => {
+                Box::pin(self.access.create_namespace(scope)).await?;
+                send(change).await?
+            }
+            found => found.unwrap_or(false),
+        };
+        self.access.note_write(sender, service);
+        self.access.note_write(sender, ALL_NAMES);
+        Ok(found)
+    }
+
+    /// Returns the time for the record of a list that is read after this call. It is earlier than the
+    /// time in the push of any later change, which clients would otherwise ignore.
+    pub(crate) fn answer_time_ms(&self) -> u64 {
+        self.access.context.clock.wall_ms().saturating_sub(1)
+    }
+
+    /// Returns the encoded instances that a query selects.
+    pub(crate) async fn list(
+        &self,
+        sender: &Sender,
+        query: &ServiceQuery,
+    ) -> NacosResult<Arc<HostList>> {
+        let service = &query.service.catalog;
+        let read = InstanceRead::Service(Name::clone(service));
+        let list = match self.access.read(sender, service, read.into()).await? {
+            Some(answer) => self.encoded(list_key(sender, query), &answer)?,
+            None => Arc::new(HostList::new(&InstanceReply::default(), query)),
+        };
+        self.explain_if_empty(sender, service, &list).await?;
+        Ok(list)
+    }
+
+    /// Subscribes to the instances that a query selects. Also returns their current state.
+    pub(crate) async fn subscribe(
+        &self,
+        sender: &Sender,
+        query: &ServiceQuery,
+    ) -> NacosResult<(FeedReceiver, Arc<ServiceSnapshot>)> {
+        let mut receiver = self.feeds.subscribe(list_key(sender, query));
+        let snapshot = receiver.next_snapshot().await?;
+        self.explain_if_empty(sender, &query.service.catalog, &snapshot.list).await?;
+        Ok((receiver, snapshot))
+    }
+
+    /// Returns all instances and the settings of a service.
+    pub(crate) async fn service(&self, sender: &Sender, name: &Name) -> NacosResult<InstanceReply> {
+        self.access.require_service(sender, Access::Read, name).await?;
+        let read = InstanceRead::Service(Name::clone(name));
+        match self.access.read(sender, name, read.into()).await? {
+            Some(answer) => Ok(InstanceReply::of(&answer.reply.body)?.clone()),
+            None => Ok(InstanceReply::default()),
+        }
+    }
+
+    /// Returns the catalog's names for the services of all groups.
+    pub(crate) async fn names(&self, sender: &Sender) -> NacosResult<Vec<Name>> {
+        let answer = self.access.read(sender, ALL_NAMES, InstanceRead::ServiceNames.into()).await?;
+        let Some(answer) = answer else { return Ok(Vec::new()) };
+        let names = InstanceReply::of(&answer.reply.body)?.names.iter();
+        Ok(names.filter(|name| &***name != "consul").cloned().collect())
+    }
+
+    /// Returns the names of the services in a group.
+    pub(crate) async fn names_in(&self, sender: &Sender, group: &str) -> NacosResult<Vec<String>> {
+        let names = self.names(sender).await?;
+        let names = names.iter().map(|name| group_and_name(name));
+        Ok(names.filter(|(own, _)| *own == group).map(|(_, name)| name.to_owned()).collect())
+    }
+
+    /// Servers leave out what a token may not read, but clients of Nacos expect an error.
+    async fn explain_if_empty(
+        &self,
+        sender: &Sender,
+        service: &str,
+        list: &HostList,
+    ) -> NacosResult<()> {
+        match list.is_empty() {
+            true => self.access.require_service(sender, Access::Read, service).await,
+            false => Ok(()),
+        }
+    }
+
+    fn encoded(&self, key: ListKey, answer: &Arc<ViewAnswer>) -> Result<Arc<HostList>, RpcError> {
+        if let Some((source, list)) = rt::lock(&self.lists).lists.get(&key)
+            && std::ptr::eq(source.as_ptr(), Arc::as_ptr(answer))
+        {
+            return Ok(Arc::clone(list));
+        }
+        let list = Arc::new(HostList::new(InstanceReply::of(&answer.reply.body)?, &key.2));
+        let size = |list: &HostList| LIST_OVERHEAD_BYTES + list.hosts.len();
+        let mut kept = rt::lock(&self.lists);
+        if kept.bytes > LISTS_BYTES_MAX {
+            *kept = EncodedLists::default();
+        }
+        let old = kept.lists.insert(key, (Arc::downgrade(answer), Arc::clone(&list)));
+        kept.bytes = kept.bytes + size(&list) - old.map_or(0, |(_, old)| size(&old));
+        Ok(list)
+    }
+}
+
+fn list_key(sender: &Sender, query: &ServiceQuery) -> ListKey {
+    (Name::clone(&sender.namespace), Name::clone(&sender.token), query.clone())
+}
+
+/// Returns the scope of a client's leases and instances.
+pub(crate) fn lease_scope(sender: &Sender) -> ClientScope {
+    let (namespace, token) = (Name::clone(&sender.namespace), Name::clone(&sender.token));
+    ClientScope { kind: ClientKindV1::Nacos, namespace, token }
+}
