@@ -11,5 +11,6 @@ mod apollo;
 mod etcd;
 mod eureka;
 mod harness;
+mod listeners;
 mod nacos;
 mod spring;

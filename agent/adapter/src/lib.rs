@@ -29,6 +29,8 @@ mod long_poll;
 mod protocol;
 mod settings;
 mod start;
+#[cfg(test)]
+mod tests;
 
 pub use self::connection::{ClientStream, Connection, ConnectionHandler};
 pub use self::context::{AdapterContext, AgentServices, Sender};

@@ -2,7 +2,7 @@
 //!
 //! The handler of an adapter asks [`is_grpc`], and finds the method by the path. Metadata are the
 //! headers of the request. A unary call is [`read_message`] followed by [`unary`]. A streaming call
-//! has a [`MessageReader`], and responds with [`streaming`] or [`channel`]. A client enforces its
+//! has a [`MessageReader`], and responds with [`streaming`]. A client enforces its
 //! deadline itself by resetting the stream, which drops the handler's future or stream.
 //!
 //! This module does not use tonic, which allocates two buffers of 8 KiB for each call and copies
@@ -20,7 +20,7 @@ mod status;
 
 pub use self::reader::{MessageReader, read_message};
 pub(crate) use self::response::is_server_error;
-pub use self::response::{Message, MessageSender, channel, streaming, unary};
+pub use self::response::{Message, streaming, unary};
 pub use self::status::{Code, Status};
 use crate::http::HttpRequest;
 

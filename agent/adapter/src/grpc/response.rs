@@ -10,7 +10,6 @@ use futures_util::stream::{self, BoxStream};
 use futures_util::{Stream, StreamExt as _};
 use http::{HeaderMap, StatusCode};
 use hyper::body::Frame;
-use tokio::sync::mpsc;
 
 use super::Status;
 use super::status::STATUS;
@@ -26,32 +25,12 @@ pub struct Message(Bytes);
 impl Message {
     /// Encodes a message of Protocol Buffers.
     pub fn encode(message: &impl prost::Message) -> Self {
-        let mut framed = Self::buffer(message.encoded_len());
+        let length = message.encoded_len();
+        let mut framed = Vec::with_capacity(PREFIX_BYTES + length);
+        framed.push(0);
+        framed.extend(u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes());
         // A vector grows as needed, so this cannot fail.
         let _ = message.encode(&mut framed);
-        Self::finish(framed)
-    }
-
-    /// Copies a message that is already encoded.
-    pub fn copy_from(encoded: &[u8]) -> Self {
-        let mut framed = Self::buffer(encoded.len());
-        framed.extend_from_slice(encoded);
-        Self::finish(framed)
-    }
-
-    /// Returns a buffer with room for the prefix and `capacity` bytes. Append the encoded message to
-    /// it, and pass it to [`Message::finish`].
-    pub fn buffer(capacity: usize) -> Vec<u8> {
-        let mut framed = Vec::with_capacity(PREFIX_BYTES + capacity);
-        framed.resize(PREFIX_BYTES, 0);
-        framed
-    }
-
-    /// Creates the message from a [`Message::buffer`].
-    pub fn finish(mut framed: Vec<u8>) -> Self {
-        if let Some(([_, length @ ..], rest)) = framed.split_first_chunk_mut::<PREFIX_BYTES>() {
-            *length = u32::try_from(rest.len()).unwrap_or(u32::MAX).to_be_bytes();
-        }
         Self(framed.into())
     }
 
@@ -60,10 +39,6 @@ impl Message {
         self.0.get(PREFIX_BYTES..).unwrap_or_default()
     }
 }
-
-/// Sends the messages of a response. An error ends the call with it. The call ends with `OK` when
-/// all senders are dropped. `closed` tells when the client has gone.
-pub type MessageSender = mpsc::Sender<Result<Message, Status>>;
 
 /// Creates the response to a unary call, or the error for any call.
 pub fn unary(result: Result<Message, Status>) -> HttpResponse {
@@ -85,13 +60,6 @@ pub fn streaming(
     messages: impl Stream<Item = Result<Message, Status>> + Send + 'static,
 ) -> HttpResponse {
     grpc_response(Body::new(MessageBody(Some(messages.boxed()))))
-}
-
-/// Creates a response whose messages another task sends. Its queue holds `capacity` messages, at
-/// least one. If it is full, the client reads too slowly: `send` waits, and `try_send` fails.
-pub fn channel(capacity: usize) -> (MessageSender, HttpResponse) {
-    let (sender, mut receiver) = mpsc::channel(capacity);
-    (sender, streaming(stream::poll_fn(move |cx| receiver.poll_recv(cx))))
 }
 
 fn grpc_response(body: Body) -> HttpResponse {

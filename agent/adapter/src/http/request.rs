@@ -162,8 +162,7 @@ impl HttpRequest {
         }
     }
 
-    /// Takes the body, for a handler that reads it as a stream with limits of its own.
-    pub fn take_body(&mut self) -> Body {
+    pub(crate) fn take_body(&mut self) -> Body {
         std::mem::take(self.body.get_mut().unwrap_or_else(PoisonError::into_inner))
     }
 

@@ -106,7 +106,8 @@ impl ConnectionHandler for HttpServer {
 type GuardedClient = GuardedStream<Box<dyn ClientStream>>;
 
 impl HttpServer {
-    /// Passes a request to the handler. The connection is not idle until the response is sent.
+    /// Passes a request to the handler. With HTTP/1, `activity` keeps the connection from counting as
+    /// idle until the response is sent.
     fn answer(
         self: &Arc<Self>,
         request: http::Request<Incoming>,
@@ -115,6 +116,7 @@ impl HttpServer {
     ) -> impl Future<Output = Result<HttpResponse, Infallible>> + use<> {
         self.requests.increment(1);
         let (this, busy) = (Arc::clone(self), activity.map(Activity::begin));
+        let is_head = request.method() == http::Method::HEAD;
         let request =
             HttpRequest::new(&self.context, request.map(Body::new), Arc::clone(connection));
         Arc::clone(&self.handler).handle(request).map(move |response| {
@@ -123,6 +125,8 @@ impl HttpServer {
             }
             Ok(match busy {
                 Some(busy) => response.map(|body| busy.until_sent(body)),
+                // hyper leaves out the body for HTTP/1, but not for HTTP/2.
+                None if is_head => response.map(|_| Body::empty()),
                 None => response,
             })
         })

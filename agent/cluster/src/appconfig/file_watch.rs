@@ -44,11 +44,6 @@ impl FileAnswer {
     pub fn index(&self) -> LogIndex {
         self.0.reply.meta.index
     }
-
-    /// Whether both are the same answer of the view, so that results derived from one fit the other.
-    pub fn is_same(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.0, &other.0)
-    }
 }
 
 type NextAnswer = (AppFileIdV1, Subscription, Result<Arc<ViewAnswer>, ViewError>);

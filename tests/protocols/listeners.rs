@@ -1,0 +1,99 @@
+//! What the listeners of all adapters share: namespaces, tokens, TLS, limits and metrics.
+
+use std::net::TcpStream;
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::json;
+
+use crate::certificates::Authority;
+use crate::harness::{ACL, DevAgent, PortClient, ROOT, admin};
+use crate::support::http::http;
+use crate::support::process::cli;
+use crate::support::{Network, eventually};
+
+#[test]
+fn each_listener_has_its_namespace_and_token_and_the_token_is_never_shown() {
+    let token = "22222222-2222-2222-2222-222222222222";
+    let agent = DevAgent::start(&format!(
+        r#"{ACL} ports {{ spring_config = 8888 }} limits {{ http_max_conns_per_client = 20 }}
+        spring_config {{ listeners = [{{ port = 8889, namespace = "dev", token = "{token}" }}] }}"#
+    ));
+    let admin = admin(&agent);
+    admin.put("/v1/namespace/dev", "{}");
+    admin.put("file/shop/shop.yml", "place: default");
+    admin.put("file/shop/shop.yml?ns=dev", "place: dev");
+    let rules = r#"namespace "dev" { appconfig_prefix "" { policy = "read" } }"#;
+    admin.put("/v1/acl/policy", json!({"Name": "dev", "Rules": rules}).to_string());
+    let created = json!({"SecretID": token, "Policies": [{"Name": "dev"}]});
+    admin.put("/v1/acl/token", created.to_string());
+
+    let (first, second) = (PortClient::of(&agent, 8888), PortClient::of(&agent, 8889));
+    let path = "/shop-default.properties";
+    assert_eq!(first.get(path).status, 401);
+    assert_eq!(first.with_password("any", ROOT).get(path).text(), "place: default");
+    assert_eq!(first.with_password("any", token).get(path).status, 403);
+    assert_eq!(second.get(path).text(), "place: dev");
+
+    let metrics = admin.get("/v1/agent/metrics?format=prometheus").text();
+    assert!(
+        metrics.contains("muster_protocol_requests{protocol=\"spring_config\"} 4"),
+        "{metrics}"
+    );
+    let log = std::fs::read_to_string(&agent.log).expect("a log");
+    assert!(log.contains(&format!("http://{} (namespace dev)", second.address)), "{log}");
+    assert!(!log.contains(token) && !admin.get("/v1/agent/self").text().contains(token));
+
+    // The limit counts the connections of all adapters, and those of Consul's API separately.
+    let mut open: Vec<_> =
+        (0..20).map(|_| TcpStream::connect(&first.address).expect("open")).collect();
+    eventually("a refusal", || {
+        open.extend(TcpStream::connect(&first.address));
+        let status = http(&second.address, "GET", path, b"")?.status;
+        if status == 429 { Ok(()) } else { Err(status.to_string()) }
+    });
+    assert_eq!(admin.get("/v1/status/leader").status, 200);
+}
+
+#[test]
+fn tls_needs_a_client_certificate_and_a_reload_replaces_the_certificate() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (old, new) = (Authority::new(dir.path(), "old"), Authority::new(dir.path(), "new"));
+    let (server, client) = (old.issue("localhost"), old.issue("client"));
+    let agent = DevAgent::start(&format!(
+        "ports {{ spring_config = 8888 }} spring_config {{ tls = true }} tls {{ https {{
+            cert_file = {:?}, key_file = {:?}, ca_file = {:?}, verify_incoming = true }} }}",
+        server.certificate, server.key, old.file
+    ));
+    let curl = |authority: &Path, version: &str, shows_certificate: bool| {
+        let mut curl = Command::new("curl");
+        curl.args(["--silent", "--noproxy", "*", version, "--write-out", " %{http_version}"]);
+        curl.args(["--resolve", &format!("localhost:8888:{}", agent.ip), "--cacert"])
+            .arg(authority);
+        if shows_certificate {
+            curl.arg("--cert").arg(&client.certificate).arg("--key").arg(&client.key);
+        }
+        let output = curl.arg("https://localhost:8888/actuator/health").output().expect("curl");
+        output.status.success().then(|| String::from_utf8_lossy(&output.stdout).into_owned())
+    };
+    assert_eq!(curl(&old.file, "--http2", true).as_deref(), Some(r#"{"status":"UP"} 2"#));
+    assert_eq!(curl(&old.file, "--http1.1", true).as_deref(), Some(r#"{"status":"UP"} 1.1"#));
+    assert_eq!(curl(&old.file, "--http2", false), None);
+    assert_eq!(PortClient::of(&agent, 8888).get("/actuator/health").status, 400);
+
+    let renewed = new.issue("localhost");
+    std::fs::copy(renewed.certificate, &server.certificate).expect("copied");
+    std::fs::copy(renewed.key, &server.key).expect("copied");
+    agent.put("/v1/agent/reload", "");
+    assert!(curl(&new.file, "--http2", true).is_some());
+}
+
+#[test]
+fn a_port_that_is_in_use_prevents_the_start() {
+    let ip = Network::new().ip(1);
+    let _other = std::net::TcpListener::bind((ip.as_str(), 9848)).expect("a free port");
+    let (bind, client) = (format!("-bind={ip}"), format!("-client={ip}"));
+    let (code, _, error) = cli(&["agent", "-dev", &bind, &client, "-nacos-port=8848"]);
+    let said = format!("cannot listen for clients of Nacos on {ip}:9848");
+    assert!(code == 1 && error.contains(&said) && error.contains("ports.nacos"), "{error}");
+}
