@@ -1,0 +1,88 @@
+//! Permissions, encryption, and answers during an outage.
+
+use serde_json::json;
+
+use super::{PORT, names, wait_for};
+use crate::harness::{ACL, DevAgent, PortClient, ROOT, ServerAndClient, admin, token};
+use crate::support::{PATIENCE, eventually};
+
+const KEY: &str = r#"spring_config { encrypt_key = "test key" }"#;
+const READS_SHOP: &str = r#"appconfig_prefix "shop/" { policy = "read" }"#;
+
+#[test]
+fn tokens_limit_files_and_encryption() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let keys = dir.path().join("master.keys").display().to_string();
+    assert_eq!(crate::support::process::cli(&["appconfig", "key", "create", &keys]).0, 0);
+    let agent =
+        DevAgent::start(&format!("{PORT} {ACL} {KEY} appconfig {{ master_key_file = {keys:?} }}"));
+    let (admin, anonymous) = (admin(&agent), PortClient::of(&agent, 8888));
+    let root = anonymous.with_password("any", ROOT);
+    let reader = anonymous.with("X-Config-Token", &token(&agent, READS_SHOP));
+    let editor = token(&agent, r#"appconfig_draft_prefix "shop/" { policy = "write" }"#);
+    let editor = anonymous.with("Authorization", &format!("Bearer {editor}"));
+
+    let form = editor.with("Content-Type", "application/x-www-form-urlencoded");
+    let sealed = form.ok("POST", "/encrypt", "s3+cr%C3%A9t=").text();
+    assert_eq!(root.ok("POST", "/decrypt/shop/dev", &sealed).text(), "s3 crét");
+    assert_eq!(root.send("POST", "/decrypt", "00").json()["status"], "INVALID");
+    assert_eq!(root.send("POST", "/encrypt", vec![b'a'; 100_000]).status, 413);
+    assert_eq!(reader.send("POST", "/encrypt", "a").status, 403);
+    assert_eq!(editor.send("POST", "/decrypt", &sealed).status, 403);
+
+    admin.put("file/shop/shop.yml", format!("password: '{{cipher}}{sealed}'"));
+    admin.put("file/shop/shop-dev.yml?secret", "secret: 1");
+    admin.put("file/application/application.yml", "shared: 1");
+    let answer = root.get("/shop-dev.properties");
+    assert_eq!(answer.text(), "shared: 1\npassword: s3 crét\nsecret: 1");
+    assert_eq!(answer.header("X-Muster-Filtered"), "");
+    let answer = reader.get("/shop-dev.properties");
+    assert_eq!(
+        (&*answer.text(), answer.header("X-Muster-Filtered")),
+        ("password: s3 crét", "true")
+    );
+    assert_eq!(reader.get("/shop/default/main/shop-dev.yml").status, 403);
+    assert_eq!(reader.get("/billing/dev").status, 403);
+    assert_eq!(anonymous.with_password("any", "wrong").get("/shop/dev").status, 401);
+    let answer = anonymous.get("/shop/dev");
+    assert_eq!((answer.status, answer.header("WWW-Authenticate")), (401, "Basic realm=\"Muster\""));
+    assert_eq!(answer.json()["path"], json!("/shop/dev"));
+}
+
+#[test]
+fn a_client_agent_serves_all_profiles_without_servers_also_after_its_restart() {
+    let mut nodes = ServerAndClient::start(&format!("{PORT} {ACL} {KEY}"));
+    let (admin, anonymous) = (admin(&nodes.server), PortClient::of(&nodes.client, 8888));
+    let sealed = "{cipher}000102030405060708090a0b0c0d0e0fe5552b359852b74ce2108bd080be6d4d";
+    admin.put("file/shop/shop.properties", "old=1");
+    admin.put("tag/shop/v1", "");
+    admin.put("file/shop/shop.properties", format!("password={sealed}"));
+    admin.put("file/shop/shop-eu.yml", "eu: 1");
+    admin.put("file/application/application.yml", "shared: 1");
+    let root = anonymous.with("X-Config-Token", ROOT);
+    let reader = anonymous.with("X-Config-Token", &token(&nodes.server, READS_SHOP));
+    let tagged = "shared: 1\nold: 1";
+    wait_for(&root, "/shop-dev.properties", "shared: 1\npassword: s3crét");
+    wait_for(&root, "/v1/shop-dev.properties", tagged);
+    wait_for(&reader, "/shop-dev.properties", "password: s3crét");
+
+    // The agent writes answers to disk a little later, and must then know when their token expires.
+    crate::harness::admin(&nodes.client).ok("GET", "/v1/agent/self", "");
+    nodes.server.kill();
+    eventually("the outage is noticed", || match root.get("/shop/dev") {
+        answer if answer.header("X-Muster-Source") == "last-known-good" => Ok(()),
+        answer => Err(answer.text()),
+    });
+    assert_eq!(names(&reader.get("/shop/eu")), ["shop/shop-eu.yml", "shop/shop.properties"]);
+    let unknown = root.get("/billing/dev");
+    assert_eq!((unknown.status, unknown.header("Retry-After")), (503, "1"));
+
+    nodes.client.signal(libc::SIGTERM);
+    nodes.client.wait(PATIENCE);
+    nodes.client.start();
+    eventually("the port", || {
+        std::net::TcpStream::connect(&root.address).map_err(|it| it.to_string())
+    });
+    wait_for(&root, "/shop-eu.properties", "shared: 1\npassword: s3crét\neu: 1");
+    wait_for(&root, "/v1/shop-dev.properties", tagged);
+}
