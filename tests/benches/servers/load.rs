@@ -50,6 +50,8 @@ pub(crate) enum Work {
     },
     /// Publishes a configuration file with the size of the value of [`Work::Put`].
     Publish,
+    /// Reads the environment of an application with one file, as Spring's client does.
+    GetEnvironment,
 }
 
 impl Work {
@@ -68,6 +70,7 @@ impl Work {
             Self::GetLarge => "get key of 4 KiB",
             Self::GetFile { .. } => "get file",
             Self::Publish => "publish",
+            Self::GetEnvironment => "get Spring environment",
         }
     }
 

@@ -115,6 +115,9 @@ impl Bench<'_> {
         if self.options.has("appconfig") && kind == Kind::Muster {
             appconfig::next_to_keys(self, table).await?;
         }
+        if self.options.has("spring") && kind == Kind::Muster {
+            measurements::spring::run(self, table).await?;
+        }
         if self.options.has("push") && matches!(kind, Kind::Muster | Kind::Redis) {
             appconfig::push(self, table).await?;
         }

@@ -53,6 +53,7 @@ const SETS: &[&str] = &[
     "etcd",
     "history",
     "appconfig",
+    "spring",
     "push",
     "files",
 ];

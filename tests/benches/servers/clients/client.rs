@@ -9,7 +9,7 @@ use crate::clients::redis::Redis;
 use crate::clients::target::Target;
 use crate::load::{KEYS, Work};
 use crate::measurements::dns::{self, Resolver};
-use crate::measurements::{appconfig, datacenters};
+use crate::measurements::{appconfig, datacenters, spring};
 use crate::programs::program::Kind;
 
 /// Size of a value, in bytes.
@@ -103,6 +103,10 @@ impl Client {
             }
             Work::GetFile { files } => {
                 let path = format!("/v1/appconfig/file/{}", appconfig::file(self.draw() % files));
+                asked(self.http()?, "GET", &path, b"").await.map(drop)
+            }
+            Work::GetEnvironment => {
+                let path = format!("/{}/dev", spring::application(key));
                 asked(self.http()?, "GET", &path, b"").await.map(drop)
             }
             Work::Publish => {

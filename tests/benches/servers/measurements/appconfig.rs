@@ -13,7 +13,7 @@ use crate::clients::http::Http;
 use crate::clients::target::Target;
 use crate::load::Work;
 use crate::measurements::fanout::{self, Watched};
-use crate::programs::cluster::Cluster;
+use crate::programs::cluster::{Cluster, Extra};
 use crate::programs::program::Kind;
 use crate::table::{Figures, Table};
 use crate::{Bench, USUAL, plural};
@@ -22,7 +22,7 @@ use crate::{Bench, USUAL, plural};
 /// measurement is about many files.
 pub(crate) const FEW_FILES: u64 = 1_000;
 /// Size of the files and keys whose reads are compared, in bytes.
-const READ_BYTES: usize = 4 << 10;
+pub(crate) const READ_BYTES: usize = 4 << 10;
 /// Number of releases of each of the many files. Each has 1 KiB, so the memory for one release in
 /// KiB is also its ratio to the content.
 const RELEASES: u64 = 10;
@@ -49,7 +49,7 @@ pub(crate) fn key(number: u64) -> String {
 
 /// Returns a line of YAML with this many bytes that needs no escapes in JSON. It differs for each
 /// file and release.
-fn content(file: u64, release: u64, bytes: usize) -> String {
+pub(crate) fn content(file: u64, release: u64, bytes: usize) -> String {
     let start = format!("value: {file}-{release}-");
     let rest = "x".repeat(bytes - start.len());
     start + &rest
@@ -57,7 +57,18 @@ fn content(file: u64, release: u64, bytes: usize) -> String {
 
 /// Starts servers whose budget for files is large enough for every measurement.
 async fn start(bench: &Bench<'_>, servers: usize) -> Result<(Cluster, Target), String> {
-    let cluster = Cluster::start(bench.program, servers, &bench.dir.join("appconfig")).await?;
+    start_with(bench, servers, "appconfig", Extra::default()).await
+}
+
+/// Like [`start`], in this folder and with further settings.
+pub(crate) async fn start_with(
+    bench: &Bench<'_>,
+    servers: usize,
+    folder: &str,
+    extra: Extra,
+) -> Result<(Cluster, Target), String> {
+    let cluster =
+        Cluster::start_with(bench.program, servers, &bench.dir.join(folder), extra).await?;
     let target = cluster.target().await?;
     let limits = json!({"Limits": {"AppConfigBytes": 8_u64 << 30}}).to_string();
     let (mut http, began) = (connect(&target).await?, Instant::now());
@@ -73,7 +84,7 @@ async fn start(bench: &Bench<'_>, servers: usize) -> Result<(Cluster, Target), S
     Ok((cluster, target))
 }
 
-async fn connect(target: &Target) -> Result<Http, String> {
+pub(crate) async fn connect(target: &Target) -> Result<Http, String> {
     Http::open(target).await.map_err(|cause| cause.to_string())
 }
 

@@ -14,4 +14,5 @@ pub(crate) mod idle;
 pub(crate) mod keys;
 pub(crate) mod large_catalog;
 pub(crate) mod park;
+pub(crate) mod spring;
 pub(crate) mod templates;
