@@ -361,6 +361,12 @@ fn the_page_on_encryption_is_true() {
 }
 
 #[test]
+fn the_page_on_spring_is_true() {
+    let key = "-hcl=spring_config { encrypt_key = \"example\" }";
+    follow_with(&["-spring-config-port=8888", key], "docs/protocols/spring-config.md", 11);
+}
+
+#[test]
 fn the_page_on_security_is_true() {
     follow("docs/operating/security.md", 1);
 }
