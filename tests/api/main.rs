@@ -18,6 +18,7 @@ mod coordinates;
 mod dashboards;
 mod frame;
 mod golden;
+mod history;
 mod kv;
 mod leases;
 mod limits;

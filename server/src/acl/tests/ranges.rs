@@ -130,3 +130,23 @@ async fn changes_and_past_keys_are_filtered() {
     assert!(matches!(&list, Body::KvEntries(rows) if rows.len() == 2), "{list:?}");
     assert!(!is_allowed(&stage, "token", past(Op::KvGet { key: "a/s/1".into() })).await);
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_audit_log_names_ranges() {
+    let (stage, lines) = audit::audited();
+    let delete = |range| RangeStepV1::Delete(RangeDeleteV1 { range, returns_previous: true });
+    let steps = vec![delete(KeyRangeV1::prefix("a/")), delete(range("b", "d"))];
+    for (secret, op) in [
+        (MANAGER, Op::RangeTxn(RangeTxnV1::of(RangeStepV1::Put(RangePutV1::new("k", "v"))).into())),
+        (READER, Op::RangeTxn(RangeTxnV1 { success: steps, ..RangeTxnV1::default() }.into())),
+        (MANAGER, HistoryOp::Write(HistoryCommandV1::Compact(LogIndex(1))).into()),
+    ] {
+        let _ = ask(&stage, secret, op).await;
+    }
+    let wanted = [
+        "kv.write [key:k] ok",
+        "txn [key-prefix:a/,key-range:b..d] denied",
+        "history.compact [topic:kv] ok",
+    ];
+    assert_eq!(lines.summary(), wanted);
+}
