@@ -13,4 +13,5 @@ mod eureka;
 mod harness;
 mod listeners;
 mod nacos;
+mod shared_files;
 mod spring;
