@@ -1,21 +1,27 @@
-"""Runs the scenarios with Vault and Traefik. `scripts/test-programs` starts this with a folder for logs."""
+"""Runs the scenarios with real programs. `scripts/test-programs` starts this with a folder for logs."""
 
+import os
 import shutil
 import signal
 import sys
 import traceback
 from pathlib import Path
 
+from kube_apiserver import KubernetesScenarios
+from postgres import PatroniScenarios
 from support import Machine
-from traefik import TraefikScenarios
-from vault import VaultScenarios
+from traefik import TraefikOnEtcdScenarios, TraefikScenarios
+from vault import VaultOnEtcdScenarios, VaultScenarios
+
+GROUPS = [VaultScenarios, TraefikScenarios]
+GROUPS += [VaultOnEtcdScenarios, TraefikOnEtcdScenarios, PatroniScenarios, KubernetesScenarios]
 
 folder = Path(sys.argv[1])
 shutil.rmtree(folder, ignore_errors=True)
 # Exit through the `with` below, which stops the programs.
 signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
 passed = failed = 0
-for group in (VaultScenarios, TraefikScenarios):
+for group in (group for group in GROUPS if os.environ.get("MUSTER_PROGRAMS", "") in group.__name__):
     with Machine(folder / group.__name__) as machine:
         scenarios = group(machine)
         # The scenarios of a group share its programs, and run in the order of their source.

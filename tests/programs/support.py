@@ -4,6 +4,7 @@ import json
 import os
 import subprocess
 import time
+from contextlib import contextmanager
 from http.client import HTTPConnection
 
 NETWORK = os.environ.get("MUSTER_PROGRAMS_NETWORK", f"127.253.{os.getpid() % 250}")
@@ -89,6 +90,42 @@ class Agent(Program):
 
     def put(self, path, body=None):
         return call(self.address, "PUT", path, body)
+
+
+class EtcdServers:
+    """Three servers of Muster with the adapter for etcd."""
+
+    def __init__(self, machine):
+        self.ips = [f"{NETWORK}.{number}" for number in (1, 2, 3)]
+        self.endpoints = [f"{ip}:2379" for ip in self.ips]
+        self.programs = {}
+        for number, ip in enumerate(self.ips, 1):
+            flags = [f"-node=s{number}", f"-bind={ip}", f"-client={ip}", f"-data-dir={machine.folder / f's{number}'}"]
+            flags += ["-server", "-bootstrap-expect=3", "-etcd-port=2379", f"-retry-join={self.ips[0]}", "-retry-interval=1s"]
+            self.programs[ip] = Program(machine, f"s{number}", [os.environ["MUSTER_BINARY"], "agent", *flags])
+        self.wait_until_healthy()
+
+    def wait_until_healthy(self):
+        for endpoint in self.endpoints:
+            eventually(f"{endpoint} takes writes", lambda: call(endpoint, "POST", "/v3/kv/put", {"key": "cmVhZHk="}))
+
+    def running(self):
+        """Returns the endpoints of the servers that have not been killed."""
+        return [f"{ip}:2379" for ip, program in self.programs.items() if program.process.poll() is None]
+
+    def get(self, path):
+        return call(f"{self.ips[0]}:8500", "GET", path)
+
+    @contextmanager
+    def without_leader(self):
+        """Kills the leader, and starts it again at the end of the `with` block."""
+        leader = self.programs[eventually("a leader", lambda: self.get("/v1/status/leader")).split(":")[0]]
+        leader.kill()
+        try:
+            yield
+        finally:
+            leader.start()
+            self.wait_until_healthy()
 
 
 class Machine:

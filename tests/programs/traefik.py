@@ -1,17 +1,18 @@
-"""Traefik with its provider for the catalog, in front of two instances of a service."""
+"""Traefik in front of two instances of a service, with its provider for the catalog and with that for etcd."""
 
 import sys
+from base64 import b64encode
 
-from support import Agent, Program, eventually, request
+from support import NETWORK, Agent, EtcdServers, Program, call, eventually, request
 
 TAGS = ["traefik.enable=true", "traefik.http.routers.shop.rule=Host(`shop.test`)"]
 
 
-class TraefikScenarios:
-    def __init__(self, machine):
-        Agent(machine, 1)
-        self.agent = Agent(machine, 2)
-        self.address = f"{self.agent.ip}:8000"
+class Traefik:
+    """Traefik and the two instances on one address. `provider` is a table of its settings."""
+
+    def __init__(self, machine, ip, provider):
+        self.address = f"{ip}:8000"
         self.ports = {"shop-1": 8001, "shop-2": 8002}
         self.instances = {}
         # Each instance answers with its id.
@@ -19,7 +20,7 @@ class TraefikScenarios:
             pages = machine.folder / name
             pages.mkdir()
             (pages / "index.html").write_text(name)
-            server = [sys.executable, "-m", "http.server", "--bind", self.agent.ip, "--directory", pages, str(port)]
+            server = [sys.executable, "-m", "http.server", "--bind", ip, "--directory", pages, str(port)]
             self.instances[name] = Program(machine, name, server)
         # Without a file of its own, Traefik would prefer one in /etc/traefik to its flags.
         settings = machine.folder / "traefik.toml"
@@ -30,15 +31,36 @@ class TraefikScenarios:
             [providers]
             providersThrottleDuration = "100ms"
 
+            {provider}
+        """)
+        Program(machine, "traefik", ["traefik", f"--configFile={settings}"])
+        self.expect(404)
+
+    def expect(self, *wanted):
+        """Waits until exactly these instances answer. A number stands for the status of an error."""
+
+        def look():
+            responses = [request(self.address, "GET", "/", headers={"Host": "shop.test"}) for _ in range(6)]
+            seen = {body if status == 200 else status for status, body in responses}
+            assert seen == set(wanted), seen
+            return True
+
+        eventually(f"the responses are {wanted}", look)
+
+
+class TraefikScenarios(Traefik):
+    def __init__(self, machine):
+        Agent(machine, 1)
+        self.agent = Agent(machine, 2)
+        provider = f"""
             [providers.consulCatalog]
             endpoint.address = "{self.agent.address}"
             exposedByDefault = false
             watch = true
             # So only blocking queries can tell Traefik of a change in time.
             refreshInterval = "1h"
-        """)
-        Program(machine, "traefik", ["traefik", f"--configFile={settings}"])
-        self.expect(404)
+        """
+        super().__init__(machine, self.agent.ip, provider)
 
     def test_route_appears_for_a_registered_service(self):
         for name, port in self.ports.items():
@@ -64,13 +86,30 @@ class TraefikScenarios:
             self.agent.put(f"/v1/agent/service/deregister/{name}")
         self.expect(404)
 
-    def expect(self, *wanted):
-        """Waits until exactly these instances answer. A number stands for the status of an error."""
 
-        def look():
-            responses = [request(self.address, "GET", "/", headers={"Host": "shop.test"}) for _ in range(6)]
-            seen = {body if status == 200 else status for status, body in responses}
-            assert seen == set(wanted), seen
-            return True
+class TraefikOnEtcdScenarios(Traefik):
+    def __init__(self, machine):
+        self.servers = EtcdServers(machine)
+        self.ip = f"{NETWORK}.4"
+        self.write("routers/shop/rule", "Host(`shop.test`)")
+        super().__init__(machine, self.ip, f"[providers.etcd]\nendpoints = {self.servers.endpoints}")
 
-        eventually(f"the responses are {wanted}", look)
+    def test_route_appears_for_keys_in_etcds_api(self):
+        self.write("routers/shop/service", "shop")
+        self.write("services/shop/loadbalancer/servers/0/url", f"http://{self.ip}:8001")
+        self.expect("shop-1")
+
+    def test_route_follows_a_deletion_through_consuls_api(self):
+        self.write("services/shop/loadbalancer/servers/1/url", f"http://{self.ip}:8002")
+        self.expect("shop-1", "shop-2")
+        call(f"{self.servers.ips[0]}:8500", "DELETE", "/v1/kv/traefik/http/services/shop/loadbalancer/servers/0/url")
+        self.expect("shop-2")
+
+    def test_route_changes_after_the_leader_is_killed(self):
+        with self.servers.without_leader():
+            eventually("a write", lambda: self.write("services/shop/loadbalancer/servers/1/url", f"http://{self.ip}:8001"))
+            self.expect("shop-1")
+
+    def write(self, key, value):
+        put = {"key": b64encode(f"traefik/http/{key}".encode()).decode(), "value": b64encode(value.encode()).decode()}
+        return call(self.servers.running()[0], "POST", "/v3/kv/put", put)

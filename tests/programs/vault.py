@@ -1,10 +1,10 @@
-"""Two Vaults with Consul storage and high availability, each with a client agent of its own."""
+"""Two Vaults with high availability: with Consul storage and a client agent each, and with etcd storage."""
 
 import json
 import signal
 import time
 
-from support import Agent, Program, call, eventually, request
+from support import NETWORK, Agent, EtcdServers, Program, call, eventually, request
 
 # Nothing contacts other machines: no update check, no telemetry, no search for a cloud's metadata.
 OFFLINE = {"CHECKPOINT_DISABLE": "1", "OPTOUT_LICENSE_REPORTING": "true", "AWS_EC2_METADATA_DISABLED": "true"}
@@ -14,18 +14,17 @@ OBSERVATION = 16
 
 
 class Vault(Program):
-    def __init__(self, machine, agent):
-        self.agent = agent
-        self.address = f"{agent.ip}:8200"
+    def __init__(self, machine, ip, storage):
+        self.address = f"{ip}:8200"
         settings = {
-            "storage": {"consul": {"address": agent.address, "path": "vault/"}},
+            "storage": storage,
             "listener": {"tcp": {"address": self.address, "tls_disable": True}},
             "api_addr": f"http://{self.address}",
-            "cluster_addr": f"https://{agent.ip}:8201",
+            "cluster_addr": f"https://{ip}:8201",
             "disable_mlock": True,
             "telemetry": {"prometheus_retention_time": "0s"},
         }
-        file = machine.folder / f"vault-{agent.node}.json"
+        file = machine.folder / f"vault-{ip}.json"
         file.write_text(json.dumps(settings))
         super().__init__(machine, file.stem, ["vault", "server", f"-config={file}"], OFFLINE)
         eventually("Vault listens", self.state)
@@ -35,17 +34,33 @@ class Vault(Program):
         return {200: "active", 429: "standby", 501: "new", 503: "sealed"}.get(status)
 
 
-class VaultScenarios:
-    def __init__(self, machine):
-        self.server = Agent(machine, 1)
-        self.vaults = [Vault(machine, Agent(machine, number)) for number in (2, 3)]
+class VaultPair:
+    """What the scenarios for both kinds of storage do with their `vaults`."""
 
-    def test_vault_is_initialized_and_unsealed(self):
+    def initialize(self):
         keys = call(self.vaults[0].address, "PUT", "/v1/sys/init", {"secret_shares": 1, "secret_threshold": 1})
         self.token = {"X-Vault-Token": keys["root_token"]}
         for vault, state in zip(self.vaults, ("active", "standby")):
             call(vault.address, "PUT", "/v1/sys/unseal", {"key": keys["keys"][0]})
             eventually(f"Vault is {state}", lambda: vault.state() == state)
+
+    def write(self, vault, value):
+        call(vault.address, "PUT", "/v1/secret/app", {"value": value}, self.token)
+
+    def read(self, vault):
+        return call(vault.address, "GET", "/v1/secret/app", headers=self.token)["data"]["value"]
+
+
+class VaultScenarios(VaultPair):
+    def __init__(self, machine):
+        self.server = Agent(machine, 1)
+        self.vaults = []
+        for agent in (Agent(machine, number) for number in (2, 3)):
+            self.vaults.append(Vault(machine, agent.ip, {"consul": {"address": agent.address, "path": "vault/"}}))
+            self.vaults[-1].agent = agent
+
+    def test_vault_is_initialized_and_unsealed(self):
+        self.initialize()
 
     def test_secret_is_written_and_read_through_the_standby(self):
         active, standby = self.roles()
@@ -114,8 +129,32 @@ class VaultScenarios:
         rows = self.server.get(f"/v1/health/service/vault?passing&tag={tag}")
         return [f"{row['Service']['Address']}:{row['Service']['Port']}" for row in rows]
 
-    def write(self, vault, value):
-        call(vault.address, "PUT", "/v1/secret/app", {"value": value}, self.token)
 
-    def read(self, vault):
-        return call(vault.address, "GET", "/v1/secret/app", headers=self.token)["data"]["value"]
+class VaultOnEtcdScenarios(VaultPair):
+    def __init__(self, machine):
+        self.servers = EtcdServers(machine)
+        # Vault learns the other servers from the list of members.
+        storage = {"etcd": {"address": f"http://{self.servers.endpoints[0]}", "ha_enabled": "true", "path": "/vault/"}}
+        self.vaults = [Vault(machine, f"{NETWORK}.{number}", storage) for number in (4, 5)]
+
+    def test_vault_stores_a_secret_through_etcds_api(self):
+        self.initialize()
+        active, standby = self.vaults
+        call(active.address, "POST", "/v1/sys/mounts/secret", {"type": "kv"}, self.token)
+        self.write(active, "first")
+        eventually("the standby forwards", lambda: self.read(standby) == "first")
+        assert call(active.address, "LIST", "/v1/secret/", headers=self.token)["data"]["keys"] == ["app"]
+
+    def test_vault_stays_active_when_the_leader_is_killed(self):
+        with self.servers.without_leader():
+            end = time.monotonic() + OBSERVATION
+            while time.monotonic() < end:
+                assert self.vaults[1].state() != "active"
+                time.sleep(0.2)
+            self.write(self.vaults[0], "second")
+
+    def test_standby_takes_over_when_the_lease_of_the_active_vault_ends(self):
+        active, standby = self.vaults
+        active.kill()
+        eventually("the standby is active", lambda: standby.state() == "active")
+        assert self.read(standby) == "second"

@@ -1,0 +1,130 @@
+"""kube-apiserver with three servers of Muster as its etcd."""
+
+import json
+import ssl
+import subprocess
+import time
+from http.client import HTTPSConnection
+from urllib.parse import quote
+
+from support import NETWORK, PATIENCE, EtcdServers, Program, eventually
+
+MAPS = "/api/v1/namespaces/default/configmaps"
+# Events have no watch cache, so each of their lists and watches reaches the storage.
+EVENTS = "/api/v1/namespaces/default/events"
+# Seconds for which an event is kept, and between two compactions.
+EVENT_TTL, COMPACTION = 40, 15
+
+
+class KubernetesScenarios:
+    def __init__(self, machine):
+        self.servers = EtcdServers(machine)
+        self.ip, folder = f"{NETWORK}.4", machine.folder
+        subprocess.run(["openssl", "genrsa", "-out", folder / "accounts.key", "2048"], check=True, capture_output=True)
+        (folder / "tokens.csv").write_text("secret,admin,1,system:masters\n")
+        flags = {
+            "etcd-servers": ",".join(f"http://{endpoint}" for endpoint in self.servers.endpoints),
+            "etcd-compaction-interval": f"{COMPACTION}s",
+            "event-ttl": f"{EVENT_TTL}s",
+            "bind-address": self.ip,
+            "advertise-address": self.ip,
+            # The other kinds refuse a loopback address.
+            "endpoint-reconciler-type": "none",
+            "cert-dir": folder / "certificates",
+            "token-auth-file": folder / "tokens.csv",
+            "service-account-issuer": "https://kubernetes.default.svc",
+            "service-account-key-file": folder / "accounts.key",
+            "service-account-signing-key-file": folder / "accounts.key",
+            "service-cluster-ip-range": "127.254.0.0/24",
+        }
+        self.certificate = folder / "certificates/apiserver.crt"
+        command = ["kube-apiserver", *(f"--{name}={value}" for name, value in flags.items())]
+        self.program = Program(machine, "kube-apiserver", command)
+        eventually("kube-apiserver is ready", lambda: self.open("GET", "/readyz").status == 200)
+        eventually("the namespace exists", lambda: self.call("GET", "/api/v1/namespaces/default"))
+
+    def test_objects_are_created_updated_and_deleted(self):
+        old = self.create(MAPS, "one")
+        new = self.call("PUT", f"{MAPS}/one", {**old, "data": {"large": "x" * 1_000_000}})
+        assert self.call("GET", f"{MAPS}/one") == new
+        assert self.open("PUT", f"{MAPS}/one", old).status == 409
+        self.call("DELETE", f"{MAPS}/one")
+        assert self.open("GET", f"{MAPS}/one").status == 404
+
+    def test_pages_of_a_list_show_one_revision(self):
+        for path in (MAPS, EVENTS):
+            names = [f"page-{number:02}" for number in range(25)]
+            for name in names:
+                self.create(path, name)
+            page = self.call("GET", f"{path}?limit=10")
+            assert page["metadata"]["remainingItemCount"] == 15, page["metadata"]
+            self.call("DELETE", f"{path}/page-15")
+            self.create(path, "page-99")
+            items = page["items"]
+            while token := page["metadata"].get("continue"):
+                page = self.call("GET", f"{path}?limit=10&continue={quote(token)}")
+                items += page["items"]
+            assert [item["metadata"]["name"] for item in items] == names
+
+    def test_watches_deliver_every_change_across_the_death_of_the_leader(self):
+        watches = {path: self.open("GET", f"{path}?watch=1&resourceVersion={self.version(path)}") for path in (MAPS, EVENTS)}
+        for path in watches:
+            self.create(path, "watched")
+        with self.servers.without_leader():
+            for path, watch in watches.items():
+                eventually("the deletion", lambda: self.open("DELETE", f"{path}/watched").status in (200, 404))
+                seen = []
+                while len(seen) < 2:
+                    line = json.loads(watch.readline())
+                    assert line["type"] != "ERROR", line
+                    seen += [line["type"]] if line["object"]["metadata"]["name"] == "watched" else []
+                assert seen == ["ADDED", "DELETED"], seen
+
+    def test_consistent_lists_come_from_the_cache(self):
+        # The cache of secrets learns the newest revision only from answers to requests for progress.
+        self.create(MAPS, "elsewhere")
+        self.call("GET", "/api/v1/namespaces/default/secrets")
+        metrics = self.open("GET", "/metrics").read().decode().splitlines()
+        reads = [line for line in metrics if line.startswith("apiserver_watch_cache_consistent_read_total") and '"secrets"' in line]
+        assert reads and all('fallback="false"' in line for line in reads), reads
+
+    def test_compaction_makes_old_versions_expire(self):
+        exact = f"{EVENTS}?resourceVersionMatch=Exact&resourceVersion={self.version(EVENTS)}"
+        self.call("GET", exact)
+        self.create(MAPS, "later")
+        eventually("the version has expired", lambda: self.open("GET", exact).status == 410)
+
+    def test_events_end_with_their_ttl(self):
+        start = time.monotonic()
+        self.create(EVENTS, "short")
+        eventually("the event is gone", lambda: self.open("GET", f"{EVENTS}/short").status == 404)
+        assert time.monotonic() - start > EVENT_TTL - 1
+
+    def test_objects_survive_a_restart_of_everything(self):
+        before = self.call("GET", MAPS)["items"]
+        programs = [self.program, *self.servers.programs.values()]
+        for program in programs:
+            program.kill()
+        for program in reversed(programs):
+            program.start()
+        assert eventually("the list", lambda: self.call("GET", MAPS))["items"] == before
+
+    def open(self, method, path, body=None):
+        trust = ssl.create_default_context(cafile=self.certificate)
+        trust.verify_flags &= ~ssl.VERIFY_X509_STRICT
+        connection = HTTPSConnection(self.ip, 6443, timeout=PATIENCE, context=trust)
+        headers = {"Authorization": "Bearer secret", "Content-Type": "application/json", "Connection": "close"}
+        connection.request(method, path, body and json.dumps(body), headers)
+        return connection.getresponse()
+
+    def call(self, method, path, body=None):
+        response = self.open(method, path, body)
+        assert response.status < 300, f"{method} {path}: {response.status} {response.read()}"
+        return json.load(response)
+
+    def create(self, path, name):
+        about = {"involvedObject": {"namespace": "default"}} if path == EVENTS else {}
+        return self.call("POST", path, {"metadata": {"name": name}, **about})
+
+    def version(self, path):
+        return self.call("GET", f"{path}?limit=1")["metadata"]["resourceVersion"]
