@@ -26,6 +26,7 @@ static PUBLISH: &[Flag] = &[
     CAS,
     TYPE,
     flag("description", Kind::Value, "Says what the file is for."),
+    flag("public", Kind::Bool, "Offer the file to Apollo's clients of other apps."),
     flag("secret", Kind::Bool, "Encrypt the file from now on. -secret=false ends this."),
     flag("force", Kind::Bool, "Publish content that does not have its format, or has not changed."),
     VARIANT,
@@ -159,7 +160,7 @@ fn publish(given: &ParsedArgs) -> CommandResult {
     let file = FileName::parse(given, file)?;
     let content = content.map(Content::read).transpose()?;
     let api = Api::new(given)?;
-    let mut query = api.flags(&["cas", "type", "description", "secret", "force"]);
+    let mut query = api.flags(&["cas", "type", "description", "public", "secret", "force"]);
     let revision;
     let (label, body) = match content {
         Some(content) => (content.label(&file), content.bytes),

@@ -157,6 +157,7 @@ pub(super) async fn publish(call: Call) -> Result<ApiResponse, ApiError> {
     let attributes = AppAttributesV1 {
         format: request::format(&call.params.text("format"))?,
         description: request::text(&call, "description"),
+        public: request::switch(&call, "public"),
         secret: request::switch(&call, "secret"),
         ..AppAttributesV1::default()
     };
