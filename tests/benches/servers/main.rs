@@ -115,6 +115,12 @@ impl Bench<'_> {
         if self.options.has("appconfig") && kind == Kind::Muster {
             appconfig::next_to_keys(self, table).await?;
         }
+        if self.options.has("eureka") && kind == Kind::Muster {
+            measurements::eureka::run(self, table).await?;
+        }
+        if self.options.has("apollo") && matches!(kind, Kind::Muster | Kind::Redis) {
+            measurements::apollo::run(self, table).await?;
+        }
         if self.options.has("spring") && kind == Kind::Muster {
             measurements::spring::run(self, table).await?;
         }

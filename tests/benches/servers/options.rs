@@ -53,6 +53,8 @@ const SETS: &[&str] = &[
     "etcd",
     "history",
     "appconfig",
+    "eureka",
+    "apollo",
     "spring",
     "push",
     "files",

@@ -203,7 +203,10 @@ impl Head {
         Ok(Some(Self {
             bytes,
             status: head.code.ok_or(io::ErrorKind::InvalidData)?,
-            body_bytes: number("content-length").and_then(|length| length.try_into().ok()),
+            body_bytes: match head.code {
+                Some(204 | 304) => Some(0),
+                _ => number("content-length").and_then(|length| length.try_into().ok()),
+            },
             index: number("x-consul-index").unwrap_or(0),
         }))
     }

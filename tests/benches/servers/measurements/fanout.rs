@@ -18,9 +18,9 @@ use crate::programs::cluster::Cluster;
 use crate::programs::program::Kind;
 
 /// Number of changes to measure.
-const CHANGES: u64 = 20;
+pub(crate) const CHANGES: u64 = 20;
 /// Time that each client gets to send its next query after all of them have received a response.
-const PARK_EACH: Duration = Duration::from_micros(200);
+pub(crate) const PARK_EACH: Duration = Duration::from_micros(200);
 /// Time between two changes for clients with streams, which send no further requests.
 const STREAM_PAUSE: Duration = Duration::from_millis(500);
 /// Time without a response after which a change counts as lost.

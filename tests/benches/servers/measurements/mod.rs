@@ -1,6 +1,7 @@
 //! The measurements of Consul's API and of Muster's own features, one in each module.
 
 pub(crate) mod access;
+pub(crate) mod apollo;
 pub(crate) mod appconfig;
 pub(crate) mod change;
 pub(crate) mod checks;
@@ -9,6 +10,7 @@ pub(crate) mod datacenters;
 pub(crate) mod dns;
 pub(crate) mod encryption;
 pub(crate) mod etcd;
+pub(crate) mod eureka;
 pub(crate) mod fanout;
 pub(crate) mod idle;
 pub(crate) mod keys;
