@@ -361,6 +361,12 @@ fn the_page_on_encryption_is_true() {
 }
 
 #[test]
+fn the_pages_on_eureka_and_apollo_are_true() {
+    follow_with(&["-eureka-port=8761"], "docs/protocols/eureka.md", 5);
+    follow_with(&["-apollo-port=8080"], "docs/protocols/apollo.md", 7);
+}
+
+#[test]
 fn the_page_on_spring_is_true() {
     let key = "-hcl=spring_config { encrypt_key = \"example\" }";
     follow_with(&["-spring-config-port=8888", key], "docs/protocols/spring-config.md", 11);
