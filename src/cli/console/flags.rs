@@ -125,6 +125,13 @@ pub(crate) fn parse_bool(text: &str) -> Option<bool> {
 }
 
 impl ParsedArgs {
+    /// Returns the same command line with another value for a flag.
+    pub(crate) fn with(&self, name: &'static str, value: &str) -> Self {
+        let mut changed = self.clone();
+        changed.values.insert(name, vec![value.to_owned()]);
+        changed
+    }
+
     /// Returns the value of a flag, or `None` if the flag was not given.
     pub(crate) fn get(&self, name: &str) -> Option<&str> {
         self.values.get(name)?.last().map(String::as_str)

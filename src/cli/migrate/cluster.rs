@@ -149,6 +149,15 @@ impl Cluster {
         if is_missing { Ok(None) } else { self.parsed(response).map(Some) }
     }
 
+    /// Returns the body of a read, or `None` if its object is missing.
+    pub(super) fn find_bytes(&self, path: &str) -> Result<Option<Vec<u8>>, RequestError> {
+        let response = self.read(path, &[], REQUEST_MAX)?;
+        match response.status {
+            StatusCode::NOT_FOUND => Ok(None),
+            _ => self.accepted(response).map(|response| Some(response.body)),
+        }
+    }
+
     /// Returns the index of a read, which changes whenever its data does.
     pub(super) fn index(&self, path: &str, query: &[(&str, &str)]) -> Result<u64, RequestError> {
         let response = self.read(path, query, INDEX_REQUEST_MAX)?;

@@ -16,6 +16,7 @@ mod fields;
 mod follow;
 mod inventory;
 mod mirror;
+mod nacos;
 mod plan;
 mod read;
 mod source;
@@ -27,13 +28,13 @@ use super::console::flags::{Flag, Kind, ParsedArgs, flag};
 use super::{Command, CommandResult, no_arguments};
 
 /// The sources other than Consul.
-static SOURCES: &[Source] = &[self::etcd::SOURCE, self::eureka::SOURCE];
+static SOURCES: &[Source] = &[self::etcd::SOURCE, self::eureka::SOURCE, self::nacos::SOURCE];
 
 static FLAGS: &[Flag] = &[
     flag(
         "from",
         Kind::Value,
-        "Address of a Consul agent: host:port, http://…, https://… or unix://…. Or of another system: etcd://… or eureka://…, each with [user:password@]host:port.",
+        "Address of a Consul agent: host:port, http://…, https://… or unix://…. Or of another system: etcd://…, eureka://… or nacos://…, each with [user:password@]host:port.",
     ),
     flag("dry-run", Kind::Bool, "Print what would be copied, and change nothing."),
     flag("compare", Kind::Bool, "List the differences. The exit code is 0 only if there are none."),
@@ -51,6 +52,11 @@ static FLAGS: &[Flag] = &[
         "from-data-dir",
         Kind::Value,
         "Data directory of this machine's Consul agent. Registers its services and checks with the Muster agent.",
+    ),
+    flag(
+        "from-nacos-namespace",
+        Kind::Value,
+        "Id of the only namespace of Nacos to move. With -namespace, it is public by default.",
     ),
     flag("from-prefix", Kind::Value, "Copy only those keys of etcd that have this prefix."),
     flag(
@@ -75,11 +81,13 @@ prepared queries, config entries and external nodes, and names what it cannot co
 It can be run again. Environment variables apply only to Muster.
 From etcd, it copies the keys that have no lease.
 From Eureka, -follow mirrors the instances.
+From Nacos, it copies the configuration files, and -follow mirrors the instances.
 
     muster migrate -from=http://consul:8500 -from-token-file=consul.token -dry-run
     muster migrate -from=http://consul:8500 -from-token-file=consul.token -follow
     muster migrate -from-data-dir=/opt/consul
     muster migrate -from=eureka://eureka1:8761 -follow
+    muster migrate -from=nacos://nacos@nacos1:8848 -from-token-file=password.txt
     muster migrate -from=etcd://etcd1:2379 -namespace=kubernetes",
     arguments: "",
     flags: || FLAGS.to_vec(),

@@ -1,7 +1,7 @@
 //! Reads and writes in the namespace of a request.
 //!
-//! In Nacos, a namespace need not be created. So a missing one is empty for reads, and is created by
-//! the first write.
+//! In Nacos, a namespace need not be created. So a missing one is empty for reads, and is created
+//! by the first write.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
@@ -64,8 +64,8 @@ impl ClusterAccess {
         Ok(RequestScope { sender: Sender { namespace, ..sender.clone() }, tenant: tenant.into() })
     }
 
-    /// Reads through the view. `object` is the name that [`ClusterAccess::note_write`] gets. Returns
-    /// `None` if the namespace does not exist.
+    /// Reads through the view. `object` is the name that [`ClusterAccess::note_write`] gets.
+    /// Returns `None` if the namespace does not exist.
     pub(crate) async fn read(
         &self,
         sender: &Sender,
@@ -95,8 +95,8 @@ impl ClusterAccess {
         Ok(self.context.ask(&in_default(sender), op).await?.body)
     }
 
-    /// Fails at once during an outage. Clients give up after three seconds, and then would not learn
-    /// the reason.
+    /// Fails at once during an outage. Clients give up after three seconds, and then would not
+    /// learn the reason.
     pub(crate) fn require_servers(&self) -> Result<(), RpcError> {
         if self.context.agent.cluster.view.outage() { Err(RpcError::NoServers) } else { Ok(()) }
     }

@@ -25,8 +25,8 @@ pub(crate) enum Credentials {
 }
 
 impl Credentials {
-    /// Finds the credentials of a request. `lookup` returns a header or parameter that is not empty.
-    /// Returns none if ACLs are disabled.
+    /// Finds the credentials of a request. `lookup` returns a header or parameter that is not
+    /// empty. Returns none if ACLs are disabled.
     pub(crate) fn find<'a>(
         context: &AdapterContext,
         lookup: &dyn Fn(&str) -> Option<&'a str>,

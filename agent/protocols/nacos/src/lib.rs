@@ -38,6 +38,7 @@ use self::http::HttpApi;
 use self::names::ServiceName;
 pub use self::names::{namespace_name, namespace_settings};
 use self::naming::Naming;
+pub use self::naming::mirror::read_mirrored;
 
 /// The adapter for the clients of Nacos.
 pub struct NacosAdapter;

@@ -65,8 +65,8 @@ pub(crate) fn too_many_files() -> NacosError {
 impl Configs {
     /// Returns the files that differ for the client, and gives them their current sums.
     ///
-    /// A file that cannot be read counts as unchanged, so that it does not hold up the others. Fails
-    /// only if the client may read none.
+    /// A file that cannot be read counts as unchanged, so that it does not hold up the others.
+    /// Fails only if the client may read none.
     pub(crate) async fn compare(
         &self,
         sender: &Sender,
@@ -165,7 +165,8 @@ impl FileListeners {
                 self.tenants.insert(Name::clone(&tenant), new);
             }
             if let Some(own) = self.tenants.get_mut(&tenant) {
-                // The file may have changed since `md5` was compared. Then its state must come again.
+                // The file may have changed since `md5` was compared. Then its state must come
+                // again.
                 if own.sums.insert(file.clone(), Name::clone(&md5)) != Some(md5) {
                     own.watch.remove(&file);
                 }
@@ -210,7 +211,8 @@ impl TenantListeners {
                 self.pause = None;
                 std::mem::take(&mut self.failed).into_iter().for_each(|file| self.watch.add(file));
             }
-            // The watch owns all that it waits for, so it also wakes us after this future is dropped.
+            // The watch owns all that it waits for, so it also wakes us after this future is
+            // dropped.
             let (file, answer) = ready!(pin!(self.watch.next_answer()).poll(cx));
             let sum = match answer {
                 Ok(answer) => configs.md5_for(Some(&answer), &self.client).ok(),

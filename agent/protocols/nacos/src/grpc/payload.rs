@@ -88,8 +88,8 @@ fn encode(kind: &str, json: Vec<u8>) -> Message {
     })
 }
 
-/// Encodes a response. `fields` is a JSON object or empty, and `failure` is an error's code and text.
-/// No field may be `null`, which the client for Python refuses.
+/// Encodes a response. `fields` is a JSON object or empty, and `failure` is an error's code and
+/// text. No field may be `null`, which the client for Python refuses.
 pub(super) fn response(
     kind: &str,
     id: &str,

@@ -57,7 +57,8 @@ impl RequestKind {
         })
     }
 
-    /// Returns the code for an error, and the fields without which clients cannot read the response.
+    /// Returns the code for an error, and the fields without which clients cannot read the
+    /// response.
     pub(super) fn failure(self, error: &NacosError) -> (u16, &'static [u8]) {
         let code = match (self, error.status) {
             (Self::ConfigQuery, StatusCode::NOT_FOUND) => 300,
@@ -189,7 +190,8 @@ impl GrpcApi {
         if given.len() > LISTENED_MAX {
             return Err(too_many_files());
         }
-        // A file with an invalid name can never exist, and must not hold up the client's other files.
+        // A file with an invalid name can never exist, and must not hold up the client's other
+        // files.
         let mut files: Vec<ListenedFile> = given.iter().filter_map(listened_file).collect();
         let mut changed = Vec::new();
         if request.fields().flag(&["listen"])? == Some(false) {

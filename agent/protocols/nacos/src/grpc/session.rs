@@ -130,8 +130,8 @@ impl Session {
         Ok(InstanceLeaseV1 { id: self.lease_id, ttl_ms: rt::millis(LEASE_TTL), grace_ms: 0 })
     }
 
-    /// Records whether the session has instances of a service now, and renews its lease while it has
-    /// any.
+    /// Records whether the session has instances of a service now, and renews its lease while it
+    /// has any.
     pub(super) fn on_registered(&self, sender: &Sender, service: &Name, has_instances: bool) {
         let mut state = rt::lock(&self.state);
         let Some(mut lease) = state.leases.remove(&sender.namespace) else { return };

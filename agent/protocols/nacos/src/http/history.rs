@@ -1,4 +1,5 @@
-//! The releases of a file, as the history of Nacos. The id of an entry is the number of its release.
+//! The releases of a file, as the history of Nacos. The id of an entry is the number of its
+//! release.
 
 use model::appconfig::{AppRead, AppReply, ReleaseSelector, ReleaseView};
 use model::row::{AppFileIdV1, AppReleaseInfoV1, AppReleaseKindV1};

@@ -16,8 +16,10 @@ use super::call::{Answer, Call, Version};
 use crate::error::{NacosError, NacosResult};
 use crate::fields::{Fields, object, parse_json, write_pairs};
 use crate::names::ServiceName;
-use crate::naming::hosts::{RecordStyle, ServiceQuery, distinct, write_host};
-use crate::naming::instance::{self, Endpoint, HeartbeatTimes, cluster_of};
+use crate::naming::hosts::{
+    RecordStyle, ServiceQuery, cluster_of, distinct, weight_and_metadata, write_host,
+};
+use crate::naming::instance::{self, Endpoint, HeartbeatTimes};
 use crate::naming::lease_scope;
 
 /// Longest time that a heartbeat waits for the leader. It is accepted without an answer after that.
@@ -249,6 +251,7 @@ impl HttpApi {
             return Ok(Answer::Encoded(json.into_bytes()));
         }
         let (Endpoint { ip, port }, cluster) = (endpoint, cluster_of(found));
+        let (weight, metadata) = weight_and_metadata(found);
         Ok(Answer::Encoded(object(|answer| {
             answer.text(
                 if call.version == Version::V1 { "service" } else { "serviceName" },
@@ -257,10 +260,10 @@ impl HttpApi {
             answer.text("ip", &ip);
             answer.number("port", port);
             answer.text("clusterName", cluster);
-            answer.name("weight").raw(&format!("{:?}", found.weight()));
+            answer.name("weight").raw(&weight);
             answer.bool("healthy", found.is_healthy());
             answer.text("instanceId", &format!("{ip}#{port}#{cluster}#{service}"));
-            write_pairs(answer.name("metadata"), &found.metadata());
+            write_pairs(answer.name("metadata"), &metadata);
         })))
     }
 

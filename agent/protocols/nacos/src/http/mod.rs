@@ -97,7 +97,7 @@ impl HttpApi {
             ("GET", "console/server/state") => {
                 return Ok(Answer::Value(
                     json!({"standalone_mode": "cluster", "function_mode": null,
-                    "version": NACOS_VERSION, "auth_enabled": context.agent.acl_enabled.to_string()}),
+                    "version": NACOS_VERSION}),
                 ));
             }
             _ => {}

@@ -63,7 +63,8 @@ pub(crate) fn parse_listened(text: &str) -> NacosResult<Vec<ListenedFile>> {
         if files.len() >= LISTENED_MAX {
             return Err(too_many_files());
         }
-        // A file with an invalid name can never exist, and must not hold up the client's other files.
+        // A file with an invalid name can never exist, and must not hold up the client's other
+        // files.
         let file = AppFileIdV1::new(group, name);
         if file.validate().is_ok() {
             files.push(ListenedFile::new(tenant, file, md5));
@@ -112,7 +113,10 @@ mod tests {
     proptest! {
         #[test]
         fn every_entry_is_read_back(
-            entries in prop::collection::vec(("[a-z%+é ]{0,4}a", "[A-Z]{1,4}", "[0-9]{0,32}", "[a-z]{0,4}"), 0..4),
+            entries in prop::collection::vec(
+                ("[a-z%+é ]{0,4}a", "[A-Z]{1,4}", "[0-9]{0,32}", "[a-z]{0,4}"),
+                0..4,
+            ),
         ) {
             let (mut text, mut wanted) = (String::new(), Vec::new());
             for (name, group, md5, tenant) in &entries {

@@ -14,8 +14,7 @@ use super::call::{Answer, Call, Version};
 use crate::error::{NacosError, NacosResult};
 use crate::fields::{Fields, object, parse_json, write_pairs};
 use crate::names::ServiceName;
-use crate::naming::hosts::distinct;
-use crate::naming::instance::cluster_of;
+use crate::naming::hosts::{cluster_of, distinct};
 
 fn exists(reply: &InstanceReply) -> bool {
     reply.settings.is_some() || !reply.instances.is_empty()
@@ -75,7 +74,8 @@ impl HttpApi {
                 NacosError::invalid(format!("Service {service} is not empty, can't be delete."));
             return Err(error.with_code(NacosError::SERVICE_NOT_EMPTY));
         }
-        // A service without settings has ended with its last instance, so there may be nothing to do.
+        // A service without settings has ended with its last instance, so there may be nothing to
+        // do.
         let change = InstanceChangeV1::DeleteSettings(Name::clone(&service.catalog));
         self.naming.write(&call.scope, &service.catalog, change).await?;
         Ok(Answer::ok())

@@ -4,10 +4,11 @@ use model::Name;
 use model::api::json::Json;
 use model::catalog::protection::{Protection, Threshold};
 use model::instance::{CatalogInstance, InstanceReply};
-use model::row::{ClientKindV1, ServiceSettingsV1, Status};
+use model::row::{ClientKindV1, NameMap, ServiceSettingsV1, Status};
 use model::rpc::Instance;
 
-use super::instance::{HeartbeatTimes, cluster_of};
+use super::instance::{CLUSTER_TAG, DEFAULT_CLUSTER, HeartbeatTimes};
+use super::mirror::MirrorNotes;
 use crate::error::{NacosError, NacosResult};
 use crate::fields::{Fields, write_pairs};
 use crate::names::ServiceName;
@@ -111,6 +112,19 @@ impl HostList {
     }
 }
 
+/// Returns the cluster of any instance.
+pub(crate) fn cluster_of(instance: &CatalogInstance) -> &str {
+    let tagged = instance.rows.service.tags.iter().find_map(|tag| tag.strip_prefix(CLUSTER_TAG));
+    tagged.or_else(|| Some(MirrorNotes::of(instance)?.cluster)).unwrap_or(DEFAULT_CLUSTER)
+}
+
+/// Returns the weight of any instance as JSON, and its metadata.
+pub(crate) fn weight_and_metadata(instance: &CatalogInstance) -> (String, NameMap) {
+    let mirrored = MirrorNotes::of(instance).and_then(|notes| notes.weight_and_metadata());
+    let (weight, metadata) = mirrored.unwrap_or_else(|| (instance.weight(), instance.metadata()));
+    (format!("{weight:?}"), metadata)
+}
+
 /// Returns the instances of a service by address, port and cluster. If several protocols have
 /// registered the same one, that of Nacos counts, or else one that takes requests.
 pub(crate) fn distinct(reply: &InstanceReply) -> Vec<&CatalogInstance> {
@@ -127,8 +141,8 @@ pub(crate) fn distinct(reply: &InstanceReply) -> Vec<&CatalogInstance> {
     all
 }
 
-/// Applies the rule of Nacos if the service has settings. Otherwise the threshold in the metadata of
-/// its instances counts, as in DNS.
+/// Applies the rule of Nacos if the service has settings. Otherwise the threshold in the metadata
+/// of its instances counts, as in DNS.
 fn is_protected(listed: &[&CatalogInstance], settings: Option<&ServiceSettingsV1>) -> bool {
     let healthy = listed.iter().filter(|instance| instance.is_healthy()).count();
     if let Some(threshold) = settings.and_then(|it| Threshold::parse(&it.protection_threshold)) {
@@ -150,13 +164,13 @@ pub(crate) fn write_host(
     is_protected: bool,
 ) {
     let (ip, port, cluster) = (instance.address(), instance.port(), cluster_of(instance));
-    let metadata = instance.metadata();
+    let (weight, metadata) = weight_and_metadata(instance);
     let times = HeartbeatTimes::of(&metadata);
     json.object(|host| {
         host.text("instanceId", &format!("{ip}#{port}#{cluster}#{service}"));
         host.text("ip", ip);
         host.number("port", port);
-        host.name("weight").raw(&format!("{:?}", instance.weight()));
+        host.name("weight").raw(&weight);
         host.bool("healthy", is_protected || instance.is_healthy());
         host.bool("enabled", !instance.is_taken_out());
         host.bool("ephemeral", instance.details.as_ref().is_some_and(|it| it.lease.is_some()));

@@ -18,7 +18,7 @@ use crate::names::{SHORT_NAME_BYTES_MAX, ServiceName, is_word};
 pub(crate) const DEFAULT_CLUSTER: &str = "DEFAULT";
 
 /// The tag of an instance in another cluster is this text followed by the cluster's name.
-const CLUSTER_TAG: &str = "cluster=";
+pub(super) const CLUSTER_TAG: &str = "cluster=";
 
 /// The highest weight of Nacos.
 const WEIGHT_MAX: f64 = 10_000.0;
@@ -147,12 +147,6 @@ pub(crate) fn with_heartbeats(
     let ttl_ms = times.timeout.min(times.removal).max(1_000);
     let lease = InstanceLeaseV1 { id, ttl_ms, grace_ms: times.removal.saturating_sub(ttl_ms) };
     Ok(registration(service, Some(lease), vec![instance]))
-}
-
-/// Returns the cluster of any instance.
-pub(crate) fn cluster_of(instance: &CatalogInstance) -> &str {
-    let mut tags = instance.rows.service.tags.iter();
-    tags.find_map(|tag| tag.strip_prefix(CLUSTER_TAG)).unwrap_or(DEFAULT_CLUSTER)
 }
 
 #[cfg(test)]

@@ -4,11 +4,13 @@
 //! |---|---|
 //! | `instance` | turns the instances of requests into registrations (no I/O) |
 //! | `hosts` | selects and encodes the instances that a client gets (no I/O) |
+//! | `mirror` | instances that are mirrored from a Nacos server (no I/O) |
 //! | `feed` | follows a service once for all its subscribers |
 
 pub(crate) mod feed;
 pub(crate) mod hosts;
 pub(crate) mod instance;
+pub(crate) mod mirror;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
@@ -83,8 +85,8 @@ impl Naming {
         Ok(found)
     }
 
-    /// Returns the time for the record of a list that is read after this call. It is earlier than the
-    /// time in the push of any later change, which clients would otherwise ignore.
+    /// Returns the time for the record of a list that is read after this call. It is earlier than
+    /// the time in the push of any later change, which clients would otherwise ignore.
     pub(crate) fn answer_time_ms(&self) -> u64 {
         self.access.context.clock.wall_ms().saturating_sub(1)
     }
