@@ -4,6 +4,8 @@
 mod certificates;
 #[path = "../support/grpc.rs"]
 mod grpc;
+#[path = "../support/nacos.rs"]
+mod nacos_client;
 #[path = "../support/mod.rs"]
 mod support;
 

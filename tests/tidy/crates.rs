@@ -50,6 +50,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
         ],
         &[],
     ),
+    ("nacos-client", &[], &[]),
     ("base2histogram", &[], &[]),
 ];
 

@@ -1,1 +1,9 @@
-//! The adapter for Nacos.
+//! The adapter for Nacos. The requests are those of the Java client, which cannot run here.
+
+mod access;
+mod client;
+mod config;
+mod failures;
+mod http_naming;
+mod migration;
+mod naming;

@@ -1,0 +1,103 @@
+//! Logins, signatures and permissions.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use aws_lc_rs::hmac;
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use serde_json::json;
+
+use super::client::{HttpClient, JavaClient, PORT, escaped, hosts, instance};
+use crate::harness::{ACL, DevAgent, ROOT, admin, token};
+
+const RULES: &str = r#"
+service "web" { policy = "write" }
+appconfig_prefix "shop/app" { policy = "write" }
+namespace "dev" { service "web" { policy = "write" } }
+"#;
+
+#[test]
+fn a_login_gives_the_permissions_of_the_user() {
+    let agent = DevAgent::start(&format!("{PORT}\n{ACL}"));
+    let (http, mut client) = (HttpClient::of(&agent), JavaClient::of(&agent));
+    admin(&agent).put("/v1/acl/policy", json!({"Name": "shop", "Rules": RULES}).to_string());
+    let user = json!({"Name": "ann", "Password": "correct horse", "Policies": [{"Name": "shop"}]});
+    admin(&agent).put("/v1/acl/user", user.to_string());
+    assert_eq!(client.try_register("web", instance("10.0.0.1")), 403);
+    assert_eq!(client.subscribe("web", "")["errorCode"], 403);
+    assert_eq!(client.query("app.yml")["errorCode"], 403);
+    assert_eq!(client.listen(&[("app.yml", "")])["errorCode"], 403);
+    assert_eq!(
+        http.send("PUT /v1/ns/instance/beat?serviceName=web&ip=10.0.0.1&port=80").status,
+        403
+    );
+
+    let login = "POST /v1/auth/users/login?username=ann";
+    let wrong = http.send_form(login, "password=wrong");
+    assert_eq!((wrong.status, wrong.text().as_str()), (403, "unknown user!"));
+    let session = http.send_form(login, "password=correct+horse").json();
+    assert!(session["tokenTtl"].is_u64());
+    let access_token = session["accessToken"].as_str().expect("a token");
+    client.set_header("accessToken", access_token);
+    client.register("web", "10.0.0.1");
+    assert_eq!(client.try_register("db", instance("10.0.0.1")), 403);
+    assert_eq!(client.publish("other.yml", "a", json!({}))["errorCode"], 403);
+    // A file that the client may not read does not hold up the others.
+    assert_eq!(client.listen(&[("other.yml", ""), ("app.yml", "")])["errorCode"], 0);
+    assert_eq!(client.publish("app.yml", "a", json!({}))["errorCode"], 0);
+    assert_eq!(client.push("ConfigChangeNotifyRequest")["dataId"], "app.yml");
+
+    // Only an operator can create a namespace.
+    assert_eq!(client.try_register("dev/web", instance("10.0.0.2")), 403);
+    let create = format!("POST /v1/console/namespaces?customNamespaceId=dev&accessToken={ROOT}");
+    assert_eq!(http.text(&create), "true");
+    client.register("dev/web", "10.0.0.2");
+
+    let list = "GET /v1/ns/instance/list?serviceName=web";
+    assert_eq!(http.send(list).status, 403);
+    for credentials in
+        [format!("accessToken={access_token}"), "username=ann&password=correct+horse".into()]
+    {
+        assert_eq!(hosts(&http.json(&format!("{list}&{credentials}"))), "10.0.0.1");
+    }
+
+    // A client whose token has ended must log in again.
+    assert_eq!(admin(&agent).send("DELETE", "/v1/acl/user/ann", "").status, 200);
+    client.wait_for_end();
+}
+
+#[test]
+fn signatures_are_made_with_the_secret_of_a_token() {
+    let agent = DevAgent::start(&format!("{PORT}\n{ACL}"));
+    let secret = token(&agent, RULES);
+    let own = admin(&agent).send("GET", "/v1/acl/tokens", "").json();
+    let own = own.as_array().expect("a list").iter().find(|token| token["SecretID"] == *secret);
+    let accessor = own.and_then(|token| token["AccessorID"].as_str()).expect("an accessor");
+    let sign = |text: &str| {
+        let key = hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, secret.as_bytes());
+        BASE64_STANDARD.encode(hmac::sign(&key, text.as_bytes()))
+    };
+    #[expect(clippy::disallowed_methods, reason = "signatures contain the real time")]
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970").as_millis();
+
+    let mut client = JavaClient::of(&agent);
+    client.set_header("Spas-AccessKey", accessor);
+    client.set_header("Timestamp", &now.to_string());
+    client.set_header("Spas-Signature", &sign(&format!("public+shop+{now}")));
+    assert_eq!(client.publish("public/app.yml", "a", json!({}))["errorCode"], 0);
+    assert_eq!(client.query("dev/app.yml")["errorCode"], 403);
+    client.set_header("Spas-Signature", &sign(&now.to_string()));
+    assert_eq!(client.listen(&[("app.yml", "")])["changedConfigs"][0]["dataId"], "app.yml");
+
+    let register = |signed: &str, data: &str| {
+        let signature = format!("ak={accessor}&data={data}&signature={}", escaped(&sign(signed)));
+        let line = format!("POST /v1/ns/instance?serviceName=web&ip=10.0.0.1&port=80&{signature}");
+        HttpClient::of(&agent).send(&line).status
+    };
+    let (current, old) =
+        (format!("{now}@@DEFAULT_GROUP@@web"), format!("{}@@web", now - 3_600_000));
+    assert_eq!(
+        [register(&old, &current), register(&old, &old), register(&current, &current)],
+        [403, 403, 200]
+    );
+}

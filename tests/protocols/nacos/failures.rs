@@ -1,0 +1,67 @@
+//! Clients of an agent whose servers are dead, and of an agent that stops.
+
+use serde_json::json;
+
+use super::client::{HttpClient, JavaClient, PORT, hosts, instance};
+use crate::harness::{ServerAndClient, wait_until_ready};
+use crate::support::{PATIENCE, eventually};
+
+const GET_FILE: &str = "GET /v1/cs/configs?dataId=app.yml&group=shop";
+const SECOND: &str = "serviceName=web&ip=10.0.0.2&port=80";
+
+#[test]
+fn clients_keep_their_data_and_their_instances_through_an_outage() {
+    let mut agents = ServerAndClient::start(PORT);
+    let (http, client) = (HttpClient::of(&agents.client), JavaClient::of(&agents.client));
+    client.register("web", "10.0.0.1");
+    let lasting = "metadata=preserved.heart.beat.timeout=600000,preserved.ip.delete.timeout=600000";
+    http.text(&format!("POST /v1/ns/instance?{SECOND}&{lasting}"));
+    client.publish("app.yml", "a", json!({}));
+    let (consumer, reader) = (JavaClient::of(&agents.client), JavaClient::of(&agents.client));
+    consumer.subscribe("web", "");
+    consumer.wait_for_hosts("10.0.0.1 10.0.0.2");
+    let md5 = reader.query("app.yml")["md5"].take();
+    reader.listen(&[("app.yml", md5.as_str().expect("a sum")), ("new.yml", "")]);
+
+    agents.server.kill();
+    // No error may look like a missing file, or clients would delete their own copy.
+    assert_eq!(client.publish("app.yml", "b", json!({}))["errorCode"], 503);
+    assert_eq!(client.query("unknown.yml")["errorCode"], 503);
+    assert_eq!(client.try_register("db", instance("10.0.0.3")), 503);
+    assert_eq!(http.send("POST /v1/ns/instance?serviceName=db&ip=10.0.0.3&port=80").status, 503);
+    assert_eq!(http.json(&format!("PUT /v1/ns/instance/beat?{SECOND}"))["code"], 10_200);
+    assert_eq!(http.text(GET_FILE), "a");
+    let newcomer = JavaClient::of(&agents.client);
+    assert_eq!(hosts(&newcomer.subscribe("web", "")["serviceInfo"]), "10.0.0.1 10.0.0.2");
+    assert_eq!(reader.listen(&[("unknown.yml", "0")])["changedConfigs"], json!([]));
+
+    agents.server.start();
+    wait_until_ready(&agents.client);
+    // The file that could not be read is followed now, and it does not have the client's sum.
+    assert_eq!(reader.push("ConfigChangeNotifyRequest")["dataId"], "unknown.yml");
+    eventually("a registration", || match newcomer.try_register("web", instance("10.0.0.3")) {
+        code if code == 0 => Ok(()),
+        code => Err(code.to_string()),
+    });
+    let record = &consumer.push("NotifySubscriberRequest")["serviceInfo"];
+    assert_eq!(hosts(record), "10.0.0.1 10.0.0.2 10.0.0.3");
+    assert_eq!(client.publish("app.yml", "b", json!({}))["errorCode"], 0);
+    assert_eq!(reader.push("ConfigChangeNotifyRequest")["dataId"], "app.yml");
+
+    // An agent that stops leaves the instances to their clients, which move to another agent.
+    agents.client.signal(libc::SIGTERM);
+    client.wait_for_end();
+    agents.client.wait(PATIENCE);
+    HttpClient::of(&agents.server).wait_for_hosts("serviceName=web", "10.0.0.1 10.0.0.2 10.0.0.3");
+    JavaClient::of(&agents.server).register("web", "10.0.0.1");
+    HttpClient::of(&agents.server).wait_for_hosts("serviceName=web", "10.0.0.2 10.0.0.3");
+
+    // An agent that starts during an outage has the last known data on its disk.
+    agents.server.kill();
+    agents.client.start();
+    eventually("the agent listens", || {
+        std::net::TcpStream::connect(&http.0.address).map_err(|error| error.to_string())
+    });
+    http.wait_for_text(GET_FILE, "b");
+    http.wait_for_hosts("serviceName=web", "10.0.0.1 10.0.0.2 10.0.0.3");
+}

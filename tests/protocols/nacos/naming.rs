@@ -1,0 +1,157 @@
+//! Instances over gRPC, and what Consul's API and DNS see of them.
+
+use serde_json::{Value, json};
+
+use super::client::{HttpClient, JavaClient, PORT, hosts, instance, naming, with};
+use crate::harness::DevAgent;
+use crate::nacos_client::NacosConnection;
+use crate::support::dns::addresses;
+use crate::support::eventually;
+
+#[test]
+fn instances_belong_to_their_connection_and_reach_subscribers() {
+    let agent = DevAgent::start(PORT);
+    let (provider, consumer) = (JavaClient::of(&agent), JavaClient::of(&agent));
+    assert_eq!(hosts(&consumer.subscribe("web", "")["serviceInfo"]), "");
+    // After it has reconnected, Java ignores the response, and relies on this push.
+    let first = consumer.wait_for_hosts("");
+
+    assert_eq!(provider.try_register("web", with(instance("10.0.0.1"), json!({"weight": 0.5}))), 0);
+    let record = consumer.wait_for_hosts("10.0.0.1");
+    assert!(record["lastRefTime"].as_u64() > first["lastRefTime"].as_u64());
+    let wanted = json!({"name": "web", "groupName": "DEFAULT_GROUP", "clusters": "",
+        "allIps": false, "cacheMillis": 10000, "checksum": "", "reachProtectionThreshold": false});
+    assert_eq!(with(record.clone(), wanted), record);
+    let named = json!({"instanceId": "10.0.0.1#80#DEFAULT#DEFAULT_GROUP@@web", "weight": 0.5,
+        "serviceName": "DEFAULT_GROUP@@web"});
+    assert_eq!(record["hosts"][0], with(instance("10.0.0.1"), named));
+    assert_eq!(agent.json("/v1/health/service/web?passing")[0]["Service"]["Address"], "10.0.0.1");
+    assert_eq!(addresses(&agent.ip, "web.service.consul").1, ["10.0.0.1"]);
+
+    // A connection has one registration for each service, which can be a batch.
+    provider.register("web", "10.0.0.2");
+    consumer.wait_for_hosts("10.0.0.2");
+    let batch = [instance("10.0.0.3"), instance("10.0.0.4"), instance("10.0.0.3")];
+    let request = naming("web", json!({"type": "batchRegisterInstance", "instances": batch}));
+    provider.ok("BatchInstanceRequest", "BatchInstanceResponse", request);
+    consumer.wait_for_hosts("10.0.0.3 10.0.0.4");
+    let request = json!({"type": "deregisterInstance", "instance": instance("10.0.0.3")});
+    provider.ok("InstanceRequest", "InstanceResponse", naming("web", request));
+    consumer.wait_for_hosts("");
+
+    provider.register("web", "10.0.0.5");
+    let stays = json!({"type": "registerInstance", "instance": instance("10.0.0.6")});
+    provider.ok("PersistentInstanceRequest", "InstanceResponse", naming("web", stays.clone()));
+    consumer.wait_for_hosts("10.0.0.5 10.0.0.6");
+    provider.connection.client.disconnect();
+    assert_eq!(consumer.wait_for_hosts("10.0.0.6")["hosts"][0]["ephemeral"], false);
+    let request = naming("web", with(stays, json!({"type": "deregisterInstance"})));
+    consumer.ok("PersistentInstanceRequest", "InstanceResponse", request);
+    consumer.wait_for_hosts("");
+}
+
+#[test]
+fn groups_clusters_and_namespaces_keep_instances_apart() {
+    let agent = DevAgent::start(PORT);
+    let (client, consumer) = (JavaClient::of(&agent), JavaClient::of(&agent));
+    // The namespace does not exist yet.
+    assert_eq!(hosts(&consumer.subscribe("Dev_1/web", "east,west")["serviceInfo"]), "");
+    client.register("web", "10.0.0.1");
+    client.register("G@@web", "10.0.0.2");
+    let batch = [instance("10.0.0.3"), with(instance("10.0.0.4"), json!({"clusterName": "east"}))];
+    let request = naming("Dev_1/web", json!({"type": "batchRegisterInstance", "instances": batch}));
+    client.ok("BatchInstanceRequest", "BatchInstanceResponse", request);
+    assert_eq!(consumer.wait_for_hosts("10.0.0.4")["clusters"], "east,west");
+
+    for (service, wanted) in [
+        ("web", "10.0.0.1"),
+        ("G@@web", "10.0.0.2"),
+        ("Dev_1/web", "10.0.0.3 10.0.0.4"),
+        ("dev-1/web", ""),
+    ] {
+        let query = naming(service, json!({"cluster": "", "healthyOnly": false, "udpPort": 0}));
+        let response = client.ok("ServiceQueryRequest", "QueryServiceResponse", query);
+        assert_eq!(hosts(&response["serviceInfo"]), wanted, "{service}");
+    }
+    for group in ["DEFAULT_GROUP@@", "G@@"] {
+        let request = naming(group, json!({"pageNo": 1, "pageSize": i32::MAX, "selector": null}));
+        let list = client.ok("ServiceListRequest", "ServiceListResponse", request);
+        assert_eq!((&list["count"], &list["serviceNames"]), (&json!(1), &json!(["web"])));
+    }
+    assert_eq!(addresses(&agent.ip, "web.service.consul").1, ["10.0.0.1"]);
+    let namespaces = HttpClient::of(&agent).json("GET /v1/console/namespaces");
+    assert_eq!(namespaces["data"][1]["namespace"], "Dev_1");
+
+    // After it has unsubscribed, the next push is that of another service.
+    let request = naming("Dev_1/web", json!({"subscribe": false, "clusters": "east,west"}));
+    consumer.ok("SubscribeServiceRequest", "SubscribeServiceResponse", request);
+    client.register("Dev_1/web", "10.0.0.9");
+    consumer.subscribe("G@@web", "");
+    assert_eq!(consumer.push("NotifySubscriberRequest")["serviceInfo"]["groupName"], "G");
+}
+
+#[test]
+fn services_of_consul_are_listed_with_their_health_but_cannot_be_changed() {
+    let agent = DevAgent::start(PORT);
+    let (consumer, http) = (JavaClient::of(&agent), HttpClient::of(&agent));
+    consumer.subscribe("db", "");
+    let service = json!({"Name": "db", "Address": "10.0.0.7", "Port": 5432,
+        "Meta": {"role": "main"}, "Check": {"CheckID": "alive", "TTL": "1h", "Status": "passing"}});
+    agent.put("/v1/agent/service/register", service.to_string());
+    assert_eq!(
+        consumer.wait_for_hosts("10.0.0.7")["hosts"][0]["metadata"],
+        json!({"role": "main"})
+    );
+    for method in ["PUT", "DELETE"] {
+        let answer =
+            http.send(&format!("{method} /v1/ns/instance?serviceName=db&ip=10.0.0.7&port=5432"));
+        assert_eq!(answer.status, 403, "{}", answer.text());
+    }
+    agent.put("/v1/agent/check/fail/alive", "");
+    consumer.wait_for_hosts("10.0.0.7!");
+    agent.put("/v1/agent/service/maintenance/db?enable=true", "");
+    consumer.wait_for_hosts("");
+}
+
+#[test]
+fn bad_calls_get_errors_and_change_nothing() {
+    let agent = DevAgent::start(PORT);
+    let client = JavaClient::of(&agent);
+    for wrong in [
+        json!({"ip": ""}),
+        json!({"port": 70_000}),
+        json!({"weight": -1}),
+        json!({"metadata": {"a": "x".repeat(70_000)}}),
+    ] {
+        assert_eq!(client.try_register("web", with(instance("10.0.0.1"), wrong)), 400);
+    }
+    assert_eq!(client.try_register("web", Value::Null), 400);
+    assert_eq!(client.try_register("a b", instance("10.0.0.1")), 400);
+    assert_eq!(client.call("InstanceRequest", "InstanceResponse", json!([1]))["errorCode"], 400);
+    assert_eq!(client.call("LockOperationRequest", "ErrorResponse", json!({}))["errorCode"], 302);
+    let garbage = client.connection.client.call_bytes("/Request/request", b"\xff\xff");
+    let answer = client.runtime.block_on(garbage).expect("the status OK");
+    assert!(String::from_utf8_lossy(&answer).contains(r#""errorCode":502"#));
+    client.ok("HealthCheckRequest", "HealthCheckResponse", json!({}));
+
+    // This code makes a client connect again.
+    let (kind, refusal) = client.runtime.block_on(async {
+        let stranger =
+            NacosConnection::connect((agent.ip.as_str(), 9848)).await.expect("it listens");
+        stranger.call("HealthCheckRequest", &json!({})).await.expect("a response")
+    });
+    assert_eq!((kind.as_str(), &refusal["errorCode"]), ("ErrorResponse", &json!(301)));
+    eventually("only the servers' own service", || {
+        let services = agent.json("/v1/catalog/services");
+        if services == json!({"consul": []}) { Ok(()) } else { Err(services.to_string()) }
+    });
+}
+
+#[test]
+fn a_client_whose_instances_are_gone_is_made_to_register_again() {
+    let agent = DevAgent::start(PORT);
+    let client = JavaClient::of(&agent);
+    client.register("web", "10.0.0.1");
+    agent.put("/v1/catalog/deregister", r#"{"Node": "external-10-0-0-1"}"#);
+    client.wait_for_end();
+}

@@ -1,0 +1,111 @@
+//! A client of Nacos's gRPC API for tests and benchmarks. It needs the module `grpc`.
+
+#![allow(dead_code, reason = "each program uses only a part of this module")]
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+use tokio::net::ToSocketAddrs;
+
+use crate::grpc::{GrpcClient, GrpcReceiver, GrpcSender};
+
+/// The address that the client reports as its own.
+pub(crate) const CLIENT_IP: &str = "10.9.9.9";
+
+#[derive(prost::Message)]
+struct Payload {
+    #[prost(message, optional, tag = "2")]
+    metadata: Option<Metadata>,
+    #[prost(message, optional, tag = "3")]
+    body: Option<JsonBody>,
+}
+
+#[derive(prost::Message)]
+struct Metadata {
+    #[prost(string, tag = "3")]
+    kind: String,
+    #[prost(btree_map = "string, string", tag = "7")]
+    headers: BTreeMap<String, String>,
+    #[prost(string, tag = "8")]
+    client_ip: String,
+}
+
+#[derive(prost::Message)]
+struct JsonBody {
+    #[prost(string, tag = "2")]
+    value: String,
+}
+
+/// The name of a message's type, and its JSON.
+pub(crate) type TypedJson = (String, Value);
+
+impl Payload {
+    fn new(kind: &str, headers: BTreeMap<String, String>, json: &Value) -> Self {
+        let metadata = Metadata { kind: kind.to_owned(), headers, client_ip: CLIENT_IP.to_owned() };
+        Self { metadata: Some(metadata), body: Some(JsonBody { value: json.to_string() }) }
+    }
+
+    fn read(self) -> Result<TypedJson, String> {
+        let json = serde_json::from_str(&self.body.unwrap_or_default().value);
+        Ok((self.metadata.unwrap_or_default().kind, json.map_err(|cause| cause.to_string())?))
+    }
+}
+
+/// A connection to the gRPC port.
+#[derive(Debug, Clone)]
+pub(crate) struct NacosConnection {
+    pub(crate) client: GrpcClient,
+    /// The headers of each request.
+    pub(crate) headers: BTreeMap<String, String>,
+}
+
+/// The stream of a connection.
+pub(crate) struct NacosStream(GrpcSender, GrpcReceiver);
+
+impl NacosConnection {
+    pub(crate) async fn connect(address: impl ToSocketAddrs) -> Result<Self, String> {
+        Ok(Self { client: GrpcClient::connect(address).await?, headers: BTreeMap::new() })
+    }
+
+    /// Opens the stream, and sends this `ConnectionSetupRequest`.
+    pub(crate) async fn set_up(&self, setup: &Value) -> Result<NacosStream, String> {
+        let (mut sender, receiver) = self.client.open("/BiRequestStream/requestBiStream").await?;
+        sender.send(&Payload::new("ConnectionSetupRequest", BTreeMap::new(), setup))?;
+        Ok(NacosStream(sender, receiver))
+    }
+
+    /// Sends a request, and returns the response, whether it reports success or not.
+    pub(crate) async fn call(&self, kind: &str, json: &Value) -> Result<TypedJson, String> {
+        let request = Payload::new(kind, self.headers.clone(), json);
+        self.client.call::<Payload>("/Request/request", &request).await?.read()
+    }
+
+    /// Sends a request that must succeed.
+    pub(crate) async fn ok(&self, kind: &str, json: &Value) -> Result<Value, String> {
+        let (_, response) = self.call(kind, json).await?;
+        if response["resultCode"] == 200 {
+            Ok(response)
+        } else {
+            Err(format!("{kind}: {response}"))
+        }
+    }
+}
+
+impl NacosStream {
+    /// Waits for a push, and acknowledges it. Skips those that only ask for a sign of life.
+    pub(crate) async fn next_push(&mut self) -> Result<TypedJson, String> {
+        loop {
+            let (kind, json) =
+                self.1.next::<Payload>().await?.ok_or("the stream has ended")?.read()?;
+            let answer = json!({"resultCode": 200, "errorCode": 0, "requestId": json["requestId"]});
+            self.0.send(&Payload::new(
+                &kind.replace("Request", "Response"),
+                BTreeMap::new(),
+                &answer,
+            ))?;
+            if kind != "ClientDetectionRequest" {
+                return Ok((kind, json));
+            }
+        }
+    }
+}
