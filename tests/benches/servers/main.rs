@@ -10,8 +10,12 @@ mod clients;
 #[path = "../../support/docker.rs"]
 #[expect(dead_code, reason = "only tests let Docker fail")]
 mod docker;
+#[path = "../../support/grpc.rs"]
+mod grpc;
 mod load;
 mod measurements;
+#[path = "../../support/nacos.rs"]
+mod nacos_client;
 mod options;
 mod programs;
 mod table;
@@ -90,6 +94,12 @@ struct Bench<'a> {
 impl Bench<'_> {
     async fn run(&self, table: &mut Table) -> Result<(), String> {
         let kind = self.program.kind;
+        if self.options.has("nacos") && matches!(kind, Kind::Muster | Kind::Redis | Kind::Rnacos) {
+            measurements::nacos::run(self, table).await?;
+        }
+        if kind == Kind::Rnacos {
+            return Ok(());
+        }
         if kind.is_cluster()
             && ["put", "get", "lock", "catalog"].iter().any(|set| self.options.has(set))
         {

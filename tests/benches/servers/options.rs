@@ -25,6 +25,7 @@ pub(crate) struct Options {
     pub(crate) subscribers: Vec<usize>,
     pub(crate) files: u64,
     pub(crate) leases: u64,
+    pub(crate) connections: u64,
     pub(crate) agents: u32,
     pub(crate) only: Vec<String>,
     pub(crate) muster: Option<PathBuf>,
@@ -33,6 +34,7 @@ pub(crate) struct Options {
 
 /// The available measurements, in the order in which they run.
 const SETS: &[&str] = &[
+    "nacos",
     "put",
     "get",
     "lock",
@@ -72,6 +74,7 @@ impl Options {
             subscribers: vec![1_000, 10_000],
             files: 100_000,
             leases: 100_000,
+            connections: 5_000,
             agents: 10,
             only: SETS.iter().map(|set| (*set).to_owned()).collect(),
             muster: None,
@@ -97,6 +100,7 @@ impl Options {
                 }
                 "--files" => options.files = within(&arg, &value, 2 * FEW_FILES..=FILES_MAX)?,
                 "--leases" => options.leases = within(&arg, &value, 1..=1_000_000)?,
+                "--connections" => options.connections = within(&arg, &value, 2..=20_000)?,
                 "--agents" => options.agents = within(&arg, &value, 1..=AGENTS_MAX)?,
                 "--clients" => {
                     let parsed: Result<_, _> = value.split(',').map(str::parse).collect();

@@ -128,7 +128,7 @@ async fn unpaced(cluster: &Cluster, all: Vec<Client>, requests: u64) -> Result<F
 }
 
 /// Writes a key, and returns the index of that log entry.
-async fn log_index(http: &mut Http, value: &str) -> Result<u64, String> {
+pub(crate) async fn log_index(http: &mut Http, value: &str) -> Result<u64, String> {
     asked(http, "PUT", "/v1/kv/mark", value.as_bytes()).await?;
     asked(http, "GET", "/v1/kv/mark", b"").await.map(|_| http.index())
 }

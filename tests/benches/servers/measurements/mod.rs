@@ -15,6 +15,7 @@ pub(crate) mod fanout;
 pub(crate) mod idle;
 pub(crate) mod keys;
 pub(crate) mod large_catalog;
+pub(crate) mod nacos;
 pub(crate) mod park;
 pub(crate) mod spring;
 pub(crate) mod templates;

@@ -76,6 +76,7 @@ impl Cluster {
             Kind::Muster | Kind::Consul => self.agent(&mut command, n, &dir).map_err(failed)?,
             Kind::Etcd => self.etcd(&mut command, n, &dir),
             Kind::Redis => self.redis(&mut command, n, &dir),
+            Kind::Rnacos => self.rnacos(&mut command, n, &dir),
             Kind::Bare => {
                 command.arg(bare::ARGUMENT).arg(self.address(n).to_string());
                 command.args(self.extra.probed.iter().map(SocketAddr::to_string));
@@ -144,6 +145,15 @@ impl Cluster {
         command.args(["--bind", "127.0.0.1", "--save", "", "--appendonly", "no", "--port"]);
         command.arg(self.ports[n][0].to_string()).arg("--dir").arg(dir);
         command.arg("--maxclients").arg(connections_max().to_string());
+    }
+
+    fn rnacos(&self, command: &mut Command, n: usize, dir: &Path) {
+        let [http, grpc, console, ..] = self.ports[n];
+        for (name, port) in [("HTTP", http), ("GRPC", grpc), ("HTTP_CONSOLE", console)] {
+            command.env(format!("RNACOS_{name}_PORT"), port.to_string());
+        }
+        command.envs([("RNACOS_SDK_HOST", "127.0.0.1"), ("RUST_LOG", "warn")]);
+        command.env("RNACOS_DATA_DIR", dir.join("data")).current_dir(dir);
     }
 
     /// Returns the address of server `n` for clients.
@@ -230,7 +240,7 @@ impl Cluster {
                         leader = Some(self.address(n));
                     }
                 }
-                Kind::Redis | Kind::Bare => return None,
+                Kind::Redis | Kind::Rnacos | Kind::Bare => return None,
             }
         }
         leader

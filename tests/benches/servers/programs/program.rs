@@ -14,13 +14,15 @@ pub(crate) enum Kind {
     Consul,
     Etcd,
     Redis,
+    /// r-nacos, a server for the clients of Nacos.
+    Rnacos,
     /// The baseline: this program, which does only the work that every server must do.
     Bare,
 }
 
 impl Kind {
-    pub(crate) const ALL: [Self; 5] =
-        [Self::Muster, Self::Consul, Self::Etcd, Self::Redis, Self::Bare];
+    pub(crate) const ALL: [Self; 6] =
+        [Self::Muster, Self::Consul, Self::Etcd, Self::Redis, Self::Rnacos, Self::Bare];
 
     pub(crate) fn name(self) -> &'static str {
         match self {
@@ -28,6 +30,7 @@ impl Kind {
             Self::Consul => "consul",
             Self::Etcd => "etcd",
             Self::Redis => "redis",
+            Self::Rnacos => "rnacos",
             Self::Bare => "bare",
         }
     }
@@ -59,6 +62,7 @@ impl Program {
             Kind::Bare => std::env::current_exe().ok(),
             Kind::Consul | Kind::Etcd => found(kind.name(), peers),
             Kind::Redis => found("redis-server", peers),
+            Kind::Rnacos => below(peers?, kind.name(), DEPTH),
         };
         let all = Kind::ALL.into_iter();
         all.filter_map(|kind| Some(Self { kind, path: path(kind)? })).collect()
