@@ -361,6 +361,11 @@ fn the_page_on_encryption_is_true() {
 }
 
 #[test]
+fn the_page_on_nacos_is_true() {
+    follow_with(&["-nacos-port=8848"], "docs/protocols/nacos.md", 6);
+}
+
+#[test]
 fn the_pages_on_eureka_and_apollo_are_true() {
     follow_with(&["-eureka-port=8761"], "docs/protocols/eureka.md", 5);
     follow_with(&["-apollo-port=8080"], "docs/protocols/apollo.md", 7);
