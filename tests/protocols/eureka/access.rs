@@ -51,6 +51,8 @@ fn callers_see_and_change_only_what_their_tokens_allow() {
     wait_for_statuses(&reader, "UP_1_ h2:pay:8080=UP");
     assert_eq!(register(&orders, &instance("orders", 3)), 204);
     wait_for_statuses(&root, "UP_3_ h1:orders:8080=UP h3:orders:8080=UP h2:pay:8080=UP");
+    assert_eq!(root.send("DELETE", &path_of("orders", 3), "").status, 200);
+    wait_for_statuses(&orders, "UP_1_ h1:orders:8080=UP");
 
     admin(&agent).put("/v1/namespace", r#"{"Name": "dev"}"#);
     let dev = PortClient::of(&agent, 8762).with("Accept", "application/json");

@@ -315,8 +315,11 @@ fn changed_keys(update: &FeedUpdate) -> Vec<InstanceKeyV1> {
                 let rows = rows.before.iter().chain(&rows.after).filter(|_| before != after);
                 keys.extend(rows.map(|it| folded_key(&it.node, &it.service_id)));
             }
-            // Details change only together with their service.
-            RowChange::Key(_) | RowChange::Details(_) => {}
+            // A token that may not read the node gets only this change.
+            RowChange::Details(rows) => {
+                keys.extend(rows.latest().map(|it| folded_key(&it.key.node, &it.key.id)));
+            }
+            RowChange::Key(_) => {}
         }
     }
     keys
