@@ -197,6 +197,7 @@ pub async fn start(
         authorizer: Arc::clone(&authorizer),
         files: Arc::clone(&files),
         feed: ChangeFeed::new(Arc::clone(&for_clients), rng.clone(), tasks),
+        recent_writes: servers.recent_writes(),
         instances: InstanceWriter::new(Arc::clone(&leases)),
         leases,
     };

@@ -4,7 +4,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::{Value, json};
 
-use crate::harness::{PortClient, ServerAndClient, admin};
+use crate::harness::{DevAgent, PortClient, ServerAndClient, admin};
 use crate::support::eventually;
 
 const PORTS: &str = "ports { etcd = 2379, nacos = 8848, apollo = 8080, spring_config = 8888 }";
@@ -64,4 +64,16 @@ fn a_file_from_any_protocol_is_read_through_all_and_its_history_names_the_protoc
     let protocols: Value = releases.map(|release| release["Protocol"].clone()).collect();
     // All writes of bound keys have the protocol `kv`.
     assert_eq!(protocols, json!(["http", "nacos", "apollo", "kv"]));
+}
+
+#[test]
+fn each_read_sees_the_release_that_was_just_published_through_the_same_agent() {
+    let agent = DevAgent::start(PORTS);
+    let readers = [(8848, IN_NACOS), (8080, "/configs/shop/default/shop"), (8888, "/shop/default")];
+    for (number, (port, path)) in readers.into_iter().cycle().take(60).enumerate() {
+        let value = format!("value-{number}-");
+        admin(&agent).put(FILE, format!("a={value}"));
+        let text = PortClient::of(&agent, port).get(path).text();
+        assert!(text.contains(&value), "{path} lacks {value}: {text}");
+    }
 }

@@ -123,9 +123,10 @@ impl AdapterContext {
         }
     }
 
-    /// Reads through the view, which also answers while no server can be reached.
+    /// Reads through the view, which also answers while no server can be reached. The answer has the
+    /// configuration files that were published through this agent before.
     pub async fn read(&self, sender: &Sender, op: Op) -> Result<Arc<ViewAnswer>, RpcError> {
-        Ok(self.agent.cluster.view.ask(self.question(sender, op)).await?)
+        Ok(self.agent.cluster.read(self.question(sender, op), self.clock.now()).await?)
     }
 
     /// Reads [`AppRead::File`] or [`AppRead::Files`] through the view.

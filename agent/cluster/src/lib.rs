@@ -14,6 +14,7 @@
 //! | [`leases`] | renews client leases and registers instances, in batches |
 //! | [`acl`] | what the token of a request may do, and the tokens of the agent itself |
 //! | `rpc_limits` | limits the requests that clients cause at the servers |
+//! | `recent_writes` | the configuration files that clients have just changed |
 //! | [`record`] | encodes the records in the agent's files |
 //! | `settings` | the settings that these modules need |
 //! | `fake` | fake servers and members for tests; other crates need the feature `fake` |
@@ -26,11 +27,13 @@ pub mod feed;
 mod handles;
 pub mod last_known;
 pub mod leases;
+mod recent_writes;
 pub mod record;
 mod rpc_limits;
 mod settings;
 pub mod view;
 
 pub use handles::Cluster;
+pub use recent_writes::RecentWrites;
 pub use rpc_limits::{LimitedBackend, RpcLimits};
 pub use settings::{AclSettings, ClusterSettings, LastKnownSettings, ShareLimits};

@@ -12,6 +12,8 @@ use model::backend::{Backend, BoxFuture, ByteStream, Link};
 use model::rpc::{Reply, Request, RpcError, RpcResult};
 use rt::{Clock, Rate, RateLimit};
 
+use crate::recent_writes::{RecentWrites, WriteTarget};
+
 /// Limits for requests to the servers.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct RpcLimits {
@@ -27,13 +29,14 @@ pub struct LimitedBackend {
     rate: RateLimit,
     timeout_ms: AtomicU64,
     clock: Clock,
+    recent_writes: Arc<RecentWrites>,
 }
 
 impl LimitedBackend {
     /// Applies `limits` to the requests that are passed on to `servers`.
     pub fn new(servers: Arc<dyn Backend>, limits: RpcLimits, clock: Clock) -> Arc<Self> {
         let (rate, timeout_ms) = (RateLimit::default(), AtomicU64::new(0));
-        let limited = Self { servers, rate, timeout_ms, clock };
+        let limited = Self { servers, rate, timeout_ms, clock, recent_writes: Arc::default() };
         limited.set(limits);
         Arc::new(limited)
     }
@@ -46,6 +49,11 @@ impl LimitedBackend {
         };
         self.rate.set(limits.rate);
         self.timeout_ms.store(timeout_ms, Ordering::Relaxed);
+    }
+
+    /// Returns the recent changes of configuration files among the requests that were passed on.
+    pub fn recent_writes(&self) -> Arc<RecentWrites> {
+        Arc::clone(&self.recent_writes)
     }
 
     fn admit(&self) -> Result<(), RpcError> {
@@ -67,7 +75,10 @@ impl Backend for LimitedBackend {
             return Box::pin(std::future::ready(Err(error)));
         }
         request.hold_ms = request.hold_ms.min(self.timeout_ms.load(Ordering::Relaxed));
-        self.servers.ask(request)
+        let Some(targets) = WriteTarget::of(&request) else { return self.servers.ask(request) };
+        let (recent, clock) = (self.recent_writes(), self.clock.clone());
+        let reply = self.servers.ask(request);
+        Box::pin(async move { reply.await.inspect(|it| recent.record(targets, it, clock.now())) })
     }
 
     fn stream(

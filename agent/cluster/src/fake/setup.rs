@@ -66,7 +66,16 @@ pub fn cluster(backend: Arc<dyn Backend>, tasks: &Tasks) -> Cluster {
     let leases = LeaseKeeper::new(Arc::clone(&backend), Clock::system(), tasks);
     let instances = InstanceWriter::new(Arc::clone(&leases));
     let feed = ChangeFeed::new(servers(), Rng::from_seed(2), tasks);
-    Cluster { backend, view, authorizer, files, feed, leases, instances }
+    Cluster {
+        backend,
+        view,
+        authorizer,
+        files,
+        feed,
+        leases,
+        instances,
+        recent_writes: Arc::default(),
+    }
 }
 
 /// Waits until an agent that is stopping has closed its file in this folder.

@@ -80,7 +80,8 @@ impl ClusterAccess {
                 return Ok(Some(answer));
             }
         }
-        if_namespace_exists(view.ask(question).await.map_err(RpcError::from))
+        let answer = self.context.agent.cluster.read(question, self.context.clock.now()).await;
+        if_namespace_exists(answer.map_err(RpcError::from))
     }
 
     /// Sends an operation to the leader. Returns `None` if the namespace does not exist.
