@@ -20,8 +20,9 @@ use tokio::time::{Instant, sleep};
 use crate::error::{NacosError, NacosResult};
 use crate::names::{SHORT_NAME_BYTES_MAX, is_word, namespace_name, namespace_settings};
 
-/// Time after a write in which reads of the same object go to the leader, in milliseconds. The view
-/// needs some milliseconds to learn of a change, and clients expect to read what they have written.
+/// Time after a write in which reads of the same service go to the leader, in milliseconds. The
+/// view needs some milliseconds to learn of a change, and clients expect to read what they have
+/// written.
 const FRESH_MS: u64 = 500;
 
 /// Number of such times that are kept. Objects that share one only cause needless reads.
@@ -64,8 +65,8 @@ impl ClusterAccess {
         Ok(RequestScope { sender: Sender { namespace, ..sender.clone() }, tenant: tenant.into() })
     }
 
-    /// Reads through the view. `object` is the name that [`ClusterAccess::note_write`] gets.
-    /// Returns `None` if the namespace does not exist.
+    /// Reads instances through the view. `object` is the name that [`ClusterAccess::note_write`]
+    /// gets. Returns `None` if the namespace does not exist.
     pub(crate) async fn read(
         &self,
         sender: &Sender,
@@ -80,8 +81,7 @@ impl ClusterAccess {
                 return Ok(Some(answer));
             }
         }
-        let answer = self.context.agent.cluster.read(question, self.context.clock.now()).await;
-        if_namespace_exists(answer.map_err(RpcError::from))
+        if_namespace_exists(view.ask(question).await.map_err(RpcError::from))
     }
 
     /// Sends an operation to the leader. Returns `None` if the namespace does not exist.

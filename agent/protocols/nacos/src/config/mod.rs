@@ -23,7 +23,7 @@ use model::rpc::{Body, Op, RpcError};
 use model::text::encoding::decode;
 use serde_json::Value;
 
-use crate::access::ClusterAccess;
+use crate::access::{ClusterAccess, if_namespace_exists};
 use crate::error::{NacosError, NacosResult};
 use crate::fields::Fields;
 use crate::names::md5_text;
@@ -121,9 +121,9 @@ impl Configs {
         sender: &Sender,
         file: &AppFileIdV1,
     ) -> Result<Option<FileAnswer>, RpcError> {
-        let answer =
-            self.access.read(sender, &file.name, AppRead::File(file.clone()).into()).await?;
-        answer.map(FileAnswer::new).transpose()
+        if_namespace_exists(
+            self.access.context.read_files(sender, AppRead::File(file.clone())).await,
+        )
     }
 
     /// Sends an operation to the leader. Returns `None` if the namespace does not exist.

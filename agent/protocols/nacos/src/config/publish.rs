@@ -83,9 +83,7 @@ impl Configs {
         let changes = vec![AppChangeV1::File(file.clone(), edit)];
         // Nacos does not check contents against their types.
         let op = Op::from(AppWrite { ignore_problems: true, ..AppWrite::new(changes) });
-        let reply = self.ask(sender, op).await.map_err(explained)?;
-        self.access.note_write(sender, &file.name);
-        Ok(reply.is_some())
+        Ok(self.ask(sender, op).await.map_err(explained)?.is_some())
     }
 }
 

@@ -138,3 +138,57 @@ impl Drop for PushStream {
         self.connection.close();
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::convert::Infallible;
+
+    use adapter::AdapterContext;
+    use adapter::http::{Body, HeaderMap, HttpRequest, Method};
+    use cluster::fake::FakeServers;
+    use futures_util::StreamExt as _;
+    use model::rpc::{ClientProtocol, RpcError};
+    use tokio::sync::mpsc;
+
+    use super::*;
+    use crate::access::ClusterAccess;
+    use crate::config::Configs;
+    use crate::naming::Naming;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_silent_client_is_asked_and_then_dropped() {
+        let servers = FakeServers::new(|_| Err(RpcError::NoServers));
+        let context = Arc::new(AdapterContext::fake(ClientProtocol::NACOS, servers.backend()));
+        let access = Arc::new(ClusterAccess::new(Arc::clone(&context)));
+        let api = GrpcApi::new(&access, &Naming::new(&access), &Configs::new(&access));
+        let (sender, mut sent) = mpsc::channel::<Result<Vec<u8>, Infallible>>(2);
+        let send = |kind: &str| {
+            let message = push(kind, "internal", &|_| {});
+            let length = (message.payload().len() as u32).to_be_bytes();
+            sender.try_send(Ok([&[0][..], &length[..], message.payload()].concat())).expect("room");
+        };
+        let client = IpAddr::from([127, 0, 0, 1]);
+        let request = HttpRequest {
+            method: Method::POST,
+            uri: "/BiRequestStream/requestBiStream".parse().expect("a path"),
+            headers: HeaderMap::new(),
+            body: Body::from_stream(stream::poll_fn(move |cx| sent.poll_recv(cx))),
+            client,
+            connection: Arc::new(Connection::new(&context, (client, 1).into(), None)),
+        };
+        let mut pushes = Arc::clone(&api).handle(request).await.into_body().into_data_stream();
+        let start = context.clock.now();
+        send("ConnectionSetupRequest");
+        for (seconds, answers) in [(20, true), (40, false)] {
+            let push = pushes.next().await.expect("a push").expect("no error");
+            assert!(String::from_utf8_lossy(&push).contains("ClientDetectionRequest"));
+            assert_eq!(start.elapsed().as_secs(), seconds);
+            if answers {
+                send("ClientDetectionResponse");
+            }
+        }
+        assert!(pushes.next().await.is_none());
+        assert_eq!(start.elapsed().as_secs(), 50);
+        assert!(rt::lock(&api.sessions).is_empty());
+    }
+}
