@@ -140,6 +140,14 @@ class Etcdctl(unittest.TestCase):
             self.fails(f"{bob} {line}", 1, "permission denied")
         self.fails(f"{bob} txn", 1, "permission denied", "\n\nget open\n\n")
         self.fails(f"{bob} watch open", 5, "permission denied")
-        self.fails(f"{root} user delete root", 1, "invalid auth management")
+        lease = self.ok(f"{root} lease grant 600")[0].split()[1]
+        self.ok(f"{root} put private v --lease={lease}")
+        for line in (f"lease revoke {lease}", f"put a1 v --lease={lease}", "compact 1"):
+            self.fails(f"{bob} {line}", 1, "permission denied")
+        for kind in ("user", "role"):
+            self.fails(f"{root} {kind} delete root", 1, "invalid auth management")
+        self.ok(f"{root} user passwd bob --interactive=false", "new-password\n")
+        self.fails(f"{bob} get app/x", 2, "invalid user ID or password")
+        self.prints("--user=bob:new-password get app/x", "app/x", "v")
         self.prints(f"{root} auth disable", "Authentication Disabled")
         self.prints("get open", "open", "v")
