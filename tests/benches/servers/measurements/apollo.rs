@@ -77,7 +77,12 @@ async fn next_to_keys(bench: &Bench<'_>, table: &mut Table) -> Result<(), String
     bench
         .measure(&cluster, &cluster.target().await?, Work::GetLarge, USUAL, &key_read, table)
         .await?;
+    // The first read of each namespace fills the agent's caches.
     let mut readers = Vec::new();
+    let mut first = Reader { http: connect(&apollo).await?, next: 0 };
+    for _ in 0..FEW_FILES {
+        first.step().await?;
+    }
     for reader in 0..USUAL as u64 {
         let next = reader * FEW_FILES / USUAL as u64;
         readers.push(Reader { http: connect(&apollo).await?, next });
