@@ -478,7 +478,7 @@ fn a_user_logs_in_with_a_password_and_is_named_as_author() {
         std::fs::write(dir.path().join(name), content).expect("written");
         format!("-password-file={}", dir.path().join(name).display())
     };
-    let (first, second) = (file("first", "\u{feff}pä ss \r\n"), file("second", "other"));
+    let (first, second) = (file("first", "\u{feff}pä ss \r\n \r\n"), file("second", "other"));
     let sink = dir.path().join("token");
     let log_in = |password: &str| {
         let (code, _, err) = run(

@@ -23,7 +23,7 @@ const LINE_BYTES_MAX: usize = 4_096;
 /// Returns the password from `-password-file`, or else asks for it. A new one must be typed twice.
 pub(super) fn read(given: &ParsedArgs, is_new: bool) -> Result<String, Failure> {
     let password = match given.get("password-file") {
-        Some(file) => file_text(file)?.trim_end_matches(['\r', '\n']).to_owned(),
+        Some(file) => only_line(&file_text(file)?)?.to_owned(),
         None if !input::is_interactive() => {
             return Err("there is no terminal to ask for the password: use -password-file".into());
         }
@@ -35,10 +35,16 @@ pub(super) fn read(given: &ParsedArgs, is_new: bool) -> Result<String, Failure> 
             password
         }
     };
-    match password.as_str() {
-        "" => Err("the password is empty".into()),
-        text if text.contains('\n') => Err("the password has more than one line".into()),
-        _ => Ok(password),
+    if password.is_empty() { Err("the password is empty".into()) } else { Ok(password) }
+}
+
+/// Returns the first line of a file with its spaces. Only blank lines may follow.
+fn only_line(text: &str) -> Result<&str, Failure> {
+    let (first, rest) = text.split_once(['\r', '\n']).unwrap_or((text, ""));
+    if rest.trim().is_empty() {
+        Ok(first)
+    } else {
+        Err("the password has more than one line".into())
     }
 }
 
