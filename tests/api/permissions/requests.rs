@@ -67,7 +67,7 @@ pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
     ("GET /v1/kv/<prefix>?keys", "a/", ""),
     ("GET /v1/kv/<prefix>?recurse", "a/", ""),
     // The history of this topic is off, so only some tokens may open the stream.
-    ("GET /v1/stream", "?topic=kv", ""),
+    ("GET /v1/stream", "?topic=kv&index=99999999", ""),
     ("GET /v1/lock/queue/<key>", "lock", ""),
     ("PUT /v1/kv/<key>", "a/b", "2"),
     ("PUT /v1/txn", "", r#"[{"KV": {"Verb": "set", "Key": "a/c", "Value": "MQ=="}}]"#),
