@@ -144,7 +144,7 @@ mod tests {
     use std::convert::Infallible;
 
     use adapter::AdapterContext;
-    use adapter::http::{Body, HeaderMap, HttpRequest, Method};
+    use adapter::http::{Body, HttpRequest};
     use cluster::fake::FakeServers;
     use futures_util::StreamExt as _;
     use model::rpc::{ClientProtocol, RpcError};
@@ -168,14 +168,10 @@ mod tests {
             sender.try_send(Ok([&[0][..], &length[..], message.payload()].concat())).expect("room");
         };
         let client = IpAddr::from([127, 0, 0, 1]);
-        let request = HttpRequest {
-            method: Method::POST,
-            uri: "/BiRequestStream/requestBiStream".parse().expect("a path"),
-            headers: HeaderMap::new(),
-            body: Body::from_stream(stream::poll_fn(move |cx| sent.poll_recv(cx))),
-            client,
-            connection: Arc::new(Connection::new(&context, (client, 1).into(), None)),
-        };
+        let body = Body::from_stream(stream::poll_fn(move |cx| sent.poll_recv(cx)));
+        let call = ::http::Request::post("/BiRequestStream/requestBiStream").body(body);
+        let connection = Arc::new(Connection::new(&context, (client, 1).into(), None));
+        let request = HttpRequest::new(&context, call.expect("valid"), connection);
         let mut pushes = Arc::clone(&api).handle(request).await.into_body().into_data_stream();
         let start = context.clock.now();
         send("ConnectionSetupRequest");

@@ -86,6 +86,9 @@ impl HeartbeatTimes {
 
 /// Reads an instance of a service.
 pub(crate) fn parse(fields: Fields<'_>, service: &ServiceName) -> NacosResult<NewInstanceV1> {
+    if service.catalog.eq_ignore_ascii_case("consul") {
+        return Err(NacosError::invalid("the service consul is reserved for Muster's servers"));
+    }
     let endpoint = Endpoint::parse(fields)?;
     let mut instance = NewInstanceV1::new(endpoint.key(service).id, endpoint.ip, endpoint.port);
     let cluster = fields.any(&["clusterName", "cluster"]);
@@ -193,6 +196,7 @@ mod tests {
     #[test]
     fn invalid_instances_are_refused() {
         for query in [
+            "serviceName=Consul",
             "ip=a%20b",
             "port=65536",
             "port=-1",
