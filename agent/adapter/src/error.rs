@@ -50,3 +50,12 @@ impl ErrorKind {
         }
     }
 }
+
+/// Returns the text of an error for a client. If the servers do not know the request, it says what
+/// to do about that.
+pub fn error_text(error: &RpcError) -> String {
+    match error.is_foreign() {
+        true => "the servers run a release without this protocol: upgrade all of them".to_owned(),
+        false => error.to_string(),
+    }
+}

@@ -34,7 +34,7 @@ mod tests;
 
 pub use self::connection::{ClientStream, Connection, ConnectionHandler};
 pub use self::context::{AdapterContext, AgentServices, Sender};
-pub use self::error::ErrorKind;
+pub use self::error::{ErrorKind, error_text};
 pub use self::long_poll::long_poll;
 pub use self::protocol::Adapter;
 pub use self::settings::{AdapterSettings, ListenerSettings, Setting, SettingKind};

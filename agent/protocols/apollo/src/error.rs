@@ -65,7 +65,7 @@ impl ApolloError {
 impl From<RpcError> for ApolloError {
     fn from(error: RpcError) -> Self {
         let RpcError::Rejected(Rejection::AppConfig(rejection)) = &error else {
-            return Self::new(ErrorKind::of(&error).status(), error.to_string());
+            return Self::new(ErrorKind::of(&error).status(), adapter::error_text(&error));
         };
         let status = match **rejection {
             // A draft that was read just before is missing if another request has published it.

@@ -40,7 +40,7 @@ impl EurekaError {
 
 impl From<RpcError> for EurekaError {
     fn from(error: RpcError) -> Self {
-        Self(ErrorKind::of(&error).status(), error.to_string())
+        Self(ErrorKind::of(&error).status(), adapter::error_text(&error))
     }
 }
 

@@ -67,7 +67,8 @@ impl From<RpcError> for NacosError {
             ErrorKind::UnknownToken | ErrorKind::Denied => Self::denied(error.to_string()),
             ErrorKind::Busy => Self::unavailable(error.to_string()),
             ErrorKind::Unavailable => {
-                Self::unavailable(format!("server is DOWN now, please try again later! ({error})"))
+                let cause = adapter::error_text(&error);
+                Self::unavailable(format!("server is DOWN now, please try again later! ({cause})"))
             }
             // Clients delete their copy of a file after the status 404.
             ErrorKind::NotFound | ErrorKind::Refused => Self::invalid(error.to_string()),

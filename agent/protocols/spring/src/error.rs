@@ -55,7 +55,7 @@ impl SpringError {
 
 impl From<RpcError> for SpringError {
     fn from(error: RpcError) -> Self {
-        Self::new(ErrorKind::of(&error).status(), error.to_string())
+        Self::new(ErrorKind::of(&error).status(), adapter::error_text(&error))
     }
 }
 
