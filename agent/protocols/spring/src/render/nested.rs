@@ -13,6 +13,9 @@ const DEPTH_MAX: usize = 128;
 /// Maximum number of elements that all lists together may lack before their last ones.
 const GAPS_MAX: usize = 100_000;
 
+/// Maximum number of maps and lists. Two bytes of a key can create one, which takes hundreds.
+const CONTAINERS_MAX: usize = 100_000;
+
 /// One part of a key.
 enum Step<'a> {
     Member(&'a str),
@@ -22,11 +25,16 @@ enum Step<'a> {
 /// Nests the properties. If both `a` and `a.b` have a value, the latter keeps the name `a.b`.
 pub(super) fn nest(properties: Vec<(&str, Value)>) -> SpringResult<Map<String, Value>> {
     let keys: BTreeSet<&str> = properties.iter().map(|(key, _)| *key).collect();
-    let (mut root, mut gaps) = (Value::Null, 0);
+    let (mut root, mut gaps, mut containers) = (Value::Null, 0, 0);
     for (key, value) in properties {
-        let place = steps(key, &keys).and_then(|steps| descend(&mut root, &steps, &mut gaps));
+        let place = steps(key, &keys)
+            .and_then(|steps| descend(&mut root, &steps, &mut gaps, &mut containers));
         let invalid = || SpringError::bad_request(format!("Invalid key: {}", shortened(key)));
         *place.ok_or_else(invalid)? = value;
+        if containers > CONTAINERS_MAX {
+            let text = format!("the configuration has more than {CONTAINERS_MAX} maps and lists");
+            return Err(SpringError::broken(text));
+        }
     }
     Ok(match root {
         Value::Object(members) => members,
@@ -68,9 +76,11 @@ fn descend<'a>(
     mut place: &'a mut Value,
     steps: &[Step<'_>],
     gaps: &mut usize,
+    containers: &mut usize,
 ) -> Option<&'a mut Value> {
     for step in steps {
         if place.is_null() {
+            *containers += 1;
             *place = match step {
                 Step::Member(_) => Value::Object(Map::new()),
                 Step::Element(_) => Value::Array(Vec::new()),

@@ -87,6 +87,13 @@ fn merged_formats_replace_lists_as_a_whole() {
 }
 
 #[test]
+fn deep_keys_cannot_create_any_number_of_maps() {
+    let text: String = (0..1_000).map(|n| format!("k{n}{}=1\n", ".a".repeat(120))).collect();
+    let error = get("/a-p.json", &[("a.properties", &text)]).expect_err("too many");
+    assert!(error.message.contains("maps and lists"), "{}", error.message);
+}
+
+#[test]
 fn placeholders_are_replaced_except_in_environments() {
     let values = ("a.yml", "host: db\nport: 5\nkey: host\nurl: ${host}:${port}\nself: ${self}");
     for (text, wanted) in [
