@@ -25,6 +25,8 @@ fn tokens_limit_files_and_encryption() {
     let form = editor.with("Content-Type", "application/x-www-form-urlencoded");
     let sealed = form.ok("POST", "/encrypt", "s3+cr%C3%A9t=").text();
     assert_eq!(root.ok("POST", "/decrypt/shop/dev", &sealed).text(), "s3 crét");
+    let padded = form.ok("POST", "/encrypt", "c2Vj+Q==").text();
+    assert_eq!(root.ok("POST", "/decrypt", &padded).text(), "c2Vj+Q==");
     assert_eq!(root.send("POST", "/decrypt", "00").json()["status"], "INVALID");
     assert_eq!(root.send("POST", "/encrypt", vec![b'a'; 100_000]).status, 413);
     assert_eq!(reader.send("POST", "/encrypt", "a").status, 403);

@@ -93,7 +93,7 @@ async fn read_text(request: &mut HttpRequest, bytes_max: usize) -> SpringResult<
     let not_text = |_| SpringError::bad_request("the body is not UTF-8");
     let text = str::from_utf8(&body).map_err(not_text)?;
     let is_form = request.has_content_type("application/x-www-form-urlencoded");
-    match text.strip_suffix('=').filter(|_| is_form) {
+    match text.strip_suffix('=').filter(|name| is_form && !name.contains('=')) {
         Some(name) => {
             let name = name.replace('+', " ");
             Ok(percent_decode_str(&name).decode_utf8().map_err(not_text)?.into_owned())
