@@ -44,7 +44,9 @@ fn a_client_finds_the_service_reads_and_is_notified() {
     );
     let yaml = format!("shop/default/db.yml?messages={}", escaped(&messages));
     assert_eq!(values(&client, &yaml), json!({"content": "a: 1\n"}));
-    assert_eq!(client.get("/configfiles/raw/shop/default/db.yml").text(), "a: 1\n");
+    let raw = client.get("/configfiles/raw/shop/default/db.yml");
+    assert_eq!(raw.text(), "a: 1\n");
+    assert_eq!(raw.header("Content-Security-Policy"), "sandbox");
 
     // The client comes from a server whose ids are higher.
     assert_eq!(notified(&client, "application", 1 << 40), first);

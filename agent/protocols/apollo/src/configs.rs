@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 
 use adapter::Sender;
-use adapter::http::{HttpResponse, Params, StatusCode, empty, response, text};
+use adapter::http::{HeaderValue, HttpResponse, Params, StatusCode, empty, header, response, text};
 use bytes::Bytes;
 use model::LogIndex;
 use model::appconfig::ContentBody;
@@ -99,7 +99,12 @@ impl ConfigRequest<'_> {
         };
         Ok(match (form, content_type) {
             (ResponseForm::Raw, Some(content_type)) => {
-                response(StatusCode::OK, content_type, self.document(first).await?.text)
+                let mut raw =
+                    response(StatusCode::OK, content_type, self.document(first).await?.text);
+                // A browser would run the scripts in an XML file.
+                let policy = HeaderValue::from_static("sandbox");
+                raw.headers_mut().insert(header::CONTENT_SECURITY_POLICY, policy);
+                raw
             }
             (ResponseForm::Raw | ResponseForm::Properties, _) => {
                 text(StatusCode::OK, self.values(&layers, false).await?)
