@@ -111,6 +111,7 @@ fn items_are_published_and_rolled_back() {
         ("POST", format!("{MAIN}/items"), json!({"key": "p", "value": "2"}), 400),
         ("POST", format!("{MAIN}/items"), json!({"key": "k".repeat(300), "value": "2"}), 400),
         ("POST", format!("{MAIN}/items"), json!([]), 400),
+        ("POST", "/unknown".to_owned(), Value::from(vec![0; 100_001]), 400),
         ("PUT", format!("{MAIN}/items/new"), json!({"key": "new", "value": "2"}), 404),
         ("POST", format!("{MAIN}/releases"), json!({}), 400),
         ("POST", format!("{MAIN}2/items"), item.clone(), 404),

@@ -6,12 +6,14 @@
 //! | `server` | serves a connection, with its limits and metrics |
 //! | `request` | a request: its path, headers, credentials and body |
 //! | `params` | the parameters of a query string or a form |
+//! | `values` | measures JSON before it is parsed |
 //! | `response` | creates responses |
 
 mod params;
 mod request;
 mod response;
 mod server;
+mod values;
 
 pub use axum::body::Body;
 pub use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
@@ -21,3 +23,4 @@ pub(crate) use self::request::{BODY_PAUSE_MAX, BODY_TIME_MAX, gunzip};
 pub use self::request::{BodyError, HttpRequest};
 pub use self::response::{HttpResponse, empty, gzip, json, response, text};
 pub use self::server::{HttpHandler, server};
+pub use self::values::count_values;

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::str::FromStr;
 
-use adapter::http::Params;
+use adapter::http::{Params, count_values};
 use model::Name;
 use model::api::json::{Json, ObjectWriter};
 use model::instance::metadata_bytes;
@@ -123,20 +123,6 @@ pub(crate) fn parse_json(text: &[u8]) -> NacosResult<Value> {
         return Err(NacosError::invalid(format!("the request has more than {VALUES_MAX} values")));
     }
     serde_json::from_slice(text).map_err(|error| NacosError::invalid(format!("bad JSON: {error}")))
-}
-
-/// Counts the values in the arrays and objects of a JSON text. An empty one counts as one value.
-fn count_values(text: &[u8]) -> usize {
-    let (mut count, mut is_quoted, mut bytes) = (0, false, text.iter());
-    while let Some(byte) = bytes.next() {
-        match byte {
-            b'\\' => _ = bytes.next(),
-            b'"' => is_quoted = !is_quoted,
-            b',' | b'[' | b'{' if !is_quoted => count += 1,
-            _ => {}
-        }
-    }
-    count
 }
 
 /// Encodes an object whose fields `fill` writes.

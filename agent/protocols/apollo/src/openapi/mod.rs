@@ -33,7 +33,7 @@ mod working_copy;
 use std::time::Duration;
 
 use adapter::Sender;
-use adapter::http::{HttpRequest, HttpResponse, StatusCode, empty, response};
+use adapter::http::{HttpRequest, HttpResponse, StatusCode, count_values, empty, response};
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use serde_json::{Value, json};
@@ -46,6 +46,8 @@ use crate::reader::FileReader;
 
 /// Maximum size of a body in bytes.
 const BODY_BYTES_MAX: usize = 8 << 20;
+/// Maximum number of JSON values in a body.
+const VALUES_MAX: usize = 100_000;
 /// Maximum number of times that a request starts again, because another one has changed the same
 /// namespace. Each time, one of the competing requests has succeeded.
 const ATTEMPTS_MAX: u32 = 64;
@@ -58,6 +60,9 @@ pub(crate) async fn answer(
     request: &mut HttpRequest,
 ) -> ApolloResult<HttpResponse> {
     let bytes = request.read_body(BODY_BYTES_MAX).await?;
+    if count_values(&bytes) > VALUES_MAX {
+        return Err(ApolloError::invalid(format!("the body has more than {VALUES_MAX} values")));
+    }
     let body = match bytes.trim_ascii() {
         [] => Value::Null,
         json => serde_json::from_slice(json)
