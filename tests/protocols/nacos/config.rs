@@ -162,6 +162,7 @@ fn bad_requests_about_files_change_nothing() {
     let agent = DevAgent::start(PORT);
     let http = HttpClient::of(&agent);
     let many = "Listening-Configs=".to_owned() + &"d%02G%02%01".repeat(10_001);
+    let blank = format!("{FILE}&content=a&tenant={}", "+".repeat(129));
     let large = format!("{FILE}&content={}", "x".repeat((1 << 20) + 1));
     for (line, form, part) in [
         ("POST /v1/cs/configs", "dataId=a&content=a", "'group' is required"),
@@ -175,6 +176,7 @@ fn bad_requests_about_files_change_nothing() {
         ),
         ("POST /v1/cs/configs", "dataId=a&group=G&content=a&betaIps=host", "'betaIps' is illegal"),
         ("POST /v1/cs/configs", "dataId=cipher-a&group=G&content=a", "master key"),
+        ("POST /v1/cs/configs", blank.as_str(), "'namespaceId' is illegal"),
         ("POST /v1/cs/configs", large.as_str(), "at most 1048576"),
         ("POST /v1/cs/configs/listener", "Listening-Configs=a%01", "invalid probeModify"),
         ("POST /v1/cs/configs/listener", many.as_str(), "at most 10000 files"),

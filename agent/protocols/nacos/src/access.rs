@@ -56,7 +56,8 @@ impl ClusterAccess {
 
     /// Returns the scope of a client's request that names this namespace.
     pub(crate) fn scope(&self, sender: &Sender, tenant: &str) -> NacosResult<RequestScope> {
-        if !tenant.trim().is_empty() && !is_word(tenant, SHORT_NAME_BYTES_MAX) {
+        let is_blank = tenant.len() <= SHORT_NAME_BYTES_MAX && tenant.trim().is_empty();
+        if !is_blank && !is_word(tenant, SHORT_NAME_BYTES_MAX) {
             let wanted = "at most 128 bytes without spaces";
             return Err(NacosError::illegal("namespaceId", wanted).with_code(20_001));
         }
