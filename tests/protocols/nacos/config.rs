@@ -94,6 +94,7 @@ fn beta_and_tag_releases_reach_only_their_clients() {
     beta.push(CHANGE);
     let found = beta.query("app.yml");
     assert_eq!((&found["content"], &found["beta"]), (&json!("b"), &json!(true)));
+    assert_eq!(http.text(&format!("GET /v1/cs/configs?{FILE}&beta=false")), "a");
     assert_eq!(http.text(&format!("GET /v1/cs/configs?{FILE}")), "a");
     let described = http.json(&format!("GET /v1/cs/configs?beta=true&{FILE}"));
     assert_eq!(described["data"]["betaIps"], format!("10.1.1.1,{CLIENT_IP}"));

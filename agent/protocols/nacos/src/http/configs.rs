@@ -26,7 +26,9 @@ const FILTER_BYTES_MAX: usize = 1_024;
 
 impl HttpApi {
     pub(super) async fn get_config(&self, call: &Call) -> NacosResult<Answer> {
-        if call.params.iter().any(|(name, _)| matches!(name, "search" | "show" | "beta")) {
+        if call.params.iter().any(|(name, _)| matches!(name, "search" | "show"))
+            || call.fields().flag(&["beta"])? == Some(true)
+        {
             return Box::pin(self.describe(call)).await;
         }
         let (file, client) = (file_id(call.fields())?, call.identity(&self.access.context));
