@@ -56,6 +56,16 @@ fn each_listener_has_its_namespace_and_token_and_the_token_is_never_shown() {
 }
 
 #[test]
+fn a_web_page_cannot_write_through_the_browser_of_its_visitor() {
+    let agent = DevAgent::start("ports { nacos = 8848 }");
+    let client = PortClient::of(&agent, 8848);
+    let path = "/nacos/v1/cs/configs?dataId=a&group=G&content=a";
+    assert_eq!(client.with("Origin", "http://page.test").send("POST", path, "").status, 403);
+    assert_eq!(client.get(path).status, 404);
+    assert_eq!(client.send("POST", path, "").status, 200);
+}
+
+#[test]
 fn tls_needs_a_client_certificate_and_a_reload_replaces_the_certificate() {
     let dir = tempfile::tempdir().expect("a directory");
     let (old, new) = (Authority::new(dir.path(), "old"), Authority::new(dir.path(), "new"));

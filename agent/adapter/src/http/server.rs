@@ -24,7 +24,7 @@ use tokio::io::AsyncReadExt as _;
 use tokio::task::coop::unconstrained;
 use tokio::time::timeout;
 
-use super::{HttpRequest, HttpResponse};
+use super::{HttpRequest, HttpResponse, StatusCode, header, text};
 use crate::{AdapterContext, ClientStream, Connection, ConnectionHandler};
 
 /// The first bytes of an HTTP/2 connection (RFC 9113 §3.4).
@@ -117,9 +117,18 @@ impl HttpServer {
         self.requests.increment(1);
         let (this, busy) = (Arc::clone(self), activity.map(Activity::begin));
         let is_head = request.method() == http::Method::HEAD;
+        // Any page can make its visitor's browser send a POST, but not without this header.
+        let is_from_page = request.method() == http::Method::POST
+            && request.headers().contains_key(header::ORIGIN);
         let request =
             HttpRequest::new(&self.context, request.map(Body::new), Arc::clone(connection));
-        Arc::clone(&self.handler).handle(request).map(move |response| {
+        let handled: BoxFuture<'static, HttpResponse> = if is_from_page {
+            let why = "web pages may not use this port: the request has the header Origin\n";
+            Box::pin(std::future::ready(text(StatusCode::FORBIDDEN, why)))
+        } else {
+            Arc::clone(&self.handler).handle(request)
+        };
+        handled.map(move |response| {
             if response.status().is_server_error() || crate::grpc::is_server_error(&response) {
                 this.failures.increment(1);
             }

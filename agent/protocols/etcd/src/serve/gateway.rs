@@ -15,8 +15,6 @@ use crate::methods;
 
 const JSON: &str = "application/json";
 const NOT_FOUND: EtcdError = EtcdError::fixed(Code::NotFound, "Not Found");
-const FROM_BROWSER: EtcdError =
-    EtcdError::fixed(Code::PermissionDenied, "muster: web pages may not use etcd's gateway");
 
 /// Returns the part of a path that names the method, if the path belongs to the gateway.
 pub(super) fn method_path(path: &str) -> Option<&str> {
@@ -38,10 +36,6 @@ async fn run(dispatcher: &Dispatcher, mut request: HttpRequest) -> EtcdResult<Ht
     let method = method.ok_or(NOT_FOUND)?;
     if request.method != Method::POST {
         return Ok(http::text(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed\n"));
-    }
-    // Any page can make its visitor's browser send a POST, but not without this header.
-    if request.headers.contains_key("origin") {
-        return Err(FROM_BROWSER);
     }
     // Base64 makes values a third longer.
     let body = request.read_body(dispatcher.receive_bytes_max() * 3 / 2).await;
