@@ -94,6 +94,8 @@ fn beta_and_tag_releases_reach_only_their_clients() {
     beta.push(CHANGE);
     let found = beta.query("app.yml");
     assert_eq!((&found["content"], &found["beta"]), (&json!("b"), &json!(true)));
+    let in_gbk = http.send_form(&format!("POST /v1/cs/configs?{FILE}"), "content=%D6%D0%CE%C4");
+    assert_eq!(in_gbk.status, 400);
     assert_eq!(http.text(&format!("GET /v1/cs/configs?{FILE}&beta=false")), "a");
     assert_eq!(http.text(&format!("GET /v1/cs/configs?{FILE}")), "a");
     let described = http.json(&format!("GET /v1/cs/configs?beta=true&{FILE}"));

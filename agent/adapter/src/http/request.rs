@@ -16,7 +16,7 @@ use http::{HeaderMap, Method, StatusCode, Uri};
 use http_body_util::BodyExt as _;
 use hyper::body::Body as _;
 use model::text::network::forwarded_client;
-use percent_encoding::percent_decode_str;
+use percent_encoding::{percent_decode, percent_decode_str};
 use tokio::time::timeout;
 
 use super::Params;
@@ -63,6 +63,9 @@ pub enum BodyError {
     /// The body is not compressed as its header says.
     #[error("the body of the request is not valid gzip")]
     Encoding,
+    /// A form has another character set.
+    #[error("the form is not UTF-8")]
+    NotUtf8,
 }
 
 impl BodyError {
@@ -71,7 +74,7 @@ impl BodyError {
         match self {
             Self::TooLarge(_) => StatusCode::PAYLOAD_TOO_LARGE,
             Self::TooSlow => StatusCode::REQUEST_TIMEOUT,
-            Self::Incomplete | Self::Encoding => StatusCode::BAD_REQUEST,
+            Self::Incomplete | Self::Encoding | Self::NotUtf8 => StatusCode::BAD_REQUEST,
         }
     }
 }
@@ -170,7 +173,9 @@ impl HttpRequest {
     pub async fn read_params(&mut self, bytes_max: usize) -> Result<Params, BodyError> {
         let mut params = self.query();
         if self.has_content_type("application/x-www-form-urlencoded") {
-            params.append(&self.read_body(bytes_max).await?);
+            let form = self.read_body(bytes_max).await?;
+            percent_decode(&form).decode_utf8().map_err(|_| BodyError::NotUtf8)?;
+            params.append(&form);
         }
         Ok(params)
     }
