@@ -17,6 +17,20 @@ namespace "dev" { service "web" { policy = "write" } }
 "#;
 
 #[test]
+fn a_namespace_is_not_deleted_for_a_token_that_cannot_see_its_data() {
+    let agent = DevAgent::start(&format!("{PORT}\n{ACL}"));
+    admin(&agent).put("/v1/namespace", r#"{"Name": "dev"}"#);
+    admin(&agent).put("/v1/kv/hidden?ns=dev", "1");
+    let operator =
+        token(&agent, r#"operator = "write" namespace "dev" { key "other" { policy = "read" } }"#);
+    let delete = |secret: &str| {
+        let line = format!("DELETE /v1/console/namespaces?namespaceId=dev&accessToken={secret}");
+        HttpClient::of(&agent).send(&line).status
+    };
+    assert_eq!((delete(&operator), delete(ROOT)), (403, 400));
+}
+
+#[test]
 fn a_login_gives_the_permissions_of_the_user() {
     let agent = DevAgent::start(&format!("{PORT}\n{ACL}"));
     let (http, mut client) = (HttpClient::of(&agent), JavaClient::of(&agent));

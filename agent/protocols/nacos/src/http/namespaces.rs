@@ -5,6 +5,7 @@ use std::sync::Arc;
 use adapter::Sender;
 use bytes::Bytes;
 use model::Name;
+use model::acl::Resource;
 use model::appconfig::{AppRead, AppReply};
 use model::command::{NamespaceCommandV1, NamespaceSettingsV1};
 use model::row::NamespaceV1;
@@ -129,6 +130,12 @@ impl HttpApi {
 
     /// Nacos keeps the data of a deleted namespace, but Muster does not.
     async fn require_empty(&self, sender: &Sender) -> NacosResult<()> {
+        let caller = self.access.context.agent.cluster.authorizer.resolve(&sender.token).await?;
+        let caller = caller.in_namespace(&sender.namespace);
+        let listed = [Resource::Key, Resource::AppConfig, Resource::Service, Resource::Node];
+        if !listed.into_iter().all(|resource| caller.authority().allows_read_all(resource)) {
+            return Err(NacosError::denied("the token cannot see whether the namespace is empty"));
+        }
         let keys = Op::KvKeys { prefix: Bytes::new(), separator: Bytes::from_static(b"/") };
         let keys = self.access.ask(sender, keys).await?;
         if matches!(keys, Some(Body::Keys(keys)) if !keys.is_empty())
