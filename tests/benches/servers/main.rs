@@ -18,6 +18,7 @@ mod measurements;
 mod nacos_client;
 mod options;
 mod programs;
+mod protocols;
 mod table;
 
 use std::path::Path;
@@ -95,7 +96,7 @@ impl Bench<'_> {
     async fn run(&self, table: &mut Table) -> Result<(), String> {
         let kind = self.program.kind;
         if self.options.has("nacos") && matches!(kind, Kind::Muster | Kind::Redis | Kind::Rnacos) {
-            measurements::nacos::run(self, table).await?;
+            protocols::nacos::run(self, table).await?;
         }
         if kind == Kind::Rnacos {
             return Ok(());
@@ -117,22 +118,22 @@ impl Bench<'_> {
             checks::run(self, table).await?;
         }
         if self.options.has("etcd") && matches!(kind, Kind::Muster | Kind::Etcd) {
-            measurements::etcd::run(self, table).await?;
+            protocols::etcd::run(self, table).await?;
         }
         if self.options.has("history") && kind == Kind::Muster {
-            measurements::etcd::history(self, table).await?;
+            protocols::etcd::history(self, table).await?;
         }
         if self.options.has("appconfig") && kind == Kind::Muster {
             appconfig::next_to_keys(self, table).await?;
         }
         if self.options.has("eureka") && kind == Kind::Muster {
-            measurements::eureka::run(self, table).await?;
+            protocols::eureka::run(self, table).await?;
         }
         if self.options.has("apollo") && matches!(kind, Kind::Muster | Kind::Redis) {
-            measurements::apollo::run(self, table).await?;
+            protocols::apollo::run(self, table).await?;
         }
         if self.options.has("spring") && kind == Kind::Muster {
-            measurements::spring::run(self, table).await?;
+            protocols::spring::run(self, table).await?;
         }
         if self.options.has("push") && matches!(kind, Kind::Muster | Kind::Redis) {
             appconfig::push(self, table).await?;

@@ -1,7 +1,6 @@
 //! The measurements of Consul's API and of Muster's own features, one in each module.
 
 pub(crate) mod access;
-pub(crate) mod apollo;
 pub(crate) mod appconfig;
 pub(crate) mod change;
 pub(crate) mod checks;
@@ -9,13 +8,9 @@ pub(crate) mod containers;
 pub(crate) mod datacenters;
 pub(crate) mod dns;
 pub(crate) mod encryption;
-pub(crate) mod etcd;
-pub(crate) mod eureka;
 pub(crate) mod fanout;
 pub(crate) mod idle;
 pub(crate) mod keys;
 pub(crate) mod large_catalog;
-pub(crate) mod nacos;
 pub(crate) mod park;
-pub(crate) mod spring;
 pub(crate) mod templates;

@@ -14,11 +14,11 @@ use crate::clients::http::Http;
 use crate::clients::target::Target;
 use crate::load::{self, Run, Stepper, Work};
 use crate::measurements::appconfig::{self, FEW_FILES, READ_BYTES, connect};
-use crate::measurements::eureka::log_index;
 use crate::measurements::fanout::{self, CHANGES, Heard, PARK_EACH, Watched};
 use crate::nacos_client::{NacosConnection, NacosStream};
 use crate::programs::cluster::{Cluster, Extra, PATIENCE};
 use crate::programs::program::Kind;
+use crate::protocols::eureka::log_index;
 use crate::table::{Figures, Table};
 use crate::{Bench, USUAL};
 

@@ -1,0 +1,7 @@
+//! The measurements of the protocol adapters, one in each module.
+
+pub(crate) mod apollo;
+pub(crate) mod etcd;
+pub(crate) mod eureka;
+pub(crate) mod nacos;
+pub(crate) mod spring;
