@@ -62,9 +62,11 @@ export class ChangeStream extends EventTarget {
   async #run(query, end) {
     while (!end.aborted) {
       if (document.hidden) await becomesVisible(end);
-      const hidden = new AbortController();
-      const signal = AbortSignal.any([end, hidden.signal]);
-      document.addEventListener('visibilitychange', () => hidden.abort(), { signal });
+      const attempt = new AbortController();
+      const signal = AbortSignal.any([end, attempt.signal]);
+      document.addEventListener('visibilitychange', () => attempt.abort(), { signal });
+      // Without a network, an open stream would only fall silent.
+      window.addEventListener('offline', () => attempt.abort(), { signal });
       let status = 0;
       try {
         for await (const line of lines('/v1/stream', { query, signal })) {
@@ -75,7 +77,7 @@ export class ChangeStream extends EventTarget {
       }
       this.#set(0);
       await sleep(RETRY * (1 + Math.random()), signal);
-      hidden.abort();
+      attempt.abort();
       if (REFUSALS.includes(status)) return;
     }
   }
