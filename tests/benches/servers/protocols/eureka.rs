@@ -150,7 +150,11 @@ pub(crate) async fn run(bench: &Bench<'_>, table: &mut Table) -> Result<(), Stri
     table.add(format!("register {instances} instances of Eureka"), target.kind, figures);
 
     let renewing = connected(Step::Renew, USUAL).await?;
-    let fetching = connected(Step::Fetch("/eureka/apps/delta"), fetchers).await?;
+    let mut fetching = connected(Step::Fetch("/eureka/apps/delta"), fetchers).await?;
+    // The agent closes a connection whose first request does not come within 10 s.
+    for client in &mut fetching {
+        asked(&mut client.http, "GET", "/", b"").await?;
+    }
     let mut http = connect(&target).await?;
     let (first, cpu, took) = (log_index(&mut http, "before").await?, cluster.cpu(), 10 * time);
     let steadily = |all: Vec<Client>, count: u64| {
