@@ -9,8 +9,9 @@ use crate::clients::redis::Redis;
 use crate::clients::target::Target;
 use crate::load::{KEYS, Work};
 use crate::measurements::dns::{self, Resolver};
-use crate::measurements::{appconfig, datacenters, spring};
+use crate::measurements::{appconfig, datacenters};
 use crate::programs::program::Kind;
+use crate::protocols::spring;
 
 /// Size of a value, in bytes.
 pub(crate) const VALUE_BYTES: usize = 256;
