@@ -99,7 +99,11 @@ impl Listener {
 
     /// Binds a TCP port for another protocol than Consul's API, with or without TLS.
     pub async fn bind_tcp(address: SocketAddr, tls: bool) -> io::Result<Self> {
+        /// Number of connections that can wait to be accepted. Thousands of clients reconnect at
+        /// the same moment. The kernel lowers it to `net.core.somaxconn`.
+        const BACKLOG: i32 = 16_384;
         let listener = with_keepalive(TcpListener::bind(address).await?)?;
+        SockRef::from(&listener).listen(BACKLOG)?;
         Ok(Self { socket: ListeningSocket::Tcp(listener), https: tls })
     }
 
@@ -218,5 +222,15 @@ mod tests {
         assert!(socket.keepalive().expect("readable"));
         #[cfg(target_os = "linux")]
         assert_eq!(socket.tcp_keepalive_time().expect("readable"), KEEPALIVE);
+    }
+
+    #[tokio::test]
+    async fn hundreds_of_clients_can_wait_to_be_accepted() {
+        let listener = Listener::bind_tcp(([127, 0, 0, 1], 0).into(), false).await.expect("bound");
+        let (address, mut clients) = (listener.tcp_address().expect("an address"), Vec::new());
+        for _ in 0..300 {
+            let client = tokio::time::timeout(Duration::from_secs(10), TcpStream::connect(address));
+            clients.push(client.await.expect("connected in time").expect("connected"));
+        }
     }
 }
