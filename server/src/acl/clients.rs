@@ -1,4 +1,4 @@
-//! Who may read and change client leases, and the instances of Nacos and Eureka.
+//! Checks the permissions for client leases, and for the instances of Nacos and Eureka.
 //!
 //! No permission names a lease. It needs those for the keys or services that belong to it.
 

@@ -1,4 +1,4 @@
-//! Who may read and write ranges of keys, and who may see and configure the history.
+//! Checks the permissions for ranges of keys, and for reading and configuring the history.
 
 use std::sync::Arc;
 
