@@ -12,6 +12,7 @@
 //! | [`appconfig`] | follows configuration files for clients, and reports these clients to the leader |
 //! | [`feed`] | delivers every change of keys or of the catalog to subscribers |
 //! | [`leases`] | renews client leases and registers instances, in batches |
+//! | [`traffic`] | applies traffic rules: routing, circuit breakers and rate limits |
 //! | [`acl`] | what the token of a request may do, and the tokens of the agent itself |
 //! | `rpc_limits` | limits the requests that clients cause at the servers |
 //! | `recent_writes` | the configuration files that clients have just changed |
@@ -31,6 +32,7 @@ mod recent_writes;
 pub mod record;
 mod rpc_limits;
 mod settings;
+pub mod traffic;
 pub mod view;
 
 pub use handles::Cluster;
