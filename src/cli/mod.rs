@@ -7,6 +7,7 @@ mod appconfig;
 mod catalog;
 pub(crate) mod client;
 mod config_entry;
+mod connect;
 pub(crate) mod console;
 mod control;
 mod debug;
@@ -90,6 +91,7 @@ fn commands() -> Vec<Command> {
     commands.extend(appconfig::commands());
     commands.extend(catalog::COMMANDS);
     commands.extend(config_entry::COMMANDS);
+    commands.extend(connect::commands());
     commands.extend(exports::COMMANDS);
     commands.extend(keyring::COMMANDS);
     commands.extend(kv::COMMANDS);
@@ -166,14 +168,12 @@ pub(crate) fn run(args: &[String]) -> ExitCode {
 }
 
 /// Consul's commands for features that Muster does not have, and these features.
-const ABSENT: [(&str, &str); 7] = [
-    ("connect", "proxies for services"),
-    ("intention", "intentions"),
+const ABSENT: [(&str, &str); 5] = [
     ("license", "licenses"),
     ("partition", "partitions"),
     ("peering", "cluster peering"),
     ("resource", "resources"),
-    ("troubleshoot", "proxies for services"),
+    ("troubleshoot", "support for Envoy"),
 ];
 
 /// Returns an error for an unknown word, with a suggestion if a command is similar. `group` is
