@@ -25,6 +25,7 @@
 //! | [`client_lease`] | leases of the clients of etcd, Nacos and Eureka |
 //! | [`instance`] | instances of Nacos and Eureka, and their view of all instances |
 //! | [`config_entry`] | config entries: kinds, fields and rules, and requests for them |
+//! | [`connect`] | identities of services, their certificate authority, and intentions |
 //! | [`namespace`] | names and limits of namespaces |
 //! | [`appconfig`] | the configuration centre: its command, requests, limits and grey rules |
 //! | [`etcd_auth`] | etcd's users and roles: their command and requests, and what they allow |
@@ -46,6 +47,7 @@ pub mod catalog;
 pub mod client_lease;
 pub mod command;
 pub mod config_entry;
+pub mod connect;
 pub mod etcd_auth;
 pub mod gossip;
 pub mod history;

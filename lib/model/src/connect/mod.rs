@@ -1,0 +1,23 @@
+//! Service segmentation (Consul's Connect): the identities of services, and the intentions that say
+//! which service may call which.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `spiffe` | the names in certificates |
+//! | `certificates` | roots and leaves as clients of the HTTP API get them |
+//! | `intention` | intentions, their JSON, and the decision about a connection |
+
+mod certificates;
+mod intention;
+mod spiffe;
+
+pub use self::certificates::{LeafCertificate, TrustedRoots};
+pub use self::intention::{
+    DEFAULT_POLICY_HEADER, Decision, Intention, IntentionAction, WILDCARD, decide, precedence,
+};
+pub use self::spiffe::{IdentityError, ServiceIdentity, path_segment};
+
+/// Returns a text field of a JSON object; empty if it is missing.
+fn text<'a>(object: &'a serde_json::Value, name: &str) -> &'a str {
+    object[name].as_str().unwrap_or_default()
+}
