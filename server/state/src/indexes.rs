@@ -26,10 +26,21 @@ impl ServiceIndex {
     }
 }
 
+/// The index of each table, by its number.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct TableIndexes([LogIndex; Table::ALL.len()]);
+
+// Only arrays of up to 32 elements have a default of their own.
+impl Default for TableIndexes {
+    fn default() -> Self {
+        Self([LogIndex::ZERO; Table::ALL.len()])
+    }
+}
+
 /// All indexes of a namespace.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Indexes {
-    tables: [LogIndex; Table::ALL.len()],
+    tables: TableIndexes,
     /// Index of the last restore. No response has a lower index.
     pub(crate) floor: LogIndex,
     /// Index of the last entry that removed the last instance of a service.
@@ -53,17 +64,17 @@ pub(crate) struct Indexes {
 
 impl Indexes {
     pub(crate) fn table(&self, table: Table) -> LogIndex {
-        self.tables[table as usize]
+        self.tables.0[table as usize]
     }
 
     pub(crate) fn raise(&mut self, table: Table, index: LogIndex) {
-        let at = &mut self.tables[table as usize];
+        let at = &mut self.tables.0[table as usize];
         *at = index.max(*at);
     }
 
     /// Sets every index to the index of the log entry that completed a restore.
     pub(crate) fn restored(&mut self, index: LogIndex) {
-        self.tables = [index; Table::ALL.len()];
+        self.tables.0.fill(index);
         self.floor = index;
         (self.service_extinction, self.node_extinction) = (index, index);
         self.file_extinction = LogIndex::ZERO;

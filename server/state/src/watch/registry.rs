@@ -59,7 +59,7 @@ impl Default for Registry {
             kv_prefixes: Mutex::default(),
             id_prefixes: Mutex::default(),
             parked: AtomicUsize::new(0),
-            watched: Default::default(),
+            watched: std::array::from_fn(|_| AtomicUsize::new(0)),
             next: AtomicU64::new(0),
         }
     }
