@@ -173,7 +173,7 @@ impl Verb {
             }
             (letter, Value::Record(record)) => {
                 out.push("{")?;
-                for (i, (name, value)) in record.fields.iter().enumerate() {
+                for (i, (name, value)) in record.fields().enumerate() {
                     out.push(if i == 0 { "" } else { " " })?;
                     let label = if letter == 'v' && self.plus { &format!("{name}:") } else { "" };
                     self.part(out, label, value)?;

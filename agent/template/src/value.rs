@@ -3,10 +3,11 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use model::rpc::Instance;
 
 use crate::interface::Interface;
 
@@ -73,8 +74,46 @@ pub(crate) struct List {
 #[derive(Debug)]
 pub(crate) struct Record {
     pub(crate) type_name: &'static str,
-    pub(crate) fields: Vec<(&'static str, Value)>,
+    fields: RecordFields,
     extent: Extent,
+}
+
+/// The name of a field of an instance, and the function that builds its value.
+pub(crate) type InstanceField = (&'static str, fn(&Instance) -> Value);
+
+#[derive(Debug)]
+enum RecordFields {
+    Built(Vec<(&'static str, Value)>),
+    /// Each field is built at its first use. Services can have thousands of instances, and most
+    /// templates use two or three fields of each.
+    OfInstance {
+        row: Instance,
+        fields: &'static [InstanceField],
+        values: Vec<OnceLock<Value>>,
+    },
+}
+
+impl Record {
+    /// Returns the names and values of the fields, in Go's order.
+    pub(crate) fn fields(&self) -> impl Iterator<Item = (&'static str, &Value)> {
+        self.names().enumerate().map(|(at, name)| (name, self.value(at)))
+    }
+
+    fn names(&self) -> impl Iterator<Item = &'static str> {
+        (0..).map_while(|at: usize| match &self.fields {
+            RecordFields::Built(fields) => fields.get(at).map(|field| field.0),
+            RecordFields::OfInstance { fields, .. } => fields.get(at).map(|field| field.0),
+        })
+    }
+
+    fn value(&self, at: usize) -> &Value {
+        match &self.fields {
+            RecordFields::Built(fields) => &fields[at].1,
+            RecordFields::OfInstance { row, fields, values } => {
+                values[at].get_or_init(|| fields[at].1(row))
+            }
+        }
+    }
 }
 
 /// The key of an entry of a map.
@@ -205,6 +244,21 @@ impl Value {
 
     pub(crate) fn record(type_name: &'static str, fields: Vec<(&'static str, Value)>) -> Self {
         let extent = Extent::of(fields.iter().map(|(_, value)| value));
+        Self::Record(Arc::new(Record { type_name, fields: RecordFields::Built(fields), extent }))
+    }
+
+    /// Creates a record whose fields are built from `row` when they are used. `size` estimates the
+    /// bytes of all fields.
+    pub(crate) fn instance(
+        type_name: &'static str,
+        row: Instance,
+        fields: &'static [InstanceField],
+        size: usize,
+    ) -> Self {
+        // The deepest values are the tags in the records in the list of checks.
+        let extent = Extent { depth: 4, size };
+        let values = fields.iter().map(|_| OnceLock::new()).collect();
+        let fields = RecordFields::OfInstance { row, fields, values };
         Self::Record(Arc::new(Record { type_name, fields, extent }))
     }
 
@@ -312,11 +366,12 @@ impl Value {
 
     /// Returns a field of a record.
     pub(crate) fn field(&self, name: &str) -> Fallible<&Value> {
-        let fields = match self {
-            Self::Record(record) => record.fields.as_slice(),
-            _ => &[],
+        let found = match self {
+            Self::Record(record) => {
+                record.names().position(|field| field == name).map(|at| record.value(at))
+            }
+            _ => None,
         };
-        let found = fields.iter().find(|(field, _)| *field == name).map(|(_, value)| value);
         found.ok_or_else(|| format!("can't evaluate field {name} in type {}", self.type_name()))
     }
 }

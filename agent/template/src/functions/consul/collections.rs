@@ -171,11 +171,10 @@ fn by_key(pairs: &[Value]) -> Fallible<Value> {
         if let Value::Record(record) = pair
             && let Some((top, rest)) = key.split_once('/').filter(|(_, rest)| !rest.is_empty())
         {
-            let mut fields = record.fields.clone();
-            for (_, value) in fields.iter_mut().filter(|(name, _)| *name == "Key") {
-                *value = Value::text(rest);
-            }
-            let pair = Value::record(record.type_name, fields);
+            let fields = record.fields().map(|(name, value)| {
+                (name, if name == "Key" { Value::text(rest) } else { value.clone() })
+            });
+            let pair = Value::record(record.type_name, fields.collect());
             insert_at(&mut map, &[top.as_bytes(), rest.as_bytes()], &pair, true)?;
         }
     }

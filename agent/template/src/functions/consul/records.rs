@@ -7,7 +7,7 @@ use model::catalog::protection::in_maintenance;
 use model::row::{CheckV1, KvV1, NameMap, NodeV1, ServiceAddressV1, ServiceV1, Status};
 use model::rpc::Instance;
 
-use crate::value::{Map, MapKey, Value};
+use crate::value::{InstanceField, Map, MapKey, Value};
 
 fn text(name: &Name) -> Value {
     Value::text(&**name)
@@ -53,31 +53,43 @@ pub(super) fn status(row: &Instance) -> &'static str {
     if in_maintenance(row) { "maintenance" } else { worst.as_str() }
 }
 
+const HEALTH_SERVICE: &[InstanceField] = &[
+    ("Node", |row| text(&row.node.name)),
+    ("NodeID", |row| id(row.node.id)),
+    ("NodeAddress", |row| text(&row.node.address)),
+    ("NodeTaggedAddresses", |row| text_map(row.node.tagged_addresses.as_ref())),
+    ("NodeMeta", |row| text_map(row.node.meta.as_ref())),
+    ("ServiceMeta", |row| text_map(row.service.meta.as_ref())),
+    ("Address", |Instance { node, service, .. }| {
+        text(if service.address.is_empty() { &node.address } else { &service.address })
+    }),
+    ("ServiceTaggedAddresses", |row| service_addresses(&row.service)),
+    ("ID", |row| text(&row.service.id)),
+    ("Name", |row| text(&row.service.name)),
+    ("Tags", |row| sorted_tags(&row.service.tags)),
+    ("Checks", |row| Value::list(row.checks.iter().map(|check| health_check(check)).collect())),
+    ("Status", |row| Value::Text(status(row).into())),
+    ("Port", |row| Value::Int(row.service.port.into())),
+    ("Weights", |row| weights(&row.service)),
+];
+
 pub(super) fn health_service(row: &Instance) -> Value {
-    let Instance { node, service, checks } = row;
+    Value::instance("HealthService", row.clone(), HEALTH_SERVICE, estimated_size(row))
+}
+
+/// Adds the lengths of the texts that can be long to a fixed size for the other fields.
+fn estimated_size(Instance { node, service, checks }: &Instance) -> usize {
+    const RECORD_BYTES: usize = 1_024;
+    let metas = [&node.meta, &service.meta].into_iter().flatten().flatten();
+    let texts = metas.flat_map(|(key, value)| [key, value]).chain(&service.tags);
+    let checks = checks.iter().map(|check| RECORD_BYTES + check.notes.len() + check.output.len());
+    RECORD_BYTES + texts.map(|text| size_of::<Value>() + text.len()).chain(checks).sum::<usize>()
+}
+
+fn weights(service: &ServiceV1) -> Value {
     let weights = [("Passing", service.weights.passing), ("Warning", service.weights.warning)];
     let weights = weights.map(|(name, weight)| (name, Value::Int(weight.into())));
-    let fields = vec![
-        ("Node", text(&node.name)),
-        ("NodeID", id(node.id)),
-        ("NodeAddress", text(&node.address)),
-        ("NodeTaggedAddresses", text_map(node.tagged_addresses.as_ref())),
-        ("NodeMeta", text_map(node.meta.as_ref())),
-        ("ServiceMeta", text_map(service.meta.as_ref())),
-        (
-            "Address",
-            text(if service.address.is_empty() { &node.address } else { &service.address }),
-        ),
-        ("ServiceTaggedAddresses", service_addresses(service)),
-        ("ID", text(&service.id)),
-        ("Name", text(&service.name)),
-        ("Tags", sorted_tags(&service.tags)),
-        ("Checks", Value::list(checks.iter().map(|check| health_check(check)).collect())),
-        ("Status", Value::Text(status(row).into())),
-        ("Port", Value::Int(service.port.into())),
-        ("Weights", Value::record("AgentWeights", weights.into())),
-    ];
-    Value::record("HealthService", fields)
+    Value::record("AgentWeights", weights.into())
 }
 
 fn service_addresses(service: &ServiceV1) -> Value {

@@ -15,7 +15,7 @@ fn members(value: &Value) -> Option<Vec<(MapKey, &Value)>> {
             Some(map.entries().iter().map(|(key, value)| (key.clone(), value)).collect())
         }
         Value::Record(record) => {
-            Some(record.fields.iter().map(|(name, value)| (MapKey::text(name), value)).collect())
+            Some(record.fields().map(|(name, value)| (MapKey::text(name), value)).collect())
         }
         _ => None,
     }
