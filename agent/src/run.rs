@@ -32,7 +32,7 @@ use crate::templates::{self, TemplateSources};
 use crate::token_backend::TokenBackend;
 use crate::{checks, dns, http};
 
-/// What the binary creates for an agent before it starts the agent.
+/// The parts that the binary creates for an agent before it starts the agent.
 pub struct AgentDependencies {
     /// The gossip pool. Its sockets are bound, but it does not answer yet.
     pub gossip: Arc<Gossip>,

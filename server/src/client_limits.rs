@@ -13,7 +13,7 @@ use tokio::time::Instant;
 /// requests.
 const LOG_PAUSE: Duration = Duration::from_secs(10);
 
-/// What a server does with requests above the rate (`limits.request_limits.mode`).
+/// The way in which a server handles requests above the rate (`limits.request_limits.mode`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum LimitMode {
     /// There is no rate limit.
@@ -28,7 +28,7 @@ pub enum LimitMode {
 /// Values of [`ClientLimits`].
 #[derive(Debug, Clone, PartialEq)]
 pub struct ClientLimitSettings {
-    /// What the server does with requests above the rate.
+    /// The way in which the server handles requests above the rate.
     pub mode: LimitMode,
     /// Rate of reads; `None` if it is unlimited.
     pub reads: Option<Rate>,

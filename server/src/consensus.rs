@@ -172,7 +172,7 @@ pub struct ServerReport {
     pub fresh: bool,
 }
 
-/// What a server reports about itself.
+/// A server's report about itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServerStats {
     /// Id of the server.

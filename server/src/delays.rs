@@ -13,7 +13,7 @@ const DELAY_MIN: Duration = Duration::from_millis(50);
 /// Number of delays that are remembered.
 const DELAYS_MAX: usize = 128;
 
-/// What a request has to wait for.
+/// The reason why a request waits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DelayCause {
     /// The log was being written to the disk.

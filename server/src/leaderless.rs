@@ -103,7 +103,7 @@ struct Reminder {
     warned: bool,
 }
 
-/// What to log about the missing leader now.
+/// The message about the missing leader that is due now.
 #[derive(Debug, PartialEq, Eq)]
 enum Report {
     Nothing,

@@ -33,7 +33,7 @@ pub(crate) enum Input {
     Bytes(Bytes),
 }
 
-/// What happens to a started program when this process dies.
+/// The effect of this process's death on a started program.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OrphanPolicy {
     /// The kernel kills the program, so that it does not keep running without supervision.

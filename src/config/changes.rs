@@ -86,7 +86,7 @@ const SHOWN: &[&str] = &[
     "telemetry.metrics_prefix",
 ];
 
-/// What requests a reload.
+/// The origin of a reload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Trigger {
     /// An operator, with a signal, a command or over HTTP.
@@ -95,7 +95,7 @@ pub(crate) enum Trigger {
     Files,
 }
 
-/// What happens to a changed setting.
+/// The effect of changing a setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Effect {
     /// The reload applies it.

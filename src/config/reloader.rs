@@ -56,8 +56,8 @@ pub(crate) struct ReloadedConfig {
     warnings: Vec<String>,
 }
 
-/// What the agent was started with. A reload reads the same sources again, and compares the
-/// settings.
+/// The sources and settings of the agent's start. A reload reads the same sources again, and
+/// compares the settings.
 pub(crate) struct StartupConfig {
     pub(crate) given: ParsedArgs,
     pub(crate) machine: Machine,

@@ -39,7 +39,7 @@ pub(super) struct Line {
     pub(super) text: String,
 }
 
-/// What an output has to do next.
+/// The next step of an output.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Batch {
     pub(super) reopen: bool,

@@ -44,7 +44,7 @@ const SPREAD: Duration = Duration::from_secs(3_600);
 /// A certificate with its key, as stored in the data directory.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct StoredCertificate {
-    /// What was requested: the name of the node, and additional names and addresses.
+    /// The contents of the request: the name of the node, and additional names and addresses.
     node: Name,
     names: CertificateNames,
     key_pem: Name,

@@ -219,7 +219,7 @@ impl Session {
     }
 }
 
-/// What happened after the leader was killed.
+/// The events after the leader was killed.
 struct Election {
     /// Time until another server led.
     took: Duration,

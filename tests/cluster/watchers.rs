@@ -68,7 +68,7 @@ impl Subject {
     }
 }
 
-/// What a watcher has observed.
+/// The observations of a watcher.
 #[derive(Debug, Default)]
 struct Seen {
     last: BTreeMap<String, u64>,

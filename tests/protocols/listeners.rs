@@ -1,4 +1,4 @@
-//! What the listeners of all adapters share: namespaces, tokens, TLS, limits and metrics.
+//! The features that the listeners of all adapters share: namespaces, tokens, TLS, limits and metrics.
 
 use std::net::TcpStream;
 use std::path::Path;

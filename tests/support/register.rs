@@ -5,7 +5,7 @@
 
 use std::collections::HashSet;
 
-/// What a client did, with the result if there was a response.
+/// An action of a client, with the result if there was a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Action {
     /// The client read this value. `None` means that the key did not exist.

@@ -1,4 +1,4 @@
-//! What the agent gives to an adapter.
+//! The settings, listeners and services that the agent gives to an adapter.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;

@@ -18,13 +18,13 @@ pub struct ClusterSettings {
     /// Maximum age of the stored answers that a client agent returns while no server can be
     /// reached. 0 if the agent stores none.
     pub last_known_good_max_age: Duration,
-    /// What a client agent stores for the time in which no server can be reached.
+    /// The answers that a client agent stores for the time in which no server can be reached.
     pub last_known: LastKnownSettings,
     /// Settings of access control.
     pub acl: AclSettings,
 }
 
-/// What a client agent stores for the time in which no server can be reached.
+/// The answers that a client agent stores for the time in which no server can be reached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LastKnownSettings {
     /// Limits for the answers about services and nodes.

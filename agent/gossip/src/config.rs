@@ -154,7 +154,7 @@ pub enum GossipError {
     Keyring {
         /// Path of the file.
         path: PathBuf,
-        /// What is wrong with the file.
+        /// The problem with the file.
         why: String,
     },
     /// The node's name and tags are too large. Every other member must store and send them, so

@@ -35,7 +35,7 @@ const CLOSED_GRACE: Duration = Duration::from_secs(1);
 /// bytes. Most requests are smaller.
 const PEEK_BYTES: usize = 4_096;
 
-/// What a connection is doing.
+/// The current activity of a connection.
 #[derive(Debug, Default)]
 pub struct Activity {
     /// Number of requests that are being answered.

@@ -29,7 +29,7 @@ use crate::definition::Database;
 /// User name that checks send when they try to log in. No such user needs to exist.
 const USER: &str = "muster";
 
-/// What the response of a database shows: the status of the check, and a text for its output.
+/// The meaning of a database's response: the status of the check, and a text for its output.
 type Finding = (Status, String);
 
 /// Returns the finding for a database that works.

@@ -35,7 +35,7 @@ use crate::local::status::output;
 /// Maximum number of redirects to follow, as in Go's client.
 const REDIRECTS_MAX: usize = 10;
 
-/// What all HTTP checks of the node have in common. Connections are not reused.
+/// The parts that all HTTP checks of the node share. Connections are not reused.
 #[derive(Debug)]
 pub(super) struct Client {
     dialer: Arc<Dialer>,

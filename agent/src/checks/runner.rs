@@ -69,7 +69,7 @@ struct Runner {
     first_results: Option<FirstResults>,
 }
 
-/// What all probes of the node share.
+/// The resources that all probes of the node share.
 #[derive(Clone)]
 struct ProbeClients {
     dialer: Arc<Dialer>,

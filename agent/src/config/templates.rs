@@ -12,7 +12,7 @@ use template::{Host, Template};
 pub struct TemplateSettings {
     /// The templates. Each has its own destination.
     pub definitions: Vec<Arc<TemplateDefinition>>,
-    /// What templates know about this node.
+    /// The facts about this node that templates can use.
     pub host: Arc<Host>,
 }
 

@@ -48,7 +48,7 @@ impl JobPlace {
     }
 }
 
-/// What to run.
+/// The program to run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Program {
     /// A line for the shell.

@@ -34,7 +34,7 @@ const READS_MAX: usize = 8_192;
 /// slightly different times.
 const ROUND_SLACK: Duration = Duration::from_millis(10);
 
-/// What the templates need from the rest of the agent.
+/// The parts of the agent that templates need.
 pub(crate) struct TemplateSources {
     pub(crate) config: Arc<Config>,
     pub(crate) settings: watch::Receiver<Arc<ReloadableSettings>>,

@@ -29,7 +29,7 @@ pub struct InstallOptions {
     pub staged_suffix: String,
 }
 
-/// What has happened to a rendered file.
+/// The result of installing a rendered file.
 #[derive(Debug, Default)]
 pub struct Installation {
     /// Whether the destination was replaced.

@@ -29,7 +29,7 @@ pub struct TemplateError {
     pub name: String,
     /// Line in the template, beginning at 1.
     pub line: usize,
-    /// What is wrong.
+    /// The problem.
     pub cause: String,
 }
 
@@ -47,7 +47,7 @@ impl TemplateError {
 pub struct Rendering {
     /// The output, or why there is none.
     pub outcome: Outcome,
-    /// What the template has read, in order, each with a label such as `service(web)`.
+    /// The reads of the template, in order, each with a label such as `service(web)`.
     pub reads: Vec<(Read, String)>,
     /// Whether the template has read a secret file. Labels and errors never quote its content.
     pub is_secret: bool,

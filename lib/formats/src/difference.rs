@@ -22,7 +22,7 @@ pub struct Version<'a> {
     pub content: &'a [u8],
 }
 
-/// What differs between two contents. Unless their bytes are equal, it has lines or a note.
+/// The difference between two contents. Unless their bytes are equal, it has lines or a note.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Difference {
     /// The changed lines as a unified diff, in UTF-8 and with `\n` as the end of each line.

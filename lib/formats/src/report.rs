@@ -16,7 +16,7 @@ pub struct Problem {
     pub line: u32,
     /// Number of the character within the line, from 1.
     pub column: u32,
-    /// What is wrong. It never repeats a part of the content.
+    /// The problem. It never repeats a part of the content.
     pub text: String,
 }
 

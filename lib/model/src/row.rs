@@ -307,7 +307,7 @@ pub struct SessionV1 {
     /// Lock-delay in nanoseconds, as the client gave it. If it is longer than 60 s, only 60 s are
     /// used.
     pub lock_delay_ns: u64,
-    /// What happens to the session's keys when the session ends.
+    /// The effect of the session's end on its keys.
     pub behavior: SessionBehavior,
     /// Time to live as the client wrote it; empty if none.
     pub ttl: Name,

@@ -11,7 +11,7 @@ use x509_parser::time::ASN1Time;
 /// So certificates that live for days and are renewed in time cause none.
 const WARNING_PERIOD: Duration = Duration::from_secs(30 * 24 * 3_600);
 
-/// What a certificate is used for.
+/// The purpose of a certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CertificateRole {
     /// This agent shows it to its peers.
@@ -23,7 +23,7 @@ pub enum CertificateRole {
 /// The period in which a certificate that this agent depends on is valid.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Lifetime {
-    /// What the certificate is used for.
+    /// The purpose of the certificate.
     pub role: CertificateRole,
     /// Start of the period, since the Unix epoch.
     pub begins: Duration,

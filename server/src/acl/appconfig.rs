@@ -22,7 +22,7 @@ use state::{State, query};
 
 use super::Subject;
 
-/// What a token may do with the files of one namespace.
+/// A token's permissions for the files of one namespace.
 pub(crate) struct AppPermissions<'a> {
     pub(crate) subject: &'a Subject,
     pub(crate) state: &'a State,

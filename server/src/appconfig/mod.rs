@@ -1,4 +1,4 @@
-//! What servers do for the configuration centre besides applying its commands. [`crate::endpoint`]
+//! The work of servers for the configuration centre besides applying its commands. [`crate::endpoint`]
 //! calls these parts, and [`crate::acl`] checks the permissions.
 //!
 //! Plain text of secret files exists only in requests and replies. The leader encrypts it before it

@@ -22,7 +22,7 @@ pub(super) struct Candidate {
     pub(super) address: SocketAddr,
 }
 
-/// What this server concludes from gossip's members: whether enough servers are known, and which of
+/// This server's conclusion from gossip's members: whether enough servers are known, and which of
 /// them creates the first Raft configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum GossipView {
@@ -88,7 +88,7 @@ pub(super) fn view(us: NodeId, datacenter: &str, expect: u32, members: &Members)
     }
 }
 
-/// What to do after all candidates, including this server, have been asked.
+/// The next step after all candidates, including this server, have been asked.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Decision {
     /// Create the first Raft configuration now.

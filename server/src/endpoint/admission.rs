@@ -36,7 +36,7 @@ pub(crate) enum RequestClass {
     /// Requests about sessions and leases, commands of operators, and status requests. Agents use
     /// the responses to status requests to choose a server.
     Session,
-    /// What agents write by themselves: their services, and the results of health checks.
+    /// The writes that agents make by themselves: their services, and the results of health checks.
     Agent,
     /// All other writes.
     Write,

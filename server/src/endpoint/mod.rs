@@ -524,7 +524,7 @@ impl Endpoint {
     }
 }
 
-/// What this server remembers about a blocking read while it makes several attempts to answer it.
+/// The state of a blocking read while this server makes several attempts to answer it.
 /// Other servers may handle some of these attempts.
 #[derive(Debug, Default)]
 struct ReadProgress {

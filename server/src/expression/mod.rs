@@ -28,7 +28,7 @@ pub(crate) struct ExpressionError {
     why: String,
 }
 
-/// What the expressions of a text can refer to.
+/// The values that the expressions of a text can refer to.
 pub(crate) trait Variables {
     /// Returns the value of a variable, or `None` if there is no such variable.
     fn variable(&self, name: &str) -> Option<&str>;

@@ -53,7 +53,7 @@ pub(crate) struct QueryRunner<'a> {
     /// Name of this datacenter.
     pub(crate) datacenter: &'a str,
     pub(crate) datacenters: &'a dyn Datacenters,
-    /// What the token of the request may do.
+    /// The permissions of the request's token.
     pub(crate) subject: Subject,
     /// Resolves the tokens that queries contain.
     pub(crate) resolver: &'a Resolver,

@@ -32,9 +32,9 @@ pub enum StartError {
     Damaged {
         /// The file.
         path: PathBuf,
-        /// What is wrong with the file.
+        /// The problem with the file.
         what: String,
-        /// What the operator can do.
+        /// Advice for the operator.
         remedy: &'static str,
     },
     /// A newer release wrote the file.

@@ -84,7 +84,7 @@ impl fmt::Debug for RaftId {
     }
 }
 
-/// What the Raft configuration stores about a server in addition to its id.
+/// The data about a server that the Raft configuration stores in addition to its id.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct RaftNode {
     /// Name of the node.

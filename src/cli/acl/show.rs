@@ -77,7 +77,7 @@ pub(super) struct Permissions {
     pub(super) templated_policies: Vec<TemplatedPolicy>,
 }
 
-/// What `-meta` shows.
+/// The fields that `-meta` shows.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 pub(super) struct Meta {

@@ -24,7 +24,7 @@ const MANIFEST_BYTES_MAX: u64 = 256 << 20;
 /// Most characters of a name that [`plain_name`] returns.
 const PLAIN_NAME_MAX: usize = 100;
 
-/// What the manifest says about one file.
+/// The manifest's entry for one file.
 #[derive(Clone, Default, Deserialize, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct ManifestEntry {

@@ -94,7 +94,7 @@ pub(super) fn describe_client(api: &mut Api) -> CommandResult {
     Ok(())
 }
 
-/// What a stream follows, and what it has delivered.
+/// The files that a stream follows, and those that it has delivered.
 #[derive(Default)]
 struct Subscription {
     apps: Vec<String>,

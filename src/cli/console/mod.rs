@@ -1,4 +1,4 @@
-//! What all commands need from their terminal: flags, input, output and signals.
+//! Flags, input, output and signals: the parts of the terminal that all commands need.
 
 pub(crate) mod flags;
 pub(crate) mod input;

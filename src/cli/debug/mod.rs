@@ -52,7 +52,7 @@ An interrupt ends the command early, and saves what it has collected.
     run,
 };
 
-/// What can be collected, with Consul's names.
+/// The kinds of data that can be collected, with Consul's names.
 const TARGETS: [&str; 6] = ["metrics", "logs", "pprof", "host", "agent", "members"];
 
 /// Shortest time to collect data, as in Consul.

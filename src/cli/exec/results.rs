@@ -39,7 +39,7 @@ fn meaning(key: &str) -> Option<(KeyKind, &str)> {
 /// Longest line that is kept until its end has arrived, in bytes.
 const LINE_BYTES_MAX: usize = 64 << 10;
 
-/// What the nodes have reported so far.
+/// The reports of the nodes so far.
 #[derive(Debug, Default)]
 struct Tally {
     acknowledged: usize,

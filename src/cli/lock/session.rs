@@ -18,7 +18,7 @@ const TTL: Duration = Duration::from_secs(15);
 /// Pause before a failed renewal is retried.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// What happens to the keys of a session when it ends.
+/// The effect of a session's end on its keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::cli) enum Behavior {
     Release,

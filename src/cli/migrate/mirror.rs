@@ -48,7 +48,7 @@ pub(super) struct SourceInstance {
     pub(super) weight: u16,
     /// All its metadata. The pairs that Consul's rules forbid are left out.
     pub(super) metadata: NameMap,
-    /// What the adapter of the source's protocol needs in addition; may be empty. It becomes the notes
+    /// Further data that the adapter of the source's protocol needs; may be empty. It becomes the notes
     /// of the check [`MIRROR_CHECK`].
     pub(super) record: String,
 }

@@ -19,7 +19,7 @@ pub(super) struct Source {
     pub(super) run: fn(&ParsedArgs, &SourceAddress, Mode) -> CommandResult,
 }
 
-/// What the command does with a source.
+/// The command's action for a source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Mode {
     Copy,

@@ -1,4 +1,4 @@
-//! What is known about the cluster: the agent's last responses, and the changes between them.
+//! The known state of the cluster: the agent's last responses, and the changes between them.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What the user has chosen to see, and the keys that change it.
+//! The view that the user has chosen, and the keys that change it.
 
 use super::tables::Tab;
 

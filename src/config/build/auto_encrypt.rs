@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::tls;
 use crate::config::tree::Tree;
 
-/// What a client agent wants in its certificate, in addition to the name of its node.
+/// The names that a client agent wants in its certificate, in addition to the name of its node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CertificateNames {
     /// DNS names.

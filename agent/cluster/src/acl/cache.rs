@@ -1,4 +1,4 @@
-//! What the servers said about tokens (no I/O).
+//! Caches the servers' answers about tokens (no I/O).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ const UNKNOWN_TTL: Duration = Duration::from_secs(5);
 /// Minimum time between two requests about the same known token while no server responds.
 const RETRY: Duration = Duration::from_secs(5);
 
-/// What the servers said about a token.
+/// The servers' answer about a token.
 #[derive(Debug, Clone)]
 pub(super) enum TokenState {
     /// The token exists.

@@ -1,4 +1,4 @@
-//! What the token of a request may do.
+//! The permissions of a request's token.
 
 use std::sync::Arc;
 

@@ -11,7 +11,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::hash::hash_text;
 
-/// What a client says about its copy of a file.
+/// A client's description of its copy of a file.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct KnownFile {
     /// Number of the release; 0 if the client does not name it.

@@ -11,7 +11,7 @@ use super::subscribers::SubscriberGuard;
 use super::{FileClient, FileFollower, files_of};
 use crate::view::{ViewAnswer, ViewError};
 
-/// What a client knows about a file, and how long it waits for something else.
+/// The version of a file that a client knows, and how long it waits for another one.
 #[derive(Debug, Clone, Copy)]
 pub struct PollCondition {
     /// The index of the client's last answer.

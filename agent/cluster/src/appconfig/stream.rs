@@ -32,7 +32,7 @@ const HEARTBEAT: Duration = Duration::from_secs(10);
 /// Number of first reads that a new stream sends at the same time.
 const FIRST_READS_MAX: usize = 32;
 
-/// What a stream follows.
+/// The files that a stream follows.
 #[derive(Debug, Clone, Default)]
 pub struct StreamRequest {
     /// The variant of all files.

@@ -23,7 +23,7 @@ pub struct FakeHistory {
     state: Arc<Mutex<HistoryState>>,
 }
 
-/// What the servers of a [`FakeHistory`] know.
+/// The data on the servers of a [`FakeHistory`].
 #[derive(Default)]
 pub struct HistoryState {
     /// The current revision.

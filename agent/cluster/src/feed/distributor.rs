@@ -65,7 +65,7 @@ struct Subscriber {
     waker: Option<Waker>,
 }
 
-/// What a subscriber must do next.
+/// The next step of a subscriber.
 #[derive(Debug)]
 pub(super) enum NextStep {
     /// Wait until its waker is called.

@@ -37,7 +37,7 @@ const WAIT: Duration = Duration::from_secs(8);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(2);
 
-/// What subscribers must have in common to share a read.
+/// The properties that subscribers must have in common to share a read.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FeedScope {
     /// Datacenter to ask; empty for ours.

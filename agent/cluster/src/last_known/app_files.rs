@@ -1,4 +1,4 @@
-//! What is special about the answers with configuration files (no I/O).
+//! Special rules for the answers with configuration files (no I/O).
 
 use std::sync::Arc;
 

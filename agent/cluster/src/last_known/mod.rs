@@ -78,7 +78,7 @@ const SEARCH_TIME: Duration = Duration::from_secs(2);
 /// Maximum age of an answer that is returned while a server may still respond.
 const RECENT: Duration = Duration::from_secs(600);
 
-/// What the agent answers while no server can be reached.
+/// The answers that the agent gives while no server can be reached.
 #[derive(Clone)]
 pub enum OutagePolicy {
     /// Answers that are still in memory from recent requests.
@@ -98,7 +98,7 @@ pub enum AnswerWithOrigin<T> {
     LastKnown(Reply),
 }
 
-/// What a read expects of a last known answer.
+/// The conditions that a last known answer must meet for a read.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ReadBounds {
     /// For a blocking read: an answer with an index above this one is returned at once.

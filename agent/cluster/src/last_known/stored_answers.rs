@@ -31,7 +31,7 @@ const REPEAT_UNINDEXED_MS: u64 = 5_000;
 /// every two and a half minutes.
 const EMPTY_AGE_MAX_MS: u64 = 300_000;
 
-/// What the agent knows about an answer, apart from its rows.
+/// The properties of an answer, apart from its rows.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct AnswerInfo {
     /// Index of the answer.

@@ -23,7 +23,7 @@ use model::rpc::{ClientProtocol, Op, Request};
 pub use self::keeper::{HeldLease, LeaseKeeper, Renewal};
 pub use self::writer::InstanceWriter;
 
-/// What the requests have in common that can be sent together.
+/// The properties that requests must have in common to be sent together.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ClientScope {
     /// The protocol of the clients.

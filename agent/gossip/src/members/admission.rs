@@ -29,7 +29,7 @@ const NEW_PER_SENDER: u32 = 200;
 /// long.
 const WARY_FOR: Duration = Duration::from_secs(60);
 
-/// What is known about the current packet, and the limits for new nodes.
+/// Facts about the current packet, and the limits for new nodes.
 #[derive(Debug)]
 pub(super) struct Admission {
     /// Networks in which the addresses of members must lie. An empty list allows all addresses.

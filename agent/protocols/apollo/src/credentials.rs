@@ -13,7 +13,7 @@ use crate::error::{ApolloError, ApolloResult};
 /// A signature is refused if its time differs from ours by this many milliseconds.
 const SKEW_MS: u64 = 60_000;
 
-/// What a request presents as proof of its sender.
+/// The credentials that a request presents as proof of its sender.
 pub(crate) enum Credentials {
     None,
     Token(Name),

@@ -26,7 +26,7 @@ use crate::messages::ResponseHeader;
 /// The requests or the responses of a streaming method.
 pub(crate) type Messages<T> = BoxStream<'static, EtcdResult<T>>;
 
-/// What a client has shown to identify itself. `auth::identify` turns it into a token.
+/// The credentials that a client has shown. `auth::identify` turns them into a token.
 #[derive(Default)]
 pub(crate) struct Credentials<'a> {
     /// The metadata `token`, or else the header `authorization`.

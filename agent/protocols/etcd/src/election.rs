@@ -164,7 +164,7 @@ impl Drop for Candidacy<'_> {
     }
 }
 
-/// What an observer knows about an election.
+/// The state of an election, as an observer knows it.
 #[derive(Default)]
 struct ElectionState {
     /// The revision of `candidates`. `None` if they must be read.

@@ -1,4 +1,5 @@
-//! What the calls of one listener share. For its clients, a listener is a member of an etcd cluster.
+//! The state that the calls of one listener share. For its clients, a listener is a member of an
+//! etcd cluster.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};

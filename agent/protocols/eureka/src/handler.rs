@@ -44,7 +44,7 @@ impl HttpHandler for EurekaHandler {
     }
 }
 
-/// What is known about a request once its token is checked.
+/// The facts about a request that are known once its token is checked.
 struct CheckedRequest {
     sender: Sender,
     caller: Arc<Caller>,

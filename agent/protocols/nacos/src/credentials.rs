@@ -16,7 +16,7 @@ use crate::fields::Fields;
 /// Largest difference between the time in a signature and our clock.
 const SIGNATURE_AGE_MAX: Duration = Duration::from_secs(15 * 60);
 
-/// What a client presents with a request.
+/// The credentials that a client presents with a request.
 pub(crate) enum Credentials {
     None,
     Token(Name),

@@ -49,7 +49,7 @@ async fn until(local: &LocalRegistry, status: Status, output: &str) {
     found.unwrap_or_else(|_| panic!("never {output:?}, but {:?}", local.check("x")));
 }
 
-/// What the servers know about node `n2`, with the index of the last change.
+/// The servers' data about node `n2`, with the index of the last change.
 type Node = Arc<Mutex<(u64, Result<Vec<Arc<CheckV1>>, RpcError>)>>;
 
 fn answer(node: &Node, request: &Request) -> RpcResult {

@@ -6,7 +6,7 @@ use super::*;
 use crate::checks::fake::{TlsServer, serve_one};
 use crate::checks::stream::Stream;
 
-/// What the server of a test responds: the headers, the body, and the trailers.
+/// The response of a test's server: the headers, the body, and the trailers.
 #[derive(Debug, Clone, Copy)]
 struct Script {
     headers: &'static [(&'static str, &'static str)],

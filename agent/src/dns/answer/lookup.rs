@@ -8,7 +8,7 @@ use model::namespace::check_name;
 
 use crate::dns::message::query::kind;
 
-/// What a name refers to. All strings are in lower case.
+/// The object that a name refers to. All strings are in lower case.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Lookup {
     /// A node, by its name, its id, or a prefix of its id.

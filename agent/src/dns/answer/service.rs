@@ -85,7 +85,7 @@ pub(crate) fn is_usable(instance: &Instance, only_passing: bool) -> bool {
     })
 }
 
-/// What the records of all instances in an answer have in common.
+/// The properties that the records of all instances in an answer have in common.
 pub(crate) struct AnswerContext {
     /// TTL in seconds.
     pub(crate) ttl: u32,

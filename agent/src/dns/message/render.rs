@@ -140,7 +140,7 @@ fn set_truncated(out: &mut [u8]) {
     }
 }
 
-/// What a message contains in addition to its answers.
+/// The parts of a message in addition to its answers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Extras {
     /// The authority section and all additional records.

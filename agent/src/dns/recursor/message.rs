@@ -29,7 +29,7 @@ pub(super) struct OutgoingQuery {
     transport: Transport,
 }
 
-/// What a packet from a recursor means for a question.
+/// The meaning of a recursor's packet for a question.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verdict {
     /// The packet does not belong to the question.

@@ -47,7 +47,7 @@ impl From<DefinitionError> for ApiError {
     }
 }
 
-/// What a `GET` request below `/v1/query/` asks for. Each variant holds the id or name of a
+/// The subject of a `GET` request below `/v1/query/`. Each variant holds the id or name of a
 /// prepared query. A name may contain slashes.
 #[derive(Debug, PartialEq, Eq)]
 enum QueryTarget<'a> {

@@ -37,7 +37,7 @@ struct ChangeStream {
     leaderless_ms_max: Option<u64>,
 }
 
-/// What the lines of a stream contain.
+/// The contents of a stream's lines.
 struct LineFormat {
     datacenter: Name,
     namespace: Name,

@@ -14,7 +14,7 @@ thread_local! {
     static DEFAULT: Name = DEFAULT_NAMESPACE.into();
 }
 
-/// What a route does with a namespace other than `default`.
+/// The way in which a route handles a namespace other than `default`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum NamespaceUse {
     /// Refuses it, because the route's data exists only in `default`. Ignoring the namespace would

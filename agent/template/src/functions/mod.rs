@@ -44,7 +44,7 @@ pub(crate) struct Function {
     pub(crate) implementation: Implementation,
 }
 
-/// What a function does. All but `Plain` need the evaluator.
+/// The implementation of a function. All but `Plain` need the evaluator.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Implementation {
     Plain(Run),

@@ -39,7 +39,7 @@ pub(crate) fn parse(source: &str, options: &Options) -> ParseResult<Tree> {
     }
 }
 
-/// What the actions of one template may refer to.
+/// The names that the actions of one template may refer to.
 struct Scope<'a> {
     variables: Vec<&'a str>,
     /// Number of enclosing `range` bodies.

@@ -114,7 +114,7 @@ impl Resource {
     }
 }
 
-/// What a request does with an object.
+/// The kind of access that a request needs to an object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Access {
     /// Reads one object.
@@ -162,7 +162,7 @@ pub struct Decision {
     pub policy: Name,
 }
 
-/// What a token may do in one namespace. A new authority is for `default`; see
+/// The permissions of a token in one namespace. A new authority is for `default`; see
 /// [`Authority::in_namespace`].
 #[derive(Debug, Clone)]
 pub struct Authority {

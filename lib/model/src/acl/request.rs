@@ -297,8 +297,8 @@ pub struct ExpandedToken {
     pub roles: Vec<Arc<AclRoleV1>>,
 }
 
-/// What a token may do: its policies in this datacenter, and the default for everything without a
-/// rule.
+/// The permissions of a token: its policies in this datacenter, and the default for everything
+/// without a rule.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AclIdentity {
     /// Accessor id of the token.
@@ -323,7 +323,7 @@ pub struct AclReplication {
     pub running: bool,
     /// The primary datacenter; empty if replication is off.
     pub source: Name,
-    /// What is replicated: `policies` or `tokens`. Empty if replication is off.
+    /// The objects that are replicated: `policies` or `tokens`. Empty if replication is off.
     pub kind: Name,
     /// Index of the primary datacenter up to which policies are replicated.
     pub policies_index: u64,

@@ -14,7 +14,7 @@ pub(crate) const RULES_BYTES_MAX: usize = 512 << 10;
 /// Maximum number of unknown rules and settings that get a warning of their own.
 const WARNINGS_MAX: usize = 20;
 
-/// What a rule allows.
+/// The access that a rule allows.
 ///
 /// If several policies have rules for the same object, the strongest level counts. The variants are
 /// ordered from the weakest to the strongest.
@@ -103,7 +103,7 @@ pub struct ListedRule<'a> {
     pub prefix: bool,
     /// Empty if the resource has no names.
     pub name: &'a str,
-    /// What the rule allows.
+    /// The access that the rule allows.
     pub level: Level,
 }
 

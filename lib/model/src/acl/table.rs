@@ -9,7 +9,7 @@ use super::rules::{Level, NamespaceBlock};
 use crate::id::Name;
 use crate::text::duration::quote;
 
-/// What a rule says, and where it comes from.
+/// The decision of a rule, and its origin.
 #[derive(Debug, Clone)]
 pub(super) struct MergedRule {
     pub(super) level: Level,

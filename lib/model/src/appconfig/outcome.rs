@@ -1,4 +1,4 @@
-//! What a command of the configuration centre did, or why it was rejected.
+//! The effect of a command of the configuration centre, or the reason why it was rejected.
 
 use std::fmt;
 
@@ -85,7 +85,7 @@ pub struct FormatProblemV1 {
     pub line: u32,
     /// Number of the character within the line, from 1.
     pub column: u32,
-    /// What is wrong.
+    /// The problem.
     pub text: String,
 }
 

@@ -44,7 +44,7 @@ pub enum AppReply {
     DataKeys(Vec<DataKeySummary>),
     /// The result of a write or of its dry run.
     Written {
-        /// What the write changed.
+        /// The changes that the write made.
         outcome: AppOutcomeV1,
         /// Problems of contents that were accepted nevertheless, such as drafts.
         problems: Vec<FormatProblemV1>,

@@ -16,7 +16,7 @@ use crate::rpc::Op;
 pub enum AppOp {
     /// Reads tables, and can block.
     Read {
-        /// What to read.
+        /// The data to read.
         read: AppRead,
         /// The server first waits until it has applied the log up to this index; 0 if it need not.
         /// So a stale read sees a change that the client has already heard of.

@@ -17,7 +17,7 @@ pub enum NamespaceCommandV1 {
     Delete(Name),
 }
 
-/// What an operator sets for a namespace. A limit that is `None` keeps its value, so that clients
+/// The settings of a namespace. A limit that is `None` keeps its value, so that clients
 /// which know only Consul's fields do not reset it.
 #[expect(missing_docs, reason = "see `NamespaceV1` and `NamespaceLimitsV1`")]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]

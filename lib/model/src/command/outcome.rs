@@ -19,7 +19,7 @@ pub enum Outcome {
     Rejected(Rejection),
     /// Results of a transaction. If there are errors, nothing was changed.
     Txn(TxnOutcomeV1),
-    /// What a command of the configuration centre changed.
+    /// The changes that a command of the configuration centre made.
     AppConfig(Box<AppOutcomeV1>),
     /// Results of a transaction on ranges of keys.
     RangeTxn(Box<RangeTxnOutcomeV1>),

@@ -1,5 +1,5 @@
-//! What the leader must know about a command before it proposes it. The matches have no wildcards,
-//! so a new command does not compile until it states its properties.
+//! The properties of a command that the leader needs before it proposes it. The matches have no
+//! wildcards, so a new command does not compile until it states its properties.
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use super::{

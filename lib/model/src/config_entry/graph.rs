@@ -115,7 +115,7 @@ type KnownEntries = BTreeMap<(ConfigKind, String), Option<Rc<ConfigEntry>>>;
 /// The protocol of a chain, a target in it, and whether the target is only used after a failure.
 type ResolvedTarget = (String, Target, bool);
 
-/// What gateways need to know about the chain of a service.
+/// The facts about the chain of a service that gateways need.
 struct ChainSummary {
     protocol: String,
     /// Whether the chain has neither a router nor a splitter for the service itself.

@@ -13,11 +13,11 @@ use crate::id::Name;
 pub struct EtcdCaller<'a> {
     /// Secret of the ACL token that limits the client; empty for the anonymous token.
     pub secret: &'a str,
-    /// What shows the client to be an etcd user.
+    /// The proof that the client is an etcd user.
     pub proof: EtcdProof<'a>,
 }
 
-/// What shows a client to be an etcd user.
+/// The proof that a client is an etcd user.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum EtcdProof<'a> {
     /// The client has shown nothing.

@@ -7,7 +7,7 @@ use crate::acl::Access;
 use crate::range::{KeyRangeV1, RangeEndV1};
 use crate::row::EtcdPermissionV1;
 
-/// What all roles of a user allow together.
+/// The permissions of all roles of a user together.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EtcdPermissions {
     /// The keys that the user may read.

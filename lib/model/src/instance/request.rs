@@ -18,7 +18,7 @@ pub enum InstanceOp {
     /// Reads instances of all protocols, as far as the token may
     /// ([`CatalogInstance::is_readable`]). Returns an [`InstanceReply`].
     Read {
-        /// What to read.
+        /// The data to read.
         read: InstanceRead,
         /// A server that has not applied this index first catches up with the leader. 0 for reads
         /// through the view.

@@ -10,7 +10,7 @@ use crate::id::LogIndex;
 use crate::row::KvV1;
 use crate::rpc::RpcError;
 
-/// What a [`RangeTxnV1`](super::RangeTxnV1) has done.
+/// The result of a [`RangeTxnV1`](super::RangeTxnV1).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RangeTxnOutcomeV1 {
     /// The current revision after the transaction: the index of its log entry if it changed a key.

@@ -85,7 +85,7 @@ pub struct RangeReadV1 {
     pub sort: SortFieldV1,
     /// Whether the highest field comes first.
     pub descending: bool,
-    /// What the result contains.
+    /// The contents of the result.
     pub content: RangeContentV1,
     /// Filters rows by their create index.
     pub created: IndexBoundsV1,
@@ -104,7 +104,7 @@ pub enum SortFieldV1 {
     Value,
 }
 
-/// What a read returns in addition to the number of keys.
+/// The data that a read returns in addition to the number of keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum RangeContentV1 {
     /// Whole rows.
@@ -137,7 +137,7 @@ pub struct RangePutV1 {
     pub returns_previous: bool,
 }
 
-/// What a put does with the client lease of its key.
+/// The effect of a put on the client lease of its key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum PutLeaseV1 {
     /// The key belongs to no lease afterwards.

@@ -37,7 +37,8 @@ pub enum InstanceStatusV1 {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct InstanceWeightV1(pub u64);
 
-/// What an operator has set for an instance. New registrations of the client do not change it.
+/// The values that an operator has set for an instance. New registrations of the client do not
+/// change them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InstanceOverrideV1 {
     /// Replaces the client's status, except that it makes no failed instance healthy.
@@ -48,8 +49,8 @@ pub struct InstanceOverrideV1 {
     pub metadata: NameMap,
 }
 
-/// What a client of Nacos or Eureka has registered. The weight and metadata of the instance's
-/// [`ServiceV1`](super::ServiceV1), and its checks, follow from this row.
+/// The values that a client of Nacos or Eureka has registered. The weight and metadata of the
+/// instance's [`ServiceV1`](super::ServiceV1), and its checks, follow from this row.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InstanceDetailsV1 {
     /// The instance.
@@ -70,7 +71,7 @@ pub struct InstanceDetailsV1 {
     pub record: Bytes,
     /// A registration with a lower number is outdated and leaves the instance as it is.
     pub version: u64,
-    /// What an operator has set; `None` if nothing.
+    /// The values that an operator has set; `None` if there are none.
     pub overrides: Option<Box<InstanceOverrideV1>>,
     /// Time of the first registration, in Unix milliseconds. For display only.
     pub registered_ms: u64,
@@ -87,7 +88,7 @@ pub struct InstanceDetailsV1 {
 pub struct KeptOverrideV1 {
     /// The instance, in lower case.
     pub key: InstanceKeyV1,
-    /// What the operator had set.
+    /// The values that the operator had set.
     pub overrides: InstanceOverrideV1,
     /// Cluster time in milliseconds from which the row no longer counts.
     pub until_ms: u64,

@@ -1,4 +1,4 @@
-//! What agents and servers must know about an operation without running it.
+//! The properties of an operation that agents and servers need without running it.
 
 use super::{Op, TxnOp};
 use crate::client_lease::LeaseOp;

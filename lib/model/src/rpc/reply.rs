@@ -195,7 +195,7 @@ pub struct LockQueue {
     pub waiters: Vec<SessionId>,
 }
 
-/// What one server knows about Raft and the keys of a namespace.
+/// One server's figures about Raft and the keys of a namespace.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServerStatus {
     /// Id of the cluster's certificate authority, if it has one.

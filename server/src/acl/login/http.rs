@@ -168,7 +168,7 @@ fn authorized(request: RequestBuilder, bearer: &str) -> RequestBuilder {
     if bearer.is_empty() { request } else { request.bearer_auth(bearer) }
 }
 
-/// What a server has responded.
+/// The response of a server.
 enum HttpOutcome {
     Json(Value),
     Redirect { status: StatusCode, location: String },

@@ -1,7 +1,7 @@
 //! Reads public keys from the servers that publish them, and the configuration of OpenID Connect
 //! providers.
 //!
-//! What they publish is kept for a while, and errors for a shorter time. Otherwise, each attempt to
+//! Their documents are kept for a while, and errors for a shorter time. Otherwise, each attempt to
 //! log in would cause a request, and anyone can try to log in.
 
 use std::collections::BTreeMap;
@@ -34,7 +34,7 @@ const PROVIDERS_MAX: usize = 64;
 /// Maximum number of servers that are asked at once.
 const REQUESTS_MAX: usize = 256;
 
-/// What each provider published when it was last read successfully.
+/// The documents of each provider, from its last successful read.
 static KNOWN: Mutex<ByProvider<ProviderMetadata>> = Mutex::new(BTreeMap::new());
 /// The error of the last failed read of each provider.
 static FAILED: Mutex<ByProvider<String>> = Mutex::new(BTreeMap::new());
@@ -44,7 +44,7 @@ static REQUESTS: SharedRequests<Provider, Result<ProviderMetadata, String>> =
 /// A value for each provider, with the time of reading in Unix milliseconds.
 type ByProvider<T> = BTreeMap<Provider, (u64, T)>;
 
-/// What a provider publishes.
+/// The documents that a provider publishes.
 #[derive(Clone)]
 struct ProviderMetadata {
     keys: Keys,

@@ -20,7 +20,7 @@ use model::{EventId, Name, NodeId, QueryId};
 
 use super::*;
 
-/// What a token must be able to do for an operation.
+/// The permissions that a token needs for an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Needs {
     /// Not even the token is checked.

@@ -16,7 +16,7 @@ use crate::acl::{PERMISSION_DENIED, rejected};
 pub(crate) struct Credentials<'a> {
     /// The auth method that has verified them.
     pub(crate) method: &'a AclAuthMethodV1,
-    /// What the method knows about the caller.
+    /// The facts about the caller that the method knows.
     pub(crate) attributes: &'a Attributes,
     /// Data that the caller gave, for the description of the token.
     pub(crate) meta: &'a NameMap,

@@ -55,7 +55,7 @@ pub(crate) struct WriteContext<'a> {
     pub(crate) rng: &'a Rng,
 }
 
-/// What to do for a valid request.
+/// The action for a valid request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Change {
     /// Propose this command, then return the object that this read finds.

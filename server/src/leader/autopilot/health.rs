@@ -105,7 +105,7 @@ impl Health {
     }
 }
 
-/// What to do with a voter that should become a learner.
+/// The next step for a voter that should become a learner.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Demotion {
     /// Turn the given server into a learner.

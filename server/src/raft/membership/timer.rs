@@ -21,7 +21,7 @@ use crate::raft::metrics::{RaftMetrics, RoleMetrics};
 use crate::raft::replication::inbound::Contact;
 use crate::raft::timing::Timing;
 
-/// What a server needs a timer for.
+/// The purpose of a server's timer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum TimerPurpose {
     /// The server leads, and there are no other servers.
@@ -47,7 +47,7 @@ impl TimerPurpose {
     }
 }
 
-/// What to do now, and when to decide again.
+/// The action for now, and the time of the next decision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct TimerPlan {
     /// Whether openraft's timer runs.

@@ -65,7 +65,7 @@ pub enum ResetError {
     Damaged {
         /// The file.
         path: PathBuf,
-        /// What is wrong with the file.
+        /// The problem with the file.
         what: String,
     },
 }

@@ -1,4 +1,4 @@
-//! What a server stores: the log, snapshots and the state machine.
+//! The storage of a server: the log, snapshots and the state machine.
 
 mod apply_thread;
 mod batch;

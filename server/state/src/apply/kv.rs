@@ -10,7 +10,7 @@ use super::ApplyContext;
 use crate::change::Table;
 use crate::kv_row::{KvNumbers, KvRow};
 
-/// What a command writes to a key.
+/// The data that a command writes to a key.
 #[derive(Clone, Copy)]
 pub(super) struct Put<'a> {
     pub(super) key: &'a [u8],

@@ -20,8 +20,8 @@ use crate::kv_row::KvRow;
 /// Bytes that each returned row counts in addition to key and value.
 const ROW_BYTES: usize = 64;
 
-/// What a transaction may still look at and return. Commands are rejected by it, so the way in which
-/// it counts can never change.
+/// The amount that a transaction may still look at and return. Commands are rejected by it, so the
+/// way in which it counts can never change.
 #[derive(Debug)]
 pub(crate) struct ReadBudget {
     rows: usize,

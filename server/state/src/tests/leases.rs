@@ -252,7 +252,7 @@ fn the_size_of_a_lease_in_a_snapshot_is_not_underestimated() {
     assert!(size <= Arc::new(row).snapshot_bytes() as u64, "{size}");
 }
 
-/// What a client expects, derived only from the commands and from the content of the catalog.
+/// The state that a client expects, derived only from the commands and from the content of the catalog.
 #[derive(Default)]
 struct Expected {
     /// The lease of each service and check.

@@ -16,7 +16,7 @@ use crate::fold::{fold, ip};
 pub struct WatchKey {
     /// Namespace that the read is in.
     pub namespace: Name,
-    /// What the read depends on.
+    /// The data that the read depends on.
     pub watched: WatchedData,
 }
 

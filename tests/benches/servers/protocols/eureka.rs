@@ -25,7 +25,7 @@ const INTERVAL: Duration = Duration::from_secs(30);
 const SETTLE: Duration = Duration::from_secs(3);
 const HEADERS: &str = "Accept: application/json\r\nAccept-Encoding: gzip\r\n";
 
-/// What a client does with the instance whose turn it is.
+/// A client's action for the instance whose turn it is.
 #[derive(Clone, Copy)]
 enum Step {
     Register,

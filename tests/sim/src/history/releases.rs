@@ -9,7 +9,7 @@ use model::row::AppFileIdV1;
 use model::rpc::Body;
 use state::State;
 
-/// What a client knows about the content of a release.
+/// A client's knowledge of the content of a release.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum KnownContent {
     /// The client has published or read these bytes.

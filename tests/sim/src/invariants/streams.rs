@@ -10,7 +10,7 @@ use model::row::KvV1;
 use model::{DEFAULT_NAMESPACE, LogIndex};
 use state::{Change, Row, State, Table};
 
-/// What a server has told a client about the history of keys.
+/// A server's statement to a client about the history of keys.
 pub(crate) enum Claim {
     /// The stream with this number got the changes of these ranges after an index.
     Changes { stream: usize, ranges: Vec<KeyRangeV1>, after: LogIndex, batch: ChangeBatch },

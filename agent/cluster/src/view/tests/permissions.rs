@@ -10,7 +10,7 @@ use crate::settings::{AclSettings, ClusterSettings};
 
 const TOKEN_TTL: Duration = Duration::from_secs(30);
 
-/// What the token of all requests may do.
+/// The permissions of the token of all requests.
 #[derive(Clone, Copy)]
 enum Token {
     Allowed,

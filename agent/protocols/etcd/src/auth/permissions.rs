@@ -1,4 +1,4 @@
-//! What the roles of a caller allow, for the decisions that the agent makes itself.
+//! The permissions of a caller's roles, for the decisions that the agent makes itself.
 
 use model::etcd_auth::{EtcdAuthRead, EtcdAuthReply};
 

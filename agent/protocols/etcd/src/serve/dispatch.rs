@@ -1,4 +1,4 @@
-//! What gRPC and the gateway do for each call.
+//! The steps that gRPC and the gateway take for each call.
 
 use std::sync::Arc;
 use std::task::Poll;

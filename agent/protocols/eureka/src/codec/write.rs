@@ -22,7 +22,7 @@ pub(crate) struct Encoding {
     pub(crate) is_gzip: bool,
 }
 
-/// What has last happened to an instance.
+/// The last change of an instance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Action {
     Added,

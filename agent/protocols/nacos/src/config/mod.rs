@@ -54,7 +54,7 @@ pub(crate) struct Content {
     pub(crate) is_beta: bool,
 }
 
-/// What a client of Nacos has published with a content.
+/// The properties that a client of Nacos has published with a content.
 pub(crate) struct Attributes(Value);
 
 impl Attributes {

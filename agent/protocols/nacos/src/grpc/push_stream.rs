@@ -24,7 +24,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(20);
 /// Time in which the client must then answer.
 const DETECTION_MAX: Duration = Duration::from_secs(10);
 
-/// What clients may ask for, beyond the requests of Nacos 2.0.
+/// The features that clients may use, beyond the requests of Nacos 2.0.
 const ABILITIES: &str =
     r#"{"supportPersistentInstanceByGrpc":true,"fuzzyWatch":false,"lock":false,"mcp":false}"#;
 

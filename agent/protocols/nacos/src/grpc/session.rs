@@ -1,4 +1,4 @@
-//! What belongs to a connection: its instances, subscriptions and followed files.
+//! The state of a connection: its instances, subscriptions and followed files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

@@ -17,7 +17,7 @@ use crate::http::call::{Call, unexpected_reply};
 use crate::http::error::ApiError;
 use crate::http::response::ApiResponse;
 
-/// What a write has done.
+/// The result of a write.
 struct WriteResult {
     outcome: AppOutcomeV1,
     /// Problems of contents that were accepted nevertheless.

@@ -43,7 +43,7 @@ struct Answers {
     bytes: usize,
 }
 
-/// What a client wants to know. The answer also depends on the list of instances and on the
+/// The question of a client. The answer also depends on the list of instances and on the
 /// threshold.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct HealthQuery {

@@ -60,7 +60,7 @@ fn act() -> impl Strategy<Value = Act> {
     ]
 }
 
-/// What happens to one batch.
+/// The handling of one batch.
 #[derive(Debug, Clone, Copy)]
 enum Fate {
     Answered,

@@ -23,7 +23,7 @@ pub(in crate::functions) fn encode(value: &Value) -> Fallible<Value> {
     Output::build(|out| YamlWriter { out, column: 0 }.value(value, 0, Place::Top))
 }
 
-/// What stands before a value on its line.
+/// The text before a value on its line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Place {
     Top,

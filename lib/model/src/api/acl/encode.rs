@@ -53,7 +53,7 @@ pub fn first_token(row: &AclTokenV1, names: &AclNames) -> Vec<u8> {
 pub struct AgentPolicies<'a> {
     /// Name of the agent's node.
     pub node: &'a str,
-    /// What a token may do with objects for which it has no rule: `allow` or `deny`.
+    /// A token's access to objects for which it has no rule: `allow` or `deny`.
     pub default_policy: &'a str,
     /// How the agent decides about tokens while no server responds, such as `extend-cache`.
     pub down_policy: &'a str,

@@ -22,7 +22,7 @@ pub const DEPTH_MAX: usize = 64;
 pub struct SyntaxError {
     /// Line of the error, counted from 1.
     pub line: usize,
-    /// What is wrong, and how to correct it.
+    /// The problem, and how to correct it.
     pub cause: String,
 }
 

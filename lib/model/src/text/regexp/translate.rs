@@ -20,7 +20,7 @@ const CLASSES: [&str; 14] = [
 /// Estimated memory for parsing a Unicode class such as `\pL`, in bytes.
 const UNICODE_CLASS_BYTES: usize = 16 << 10;
 
-/// What a wide class costs if case is ignored, in bytes. The parser then visits each character of
+/// The cost of a wide class if case is ignored, in bytes. The parser then visits each character of
 /// the class, which takes as long as compiling an automaton of this size.
 const FOLDED_CLASS_BYTES: usize = 256 << 10;
 

@@ -66,7 +66,7 @@ pub(crate) enum SnapshotError {
     Damaged {
         /// The file.
         path: PathBuf,
-        /// What is wrong with the file.
+        /// The problem with the file.
         what: String,
     },
     /// A newer release wrote the file.

@@ -21,7 +21,7 @@ use crate::fold::{fold, same};
 use crate::state::Space;
 use crate::table::fold_key;
 
-/// What a change of instances would do.
+/// The planned effect of a change of instances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ChangeVerdict {
     /// It must be applied.

@@ -1,4 +1,4 @@
-//! What a server needs to know about the configuration centre in addition to the reads of clients:
+//! The data of the configuration centre that a server needs in addition to the reads of clients:
 //! to prepare writes, and for the tasks of the leader.
 
 use std::sync::Arc;

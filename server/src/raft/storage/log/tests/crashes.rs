@@ -13,7 +13,7 @@ const STEPS: u64 = 60;
 /// Number of bytes that a disk writes completely or not at all.
 const SECTOR: usize = 512;
 
-/// What a log contains.
+/// The contents of a log.
 #[derive(Debug, Clone, Default, PartialEq)]
 struct Content {
     vote: Option<Vote>,
@@ -32,7 +32,7 @@ impl Content {
     }
 }
 
-/// What happens while a log is used.
+/// An event during the use of a log.
 #[derive(Debug)]
 enum Event {
     /// A file changes: redb's has the number 0, the journal 1.
