@@ -19,6 +19,10 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
 /// Number of unanswered keepalive probes after which the connection is closed.
 const KEEPALIVE_RETRIES: u32 = 4;
 
+/// Number of connections that can wait to be accepted. Thousands of clients can reconnect at the same
+/// moment. The kernel lowers it to `net.core.somaxconn`.
+const BACKLOG: i32 = 16_384;
+
 /// The address of an HTTP listener.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum HttpListen {
@@ -99,12 +103,7 @@ impl Listener {
 
     /// Binds a TCP port for another protocol than Consul's API, with or without TLS.
     pub async fn bind_tcp(address: SocketAddr, tls: bool) -> io::Result<Self> {
-        /// Number of connections that can wait to be accepted. Thousands of clients reconnect at
-        /// the same moment. The kernel lowers it to `net.core.somaxconn`.
-        const BACKLOG: i32 = 16_384;
-        let listener = with_keepalive(TcpListener::bind(address).await?)?;
-        SockRef::from(&listener).listen(BACKLOG)?;
-        Ok(Self { socket: ListeningSocket::Tcp(listener), https: tls })
+        Ok(Self { socket: ListeningSocket::Tcp(listen_tcp(address).await?), https: tls })
     }
 
     /// Returns the TCP address with the actual port; `None` for a Unix socket.
@@ -135,9 +134,8 @@ impl ListeningSocket {
         protocol: &'static str,
     ) -> Result<Self, BindError> {
         match listen {
-            HttpListen::Tcp(address) => TcpListener::bind(address)
+            HttpListen::Tcp(address) => listen_tcp(*address)
                 .await
-                .and_then(with_keepalive)
                 .map(ListeningSocket::Tcp)
                 .map_err(|cause| BindError::Tcp { protocol, address: *address, cause }),
             HttpListen::Unix(path) => bind_unix(path, file)
@@ -148,8 +146,10 @@ impl ListeningSocket {
     }
 }
 
-/// Enables TCP keepalive. Accepted connections inherit it from their listener.
-fn with_keepalive(listener: TcpListener) -> io::Result<TcpListener> {
+/// Binds a TCP port, and enables keepalive. Accepted connections inherit it from their listener.
+async fn listen_tcp(address: SocketAddr) -> io::Result<TcpListener> {
+    let listener = TcpListener::bind(address).await?;
+    SockRef::from(&listener).listen(BACKLOG)?;
     let keepalive = TcpKeepalive::new()
         .with_time(KEEPALIVE)
         .with_interval(KEEPALIVE_INTERVAL)
