@@ -10,7 +10,6 @@ use model::gossip::members::{Member, Membership};
 use model::{Name, NodeId};
 use net::{Handler, Identity, Limits, Pool, Role};
 use rt::{Clock, Rng, Tasks};
-use tokio::net::TcpListener;
 
 use crate::config::Config;
 use crate::consensus::Consensus;
@@ -74,7 +73,7 @@ pub async fn start(
     // Open the port before loading the data. A port that is already in use is the most common
     // problem, and it is quick to detect.
     let listener =
-        TcpListener::bind(address).await.map_err(|cause| StartError::Listen { address, cause })?;
+        net::listen(address).await.map_err(|cause| StartError::Listen { address, cause })?;
     let tls = config.tls.clone();
     let (ours, bounds) = (identity(&config), limits(&config));
     let pool = Pool::new(ours, bounds, tls.clone(), clock.clone(), rng.clone(), tasks);

@@ -11,7 +11,7 @@
 //! | `handshake` | the first bytes of a connection; decides who may connect |
 //! | `secure` | starts a connection as either side, with TLS if it is configured |
 //! | `connection` | an open connection, with or without TLS |
-//! | `socket` | socket options that detect an unresponsive host |
+//! | `socket` | opens the port; socket options that detect an unresponsive host |
 //! | `outbox` | queue of frames to write, combined into few writes |
 //! | `flow` | flow control and receive queue of a stream |
 //! | `message` | encodes and decodes requests and answers, for peers of both protocol versions |
@@ -68,6 +68,7 @@ pub use message::{
 };
 pub use pool::Pool;
 pub use retry_pause::retry_pause;
+pub use socket::listen;
 
 /// The purpose of a connection. Each channel has its own connections, so that a snapshot never
 /// delays a heartbeat.

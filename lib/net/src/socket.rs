@@ -1,10 +1,22 @@
 //! Sets the options of sockets.
 
 use std::io;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use socket2::{SockRef, TcpKeepalive};
-use tokio::net::TcpStream;
+use tokio::net::{TcpListener, TcpStream};
+
+/// Number of connections that can wait to be accepted. All agents of a server that dies move to the
+/// others at the same moment. The kernel lowers it to `net.core.somaxconn`.
+const BACKLOG: i32 = 16_384;
+
+/// Opens the RPC port.
+pub async fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+    let listener = TcpListener::bind(address).await?;
+    SockRef::from(&listener).listen(BACKLOG)?;
+    Ok(listener)
+}
 
 /// Disables Nagle's algorithm, and lets the system close the connection if the other host
 /// acknowledges nothing for `silence_max`.
@@ -27,8 +39,6 @@ pub(crate) fn prepare(
 
 #[cfg(test)]
 mod tests {
-    use tokio::net::TcpListener;
-
     use super::*;
 
     #[tokio::test]
