@@ -30,9 +30,7 @@ impl ErrorKind {
             RpcError::PermissionDenied(_) | RpcError::Forbidden(_) => Self::Denied,
             RpcError::NotFound(_) => Self::NotFound,
             RpcError::Rejected(Rejection::OutcomeUnknown) => Self::Unavailable,
-            RpcError::Rejected(Rejection::Other(text)) if text.contains(" state version ") => {
-                Self::Unavailable
-            }
+            _ if error.is_upgrade_needed() => Self::Unavailable,
             RpcError::Rejected(_) => Self::Refused,
             _ => Self::Unavailable,
         }

@@ -201,7 +201,7 @@ impl RemoteAlias {
     async fn read(&self, after: LogIndex) -> Result<(LogIndex, AliasHealth), RpcError> {
         let op = Op::HealthNode { node: Name::clone(&self.node) };
         let (index, body) = self.ask(op, Consistency::Stale, after).await?;
-        let Body::Checks(checks) = body else { return Err(unexpected()) };
+        let Body::Checks(checks) = body else { return Err(RpcError::unexpected_reply()) };
         if let Some(health) = alias::judge_remote(&checks, &self.service) {
             return Ok((index, health));
         }
@@ -209,7 +209,7 @@ impl RemoteAlias {
         // that was just started may not have the target yet.
         let op = Op::NodeServices { node: Name::clone(&self.node) };
         let Body::Node(found) = self.ask(op, Consistency::Default, LogIndex::ZERO).await?.1 else {
-            return Err(unexpected());
+            return Err(RpcError::unexpected_reply());
         };
         let exists = found.is_some_and(|(_, services)| {
             self.service.is_empty()
@@ -238,10 +238,6 @@ impl RemoteAlias {
         let reply = self.backend.ask(request).await?;
         Ok((reply.meta.index, reply.body))
     }
-}
-
-fn unexpected() -> RpcError {
-    RpcError::Protocol("unexpected type of response".into())
 }
 
 /// Returns the pause after this many errors in a row.

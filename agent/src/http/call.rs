@@ -387,5 +387,5 @@ pub(crate) fn decode_failed(error: InputError) -> ApiError {
 /// Returns the error for a reply that does not fit the operation. A server of another version may
 /// send such a reply.
 pub(crate) fn unexpected_reply() -> ApiError {
-    ApiError::Rpc(RpcError::Protocol("the server sent an unexpected type of response".into()))
+    ApiError::Rpc(RpcError::unexpected_reply())
 }

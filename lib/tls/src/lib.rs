@@ -15,6 +15,7 @@
 //! | [`RpcTls`] (`rpc`) | which RPC connections use TLS, and which certificates they need |
 //! | [`TlsError`] (`error`) | errors in settings and files |
 //! | [`explain`](fn@explain) | says why a handshake failed |
+//! | [`has_signed`] (`signed_text`) | verifies the signatures of requests |
 
 mod auto_encrypt;
 mod credentials;
@@ -27,6 +28,7 @@ mod names;
 mod provider;
 mod rpc;
 mod settings;
+mod signed_text;
 mod trusted;
 mod verifier;
 
@@ -39,5 +41,6 @@ pub use names::common_name;
 pub use provider::{is_obsolete_suite, provider};
 pub use rpc::{RpcTls, RpcTlsSource, ServerNames, current};
 pub use settings::{Settings, Version};
+pub use signed_text::has_signed;
 pub use trusted::TrustedCertificates;
 pub use verifier::PeerVerifier;

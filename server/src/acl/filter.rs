@@ -125,8 +125,8 @@ pub(crate) fn filter(subject: &Subject, op: &Op, mut body: Body) -> Result<(Body
             rows.len() < before
         }
         Body::Changes(batch) => {
-            let Op::History(op) = op else { return Err(super::unexpected_response()) };
-            let HistoryOp::Changes(read) = &**op else { return Err(super::unexpected_response()) };
+            let Op::History(op) = op else { return Err(RpcError::unexpected_reply()) };
+            let HistoryOp::Changes(read) = &**op else { return Err(RpcError::unexpected_reply()) };
             ranges::filter_changes(subject, read, batch)
         }
         Body::EtcdAuth(reply) => {

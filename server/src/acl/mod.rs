@@ -87,11 +87,6 @@ fn retain_valid(policies: &mut Vec<Arc<AclPolicyV1>>, datacenter: &str) {
     });
 }
 
-/// The error for a response of the primary datacenter that does not fit the request.
-pub(crate) fn unexpected_response() -> RpcError {
-    RpcError::Protocol("unexpected type of response".to_owned())
-}
-
 pub(crate) fn rejected(text: impl Into<String>) -> RpcError {
     RpcError::Rejected(Rejection::Other(text.into()))
 }

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use aws_lc_rs::hmac;
 use model::acl::{ACCESS_KEY_PREFIX, AclRead, AclReply, ExpandedToken, SignedText, TokenFilter};
 use model::row::{AclTokenV1, SecretV1};
 use model::rpc::{Body, Op, RpcError};
@@ -124,12 +123,7 @@ pub(crate) fn signing_token(
     if !signed.is_within_limits() {
         return None;
     }
-    let has_signed = |token: &Arc<AclTokenV1>| {
-        SignedText::keys_of(&token.secret.0).iter().any(|key| {
-            let key = hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, key.as_bytes());
-            hmac::verify(&key, &signed.text, &signed.signature).is_ok()
-        })
-    };
+    let has_signed = |token: &AclTokenV1| tls::has_signed(&token.secret.0, signed);
     let candidates = match signed.key_name.parse().ok().and_then(|id| tables.token(id)) {
         Some(token) => vec![token],
         None => tables.tokens_described(&format!("{ACCESS_KEY_PREFIX}{}", signed.key_name)),

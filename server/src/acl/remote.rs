@@ -18,7 +18,7 @@ use rt::{Clock, SharedRequest, SharedRequests, Tasks};
 use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;
 
-use super::{Subject, primary_datacenter, retain_valid, unexpected_response};
+use super::{Subject, primary_datacenter, retain_valid};
 use crate::config::Config;
 use crate::datacenters::{Datacenters, is_outage};
 
@@ -188,9 +188,9 @@ impl Inner {
                 AclReply::ExpandedToken(found) => self.subject(*found),
                 // The list is empty, because the server that answered has no such token.
                 AclReply::Tokens(..) => Err(missing),
-                _ => Err(unexpected_response()),
+                _ => Err(RpcError::unexpected_reply()),
             },
-            _ => Err(unexpected_response()),
+            _ => Err(RpcError::unexpected_reply()),
         }
     }
 

@@ -98,9 +98,7 @@ pub(super) async fn run(
                 }
             }
             answer => {
-                let error = answer.err().unwrap_or_else(|| {
-                    RpcError::Protocol("unexpected type of response".to_owned())
-                });
+                let error = answer.err().unwrap_or_else(RpcError::unexpected_reply);
                 let service = &remote.service.service;
                 tracing::warn!(%dc, %service, %error,
                     "prepared query: failover to a datacenter failed; trying the next one, if any");

@@ -251,9 +251,9 @@ impl Authorizer {
         match self.backend.ask(request).await?.body {
             Body::Acl(reply) => match *reply {
                 AclReply::Identity(identity) => Ok(identity),
-                _ => Err(unexpected()),
+                _ => Err(RpcError::unexpected_reply()),
             },
-            _ => Err(unexpected()),
+            _ => Err(RpcError::unexpected_reply()),
         }
     }
 
@@ -312,8 +312,4 @@ fn is_undecided(error: &RpcError) -> bool {
 /// is not an outage.
 fn is_outage(error: &RpcError) -> bool {
     error.may_retry() || matches!(error, RpcError::NoServers)
-}
-
-fn unexpected() -> RpcError {
-    RpcError::Protocol("the server sent an unexpected type of response".to_owned())
 }

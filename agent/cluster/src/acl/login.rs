@@ -15,7 +15,7 @@ use model::{AclId, Name};
 use rt::{AttemptLimit, Clock, SharedRequests};
 
 use super::LoginError;
-use super::login_cache::{AcceptedLogin, CredentialId, LoginCache, digest, has_signed};
+use super::login_cache::{AcceptedLogin, CredentialId, LoginCache, digest};
 use crate::settings::{AclSettings, ClusterSettings};
 
 /// How long a login may wait for a server, in milliseconds.
@@ -109,7 +109,7 @@ impl Logins {
         }
         let name = Name::clone(&signed.key_name);
         let keys = rt::lock(&self.cache).signing_keys(&name);
-        let known = keys.into_iter().find(|key| has_signed(&key.token, &signed));
+        let known = keys.into_iter().find(|key| tls::has_signed(&key.token, &signed));
         // The token of a signature may be unknown yet. Then only equal requests can be shared.
         let shared = known.as_ref().map_or_else(
             || {

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use aws_lc_rs::hmac;
 use model::Name;
-use model::acl::{PasswordLogin, SignedText};
+use model::acl::PasswordLogin;
 use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;
 
@@ -81,12 +80,4 @@ impl LoginCache {
     pub(super) fn remove(&mut self, id: &CredentialId) {
         self.entries.remove(id);
     }
-}
-
-/// Whether the holder of this secret has made the signature.
-pub(super) fn has_signed(secret: &str, signed: &SignedText) -> bool {
-    SignedText::keys_of(secret).iter().any(|key| {
-        let key = hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, key.as_bytes());
-        hmac::verify(&key, &signed.text, &signed.signature).is_ok()
-    })
 }

@@ -218,7 +218,7 @@ impl ChangeFeed {
                 Err(RangeRejectionV1::Future { newest: batch.revision }.into())
             }
             Body::Changes(batch) => Ok(*batch),
-            _ => Err(RpcError::Protocol("the server sent an unexpected type of response".into())),
+            _ => Err(RpcError::unexpected_reply()),
         }
     }
 

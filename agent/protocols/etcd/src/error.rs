@@ -62,9 +62,7 @@ impl From<RpcError> for EtcdError {
         match (&error, ErrorKind::of(&error)) {
             (RpcError::Rejected(Rejection::Range(reason)), _) => (*reason).into(),
             (RpcError::Rejected(Rejection::EtcdAuth(reason)), _) => (*reason).into(),
-            (RpcError::Rejected(Rejection::Other(text)), _)
-                if text.starts_with("disk space exhausted") =>
-            {
+            _ if error.is_disk_full() => {
                 Self::fixed(Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded")
             }
             (RpcError::NoLeader | RpcError::NoServers | RpcError::Leaving, _) => Self::NO_LEADER,

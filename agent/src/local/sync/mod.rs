@@ -193,7 +193,7 @@ impl Syncer {
         let services = self.ask(Op::NodeServices { node: Arc::clone(&self.node) }, &token).await?;
         let checks = self.ask(Op::HealthNode { node: Arc::clone(&self.node) }, &token).await?;
         let (Body::Node(node), Body::Checks(mut checks)) = (services, checks) else {
-            return Err(RpcError::Protocol("unexpected type of response".into()));
+            return Err(RpcError::unexpected_reply());
         };
         let (node, services) = node.map_or((None, Vec::new()), |(node, s)| (Some(node), s));
         self.local.follow_requests(&mut checks);
@@ -249,7 +249,7 @@ impl Syncer {
         let token = Name::clone(&self.local.state().tokens.for_agent().0);
         let reply = self.request(Op::HealthNode { node: Arc::clone(&self.node) }, &token).await?;
         let Body::Checks(catalog) = reply.body else {
-            return Err(RpcError::Protocol("unexpected type of response".into()));
+            return Err(RpcError::unexpected_reply());
         };
         let reports = self.local.state().failure_reports(refused, &catalog, reply.meta.filtered);
         for batch in reports.chunks(BATCH_OPS_MAX) {
@@ -355,7 +355,7 @@ impl Syncer {
             Body::Batch(results) if results.len() == pushes.len() => {
                 Ok(results.into_iter().map(|result| result.map(|_| ())).collect())
             }
-            _ => Err(RpcError::Protocol("unexpected type of response".into())),
+            _ => Err(RpcError::unexpected_reply()),
         }
     }
 

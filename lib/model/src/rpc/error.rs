@@ -58,8 +58,32 @@ const AGENT_LIMITED: &str = "RPC rate limit exceeded";
 /// Consul's text for [`RpcError::leader_limited`].
 const LEADER_LIMITED: &str =
     "rate limit exceeded for operation that can only be performed by the leader, try again later";
+/// Start of the text of [`RpcError::disk_full`].
+const DISK_FULL: &str = "disk space exhausted: ";
+/// Part of the text of [`RpcError::needs_upgrade`].
+const NEEDS_VERSION: &str = " needs state version ";
 
 impl RpcError {
+    /// Creates the error for a write that the servers have no room for.
+    pub fn disk_full(cause: &str) -> Self {
+        Self::Rejected(Rejection::Other(format!("{DISK_FULL}{cause}")))
+    }
+
+    /// Whether this is the error [`RpcError::disk_full`].
+    pub fn is_disk_full(&self) -> bool {
+        matches!(self, Self::Rejected(Rejection::Other(text)) if text.starts_with(DISK_FULL))
+    }
+
+    /// Creates the error for a kind of command that not all servers support yet.
+    pub fn needs_upgrade(kind: &str, version: impl std::fmt::Display, cause: &str) -> Self {
+        Self::Rejected(Rejection::Other(format!("\"{kind}\"{NEEDS_VERSION}{version}, {cause}")))
+    }
+
+    /// Whether this is the error [`RpcError::needs_upgrade`].
+    pub fn is_upgrade_needed(&self) -> bool {
+        matches!(self, Self::Rejected(Rejection::Other(text)) if text.contains(NEEDS_VERSION))
+    }
+
     /// Creates the error for a request that an agent does not send, because its clients have
     /// exceeded `limits.rpc_rate` (status 429).
     pub fn agent_limited() -> Self {

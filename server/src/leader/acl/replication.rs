@@ -25,7 +25,7 @@ use model::rpc::{Body, Op, Request, RpcError, RpcResult};
 use model::{LogIndex, Name};
 
 use self::changes::{ReplicatedObject, changes, replicated_tokens, surplus};
-use crate::acl::{HIDDEN, primary_datacenter, rejected, unexpected_response};
+use crate::acl::{HIDDEN, primary_datacenter, rejected};
 use crate::config::Config;
 use crate::leader::LeaderContext;
 
@@ -205,7 +205,7 @@ impl List {
             },
             _ => None,
         };
-        let rows = rows.ok_or_else(unexpected_response)?;
+        let rows = rows.ok_or_else(RpcError::unexpected_reply)?;
         Ok(Self { rows, index: reply.meta.index })
     }
 }
@@ -328,8 +328,8 @@ impl Replication<'_> {
             Err(error) if error.is_foreign() => return Ok(()),
             answer => answer?.body,
         };
-        let Body::Acl(reply) = body else { return Err(unexpected_response()) };
-        let AclReply::Users(theirs, _) = *reply else { return Err(unexpected_response()) };
+        let Body::Acl(reply) = body else { return Err(RpcError::unexpected_reply()) };
+        let AclReply::Users(theirs, _) = *reply else { return Err(RpcError::unexpected_reply()) };
         let theirs: Vec<_> = theirs.into_iter().map(|row| row.user).collect();
         if theirs.iter().any(|user| &*user.password_hash.0 == HIDDEN) {
             return Err(rejected("the replication token needs acl:write to copy users"));

@@ -12,7 +12,7 @@ use model::row::ConfigEntryV1;
 use model::rpc::{Body, Op, Request, RpcError, RpcResult};
 use model::{LogIndex, Name};
 
-use crate::acl::{primary_datacenter, rejected, unexpected_response};
+use crate::acl::{primary_datacenter, rejected};
 use crate::leader::acl::replication::{PAUSE_MIN, log_deletions, pause};
 use crate::leader::{LeaderContext, NAMESPACE};
 
@@ -104,7 +104,7 @@ async fn store(
     if reply.meta.filtered {
         return Err(rejected("the replication token may not read all config entries"));
     }
-    let Body::ConfigEntries(theirs) = reply.body else { return Err(unexpected_response()) };
+    let Body::ConfigEntries(theirs) = reply.body else { return Err(RpcError::unexpected_reply()) };
     let ours = context.consensus.state().config_entries(NAMESPACE);
     for command in changes(&ours, &theirs) {
         if let ConfigEntryCommandV1::Copy { deleted, .. } = &command {

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use model::NodeId;
-use model::command::{Command, Rejection, STATE_VERSION};
+use model::command::{Command, STATE_VERSION};
 use model::rpc::RpcError;
 use net::{Channel, NetError};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -292,15 +292,14 @@ fn refusal(
     peer_stats: &PeerStats,
     servers: impl Iterator<Item = (NodeId, String, bool)>,
 ) -> RpcError {
-    let rejected = |text| RpcError::Rejected(Rejection::Other(text));
+    let rejected = |cause: String| RpcError::needs_upgrade(kind, needed, &cause);
     let mut silent = None;
     for (id, name, voter) in servers {
         match peer_stats.reports.get(&id) {
             Some(report) if report.stats.state_version < needed => {
                 let known = report.stats.state_version;
                 return rejected(format!(
-                    "\"{kind}\" needs state version {needed}, but server {name} ({id}) supports \
-                     only {known}: upgrade it first"
+                    "but server {name} ({id}) supports only {known}: upgrade it first"
                 ));
             }
             None if voter => silent = Some((id, name)),
@@ -309,8 +308,8 @@ fn refusal(
     }
     match silent {
         Some((id, name)) if peer_stats.round >= PATIENT_ROUNDS => rejected(format!(
-            "\"{kind}\" needs state version {needed}, and server {name} ({id}) has not reported \
-             whether it supports that: start it or remove it"
+            "and server {name} ({id}) has not reported whether it supports that: start it or \
+             remove it"
         )),
         _ => RpcError::NotReady,
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::time::Duration;
 
-use model::command::{DataGrowth, Rejection};
+use model::command::DataGrowth;
 use model::rpc::RpcError;
 use rt::Tasks;
 
@@ -112,14 +112,13 @@ impl DiskSpace {
     /// leader's own commands are always accepted, because they need little space and release locks
     /// and names.
     pub(crate) fn admit(&self, growth: DataGrowth) -> Result<(), RpcError> {
-        let refused = |text| Err(RpcError::Rejected(Rejection::Other(text)));
         let DiskSpaceState { free, reserve, quorum, .. } = &*self.0;
         if refuses(self.level(), growth) {
             let free = free.load(Ordering::Relaxed);
-            return refused(format!(
-                "disk space exhausted: {free} bytes are free on the leader's disk, {reserve} are \
-                 held in reserve; free space, then write again"
-            ));
+            return Err(RpcError::disk_full(&format!(
+                "{free} bytes are free on the leader's disk, {reserve} are held in reserve; free \
+                 space, then write again"
+            )));
         }
         let quorum = match quorum.load(Ordering::Relaxed) {
             FEW => SpaceLevel::Low,
@@ -127,11 +126,10 @@ impl DiskSpace {
             _ => SpaceLevel::Enough,
         };
         if refuses(quorum, growth) {
-            return refused(
-                "disk space exhausted: the disks of too many servers are nearly full; free space \
-                 on the servers, then write again"
-                    .to_owned(),
-            );
+            return Err(RpcError::disk_full(
+                "the disks of too many servers are nearly full; free space on the servers, then \
+                 write again",
+            ));
         }
         Ok(())
     }

@@ -4,7 +4,6 @@ use aws_lc_rs::hmac;
 use model::acl::{AclNames, LOGIN_REFUSED, SignedText};
 use model::row::AclTokenV1;
 
-use super::super::login_cache::has_signed;
 use super::super::{LoginClient, LoginError};
 use super::*;
 
@@ -16,7 +15,7 @@ fn agent(down_policy: DownPolicy) -> Fixture {
         let is_right = match &request.op {
             _ if !up => return Err(RpcError::NoServers),
             Op::AclRead(AclRead::Login { login, .. }) => &*login.password.0 == "right",
-            Op::AclRead(AclRead::SigningToken { signed, .. }) => has_signed(SECRET, signed),
+            Op::AclRead(AclRead::SigningToken { signed, .. }) => tls::has_signed(SECRET, signed),
             op => panic!("{op:?}"),
         };
         if !is_right {

@@ -16,7 +16,7 @@ pub struct AppWriteTarget {
 }
 
 impl AppConfig {
-    /// What the change asks for comes first. Then follow the draft, if the change concerns it, the
+    /// The change's own values come first. Then follow the draft, if the change concerns it, the
     /// file, and the file's name. A policy that requires encryption overrides them all.
     pub(crate) fn write_target<C>(&self, id: &AppFileIdV1, edit: &FileEditV1<C>) -> AppWriteTarget {
         let (format, secret, draft) = match edit {
