@@ -27,6 +27,7 @@ use crate::row::{
     SessionV1,
 };
 use crate::txn::TxnOpV1;
+use crate::znode::ZnodeCommandV1;
 
 /// Identifies a write, so that a write that is sent several times is applied only once.
 ///
@@ -135,6 +136,8 @@ pub enum Command {
     InstancesV1(Box<InstanceCommandV1>),
     /// Change etcd's users or roles.
     EtcdAuthV1(Box<EtcdAuthCommandV1>),
+    /// Change znodes or a session of ZooKeeper.
+    ZnodeV1(Box<ZnodeCommandV1>),
 }
 
 /// Identifies one restore; chosen by the leader.

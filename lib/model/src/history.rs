@@ -18,6 +18,7 @@ use crate::id::LogIndex;
 use crate::range::KeyRangeV1;
 use crate::row::{CheckV1, InstanceDetailsV1, KvV1, NodeV1, ServiceV1};
 use crate::rpc::{Op, Request};
+use crate::znode::ZnodeEventV1;
 
 /// A part of a namespace that has its own history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -26,17 +27,20 @@ pub enum TopicV1 {
     Kv,
     /// Nodes, instances, their details, and checks.
     Catalog,
+    /// Znodes. The first session turns its history on, and operators cannot turn it off.
+    Znodes,
 }
 
 impl TopicV1 {
     /// All topics, in the order of their numbers.
-    pub const ALL: [Self; 2] = [Self::Kv, Self::Catalog];
+    pub const ALL: [Self; 3] = [Self::Kv, Self::Catalog, Self::Znodes];
 
     /// Returns the name that users see.
     pub fn name(self) -> &'static str {
         match self {
             Self::Kv => "kv",
             Self::Catalog => "catalog",
+            Self::Znodes => "znodes",
         }
     }
 
@@ -91,6 +95,8 @@ impl HistorySettingsV1 {
     /// The settings until an operator changes them. The state uses them, so they can never change.
     pub const DEFAULT: Self =
         Self { mode: HistoryModeV1::Off, age_ms_max: 3_600_000, bytes_max: 256 << 20 };
+    /// Like [`Self::DEFAULT`], for znodes. Only agents follow them, and never far behind.
+    pub const OF_ZNODES: Self = Self { age_ms_max: 300_000, bytes_max: 16 << 20, ..Self::DEFAULT };
     /// The values that operators can give `age_ms_max`: 10 s to 365 days.
     const AGE_MS: RangeInclusive<u64> = 10_000..=365 * 24 * 3_600_000;
     /// The values that operators can give `bytes_max`: 64 KiB to 8 GiB.
@@ -239,6 +245,7 @@ pub enum RowChange {
     Service(RowVersions<ServiceV1>),
     Check(RowVersions<CheckV1>),
     Details(RowVersions<InstanceDetailsV1>),
+    Znode(Arc<ZnodeEventV1>),
 }
 
 /// A row before and after a change. At least one of the two exists.

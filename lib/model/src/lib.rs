@@ -22,7 +22,7 @@
 //! | [`row`] | rows of the tables: replicated, stored in snapshots, sent by servers |
 //! | [`command`] | commands of the Raft log and their outcomes |
 //! | [`catalog`] | rules about nodes, services and checks |
-//! | [`client_lease`] | leases of the clients of etcd, Nacos and Eureka |
+//! | [`client_lease`] | leases of the clients of etcd, Nacos, Eureka and ZooKeeper |
 //! | [`instance`] | instances of Nacos and Eureka, and their view of all instances |
 //! | [`config_entry`] | config entries: kinds, fields and rules, and requests for them |
 //! | [`connect`] | identities of services, their certificate authority, and intentions |
@@ -31,6 +31,7 @@
 //! | [`etcd_auth`] | etcd's users and roles: their command and requests, and what they allow |
 //! | [`txn`] | operations of a transaction and their results |
 //! | [`range`] | transactions on ranges of keys, with etcd's rules |
+//! | [`znode`] | ZooKeeper's znodes and sessions: their command, requests, ACLs and events |
 //! | [`history`] | reads of recent changes, and the settings for keeping them |
 //! | [`query`] | requests to write and run prepared queries |
 //! | [`rpc`] | requests and replies between agents and servers |
@@ -61,6 +62,7 @@ pub mod rpc;
 pub mod text;
 pub mod txn;
 pub mod wire;
+pub mod znode;
 
 pub use id::{AclId, EventId, LeaseId, LogIndex, Name, NodeId, QueryId, SessionId};
 pub use namespace::DEFAULT_NAMESPACE;

@@ -17,6 +17,7 @@ mod namespace;
 mod prepared_query;
 mod removed_service;
 mod sorted_map;
+mod znode;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -47,6 +48,7 @@ pub use prepared_query::{
 };
 pub use removed_service::RemovedServiceV1;
 pub use sorted_map::SortedMap;
+pub use znode::{ZnodeKindV1, ZnodeSessionV1, ZnodeStatV1, ZnodeV1};
 
 /// Sorted map of short texts, such as node metadata or tagged addresses.
 pub type NameMap = SortedMap<Name>;

@@ -35,6 +35,7 @@ use crate::row::{
     SessionBehavior, SessionV1,
 };
 use crate::txn::TxnOpV1;
+use crate::znode::ZnodeOp;
 
 pub use self::error::RpcError;
 pub use self::properties::OpProperties;
@@ -336,6 +337,8 @@ pub enum Op {
     /// Reads what one server knows about Raft and the keys of a namespace, also without a leader.
     /// There is no fallback for older servers.
     ServerStatus,
+    /// Reads or changes ZooKeeper's znodes and sessions. There is no fallback for older servers.
+    Znode(Box<ZnodeOp>),
 }
 
 /// Decodes the operations inside another operation. They cannot contain further operations, so that

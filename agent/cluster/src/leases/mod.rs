@@ -40,6 +40,7 @@ impl ClientScope {
             ClientKindV1::Etcd => ClientProtocol::ETCD,
             ClientKindV1::Nacos => ClientProtocol::NACOS,
             ClientKindV1::Eureka => ClientProtocol::EUREKA,
+            ClientKindV1::ZooKeeper => ClientProtocol::ZOOKEEPER,
         };
         let (namespace, token) = (Name::clone(&self.namespace), Name::clone(&self.token));
         Request { namespace, token, protocol, ..Request::new(op) }

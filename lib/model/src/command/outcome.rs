@@ -7,6 +7,7 @@ use crate::etcd_auth::EtcdAuthErrorV1;
 use crate::id::NodeId;
 use crate::range::{RangeRejectionV1, RangeTxnOutcomeV1};
 use crate::txn::TxnOutcomeV1;
+use crate::znode::ZnodeOutcomeV1;
 
 /// Result of applying a command, returned to the caller.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,6 +24,8 @@ pub enum Outcome {
     AppConfig(Box<AppOutcomeV1>),
     /// Results of a transaction on ranges of keys.
     RangeTxn(Box<RangeTxnOutcomeV1>),
+    /// Result of a command for znodes or a session of ZooKeeper.
+    Znode(Box<ZnodeOutcomeV1>),
 }
 
 /// Reasons for rejecting a command. The error texts are Consul's, because clients match them.

@@ -13,6 +13,7 @@ use crate::instance::InstanceChangeV1;
 use crate::range::{RangeStepV1, RangeTxnV1};
 use crate::row::LockWaiterV1;
 use crate::txn::{CatalogVerbV1, KvVerbV1, TxnOpV1};
+use crate::znode::{ZnodeCommandV1, ZnodeStepV1};
 
 /// Estimated size in bytes of the small fields of a command. The same estimate is used for each
 /// operation, service or check in the command.
@@ -114,6 +115,7 @@ impl Command {
                 let growth = if only_removes { Negligible } else { DataGrowth::Catalog };
                 ("instances of Nacos and Eureka", 9, (crate::wire::encoded_length(write), growth))
             }
+            Command::ZnodeV1(write) => ("znodes", 9, write.payload()),
             Command::NamespaceV1(_) => ("namespace", 9, NO_PAYLOAD),
             Command::AppConfigV1(write) => {
                 ("application configuration", AppCommandV1::STATE_VERSION, write.payload())
@@ -185,6 +187,15 @@ impl RangeTxnV1 {
     fn payload(&self) -> Payload {
         let puts = self.any_step(&mut |step| matches!(step, RangeStepV1::Put(_)));
         let growth = if puts { DataGrowth::ClientData } else { DataGrowth::Negligible };
+        (crate::wire::encoded_length(self), growth)
+    }
+}
+
+impl ZnodeCommandV1 {
+    fn payload(&self) -> Payload {
+        let adds =
+            matches!(self, Self::Write { steps, .. } if steps.iter().any(ZnodeStepV1::adds_data));
+        let growth = if adds { DataGrowth::ClientData } else { DataGrowth::Negligible };
         (crate::wire::encoded_length(self), growth)
     }
 }

@@ -13,11 +13,13 @@ pub enum ClientKindV1 {
     Nacos,
     /// Like [`ClientKindV1::Nacos`]. The leader waits if many of them expire together.
     Eureka,
+    /// Its leases are sessions. They own ephemeral znodes, and the instances that these describe.
+    ZooKeeper,
 }
 
 impl ClientKindV1 {
     /// All kinds, in their order.
-    pub const ALL: [Self; 3] = [Self::Etcd, Self::Nacos, Self::Eureka];
+    pub const ALL: [Self; 4] = [Self::Etcd, Self::Nacos, Self::Eureka, Self::ZooKeeper];
 
     /// Returns the name that users see.
     pub fn name(self) -> &'static str {
@@ -25,12 +27,13 @@ impl ClientKindV1 {
             Self::Etcd => "etcd",
             Self::Nacos => "nacos",
             Self::Eureka => "eureka",
+            Self::ZooKeeper => "zookeeper",
         }
     }
 
-    /// Whether leases of this kind own instances.
+    /// Whether leases of this kind exist only for their instances.
     pub fn has_instances(self) -> bool {
-        self != Self::Etcd
+        matches!(self, Self::Nacos | Self::Eureka)
     }
 }
 
@@ -47,6 +50,11 @@ impl LeaseKeyV1 {
     /// Returns the key of the lease that [`KvV1::lease`](super::KvV1::lease) names.
     pub fn etcd(id: u64) -> Self {
         Self { kind: ClientKindV1::Etcd, id }
+    }
+
+    /// Returns the key of the lease of a ZooKeeper session.
+    pub fn zookeeper(id: u64) -> Self {
+        Self { kind: ClientKindV1::ZooKeeper, id }
     }
 }
 

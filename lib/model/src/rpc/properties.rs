@@ -53,6 +53,7 @@ impl Op {
                 InstanceOp::Write(..) => WRITE,
             },
             Op::EtcdAuth(op) => OpProperties { is_write: op.is_write(), ..OTHER },
+            Op::Znode(op) => OpProperties { is_write: op.is_write(), ..OTHER },
             Op::Txn(ops) if ops.iter().any(TxnOp::is_write) => WRITE,
             Op::Register(_)
             | Op::Deregister { .. }

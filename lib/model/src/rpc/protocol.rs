@@ -20,6 +20,8 @@ impl ClientProtocol {
     pub const APOLLO: Self = Self(5);
     /// The protocol of Spring Cloud Config.
     pub const SPRING_CONFIG: Self = Self(6);
+    /// The protocol of ZooKeeper.
+    pub const ZOOKEEPER: Self = Self(7);
 
     /// Returns the name that users see.
     pub fn name(self) -> &'static str {
@@ -31,6 +33,7 @@ impl ClientProtocol {
             Self::EUREKA => "eureka",
             Self::APOLLO => "apollo",
             Self::SPRING_CONFIG => "spring_config",
+            Self::ZOOKEEPER => "zookeeper",
             _ => "unknown",
         }
     }

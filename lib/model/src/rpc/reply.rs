@@ -20,6 +20,7 @@ use crate::row::{
     NodeCoordinateV1, NodeV1, PreparedQueryV1, ServiceV1, SessionV1,
 };
 use crate::txn::TxnOutcomeV1;
+use crate::znode::ZnodeReply;
 
 use super::{AgentCertificate, Consistency, Lease, RpcError};
 
@@ -180,6 +181,8 @@ pub enum Body {
     LockQueue(Box<LockQueue>),
     /// `ServerStatus`.
     ServerStatus(Box<ServerStatus>),
+    /// `Znode`.
+    Znode(Box<ZnodeReply>),
 }
 
 /// The holder of a lock, and the sessions that wait for it.
