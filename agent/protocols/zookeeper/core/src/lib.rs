@@ -1,0 +1,3 @@
+//! ZooKeeper's client protocol without I/O.
+
+pub mod codec;
