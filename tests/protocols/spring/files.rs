@@ -4,6 +4,7 @@ use serde_json::json;
 
 use super::{PORT, names, wait_for};
 use crate::harness::{DevAgent, PortClient, admin};
+use crate::support::eventually;
 
 const V2: &str = "application/vnd.spring-cloud.config-server.v2+json";
 
@@ -105,8 +106,12 @@ fn plain_files_are_served_below_a_prefix() {
     let logo = "/config/shop/dev/main/logo.png";
     let answer = client.with("Accept", "application/octet-stream").get(logo);
     assert!(answer.body == large && answer.header("Content-Type") == "application/octet-stream");
-    let cached = client.with("If-Modified-Since", answer.header("Last-Modified"));
-    assert_eq!(cached.with("Accept", "application/octet-stream").get(logo).status, 304);
+    let binary = client.with("Accept", "application/octet-stream");
+    let date = eventually("a date", || match binary.get(logo).header("Last-Modified") {
+        "" => Err("none".to_owned()),
+        date => Ok(date.to_owned()),
+    });
+    assert_eq!(binary.with("If-Modified-Since", &date).get(logo).status, 304);
     for (method, path, status) in [
         ("HEAD", logo, 200),
         ("GET", "/config/shop/dev/main/none.txt", 404),
@@ -119,5 +124,18 @@ fn plain_files_are_served_below_a_prefix() {
         ("PUT", "/config/shop/dev", 405),
     ] {
         assert_eq!(client.send(method, path, "").status, status, "{method} {path}");
+    }
+}
+
+#[test]
+fn a_second_change_within_a_second_is_not_hidden_by_its_date() {
+    let agent = DevAgent::start(PORT);
+    let (client, path) = (PortClient::of(&agent, 8888), "/shop/dev/main/motd.txt");
+    let mut date = String::new();
+    for content in ["one", "two", "three"] {
+        admin(&agent).put("file/shop/motd.txt", content);
+        let answer = client.with("If-Modified-Since", &date).get(path);
+        assert_eq!((answer.status, &*answer.text()), (200, content));
+        date = answer.header("Last-Modified").to_owned();
     }
 }

@@ -125,7 +125,7 @@ impl ConfigServer {
             }
             _ => {}
         }
-        let modified = last_modified(&files);
+        let modified = last_modified(&files, self.context.clock.wall_ms());
         // A date in the future does not count, because the end of a grey rule leads to an older one.
         let mut response = match &modified {
             Some(date) if request.headers.get(header::IF_MODIFIED_SINCE) == Some(date) => {
@@ -195,9 +195,13 @@ fn config_token(request: &HttpRequest) -> Option<&str> {
 }
 
 /// Returns the time of the newest release behind a plain file; `None` for other responses.
-fn last_modified(files: &ChosenFiles) -> Option<HeaderValue> {
+///
+/// Dates have whole seconds. So there is none until that second has ended, because a further release
+/// would have the same date.
+fn last_modified(files: &ChosenFiles, now_ms: u64) -> Option<HeaderValue> {
     let all = files.sources.iter().chain([files.plain.as_ref()?]);
-    let newest = Duration::from_millis(all.map(|file| file.release.info.time_ms).max()?);
+    let newest = all.map(|file| file.release.info.time_ms / 1_000).max();
+    let newest = Duration::from_secs(newest.filter(|second| *second < now_ms / 1_000)?);
     HeaderValue::try_from(httpdate::fmt_http_date(UNIX_EPOCH + newest)).ok()
 }
 
