@@ -9,6 +9,7 @@ use serde_json::json;
 
 use super::client::{HttpClient, JavaClient, PORT, escaped, hosts, instance};
 use crate::harness::{ACL, DevAgent, ROOT, admin, token};
+use crate::support::process::cli;
 
 const RULES: &str = r#"
 service "web" { policy = "write" }
@@ -114,4 +115,21 @@ fn signatures_are_made_with_the_secret_of_a_token() {
         [register(&old, &current), register(&old, &old), register(&current, &current)],
         [403, 403, 200]
     );
+}
+
+#[test]
+fn a_search_leaves_out_the_secrets_that_the_token_may_not_read() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let key = dir.path().join("master-key");
+    assert_eq!(cli(&["appconfig", "key", "create", &key.to_string_lossy()]).0, 0);
+    let agent =
+        DevAgent::start(&format!("{PORT}\n{ACL}\nappconfig {{ master_key_file = {key:?} }}"));
+    admin(&agent).put("file/shop/app.txt", "plain");
+    admin(&agent).put("file/shop/app-password.txt?secret", "hidden");
+    let found = |secret: &str| {
+        let search = "GET /v1/cs/configs?search=blur&dataId=&group=&pageNo=1&pageSize=5";
+        let page = HttpClient::of(&agent).json(&format!("{search}&accessToken={secret}"));
+        page["pageItems"].as_array().expect("a list").len()
+    };
+    assert_eq!((found(ROOT), found(&token(&agent, RULES))), (2, 1));
 }

@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use adapter::Sender;
 use adapter::http::{self, HeaderValue, HttpResponse, StatusCode};
 use model::Name;
-use model::appconfig::{AppOp, AppRead, AppReply, FileView, ReleaseView};
+use model::appconfig::{AppOp, AppRead, AppReply, ContentBody, FileView, ReleaseView};
 use model::row::AppFormatV1;
 use serde_json::{Map, Value, json};
 
@@ -123,7 +123,10 @@ impl HttpApi {
         }
         let mut items = Vec::new();
         for listed in shown {
-            if let Some(view) = self.configs.current(sender, &listed.file.id).await? {
+            if let Some(view) = self.configs.current(sender, &listed.file.id).await?
+                // One secret that the token may not read must not hide the other files.
+                && !matches!(view.current.content.body, ContentBody::Hidden(_))
+            {
                 items.push(self.item(call, &view, &view.current)?);
             }
         }
