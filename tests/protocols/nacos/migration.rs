@@ -42,12 +42,14 @@ fn files_are_copied_and_instances_are_mirrored() {
 
     let changes = json!({"weight": 0.25, "clusterName": "east"});
     assert_eq!(old.try_register("Dev_1/G@@web", with(instance("10.0.0.1"), changes.clone())), 0);
+    admin(&target).ok("DELETE", "file/shop/8.yml", "");
     let _following = BackgroundProcess::start(&["migrate", &from, &to, &password, "-follow"]);
     let (http, query) = (HttpClient::of(&target), "namespaceId=Dev_1&serviceName=G@@web");
     let host = http.wait_for_hosts(query, "10.0.0.1")["hosts"][0].take();
     assert_eq!(with(host.clone(), changes), host);
     assert_eq!(host["metadata"], instance("10.0.0.1")["metadata"]);
     assert_eq!(new.query("7.yml")["content"], "newer");
+    assert_eq!(admin(&target).get("file/shop/8.yml").status, 404);
     old.connection.client.disconnect();
     http.wait_for_hosts(query, "");
 }

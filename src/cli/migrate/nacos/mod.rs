@@ -128,12 +128,13 @@ impl FileCopy {
             self.omissions.push(Omission::error(what, why));
             return Ok(());
         }
-        let location = path("/v1/appconfig/file", &id.path());
+        // `-follow` is restarted while programs move, and must not undo what they have published or
+        // deleted. So it looks for the history, which deleted files have too.
+        let route = if self.mode == Mode::Follow { "history" } else { "file" };
+        let location = path(&format!("/v1/appconfig/{route}"), &id.path());
         let present = target.map(|target| target.find_bytes(&location)).transpose()?.flatten();
         let (verb, difference) = match present {
             None => ("create", Difference::OnlyInSource),
-            // `-follow` is restarted while programs move, and must not undo what they have
-            // published.
             Some(present) if present == content.as_bytes() || self.mode == Mode::Follow => {
                 return Ok(());
             }
