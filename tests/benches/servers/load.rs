@@ -85,7 +85,7 @@ impl Work {
                 matches!(self, Self::Put | Self::GetStale | Self::GetConsistent | Self::Bulk)
             }
             Kind::Redis => matches!(self, Self::Put | Self::GetDefault),
-            Kind::Rnacos => false,
+            Kind::Rnacos | Kind::ZooKeeper => false,
             Kind::Bare => self == Self::GetDefault,
         }
     }

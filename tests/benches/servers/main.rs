@@ -1,5 +1,5 @@
-//! Benchmarks real servers of this release, and for comparison Consul, etcd and Redis if they are
-//! installed. docs/reference/benchmarks.md explains the figures.
+//! Benchmarks real servers of this release, and for comparison Consul, etcd, ZooKeeper and Redis if
+//! they are installed. docs/reference/benchmarks.md explains the figures.
 
 #![expect(clippy::print_stdout, reason = "the tables are what this program is for")]
 
@@ -64,6 +64,21 @@ fn main() -> Result<(), String> {
         return runtime.block_on(keys::run(&programs, options.keys, place.path()));
     }
     let mut table = Table::default();
+    let with_znodes =
+        || programs.iter().filter(|it| matches!(it.kind, Kind::Muster | Kind::ZooKeeper));
+    if options.has("zookeeper") {
+        let programs = with_znodes().collect();
+        runtime.block_on(protocols::zookeeper::run(
+            programs,
+            &options,
+            place.path(),
+            &mut table,
+        ))?;
+    }
+    for program in with_znodes().filter(|_| options.has("storm")) {
+        let bench = Bench { options: &options, program, dir: place.path() };
+        runtime.block_on(protocols::zookeeper_storm::run(&bench, &mut table))?;
+    }
     for round in 0..options.rounds {
         for program in &programs {
             let dir = place.path().join(format!("{}-{round}", program.kind.name()));
@@ -98,7 +113,7 @@ impl Bench<'_> {
         if self.options.has("nacos") && matches!(kind, Kind::Muster | Kind::Redis | Kind::Rnacos) {
             protocols::nacos::run(self, table).await?;
         }
-        if kind == Kind::Rnacos {
+        if matches!(kind, Kind::Rnacos | Kind::ZooKeeper) {
             return Ok(());
         }
         if kind.is_cluster()

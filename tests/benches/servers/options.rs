@@ -26,6 +26,8 @@ pub(crate) struct Options {
     pub(crate) files: u64,
     pub(crate) leases: u64,
     pub(crate) connections: u64,
+    pub(crate) znodes: u64,
+    pub(crate) warm_up: u64,
     pub(crate) agents: u32,
     pub(crate) only: Vec<String>,
     pub(crate) muster: Option<PathBuf>,
@@ -34,6 +36,8 @@ pub(crate) struct Options {
 
 /// The available measurements, in the order in which they run.
 const SETS: &[&str] = &[
+    "zookeeper",
+    "storm",
     "nacos",
     "put",
     "get",
@@ -75,6 +79,8 @@ impl Options {
             files: 100_000,
             leases: 100_000,
             connections: 5_000,
+            znodes: 200_000,
+            warm_up: 15,
             agents: 10,
             only: SETS.iter().map(|set| (*set).to_owned()).collect(),
             muster: None,
@@ -101,6 +107,8 @@ impl Options {
                 "--files" => options.files = within(&arg, &value, 2 * FEW_FILES..=FILES_MAX)?,
                 "--leases" => options.leases = within(&arg, &value, 1..=1_000_000)?,
                 "--connections" => options.connections = within(&arg, &value, 2..=20_000)?,
+                "--znodes" => options.znodes = within(&arg, &value, 1..=10_000_000)?,
+                "--warm-up" => options.warm_up = number()?,
                 "--agents" => options.agents = within(&arg, &value, 1..=AGENTS_MAX)?,
                 "--clients" => {
                     let parsed: Result<_, _> = value.split(',').map(str::parse).collect();

@@ -6,3 +6,4 @@ pub(crate) mod http;
 pub(crate) mod http2;
 pub(crate) mod redis;
 pub(crate) mod target;
+pub(crate) mod zookeeper;

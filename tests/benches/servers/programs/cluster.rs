@@ -11,6 +11,7 @@ use serde_json::Value;
 
 use crate::clients::http::Http;
 use crate::clients::target::Target;
+use crate::clients::zookeeper::status_line;
 use crate::programs::bare;
 use crate::programs::processes::Processes;
 use crate::programs::program::{Kind, Program};
@@ -77,6 +78,7 @@ impl Cluster {
             Kind::Etcd => self.etcd(&mut command, n, &dir),
             Kind::Redis => self.redis(&mut command, n, &dir),
             Kind::Rnacos => self.rnacos(&mut command, n, &dir),
+            Kind::ZooKeeper => command = self.zookeeper(n, &dir).map_err(failed)?,
             Kind::Bare => {
                 command.arg(bare::ARGUMENT).arg(self.address(n).to_string());
                 command.args(self.extra.probed.iter().map(SocketAddr::to_string));
@@ -156,6 +158,27 @@ impl Cluster {
         command.env("RNACOS_DATA_DIR", dir.join("data")).current_dir(dir);
     }
 
+    /// Uses the settings of ZooKeeper's sample file and the heap of its start script, without limits
+    /// for connections.
+    fn zookeeper(&self, n: usize, dir: &Path) -> io::Result<Command> {
+        let mut settings = format!(
+            "dataDir={}\nclientPort={}\nclientPortAddress=127.0.0.1\ntickTime=2000\ninitLimit=10\n\
+             syncLimit=5\nmaxClientCnxns=0\nclientPortListenBacklog=4096\nadmin.enableServer=false\n",
+            dir.display(),
+            self.ports[n][0],
+        );
+        for (id, ports) in (1..).zip(&self.ports) {
+            settings += &format!("server.{id}=127.0.0.1:{}:{}\n", ports[1], ports[2]);
+        }
+        fs::write(dir.join("zoo.cfg"), settings)?;
+        fs::write(dir.join("myid"), (n + 1).to_string())?;
+        let mut command = Command::new("java");
+        command.args(["-Xmx1000m", "-Djdk.net.hosts.file=/etc/hosts", "-cp"]);
+        command.arg(&self.program.path).arg("org.apache.zookeeper.server.quorum.QuorumPeerMain");
+        command.arg(dir.join("zoo.cfg"));
+        Ok(command)
+    }
+
     /// Returns the address of server `n` for clients.
     pub(crate) fn address(&self, n: usize) -> SocketAddr {
         ([127, 0, 0, 1], self.ports[n][0]).into()
@@ -173,6 +196,12 @@ impl Cluster {
         let ports = self.ports.iter().find(|ports| ports[0] == leader.port());
         let ports = ports.filter(|_| self.kind() == Kind::Muster);
         Ok(ports.map_or(leader, |ports| (leader.ip(), ports[6]).into()))
+    }
+
+    /// Like [`Cluster::protocol_address`], for all servers.
+    pub(crate) fn protocol_addresses(&self) -> Vec<SocketAddr> {
+        let at = if self.kind() == Kind::Muster { 6 } else { 0 };
+        self.ports.iter().map(|ports| ([127, 0, 0, 1], ports[at]).into()).collect()
     }
 
     /// Returns the address of server `n` for DNS queries.
@@ -215,6 +244,15 @@ impl Cluster {
     }
 
     async fn look(&self) -> Option<SocketAddr> {
+        if self.program.kind == Kind::ZooKeeper {
+            let mut leader = None;
+            for address in self.protocol_addresses() {
+                if status_line(address, "Mode").await? == "leader" {
+                    leader = Some(address);
+                }
+            }
+            return leader;
+        }
         if !self.program.kind.is_cluster() {
             let there = tokio::net::TcpStream::connect(self.address(0)).await;
             return there.is_ok().then(|| self.address(0));
@@ -240,7 +278,7 @@ impl Cluster {
                         leader = Some(self.address(n));
                     }
                 }
-                Kind::Redis | Kind::Rnacos | Kind::Bare => return None,
+                Kind::Redis | Kind::Rnacos | Kind::ZooKeeper | Kind::Bare => return None,
             }
         }
         leader

@@ -42,6 +42,11 @@ impl Processes {
         child.wait().map(drop)
     }
 
+    /// Kills process `n` with SIGKILL. Its processor time still counts.
+    pub(crate) fn kill(&self, n: usize) -> io::Result<()> {
+        Ok(kill_process(Pid::from_child(&self.0[n]), Signal::KILL)?)
+    }
+
     /// Returns the number of a process that has ended by itself, if there is one.
     pub(crate) fn ended(&self) -> Option<usize> {
         // A zombie process has also ended: its parent has not called `wait` yet.

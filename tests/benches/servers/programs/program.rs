@@ -7,6 +7,8 @@ use std::process::{Command, Stdio};
 
 /// Maximum depth of the folders that are searched.
 const DEPTH: usize = 5;
+/// The place of ZooKeeper in Debian. The file names the libraries that it needs.
+const ZOOKEEPER_JAR: &str = "/usr/share/java/zookeeper.jar";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Kind {
@@ -16,13 +18,21 @@ pub(crate) enum Kind {
     Redis,
     /// r-nacos, a server for the clients of Nacos.
     Rnacos,
+    ZooKeeper,
     /// The baseline: this program, which does only the work that every server must do.
     Bare,
 }
 
 impl Kind {
-    pub(crate) const ALL: [Self; 6] =
-        [Self::Muster, Self::Consul, Self::Etcd, Self::Redis, Self::Rnacos, Self::Bare];
+    pub(crate) const ALL: [Self; 7] = [
+        Self::Muster,
+        Self::Consul,
+        Self::Etcd,
+        Self::Redis,
+        Self::Rnacos,
+        Self::ZooKeeper,
+        Self::Bare,
+    ];
 
     pub(crate) fn name(self) -> &'static str {
         match self {
@@ -31,6 +41,7 @@ impl Kind {
             Self::Etcd => "etcd",
             Self::Redis => "redis",
             Self::Rnacos => "rnacos",
+            Self::ZooKeeper => "zookeeper",
             Self::Bare => "bare",
         }
     }
@@ -40,7 +51,7 @@ impl Kind {
         matches!(self, Self::Muster | Self::Consul)
     }
 
-    /// Returns whether several servers of this kind form a replicated cluster.
+    /// Returns whether several servers of this kind form a replicated cluster for keys.
     pub(crate) fn is_cluster(self) -> bool {
         matches!(self, Self::Muster | Self::Consul | Self::Etcd)
     }
@@ -63,6 +74,7 @@ impl Program {
             Kind::Consul | Kind::Etcd => found(kind.name(), peers),
             Kind::Redis => found("redis-server", peers),
             Kind::Rnacos => below(peers?, kind.name(), DEPTH),
+            Kind::ZooKeeper => found("java", None).and(fs::canonicalize(ZOOKEEPER_JAR).ok()),
         };
         let all = Kind::ALL.into_iter();
         all.filter_map(|kind| Some(Self { kind, path: path(kind)? })).collect()

@@ -5,3 +5,5 @@ pub(crate) mod etcd;
 pub(crate) mod eureka;
 pub(crate) mod nacos;
 pub(crate) mod spring;
+pub(crate) mod zookeeper;
+pub(crate) mod zookeeper_storm;
