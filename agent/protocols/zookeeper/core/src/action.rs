@@ -1,0 +1,89 @@
+//! What a connection asks its driver to do.
+
+use bytes::Bytes;
+use model::Name;
+use model::rpc::{Consistency, RpcError};
+use model::znode::ZnodeOp;
+
+/// Work for the driver of a [`Session`](crate::Session). A renewal can run next to one other action.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Action {
+    /// Send this operation with the connection's token, and pass the result to
+    /// [`Session::on_reply`](crate::Session::on_reply).
+    Send(ZnodeOp, Consistency),
+    /// Renew the lease with this id, and pass the result to
+    /// [`Session::on_renewal`](crate::Session::on_renewal).
+    Renew(u64),
+    /// Check a scheme and its credentials, and pass the result to
+    /// [`Session::on_authentication`](crate::Session::on_authentication).
+    Authenticate(Name, Bytes),
+    /// Pass the table of the connection's token to [`Session::on_table`](crate::Session::on_table).
+    JoinTable,
+    /// Send the rest of the output, and close the connection.
+    Close(CloseReason),
+}
+
+/// The result of [`Action::Authenticate`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Authentication {
+    /// The credentials are accepted.
+    Accepted {
+        /// The id in the scheme `digest` that they stand for.
+        digest: Option<Name>,
+        /// Whether the connection has another token from now on.
+        has_new_token: bool,
+        /// Whether the ACLs of znodes do not apply to the connection's token.
+        is_super: bool,
+    },
+    /// The scheme is unknown, or the credentials are wrong. Clients do not try again.
+    Refused,
+    /// The credentials cannot be checked now.
+    Unavailable(RpcError),
+}
+
+/// Why a connection ends. Only the first two end its session too.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[expect(missing_docs, reason = "the texts describe the variants")]
+pub enum CloseReason {
+    #[error("the client has closed its session")]
+    SessionClosed,
+    #[error("the session has expired, or its password is wrong")]
+    Expired,
+    #[error("the client has closed the connection")]
+    Disconnected,
+    #[error("the session has moved to another connection")]
+    Moved,
+    #[error("the client has sent nothing for too long")]
+    Silent,
+    #[error("the leader has not confirmed the session in time")]
+    Unconfirmed,
+    #[error("a packet is malformed, or larger than zookeeper.max_packet_bytes")]
+    Malformed,
+    #[error("the client has seen a zxid that this cluster has not reached; restart the client")]
+    FromFuture,
+    #[error("the client's credentials were refused")]
+    AuthFailed,
+    #[error("the client has got another token, and must set its watches again")]
+    NewToken,
+    #[error("the client has too many watches")]
+    TooManyWatches,
+    #[error("the client does not read its events")]
+    TooManyEvents,
+    #[error("a request to the servers has failed: {0}")]
+    Unavailable(RpcError),
+}
+
+impl CloseReason {
+    /// Returns the name for metrics.
+    pub fn label(&self) -> &'static str {
+        match self {
+            Self::SessionClosed | Self::Disconnected => "client",
+            Self::Expired => "expired",
+            Self::Moved | Self::NewToken => "moved",
+            Self::Silent => "silent",
+            Self::Unconfirmed | Self::Unavailable(_) => "unavailable",
+            Self::Malformed | Self::FromFuture | Self::AuthFailed => "refused",
+            Self::TooManyWatches | Self::TooManyEvents => "limit",
+        }
+    }
+}
