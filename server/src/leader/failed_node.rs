@@ -4,6 +4,7 @@
 //! services and sessions each have their own time (see `absence`).
 
 use model::Name;
+pub(super) use model::catalog::serf_health::check as health;
 use model::command::{CatalogWriteV1, Command, DeregisterV1, NodeWriteV1, RegisterV1};
 use model::row::{AGENT_ABSENT, CheckV1, NodeV1, SERF_HEALTH, Status};
 use model::rpc::{Body, Op};
@@ -98,30 +99,6 @@ pub(super) fn of_machine(node: &NodeV1, write: CatalogWriteV1, state: &State) ->
             Command::NodeWriteV1(NodeWriteV1 { id, write })
         }
         _ => write.into(),
-    }
-}
-
-/// Returns the check `serfHealth` of a node.
-pub(super) fn health(node: &Name, status: Status) -> CheckV1 {
-    CheckV1 {
-        node: node.clone(),
-        id: SERF_HEALTH.into(),
-        name: "Serf Health Status".into(),
-        status,
-        notes: "".into(),
-        output: match status {
-            Status::Passing => "Agent alive and reachable".into(),
-            Status::Warning | Status::Critical => "Agent not live or unreachable".into(),
-        },
-        service_id: "".into(),
-        service_name: "".into(),
-        service_tags: Vec::new(),
-        kind: "".into(),
-        interval: "".into(),
-        timeout: "".into(),
-        exposed_port: 0,
-        definition_json: None,
-        ..CheckV1::default()
     }
 }
 

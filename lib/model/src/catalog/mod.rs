@@ -5,7 +5,9 @@
 //! | [`compare`] | finds out whether a registration changes a row of the catalog |
 //! | [`protection`] | decides whether answers contain instances that are not healthy |
 //! | [`overview`] | nodes with everything on them, and numbers of healthy objects |
+//! | [`serf_health`] | the check that shows the state of a node in gossip |
 
 pub mod compare;
 pub mod overview;
 pub mod protection;
+pub mod serf_health;
