@@ -57,6 +57,7 @@ impl FixedMembers {
             let tags = [("role", "consul"), ("dc", "dc1"), ("port", "8300")];
             Arc::new(Member {
                 id: NodeId([number; 16]),
+                generation: 1,
                 name: format!("s{number}").into(),
                 address: SocketAddr::new(ip.parse().expect("an IP address"), 8301),
                 tags: tags.map(|(key, value)| (key.into(), value.into())).into(),

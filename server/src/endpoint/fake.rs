@@ -358,6 +358,7 @@ pub(crate) fn member(
     let all = usual.into_iter().chain(port).chain(tags.iter().copied());
     Arc::new(Member {
         id: NodeId([n; 16]),
+        generation: 1,
         name: format!("n{n}").into(),
         address: SocketAddr::from(([127, 0, 0, n], 8301)),
         tags: all.map(|(key, value)| (key.into(), value.into())).collect(),

@@ -34,6 +34,7 @@ impl Gossip {
         let at = std::net::SocketAddr::new(address(number).ip(), 8301);
         let member = Member {
             id: node_id(number),
+            generation: 1,
             name: name(number),
             address: at,
             tags: tags.into(),

@@ -26,6 +26,7 @@ pub fn member(name: &str, id: u8, state: MemberState) -> Arc<Member> {
     let tags = [("role", "consul"), ("dc", "dc1"), ("port", "8300")];
     Arc::new(Member {
         id: NodeId([id; 16]),
+        generation: 1,
         name: name.into(),
         address: SocketAddr::from(([127, 0, 0, id], 8301)),
         tags: tags.map(|(key, value)| (Name::from(key), Name::from(value))).into(),

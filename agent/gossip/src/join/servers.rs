@@ -135,6 +135,7 @@ mod tests {
                 let tags = [("role", role), ("dc", dc)].into_iter();
                 Arc::new(Member {
                     id: NodeId([1; 16]),
+                    generation: 1,
                     name: "n".into(),
                     address: ([127, 0, 0, 1], 8301).into(),
                     tags: tags.map(|(key, value)| (key.into(), value.into())).collect(),

@@ -68,6 +68,7 @@ mod tests {
     fn member(n: u8, state: MemberState) -> Arc<Member> {
         Arc::new(Member {
             id: NodeId([n; 16]),
+            generation: 1,
             name: format!("m{n}").into(),
             address: ([127, 0, 0, n], 8301).into(),
             tags: Default::default(),

@@ -19,8 +19,6 @@ pub(crate) struct MemberEntry {
     /// The part of the entry that is published. Its name is empty until the node's record has
     /// arrived.
     member: Arc<Member>,
-    /// The generation of the node's latest run.
-    generation: u64,
     /// Version of the node's record, which contains its name and tags.
     version: u64,
     /// The highest incarnation at which the node was declared down; `None` while it is live.
@@ -79,11 +77,10 @@ impl MemberEntry {
     /// Creates the entry of a live node whose record has not arrived yet.
     pub(super) fn new(id: Id, slot: Slot, incarnation: Incarnation, now: Duration) -> Self {
         let (name, tags) = (Name::default(), Tags::default());
-        let member =
-            Member { id: id.node, name, address: id.addr, tags, state: MemberState::Alive };
+        let (generation, state) = (id.generation, MemberState::Alive);
+        let member = Member { id: id.node, generation, name, address: id.addr, tags, state };
         Self {
             member: Arc::new(member),
-            generation: id.generation,
             version: 0,
             down_at: None,
             since: now,
@@ -97,9 +94,9 @@ impl MemberEntry {
     /// known about the earlier run does not apply to the new one. The published state changes only
     /// when the SWIM library reports the new run.
     pub(super) fn start_run(&mut self, id: Id, incarnation: Incarnation, now: Duration) {
-        self.generation = id.generation;
-        if self.member.address != id.addr {
-            Arc::make_mut(&mut self.member).address = id.addr;
+        if self.id() != id {
+            let member = Arc::make_mut(&mut self.member);
+            (member.generation, member.address) = (id.generation, id.addr);
         }
         self.down_at = None;
         self.peer = PeerState::new(self.peer.slot.next(), incarnation, now);
@@ -149,7 +146,7 @@ impl MemberEntry {
     /// Identity of the node's latest run.
     pub(crate) fn id(&self) -> Id {
         let (node, addr) = (self.member.id, self.member.address);
-        Id { node, addr, generation: self.generation }
+        Id { node, addr, generation: self.member.generation }
     }
 
     /// Identity of the node's latest run, and its highest known incarnation.
@@ -161,7 +158,7 @@ impl MemberEntry {
     /// this value.
     pub(crate) fn recency(&self) -> Recency {
         Recency {
-            generation: self.generation,
+            generation: self.member.generation,
             incarnation: self.down_at.unwrap_or(self.peer.incarnation),
             down: self.down_at.is_some(),
         }
@@ -198,7 +195,7 @@ impl MemberEntry {
 
     /// Whether a leave intent applies to the node's latest run.
     pub(crate) fn leaves(&self) -> bool {
-        self.intent().is_some_and(|intent| intent.generation >= self.generation)
+        self.intent().is_some_and(|intent| intent.generation >= self.member.generation)
     }
 
     /// Changes the state of a failed member to "left".
@@ -255,7 +252,7 @@ impl MemberEntry {
     pub(super) fn summary(&self) -> Summary {
         Summary {
             node: self.member.id,
-            generation: self.generation,
+            generation: self.member.generation,
             version: self.version,
             state: if self.is_live() { MemberState::Alive } else { self.state() },
         }
@@ -263,6 +260,6 @@ impl MemberEntry {
 
     pub(super) fn hash(&self) -> u64 {
         let [high, low] = words(&self.member.id);
-        mix(&[high, low, self.generation, self.version])
+        mix(&[high, low, self.member.generation, self.version])
     }
 }

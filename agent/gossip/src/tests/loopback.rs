@@ -410,6 +410,7 @@ async fn listen(name: &str) -> (TcpListener, Arc<Member>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("bound");
     let member = Member {
         id: NodeId([1; 16]),
+        generation: 1,
         name: name.into(),
         address: listener.local_addr().expect("an address"),
         tags: Tags::default(),

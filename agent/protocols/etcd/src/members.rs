@@ -101,6 +101,7 @@ mod tests {
         ] {
             let member = GossipMember {
                 id: NodeId([1; 16]),
+                generation: 1,
                 name: "s1".into(),
                 address: gossip.parse().expect("an address"),
                 tags: [("tag".into(), url.into())].into(),

@@ -171,6 +171,8 @@ impl Members {
 pub struct Member {
     /// Id of the member's node.
     pub id: NodeId,
+    /// Identifies the member's run. It is higher after each start of its agent.
+    pub generation: u64,
     /// Name, unique in the datacenter.
     pub name: Name,
     /// Address of the member's gossip listener.

@@ -184,6 +184,7 @@ mod tests {
         let tags = [("role", role), ("dc", dc), ("port", "8300")];
         Arc::new(Member {
             id: NodeId([n; 16]),
+            generation: 1,
             name: format!("n{n}").into(),
             address: SocketAddr::from(([127, 0, 0, n], 8301)),
             tags: tags.map(|(key, value)| (key.into(), value.into())).into(),

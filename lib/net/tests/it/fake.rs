@@ -210,6 +210,7 @@ impl FakeGossip {
                 let tags = [("role", "consul"), ("dc", "dc1"), ("port", &*port)];
                 Arc::new(Member {
                     id: NodeId([u8::try_from(i).expect("few"); 16]),
+                    generation: 1,
                     name: format!("s{i}").into(),
                     address: SocketAddr::new(address.ip(), 1),
                     tags: tags.map(|(key, value)| (key.into(), value.into())).into(),

@@ -113,6 +113,7 @@ fn member(number: u16) -> Arc<Member> {
     let tags = [("role", "node"), ("dc", "dc1")];
     Arc::new(Member {
         id: id(number),
+        generation: 1,
         name: name(number),
         address: SocketAddr::new(IpAddr::V4(Ipv4Addr::new(10, 1, high, low)), 8301),
         tags: tags.map(|(key, value)| (key.into(), value.into())).into(),
