@@ -20,7 +20,8 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
     ("state", &["model"], &["tokio", "openraft", "redb", "rand"]),
     ("server", &["model", "formats", "rt", "tls", "net", "state"], &["axum", "hickory-proto"]),
     ("gossip", &["model", "rt"], &["openraft", "redb", "axum"]),
-    ("cluster", &["model", "rt", "tls"], &["openraft", "foca", "axum"]),
+    ("peers", &["model", "rt"], &["openraft", "foca", "redb", "axum"]),
+    ("cluster", &["model", "rt", "tls", "peers"], &["openraft", "foca", "axum"]),
     ("listener", &["model", "rt", "tls"], &["openraft", "foca"]),
     ("adapter", &["model", "rt", "tls", "cluster", "listener"], &["openraft", "foca"]),
     ("apollo", OF_ADAPTERS, &[]),
@@ -32,7 +33,10 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
     ("zookeeper", &["model", "rt", "cluster", "adapter", "zookeeper-core"], &[]),
     (
         "agent",
-        &["model", "formats", "rt", "tls", "net", "gossip", "cluster", "listener", "template"],
+        &[
+            "model", "formats", "rt", "tls", "net", "gossip", "cluster", "listener", "template",
+            "peers",
+        ],
         &["openraft", "foca"],
     ),
     (
@@ -60,7 +64,11 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
         ],
         &[],
     ),
-    ("sim", &["model", "rt", "tls", "net", "gossip", "state", "server", "zookeeper-core"], &[]),
+    (
+        "sim",
+        &["model", "rt", "tls", "net", "gossip", "peers", "state", "server", "zookeeper-core"],
+        &[],
+    ),
     (
         "fuzz",
         &[

@@ -32,6 +32,8 @@ pub enum Kind {
     /// Any other message between servers: for bootstrapping a cluster, or for agreeing on a read
     /// index.
     ServerMessage = 9,
+    /// Part of a message between agents that have lost the servers, or a text that is signed for one.
+    PeerMessage = 10,
 }
 
 /// Version of the encodings written by this release.

@@ -11,12 +11,14 @@
 //! | `spelling` | upper-case letters in accessor ids |
 //! | `tokens` | the tokens that an agent uses for its own requests |
 //! | `down_policy` | the choices for tokens that cannot be checked |
+//! | `grant` | signed permissions, with which agents prove registrations to each other |
 //! | `request` | requests and replies for tokens, policies and the other objects |
 //! | `user` | requests and replies for users, passwords and signatures |
 
 mod authority;
 mod builtin;
 mod down_policy;
+mod grant;
 mod item;
 mod layer;
 mod request;
@@ -36,6 +38,7 @@ pub use builtin::{
     synthetic_policies, template, templates,
 };
 pub use down_policy::DownPolicy;
+pub use grant::{Grant, GrantReply, GrantRequest, GrantTerms, NamePattern, PublicKey};
 pub use request::{
     AclIdentity, AclLink, AclNames, AclPolicyInput, AclRead, AclReplication, AclReply,
     AclRoleInput, AclTokenInput, AclWrite, BindingRuleInput, ExpandedToken, OidcCallback,

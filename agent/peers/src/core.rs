@@ -1,0 +1,309 @@
+//! The core: takes events and the time, calls the roles, and returns the messages to send.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::backend::Link;
+use model::gossip::members::MemberState;
+use model::{Name, NodeId};
+use rt::Rng;
+
+use crate::evidence::{Claims, Credentials};
+use crate::mode::{Mode, ModeTracker};
+use crate::offer::{ClientOffer, LocalOffer};
+use crate::report::PeerReport;
+use crate::roles::directory::Directory;
+use crate::roles::owner::Owner;
+use crate::roles::reader::Reader;
+use crate::roles::{Context, NEVER};
+use crate::roster::{Roster, position};
+use crate::topic::{Subject, Topic};
+use crate::wire::{self, Outbox, Part};
+
+/// Minimum time between two turns. Together with the budget of a turn, it limits each role to 6,400
+/// datagrams or 13 MB per second.
+const TURN_GAP: Duration = Duration::from_millis(20);
+
+/// The times after the start of an outage at which an agent alarms others. The second is for lost
+/// messages, and for peers that still had a leader at the first.
+const ALARM_TIMES: [Duration; 2] = [Duration::ZERO, Duration::from_millis(1_100)];
+
+/// The settings of the protocol on one agent.
+#[derive(Debug, Clone, Copy)]
+pub struct PeerSettings {
+    /// The agent's node.
+    pub node: NodeId,
+    /// Whether new instances of peers need a grant: access control is on, and the operator does not
+    /// trust peers.
+    pub needs_evidence: bool,
+}
+
+/// The size of an agent's part in the protocol.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct PeerStats {
+    /// Number of topics that the agent publishes.
+    pub published: usize,
+    /// Number of topics that it stores as a directory.
+    pub stored: usize,
+    /// Number of topics that it follows.
+    pub subscribed: usize,
+    /// Encoded size of the statements in all three roles, in bytes.
+    pub bytes: usize,
+}
+
+/// The state of the protocol on one agent.
+///
+/// A driver calls [`PeerCore::set_time`], passes on what has happened, and ends with
+/// [`PeerCore::turn`]. While [`PeerCore::is_active`] is true, it also passes on the members and the
+/// node's services before each turn, if they have changed or the core was not active before.
+#[derive(Debug)]
+pub struct PeerCore {
+    ctx: Context,
+    modes: ModeTracker,
+    owner: Owner,
+    directory: Directory,
+    reader: Reader,
+    /// The times of the alarms that are still to be sent, the next one last.
+    alarms: Vec<Duration>,
+    wants_probe: bool,
+    /// Whether an outage has begun since the last turn.
+    is_outage_new: bool,
+    next_turn: Duration,
+}
+
+impl PeerCore {
+    /// Creates a core in the normal mode.
+    pub fn new(settings: PeerSettings, rng: Rng) -> Self {
+        let ctx = Context {
+            own: settings.node,
+            now: Duration::ZERO,
+            wall_ms: 0,
+            mode: Mode::Normal,
+            roster: Arc::default(),
+            awaited: BTreeMap::new(),
+            needs_evidence: settings.needs_evidence,
+            credentials: Credentials::default(),
+            outbox: Outbox::default(),
+            rng,
+        };
+        Self {
+            ctx,
+            modes: ModeTracker::default(),
+            owner: Owner::default(),
+            directory: Directory::default(),
+            reader: Reader::default(),
+            alarms: Vec::new(),
+            wants_probe: false,
+            is_outage_new: false,
+            next_turn: Duration::ZERO,
+        }
+    }
+
+    /// Sets the time of the following calls: monotonic time since any start, and Unix milliseconds.
+    pub fn set_time(&mut self, now: Duration, wall_ms: u64) {
+        (self.ctx.now, self.ctx.wall_ms) = (now.max(self.ctx.now), wall_ms);
+    }
+
+    /// Returns the mode.
+    pub fn mode(&self) -> Mode {
+        self.ctx.mode
+    }
+
+    /// Whether the agent takes part in the protocol, for itself or for others.
+    pub fn is_active(&self) -> bool {
+        self.ctx.mode != Mode::Normal || self.owner.topics() > 0 || self.directory.topics() > 0
+    }
+
+    /// Passes on the state of the connection to the servers, and changes the mode if it is time. Must
+    /// be called before each turn, and after the messages.
+    pub fn on_link(&mut self, link: Link) {
+        let now = self.ctx.now;
+        self.modes.needs_return |= self.ctx.mode == Mode::Outage && self.reader.topics() > 0;
+        self.modes.on_link(now, link);
+        if !self.modes.on_time(now) {
+            return;
+        }
+        self.ctx.mode = self.modes.mode;
+        self.alarms.clear();
+        match self.ctx.mode {
+            Mode::Outage => {
+                self.alarms.extend(ALARM_TIMES.iter().rev().map(|delay| now + *delay));
+                self.is_outage_new = true;
+            }
+            Mode::Returning => {}
+            Mode::Normal => self.reader.reset(&mut self.ctx),
+        }
+        self.directory.review(now);
+        self.reader.review(now);
+    }
+
+    /// Returns whether a peer has lost the servers since the last call. The driver then asks a server
+    /// for its leader, because an idle connection does not reveal that there is none.
+    pub fn take_probe_request(&mut self) -> bool {
+        std::mem::take(&mut self.wants_probe)
+    }
+
+    /// Replaces the members.
+    pub fn set_roster(&mut self, roster: Arc<Roster>) {
+        let (now, before) = (self.ctx.now, std::mem::take(&mut self.ctx.awaited));
+        for (id, wait) in &roster.awaited {
+            // It is not known for how long a member has been absent that was never seen alive.
+            let was_alive =
+                self.ctx.roster.by_id(*id).is_some_and(|it| it.state == MemberState::Alive);
+            let end = if was_alive { Some(now + *wait) } else { before.get(id).copied() };
+            self.ctx.awaited.extend(end.filter(|end| now < *end).map(|end| (*id, end)));
+        }
+        self.ctx.roster = roster;
+        self.owner.on_roster(now);
+        self.directory.review(now);
+        self.reader.review(now);
+    }
+
+    /// Replaces the services and checks of this node.
+    pub fn set_local(&mut self, offer: LocalOffer) {
+        self.owner.set_local(&self.ctx, offer);
+    }
+
+    /// Replaces what clients of Nacos and Eureka have changed in a service through this agent.
+    pub fn set_clients(&mut self, namespace: &Name, service: &str, offer: ClientOffer) {
+        let subject = Subject::service(namespace, service);
+        if subject.is_valid() {
+            self.owner.set_clients(&self.ctx, Topic::of(subject), offer);
+        }
+    }
+
+    /// Replaces the keys and grants.
+    pub fn set_credentials(&mut self, credentials: Credentials) {
+        self.ctx.credentials = credentials;
+        self.owner.sign_again();
+    }
+
+    /// Begins to follow a subject. Returns false if there are too many, or if its name is too long.
+    pub fn watch(&mut self, subject: &Subject) -> bool {
+        self.modes.needs_return |= self.ctx.mode == Mode::Outage;
+        self.reader.watch(subject)
+    }
+
+    /// Stops following a subject.
+    pub fn unwatch(&mut self, subject: &Subject) {
+        self.reader.unwatch(&mut self.ctx, subject);
+    }
+
+    /// Returns what is known about a subject. `known` are the nodes of its last known rows; their
+    /// agents are asked if they do not speak by themselves.
+    pub fn report(
+        &mut self,
+        subject: &Subject,
+        known: &mut dyn Iterator<Item = &Name>,
+    ) -> PeerReport {
+        let own = |topic: &Topic| Claims::own(self.owner.content(topic));
+        self.reader.report(&self.ctx, subject, known, &own)
+    }
+
+    /// Prolongs [`Mode::Returning`], because the catalog still differs from what the peers say.
+    pub fn extend_return(&mut self) {
+        self.modes.extend_return(self.ctx.now);
+    }
+
+    /// Handles a message of another agent. Parts that cannot be decoded are skipped.
+    pub fn on_message(&mut self, from: NodeId, message: &[u8]) {
+        let ctx = &mut self.ctx;
+        for part in wire::decode(message) {
+            match part {
+                Part::Alarm => self.wants_probe |= self.modes.on_alarm(ctx.now),
+                Part::Publish { statement, .. } if statement.owner != from => {}
+                Part::Publish { topic, statement, lease_ms } => {
+                    let lease = Duration::from_millis(lease_ms.into());
+                    self.directory.on_publish(ctx, topic, statement, lease);
+                }
+                Part::Stored { topic, version } => self.owner.on_stored(from, &topic, version),
+                Part::Ask { topic } => self.owner.on_ask(ctx, from, topic),
+                Part::Subscribe { topic, request } => {
+                    self.directory.on_subscribe(ctx, from, &topic, request);
+                }
+                Part::Update { topic, update } => self.reader.on_update(ctx, from, topic, update),
+                Part::Unsubscribe { topic } => self.directory.on_unsubscribe(ctx.now, from, &topic),
+            }
+        }
+    }
+
+    /// Does what is due. Returns the messages to send, with their receivers.
+    pub fn turn(&mut self) -> Vec<(NodeId, Vec<u8>)> {
+        if self.ctx.now < self.next_turn {
+            return Vec::new();
+        }
+        self.next_turn = self.ctx.now + TURN_GAP;
+        if std::mem::take(&mut self.is_outage_new) {
+            self.owner.publish_all(&self.ctx);
+        }
+        self.send_alarms();
+        self.ctx.outbox.renew_budget();
+        self.directory.on_time(&mut self.ctx);
+        if let Some(names) = self.directory.take_names(&self.ctx) {
+            self.owner.set_names(&self.ctx, names);
+        }
+        self.ctx.outbox.renew_budget();
+        self.owner.on_time(&mut self.ctx);
+        self.ctx.outbox.renew_budget();
+        self.reader.on_time(&mut self.ctx);
+        if !self.is_active() {
+            self.owner.forget_local();
+            self.ctx.roster = Arc::default();
+        }
+        let own = self.ctx.own;
+        let (to_self, to_others): (Vec<_>, Vec<_>) =
+            self.ctx.outbox.take().into_iter().partition(|(to, _)| *to == own);
+        for (_, message) in to_self {
+            self.on_message(own, &message);
+        }
+        to_others
+    }
+
+    /// Alarms the next peer on the ring, so that all are reached, and two random ones, so that this
+    /// happens quickly. A peer passes the alarm on only if it has lost the servers too.
+    fn send_alarms(&mut self) {
+        let ctx = &mut self.ctx;
+        if self.alarms.pop_if(|due| *due <= ctx.now).is_none() {
+            return;
+        }
+        let starts = [position(ctx.own), ctx.rng.u64(), ctx.rng.u64()];
+        let next =
+            |start: u64| ctx.roster.following(start).map(|it| it.id).find(|id| *id != ctx.own);
+        for to in starts.into_iter().filter_map(next).collect::<BTreeSet<_>>() {
+            ctx.outbox.push(to, &Part::Alarm);
+        }
+    }
+
+    /// Returns the subjects whose reports have changed since the last call.
+    pub fn take_changed(&mut self) -> BTreeSet<Subject> {
+        for topic in self.owner.take_changed() {
+            self.reader.on_own_change(topic);
+        }
+        self.reader.take_changed()
+    }
+
+    /// Returns the time of the next turn; `None` if the core only waits for events.
+    pub fn deadline(&self) -> Option<Duration> {
+        let has_work = !self.ctx.outbox.is_empty() || self.is_outage_new;
+        let times = [
+            if has_work { Duration::ZERO } else { NEVER },
+            self.alarms.last().copied().unwrap_or(NEVER),
+            self.modes.deadline(),
+            self.owner.deadline(),
+            self.directory.deadline(),
+            self.reader.deadline(self.ctx.mode),
+        ];
+        times.into_iter().min().filter(|due| *due != NEVER).map(|due| due.max(self.next_turn))
+    }
+
+    /// Returns the size of the state.
+    pub fn stats(&self) -> PeerStats {
+        PeerStats {
+            published: self.owner.topics(),
+            stored: self.directory.topics(),
+            subscribed: self.reader.topics(),
+            bytes: self.owner.bytes() + self.directory.bytes + self.reader.bytes,
+        }
+    }
+}

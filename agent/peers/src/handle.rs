@@ -1,0 +1,193 @@
+//! [`Peers`]: the handle through which the parts of an agent share the core.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use model::Name;
+use rt::{Clock, Rng};
+use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
+
+use crate::core::{PeerCore, PeerSettings, PeerStats};
+use crate::mode::Mode;
+use crate::offer::ClientOffer;
+use crate::report::PeerReport;
+use crate::topic::Subject;
+
+/// The modes, by their numbers.
+const MODES: [Mode; 3] = [Mode::Normal, Mode::Outage, Mode::Returning];
+
+/// An agent's access to its peers. The agent's driver passes on messages, members and the node's own
+/// services.
+#[derive(Debug)]
+pub struct Peers {
+    state: Mutex<SharedState>,
+    /// The number of the mode, for reading it without a lock.
+    mode: AtomicU8,
+    modes: watch::Sender<Mode>,
+    work: Notify,
+    clock: Clock,
+    start: Instant,
+}
+
+#[derive(Debug)]
+struct SharedState {
+    core: PeerCore,
+    /// For each followed subject: the number of its subscriptions, and their notification.
+    subjects: BTreeMap<Subject, (usize, watch::Sender<()>)>,
+}
+
+/// Follows a subject until it is dropped. Subscriptions to the same subject share their messages.
+///
+/// A subscription sends nothing in [`Mode::Normal`]. Keep it for some minutes after its last use:
+/// a new one needs a round trip, and does not know what the old one has seen of failed owners.
+#[derive(Debug)]
+pub struct Subscription {
+    peers: Arc<Peers>,
+    subject: Subject,
+    changes: watch::Receiver<()>,
+}
+
+impl Peers {
+    /// Creates the handle and its core, in the normal mode.
+    pub fn new(settings: PeerSettings, clock: Clock, rng: Rng) -> Arc<Self> {
+        let state = SharedState { core: PeerCore::new(settings, rng), subjects: BTreeMap::new() };
+        Arc::new(Self {
+            state: Mutex::new(state),
+            mode: AtomicU8::new(Mode::Normal as u8),
+            modes: watch::Sender::new(Mode::Normal),
+            work: Notify::new(),
+            start: clock.now(),
+            clock,
+        })
+    }
+
+    /// Returns the mode. This costs one atomic load.
+    #[inline]
+    pub fn mode(&self) -> Mode {
+        MODES[usize::from(self.mode.load(Ordering::Relaxed))]
+    }
+
+    /// Returns a receiver that is notified when the mode changes.
+    pub fn modes(&self) -> watch::Receiver<Mode> {
+        self.modes.subscribe()
+    }
+
+    /// Begins to follow a subject. `None` if the agent follows 65,536 already, or if the name is
+    /// longer than 1,024 bytes.
+    pub fn subscribe(self: &Arc<Self>, subject: Subject) -> Option<Subscription> {
+        let changes = self.change(|state| {
+            if !state.subjects.contains_key(&subject) && !state.core.watch(&subject) {
+                return None;
+            }
+            let entry = state.subjects.entry(subject.clone());
+            let (count, changes) = entry.or_insert_with(|| (0, watch::Sender::new(())));
+            *count += 1;
+            Some(changes.subscribe())
+        })?;
+        Some(Subscription { peers: Arc::clone(self), subject, changes })
+    }
+
+    /// Replaces what clients of Nacos and Eureka have changed in a service through this agent. The
+    /// offer stays until it is replaced by an empty one, which should happen some seconds after the
+    /// catalog has the changes. This agent's own reports contain it at once.
+    ///
+    /// The caller has checked the client's permission. If evidence is needed, peers believe the
+    /// changes only if this agent has a grant for the service in this namespace.
+    pub fn offer_clients(&self, namespace: &Name, service: &str, offer: ClientOffer) {
+        self.change(|state| state.core.set_clients(namespace, service, offer));
+    }
+
+    /// Reports that rows of a server were older than what the peers say. [`Mode::Returning`] then
+    /// lasts at least 30 s longer, but at most five minutes in all.
+    pub fn catalog_is_behind(&self) {
+        self.locked(|state| state.core.extend_return());
+    }
+
+    /// Returns the size of this agent's part in the protocol.
+    pub fn stats(&self) -> PeerStats {
+        rt::lock(&self.state).core.stats()
+    }
+
+    /// For the driver: sets the core's time, lets `drive` pass on events, and notifies subscriptions
+    /// and the receivers of the mode.
+    pub fn drive<T>(&self, drive: impl FnOnce(&mut PeerCore) -> T) -> T {
+        self.locked(|state| drive(&mut state.core))
+    }
+
+    /// For the driver: waits until another part of the agent has given the core work.
+    pub async fn wants_turn(&self) {
+        self.work.notified().await;
+    }
+
+    /// For the driver: converts a time of the core.
+    pub fn instant(&self, time: Duration) -> Instant {
+        self.start + time
+    }
+
+    /// Changes the core, and wakes the driver unless the protocol rests.
+    fn change<T>(&self, change: impl FnOnce(&mut SharedState) -> T) -> T {
+        self.locked(|state| {
+            let result = change(state);
+            if state.core.is_active() {
+                self.work.notify_one();
+            }
+            result
+        })
+    }
+
+    fn locked<T>(&self, act: impl FnOnce(&mut SharedState) -> T) -> T {
+        let mut state = rt::lock(&self.state);
+        let now = self.clock.now().saturating_duration_since(self.start);
+        state.core.set_time(now, self.clock.wall_ms());
+        let result = act(&mut state);
+        self.notify(&mut state);
+        result
+    }
+
+    fn notify(&self, state: &mut SharedState) {
+        let mode = state.core.mode();
+        if self.mode.swap(mode as u8, Ordering::Relaxed) != mode as u8 {
+            self.modes.send_replace(mode);
+        }
+        for subject in state.core.take_changed() {
+            if let Some((_, changes)) = state.subjects.get(&subject) {
+                changes.send_replace(());
+            }
+        }
+    }
+}
+
+impl Subscription {
+    /// Returns what is known now. `known` are the names of the nodes in the rows that the caller is
+    /// about to merge. Only these nodes and those with statements are looked up in gossip, and the
+    /// silent ones among them are asked. So call this function right after subscribing, and again
+    /// whenever the known rows or the report have changed.
+    pub fn report<'a>(&self, known: impl IntoIterator<Item = &'a Name>) -> PeerReport {
+        let mut known = known.into_iter();
+        self.peers.change(|state| state.core.report(&self.subject, &mut known))
+    }
+
+    /// Returns a receiver that is notified whenever the report changes from now on. Get it before the
+    /// report.
+    pub fn changes(&self) -> watch::Receiver<()> {
+        let mut changes = self.changes.clone();
+        changes.mark_unchanged();
+        changes
+    }
+}
+
+impl Drop for Subscription {
+    fn drop(&mut self) {
+        self.peers.change(|state| {
+            let Some((count, _)) = state.subjects.get_mut(&self.subject) else { return };
+            *count -= 1;
+            if *count == 0 {
+                state.subjects.remove(&self.subject);
+                state.core.unwatch(&self.subject);
+            }
+        });
+    }
+}

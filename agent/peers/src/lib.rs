@@ -1,0 +1,42 @@
+//! The protocol with which agents tell each other about instances while no server can be reached.
+//! This crate opens no socket or file. README.md describes the protocol and its messages.
+//!
+//! Each agent has three roles. As an *owner*, it sends a statement about its instances of each
+//! service to the three *directories* of that name. As a *reader*, it subscribes there to the names
+//! that its clients ask for. A [`PeerReport`] applies the statements, and gossip's view of their
+//! owners, to the last known rows.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `handle` | [`Peers`] and [`Subscription`]: what the rest of the agent uses |
+//! | `report` | merges last known rows with what peers say |
+//! | `core` | takes events and the time, calls the roles, returns messages |
+//! | `mode` | decides when the protocol begins and ends |
+//! | `roles` | owner, directory and reader |
+//! | `roster` | the members, and the choice of directories among them |
+//! | `topic`, `offer` | what statements are about, and what they contain |
+//! | `evidence` | signs and verifies statements if access control is on |
+//! | `wire` | the messages |
+//! | `sim` | many cores on virtual time, for tests only |
+
+mod core;
+mod evidence;
+mod handle;
+mod mode;
+mod offer;
+pub mod planted;
+mod report;
+mod roles;
+mod roster;
+mod topic;
+mod wire;
+
+pub use self::core::{PeerCore, PeerSettings, PeerStats};
+pub use self::evidence::Credentials;
+pub use self::handle::{Peers, Subscription};
+pub use self::mode::Mode;
+pub use self::offer::{ClientOffer, LocalOffer, LocalService, RemovedInstance};
+pub use self::report::PeerReport;
+pub use self::roster::{Roster, TAG};
+pub use self::topic::Subject;
+pub use self::wire::{DATAGRAM_MAX, MESSAGE_MAX};

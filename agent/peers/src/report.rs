@@ -1,0 +1,308 @@
+//! Merges the last known rows with what owners say, and with gossip's view of the owners.
+//!
+//! | node | its instances |
+//! |---|---|
+//! | has no agent, or its agent has not spoken | stay as they were |
+//! | its agent has spoken | are those of its statement |
+//! | its agent has spoken without evidence | are the known ones that it still has, with new checks |
+//! | has failed | get a critical `serfHealth` |
+//! | has left | are removed |
+//!
+//! A row that has not changed is the known row itself, with its indexes. Other rows have the index 0.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use model::Name;
+use model::catalog::compare::{same_node, same_service};
+use model::catalog::overview::FullNode;
+use model::catalog::serf_health;
+use model::gossip::members::Member;
+use model::instance::CatalogInstance;
+use model::row::{CheckV1, NodeV1, SERF_HEALTH, ServiceV1, Status};
+use model::rpc::Instance;
+
+use crate::evidence::Claims;
+use crate::offer::{LocalService, same_result};
+use crate::roster::compare_names;
+use crate::topic::fold;
+
+/// Id of the service that the leader registers for each server.
+const SERVER_SERVICE: &str = "consul";
+
+/// What the peers and gossip say about a subject at one moment. While the mode is normal, a report
+/// is empty and changes no rows.
+#[derive(Debug, Clone, Default)]
+pub struct PeerReport {
+    /// Whether a directory has sent the statements of all agents that have lost the servers. Until
+    /// then, an empty result does not mean that there are no instances. It stays false if this agent
+    /// is isolated, or if the directories still reach the servers.
+    pub is_complete: bool,
+    /// Whether it is no use to wait longer before the first answer: the report is complete and all
+    /// live owners of the known rows have spoken, or there are no peers, or 2.5 s have passed.
+    pub is_settled: bool,
+    /// By the names of the nodes in lower case.
+    nodes: BTreeMap<Name, NodeReport>,
+    /// The parts of the list of names.
+    lists: Vec<Arc<Claims>>,
+}
+
+/// What is known about one member.
+#[derive(Debug, Clone)]
+pub(crate) struct NodeReport {
+    pub(crate) member: Arc<Member>,
+    pub(crate) presence: Presence,
+    /// Whether the instances that it has accepted for Nacos and Eureka no longer count.
+    pub(crate) has_lost_clients: bool,
+    pub(crate) claims: Option<Arc<Claims>>,
+}
+
+/// The state of a node, as far as it matters to answers.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Presence {
+    /// The node has no agent, or gossip's view cannot be trusted.
+    #[default]
+    Unknown,
+    Alive,
+    Failed,
+    /// The node has left, or gossip has removed it.
+    Gone,
+}
+
+/// The node and the id of an instance, in lower case.
+type InstanceId = (Name, Name);
+
+impl PeerReport {
+    pub(crate) fn add(&mut self, name: &Name, node: NodeReport) {
+        match &node.claims {
+            Some(claims) if !claims.content.names.is_empty() => {
+                if !matches!(node.presence, Presence::Failed | Presence::Gone) {
+                    self.lists.push(Arc::clone(claims));
+                }
+            }
+            _ => drop(self.nodes.insert(Name::clone(name), node)),
+        }
+    }
+
+    /// Returns the current instances of a service, sorted by node and id. `known` are the last known
+    /// rows or those of a server, or none.
+    ///
+    /// The result has the instances of the service and its proxies, with all checks. The caller
+    /// removes what the request does not select, and what its token may not read.
+    pub fn merge(&self, known: &[CatalogInstance]) -> Vec<CatalogInstance> {
+        let mut merged: BTreeMap<InstanceId, CatalogInstance> = BTreeMap::new();
+        let mut spoken_for: BTreeMap<InstanceId, &Instance> = BTreeMap::new();
+        for old in known {
+            let id = instance_id(&old.rows.service);
+            let report = self.nodes.get(&id.0).filter(|_| old.details.is_none());
+            match report {
+                None => drop(merged.insert(id, old.clone())),
+                Some(report) if report.presence == Presence::Gone => {}
+                Some(report) if report.speaks_for(&old.rows.service) => {
+                    spoken_for.insert(id, &old.rows);
+                }
+                Some(report) => {
+                    let checks = report.with_presence(old.rows.checks.clone());
+                    let rows = Instance { checks, ..old.rows.clone() };
+                    merged.insert(id, CatalogInstance { rows, details: None });
+                }
+            }
+        }
+        for report in self.nodes.values().filter(|it| it.presence != Presence::Gone) {
+            let Some((claims, node)) = report.spoken() else { continue };
+            for local in &claims.content.services {
+                let id = instance_id(&local.service);
+                if let Some(rows) =
+                    report.instance(claims, node, local, spoken_for.get(&id).copied())
+                {
+                    merged.insert(id, CatalogInstance { rows, details: None });
+                }
+            }
+        }
+        self.apply_client_changes(&mut merged);
+        merged.into_values().collect()
+    }
+
+    /// Like [`PeerReport::merge`], for rows that come without their details.
+    pub fn merge_rows(&self, known: &[Instance]) -> Vec<Instance> {
+        let wrap = |rows: &Instance| CatalogInstance { rows: rows.clone(), details: None };
+        let known: Vec<CatalogInstance> = known.iter().map(wrap).collect();
+        self.merge(&known).into_iter().map(|instance| instance.rows).collect()
+    }
+
+    /// Applies the changes of Nacos and Eureka in the order of their times.
+    fn apply_client_changes(&self, merged: &mut BTreeMap<InstanceId, CatalogInstance>) {
+        let updated_ms = |it: &CatalogInstance| it.details.as_ref().map_or(0, |it| it.updated_ms);
+        let mut changes: Vec<(u64, InstanceId, Option<&CatalogInstance>)> = Vec::new();
+        for report in self.nodes.values() {
+            let Some((claims, _)) = report.spoken() else { continue };
+            let clients = &claims.content.clients;
+            for new in clients.instances.iter().filter(|_| !report.has_lost_clients) {
+                changes.push((updated_ms(new), instance_id(&new.rows.service), Some(new)));
+            }
+            for gone in &clients.removed {
+                changes.push((gone.removed_ms, (fold(&gone.key.node), fold(&gone.key.id)), None));
+            }
+        }
+        changes.sort_by_key(|(time, _, new)| (*time, new.is_some()));
+        for (time, id, new) in changes {
+            let is_of_agent = self.nodes.contains_key(&id.0);
+            if is_of_agent || merged.get(&id).is_some_and(|old| updated_ms(old) > time) {
+                continue;
+            }
+            match new {
+                Some(new) => merged.insert(id, new.clone()),
+                None => merged.remove(&id),
+            };
+        }
+    }
+
+    /// Returns the names of the services with their tags, both sorted. Names and tags are only added
+    /// to the known ones, because instances without an agent may have them.
+    pub fn merge_names(&self, known: &[(Name, Vec<Name>)]) -> Vec<(Name, Vec<Name>)> {
+        let mut merged: BTreeMap<&Name, BTreeSet<&Name>> = BTreeMap::new();
+        let listed = self.lists.iter().flat_map(|claims| &claims.content.names);
+        for (name, tags) in known.iter().chain(listed) {
+            merged.entry(name).or_default().extend(tags);
+        }
+        let owned = |(name, tags): (&Name, BTreeSet<&Name>)| -> (Name, Vec<Name>) {
+            (Name::clone(name), tags.into_iter().cloned().collect())
+        };
+        merged.into_iter().map(owned).collect()
+    }
+
+    /// Returns the current rows of the node of a [`Subject::node`](crate::Subject::node). `None` if
+    /// it has left, or if neither `known` nor gossip has it.
+    pub fn merge_node(&self, known: Option<&FullNode>) -> Option<FullNode> {
+        let Some(report) = self.nodes.values().next() else { return known.cloned() };
+        if report.presence == Presence::Gone {
+            return None;
+        }
+        let spoken = report.spoken();
+        let node = match (spoken.filter(|(claims, _)| claims.is_trusted()), known) {
+            (Some((_, node)), _) => node_row(node, known.map(|known| &known.node)),
+            (None, Some(known)) => Arc::clone(&known.node),
+            (None, None) => Arc::new(NodeV1 {
+                name: Name::clone(&report.member.name),
+                id: Some(report.member.id),
+                address: report.member.address.ip().to_string().into(),
+                ..NodeV1::default()
+            }),
+        };
+        let old_checks = known.map_or(&[][..], |known| &known.checks[..]);
+        let mut checks = match spoken {
+            Some((claims, _)) => report.node_checks(claims, old_checks),
+            None => {
+                let of_node = old_checks.iter().filter(|check| check.service_id.is_empty());
+                report.with_presence(of_node.cloned().collect())
+            }
+        };
+        let old: Vec<Instance> = known.into_iter().flat_map(FullNode::instances).collect();
+        let mut services = Vec::new();
+        for instance in self.merge_rows(&old) {
+            checks.extend(instance.checks.into_iter().filter(|check| !check.service_id.is_empty()));
+            services.push(instance.service);
+        }
+        checks.sort_by(|one, other| compare_names(&one.id, &other.id));
+        Some(FullNode { node, services, checks })
+    }
+}
+
+impl NodeReport {
+    pub(crate) fn own(member: &Arc<Member>, claims: Claims) -> Self {
+        let (member, claims) = (Arc::clone(member), Some(Arc::new(claims)));
+        Self { member, presence: Presence::Alive, has_lost_clients: false, claims }
+    }
+
+    /// Returns the member's statement and its node, unless it is about the node of another member.
+    fn spoken(&self) -> Option<(&Claims, &Arc<NodeV1>)> {
+        let claims = self.claims.as_deref()?;
+        let node = claims.content.node.as_ref()?;
+        node.name.eq_ignore_ascii_case(&self.member.name).then_some((claims, node))
+    }
+
+    /// Whether the member's statement decides about a known service.
+    fn speaks_for(&self, service: &ServiceV1) -> bool {
+        self.spoken().is_some() && !(&*service.id == SERVER_SERVICE && self.member.is_server())
+    }
+
+    /// Returns the rows for a service in the member's statement; `None` if it is not believed.
+    fn instance(
+        &self,
+        claims: &Claims,
+        node: &Arc<NodeV1>,
+        local: &LocalService,
+        old: Option<&Instance>,
+    ) -> Option<Instance> {
+        let (node, service) = if claims.is_proven(&local.service) {
+            let service = service_row(&local.service, old.map(|old| &old.service));
+            (node_row(node, old.map(|old| &old.node)), service)
+        } else {
+            let old = old.filter(|old| is_same_endpoint(old, node, &local.service))?;
+            (Arc::clone(&old.node), Arc::clone(&old.service))
+        };
+        let old_checks = old.map_or(&[][..], |old| &old.checks[..]);
+        let mut checks = self.node_checks(claims, old_checks);
+        checks.extend(check_rows(&local.checks, old_checks));
+        Some(Instance { node, service, checks })
+    }
+
+    /// Returns the checks of the node itself, with `serfHealth`.
+    fn node_checks(&self, claims: &Claims, old: &[Arc<CheckV1>]) -> Vec<Arc<CheckV1>> {
+        let status =
+            if self.presence == Presence::Failed { Status::Critical } else { Status::Passing };
+        let mut checks = claims.content.node_checks.clone();
+        checks.push(Arc::new(serf_health::check(&self.member.name, status)));
+        check_rows(&checks, old)
+    }
+
+    /// Makes `serfHealth` critical in known checks if the member has failed.
+    fn with_presence(&self, mut checks: Vec<Arc<CheckV1>>) -> Vec<Arc<CheckV1>> {
+        if self.presence == Presence::Failed {
+            let failed = Arc::new(serf_health::check(&self.member.name, Status::Critical));
+            match checks.iter_mut().find(|check| &*check.id == SERF_HEALTH) {
+                Some(check) if check.status == Status::Critical => {}
+                Some(check) => *check = failed,
+                None => checks.insert(0, failed),
+            }
+        }
+        checks
+    }
+}
+
+fn instance_id(service: &ServiceV1) -> InstanceId {
+    (fold(&service.node), fold(&service.id))
+}
+
+/// Whether clients reach a service as they reached the known instance.
+fn is_same_endpoint(old: &Instance, node: &NodeV1, new: &ServiceV1) -> bool {
+    let known = &old.service;
+    (&known.name, &known.address, known.port) == (&new.name, &new.address, new.port)
+        && known.socket_path == new.socket_path
+        && (!new.address.is_empty() || old.node.address == node.address)
+}
+
+fn node_row(new: &Arc<NodeV1>, old: Option<&Arc<NodeV1>>) -> Arc<NodeV1> {
+    Arc::clone(old.filter(|old| same_node(old, new)).unwrap_or(new))
+}
+
+fn service_row(new: &Arc<ServiceV1>, old: Option<&Arc<ServiceV1>>) -> Arc<ServiceV1> {
+    let Some(old) = old else { return Arc::clone(new) };
+    let new = match new.enable_tag_override && new.tags != old.tags {
+        true => Arc::new(ServiceV1 { tags: old.tags.clone(), ..ServiceV1::clone(new) }),
+        false => Arc::clone(new),
+    };
+    if same_service(old, &new) { Arc::clone(old) } else { new }
+}
+
+/// Returns the new checks, sorted by id. A known row stands for a check with the same result.
+fn check_rows(new: &[Arc<CheckV1>], old: &[Arc<CheckV1>]) -> Vec<Arc<CheckV1>> {
+    let old: BTreeMap<&Name, &Arc<CheckV1>> = old.iter().map(|check| (&check.id, check)).collect();
+    let mut rows = Vec::with_capacity(new.len());
+    for new in new {
+        let known = old.get(&new.id).copied().filter(|old| same_result(old, new));
+        rows.push(Arc::clone(known.unwrap_or(new)));
+    }
+    rows.sort_by(|one, other| compare_names(&one.id, &other.id));
+    rows
+}

@@ -1,0 +1,108 @@
+//! The three roles of an agent, and what they share.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `owner` | sends statements about this agent's instances to their directories |
+//! | `directory` | stores statements, passes them on to readers, and asks silent owners |
+//! | `reader` | subscribes to topics, and collects their statements |
+//! | `presence` | what a reader concludes from gossip about one node |
+//!
+//! Each role keeps an entry for each topic, with the time at which the entry next needs attention.
+//! An event only changes the entry and makes it due. The role's `on_time` then sends what is needed.
+
+pub(crate) mod directory;
+pub(crate) mod owner;
+mod presence;
+pub(crate) mod reader;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::NodeId;
+use rt::Rng;
+
+use crate::evidence::{Claims, Credentials};
+use crate::mode::Mode;
+use crate::planted::{Bug, planted};
+use crate::roster::Roster;
+use crate::topic::Topic;
+use crate::wire::{Outbox, Statement};
+
+/// A deadline that never comes.
+pub(crate) const NEVER: Duration = Duration::MAX;
+
+/// How long a statement or a subscription lasts at a directory unless it is renewed.
+const LEASE: Duration = Duration::from_secs(60);
+
+/// Maximum number of topics in each role.
+const TOPICS_MAX: usize = 65_536;
+
+/// Maximum size of the statements that a directory stores, and of those of a reader, in bytes.
+const STORED_BYTES_MAX: usize = 128 << 20;
+
+/// Time to wait for a response before each of the first three retries. It then doubles.
+const RETRY_FIRST: Duration = Duration::from_millis(400);
+
+/// Longest time between two retries.
+const RETRY_MAX: Duration = Duration::from_secs(5);
+
+/// What all roles need.
+#[derive(Debug)]
+pub(crate) struct Context {
+    pub(crate) own: NodeId,
+    pub(crate) now: Duration,
+    pub(crate) wall_ms: u64,
+    pub(crate) mode: Mode,
+    pub(crate) roster: Arc<Roster>,
+    /// For failed members that are probably back soon: until when their services stay in use.
+    pub(crate) awaited: BTreeMap<NodeId, Duration>,
+    pub(crate) needs_evidence: bool,
+    pub(crate) credentials: Credentials,
+    pub(crate) outbox: Outbox,
+    pub(crate) rng: Rng,
+}
+
+/// Says when to send a request that has no response yet.
+#[derive(Debug, Clone, Copy)]
+struct Retry {
+    due: Duration,
+    attempts: u32,
+}
+
+impl Context {
+    fn claims(&self, topic: &Topic, statement: &Statement) -> Option<Claims> {
+        let verifier = self.needs_evidence.then_some(&self.credentials);
+        Claims::of(topic, statement, verifier, self.wall_ms)
+    }
+
+    /// Whether a request is due, and the budget of this turn allows it.
+    fn may_send(&self, retry: Retry) -> bool {
+        retry.due <= self.now && self.outbox.has_room()
+    }
+}
+
+impl Retry {
+    fn at(due: Duration) -> Self {
+        Self { due, attempts: 0 }
+    }
+
+    /// Schedules the next attempt after a request of this size. Allows for 4 MB/s.
+    fn on_sent(&mut self, now: Duration, bytes: usize) {
+        let pause = (RETRY_FIRST * (1 << self.attempts.saturating_sub(2).min(4))).min(RETRY_MAX);
+        let pause = if planted(Bug::NoRetries) { LEASE } else { pause };
+        self.due = now + pause + Duration::from_micros(bytes as u64 / 4);
+        self.attempts = self.attempts.saturating_add(1);
+    }
+}
+
+/// Returns the keys whose times have come, the one that has waited longest first.
+fn due_first<'a, K: Clone + Ord + 'a>(
+    times: impl Iterator<Item = (&'a K, Duration)>,
+    now: Duration,
+) -> Vec<K> {
+    let due = times.filter(|(_, due)| *due <= now);
+    let mut due: Vec<(Duration, &K)> = due.map(|(key, due)| (due, key)).collect();
+    due.sort_by_key(|(due, _)| *due);
+    due.into_iter().map(|(_, key)| key.clone()).collect()
+}

@@ -1,0 +1,318 @@
+//! The owner: sends statements about this agent's instances to their directories.
+//!
+//! Invariant: as long as a directory may hold a statement under its lease, the owner sends it every
+//! newer one. So the end of an outage needs no messages, and leaves no outdated statement behind.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::row::{CheckV1, NodeV1};
+use model::{DEFAULT_NAMESPACE, Name, NodeId};
+
+use super::{Context, LEASE, NEVER, Retry, TOPICS_MAX, due_first};
+use crate::mode::Mode;
+use crate::offer::{
+    ClientOffer, Content, LocalOffer, LocalService, ServiceNames, names_of, same_results,
+};
+use crate::planted::{Bug, planted};
+use crate::topic::{Subject, SubjectKind, Topic};
+use crate::wire::{Part, Statement, Version};
+
+/// An owner that has lost the servers renews a lease when this much of it is left.
+const RENEW_BEFORE: Duration = Duration::from_secs(20);
+
+/// A lease that is younger than this is not renewed. All directories of a topic ask at about the
+/// same time.
+const RENEW_GAP: Duration = Duration::from_secs(5);
+
+/// The owner continues for this long after a lease has ended, because the directory got it later.
+const LEASE_MARGIN: Duration = Duration::from_secs(2);
+
+/// The first statements of an outage wait for a random time up to this, so that they do not all
+/// arrive at once.
+const START_SPREAD: Duration = Duration::from_millis(300);
+
+/// This agent's instances, and the state of their delivery.
+#[derive(Debug, Default)]
+pub(crate) struct Owner {
+    node: Option<Arc<NodeV1>>,
+    node_checks: Vec<Arc<CheckV1>>,
+    services: BTreeMap<Topic, Vec<LocalService>>,
+    clients: BTreeMap<Topic, ClientOffer>,
+    names: BTreeMap<Topic, ServiceNames>,
+    publications: BTreeMap<Topic, Publication>,
+    /// The topics whose content has changed since [`Owner::take_changed`].
+    changed: BTreeSet<Topic>,
+    last_number: u64,
+}
+
+/// A topic about which directories may hold a statement of this agent.
+#[derive(Debug)]
+struct Publication {
+    lease_end: Duration,
+    /// `None` if the content has changed since the last statement.
+    statement: Option<Statement>,
+    targets: Vec<Target>,
+    due: Duration,
+}
+
+/// One run of a directory.
+#[derive(Debug, Clone, Copy)]
+struct Target {
+    node: NodeId,
+    generation: u64,
+    retry: Retry,
+}
+
+impl Owner {
+    pub(crate) fn set_local(&mut self, ctx: &Context, offer: LocalOffer) {
+        let namespace = Name::from(DEFAULT_NAMESPACE);
+        let mut services: BTreeMap<Topic, Vec<LocalService>> = BTreeMap::new();
+        for local in &offer.services {
+            let subjects = names_of(&local.service).map(|name| Subject::service(&namespace, &name));
+            for subject in subjects.filter(Subject::is_valid).collect::<BTreeSet<_>>() {
+                services.entry(Topic::of(subject)).or_default().push(local.clone());
+            }
+        }
+        services.insert(Topic::of(Subject::node(&offer.node.name)), offer.services);
+        let is_same_node = self.node.as_ref() == Some(&offer.node)
+            && same_results(&self.node_checks, &offer.checks);
+        (self.node, self.node_checks) = (Some(offer.node), offer.checks);
+        let mut old = std::mem::take(&mut self.services);
+        let mut changed = Vec::new();
+        for (topic, new) in &services {
+            if !old.remove(topic).is_some_and(|old| is_same_node && same_services(&old, new)) {
+                changed.push(topic.clone());
+            }
+        }
+        self.services = services;
+        for topic in changed.into_iter().chain(old.into_keys()) {
+            self.touch(ctx, topic, ctx.now);
+        }
+    }
+
+    pub(crate) fn set_clients(&mut self, ctx: &Context, topic: Topic, offer: ClientOffer) {
+        if self.clients.get(&topic).map_or(offer.is_empty(), |old| *old == offer) {
+            return;
+        }
+        if offer.is_empty() {
+            self.clients.remove(&topic);
+        } else {
+            self.clients.insert(topic.clone(), offer);
+        }
+        self.touch(ctx, topic, ctx.now);
+    }
+
+    /// Replaces the names that this agent lists as their directory.
+    pub(crate) fn set_names(&mut self, ctx: &Context, names: BTreeMap<Topic, ServiceNames>) {
+        let mut old = std::mem::take(&mut self.names);
+        let changed = names.iter().filter(|(topic, new)| old.remove(*topic).as_ref() != Some(*new));
+        let changed: Vec<Topic> = changed.map(|(topic, _)| topic.clone()).collect();
+        self.names = names;
+        for topic in changed.into_iter().chain(old.into_keys()) {
+            self.touch(ctx, topic, ctx.now);
+        }
+    }
+
+    /// Publishes all topics, because an outage has begun.
+    pub(crate) fn publish_all(&mut self, ctx: &Context) {
+        let start = ctx.now + ctx.rng.jitter(START_SPREAD);
+        let topics = self.services.keys().chain(self.clients.keys()).chain(self.names.keys());
+        for topic in topics.cloned().collect::<BTreeSet<_>>() {
+            self.touch(ctx, topic, start);
+        }
+    }
+
+    /// Makes all statements again, because the grants have changed.
+    pub(crate) fn sign_again(&mut self) {
+        for publication in self.publications.values_mut() {
+            (publication.statement, publication.due) = (None, Duration::ZERO);
+        }
+    }
+
+    pub(crate) fn on_roster(&mut self, now: Duration) {
+        for publication in self.publications.values_mut() {
+            publication.due = publication.due.min(now);
+        }
+    }
+
+    /// Frees the copy of the node's services, which is not kept current while the protocol rests.
+    pub(crate) fn forget_local(&mut self) {
+        (self.node, self.node_checks, self.services) = (None, Vec::new(), BTreeMap::new());
+    }
+
+    fn touch(&mut self, ctx: &Context, topic: Topic, start: Duration) {
+        if let Some(publication) = self.publications.get_mut(&topic) {
+            (publication.statement, publication.due) = (None, publication.due.min(start));
+        } else if self.volunteers(ctx, &topic) {
+            self.publications.insert(topic.clone(), Publication::new(start));
+        }
+        self.changed.insert(topic);
+    }
+
+    /// Whether the owner publishes a topic without being asked.
+    fn volunteers(&self, ctx: &Context, topic: &Topic) -> bool {
+        ctx.mode != Mode::Normal
+            && match topic.kind() {
+                SubjectKind::Service => {
+                    self.services.contains_key(topic) || self.clients.contains_key(topic)
+                }
+                SubjectKind::ServiceNames => self.names.contains_key(topic),
+                SubjectKind::Node => false,
+            }
+    }
+
+    /// Returns what this agent says about a topic.
+    pub(crate) fn content(&self, topic: &Topic) -> Content {
+        if topic.kind() == SubjectKind::ServiceNames {
+            let names = self.names.get(topic).cloned().unwrap_or_default();
+            return Content { names, ..Content::default() };
+        }
+        let services = self.services.get(topic).cloned().unwrap_or_default();
+        // The checks of the node matter only to the topics that are republished when they change.
+        let has_checks = self.services.contains_key(topic);
+        Content {
+            node: self.node.clone(),
+            node_checks: if has_checks { self.node_checks.clone() } else { Vec::new() },
+            services,
+            clients: self.clients.get(topic).cloned().unwrap_or_default(),
+            names: Vec::new(),
+        }
+    }
+
+    pub(crate) fn on_ask(&mut self, ctx: &Context, from: NodeId, topic: Topic) {
+        if self.publications.len() >= TOPICS_MAX && !self.publications.contains_key(&topic) {
+            return;
+        }
+        let now = ctx.now;
+        let publication = self.publications.entry(topic).or_insert_with(|| Publication::new(now));
+        if publication.lease_end + RENEW_GAP < now + LEASE {
+            publication.renew(now);
+        }
+        for target in publication.targets.iter_mut().filter(|target| target.node == from) {
+            target.retry = Retry::at(now);
+        }
+        publication.due = publication.due.min(now);
+    }
+
+    pub(crate) fn on_stored(&mut self, from: NodeId, topic: &Topic, version: Version) {
+        let Some(publication) = self.publications.get_mut(topic) else { return };
+        if publication.statement.as_ref().is_some_and(|sent| sent.version == version) {
+            for target in publication.targets.iter_mut().filter(|target| target.node == from) {
+                target.retry = Retry::at(NEVER);
+            }
+        }
+    }
+
+    pub(crate) fn on_time(&mut self, ctx: &mut Context) {
+        let times = self.publications.iter().map(|(topic, it)| (topic, it.due));
+        for topic in due_first(times, ctx.now) {
+            if !ctx.outbox.has_room() {
+                break;
+            }
+            let Some(mut publication) = self.publications.remove(&topic) else { continue };
+            let volunteers = self.volunteers(ctx, &topic);
+            if volunteers && publication.lease_end <= ctx.now + RENEW_BEFORE {
+                publication.renew(ctx.now);
+            }
+            if publication.lease_end + LEASE_MARGIN <= ctx.now {
+                continue;
+            }
+            self.make_statement(ctx, &topic, &mut publication);
+            publication.choose_targets(ctx, &topic);
+            publication.send(ctx, &topic);
+            let end = match volunteers {
+                true => publication.lease_end.saturating_sub(RENEW_BEFORE),
+                false => publication.lease_end + LEASE_MARGIN,
+            };
+            let retries = publication.targets.iter().map(|target| target.retry.due);
+            publication.due = retries.fold(end, Duration::min).max(ctx.now);
+            self.publications.insert(topic, publication);
+        }
+    }
+
+    /// Makes a new statement if the content or this agent's generation has changed.
+    fn make_statement(&mut self, ctx: &Context, topic: &Topic, publication: &mut Publication) {
+        let generation = ctx.roster.by_id(ctx.own).map_or(0, |own| own.generation);
+        if publication.statement.as_ref().is_some_and(|it| it.version.generation == generation) {
+            return;
+        }
+        self.last_number += 1;
+        let version = Version { generation, number: self.last_number };
+        let mut content = self.content(topic);
+        content.shorten_outputs();
+        publication.statement = Some(ctx.credentials.statement(topic, ctx.own, version, &content));
+        publication.send_again(ctx.now);
+    }
+
+    pub(crate) fn deadline(&self) -> Duration {
+        self.publications.values().map(|it| it.due).min().unwrap_or(NEVER)
+    }
+
+    pub(crate) fn take_changed(&mut self) -> BTreeSet<Topic> {
+        std::mem::take(&mut self.changed)
+    }
+
+    /// Number of published topics.
+    pub(crate) fn topics(&self) -> usize {
+        self.publications.len()
+    }
+
+    /// Size of the statements, in bytes.
+    pub(crate) fn bytes(&self) -> usize {
+        self.publications.values().flat_map(|it| &it.statement).map(Statement::bytes).sum()
+    }
+}
+
+impl Publication {
+    fn new(start: Duration) -> Self {
+        Self { lease_end: start + LEASE, statement: None, targets: Vec::new(), due: start }
+    }
+
+    fn renew(&mut self, now: Duration) {
+        self.lease_end = now + LEASE;
+        self.send_again(now);
+    }
+
+    fn send_again(&mut self, now: Duration) {
+        for target in &mut self.targets {
+            target.retry = Retry::at(now);
+        }
+    }
+
+    /// Follows the members. A directory that has restarted counts as a new one.
+    fn choose_targets(&mut self, ctx: &Context, topic: &Topic) {
+        if planted(Bug::NoHandover) && !self.targets.is_empty() {
+            return;
+        }
+        let old = std::mem::take(&mut self.targets);
+        for member in ctx.roster.directories(topic) {
+            let (node, generation) = (member.id, member.generation);
+            let known = old.iter().find(|it| (it.node, it.generation) == (node, generation));
+            let retry = known.map_or(Retry::at(ctx.now), |known| known.retry);
+            self.targets.push(Target { node, generation, retry });
+        }
+    }
+
+    fn send(&mut self, ctx: &mut Context, topic: &Topic) {
+        let Some(statement) = &self.statement else { return };
+        let lease = rt::millis(self.lease_end.saturating_sub(ctx.now));
+        let lease_ms = u32::try_from(lease).unwrap_or(u32::MAX);
+        for target in &mut self.targets {
+            if target.retry.due <= ctx.now {
+                let (topic, statement) = (topic.clone(), statement.clone());
+                let bytes =
+                    ctx.outbox.push(target.node, &Part::Publish { topic, statement, lease_ms });
+                target.retry.on_sent(ctx.now, bytes);
+            }
+        }
+    }
+}
+
+fn same_services(one: &[LocalService], other: &[LocalService]) -> bool {
+    let same = |(one, other): (&LocalService, &LocalService)| {
+        one.service == other.service && same_results(&one.checks, &other.checks)
+    };
+    one.len() == other.len() && one.iter().zip(other).all(same)
+}

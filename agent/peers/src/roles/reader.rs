@@ -1,0 +1,425 @@
+//! The reader: subscribes to topics at their directories, and collects the statements.
+//!
+//! Of each owner, the statement with the highest version counts, whichever directory has sent it. A
+//! directory's silence about an owner means nothing: only the owner's own statement removes its
+//! instances. So the reader names the owners that it expects, and the directory asks them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::{Name, NodeId};
+
+use super::presence::NodeEntry;
+use super::{Context, NEVER, Retry, STORED_BYTES_MAX, TOPICS_MAX, due_first};
+use crate::evidence::Claims;
+use crate::mode::Mode;
+use crate::planted::{Bug, planted};
+use crate::report::{NodeReport, PeerReport, Presence};
+use crate::roster::{is_peer, position};
+use crate::topic::{Subject, SubjectKind, Topic, fold};
+use crate::wire::{
+    Cursor, MISSING_MAX, Part, Statement, SubscribeRequest, Update, Version, digest,
+};
+
+/// Time between renewals of a subscription.
+const RENEW_EVERY: Duration = Duration::from_secs(15);
+
+/// The reader subscribes to one directory at once, and to the others after this time. These then
+/// need not send the same statements again.
+const BACKUP_DELAY: Duration = Duration::from_millis(500);
+
+/// How long the reader lets owners speak by themselves before it names the missing ones, unless the
+/// directory is complete.
+const MISSING_DELAY: Duration = Duration::from_secs(1);
+
+/// Time after which a subscription counts as settled, whatever it has received.
+const SETTLE_MAX: Duration = Duration::from_millis(2_500);
+
+/// The subscriptions of this agent.
+#[derive(Debug, Default)]
+pub(crate) struct Reader {
+    watches: BTreeMap<Topic, TopicWatch>,
+    /// The subjects whose reports have changed since [`Reader::take_changed`].
+    changed: BTreeSet<Subject>,
+    /// Size of all statements.
+    pub(crate) bytes: usize,
+}
+
+#[derive(Debug, Default)]
+struct TopicWatch {
+    /// When the first request was due. `None` while the mode is normal.
+    started: Option<Duration>,
+    statements: BTreeMap<NodeId, HeldStatement>,
+    digest: u64,
+    /// The nodes of the last known rows and of the statements, by their names in lower case.
+    nodes: BTreeMap<Name, NodeEntry>,
+    /// When `nodes` must next be compared with the members.
+    nodes_due: Duration,
+    sources: Vec<Source>,
+    is_complete: bool,
+    is_settled: bool,
+    due: Duration,
+}
+
+#[derive(Debug)]
+struct HeldStatement {
+    version: Version,
+    bytes: usize,
+    claims: Option<Arc<Claims>>,
+}
+
+/// The subscription at one run of a directory.
+#[derive(Debug)]
+struct Source {
+    node: NodeId,
+    generation: u64,
+    cursor: Cursor,
+    /// Whether the directory has sent all that it had at some time.
+    is_current: bool,
+    /// The expected owners that this directory has sent no statement of.
+    missing: BTreeSet<NodeId>,
+    /// From this time on, requests name the missing owners.
+    missing_from: Duration,
+    retry: Retry,
+}
+
+impl Reader {
+    /// Begins to follow a subject. Returns false if there are too many.
+    pub(crate) fn watch(&mut self, subject: &Subject) -> bool {
+        let has_room = self.watches.len() < TOPICS_MAX && subject.is_valid();
+        for topic in subject.topics().filter(|_| has_room) {
+            self.watches.entry(topic).or_default();
+        }
+        has_room
+    }
+
+    pub(crate) fn unwatch(&mut self, ctx: &mut Context, subject: &Subject) {
+        for topic in subject.topics() {
+            let Some(watch) = self.watches.remove(&topic) else { continue };
+            self.bytes -= watch.statements.values().map(|held| held.bytes).sum::<usize>();
+            for source in &watch.sources {
+                ctx.outbox.push(source.node, &Part::Unsubscribe { topic: topic.clone() });
+            }
+        }
+    }
+
+    /// Ends all subscriptions at the directories and forgets their statements, because an outage is
+    /// over. The subjects are followed again in the next one.
+    pub(crate) fn reset(&mut self, ctx: &mut Context) {
+        let subjects: BTreeSet<Subject> =
+            self.watches.keys().map(|it| it.subject.clone()).collect();
+        for subject in subjects {
+            self.unwatch(ctx, &subject);
+            self.watch(&subject);
+            self.changed.insert(subject);
+        }
+    }
+
+    /// Looks at all topics again, because the members or the mode have changed.
+    pub(crate) fn review(&mut self, now: Duration) {
+        for watch in self.watches.values_mut() {
+            (watch.due, watch.nodes_due) = (watch.due.min(now), now);
+        }
+    }
+
+    /// Records that this agent's own instances of a topic have changed.
+    pub(crate) fn on_own_change(&mut self, topic: Topic) {
+        if self.watches.contains_key(&topic) {
+            self.changed.insert(topic.subject);
+        }
+    }
+
+    pub(crate) fn on_update(
+        &mut self,
+        ctx: &mut Context,
+        from: NodeId,
+        topic: Topic,
+        update: Update,
+    ) {
+        let watch = self.watches.get_mut(&topic);
+        let found =
+            watch.and_then(|it| Some((it.sources.iter().position(|it| it.node == from)?, it)));
+        let Some((at, watch)) = found else {
+            ctx.outbox.push(from, &Part::Unsubscribe { topic });
+            return;
+        };
+        let source = &mut watch.sources[at];
+        if source.cursor.epoch != update.cursor.epoch && update.after == 0 {
+            // The directory has lost the topic since its last update.
+            if source.cursor.epoch != 0 {
+                source.missing = owners(&watch.nodes);
+            }
+            source.cursor = Cursor { sequence: 0, ..update.cursor };
+        }
+        let mut has_changed = false;
+        if source.cursor.epoch == update.cursor.epoch && update.after <= source.cursor.sequence {
+            source.cursor.sequence = source.cursor.sequence.max(update.cursor.sequence);
+            source.is_current |= update.is_current;
+            if update.is_current && (update.is_complete || ctx.mode == Mode::Returning) {
+                source.missing_from = ctx.now;
+            }
+            // If only this agent has lost the servers, its own directory lacks most owners.
+            let is_credible = from != ctx.own || topic.kind() == SubjectKind::Node;
+            has_changed =
+                update.is_current && update.is_complete && is_credible && !watch.is_complete;
+            watch.is_complete |= has_changed;
+        }
+        if update.is_abridged {
+            source.missing.retain(|owner| !watch.statements.contains_key(owner));
+        }
+        source.retry = Retry::at(ctx.now);
+        watch.due = watch.due.min(ctx.now);
+        for statement in &update.statements {
+            has_changed |= watch.store(ctx, &topic, statement, &mut self.bytes);
+            watch.sources[at].missing.remove(&statement.owner);
+        }
+        if has_changed {
+            self.changed.insert(topic.subject);
+        }
+    }
+
+    pub(crate) fn on_time(&mut self, ctx: &mut Context) {
+        if ctx.mode == Mode::Normal {
+            return;
+        }
+        for topic in due_first(self.watches.iter().map(|(topic, it)| (topic, it.due)), ctx.now) {
+            let Some(watch) = self.watches.get_mut(&topic) else { continue };
+            if watch.on_time(ctx, &topic) {
+                self.changed.insert(topic.subject);
+            }
+        }
+    }
+
+    /// Returns what is known about a subject. `own` is what this agent says about each of its topics,
+    /// and `known` are the nodes of the last known rows.
+    pub(crate) fn report(
+        &mut self,
+        ctx: &Context,
+        subject: &Subject,
+        known: &mut dyn Iterator<Item = &Name>,
+        own: &dyn Fn(&Topic) -> Claims,
+    ) -> PeerReport {
+        let mut report = PeerReport::default();
+        if ctx.mode == Mode::Normal {
+            return report;
+        }
+        (report.is_complete, report.is_settled) = (true, true);
+        for topic in subject.topics() {
+            let Some(watch) = self.watches.get_mut(&topic) else { return PeerReport::default() };
+            match subject.kind {
+                SubjectKind::Service => {
+                    for name in &mut *known {
+                        watch.expect(ctx, name);
+                    }
+                }
+                SubjectKind::Node => watch.expect(ctx, &subject.name),
+                SubjectKind::ServiceNames => {}
+            }
+            report.is_complete &= watch.is_complete;
+            report.is_settled &= watch.is_settled;
+            for (name, entry) in &watch.nodes {
+                let NodeEntry { member: Some(member), presence, has_lost_clients, .. } =
+                    entry.clone()
+                else {
+                    continue;
+                };
+                let claims = watch.statements.get(&member.id).and_then(|held| held.claims.clone());
+                report.add(name, NodeReport { member, presence, has_lost_clients, claims });
+            }
+            let is_concerned =
+                |name: &str| subject.kind != SubjectKind::Node || subject.has_name(name);
+            if let Some(member) = ctx.roster.by_id(ctx.own).filter(|it| is_concerned(&it.name)) {
+                report.add(&fold(&member.name), NodeReport::own(member, own(&topic)));
+            }
+        }
+        report
+    }
+
+    pub(crate) fn take_changed(&mut self) -> BTreeSet<Subject> {
+        std::mem::take(&mut self.changed)
+    }
+
+    pub(crate) fn deadline(&self, mode: Mode) -> Duration {
+        let watches = self.watches.values().filter(|_| mode != Mode::Normal);
+        watches.map(|watch| watch.due).min().unwrap_or(NEVER)
+    }
+
+    pub(crate) fn topics(&self) -> usize {
+        self.watches.len()
+    }
+}
+
+impl TopicWatch {
+    /// Adds a node that has had instances.
+    fn expect(&mut self, ctx: &Context, name: &str) {
+        if self.nodes.contains_key(name) {
+            return;
+        }
+        let name = fold(name);
+        if self.nodes.contains_key(&name) {
+            return;
+        }
+        let mut entry = NodeEntry::default();
+        self.nodes_due = self.nodes_due.min(entry.refresh(ctx, &name));
+        self.due = self.due.min(ctx.now);
+        if let Some(member) =
+            entry.member.as_ref().filter(|it| !self.statements.contains_key(&it.id))
+        {
+            miss(&mut self.sources, member.id, ctx.now);
+        }
+        self.nodes.insert(name, entry);
+    }
+
+    /// Stores a statement if it is newer. Returns whether it was.
+    fn store(&mut self, ctx: &Context, topic: &Topic, new: &Statement, total: &mut usize) -> bool {
+        let (owner, version) = (new.owner, new.version);
+        let old = self.statements.get(&owner);
+        if old.is_some_and(|old| old.version >= version) {
+            return false;
+        }
+        let (rest, mut bytes) = (*total - old.map_or(0, |old| old.bytes), new.bytes());
+        let has_room = rest + bytes <= STORED_BYTES_MAX;
+        if !has_room {
+            if old.is_none() {
+                return false;
+            }
+            // The last known rows are better than a statement that is known to be outdated.
+            bytes = 0;
+        }
+        let claims = has_room.then(|| ctx.claims(topic, new)).flatten().map(Arc::new);
+        *total = rest + bytes;
+        self.digest ^= digest(owner, version) ^ old.map_or(0, |old| digest(owner, old.version));
+        self.statements.insert(owner, HeldStatement { version, bytes, claims });
+        if let Some(member) = ctx.roster.by_id(owner) {
+            self.expect(ctx, &member.name);
+        }
+        true
+    }
+
+    /// Sends the requests that are due. Returns whether the report has changed.
+    fn on_time(&mut self, ctx: &mut Context, topic: &Topic) -> bool {
+        let started = *self.started.get_or_insert(ctx.now);
+        let mut has_changed = self.nodes_due <= ctx.now && self.refresh_nodes(ctx);
+        self.choose_sources(ctx, topic, started);
+        for source in &mut self.sources {
+            if ctx.may_send(source.retry) {
+                source.subscribe(ctx, topic, self.digest);
+            }
+        }
+        if !self.is_settled && (ctx.now >= started + SETTLE_MAX || self.has_heard_all(ctx)) {
+            (self.is_settled, has_changed) = (true, true);
+        }
+        let settle = if self.is_settled { NEVER } else { started + SETTLE_MAX };
+        let requests = self.sources.iter().map(|source| source.retry.due);
+        self.due = requests.fold(settle.min(self.nodes_due), Duration::min).max(ctx.now);
+        has_changed
+    }
+
+    /// Whether waiting longer would add nothing to the report.
+    fn has_heard_all(&self, ctx: &Context) -> bool {
+        // The servers have the instances of the owners that publish nothing any more.
+        let has_catalog =
+            ctx.mode == Mode::Returning && self.sources.iter().any(|it| it.is_current);
+        let mut members = self.nodes.values().filter_map(|entry| entry.member.as_ref());
+        let has_spoken = |id| id == ctx.own || self.statements.contains_key(&id);
+        let has_others = ctx.roster.following(0).any(|member| member.id != ctx.own);
+        self.sources.is_empty()
+            || !has_others
+            || (self.is_complete || has_catalog)
+                && members.all(|member| has_spoken(member.id) || !is_peer(member))
+    }
+
+    /// Compares the nodes with the members. Returns whether one has changed.
+    fn refresh_nodes(&mut self, ctx: &Context) -> bool {
+        // A statement can arrive before gossip knows its owner.
+        let owners = self.statements.keys().filter_map(|owner| ctx.roster.by_id(*owner));
+        for member in
+            owners.filter(|member| !self.nodes.contains_key(&member.name)).collect::<Vec<_>>()
+        {
+            self.nodes.entry(fold(&member.name)).or_default();
+        }
+        self.nodes_due = NEVER;
+        let mut has_changed = false;
+        let state = |it: &NodeEntry| {
+            (it.member.as_ref().map(|member| member.id), it.presence, it.has_lost_clients)
+        };
+        for (name, entry) in &mut self.nodes {
+            let before = state(entry);
+            self.nodes_due = self.nodes_due.min(entry.refresh(ctx, name));
+            let after = state(entry);
+            has_changed |= after != before;
+            // The directories may have forgotten an owner while it could not be reached.
+            if let (Some(id), Presence::Alive, _) = after
+                && after != before
+            {
+                miss(&mut self.sources, id, ctx.now);
+            }
+        }
+        has_changed
+    }
+
+    /// Follows the members. A directory that has restarted counts as a new one.
+    fn choose_sources(&mut self, ctx: &mut Context, topic: &Topic, started: Duration) {
+        let directories = ctx.roster.directories(topic);
+        // Readers spread over the directories. This agent's own one costs no traffic.
+        let others: Vec<NodeId> =
+            directories.iter().map(|it| it.id).filter(|id| *id != ctx.own).collect();
+        let first = others.get((position(ctx.own) % others.len().max(1) as u64) as usize).copied();
+        let mut old = std::mem::take(&mut self.sources);
+        for member in directories {
+            let (node, generation) = (member.id, member.generation);
+            let known = old.iter().position(|it| it.node == node).map(|at| old.swap_remove(at));
+            let is_backup = node != ctx.own && Some(node) != first;
+            let start = ctx.now.max(if is_backup { started + BACKUP_DELAY } else { started });
+            let source = known.filter(|it| it.generation == generation).unwrap_or_else(|| Source {
+                node,
+                generation,
+                cursor: Cursor::default(),
+                is_current: false,
+                missing: owners(&self.nodes),
+                missing_from: ctx.now + MISSING_DELAY,
+                retry: Retry::at(start),
+            });
+            self.sources.push(source);
+        }
+        for source in old {
+            if ctx.roster.peer(source.node).is_some() {
+                ctx.outbox.push(source.node, &Part::Unsubscribe { topic: topic.clone() });
+            }
+        }
+    }
+}
+
+impl Source {
+    fn subscribe(&mut self, ctx: &mut Context, topic: &Topic, digest: u64) {
+        let live = self.missing.iter().copied().filter(|owner| ctx.roster.peer(*owner).is_some());
+        let mut missing: Vec<NodeId> = live.take(MISSING_MAX).collect();
+        let is_early = ctx.now < self.missing_from;
+        let lacks = !missing.is_empty() && !planted(Bug::SilenceAccepted);
+        if !lacks || is_early || !self.is_current {
+            missing = Vec::new();
+        }
+        let request = SubscribeRequest { cursor: self.cursor, digest, missing };
+        let bytes = ctx.outbox.push(self.node, &Part::Subscribe { topic: topic.clone(), request });
+        match (self.is_current, lacks) {
+            (true, false) => self.retry = Retry::at(ctx.now + RENEW_EVERY),
+            (true, true) if is_early => self.retry = Retry::at(self.missing_from),
+            _ => self.retry.on_sent(ctx.now, bytes),
+        }
+    }
+}
+
+/// Makes the subscriptions name an owner.
+fn miss(sources: &mut [Source], owner: NodeId, now: Duration) {
+    for source in sources {
+        source.missing.insert(owner);
+        if source.is_current {
+            source.retry = Retry::at(now);
+        }
+    }
+}
+
+fn owners(nodes: &BTreeMap<Name, NodeEntry>) -> BTreeSet<NodeId> {
+    nodes.values().filter_map(|entry| Some(entry.member.as_ref()?.id)).collect()
+}

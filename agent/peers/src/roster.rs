@@ -1,0 +1,141 @@
+//! The members of the cluster, arranged for choosing directories.
+
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::NodeId;
+use model::gossip::members::{FailureKind, Member, MemberState, Members};
+
+use crate::planted::{Bug, planted};
+use crate::topic::{SubjectKind, Topic, hash};
+
+/// Name and value of the gossip tag of agents that speak this protocol.
+pub const TAG: (&str, &str) = ("ft_peers", "1");
+
+/// Number of directories of a topic.
+const DIRECTORIES: usize = 3;
+
+/// An agent believes that members have failed only if at least one in this many is alive.
+const ALIVE_SHARE: usize = 5;
+
+/// How long the services of an agent stay in use after it has announced a restart. The leader waits
+/// as long.
+const RESTART_MAX: Duration = Duration::from_secs(10);
+
+/// How long they stay in use after only the agent's process has ended.
+const CRASH_MAX: Duration = Duration::from_secs(5);
+
+/// The members at one moment, with indexes by id and by position on the ring.
+#[derive(Debug, Default)]
+pub struct Roster {
+    members: Arc<Members>,
+    /// Indexes into the list of members, sorted by id.
+    by_id: Vec<usize>,
+    /// Positions and indexes of the live peers, sorted. The first ring has the client agents, and the
+    /// second the servers.
+    rings: [Vec<(u64, usize)>; 2],
+    /// The failed members that are probably back soon, and how long to wait for each.
+    pub(crate) awaited: Vec<(NodeId, Duration)>,
+    alive: usize,
+    failed: usize,
+}
+
+impl Roster {
+    /// Arranges the members. `failures` says how gossip has noticed that members failed.
+    pub fn new(members: Arc<Members>, failures: &BTreeMap<NodeId, FailureKind>) -> Self {
+        let (mut rings, mut awaited) = ([Vec::new(), Vec::new()], Vec::new());
+        let (mut alive, mut failed) = (0, 0);
+        for (at, member) in members.list.iter().enumerate() {
+            alive += usize::from(member.state == MemberState::Alive);
+            failed += usize::from(member.state == MemberState::Failed);
+            if member.state == MemberState::Alive && is_peer(member) {
+                rings[usize::from(member.is_server())].push((position(member.id), at));
+            } else if member.state == MemberState::Failed && member.is_restarting() {
+                awaited.push((member.id, RESTART_MAX));
+            } else if failures.get(&member.id) == Some(&FailureKind::Process) {
+                awaited.push((member.id, CRASH_MAX));
+            }
+        }
+        for ring in &mut rings {
+            ring.sort_unstable();
+        }
+        let mut by_id: Vec<usize> = (0..members.list.len()).collect();
+        by_id.sort_unstable_by_key(|at| members.list[*at].id);
+        Self { members, by_id, rings, awaited, alive, failed }
+    }
+
+    /// Returns the member with this id.
+    pub fn by_id(&self, id: NodeId) -> Option<&Arc<Member>> {
+        let list = &self.members.list;
+        let found = self.by_id.binary_search_by_key(&id, |at| list[*at].id).ok()?;
+        Some(&list[self.by_id[found]])
+    }
+
+    /// Returns the member with this name, ignoring case.
+    pub fn by_name(&self, name: &str) -> Option<&Arc<Member>> {
+        let list = &self.members.list;
+        list.get(list.binary_search_by(|member| compare_names(&member.name, name)).ok()?)
+    }
+
+    /// Whether this agent is alone or hears from very few members. It then draws no conclusions from
+    /// the failures of others, because its own network may be at fault.
+    pub fn is_isolated(&self) -> bool {
+        let sees_enough = self.alive >= 2 && self.alive * ALIVE_SHARE >= self.alive + self.failed;
+        !sees_enough && !planted(Bug::IsolationIgnored)
+    }
+
+    /// Whether more than a twentieth of the live members are new since an earlier roster, as after a
+    /// partition.
+    pub(crate) fn has_grown_since(&self, earlier: &Self) -> bool {
+        self.alive.saturating_sub(earlier.alive) * 20 > self.alive
+    }
+
+    /// Returns the member with this id if it is alive and speaks this protocol.
+    pub(crate) fn peer(&self, id: NodeId) -> Option<&Arc<Member>> {
+        self.by_id(id).filter(|member| is_peer(member))
+    }
+
+    /// Returns the directories of a topic. Servers are chosen last, because they are likely to be
+    /// the members that have just failed. A node is the only directory of its own topic.
+    pub(crate) fn directories(&self, topic: &Topic) -> Vec<&Member> {
+        match topic.kind() {
+            SubjectKind::Node => {
+                let node = self.by_name(&topic.subject.name).map(|member| &**member);
+                node.filter(|member| is_peer(member)).into_iter().collect()
+            }
+            _ => self.following(topic.position()).take(DIRECTORIES).collect(),
+        }
+    }
+
+    /// Returns the index of a member among the directories of a topic.
+    pub(crate) fn rank(&self, topic: &Topic, id: NodeId) -> Option<usize> {
+        self.directories(topic).iter().position(|member| member.id == id)
+    }
+
+    /// Returns the live peers in the order of the ring, beginning at a position.
+    pub(crate) fn following(&self, position: u64) -> impl Iterator<Item = &Member> {
+        let entries = self.rings.iter().flat_map(move |ring| {
+            let (before, after) = ring.split_at(ring.partition_point(|entry| entry.0 < position));
+            after.iter().chain(before)
+        });
+        entries.map(|(_, at)| &*self.members.list[*at])
+    }
+}
+
+/// Whether a member can be reached and speaks this protocol.
+pub(crate) fn is_peer(member: &Member) -> bool {
+    matches!(member.state, MemberState::Alive | MemberState::Leaving) && member.tag(TAG.0) == TAG.1
+}
+
+/// Returns the position of a member on the ring.
+pub(crate) fn position(id: NodeId) -> u64 {
+    hash(&[&id.0])
+}
+
+/// The order of gossip's list of members.
+pub(crate) fn compare_names(one: &str, other: &str) -> Ordering {
+    let lower = |byte: u8| byte.to_ascii_lowercase();
+    one.bytes().map(lower).cmp(other.bytes().map(lower))
+}
