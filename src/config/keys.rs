@@ -324,8 +324,10 @@ static KEYS: &[Key] = &[
     key("default_query_time", Duration, Built),
     key("max_query_time", Duration, Built),
     key("discovery_max_stale", Duration, Built),
-    // Consul does not have the next eight settings.
+    // Consul does not have the next ten settings.
     key("discovery.protection_threshold", Number, Built),
+    key("discovery.use_peers", Bool, Built),
+    key("discovery.trust_peers", Bool, Built),
     key("last_known_good_max_age", Duration, Built),
     key("discovery.cache_max_answers", Int, Built),
     key("discovery.cache_max_bytes", Int, Built),

@@ -135,6 +135,10 @@ pub struct Config {
     pub last_known_good_max_age: Duration,
     /// How much of that data a client agent stores.
     pub last_known: LastKnownSettings,
+    /// Whether agents tell each other about instances while no server can be reached.
+    pub use_peers: bool,
+    /// Whether the new instances of other agents need no evidence that they were allowed.
+    pub trust_peers: bool,
     /// Whether unprintable characters are allowed in keys and paths.
     pub disable_http_unprintable_char_filter: bool,
     /// Whether to disable network coordinates. The agent then sends none to the servers, and does

@@ -43,6 +43,8 @@ pub(crate) fn config() -> Config {
         rejoin_after_leave: false,
         reconnect_timeout: Duration::from_secs(72 * 3600),
         last_known: crate::config::LastKnownSettings::default(),
+        use_peers: false,
+        trust_peers: false,
         enable_script_checks: false,
         enable_local_script_checks: false,
         docker_host: String::new(),

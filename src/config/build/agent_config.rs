@@ -98,6 +98,11 @@ pub(super) fn read(
         discovery_max_stale: tree.seconds("discovery_max_stale", 0),
         last_known_good_max_age: tree.seconds("last_known_good_max_age", LAST_KNOWN_GOOD_SECONDS),
         last_known: last_known(tree)?,
+        // Without last known answers, the operator prefers errors to answers without servers.
+        use_peers: tree.bool("discovery.use_peers").unwrap_or_else(|| {
+            !tree.seconds("last_known_good_max_age", LAST_KNOWN_GOOD_SECONDS).is_zero()
+        }),
+        trust_peers: tree.is_on("discovery.trust_peers"),
         disable_http_unprintable_char_filter: tree.is_on("disable_http_unprintable_char_filter"),
         disable_coordinates: tree.is_on("disable_coordinates"),
         remote_exec: remote_exec(tree, warnings),
