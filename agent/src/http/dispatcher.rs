@@ -420,10 +420,9 @@ impl Dispatcher {
 
 /// The paths of Consul's endpoints for its service mesh begin with one of these. Muster supports
 /// only some of the endpoints.
-const MESH_PATHS: [&[u8]; 5] = [
+const MESH_PATHS: [&[u8]; 4] = [
     b"/v1/connect/",
     b"/v1/agent/connect/",
-    b"/v1/discovery-chain/",
     b"/v1/catalog/gateway-services/",
     b"/v1/health/ingress/",
 ];

@@ -113,6 +113,10 @@ pub(crate) fn filter(subject: &Subject, op: &Op, mut body: Body) -> Result<(Body
             rows.len() < before
         }
         Body::PreparedQueries(rows) => filter_queries(subject, op, rows)?,
+        // As in Consul, the permission for its first service is sufficient for a whole chain.
+        Body::ConfigEntries(_) if matches!(op, Op::ConfigEntryRead(ConfigEntryRead::Chain(_))) => {
+            false
+        }
         Body::ConfigEntries(rows) => {
             let before = rows.len();
             rows.retain(|row| config_entry::reads(subject, row));

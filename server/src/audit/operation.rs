@@ -120,6 +120,9 @@ pub(super) fn describe(op: &Op) -> Description {
         Op::ConfigEntryRead(ConfigEntryRead::One { kind, name }) => {
             ("config.read", vec![config_entry(kind, name)])
         }
+        Op::ConfigEntryRead(ConfigEntryRead::Chain(service)) => {
+            ("config.read", vec![object("service", service.as_bytes())])
+        }
         Op::ConfigEntryRead(_) => ("config.read", Vec::new()),
         Op::ConfigEntryWrite(write) => match &**write {
             ConfigEntryWrite::Put { json, .. } => ("config.write", written_entry(&json.0)),

@@ -269,6 +269,9 @@ pub(crate) fn need(op: &Op) -> RequiredPermission<'_> {
         Op::ConfigEntryRead(ConfigEntryRead::One { kind, name }) => {
             RequiredPermission::ReadConfigEntry { kind, name }
         }
+        Op::ConfigEntryRead(ConfigEntryRead::Chain(service)) => {
+            RequiredPermission::Permission(Resource::Service, Access::Read, service.as_bytes())
+        }
         // The permission for a write depends on the content of the entry.
         Op::ConfigEntryRead(_) | Op::ConfigEntryWrite(_) => RequiredPermission::ValidToken,
         // Each operation inside these is authorised separately and has its own error.

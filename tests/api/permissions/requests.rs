@@ -91,6 +91,8 @@ pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
     ("PUT /v1/config", "", r#"{"Kind": "service-defaults", "Name": "new$n"}"#),
     ("GET /v1/config/<kind>", "service-defaults", ""),
     ("GET /v1/config/<kind>/<name>", "service-defaults/db", ""),
+    ("GET /v1/discovery-chain/<service>", "db", ""),
+    ("POST /v1/discovery-chain/<service>", "db", r#"{"OverrideProtocol": "http"}"#),
     ("DELETE /v1/config/<kind>/<name>", "service-defaults/new$n", ""),
     // Services and checks.
     ("PUT /v1/agent/service/register", "", r#"{"Name": "new", "Port": 80}"#),

@@ -505,6 +505,7 @@ fn rows(body: &Body) -> Option<usize> {
         Body::ClientInstances(reply) => reply.instances.len() + reply.names.len(),
         Body::Checks(rows) => rows.len(),
         Body::Names(rows) => rows.len(),
+        Body::ConfigEntries(rows) => rows.iter().map(|row| rows_of(row.json.0.len())).sum(),
         Body::Node(found) => found.as_ref().map_or(0, |(_, services)| 1 + services.len()),
         Body::FullNodes(nodes) => nodes.iter().map(|node| 1 + node.services.len()).sum(),
         Body::AddressOwner(owner) => usize::from(owner.is_some()),

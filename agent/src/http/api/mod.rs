@@ -14,6 +14,7 @@
 //! | `/v1/config` | `config_entry` |
 //! | `/v1/connect` | `connect` |
 //! | `/v1/coordinate` | `coordinate` |
+//! | `/v1/discovery-chain` | `discovery_chain` |
 //! | `/v1/event` | `event` |
 //! | `/v1/namespace` | `namespace` |
 //! | `/v1/peerings` | `peering` |
@@ -30,6 +31,7 @@ mod config_entry;
 mod connect;
 mod coordinate;
 mod discovery;
+mod discovery_chain;
 pub mod event;
 mod health;
 mod history;
@@ -69,6 +71,7 @@ pub(super) fn routes(config: &Config) -> Vec<Route> {
         config_entry::routes(),
         in_any_namespace(connect::routes()),
         coordinate::routes(),
+        discovery_chain::routes(),
         namespaced(health::routes()),
         history::routes(),
         in_any_namespace(keyring::routes()),

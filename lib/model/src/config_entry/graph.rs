@@ -77,23 +77,11 @@ pub fn check_change(
             quote(name)
         )));
     }
-    let mut graph = Graph {
-        stored,
-        kind,
-        name,
-        new,
-        default_protocol: String::new(),
-        read: RefCell::default(),
-        resolved: RefCell::default(),
-    };
-    let defaults = graph.get(ConfigKind::ProxyDefaults, "global");
-    let config = defaults.as_ref().and_then(|defaults| object(defaults.fields(), "Config"));
-    graph.default_protocol = config.map_or("", |config| text(config, "protocol")).to_lowercase();
-    graph.check()
+    Graph::new(stored, kind, name, new).check()
 }
 
 /// The entries as they would be after the change.
-struct Graph<'a> {
+pub(super) struct Graph<'a> {
     stored: &'a dyn StoredEntries,
     /// Kind and name of the changed entry.
     kind: ConfigKind,
@@ -116,14 +104,35 @@ type KnownEntries = BTreeMap<(ConfigKind, String), Option<Rc<ConfigEntry>>>;
 type ResolvedTarget = (String, Target, bool);
 
 /// The facts about the chain of a service that gateways need.
-struct ChainSummary {
+pub(super) struct ChainSummary {
     protocol: String,
     /// Whether the chain has neither a router nor a splitter for the service itself.
     begins_with_resolver: bool,
 }
 
-impl Graph<'_> {
-    fn get(&self, kind: ConfigKind, name: &str) -> Option<Rc<ConfigEntry>> {
+impl<'a> Graph<'a> {
+    fn new(
+        stored: &'a dyn StoredEntries,
+        kind: ConfigKind,
+        name: &'a str,
+        new: Option<&'a ConfigEntry>,
+    ) -> Self {
+        let (read, resolved) = (RefCell::default(), RefCell::default());
+        let default_protocol = String::new();
+        let graph = Self { stored, kind, name, new, default_protocol, read, resolved };
+        let defaults = graph.get(ConfigKind::ProxyDefaults, "global");
+        let config = defaults.as_ref().and_then(|defaults| object(defaults.fields(), "Config"));
+        let default_protocol = config.map_or("", |config| text(config, "protocol")).to_lowercase();
+        Self { default_protocol, ..graph }
+    }
+
+    /// Returns the entries as they are stored.
+    pub(super) fn unchanged(stored: &'a dyn StoredEntries) -> Self {
+        // No chain depends on this kind.
+        Self::new(stored, ConfigKind::Mesh, "", None)
+    }
+
+    pub(super) fn get(&self, kind: ConfigKind, name: &str) -> Option<Rc<ConfigEntry>> {
         let key = (kind, name.to_lowercase());
         if let Some(known) = self.read.borrow().get(&key) {
             return known.clone();
@@ -146,7 +155,7 @@ impl Graph<'_> {
     }
 
     /// Returns the protocol of a service.
-    fn protocol(&self, service: &str) -> String {
+    pub(super) fn protocol(&self, service: &str) -> String {
         let defaults = self.get(ConfigKind::ServiceDefaults, service);
         let own = defaults.as_ref().map_or("", |defaults| text(defaults.fields(), "Protocol"));
         let found = [own, &self.default_protocol, "tcp"].into_iter().find(|text| !text.is_empty());
@@ -198,7 +207,7 @@ impl Graph<'_> {
         Ok(())
     }
 
-    fn check_chain(&self, service: &str) -> Result<ChainSummary, InvalidEntry> {
+    pub(super) fn check_chain(&self, service: &str) -> Result<ChainSummary, InvalidEntry> {
         let protocol = self.protocol(service);
         let mut chain = ChainChecker {
             graph: self,
@@ -228,21 +237,21 @@ impl Graph<'_> {
 /// Where requests go. An empty subset stands for all instances of the service, and an empty
 /// datacenter for this datacenter.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Target {
-    service: String,
-    subset: String,
-    datacenter: String,
+pub(super) struct Target {
+    pub(super) service: String,
+    pub(super) subset: String,
+    pub(super) datacenter: String,
 }
 
 impl Target {
-    fn new(service: &str) -> Self {
+    pub(super) fn new(service: &str) -> Self {
         let (subset, datacenter) = (String::new(), String::new());
         Self { service: service.to_owned(), subset, datacenter }
     }
 
     /// Returns the target that replaces this one. `object` is the part of a config entry that
     /// contains the new target, such as a redirect.
-    fn rewritten(&self, object: &Value) -> Self {
+    pub(super) fn rewritten(&self, object: &Value) -> Self {
         let mut next = self.clone();
         let service = text(object, "Service");
         if !service.is_empty() && !is_same_name(service, &self.service) {
@@ -407,7 +416,7 @@ impl ChainChecker<'_> {
 }
 
 /// Returns where requests go if the instances of a target fail.
-fn failover_targets(target: &Target, resolver: &Value) -> Vec<Target> {
+pub(super) fn failover_targets(target: &Target, resolver: &Value) -> Vec<Target> {
     let rules = object(resolver, "Failover");
     let rule = |subset: &str| rules.and_then(|rules| rules.get(subset));
     let Some(failover) = rule(&target.subset).or_else(|| rule("*")) else {
@@ -427,6 +436,6 @@ fn failover_targets(target: &Target, resolver: &Value) -> Vec<Target> {
 }
 
 /// Whether two names belong to the same service.
-fn is_same_name(a: &str, b: &str) -> bool {
+pub(super) fn is_same_name(a: &str, b: &str) -> bool {
     a.eq_ignore_ascii_case(b) || (!a.is_ascii() && a.to_lowercase() == b.to_lowercase())
 }

@@ -60,6 +60,12 @@ pub enum EntryPermission {
 }
 
 impl ConfigKind {
+    /// Whether Muster acts on entries of this kind. The others configure Envoy, gateways or cluster
+    /// peering, and are only stored.
+    pub fn has_effect(self) -> bool {
+        self == Self::ServiceIntentions || super::CHAIN_INPUTS.contains(&self)
+    }
+
     /// All kinds.
     pub const ALL: [ConfigKind; 17] = [
         ConfigKind::ServiceDefaults,

@@ -16,7 +16,9 @@
 //! | `text` | writes entries as JSON |
 //! | `rules` | defaults and rules of each kind |
 //! | `graph` | checks the references between entries |
+//! | `chain` | compiles the discovery chain of a service |
 
+mod chain;
 mod decode;
 mod fields;
 mod graph;
@@ -32,6 +34,7 @@ use std::fmt;
 
 use serde_json::Value;
 
+pub use self::chain::{CHAIN_INPUTS, ChainOverrides, ChainRequest, chain_entries, compile_chain};
 pub use self::decode::{DecodeError, UnknownKey};
 pub use self::graph::{StoredEntries, check_change, referenced_services};
 pub use self::kind::{ConfigKind, EntryPermission, KindError};

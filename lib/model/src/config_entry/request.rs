@@ -21,6 +21,8 @@ pub enum ConfigEntryRead {
     Kind(Name),
     /// All entries.
     All,
+    /// The entries from which the discovery chain of this service is compiled.
+    Chain(Name),
 }
 
 /// A change of a config entry.

@@ -2,6 +2,7 @@
 
 use super::{Op, TxnOp};
 use crate::client_lease::LeaseOp;
+use crate::config_entry::ConfigEntryRead;
 use crate::history::HistoryOp;
 use crate::instance::InstanceOp;
 
@@ -39,6 +40,7 @@ impl Op {
             | Op::Datacenters
             | Op::AddressOwner { .. }
             | Op::PreparedQueryExecute(_) => DISCOVERY,
+            Op::ConfigEntryRead(ConfigEntryRead::Chain(_)) => DISCOVERY,
             // Servers refuse anything but a read inside this operation.
             Op::Nearest { op, .. } => OpProperties { is_write: false, ..op.properties() },
             Op::AppConfig(op) => OpProperties { is_write: op.is_write(), ..OTHER },

@@ -30,6 +30,7 @@ pub(super) fn ops() -> Vec<(&'static str, Op)> {
         ("config entry", Op::ConfigEntryRead(ConfigEntryRead::One { kind, name })),
         ("config entries of a kind", Op::ConfigEntryRead(ConfigEntryRead::Kind("mesh".into()))),
         ("config entries", Op::ConfigEntryRead(ConfigEntryRead::All)),
+        ("config entries of a chain", Op::ConfigEntryRead(ConfigEntryRead::Chain("web".into()))),
         ("config entry put", Op::ConfigEntryWrite(put.into())),
         ("config entry delete", Op::ConfigEntryWrite(delete.into())),
     ]

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use model::Name;
-use model::config_entry::ConfigEntryRead;
+use model::config_entry::{ConfigEntryRead, chain_entries};
 use model::row::ConfigEntryV1;
 use model::rpc::Body;
 
@@ -21,6 +21,9 @@ pub(super) fn read(space: &Space, read: &ConfigEntryRead) -> QueryResult {
         }
         ConfigEntryRead::Kind(kind) => entries.of_kind(kind).cloned().collect(),
         ConfigEntryRead::All => entries.iter().cloned().collect(),
+        ConfigEntryRead::Chain(service) => {
+            chain_entries(service, &|kind, name| entries.get(&kind.word().into(), name).cloned())
+        }
     };
     let missing = matches!(read, ConfigEntryRead::One { .. }) && rows.is_empty();
     let index = space.indexes.table(Table::ConfigEntries);

@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use model::appconfig::AppOp;
-use model::config_entry::ConfigEntryRead;
+use model::config_entry::{CHAIN_INPUTS, ConfigEntryRead};
 use model::history::HistoryOp;
 use model::instance::InstanceRead;
 use model::row::NameMap;
@@ -64,13 +64,16 @@ fn watched(op: &Op) -> Vec<WatchedData> {
         Op::PreparedQueries => vec![WatchedData::Table(Table::PreparedQueries)],
         Op::PreparedQuery { id } => id.parse().map(WatchedData::PreparedQuery).into_iter().collect(),
         Op::AclRead(read) => tables_of(read).iter().map(|table| WatchedData::Table(*table)).collect(),
-        Op::ConfigEntryRead(read) => vec![match read {
+        Op::ConfigEntryRead(read) => match read {
             ConfigEntryRead::One { kind, name } => {
-                WatchedData::ConfigEntry(Name::clone(kind), fold(name))
+                vec![WatchedData::ConfigEntry(Name::clone(kind), fold(name))]
             }
-            ConfigEntryRead::Kind(kind) => WatchedData::ConfigKind(Name::clone(kind)),
-            ConfigEntryRead::All => WatchedData::Table(Table::ConfigEntries),
-        }],
+            ConfigEntryRead::Kind(kind) => vec![WatchedData::ConfigKind(Name::clone(kind))],
+            ConfigEntryRead::All => vec![WatchedData::Table(Table::ConfigEntries)],
+            ConfigEntryRead::Chain(_) => {
+                CHAIN_INPUTS.map(|kind| WatchedData::ConfigKind(kind.word().into())).into()
+            }
+        },
         Op::AppConfig(op) => match &**op {
             AppOp::Read { read, .. } => super::appconfig::watched(read),
             _ => Vec::new(),

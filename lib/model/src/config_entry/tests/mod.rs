@@ -1,5 +1,6 @@
 //! Tests of config entries: how they are read and written, and the rules of each kind.
 
+mod chain;
 mod graph;
 mod refused;
 
