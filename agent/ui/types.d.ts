@@ -310,6 +310,23 @@ interface Namespace {
   Meta?: Record<string, string>;
 }
 
+/** Says whether one service may call another. `*` stands for all services. */
+interface Intention {
+  /** Only intentions that were created with `POST` have one. */
+  ID?: string;
+  SourceName: string;
+  SourcePeer?: string;
+  DestinationName: string;
+  /** Missing if the intention has `Permissions`. */
+  Action?: string;
+  /** Rules about HTTP requests. */
+  Permissions?: unknown[];
+  JWT?: { Providers?: unknown[] };
+  Description?: string;
+  Meta?: Record<string, string>;
+  Precedence: number;
+}
+
 /** Positions of the first and the last change of an entry in the log of the servers. */
 interface Indexes {
   CreateIndex: number;
@@ -672,6 +689,7 @@ interface Reads {
   '/v1/internal/ui/node/': FullNode | null;
   '/v1/internal/ui/nodes': FullNode[];
   '/v1/internal/ui/oidc-auth-methods': ProviderMethod[];
+  '/v1/connect/intentions': Intention[];
   '/v1/internal/ui/services': ServiceSummary[];
   /** Names of keys with `?keys`. `null` if there are none. */
   '/v1/kv/': KeyEntry[] | string[] | null;
@@ -719,6 +737,8 @@ interface Writes {
   '/v1/catalog/register': { body: CatalogRegistration; answer: true };
   '/v1/event/fire/': { body: string; answer: UserEvent };
   '/v1/kv/': { body: Blob; answer: boolean };
+  '/v1/connect/intentions/': { body: Omit<Intention, 'Precedence'>; answer: unknown };
+  '/v1/connect/intentions/exact': { body: Pick<Intention, 'Action' | 'Description'>; answer: boolean };
   '/v1/namespace': { body: Namespace; answer: Namespace };
   '/v1/namespace/': { body: Namespace; answer: Namespace };
   '/v1/query/': { body: QueryDefinition; answer: null };
@@ -747,7 +767,7 @@ interface Posts {
 type Deletes =
   | '/v1/acl/auth-method/' | '/v1/acl/binding-rule/' | '/v1/acl/policy/' | '/v1/acl/role/' | '/v1/acl/token/'
   | '/v1/appconfig/draft/' | '/v1/appconfig/file/' | '/v1/appconfig/grey/' | '/v1/appconfig/tag/'
-  | '/v1/kv/' | '/v1/namespace/' | '/v1/query/';
+  | '/v1/connect/intentions/exact' | '/v1/kv/' | '/v1/namespace/' | '/v1/query/';
 
 // ---- Descriptions of elements (js/dom.js) ----
 

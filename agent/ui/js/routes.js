@@ -40,6 +40,7 @@ export const routes = [
   { path: 'locks', load: () => import('./pages/locks.js') },
   { path: 'queries', load: () => import('./pages/queries.js') },
   { path: 'queries/:id', load: () => import('./pages/query.js') },
+  { path: 'intentions', load: () => import('./pages/intentions.js') },
   { path: 'events', load: () => import('./pages/events.js') },
 ];
 
@@ -57,6 +58,7 @@ export const sections = [
   { path: 'overview', icon: 'overview', title: () => say.overview },
   { path: 'services', icon: 'services', title: () => say.services },
   { path: 'nodes', icon: 'nodes', title: () => say.nodes },
+  { path: 'intentions', icon: 'intentions', title: () => say.intentions },
   { path: 'appconfig', icon: 'file', title: () => say.appconfig },
   { path: 'kv', icon: 'keys', title: () => say.keys },
   { path: 'locks', icon: 'lock', title: () => say.locks },

@@ -17,6 +17,7 @@ const paths = {
   events: 'M4 9.5v-3a4 4 0 0 1 8 0v3l1.5 2h-11ZM6.5 13.5h3',
   file: 'M4 2.5h5l3 3v8H4ZM9 2.5v3h3',
   folder: 'M2.5 3.5H6L7.5 5h6v7.5h-11Z',
+  intentions: 'M2.5 5h10M10 2.5 12.5 5 10 7.5M13.5 11h-10M6 8.5 3.5 11 6 13.5',
   keys: 'M6.5 5a2 2 0 1 1-4 0 2 2 0 0 1 4 0ZM6.5 11a2 2 0 1 1-4 0 2 2 0 0 1 4 0ZM9 5h4.5M9 11h4.5',
   lock: 'M3.5 7.5h9v6h-9ZM5.5 7.5v-2a2.5 2.5 0 0 1 5 0v2',
   maintenance: `${CIRCLE}M6.5 6v4M9.5 6v4`,

@@ -12,6 +12,7 @@ export const say = texts({
   keys: { en: 'Key/value', zh: '键值存储' },
   appconfig: { en: 'Configuration', zh: '配置中心' },
   ownAgent: { en: 'This agent', zh: '本机 Agent' },
+  intentions: { en: 'Intentions', zh: '服务意图' },
   namespaces: { en: 'Namespaces', zh: '命名空间' },
   namespace: { en: 'Namespace', zh: '命名空间' },
   notNamespaced: { en: 'This page is the same in all namespaces', zh: '此页面在所有命名空间中均相同' },
