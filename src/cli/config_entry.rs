@@ -162,7 +162,9 @@ fn write(given: &ParsedArgs) -> CommandResult {
         return Err(verbatim(format!("Config entry not updated: {kind}/{name}")));
     }
     out::line(format!("Config entry written: {kind}/{name}"));
-    out::error("warning: config entries are stored, but have no effect yet");
+    if !kind.has_effect() {
+        out::error(format!("warning: entries of the kind {kind} are stored, but have no effect"));
+    }
     Ok(())
 }
 

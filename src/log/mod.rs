@@ -38,9 +38,9 @@ pub(crate) use self::syslog::Facility;
 use crate::escape;
 
 /// Our own crates, whose events are logged in more detail than those of libraries.
-const CRATES: [&str; 11] = [
+const CRATES: [&str; 12] = [
     "muster", "agent", "cluster", "listener", "gossip", "server", "state", "net", "model", "rt",
-    "tls",
+    "tls", "proxy",
 ];
 
 /// The log of the running process. Dropping it writes the lines that are still in the queues.
@@ -107,6 +107,16 @@ pub(crate) fn start(level: &str, json: bool, settings: &OutputSettings) -> LogHa
     let log = LogHandle { level: handle, outputs, audit: None };
     log.set_outputs(settings);
     log
+}
+
+/// Returns the level that a setting or a flag names, in the spelling that [`start`] needs.
+pub(crate) fn parse_level(text: &str) -> Result<String, String> {
+    let level = text.to_lowercase();
+    match level.as_str() {
+        "err" => Ok("error".to_owned()),
+        "trace" | "debug" | "info" | "warn" | "error" => Ok(level),
+        other => Err(format!("\"{other}\" is not one of trace, debug, info, warn, error")),
+    }
 }
 
 /// Returns a filter with this level for our own crates, and a less detailed one for libraries.

@@ -24,10 +24,9 @@ fn entries_are_written_read_listed_and_deleted() {
     };
     let defaults = r#"{"kind": "proxy-defaults", "config": {"protocol": "http"}}"#;
     let (defaults, router) = (file("defaults.json", defaults), file("router.hcl", ROUTER));
-    let warning = "warning: config entries are stored, but have no effect yet\n";
     for (path, entry) in [(&defaults, "proxy-defaults/global"), (&router, "service-router/web")] {
         let written = format!("Config entry written: {entry}\n");
-        assert_eq!(config("write", &[path]), (0, written, warning.to_owned()));
+        assert_eq!(config("write", &[path]), (0, written, String::new()));
     }
     let (code, text, _) = config("read", &["-kind=service-router", "-name=web"]);
     let expected = r#"{
@@ -56,6 +55,9 @@ fn entries_are_written_read_listed_and_deleted() {
     assert_eq!(config("list", &["-kind=service-router"]).1, "web\n");
     assert_eq!(config("list", &["-kind=proxy-defaults"]).1, "global\n");
     assert_eq!(config("list", &["-kind=mesh"]), (0, String::new(), String::new()));
+
+    let warning = "warning: entries of the kind mesh are stored, but have no effect\n";
+    assert_eq!(config("write", &[&file("mesh.hcl", "Kind = \"mesh\"")]).2, warning);
 
     let changed = file("changed.hcl", &ROUTER.replace("/admin", "/"));
     let stale = ["-cas", "-modify-index=1"];

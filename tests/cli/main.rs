@@ -14,6 +14,7 @@ mod docs;
 mod escapes;
 mod exec;
 mod input;
+mod intention;
 mod kv;
 mod lease;
 mod lists;
@@ -66,6 +67,8 @@ fn exit_codes_and_help() {
         &["config", "list"],
         &["config", "write"],
         &["config", "delete"],
+        &["connect", "proxy"],
+        &["intention", "create"],
         &["info"],
         &["version"],
         &["operator", "history", "list"],
@@ -187,9 +190,9 @@ fn mistyped_command_is_named_with_the_one_that_was_meant() {
         (&["membres"][..], 127, "unknown command \"membres\"; did you mean \"members\"?\n"),
         (&["bogus"], 127, "unknown command \"bogus\"; see muster -help\n"),
         (
-            &["intention", "list"],
+            &["peering", "list"],
             127,
-            "command \"intention\" is not supported: Muster does not have intentions\n",
+            "command \"peering\" is not supported: Muster does not have cluster peering\n",
         ),
         (&["kv", "gte", "x"], 1, "unknown command \"kv gte\"; did you mean \"kv get\"?\n"),
         (

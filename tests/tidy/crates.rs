@@ -24,6 +24,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
     ("cluster", &["model", "rt", "tls", "peers"], &["openraft", "foca", "axum"]),
     ("listener", &["model", "rt", "tls"], &["openraft", "foca"]),
     ("adapter", &["model", "rt", "tls", "cluster", "listener"], &["openraft", "foca"]),
+    ("proxy", &["model", "rt", "tls", "cluster", "listener"], &["openraft", "foca"]),
     ("apollo", OF_ADAPTERS, &[]),
     ("etcd", OF_ADAPTERS, &[]),
     ("eureka", OF_ADAPTERS, &[]),
@@ -43,6 +44,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
         "muster",
         &[
             "model",
+            "proxy",
             "rt",
             "tls",
             "net",

@@ -21,4 +21,4 @@ mod listener;
 pub use self::accept::{ConnectionServer, accept};
 pub use self::guard::{Activity, GuardedStream, HEAD, RequestGuard};
 pub use self::https::{Acceptor, HttpsTls};
-pub use self::listener::{BindError, HttpListen, Listener, SocketFile};
+pub use self::listener::{AcceptedConnection, BindError, HttpListen, Listener, SocketFile};

@@ -115,7 +115,7 @@ impl Listener {
     }
 
     /// Waits for the next connection.
-    pub(crate) async fn accept(&self) -> io::Result<AcceptedConnection> {
+    pub async fn accept(&self) -> io::Result<AcceptedConnection> {
         match &self.socket {
             ListeningSocket::Tcp(listener) => {
                 listener.accept().await.map(|(stream, peer)| AcceptedConnection::Tcp(stream, peer))
@@ -190,9 +190,11 @@ async fn bind_path(path: &Path) -> io::Result<UnixListener> {
 }
 
 /// A connection that a client has opened.
-pub(crate) enum AcceptedConnection {
+#[derive(Debug)]
+pub enum AcceptedConnection {
     /// A TCP connection, with the address of the client.
     Tcp(TcpStream, SocketAddr),
+    /// A connection of a Unix socket.
     Unix(UnixStream),
 }
 

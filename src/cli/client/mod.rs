@@ -172,6 +172,11 @@ impl Agent {
         self.query.retain(|(parameter, _)| parameter != "ns");
     }
 
+    /// Sends the following requests without the values of `-datacenter` and `-stale`.
+    pub(super) fn leave_datacenter(&mut self) {
+        self.query.retain(|(parameter, _)| parameter != "dc" && parameter != "stale");
+    }
+
     pub(super) fn has_token(&self) -> bool {
         self.token.is_some()
     }

@@ -11,11 +11,11 @@ use crate::config::tree::Tree;
 pub(crate) fn read(tree: &Tree, warnings: &mut Vec<String>) -> Result<Vec<ConfigEntryV1>, String> {
     let blocks = tree.blocks("config_entries.bootstrap");
     let entries = blocks.iter().map(entry).collect::<Result<Vec<_>, _>>()?;
-    if !entries.is_empty() {
-        warnings.push(
-            "config_entries.bootstrap: config entries are stored, but have no effect yet"
-                .to_owned(),
-        );
+    let mut kinds = entries.iter().filter_map(|row| ConfigKind::parse(&row.kind).ok());
+    if let Some(kind) = kinds.find(|kind| !kind.has_effect()) {
+        warnings.push(format!(
+            "config_entries.bootstrap: entries of the kind {kind} are stored, but have no effect"
+        ));
     }
     Ok(entries)
 }
@@ -54,8 +54,10 @@ mod tests {
             let names: Vec<_> = rows.iter().map(|row| (&*row.kind, &*row.name)).collect();
             assert_eq!(names, [("proxy-defaults", "global"), ("service-defaults", "web")]);
             assert!(rows[0].json.0.contains("\" http \""), "texts stay as they are");
-            assert_eq!(warnings, 1);
+            assert_eq!(warnings, 0);
         }
+        let without_effect = json!({"config_entries": {"bootstrap": [{"kind": "mesh"}]}});
+        assert_eq!(given(&without_effect).expect("valid").1, 1);
         assert_eq!(given(&json!({})), Ok((vec![], 0)));
     }
 

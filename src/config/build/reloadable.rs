@@ -10,6 +10,7 @@ use super::{acl, dns, pace, tls};
 use crate::config::block::Block;
 use crate::config::tree::Tree;
 use crate::config::{definitions, templates};
+use crate::log;
 use crate::watch::Definition;
 
 /// Reads the settings that can change while the agent runs, except the watches.
@@ -25,7 +26,8 @@ pub(super) fn reloadable(
         .map_err(|error| tree.locate_at(&["node_meta"], error))?;
     let protection_threshold = node.tunables.protection_threshold();
     Ok(ReloadableSettings {
-        log_level: log_level(tree)?,
+        log_level: log::parse_level(tree.filled("log_level").unwrap_or("info"))
+            .map_err(|why| format!("log_level {why}"))?,
         services,
         checks,
         templates: templates::settings(
@@ -51,17 +53,6 @@ pub(super) fn reloadable(
         https: tls::https(tree, warnings)?,
         check_tls: tls::checks(tree, warnings)?.into(),
     })
-}
-
-fn log_level(tree: &Tree) -> Result<String, String> {
-    let level = tree.filled("log_level").unwrap_or("info").to_lowercase();
-    match level.as_str() {
-        "err" => Ok("error".to_owned()),
-        "trace" | "debug" | "info" | "warn" | "error" => Ok(level),
-        other => {
-            Err(format!("log_level \"{other}\" is not one of trace, debug, info, warn, error"))
-        }
-    }
 }
 
 /// Reads the watches that the agent itself runs. A reload replaces them too.

@@ -40,7 +40,7 @@ const TOPICS: [(&str, &[&str]); 6] = [
     ("Setting up", &["init", "migrate", "namespace", "validate"]),
     ("Applications", &["template", "session", "query", "event", "exec", "config"]),
     ("Operations", &["join", "leave", "force-leave", "maint", "reload", "snapshot", "operator"]),
-    ("Security", &["acl", "login", "logout", "tls", "keygen", "keyring"]),
+    ("Security", &["acl", "login", "logout", "tls", "keygen", "keyring", "connect", "intention"]),
     ("Diagnosis", &["info", "monitor", "debug", "rtt", "containers"]),
     ("This program", &["help", "version", "completion", "man"]),
 ];
