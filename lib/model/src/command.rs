@@ -23,8 +23,8 @@ use crate::instance::InstanceCommandV1;
 use crate::range::RangeTxnV1;
 use crate::row::{
     AclAuthMethodV1, AclBindingRuleV1, AclPolicyV1, AclRoleV1, AclTokenV1, AclUserV1, AutopilotV1,
-    CheckV1, ConfigEntryV1, ConnectCaV1, NodeCoordinateV1, NodeV1, PreparedQueryV1, ServiceV1,
-    SessionV1,
+    CheckV1, ConfigEntryV1, ConnectCaV1, NodeCoordinateV1, NodeV1, PreparedQueryV1, ServiceCaV1,
+    ServiceV1, SessionV1,
 };
 use crate::txn::TxnOpV1;
 use crate::znode::ZnodeCommandV1;
@@ -138,6 +138,8 @@ pub enum Command {
     EtcdAuthV1(Box<EtcdAuthCommandV1>),
     /// Change znodes or a session of ZooKeeper.
     ZnodeV1(Box<ZnodeCommandV1>),
+    /// Store the certificate authority of services, unless the stored one has another modify index.
+    ServiceCaV1(Box<ServiceCaV1>),
 }
 
 /// Identifies one restore; chosen by the leader.

@@ -16,6 +16,7 @@ mod lock_waiter;
 mod namespace;
 mod prepared_query;
 mod removed_service;
+mod service_ca;
 mod sorted_map;
 mod znode;
 
@@ -47,6 +48,7 @@ pub use prepared_query::{
     PreparedQueryV1, QueryFailoverV1, QueryServiceV1, QueryTargetV1, QueryTemplateV1,
 };
 pub use removed_service::RemovedServiceV1;
+pub use service_ca::{CaSettingsV1, IntermediateCaV1, ServiceCaV1, ServiceRootV1};
 pub use sorted_map::SortedMap;
 pub use znode::{ZnodeKindV1, ZnodeSessionV1, ZnodeStatV1, ZnodeV1};
 
@@ -480,7 +482,8 @@ pub struct NodeCoordinateV1 {
     pub coordinate: CoordinateV1,
 }
 
-/// The built-in certificate authority; one row for the whole cluster.
+/// The first root; one row for the whole cluster. It signs the certificates of agents, and those of
+/// services until there is a [`ServiceCaV1`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConnectCaV1 {
     /// Id of the cluster in the mesh, a UUID. The trust domain is this id followed by `.consul`.

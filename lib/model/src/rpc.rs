@@ -23,6 +23,7 @@ use crate::appconfig::AppOp;
 use crate::client_lease::LeaseOp;
 use crate::command::{NamespaceCommandV1, RetryV1};
 use crate::config_entry::{ConfigEntryRead, ConfigEntryWrite};
+use crate::connect::ConnectOp;
 use crate::etcd_auth::EtcdAuthOp;
 use crate::gossip::event::UserEvent;
 use crate::history::HistoryOp;
@@ -339,6 +340,9 @@ pub enum Op {
     ServerStatus,
     /// Reads or changes ZooKeeper's znodes and sessions. There is no fallback for older servers.
     Znode(Box<ZnodeOp>),
+    /// Reads or changes the certificate authority of services or their intentions, or signs a
+    /// certificate. There is no fallback for older servers, except for reading the roots.
+    Connect(Box<ConnectOp>),
 }
 
 /// Decodes the operations inside another operation. They cannot contain further operations, so that

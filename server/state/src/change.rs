@@ -177,6 +177,8 @@ tables! {
     KeptOverrides: KeptOverride(Arc<KeptOverrideV1>),
     /// Settings of services.
     ServiceSettings: ServiceSettings(Arc<ServiceSettingsV1>),
+    /// The certificate authority of services.
+    ServiceCa: ServiceCa(Arc<model::row::ServiceCaV1>),
 }
 
 /// The nodes and services whose own indexes were raised by a change of the catalog. The indexes of

@@ -85,6 +85,7 @@ pub(crate) struct Space {
     pub(crate) etcd_auth: Arc<EtcdAuthTables>,
     pub(crate) lock_waiters: Arc<LockWaiters>,
     pub(crate) clients: Arc<ClientTables>,
+    pub(crate) service_ca: Option<Arc<model::row::ServiceCaV1>>,
     pub(crate) indexes: Indexes,
 }
 

@@ -1,11 +1,13 @@
 //! Encodes the root certificates for `/v1/connect/ca`.
 
 use super::json::Json;
+use crate::id::Name;
 use crate::rpc::ConnectRoots;
 use crate::text::date::rfc3339;
 
-/// Encodes the roots as JSON (Consul API docs, /v1/connect/ca/roots).
-pub fn roots(ca: &ConnectRoots) -> Vec<u8> {
+/// Encodes the roots as JSON (Consul API docs, /v1/connect/ca/roots). `chain` has the intermediates
+/// of the active root.
+pub fn roots(ca: &ConnectRoots, chain: &[Name]) -> Vec<u8> {
     let mut json = Json::default();
     json.object(|fields| {
         let active = ca.roots.iter().find(|root| root.active);
@@ -21,7 +23,10 @@ pub fn roots(ca: &ConnectRoots) -> Vec<u8> {
                 fields.text("NotBefore", &rfc3339(root.not_before_ms));
                 fields.text("NotAfter", &rfc3339(root.not_after_ms));
                 fields.text("RootCert", &root.cert_pem);
-                fields.name("IntermediateCerts").null();
+                match root.active && !chain.is_empty() {
+                    true => fields.name("IntermediateCerts").texts(chain),
+                    false => fields.name("IntermediateCerts").null(),
+                }
                 fields.bool("Active", root.active);
                 fields.text("PrivateKeyType", &root.key_type);
                 fields.number("PrivateKeyBits", root.key_bits);
@@ -34,10 +39,10 @@ pub fn roots(ca: &ConnectRoots) -> Vec<u8> {
 }
 
 /// Returns the concatenated certificates in PEM format.
-pub fn pem(ca: &ConnectRoots) -> String {
+pub fn pem(ca: &ConnectRoots, chain: &[Name]) -> String {
     let mut text = String::new();
-    for root in &ca.roots {
-        text.push_str(&root.cert_pem);
+    for certificate in ca.roots.iter().map(|root| &root.cert_pem).chain(chain) {
+        text.push_str(certificate);
         if !text.ends_with('\n') {
             text.push('\n');
         }

@@ -11,7 +11,7 @@ use crate::client_lease::ClientLeaseCommandV1;
 use crate::etcd_auth::EtcdAuthCommandV1;
 use crate::instance::InstanceChangeV1;
 use crate::range::{RangeStepV1, RangeTxnV1};
-use crate::row::LockWaiterV1;
+use crate::row::{LockWaiterV1, ServiceCaV1};
 use crate::txn::{CatalogVerbV1, KvVerbV1, TxnOpV1};
 use crate::znode::{ZnodeCommandV1, ZnodeStepV1};
 
@@ -81,6 +81,9 @@ impl Command {
                 ("transaction", 2, total)
             }
             Command::ConnectCaSeedV1(_) => ("certificate authority", 3, NO_PAYLOAD),
+            Command::ServiceCaV1(_) => {
+                ("authority of services", ServiceCaV1::STATE_VERSION, NO_PAYLOAD)
+            }
             Command::CoordinatesV1(_) => ("coordinates", 4, NO_PAYLOAD),
             Command::NodeWriteV1(NodeWriteV1 { write, .. }) => {
                 let payload = match write {

@@ -17,11 +17,13 @@
 //! | `rules` | defaults and rules of each kind |
 //! | `graph` | checks the references between entries |
 //! | `chain` | compiles the discovery chain of a service |
+//! | `intentions` | changes one intention of an entry |
 
 mod chain;
 mod decode;
 mod fields;
 mod graph;
+mod intentions;
 mod kind;
 mod request;
 mod rules;
@@ -39,6 +41,7 @@ pub use self::decode::{DecodeError, UnknownKey};
 pub use self::graph::{StoredEntries, check_change, referenced_services};
 pub use self::kind::{ConfigKind, EntryPermission, KindError};
 pub use self::request::{ConfigEntryRead, ConfigEntryWrite};
+pub(crate) use self::rules::check_meta;
 pub use self::text::{write_all, write_one};
 use crate::id::{LogIndex, Name};
 use crate::row::{ConfigEntryV1, SecretV1};

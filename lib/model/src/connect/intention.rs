@@ -4,6 +4,7 @@
 use std::cmp::Reverse;
 use std::fmt;
 
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::text;
@@ -19,7 +20,7 @@ pub const WILDCARD: &str = "*";
 pub const DEFAULT_POLICY_HEADER: &str = "x-muster-default-intention-policy";
 
 /// What an intention does with a connection.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum IntentionAction {
     /// Allows it.
     Allow,
@@ -52,7 +53,7 @@ impl IntentionAction {
 }
 
 /// Says whether one service may call another.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Intention {
     /// A UUID if the intention was created with `POST /v1/connect/intentions`, and otherwise empty.
     pub id: Name,
@@ -65,13 +66,16 @@ pub struct Intention {
     /// What happens to the connection.
     pub action: IntentionAction,
     /// The list of rules about HTTP requests, or `null`.
+    #[serde(with = "as_text")]
     pub permissions: Value,
     /// The tokens that the destination demands in HTTP requests, or `null`. Such a demand denies
     /// the connection, because nothing would enforce it.
+    #[serde(with = "as_text")]
     pub jwt: Value,
     /// The operator's description.
     pub description: Name,
     /// An object of texts, or `null`. Only intentions with an id have metadata.
+    #[serde(with = "as_text")]
     pub meta: Value,
     /// Time of the creation in RFC 3339; empty for intentions without an id.
     pub created_at: Name,
@@ -248,4 +252,19 @@ pub fn decide<'a>(
     let allows =
         |found: &Intention| found.action == IntentionAction::Allow && !found.is_about_http();
     Decision { is_allowed: intention.map_or(allows_by_default, allows), intention }
+}
+
+/// Sends JSON values as their text, because the binary encoding cannot describe types.
+mod as_text {
+    use serde::de::Error as _;
+    use serde::{Deserialize as _, Deserializer, Serializer};
+    use serde_json::Value;
+
+    pub(super) fn serialize<S: Serializer>(value: &Value, to: S) -> Result<S::Ok, S::Error> {
+        to.serialize_str(&value.to_string())
+    }
+
+    pub(super) fn deserialize<'a, D: Deserializer<'a>>(from: D) -> Result<Value, D::Error> {
+        serde_json::from_str(&String::deserialize(from)?).map_err(D::Error::custom)
+    }
 }

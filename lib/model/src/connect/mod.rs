@@ -6,15 +6,30 @@
 //! | `spiffe` | the names in certificates |
 //! | `certificates` | roots and leaves as clients of the HTTP API get them |
 //! | `intention` | intentions, their JSON, and the decision about a connection |
+//! | `input` | reads and checks the intentions that clients send |
+//! | `authority` | rotation and removal of roots |
+//! | `settings` | the settings of the certificate authority |
+//! | `request` | operations and replies |
 
+mod authority;
 mod certificates;
+mod input;
 mod intention;
+mod request;
+mod settings;
 mod spiffe;
+#[cfg(test)]
+mod tests;
 
+pub use self::authority::CaRoots;
 pub use self::certificates::{LeafCertificate, TrustedRoots};
 pub use self::intention::{
     DEFAULT_POLICY_HEADER, Decision, Intention, IntentionAction, WILDCARD, decide, precedence,
 };
+pub use self::request::{
+    ConnectOp, ConnectReply, DefaultPolicy, IntentionRead, IntentionWrite, SignedCertificate,
+};
+pub use self::settings::CaConfig;
 pub use self::spiffe::{IdentityError, ServiceIdentity, path_segment};
 
 /// Returns a text field of a JSON object; empty if it is missing.

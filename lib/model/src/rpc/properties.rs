@@ -54,6 +54,7 @@ impl Op {
                 InstanceOp::Read { .. } => OTHER,
                 InstanceOp::Write(..) => WRITE,
             },
+            Op::Connect(op) => OpProperties { is_write: op.is_write(), ..OTHER },
             Op::EtcdAuth(op) => OpProperties { is_write: op.is_write(), ..OTHER },
             Op::Znode(op) => OpProperties { is_write: op.is_write(), ..OTHER },
             Op::Txn(ops) if ops.iter().any(TxnOp::is_write) => WRITE,

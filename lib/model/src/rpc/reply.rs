@@ -9,6 +9,7 @@ use crate::acl::AclReply;
 use crate::appconfig::AppReply;
 use crate::catalog::overview::{CatalogHealth, FullNode};
 use crate::client_lease::LeaseReply;
+use crate::connect::ConnectReply;
 use crate::etcd_auth::EtcdAuthReply;
 use crate::history::{ChangeBatch, HistoryStatus};
 use crate::id::{LogIndex, Name, NodeId, QueryId, SessionId};
@@ -16,7 +17,7 @@ use crate::instance::InstanceReply;
 use crate::query::QueryOutcome;
 use crate::range::RangeTxnOutcomeV1;
 use crate::row::{
-    AutopilotV1, CheckV1, ConfigEntryV1, ConnectCaV1, ConnectRootV1, KvV1, NameMap, NamespaceV1,
+    AutopilotV1, CheckV1, ConfigEntryV1, ConnectRootV1, KvV1, NameMap, NamespaceV1,
     NodeCoordinateV1, NodeV1, PreparedQueryV1, ServiceV1, SessionV1,
 };
 use crate::txn::TxnOutcomeV1;
@@ -183,6 +184,8 @@ pub enum Body {
     ServerStatus(Box<ServerStatus>),
     /// `Znode`.
     Znode(Box<ZnodeReply>),
+    /// `Connect`.
+    Connect(Box<ConnectReply>),
 }
 
 /// The holder of a lock, and the sessions that wait for it.
@@ -293,9 +296,9 @@ pub struct ConnectRoot {
     pub active: bool,
 }
 
-impl From<&ConnectCaV1> for ConnectRoots {
-    fn from(ca: &ConnectCaV1) -> Self {
-        let shown = |root: &ConnectRootV1| ConnectRoot {
+impl From<&ConnectRootV1> for ConnectRoot {
+    fn from(root: &ConnectRootV1) -> Self {
+        Self {
             id: root.id.clone(),
             name: root.name.clone(),
             serial: root.serial,
@@ -306,12 +309,6 @@ impl From<&ConnectCaV1> for ConnectRoots {
             key_type: root.key_type.clone(),
             key_bits: root.key_bits,
             active: root.active,
-        };
-        Self {
-            cluster_id: ca.cluster_id.clone(),
-            roots: ca.roots.iter().map(shown).collect(),
-            create_index: ca.create_index,
-            modify_index: ca.modify_index,
         }
     }
 }

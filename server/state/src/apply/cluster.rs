@@ -1,14 +1,15 @@
 //! Commands that concern the whole cluster and belong to no namespace. Their changes wake no
-//! blocking reads.
+//! blocking reads, except for those of the authority of services, which is stored in `default`.
 
 use std::sync::Arc;
 
 use model::LogIndex;
 use model::command::{AutopilotCommandV1, Outcome};
-use model::row::{AutopilotV1, ConnectCaV1};
+use model::row::{AutopilotV1, ConnectCaV1, ServiceCaV1};
 use model::wire::{self, Kind};
 
-use crate::change::Changes;
+use super::ApplyContext;
+use crate::change::{Changes, Table};
 use crate::hash::RunningHash;
 use crate::state::State;
 
@@ -55,6 +56,23 @@ pub(super) fn connect(
         state.connect = Some(Arc::new(row));
     }
     (Outcome::Bool(holds), Vec::new())
+}
+
+impl ApplyContext<'_> {
+    /// Stores the authority of services, unless the stored one has another modify index.
+    pub(super) fn service_ca(&mut self, row: &ServiceCaV1) -> Outcome {
+        let old = self.space.service_ca.as_ref();
+        let (create_index, modified) =
+            old.map_or((self.index, LogIndex::ZERO), |old| (old.create_index, old.modify_index));
+        if modified != row.modify_index {
+            return Outcome::Bool(false);
+        }
+        let row = Arc::new(ServiceCaV1 { create_index, modify_index: self.index, ..row.clone() });
+        let before = self.space.service_ca.replace(Arc::clone(&row));
+        self.raise(Table::ServiceCa);
+        self.changed(before, Some(row), None);
+        Outcome::Bool(true)
+    }
 }
 
 /// Adds the current cluster-wide rows to the hash.

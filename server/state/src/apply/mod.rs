@@ -242,6 +242,7 @@ impl<'a> ApplyContext<'a> {
             Command::PreparedQueryV1(command) => self.prepared_query(command),
             Command::AclV1(command) => self.acl(command),
             Command::EtcdAuthV1(command) => self.etcd_auth(command),
+            Command::ServiceCaV1(row) => Ok(self.service_ca(row)),
             Command::ConfigEntryV1(command) => Ok(self.config_entry(command)),
             Command::LeaseV1(command) => self.lease(command),
             Command::DeregisterEverywhereV1(gone) => self.deregister_everywhere(gone),

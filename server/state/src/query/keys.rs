@@ -55,7 +55,8 @@ fn watched(op: &Op) -> Vec<WatchedData> {
         Op::SessionGet { id } => {
             id.parse::<SessionId>().map(WatchedData::Session).into_iter().collect()
         }
-        Op::ConnectRoots => vec![WatchedData::ConnectRoots],
+        Op::ConnectRoots => vec![WatchedData::Table(Table::ServiceCa)],
+        Op::Connect(op) => super::connect::watched(op),
         Op::Coordinates => vec![WatchedData::Table(Table::Coordinates)],
         Op::CoordinatesOfNode { node } => vec![WatchedData::NodeCoordinates(fold(node))],
         // `Op::Nearest` wakes when the wrapped read would wake. It does not wake when only

@@ -9,6 +9,7 @@ mod appconfig;
 mod catalog;
 mod clients;
 mod config_entry;
+mod connect;
 mod coordinate;
 mod etcd_auth;
 mod health;
@@ -25,7 +26,7 @@ use model::LogIndex;
 use model::appconfig::AppOp;
 use model::instance::InstanceRead;
 use model::row::{NameMap, NodeV1};
-use model::rpc::{Body, ConnectRoots, Op};
+use model::rpc::{Body, Op};
 
 use crate::change::Table;
 use crate::fold::fold;
@@ -99,11 +100,10 @@ pub fn query(state: &State, namespace: &str, op: &Op) -> Option<QueryResult> {
             QueryResult::new(index, Body::Autopilot(row))
         }
         Op::ConnectRoots => {
-            let row = state.connect();
-            let index = row.as_ref().map_or(LogIndex::ZERO, |row| row.modify_index);
-            let shown = row.map(|row| ConnectRoots::from(&*row).into());
-            QueryResult::new(index, Body::ConnectRoots(shown))
+            let (index, roots) = connect::roots(state);
+            QueryResult::new(index, Body::ConnectRoots(roots.map(|roots| roots.trusted.into())))
         }
+        Op::Connect(op) => connect::read(state, op)?,
         Op::Coordinates => coordinate::list(space),
         Op::CoordinatesOfNode { node } => coordinate::of_node(space, &fold(node)),
         Op::PreparedQueries => prepared_query::list(space),

@@ -21,6 +21,7 @@ mod prepared_queries;
 mod record;
 mod removed_services;
 mod row_names;
+mod service_ca;
 mod services;
 mod sessions;
 mod tag_index;

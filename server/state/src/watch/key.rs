@@ -78,9 +78,6 @@ pub enum WatchedData {
     /// The deletion of the namespace. It lists no changes of the namespace's other rows, so every
     /// read outside of `default` also waits for this.
     NamespaceDeletion,
-    /// The certificate authority. No command changes an existing authority, so a read of it wakes
-    /// only when a restore or a snapshot replaces the whole state.
-    ConnectRoots,
     /// The rows that one configuration file has in this table.
     AppFile(Table, Arc<AppFileIdV1>),
     /// The rows that the app with this name has in this table. Releases do not wake such a read.
@@ -100,9 +97,9 @@ pub(crate) fn group(table: Table) -> Table {
 }
 
 impl WatchedData {
-    /// Returns the [`group`] of tables that the read depends on. `None` if no change wakes the read.
-    pub(crate) fn group(&self) -> Option<Table> {
-        Some(match self {
+    /// Returns the [`group`] of tables that the read depends on.
+    pub(crate) fn group(&self) -> Table {
+        match self {
             WatchedData::Table(table) => group(*table),
             WatchedData::KvKey(_) | WatchedData::KvPrefix(_) | WatchedData::Locks => Table::Kv,
             WatchedData::Service(_)
@@ -121,8 +118,7 @@ impl WatchedData {
             WatchedData::ServiceSettings(_) => Table::ServiceSettings,
             WatchedData::NamespaceDeletion => Table::Namespaces,
             WatchedData::AppFile(table, _) | WatchedData::App(table, _) => *table,
-            WatchedData::ConnectRoots => return None,
-        })
+        }
     }
 }
 

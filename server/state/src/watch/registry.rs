@@ -77,9 +77,7 @@ impl Registry {
         };
         self.parked.fetch_add(1, Ordering::SeqCst);
         for key in &waiter.keys {
-            if let Some(table) = key.watched.group() {
-                self.watched[table as usize].fetch_add(1, Ordering::SeqCst);
-            }
+            self.watched[key.watched.group() as usize].fetch_add(1, Ordering::SeqCst);
             let parked = Arc::clone(&waiter.parked);
             match &key.watched {
                 WatchedData::KvPrefix(prefix) => {
@@ -192,9 +190,7 @@ impl Registry {
 
     fn unregister(&self, waiter: &Waiter) {
         for key in &waiter.keys {
-            if let Some(table) = key.watched.group() {
-                self.watched[table as usize].fetch_sub(1, Ordering::SeqCst);
-            }
+            self.watched[key.watched.group() as usize].fetch_sub(1, Ordering::SeqCst);
             match &key.watched {
                 WatchedData::KvPrefix(prefix) => {
                     leave(&self.kv_prefixes, &key.namespace, prefix, waiter.number);

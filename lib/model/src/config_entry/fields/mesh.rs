@@ -32,6 +32,11 @@ pub(in super::super) const SERVICE_INTENTIONS: &[Field] = &[
             always("Precedence", Int),
             always("Type", Text),
             field("Description", Text),
+            // Only `/v1/connect/intentions` sets these.
+            ignored("LegacyID"),
+            ignored("LegacyMeta"),
+            ignored("LegacyCreateTime"),
+            ignored("LegacyUpdateTime"),
         ])),
     ),
     optional("JWT", Object(JWT_REQUIREMENT)),

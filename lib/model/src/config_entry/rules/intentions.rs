@@ -8,19 +8,20 @@ use serde_json::Value;
 use super::super::schema::{int, list, object, set, text};
 use super::routing::{check_headers, check_methods, check_paths};
 use super::{RuleResult, WILDCARD, ensure};
+use crate::connect::precedence;
 use crate::text::duration::quote;
 
 const DESCRIPTION_BYTES_MAX: usize = 512;
 
 /// Sets the precedence of each source and sorts the sources by it.
 pub(super) fn complete(entry: &mut Value) {
-    let is_exact = text(entry, "Name") != WILDCARD;
+    let destination = text(entry, "Name").to_owned();
     let Some(sources) = entry.get_mut("Sources").and_then(Value::as_array_mut) else { return };
     for source in sources.iter_mut() {
         if text(source, "Type").is_empty() {
             set(source, "Type", "consul".into());
         }
-        set(source, "Precedence", precedence(text(source, "Name") != WILDCARD, is_exact).into());
+        set(source, "Precedence", precedence(text(source, "Name"), &destination).into());
         let permissions = source.get_mut("Permissions").and_then(Value::as_array_mut);
         for permission in permissions.into_iter().flatten() {
             let methods = permission.pointer_mut("/HTTP/Methods").and_then(Value::as_array_mut);
@@ -31,17 +32,6 @@ pub(super) fn complete(entry: &mut Value) {
     }
     // Sources with the same precedence keep their order.
     sources.sort_by_key(|source| Reverse(int(source, "Precedence")));
-}
-
-/// Returns the precedence of an intention (Consul docs, "Service intentions", "Precedence and match
-/// order"). A source or destination is exact if it is one service, not the wildcard.
-fn precedence(is_source_exact: bool, is_destination_exact: bool) -> i64 {
-    match (is_source_exact, is_destination_exact) {
-        (true, true) => 9,
-        (false, true) => 8,
-        (true, false) => 6,
-        (false, false) => 5,
-    }
 }
 
 pub(super) fn check(entry: &Value) -> RuleResult {

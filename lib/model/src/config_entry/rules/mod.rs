@@ -98,7 +98,7 @@ pub(super) fn destinations(kind: ConfigKind, entry: &Value) -> Vec<&str> {
     }
 }
 
-fn check_meta(entry: &Value) -> RuleResult {
+pub(crate) fn check_meta(entry: &Value) -> RuleResult {
     ensure(map(entry, "Meta").count() <= META_PAIRS_MAX, || {
         format!("Meta exceeds maximum element count {META_PAIRS_MAX}")
     })?;

@@ -11,12 +11,12 @@ mod schema;
 
 pub use eval::Filter;
 pub use record::{
-    CheckRecord, FullNodeRecord, HealthRecord, MemberRecord, NodeRecord, Record,
+    CheckRecord, FullNodeRecord, HealthRecord, IntentionRecord, MemberRecord, NodeRecord, Record,
     ServiceDefaultsRecord, ServiceNodeRecord, ServiceRecord, Value,
 };
 pub use schema::{
-    AWS_LOGIN, CHECK, FULL_NODE, FieldType, HEALTH, JWT_LOGIN, KUBERNETES_LOGIN, MEMBER, NODE,
-    SERVICE, SERVICE_DEFAULTS, SERVICE_NODE, Schema,
+    AWS_LOGIN, CHECK, FULL_NODE, FieldType, HEALTH, INTENTION, JWT_LOGIN, KUBERNETES_LOGIN, MEMBER,
+    NODE, SERVICE, SERVICE_DEFAULTS, SERVICE_NODE, Schema,
 };
 
 /// Maximum length of an expression, in bytes. No URL is longer.

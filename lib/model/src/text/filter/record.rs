@@ -7,6 +7,7 @@ use std::sync::Arc;
 use super::eval::of_json;
 use super::schema::SERVICE_DEFAULTS;
 use crate::catalog::overview::FullNode;
+use crate::connect::Intention;
 use crate::gossip::members::Member;
 use crate::gossip::tags::Tags;
 use crate::id::Name;
@@ -272,10 +273,7 @@ impl ServiceDefaultsRecord {
     /// Reads the fields from the stored JSON.
     pub fn new(row: &ConfigEntryV1) -> Self {
         let fields: serde_json::Value = serde_json::from_str(&row.json.0).unwrap_or_default();
-        let meta = fields.get("Meta").and_then(|meta| meta.as_object()).into_iter().flatten();
-        let meta = meta
-            .map(|(key, value)| (key.as_str().into(), value.as_str().unwrap_or_default().into()))
-            .collect();
+        let meta = text_map(&fields["Meta"]);
         Self { fields, meta }
     }
 }
@@ -288,4 +286,41 @@ impl Record for ServiceDefaultsRecord {
             None => Value::Missing,
         }
     }
+}
+
+/// An intention.
+pub struct IntentionRecord<'a>(&'a Intention, NameMap);
+
+impl<'a> IntentionRecord<'a> {
+    /// Prepares an intention for filters.
+    pub fn new(intention: &'a Intention) -> Self {
+        Self(intention, text_map(&intention.meta))
+    }
+}
+
+impl Record for IntentionRecord<'_> {
+    fn field(&self, name: &str) -> Value<'_> {
+        let Self(intention, meta) = self;
+        match name {
+            "ID" => text(&intention.id),
+            "Description" => text(&intention.description),
+            "SourceNS" | "DestinationNS" => text("default"),
+            "SourceName" => text(&intention.source),
+            "SourcePeer" => text(&intention.source_peer),
+            "SourceType" => text("consul"),
+            "DestinationName" => text(&intention.destination),
+            "Action" => text(intention.action.word()),
+            "Meta" => Value::Map(Some(meta)),
+            "Precedence" => Value::Int(intention.precedence().into()),
+            _ => Value::Missing,
+        }
+    }
+}
+
+/// Converts a JSON object of texts. Any other value counts as an empty object.
+fn text_map(object: &serde_json::Value) -> NameMap {
+    let pairs = object.as_object().into_iter().flatten();
+    pairs
+        .map(|(key, value)| (key.as_str().into(), value.as_str().unwrap_or_default().into()))
+        .collect()
 }

@@ -213,6 +213,21 @@ pub static SERVICE_DEFAULTS: Schema = Schema(&[
     ("Meta", TEXT_MAP),
 ]);
 
+/// Intentions.
+pub static INTENTION: Schema = Schema(&[
+    ("ID", FieldType::Text),
+    ("Description", FieldType::Text),
+    ("SourceNS", FieldType::Text),
+    ("SourceName", FieldType::Text),
+    ("SourcePeer", FieldType::Text),
+    ("SourceType", FieldType::Text),
+    ("DestinationNS", FieldType::Text),
+    ("DestinationName", FieldType::Text),
+    ("Action", FieldType::Text),
+    ("Meta", TEXT_MAP),
+    ("Precedence", FieldType::Int),
+]);
+
 static SERVICE_ACCOUNT: Schema =
     Schema(&[("namespace", FieldType::Text), ("name", FieldType::Text), ("uid", FieldType::Text)]);
 

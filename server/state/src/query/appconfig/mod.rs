@@ -77,7 +77,7 @@ pub(super) fn read(space: &Space, read: &AppRead) -> QueryResult {
         AppRead::DataKeys => AppReply::DataKeys(lists::data_keys(tables)),
     };
     let index = own_index.unwrap_or_else(|| {
-        let watched: Vec<Table> = watched(read).iter().filter_map(WatchedData::group).collect();
+        let watched: Vec<Table> = watched(read).iter().map(WatchedData::group).collect();
         space.indexes.max(&watched)
     });
     let missing = matches!(
