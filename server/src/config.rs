@@ -102,6 +102,9 @@ pub struct AclConfig {
     pub enabled: bool,
     /// Whether everything without a rule is allowed (`default_policy`).
     pub default_allow: bool,
+    /// Whether connections without an intention are allowed (`default_intention_policy`). If this
+    /// is `None`, `default_allow` decides.
+    pub default_intention_allow: Option<bool>,
     /// Whether listing keys needs the level `list` (`enable_key_list_policy`).
     pub key_list_policy: bool,
     /// Secret of the token that the leader creates with all permissions. Empty if the leader
@@ -137,6 +140,8 @@ pub struct SnapshotSchedule {
 pub struct Connect {
     /// Id of the cluster in the service mesh. If this is `None`, a random id is generated.
     pub cluster_id: Option<NodeId>,
+    /// The first root, and the settings that apply until the state has others.
+    pub config: model::connect::CaConfig,
 }
 
 /// How the first Raft configuration is created.

@@ -9,6 +9,7 @@
 //! | [`start`](start()) | starts a server with all its parts |
 //! | [`config`] | settings |
 //! | `config_entry` | checks changes of config entries |
+//! | `intentions` | reads and changes single intentions in their config entries |
 //! | `acl` | access control |
 //! | `appconfig` | the configuration centre: checks of contents, secrets, subscribers |
 //! | `audit` | the lines of the audit log |
@@ -47,6 +48,7 @@ mod flood_join;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 mod gauges;
+mod intentions;
 mod leader;
 mod leaderless;
 mod master_keys;

@@ -12,9 +12,9 @@ use cluster::acl::TokenStore;
 use model::Name;
 use model::backend::Backend;
 use model::gossip::members::Membership;
+use model::row::SecretV1;
 use model::rpc::{AgentCertificate, Body, CertificateRequest, Op, Request};
 use net::{Channel, Pool, decode_answer, encode_request, method};
-use rcgen::{CertificateParams, KeyPair, PKCS_ECDSA_P256_SHA256};
 use rt::{Clock, Rng, millis};
 use serde::{Deserialize, Serialize};
 use tls::RpcTlsSource;
@@ -155,7 +155,7 @@ impl Requester {
 
     /// Asks all servers, one after the other, until one issues a certificate.
     async fn request(&self) -> Result<StoredCertificate, String> {
-        let (key_pem, csr) = signing_request().map_err(|error| error.to_string())?;
+        let (SecretV1(key_pem), csr) = tls::authority::signing_request()?;
         let op = Op::AgentCertificate(Box::new(CertificateRequest {
             node: Name::clone(&self.node),
             csr: csr.into(),
@@ -213,13 +213,6 @@ impl Requester {
                  request a new one from a server");
         }
     }
-}
-
-/// Creates a key. Returns it in PEM format, with a signing request for it (PKCS #10, DER).
-fn signing_request() -> Result<(Name, Vec<u8>), rcgen::Error> {
-    let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
-    let request = CertificateParams::default().serialize_request(&key)?;
-    Ok((key.serialize_pem().into(), request.der().to_vec()))
 }
 
 fn read(path: &Path) -> io::Result<Option<StoredCertificate>> {

@@ -15,6 +15,7 @@ use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, 
 
 use crate::credentials::invalid;
 use crate::error::TlsError;
+use crate::names::service_identity;
 use crate::trusted::TrustedCertificates;
 use crate::verifier::PeerVerifier;
 
@@ -123,6 +124,10 @@ impl ClientCertVerifier for AgentVerifier {
             Err(refusal @ Error::InvalidCertificate(CertificateError::UnknownIssuer)) => refusal,
             verified => return verified,
         };
+        // The same root may have signed the certificates of services, which are not agents.
+        if service_identity(end_entity).is_some() {
+            return Err(refusal);
+        }
         let roots = self.cluster.roots.get().map(|roots| roots()).unwrap_or_default();
         match verifier(&roots) {
             Ok(verifier) => verifier.verify_client_cert(end_entity, &[], now),

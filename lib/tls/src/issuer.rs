@@ -1,12 +1,13 @@
-//! Signs certificates with an authority from files, which any program may have created.
+//! Signs certificates with an authority, which any program may have created.
 
 use std::path::Path;
 
 use pem::{EncodeConfig, LineEnding, Pem};
 use rcgen::{CertificateParams, Issuer, KeyIdMethod, KeyPair, PublicKeyData, SignatureAlgorithm};
 use rustls::SignatureScheme;
-use rustls::pki_types::UnixTime;
-use rustls::sign::Signer;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use rustls::sign::{Signer, SigningKey};
 use webpki::KeyUsage;
 use x509_parser::extensions::ParsedExtension;
 
@@ -28,9 +29,15 @@ static ALGORITHMS: [(SignatureScheme, &SignatureAlgorithm); 5] = [
 /// A certificate authority with its private key.
 pub struct CertificateIssuer {
     /// The authority's name in DER.
-    name: Vec<u8>,
+    pub(crate) name: Vec<u8>,
     /// The authority's subject key identifier, if it has one.
-    key_id: Option<Vec<u8>>,
+    pub(crate) key_id: Option<Vec<u8>>,
+    /// Start of the authority's validity, in Unix milliseconds.
+    pub(crate) not_before_ms: u64,
+    /// End of the authority's validity, in Unix milliseconds.
+    pub(crate) not_after_ms: u64,
+    /// How many intermediates may follow the authority, if that is limited.
+    pub(crate) path_length: Option<u32>,
     signer: Box<dyn Signer>,
     algorithm: &'static SignatureAlgorithm,
     /// Contains only this authority.
@@ -51,35 +58,54 @@ impl CertificateIssuer {
         if key.public_key().is_some_and(|public| *public != *certificate.public_key().raw) {
             return Err(TlsError::other_key(file, key_file));
         }
+        webpki::anchor_from_trusted_cert(&der).map_err(|_| damaged())?;
+        Self::new(&der, &*key)
+            .ok_or_else(|| unusable(key_file, "a key of this type cannot sign certificates"))
+    }
+
+    /// Reads a certificate and its key in PEM format. Returns `None` if they cannot be used.
+    pub(crate) fn from_pem(certificate: &str, key: &str) -> Option<Self> {
+        let der = CertificateDer::from_pem_slice(certificate.as_bytes()).ok()?;
+        let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).ok()?;
+        Self::new(&der, &*provider().key_provider.load_private_key(key).ok()?)
+    }
+
+    fn new(der: &CertificateDer<'static>, key: &dyn SigningKey) -> Option<Self> {
+        let (_, certificate) = x509_parser::parse_x509_certificate(der).ok()?;
         let (signer, algorithm) = ALGORITHMS
             .iter()
-            .find_map(|(scheme, algorithm)| Some((key.choose_scheme(&[*scheme])?, *algorithm)))
-            .ok_or_else(|| unusable(key_file, "a key of this type cannot sign certificates"))?;
+            .find_map(|(scheme, algorithm)| Some((key.choose_scheme(&[*scheme])?, *algorithm)))?;
         let key_id = certificate.iter_extensions().find_map(|one| match one.parsed_extension() {
             ParsedExtension::SubjectKeyIdentifier(id) => Some(id.0.to_vec()),
             _ => None,
         });
         let mut trusted = TrustedCertificates::default();
-        trusted.add(der.clone()).map_err(|_| damaged())?;
-        let name = certificate.subject().as_raw().to_vec();
-        Ok(Self { name, key_id, signer, algorithm, trusted })
+        trusted.add(der.clone()).ok()?;
+        let validity = certificate.validity();
+        let [not_before_ms, not_after_ms] = [validity.not_before, validity.not_after]
+            .map(|time| u64::try_from(time.timestamp()).unwrap_or(0).saturating_mul(1_000));
+        let constraints = certificate.basic_constraints().ok().flatten();
+        Some(Self {
+            name: certificate.subject().as_raw().to_vec(),
+            key_id,
+            not_before_ms,
+            not_after_ms,
+            path_length: constraints.and_then(|found| found.value.path_len_constraint),
+            signer,
+            algorithm,
+            trusted,
+        })
     }
 
     /// Signs a certificate for `key`, and returns it in PEM format. Fails if agents that trust this
     /// authority would not accept it at the time `now`.
     pub fn sign(
         &self,
-        mut params: CertificateParams,
+        params: CertificateParams,
         key: &KeyPair,
         now: UnixTime,
     ) -> Result<String, String> {
-        let mut issuer = CertificateParams::default();
-        params.use_authority_key_identifier_extension = self.key_id.is_some();
-        issuer.key_identifier_method =
-            KeyIdMethod::PreSpecified(self.key_id.clone().unwrap_or_default());
-        let draft = params.signed_by(key, &Issuer::new(issuer, DraftKey(self.algorithm)));
-        let draft = draft.map_err(|error| error.to_string())?;
-        let der = self.complete(draft.der()).ok_or("signing failed")?;
+        let der = self.sign_der(params, key, None)?;
         let algorithms = provider().signature_verification_algorithms.all;
         let verified =
             self.trusted.verify(&der[..].into(), &[], KeyUsage::server_auth(), now, algorithms);
@@ -92,16 +118,37 @@ impl CertificateIssuer {
             }
             other => other.to_string(),
         })?;
-        let config = EncodeConfig::new().set_line_ending(LineEnding::LF);
-        Ok(pem::encode_config(&Pem::new("CERTIFICATE", der), config))
+        Ok(encode_pem("CERTIFICATE", der))
+    }
+
+    /// Signs a certificate, and returns it in DER. `subject` is a name in DER that replaces the one
+    /// in `params`.
+    pub(crate) fn sign_der(
+        &self,
+        mut params: CertificateParams,
+        key: &impl PublicKeyData,
+        subject: Option<&[u8]>,
+    ) -> Result<Vec<u8>, String> {
+        let mut issuer = CertificateParams::default();
+        params.use_authority_key_identifier_extension = self.key_id.is_some();
+        issuer.key_identifier_method =
+            KeyIdMethod::PreSpecified(self.key_id.clone().unwrap_or_default());
+        let draft = params.signed_by(key, &Issuer::new(issuer, DraftKey(self.algorithm)));
+        let draft = draft.map_err(|error| error.to_string())?;
+        Ok(self.complete(draft.der(), subject).ok_or("signing failed")?)
     }
 
     /// Puts the authority's name into a draft, and signs it. Verifiers compare names byte by byte,
     /// and rcgen cannot write all names, for example `DC=com, DC=example`.
-    fn complete(&self, draft: &[u8]) -> Option<Vec<u8>> {
+    fn complete(&self, draft: &[u8], new_subject: Option<&[u8]>) -> Option<Vec<u8>> {
         let mut fields = elements(elements(draft)?.first()?)?;
         // The order of the fields is that of RFC 5280 §4.1.
-        let [_version, _serial, algorithm, issuer, ..] = &mut fields[..] else { return None };
+        let [_version, _serial, algorithm, issuer, _validity, subject, ..] = &mut fields[..] else {
+            return None;
+        };
+        if let Some(name) = new_subject {
+            *subject = name.to_vec();
+        }
         issuer.clone_from(&self.name);
         let algorithm = algorithm.clone();
         let signed = sequence(&fields);
@@ -110,6 +157,11 @@ impl CertificateIssuer {
             yasna::construct_der(|out| out.write_bitvec_bytes(&signature, signature.len() * 8));
         Some(sequence(&[signed, algorithm, signature]))
     }
+}
+
+/// Returns one section of a PEM file.
+pub(crate) fn encode_pem(label: &str, der: Vec<u8>) -> String {
+    pem::encode_config(&Pem::new(label, der), EncodeConfig::new().set_line_ending(LineEnding::LF))
 }
 
 /// Splits a DER sequence into its elements.

@@ -11,12 +11,14 @@
 //! | [`Lifetime`] (`expiry`) | when certificates expire |
 //! | [`CertificateIssuer`] (`issuer`) | signs certificates with an authority from files |
 //! | `names` | reads and checks the names in certificates |
+//! | [`authority`] | the cluster's own authority, for services and agents |
 //! | `auto_encrypt` | certificates that servers issue to agents |
 //! | [`RpcTls`] (`rpc`) | which RPC connections use TLS, and which certificates they need |
 //! | [`TlsError`] (`error`) | errors in settings and files |
 //! | [`explain`](fn@explain) | says why a handshake failed |
 //! | [`has_signed`] (`signed_text`) | verifies the signatures of requests |
 
+pub mod authority;
 mod auto_encrypt;
 mod credentials;
 mod error;
@@ -37,7 +39,7 @@ pub use error::TlsError;
 pub use expiry::{CertificateRole, Lifetime};
 pub use explain::{explain, explain_server, find_error};
 pub use issuer::CertificateIssuer;
-pub use names::common_name;
+pub use names::{common_name, service_identity};
 pub use provider::{is_obsolete_suite, provider};
 pub use rpc::{RpcTls, RpcTlsSource, ServerNames, current};
 pub use settings::{Settings, Version};

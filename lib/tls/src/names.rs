@@ -1,6 +1,8 @@
 //! Reads and checks the names in certificates.
 
+use model::connect::ServiceIdentity;
 use rustls::pki_types::{CertificateDer, ServerName};
+use x509_parser::extensions::GeneralName;
 
 /// Whether a certificate is valid for the name `name`, such as `server.dc1.consul`. The caller must
 /// already have verified the certificate itself.
@@ -15,4 +17,15 @@ pub fn common_name(certificate: &[u8]) -> Option<String> {
     let (_, certificate) = x509_parser::parse_x509_certificate(certificate).ok()?;
     let name = certificate.subject().iter_common_name().next()?.as_str().ok()?;
     Some(name.to_owned())
+}
+
+/// Returns the service that the first URI of a certificate in DER format names.
+pub fn service_identity(certificate: &[u8]) -> Option<ServiceIdentity> {
+    let (_, certificate) = x509_parser::parse_x509_certificate(certificate).ok()?;
+    let names = certificate.subject_alternative_name().ok()??;
+    let uri = names.value.general_names.iter().find_map(|name| match name {
+        GeneralName::URI(uri) => Some(*uri),
+        _ => None,
+    });
+    ServiceIdentity::parse(uri?).ok()
 }

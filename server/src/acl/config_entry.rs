@@ -3,6 +3,7 @@
 use model::Name;
 use model::acl::{Access, Resource};
 use model::config_entry::{ConfigKind, EntryPermission};
+use model::connect::IntentionRead;
 use model::row::ConfigEntryV1;
 use model::rpc::RpcError;
 
@@ -59,4 +60,25 @@ pub(crate) fn check_write(
 
 fn only_controller() -> RpcError {
     RpcError::PermissionDenied("only writeable by controller".to_owned())
+}
+
+/// Fails unless the subject may read intentions. Reads that name no service are checked later.
+pub(crate) fn check_intention_read(
+    subject: &Subject,
+    read: &IntentionRead,
+) -> Result<(), RpcError> {
+    let require = |name: &Name| subject.require(Resource::Intention, Access::Read, name.as_bytes());
+    match read {
+        IntentionRead::All | IntentionRead::WithId(_) => Ok(()),
+        IntentionRead::Exact { peer, source, destination } => match require(destination) {
+            Err(_) if peer.is_empty() && require(source).is_ok() => Ok(()),
+            checked => checked,
+        },
+        IntentionRead::BySources(names) | IntentionRead::ByDestinations(names) => {
+            names.iter().try_for_each(require)
+        }
+        IntentionRead::Check { destination, .. } => {
+            subject.require(Resource::Service, Access::Read, destination.as_bytes())
+        }
+    }
 }

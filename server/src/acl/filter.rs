@@ -173,6 +173,8 @@ pub(crate) fn filter(subject: &Subject, op: &Op, mut body: Body) -> Result<(Body
         | Body::Lease(_) => false,
         // The filter of these needs the state, so the endpoint calls it by itself.
         Body::AppConfig(_) => false,
+        // The endpoint filters intentions while it takes them from their entries.
+        Body::Connect(_) => false,
     };
     Ok((body, removed && !subject.is_anonymous()))
 }

@@ -53,6 +53,8 @@ pub(crate) enum RequiredPermission<'a> {
         /// Name of the entry.
         name: &'a str,
     },
+    /// The permissions to read these intentions.
+    ReadIntentions(&'a model::connect::IntentionRead),
     /// Permission to write everything in a registration.
     Register(&'a Registration),
     /// Permission to remove the named service. If no service is named, permission to remove the
@@ -140,6 +142,9 @@ impl RequiredPermission<'_> {
             }
             RequiredPermission::ReadConfigEntry { kind, name } => {
                 config_entry::check_read(subject, kind, name)
+            }
+            RequiredPermission::ReadIntentions(read) => {
+                config_entry::check_intention_read(subject, read)
             }
             RequiredPermission::AppConfig(op) => {
                 AppPermissions { subject, state, namespace }.check(op)

@@ -11,10 +11,12 @@
 //! | `ranges` | the same for ranges of keys, and for the history |
 //! | `etcd_auth` | the same for etcd's users and roles |
 //! | `clients` | the same for client leases, and the instances of Nacos and Eureka |
+//! | `connect` | the same for the certificate authority and intentions |
 //! | `result` | how a request has ended |
 
 mod appconfig;
 mod clients;
+mod connect;
 mod etcd_auth;
 mod operation;
 mod ranges;

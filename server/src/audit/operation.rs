@@ -32,6 +32,7 @@ pub(crate) fn is_audited_write(op: &Op) -> bool {
         }),
         Op::AppConfig(op) => appconfig::is_audited_write(op),
         Op::SnapshotRestore | Op::EventFire(_) | Op::AgentCertificate(_) => true,
+        Op::Connect(op) => op.is_write() || op.signs(),
         op => op.is_write(),
     }
 }
@@ -139,6 +140,7 @@ pub(super) fn describe(op: &Op) -> Description {
         Op::AclRead(AclRead::SigningToken { signed, .. }) => {
             ("acl.login", vec![object("access-key", &*signed.key_name)])
         }
+        Op::Connect(op) => super::connect::describe(op),
         Op::EtcdAuth(op) => super::etcd_auth::describe(op),
         Op::AclRead(_) => ("acl.read", Vec::new()),
         Op::AclWrite(write) => describe_acl_write(write),

@@ -47,12 +47,13 @@ use model::rpc::{
 };
 use model::{LogIndex, Name};
 use net::retry_pause;
-use rt::{Clock, Rng, Tasks};
+use rt::{Clock, RateLimit, Rng, Tasks};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use self::admission::{Admission, AdmittedRequest, RequestClass};
+use self::family::certificate::NO_CONNECT;
 use self::meters::Meters;
 use self::read::rounds::Rounds;
 use self::read::wakes::WakeCounters;
@@ -84,8 +85,6 @@ const DEPOSED_GRACE: Duration = Duration::from_millis(250);
 /// Maximum number of threads that check the formats of large files. Further requests wait, so that
 /// such checks cannot take all processors from Raft.
 const FORMAT_CHECKS_MAX: usize = 2;
-/// Consul's error text for operations that need the certificate authority when it is disabled.
-const NO_CONNECT: &str = "Connect must be enabled in order to use this endpoint";
 
 /// Everything that the endpoint depends on.
 pub(crate) struct EndpointParts {
@@ -119,6 +118,8 @@ pub(crate) struct Endpoint {
     passwords: Passwords,
     /// Has a permit for each check of a large file's format that may run.
     format_checks: Arc<Semaphore>,
+    /// Limits how many certificates of services this server signs.
+    signatures: RateLimit,
     /// Counts how often this server has had no leader for at least [`read::LEADERLESS`]. A normal
     /// election takes less time and is not counted.
     leader_losses: AtomicU64,
@@ -154,6 +155,7 @@ impl Endpoint {
             oidc_logins: OidcLogins::default(),
             passwords,
             format_checks: Arc::new(Semaphore::new(FORMAT_CHECKS_MAX)),
+            signatures: RateLimit::default(),
             leader_losses: AtomicU64::new(0),
             started,
             leaving: AtomicBool::new(false),
@@ -324,6 +326,12 @@ impl Endpoint {
             Route::Here(confirm) => {
                 if matches!(request.op, Op::ConnectRoots) && self.parts.config.connect.is_none() {
                     return Err(rejected(NO_CONNECT));
+                }
+                if let Op::Connect(op) = &request.op
+                    && let Some(answer) =
+                        Box::pin(self.prepare_authority(request, op, (rule, caller), time)).await
+                {
+                    return answer;
                 }
                 if matches!(request.op, Op::Txn(_)) {
                     let errors = Box::pin(self.check_txn(request, confirm)).await?;

@@ -6,6 +6,7 @@ use model::acl::{Access, AclRead, AclWrite, Resource};
 use model::appconfig::AppOp;
 use model::client_lease::LeaseOp;
 use model::config_entry::ConfigEntryRead;
+use model::connect::ConnectOp;
 use model::etcd_auth::{EtcdAuthOp, EtcdAuthRead};
 use model::history::HistoryOp;
 use model::rpc::{KvWrite, LockHolders, Op};
@@ -143,6 +144,9 @@ pub(crate) fn rule(op: &Op) -> Rule {
             Rule::read().exempt()
         }
         Op::AclRead(_) => Rule::read(),
+        Op::Connect(op) if op.is_write() => Rule::write(),
+        Op::Connect(op) if op.signs() => Rule { target: Target::Here, ..Rule::read() },
+        Op::Connect(_) => Rule::read(),
         Op::EtcdAuth(op) if op.is_write() => Rule::write(),
         Op::EtcdAuth(_) => Rule::read(),
         // An inner operation that does not read tables is rejected later, when it runs.
@@ -331,6 +335,18 @@ pub(crate) fn need(op: &Op) -> RequiredPermission<'_> {
         // Archives contain all secrets.
         Op::SnapshotSave | Op::SnapshotRestore => RequiredPermission::MANAGEMENT,
         Op::PreparedQueryWrite(write) => query::need(write),
+        Op::Connect(op) => match &**op {
+            ConnectOp::Roots => RequiredPermission::Nothing,
+            ConnectOp::Settings
+            | ConnectOp::Configure { .. }
+            | ConnectOp::SignIntermediate { .. } => operator(Access::Write),
+            ConnectOp::SignLeaf { service, .. } => {
+                RequiredPermission::Permission(Resource::Service, Access::Write, service.as_bytes())
+            }
+            ConnectOp::Intentions(read) => RequiredPermission::ReadIntentions(read),
+            // The permission can depend on the stored intention.
+            ConnectOp::WriteIntention(_) => RequiredPermission::ValidToken,
+        },
         Op::AppConfig(op) => RequiredPermission::AppConfig(op),
         Op::AclRead(AclRead::OwnToken { .. } | AclRead::Replication | AclRead::OidcMethods) => {
             RequiredPermission::Nothing

@@ -15,7 +15,7 @@
 //! | `servers`, `membership` | adds gossip's servers to Raft: logic and its task |
 //! | `autopilot/` | health of the servers, promotion, removal of dead servers |
 //! | `schedule` | scheduled snapshots |
-//! | `connect` | creates the root of the certificate authority |
+//! | `connect/` | creates the first root of the certificate authority, removes replaced ones, copies from the primary datacenter |
 //! | `coordinates` | writes network coordinates in batches |
 //! | `acl/` | creates the built-in policies and tokens, deletes expired tokens, copies from the primary datacenter |
 //! | `config_entry/` | creates or copies config entries |
@@ -100,6 +100,8 @@ pub(crate) struct LeaderState {
     pub(crate) acl_rounds: CopyRounds,
     /// Rounds of the replication of config entries.
     pub(crate) config_rounds: CopyRounds,
+    /// The copying of the certificate authority from the primary datacenter.
+    pub(crate) authority: connect::AuthorityCopy,
     /// Lets only one config entry change at a time.
     pub(crate) config_changes: ChangeTurns,
     /// The clients that watch files of the configuration centre.
@@ -254,7 +256,7 @@ async fn start_epoch_tasks(context: LeaderContext, tasks: Tasks) {
     tasks.spawn_until_stop("lock queue", lock_queue::run(context.clone()));
     tasks.spawn_until_stop("member reconcile", reconcile::run(context.clone()));
     tasks.spawn_until_stop("autopilot seed", autopilot::seed(context.clone()));
-    tasks.spawn_until_stop("certificate authority", connect::seed(context.clone()));
+    tasks.spawn_until_stop("certificate authority", connect::run(context.clone()));
     tasks.spawn_until_stop("coordinates", coordinates::run(context.clone()));
     tasks.spawn_until_stop("acl upkeep", acl::run(context.clone()));
     tasks.spawn_until_stop("acl replication", replication::run(context.clone()));

@@ -349,9 +349,9 @@ async fn sessions_that_expire_together_end_together() {
 async fn the_first_leader_makes_one_certificate_authority() {
     let stage = stage();
     let id = NodeId([0x11; 16]);
-    let connect = Some(crate::config::Connect { cluster_id: Some(id) });
+    let connect = crate::config::Connect { cluster_id: Some(id), config: Default::default() };
     let context = LeaderContext {
-        config: Arc::new(crate::config::Config { connect, ..fake::config() }),
+        config: Arc::new(fake::config()),
         consensus: stage.consensus.clone(),
         gossip: stage.gossip.clone(),
         datacenters: fake::no_datacenters(),
@@ -360,10 +360,10 @@ async fn the_first_leader_makes_one_certificate_authority() {
         rng: Rng::from_seed(1),
     };
     stage.consensus.lead(Some(1));
-    super::connect::seed(context.clone()).await;
+    super::connect::seed(&context, &connect).await;
     let first = stage.consensus.state().connect().expect("an authority");
     assert_eq!(*first.cluster_id, id.to_string());
-    super::connect::seed(context).await;
+    super::connect::seed(&context, &connect).await;
     assert_eq!(stage.consensus.state().connect(), Some(first));
 }
 

@@ -214,6 +214,8 @@ fn expected(op: &Op) -> (Needs, Option<Op>) {
             let delete = model::command::NamespaceCommandV1::Delete("dev".into());
             (Needs::Token, Op::NamespaceWrite(Box::new(delete)))
         }
+        // `tests/api/permissions` has a request for each operation of this family.
+        Op::Connect(_) => return (Needs::Token, None),
         // The module `clients` tests these, which the chain of examples leaves out.
         Op::ClientLease(_) | Op::ClientInstances(_) => return (Needs::Token, None),
         Op::NamespaceWrite(_) => {

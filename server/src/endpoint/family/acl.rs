@@ -3,6 +3,7 @@
 
 use model::acl::{AclRead, AclReply, AclWrite};
 use model::command::{AclCommandV1, Command};
+use model::connect::ConnectOp;
 use model::etcd_auth::EtcdCaller;
 use model::rpc::{Body, Op, Request, RpcError, RpcResult};
 use model::{AclId, LogIndex, Name};
@@ -303,6 +304,9 @@ impl Endpoint {
     pub(in crate::endpoint) fn is_for_primary(&self, request: &Request) -> bool {
         match &request.op {
             Op::ConfigEntryWrite(_) => acl::primary_datacenter(&self.parts.config).is_some(),
+            Op::Connect(op) if matches!(**op, ConnectOp::WriteIntention(_)) => {
+                acl::primary_datacenter(&self.parts.config).is_some()
+            }
             Op::AclWrite(write) => {
                 let owner = acl::owner_of_write(write, &self.write_context(request));
                 matches!(owner, Ok(OwningDatacenter::Primary(_)))

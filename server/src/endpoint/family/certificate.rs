@@ -1,34 +1,30 @@
-//! Issues certificates to agents (`auto_encrypt`), signed by the active root of the cluster's
-//! certificate authority. Any server can do this, because the key is part of the replicated state.
+//! Signs certificates and configures the certificate authority. Any server can sign, because the
+//! keys are part of the replicated state. [`tls::authority`] makes the certificates.
 
-use std::fmt::Write as _;
+use std::sync::Arc;
 use std::time::Duration;
 
-use model::Name;
-use model::row::ConnectCaV1;
-use model::rpc::{AgentCertificate, CertificateRequest, RpcError};
-use rcgen::string::Ia5String;
-use rcgen::{
-    CertificateParams, CertificateSigningRequestParams, DistinguishedName, DnType,
-    ExtendedKeyUsagePurpose, Issuer, KeyPair, KeyUsagePurpose, SanType, SerialNumber,
-};
+use model::LogIndex;
+use model::command::Command;
+use model::connect::{CaConfig, ConnectOp, ConnectReply};
+use model::row::ServiceCaV1;
+use model::rpc::{AgentCertificate, Body, CertificateRequest, Request, RpcError, RpcResult};
+use rt::Rate;
 
-use crate::endpoint::{Endpoint, rejected};
+use crate::acl::primary_datacenter;
+use crate::endpoint::route::TimeLimits;
+use crate::endpoint::table::Rule;
+use crate::endpoint::write::WriteScope;
+use crate::endpoint::{Caller, Endpoint, rejected};
 
 /// Consul's error text if `auto_encrypt.allow_tls` is off.
 const NOT_ALLOWED: &str = "AutoEncrypt.AllowTLS must be enabled in order to use this endpoint";
-/// Validity of a certificate, as in Consul.
-const VALID: Duration = Duration::from_secs(72 * 3_600);
-/// The validity starts this long before the certificate is issued, because the clocks of other
-/// machines may be slightly behind.
-const SKEW: Duration = Duration::from_secs(60);
-/// Maximum size of a signing request, in bytes.
-const CSR_BYTES_MAX: usize = 16 << 10;
-/// Maximum number of additional names and addresses of a certificate.
-const NAMES_MAX: usize = 100;
+/// Consul's error text for operations that need the certificate authority when it is disabled.
+pub(in crate::endpoint) const NO_CONNECT: &str =
+    "Connect must be enabled in order to use this endpoint";
 
 impl Endpoint {
-    /// Issues a certificate. The caller must have checked the permission for the node.
+    /// Issues a certificate to an agent. The caller must have checked the permission for the node.
     pub(super) fn issue_certificate(
         &self,
         request: &CertificateRequest,
@@ -42,145 +38,148 @@ impl Endpoint {
             return Err(rejected(format!("auto_encrypt.dns_san: {name} is reserved for servers")));
         }
         let authority = self.parts.consensus.state().connect().ok_or(RpcError::NotReady)?;
-        let now = self.parts.clock.wall();
-        issue(&authority, request, &config.datacenter, now, self.parts.rng.bytes16())
+        let now_ms = self.parts.clock.wall_ms();
+        tls::authority::sign_agent(&authority, &config.datacenter, request, now_ms)
+            .map_err(rejected)
     }
-}
 
-/// Signs a certificate. `now` is the time since the Unix epoch.
-fn issue(
-    authority: &ConnectCaV1,
-    request: &CertificateRequest,
-    datacenter: &str,
-    now: Duration,
-    mut serial: [u8; 16],
-) -> Result<AgentCertificate, RpcError> {
-    if request.csr.len() > CSR_BYTES_MAX
-        || request.dns_names.len() + request.addresses.len() > NAMES_MAX
-    {
-        return Err(rejected("the request for a certificate is too large"));
-    }
-    let root = authority.roots.iter().find(|root| root.active).ok_or(RpcError::NotReady)?;
-    let broken = |_| rejected("cannot use the root certificate of the cluster");
-    let key = KeyPair::from_pem(&root.key_pem.0).map_err(broken)?;
-    let issuer = Issuer::from_ca_cert_pem(&root.cert_pem, key).map_err(broken)?;
-    let invalid = |cause| rejected(format!("invalid request for a certificate: {cause}"));
-    let csr =
-        CertificateSigningRequestParams::from_der(&request.csr[..].into()).map_err(invalid)?;
-
-    let not_before = Duration::from_secs(now.saturating_sub(SKEW).as_secs());
-    let not_after = not_before + SKEW + VALID;
-    let epoch = rcgen::date_time_ymd(1970, 1, 1);
-    let mut params = CertificateParams::default();
-    params.distinguished_name = DistinguishedName::new();
-    params.distinguished_name.push(DnType::CommonName, &*request.node);
-    let id = &authority.cluster_id;
-    let node = percent_encoded(&request.node);
-    let uri = format!("spiffe://{id}.consul/agent/client/dc/{datacenter}/id/{node}");
-    params.subject_alt_names.push(SanType::URI(Ia5String::try_from(uri).map_err(invalid)?));
-    for name in &request.dns_names {
-        let name = Ia5String::try_from(&**name).map_err(invalid)?;
-        params.subject_alt_names.push(SanType::DnsName(name));
-    }
-    params.subject_alt_names.extend(request.addresses.iter().copied().map(SanType::IpAddress));
-    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-    // Leave out the usage `ServerAuth`, so that no agent can pose as a server with its certificate.
-    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
-    params.use_authority_key_identifier_extension = true;
-    // A serial number is positive and has no leading zeros.
-    serial[0] = (serial[0] & 0x3f) | 0x40;
-    params.serial_number = Some(SerialNumber::from_slice(&serial));
-    (params.not_before, params.not_after) = (epoch + not_before, epoch + not_after);
-    let certificate = params.signed_by(&csr.public_key, &issuer).map_err(invalid)?;
-    Ok(AgentCertificate {
-        cert_pem: certificate.pem().into(),
-        not_before_ms: rt::millis(not_before),
-        not_after_ms: rt::millis(not_after),
-        roots: authority.roots.iter().map(|root| Name::clone(&root.cert_pem)).collect(),
-    })
-}
-
-/// Encodes a name as a segment of a URI's path (RFC 3986 §2.1).
-fn percent_encoded(name: &str) -> String {
-    let mut text = String::with_capacity(name.len());
-    for byte in name.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => {
-                text.push(char::from(byte));
-            }
-            other => {
-                let _ = write!(text, "%{other:02X}");
-            }
+    /// Makes sure that the authority of services can handle an operation. In a secondary datacenter,
+    /// the first such operation has the leader copy it. Returns the reply if the leader has
+    /// answered in place of this server.
+    pub(in crate::endpoint) async fn prepare_authority(
+        &self,
+        request: &Request,
+        op: &ConnectOp,
+        (rule, caller): (&Rule, Caller),
+        time: &TimeLimits,
+    ) -> Option<RpcResult> {
+        if matches!(op, ConnectOp::Intentions(_) | ConnectOp::WriteIntention(_)) {
+            return None;
         }
-    }
-    text
-}
-
-#[cfg(test)]
-mod tests {
-    use model::LogIndex;
-    use model::row::{ConnectRootV1, SecretV1};
-    use rcgen::{BasicConstraints, IsCa};
-    use tls::{RpcTls, Settings};
-
-    use super::*;
-
-    fn authority() -> ConnectCaV1 {
-        let key = KeyPair::generate().expect("a key");
-        let mut params = CertificateParams::default();
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let root = ConnectRootV1 {
-            id: "".into(),
-            name: "".into(),
-            serial: 1,
-            signing_key_id: "".into(),
-            not_before_ms: 0,
-            not_after_ms: 0,
-            cert_pem: params.self_signed(&key).expect("signed").pem().into(),
-            key_pem: SecretV1(key.serialize_pem().into()),
-            key_type: "ec".into(),
-            key_bits: 256,
-            active: true,
+        if self.parts.config.connect.is_none() {
+            return Some(Err(rejected(NO_CONNECT)));
+        }
+        let primary = primary_datacenter(&self.parts.config)?;
+        let is_ready = || {
+            let stored = self.parts.consensus.state().service_ca();
+            stored.is_some_and(|stored| !op.signs() || stored.intermediate.is_some())
         };
-        ConnectCaV1 {
-            cluster_id: "11111111-1111-1111-1111-111111111111".into(),
-            roots: vec![root],
-            create_index: LogIndex::ZERO,
-            modify_index: LogIndex::ZERO,
+        if *op == ConnectOp::Settings || is_ready() {
+            return None;
         }
+        if let Err(refusal) = self.authorize(request).await {
+            return Some(Err(refusal));
+        }
+        let leadership = self.leadership.get();
+        if !leadership.is_leader {
+            return Some(match leadership.leader.filter(|_| caller != Caller::Server) {
+                Some((_, leader)) => self.forward(leader, request, rule, time).await,
+                None => Err(RpcError::NoLeader),
+            });
+        }
+        // Leave time for the reply.
+        let limit = Duration::from_millis(time.left_ms(self.now()).1) * 3 / 4;
+        let failure = self.parts.duties.authority.catch_up(limit).await;
+        (!is_ready()).then(|| {
+            Err(match failure {
+                // Clients would take these words for a refusal of their own token.
+                Some(
+                    RpcError::PermissionDenied(_) | RpcError::Forbidden(_) | RpcError::AclNotFound,
+                ) => rejected(format!(
+                    "CA has not finished initializing: the replication token of the servers \
+                         needs operator:write in {primary}"
+                )),
+                // While the primary datacenter runs an older release, agents behave as with older
+                // servers.
+                Some(error) if error.is_foreign() => error,
+                Some(error) if !error.may_retry() => rejected(format!(
+                    "CA has not finished initializing: cannot copy it from {primary}: {error}"
+                )),
+                _ => RpcError::NotReady,
+            })
+        })
     }
 
-    #[test]
-    fn agents_get_certificates_for_their_own_keys() {
-        let (key, authority) = (KeyPair::generate().expect("a key"), authority());
-        let csr = CertificateParams::default().serialize_request(&key).expect("a request");
-        let request = CertificateRequest {
-            node: "web 1".into(),
-            csr: csr.der().to_vec().into(),
-            dns_names: vec!["a.example".into()],
-            addresses: vec![[10, 0, 0, 1].into()],
+    /// Signs a certificate. The caller must have checked the permission.
+    pub(super) fn sign(&self, op: &ConnectOp) -> RpcResult {
+        let (config, state) = (&self.parts.config, self.parts.consensus.state());
+        // Older servers would accept the certificate of a service as that of an agent.
+        if state.version() < ServiceCaV1::STATE_VERSION
+            && tls::current(&config.tls).issues_certificates()
+        {
+            return Err(rejected("services get certificates once all servers run this release"));
+        }
+        let authority = self.authority()?;
+        let per_second = f64::from(authority.settings.signatures_per_second);
+        self.signatures.set((per_second > 0.0).then_some(Rate { per_second, burst: per_second }));
+        if !self.signatures.admit(&self.parts.clock) {
+            return Err(RpcError::Busy);
+        }
+        let now_ms = self.parts.clock.wall_ms();
+        let signed = match op {
+            ConnectOp::SignLeaf { service, csr } => {
+                tls::authority::sign_leaf(&authority, &config.datacenter, service, csr, now_ms)
+            }
+            ConnectOp::SignIntermediate { csr, .. } => {
+                tls::authority::sign_intermediate(&authority, csr, now_ms)
+            }
+            _ => Err("this operation signs nothing".to_owned()),
         };
-        let now = rt::Clock::system().wall();
-        let ask = |request: &CertificateRequest| issue(&authority, request, "dc1", now, [0xff; 16]);
-        let issued = ask(&request).expect("issued");
-        assert_eq!(issued.not_after_ms / 1_000, now.as_secs() + 72 * 3_600);
-        let tls = RpcTls::load(&Settings::default(), "consul").expect("valid");
-        let pem = key.serialize_pem();
-        tls.use_certificate(&issued.cert_pem, &pem, &issued.roots).expect("a valid certificate");
-
-        let mut damaged = request.csr.to_vec();
-        *damaged.last_mut().expect("a signature") ^= 1;
-        for csr in [damaged, vec![], vec![0x30; 100], vec![0; CSR_BYTES_MAX + 1]] {
-            let request = CertificateRequest { csr: csr.into(), ..request.clone() };
-            assert!(ask(&request).is_err());
-        }
-        let many = vec!["a.example".into(); NAMES_MAX];
-        assert!(ask(&CertificateRequest { dns_names: many, ..request }).is_err());
+        let signed = signed.map_err(rejected)?;
+        metrics::counter!("muster.connect.signed").increment(1);
+        self.reply(state.applied(), ConnectReply::Certificate(signed).into())
     }
 
-    #[test]
-    fn names_become_segments_of_uris() {
-        assert_eq!(percent_encoded("web-1.a_b~"), "web-1.a_b~");
-        assert_eq!(percent_encoded("a/b \u{e9}"), "a%2Fb%20%C3%A9");
+    /// Returns the reply to [`ConnectOp::Settings`].
+    pub(super) fn authority_settings(&self) -> Result<Body, RpcError> {
+        let authority = self.authority()?;
+        let first = self.parts.consensus.state().connect().map(|first| first.modify_index);
+        let index = |stored: LogIndex| first.filter(|_| stored == LogIndex::ZERO).unwrap_or(stored);
+        Ok(Body::from(ConnectReply::Settings {
+            settings: authority.settings.clone(),
+            create_index: index(authority.create_index),
+            modify_index: index(authority.modify_index),
+        }))
+    }
+
+    /// Carries out [`ConnectOp::Configure`].
+    pub(super) async fn configure_authority(
+        &self,
+        frame: &WriteScope<'_>,
+        config: &CaConfig,
+        rotates: bool,
+        is_forced: bool,
+    ) -> Result<(LogIndex, Body), RpcError> {
+        config.check().map_err(rejected)?;
+        self.parts.consensus.confirm_lease().await?;
+        let old = self.authority()?;
+        let new = if let Some(primary) = primary_datacenter(&self.parts.config) {
+            if rotates || !config.key_pem.0.is_empty() {
+                return Err(rejected(format!("only the primary datacenter {primary} has a root")));
+            }
+            ServiceCaV1 { settings: config.settings.clone(), ..ServiceCaV1::clone(&old) }
+        } else {
+            let (old, config, now_ms) =
+                (Arc::clone(&old), config.clone(), self.parts.clock.wall_ms());
+            let change =
+                move || tls::authority::configure(&old, &config, rotates, is_forced, now_ms);
+            let changed = tokio::task::spawn_blocking(change).await;
+            changed.map_err(|_| RpcError::Leaving)?.map_err(rejected)?
+        };
+        let root = new.active_root().filter(|_| new.roots != old.roots).map(|root| root.id.clone());
+        let (index, stored) = self.propose(frame, Command::ServiceCaV1(Box::new(new))).await?;
+        if stored != Body::Bool(true) {
+            return Err(rejected("the certificate authority was changed meanwhile; try again"));
+        }
+        if let Some(root) = root {
+            tracing::info!(%root, is_forced, "rotated the root of the certificate authority");
+        }
+        Ok((index, Body::Done))
+    }
+
+    fn authority(&self) -> Result<Arc<ServiceCaV1>, RpcError> {
+        let connect = self.parts.config.connect.as_ref().ok_or_else(|| rejected(NO_CONNECT))?;
+        let state = self.parts.consensus.state();
+        state.service_ca_or_first(&connect.config.settings).ok_or(RpcError::NotReady)
     }
 }

@@ -9,12 +9,14 @@
 //! | `namespace` | the namespaces of requests; changes of namespaces |
 //! | `range` | transactions on ranges of keys; the history |
 //! | `archive` | operations with bodies: saving and restoring the state |
-//! | `certificate` | certificates for agents (`auto_encrypt`) |
+//! | `certificate` | the certificate authority, for agents and services |
+//! | `connect` | reads and writes of the authority and of intentions |
 //! | `operator` | status, Raft configuration, peers, events |
 
 pub(super) mod acl;
 pub(super) mod archive;
-mod certificate;
+pub(super) mod certificate;
+mod connect;
 mod etcd_auth;
 mod login;
 pub(super) mod namespace;

@@ -45,6 +45,7 @@ impl Endpoint {
                 }
                 Body::RaftServers { index, servers }
             }
+            Op::Connect(op) => return self.sign(op),
             Op::AgentCertificate(request) => {
                 Body::AgentCertificate(Box::new(self.issue_certificate(request)?))
             }

@@ -225,6 +225,11 @@ impl Endpoint {
                 let now_ms = self.parts.clock.wall_ms();
                 Body::Acl(Box::new(acl::present(subject, read, *reply, now_ms)?))
             }
+            (found, Op::Connect(op)) => {
+                let (body, filtered) = self.present_connect(subject, op, found)?;
+                let meta = Meta { filtered, ..self.meta(index, request.consistency) };
+                return Ok(Reply { meta, body });
+            }
             (Body::AppConfig(mut reply), _) => {
                 let filtered = self.present_files(request, subject, &mut reply)?;
                 let meta = Meta { filtered, ..self.meta(index, request.consistency) };

@@ -1,9 +1,9 @@
 //! Handles changes of config entries. [`crate::config_entry`] checks them.
 
-use model::LogIndex;
 use model::command::Command;
 use model::config_entry::ConfigEntryWrite;
 use model::rpc::{Body, Request, RpcError};
+use model::{LogIndex, Name};
 
 use super::WriteScope;
 use crate::acl::{Subject, primary_datacenter};
@@ -20,14 +20,7 @@ impl Endpoint {
         write: &ConfigEntryWrite,
     ) -> Result<(LogIndex, Body), RpcError> {
         if let Some(primary) = primary_datacenter(&self.parts.config) {
-            // Requests of agents name no datacenter. A request that names one comes from another
-            // datacenter, which considers this datacenter the primary one. Forwarding it could
-            // create a loop.
-            if !request.dc.is_empty() {
-                return Err(RpcError::NoPathToDatacenter);
-            }
-            let rounds = &self.parts.duties.config_rounds;
-            return self.write_in_primary(&primary, request, Some(rounds)).await;
+            return self.write_entry_in_primary(&primary, request).await;
         }
         let change = EntryChange::new(subject, write)?;
         let _turn = self.parts.duties.config_changes.next().await?;
@@ -35,5 +28,20 @@ impl Endpoint {
         self.parts.consensus.confirm_lease().await?;
         change.check_references(&self.parts.consensus.state(), &request.namespace)?;
         self.propose(frame, Command::ConfigEntryV1(change.command)).await
+    }
+
+    /// Has the primary datacenter change a config entry, and waits for its copy.
+    pub(in crate::endpoint) async fn write_entry_in_primary(
+        &self,
+        primary: &Name,
+        request: &Request,
+    ) -> Result<(LogIndex, Body), RpcError> {
+        // Requests of agents name no datacenter. A request that names one comes from another
+        // datacenter, which considers this datacenter the primary one. Forwarding it could create a
+        // loop.
+        if !request.dc.is_empty() {
+            return Err(RpcError::NoPathToDatacenter);
+        }
+        self.write_in_primary(primary, request, Some(&self.parts.duties.config_rounds)).await
     }
 }

@@ -81,6 +81,7 @@ impl Endpoint {
                 written?
             }
             Op::AppConfig(op) => Box::pin(self.write_appconfig(&frame, request, op)).await?,
+            Op::Connect(op) => Box::pin(self.write_connect(&frame, request, op)).await?,
             op => self.write_one(&frame, op).await?,
         };
         self.reply(index, body)
