@@ -15,6 +15,7 @@
 //! | [`events`] | user events that this node has received |
 //! | `remote_exec` | runs programs for `muster exec` |
 //! | [`templates`] | renders templates into files |
+//! | [`leaves`] | the certificates of services |
 //! | `containers` | registers the containers of this node |
 //! | `checks` | runs health checks |
 //! | [`local`] | services and checks of this node, and anti-entropy |
@@ -40,6 +41,7 @@ mod file_shares;
 pub mod fuzz;
 pub mod http;
 mod lan_pool;
+pub mod leaves;
 pub mod local;
 mod remote_exec;
 mod run;

@@ -25,6 +25,7 @@ use crate::config::{Config, DnsSettings, ReloadableSettings};
 use crate::containers::Containers;
 use crate::events::Events;
 use crate::http::{ApiContext, Control, LogSource};
+use crate::leaves::Leaves;
 use crate::local::{self, LocalError, LocalRegistry};
 use crate::remote_exec::RemoteExec;
 use crate::telemetry::Telemetry;
@@ -172,7 +173,10 @@ pub async fn start(
     };
     dns::start(dns_listeners, dns_sources, tasks)?;
     let (reloadable, reloadable_settings) = watch::channel(Arc::new(config.reloadable.clone()));
+    let leaves =
+        Leaves::new(Arc::clone(&for_clients), Arc::clone(&view), clock.clone(), rng.clone(), tasks);
     let template_sources = TemplateSources {
+        leaves: Arc::clone(&leaves),
         config: Arc::clone(&config),
         settings: reloadable.subscribe(),
         tokens: tokens.subscribe(),
@@ -208,6 +212,7 @@ pub async fn start(
         view,
         files,
         feed: Arc::clone(&cluster.feed),
+        leaves,
         gossip: membership,
         control,
         authorizer,

@@ -360,7 +360,7 @@ static KEYS: &[Key] = &[
     key("check_output_max_size", Int, Built),
     key("discard_check_output", Bool, Built),
     key("enable_central_service_config", Bool, Later),
-    key("default_intention_policy", Text, Later),
+    key("default_intention_policy", Text, Built),
     // Settings for templates, which Consul does not have.
     key("template", Objects, Built),
     key("template_dirs", Texts, Built),
@@ -404,7 +404,7 @@ static KEYS: &[Key] = &[
     key("session_grace_period", Duration, Built),
     key("config_entries.bootstrap", Objects, Built),
     key("connect.enabled", Bool, Built),
-    key("connect.ca_provider", Text, Later),
+    key("connect.ca_provider", Text, Built),
     key("connect.ca_config", Object, Built),
     key("connect.enable_mesh_gateway_wan_federation", Bool, Later),
     key("connect.enable_serverless_plugin", Bool, Later),

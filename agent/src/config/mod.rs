@@ -82,6 +82,8 @@ pub struct Config {
     pub sidecar_ports: SidecarPorts,
     /// Whether `connect` is enabled in the settings of this node.
     pub connect_enabled: bool,
+    /// Whether `default_intention_policy` is `deny` in the settings of this node.
+    pub denies_without_intention: bool,
     /// Data directory; `None` with `-dev`.
     pub data_dir: Option<PathBuf>,
     /// Whether to announce the gossip tag `bootstrap=1`.

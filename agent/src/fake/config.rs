@@ -35,6 +35,7 @@ pub(crate) fn config() -> Config {
         grpc_port: None,
         sidecar_ports: None,
         connect_enabled: true,
+        denies_without_intention: false,
         data_dir: None,
         bootstrap: true,
         bootstrap_expect: 0,

@@ -32,6 +32,8 @@ pub struct ApiContext {
     pub files: Arc<FileFollower>,
     /// Delivers every change of keys or of the catalog.
     pub feed: Arc<ChangeFeed>,
+    /// The certificates of services.
+    pub leaves: Arc<crate::leaves::Leaves>,
     /// Gossip: members of the cluster.
     pub gossip: Arc<dyn Membership>,
     /// Commands to the whole agent.

@@ -426,8 +426,8 @@ const MESH_PATHS: [&[u8]; 4] = [
     b"/v1/catalog/gateway-services/",
     b"/v1/health/ingress/",
 ];
-const NO_MESH: &str = "Muster has no service mesh yet: intentions, gateways and discovery chains \
-                       are not supported\n";
+const NO_MESH: &str = "Muster does not have this endpoint of Consul's service mesh; it offers no \
+                       gateways, peering or xDS\n";
 
 /// Reports the panic of a handler, and resumes it, so that the connection is closed.
 fn panic_again(panic: Box<dyn Any + Send>) -> Response {

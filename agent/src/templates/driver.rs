@@ -19,6 +19,7 @@ use super::install::{self, CommandRun, InstallOptions};
 use super::schedule::Schedule;
 use super::status::{LastCommand, TemplateState, TemplateStatus, TemplateStatuses};
 use crate::config::{Config, ReloadableSettings};
+use crate::leaves::Leaves;
 
 /// Time after which a rendering is stopped.
 pub const RENDER_TIME_MAX: Duration = Duration::from_secs(10);
@@ -40,6 +41,7 @@ pub(crate) struct TemplateSources {
     pub(crate) settings: watch::Receiver<Arc<ReloadableSettings>>,
     pub(crate) tokens: watch::Receiver<AgentTokens>,
     pub(crate) view: Arc<View>,
+    pub(crate) leaves: Arc<Leaves>,
     pub(crate) authorizer: Arc<Authorizer>,
     pub(crate) clock: Clock,
 }
@@ -119,7 +121,7 @@ impl Driver {
 
     /// Replaces all templates by those of the current settings. They are due at once.
     fn load(&mut self) {
-        let TemplateSources { config, settings, tokens, view, authorizer, clock } =
+        let TemplateSources { config, settings, tokens, view, leaves, authorizer, clock } =
             &mut self.sources;
         let settings = Arc::clone(&settings.borrow_and_update());
         let default_token = tokens.borrow_and_update().default.clone();
@@ -138,6 +140,7 @@ impl Driver {
             schedule: Arc::new(Mutex::new(Schedule::new(status.definition.wait, clock.now()))),
             follower: Arc::new(ReadFollower {
                 view: Arc::clone(view),
+                leaves: Arc::clone(leaves),
                 authorizer: Arc::clone(authorizer),
                 token: status.definition.token.as_ref().unwrap_or(&default_token).0.clone(),
                 client: client.clone(),
@@ -268,11 +271,12 @@ impl Driver {
             template.begin_read(read, &self.wake, &self.sources.clock, &self.tasks);
         }
         // Without an output, it is not known whether the files that the template reads are secret.
-        let reads_files = reads.iter().any(|(read, _)| matches!(read, Read::AppFile { .. }));
+        let reads_files =
+            reads.iter().any(|(read, _)| matches!(read, Read::AppFile { .. } | Read::Leaf(_)));
         let is_unknown = matches!(outcome, Outcome::Waiting(_) | Outcome::Failed(_));
         template.is_secret = is_secret || is_unknown && (reads_files || template.is_secret);
-        template.status.needs_servers =
-            reads_files || reads.iter().any(|(read, _)| matches!(read, Read::Cluster { .. }));
+        template.status.needs_servers = reads_files
+            || reads.iter().any(|(read, _)| matches!(read, Read::Cluster { .. } | Read::CaRoots));
         template.status.reads = reads.into_iter().map(|(_, label)| label).collect();
         Ok(outcome)
     }

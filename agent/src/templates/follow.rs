@@ -5,15 +5,17 @@ use std::time::Duration;
 
 use cluster::acl::{AclError, Authorizer};
 use cluster::view::{ASK_HOLD, Subscription, View, ViewError, ViewQuery, is_outage};
-use model::Name;
 use model::acl::{Access, Resource};
 use model::appconfig::{AppClient, AppRead, AppReply, ContentBody, FileView};
+use model::connect::{CaRoots, ConnectOp, ConnectReply};
 use model::row::AppFormatV1;
 use model::rpc::{Body, Consistency, Op, Reply};
-use template::{Answer, AppFile, Read};
+use model::{LogIndex, Name};
+use template::{Answer, AppFile, CaRoot, Read};
 use tokio::time::sleep;
 
 use super::local_reads::read_locally;
+use crate::leaves::Leaves;
 use crate::wan_address;
 
 /// Pause between two looks at a local file, as in consul-template.
@@ -33,6 +35,7 @@ type Report<'a> = &'a (dyn Fn(Answer) + Sync);
 /// Gets the answers for one template.
 pub(super) struct ReadFollower {
     pub(super) view: Arc<View>,
+    pub(super) leaves: Arc<Leaves>,
     pub(super) authorizer: Arc<Authorizer>,
     /// Secret of the template's token.
     pub(super) token: Name,
@@ -57,6 +60,8 @@ impl ReadFollower {
             Read::AppFile { file, namespace } => {
                 question(AppRead::File(file.clone()).into(), namespace)
             }
+            Read::CaRoots => ViewQuery::new(ConnectOp::Roots.into()),
+            Read::Leaf(service) => return self.follow_leaf(service, report).await,
             Read::File { .. } | Read::FileExists(_) => return poll(read, FILE_PAUSE, report).await,
             Read::Addresses(_) | Read::SrvRecords(_) => {
                 return poll(read, POLL_PAUSE, report).await;
@@ -71,6 +76,36 @@ impl ReadFollower {
             });
             sleep(pause).await;
             pause = (pause * 2).min(RETRY_MAX);
+        }
+    }
+
+    /// Reports each new certificate of a service. Never returns.
+    async fn follow_leaf(&self, service: &Name, report: Report<'_>) {
+        let mut after = LogIndex::ZERO;
+        loop {
+            // Another client may have got the leaf before the token lost its permission.
+            let leaf = async {
+                let caller = self.authorizer.resolve(&self.token).await?;
+                caller.require(Resource::Service, Access::Write, Some(service))?;
+                self.leaves
+                    .get(service, &self.token, after, POLL_PAUSE)
+                    .await
+                    .map_err(AclError::Rpc)
+            };
+            let error = match leaf.await {
+                Ok(leaf) => {
+                    after = leaf.index;
+                    report(Answer::Leaf(leaf));
+                    continue;
+                }
+                Err(error) => error,
+            };
+            report(match &error {
+                AclError::Rpc(cause) if is_outage(cause) => Answer::Unavailable(error.to_string()),
+                _ => Answer::Failed(error.to_string()),
+            });
+            after = LogIndex::ZERO;
+            sleep(RETRY_MAX).await;
         }
     }
 
@@ -145,6 +180,17 @@ impl ReadFollower {
                 AppReply::File(Some(view)) if !view.file.deleted => self.app_file(view),
                 _ => Answer::AppFile(None),
             };
+        }
+        if let Some(ConnectReply::Roots(CaRoots { trusted: all, .. })) = reply.body.connect() {
+            let roots = all.roots.iter().map(|root| CaRoot {
+                id: Name::clone(&root.id),
+                name: Name::clone(&root.name),
+                cert_pem: Name::clone(&root.cert_pem),
+                is_active: root.active,
+                create_index: all.create_index,
+                modify_index: all.modify_index,
+            });
+            return Answer::CaRoots(roots.collect());
         }
         let mut rows = reply.body.clone();
         if self.translates_addresses && !question.dc.is_empty() {

@@ -27,7 +27,7 @@ pub async fn read_locally(read: &Read) -> Answer {
         Read::Addresses(host) => addresses(&host),
         Read::SrvRecords(name) => srv::look_up(&name)
             .map_or_else(|error| Answer::Unavailable(error.to_string()), Answer::SrvRecords),
-        Read::Cluster { .. } | Read::AppFile { .. } => {
+        Read::Cluster { .. } | Read::AppFile { .. } | Read::Leaf(_) | Read::CaRoots => {
             Answer::Failed("this read needs a server".into())
         }
     });

@@ -96,17 +96,21 @@ impl Fixture {
         let config = Arc::new(fake::config());
         let tokens = Arc::new(TokenStore::open(AgentTokens::default(), None));
         let (backend, clock) = (self.servers.backend(), Clock::system());
+        let view =
+            View::new(self.servers.backend(), Clock::system(), Rng::from_seed(1), &self.tasks);
         let sources = TemplateSources {
             authorizer: Authorizer::new(&config.cluster(), tokens, backend, clock, &self.tasks),
             config,
             settings: self.settings.subscribe(),
             tokens: self.tokens.subscribe(),
-            view: View::new(
+            leaves: crate::leaves::Leaves::new(
                 self.servers.backend(),
+                Arc::clone(&view),
                 Clock::system(),
                 Rng::from_seed(1),
                 &self.tasks,
             ),
+            view,
             clock: Clock::system(),
         };
         self.statuses = start(sources, &self.tasks);

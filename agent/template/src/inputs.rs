@@ -8,10 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use model::Name;
 use model::catalog::protection::Threshold;
+use model::connect::LeafCertificate;
 use model::row::AppFileIdV1;
 use model::rpc::{Body, Op};
+use model::{LogIndex, Name};
 
 use crate::interface::Interface;
 
@@ -23,6 +24,10 @@ pub enum Read {
     Cluster { op: Op, dc: Name, namespace: Name },
     /// A file of the configuration centre, with the content that this node should have.
     AppFile { file: AppFileIdV1, namespace: Name },
+    /// The certificate and the key of this service.
+    Leaf(Name),
+    /// The roots of the certificate authority.
+    CaRoots,
     /// A file on this machine, which must be inside the folder `sandbox` if there is one.
     File { path: String, sandbox: Option<String> },
     /// Whether this path exists on this machine.
@@ -40,6 +45,10 @@ pub enum Answer {
     Rows(Arc<Body>),
     /// For [`Read::AppFile`]; `None` if the file does not exist.
     AppFile(Option<AppFile>),
+    /// For [`Read::Leaf`].
+    Leaf(Arc<LeafCertificate>),
+    /// For [`Read::CaRoots`].
+    CaRoots(Vec<CaRoot>),
     /// For [`Read::File`].
     File(Bytes),
     /// For [`Read::FileExists`].
@@ -88,6 +97,18 @@ pub struct AppFile {
     pub is_properties: bool,
     /// Whether the content must stay out of messages.
     pub is_secret: bool,
+}
+
+/// A root of the certificate authority.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[expect(missing_docs, reason = "Consul's API defines the fields")]
+pub struct CaRoot {
+    pub id: Name,
+    pub name: Name,
+    pub cert_pem: Name,
+    pub is_active: bool,
+    pub create_index: LogIndex,
+    pub modify_index: LogIndex,
 }
 
 /// A DNS record that names a server (RFC 2782).

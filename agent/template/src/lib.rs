@@ -41,7 +41,7 @@ mod value;
 
 pub use self::addresses::expand_addresses;
 pub use self::context::READS_MAX;
-pub use self::inputs::{Answer, Answers, AppFile, Host, Inputs, Read, SrvRecord};
+pub use self::inputs::{Answer, Answers, AppFile, CaRoot, Host, Inputs, Read, SrvRecord};
 pub use self::interface::Interface;
 pub use self::options::{Dialect, Options};
 pub use self::output::OUTPUT_BYTES_MAX;

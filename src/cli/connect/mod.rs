@@ -1,5 +1,6 @@
 //! `connect …` and `intention …`: the commands of service segmentation.
 
+mod authority;
 mod intention;
 mod proxy;
 
@@ -7,6 +8,7 @@ use super::Command;
 
 pub(super) fn commands() -> Vec<Command> {
     let mut commands = vec![proxy::COMMAND];
+    commands.extend(authority::COMMANDS);
     commands.extend(intention::COMMANDS);
     commands
 }

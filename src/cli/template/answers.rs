@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use model::connect::LeafCertificate;
 use model::row::{CheckV1, KvV1, NameMap, NodeV1, ServiceAddressV1, ServiceV1, Status, WeightsV1};
 use model::rpc::{Body, Instance, Op};
 use model::{LogIndex, Name};
 use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
-use template::{Answer, AppFile, Read};
+use template::{Answer, AppFile, CaRoot, Read};
 
 use crate::cli::client::{self, Agent, AgentResponse};
 
@@ -37,9 +38,23 @@ impl AnswerSource<'_> {
                     Answer::AppFile((response.status == StatusCode::OK).then_some(file))
                 })
             }
+            Read::Leaf(service) => {
+                self.json(&client::path("/v1/agent/connect/ca/leaf", service)).and_then(|json| {
+                    let leaf =
+                        LeafCertificate::from_json(&json).ok_or("the agent sent no certificate")?;
+                    Ok(Answer::Leaf(leaf.into()))
+                })
+            }
+            Read::CaRoots => self
+                .json("/v1/agent/connect/ca/roots")
+                .map(|json| Answer::CaRoots(items(&json["Roots"]).iter().map(root).collect())),
             local => Ok(self.agent.run(agent::templates::read_locally(local))),
         };
         answer.unwrap_or_else(Answer::Failed)
+    }
+
+    fn json(&self, path: &str) -> Result<Value, String> {
+        client::parse(&self.get(path, Vec::new(), "default")?.body)
     }
 
     /// Sends a request with those parameters that have a value. The status is 200 or 404.
@@ -77,8 +92,9 @@ impl AnswerSource<'_> {
                 query.push(("recurse", "true"));
                 (key_path(prefix), |json| Body::KvEntries(items(json).iter().map(entry).collect()))
             }
-            Op::HealthService { service, .. } => {
-                (client::path("/v1/health/service", service), |json| {
+            Op::HealthService { service, connect, .. } => {
+                let folder = if *connect { "/v1/health/connect" } else { "/v1/health/service" };
+                (client::path(folder, service), |json| {
                     Body::Instances(items(json).iter().map(instance).collect())
                 })
             }
@@ -174,6 +190,17 @@ fn entry(json: &Value) -> Arc<KvV1> {
         create_index: LogIndex(number(&json["CreateIndex"])),
         modify_index: LogIndex(number(&json["ModifyIndex"])),
     })
+}
+
+fn root(json: &Value) -> CaRoot {
+    CaRoot {
+        id: name(&json["ID"]),
+        name: name(&json["Name"]),
+        cert_pem: name(&json["RootCert"]),
+        is_active: json["Active"] == true,
+        create_index: LogIndex(number(&json["CreateIndex"])),
+        modify_index: LogIndex(number(&json["ModifyIndex"])),
+    }
 }
 
 fn node(json: &Value) -> Arc<NodeV1> {

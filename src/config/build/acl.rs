@@ -76,6 +76,7 @@ pub(super) fn server(tree: &Tree, node: &NodeSettings) -> Result<AclConfig, Stri
     Ok(AclConfig {
         enabled,
         default_allow,
+        default_intention_allow: super::connect::allows_by_default(tree)?,
         key_list_policy: tree.is_on("acl.enable_key_list_policy"),
         initial_management: secret(tree, "initial_management"),
         primary_datacenter: if primary == node.datacenter { String::new() } else { primary },

@@ -70,6 +70,7 @@ pub(super) fn read(
         grpc_port: ports.grpc,
         sidecar_ports: ports.sidecars.clone(),
         connect_enabled: connect::is_enabled(tree),
+        denies_without_intention: connect::allows_by_default(tree)? == Some(false),
         data_dir: node.data_dir.clone(),
         bootstrap: role.bootstrap == Bootstrap::Alone,
         bootstrap_expect: match role.bootstrap {

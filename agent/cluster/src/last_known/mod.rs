@@ -41,6 +41,7 @@ use std::time::Duration;
 use model::acl::DownPolicy;
 use model::appconfig::{AppRead, AppReply, ContentBody, ReleaseSelector};
 use model::backend::Backend;
+use model::connect::ConnectReply;
 use model::gossip::members::Membership;
 use model::rpc::{Body, Consistency, Meta, Op, Reply, RpcError, RpcResult};
 use model::{LogIndex, Name};
@@ -513,6 +514,11 @@ fn rows(body: &Body) -> Option<usize> {
         Body::KvEntry(row) => row.iter().map(|row| rows_of(row.value.len())).sum(),
         Body::KvEntries(rows) => rows.iter().map(|row| rows_of(row.value.len())).sum(),
         Body::Keys(keys) => keys.iter().map(|key| key.len()).sum::<usize>().div_ceil(ROW_BYTES),
+        Body::Connect(reply) => match &**reply {
+            ConnectReply::Roots(roots) => roots.trusted.roots.len(),
+            ConnectReply::Intentions(all, _) => all.len(),
+            _ => return None,
+        },
         Body::AppConfig(_) => {
             let mut rows = 0;
             for content in app_files::contents(body) {

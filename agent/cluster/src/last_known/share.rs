@@ -14,7 +14,7 @@ const CONFIGURATION: &[u8] = b"c";
 pub(super) enum Share {
     /// Services, nodes and prepared queries.
     Discovery,
-    /// Configuration files, and the keys that are read through the view.
+    /// Configuration files, the keys that are read through the view, roots and intentions.
     Configuration,
 }
 
@@ -31,6 +31,7 @@ impl Share {
         match op {
             Op::KvGet { .. } | Op::KvList { .. } | Op::KvKeys { .. } => Some(Self::Configuration),
             Op::AppConfig(_) => content_read(op).map(|_| Self::Configuration),
+            Op::Connect(op) => op.is_kept().then_some(Self::Configuration),
             op => op.properties().is_discovery.then_some(Self::Discovery),
         }
     }

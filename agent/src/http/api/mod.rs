@@ -69,7 +69,7 @@ pub(super) fn routes(config: &Config) -> Vec<Route> {
         catalog::routes(),
         namespaced(clients::routes()),
         config_entry::routes(),
-        in_any_namespace(connect::routes()),
+        connect::routes(),
         coordinate::routes(),
         discovery_chain::routes(),
         namespaced(health::routes()),

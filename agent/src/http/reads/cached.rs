@@ -146,6 +146,11 @@ impl Call {
         if !self.params.has("cached") {
             return self.discover(options, op);
         }
+        self.ask_always_cached(options, op)
+    }
+
+    /// Like [`Call::ask_cached`], also without the parameter `cached`.
+    pub(crate) fn ask_always_cached<'a>(&'a self, options: &'a Options, op: Op) -> ReplyFuture<'a> {
         match self.stored_read(options, &op) {
             None => Box::pin(self.ask_cache(options, op)),
             Some((last_known, read)) => Box::pin(async move {

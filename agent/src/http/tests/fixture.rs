@@ -172,6 +172,13 @@ pub(super) fn open_on(
     let context = ApiContext {
         config: Arc::new(config),
         reloadable,
+        leaves: crate::leaves::Leaves::new(
+            Arc::clone(&backend),
+            Arc::clone(&view),
+            clock.clone(),
+            rng.clone(),
+            &tasks,
+        ),
         view,
         files,
         feed: cluster::feed::ChangeFeed::new(Arc::clone(&backend), rng.clone(), &tasks),

@@ -117,8 +117,9 @@ fn why_absent(name: &str) -> Option<&'static str> {
         "cget" | "cgets" | "cgetv" | "cgetvs" => {
             "Muster does not decrypt confd's values; appconfig can read secret files instead"
         }
-        "connect" | "caRoots" | "caLeaf" | "partitions" | "peerings" | "exportedServices"
-        | "importedServices" => "it needs a service mesh",
+        "partitions" | "peerings" | "exportedServices" | "importedServices" => {
+            "Muster has no partitions and no peering"
+        }
         "plugin" | "writeToFile" => "templates cannot run programs or write further files",
         _ if name.starts_with("nomad") => "it needs Nomad",
         _ if name.starts_with("spew_") => "Muster does not have the library spew; use toJSON",

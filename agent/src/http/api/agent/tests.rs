@@ -89,6 +89,13 @@ impl TestAgent {
         let context = ApiContext {
             config: Arc::new(config),
             reloadable,
+            leaves: crate::leaves::Leaves::new(
+                servers.clone(),
+                Arc::clone(&view),
+                clock.clone(),
+                rng.clone(),
+                &tasks,
+            ),
             view,
             files,
             feed: cluster::feed::ChangeFeed::new(servers.clone(), rng.clone(), &tasks),

@@ -32,7 +32,8 @@ pub(super) static FUNCTIONS: &[Function] = &[
     function("tree", 1..=1, |c, a| once(c, a, "", |c, text| pairs(c, text, is_leaf))),
     function("safeLs", 1..=1, |c, a| once(c, a, "", |c, text| some_pairs(c, text, is_direct))),
     function("safeTree", 1..=1, |c, a| once(c, a, "", |c, text| some_pairs(c, text, is_leaf))),
-    function("service", 0..=MANY, |c, a| once(c, a, "|", service)),
+    function("service", 0..=MANY, |c, a| once(c, a, "|", |c, text| service(c, text, false))),
+    function("connect", 0..=MANY, |c, a| once(c, a, "|", |c, text| service(c, text, true))),
     function("services", 0..=MANY, |c, a| once(c, a, "", services)),
     function("node", 0..=MANY, |c, a| once(c, a, "", node)),
     function("nodes", 0..=MANY, |c, a| once(c, a, "", nodes)),
@@ -113,7 +114,8 @@ fn some_pairs(
     Ok(pairs)
 }
 
-fn service(context: &mut Context<'_>, text: &str) -> Fallible<Value> {
+/// Lists the instances of a service. With `connect`, lists those that accept its mutual TLS.
+fn service(context: &mut Context<'_>, text: &str, connect: bool) -> Fallible<Value> {
     if text.is_empty() || text.starts_with('|') {
         return Ok(Value::list(Vec::new()));
     }
@@ -135,12 +137,8 @@ fn service(context: &mut Context<'_>, text: &str) -> Fallible<Value> {
     }
     // All instances are read, whatever their tags: they decide about the protection, and one read
     // serves all tags.
-    let op = Op::HealthService {
-        service: name.into(),
-        tags: Vec::new(),
-        meta: NameMap::new(),
-        connect: false,
-    };
+    let op =
+        Op::HealthService { service: name.into(), tags: Vec::new(), meta: NameMap::new(), connect };
     let all: &[Instance] = match context.rows(query.read(context, op), text)? {
         Some(Body::Instances(rows)) => rows,
         _ => &[],

@@ -1,0 +1,148 @@
+//! The certificate authority: its roots and settings, and the certificates of services.
+
+use model::acl::{Access, Resource};
+use model::api::{self, input::Object};
+use model::connect::{CaConfig, ConnectOp, ConnectReply};
+use model::rpc::{Body, Consistency, Meta, Op};
+use model::text::duration::quote;
+use model::text::strconv::parse_bool;
+use serde_json::json;
+
+use crate::http::call::{Call, decode_failed, unexpected_reply};
+use crate::http::context::Permission;
+use crate::http::error::ApiError;
+use crate::http::reads::cached::CacheStatus;
+use crate::http::request::options::{self, Options};
+use crate::http::response::ApiResponse;
+use crate::http::route::Route;
+
+/// The only provider: the built-in authority.
+const PROVIDER: &str = "consul";
+
+pub(super) fn routes() -> Vec<Route> {
+    vec![
+        Route::watch("/v1/connect/ca/roots", |call| roots(call, false)).in_any_namespace(),
+        Route::watch("/v1/agent/connect/ca/roots", |call| roots(call, true)).in_any_namespace(),
+        Route::watch("/v1/agent/connect/ca/leaf/", leaf).needs(Permission::ByHandler),
+        Route::watch("/v1/connect/ca/configuration", settings),
+        Route::put("/v1/connect/ca/configuration", configure),
+    ]
+}
+
+async fn roots(call: Call, is_cached: bool) -> Result<ApiResponse, ApiError> {
+    let mut options = call.options()?;
+    // Roots are public, so all clients share one read.
+    options.token = "".into();
+    let pem = match &*call.params.text("pem") {
+        "" => false,
+        text => parse_bool(text).map_err(|_| {
+            ApiError::BadRequest("The 'pem' query parameter must be a boolean value".into())
+        })?,
+    };
+    let op = Op::from(ConnectOp::Roots);
+    let asked = match is_cached && options.consistency != Consistency::Consistent {
+        true => call.ask_always_cached(&options, op).await,
+        false => call.ask_cached(&options, op).await,
+    };
+    let (reply, status) = match asked {
+        Err(ApiError::Rpc(error)) if error.is_foreign() => {
+            (call.ask(&options, Op::ConnectRoots).await?, CacheStatus::Servers)
+        }
+        asked => asked?,
+    };
+    let (roots, chain) = match (&reply.body, reply.body.connect()) {
+        (_, Some(ConnectReply::Roots(roots))) => (&roots.trusted, &roots.chain[..]),
+        (Body::ConnectRoots(Some(roots)), _) => (&**roots, &[][..]),
+        (Body::ConnectRoots(None), _) => {
+            return Err(ApiError::Internal("CA has not finished initializing".into()));
+        }
+        _ => return Err(unexpected_reply()),
+    };
+    let answer = match pem {
+        true => ApiResponse::custom(
+            api::connect::pem(roots, chain),
+            "application/pem-certificate-chain",
+        ),
+        false => ApiResponse::json(api::connect::roots(roots, chain)),
+    };
+    Ok(status.add_headers(answer.meta(&reply.meta)))
+}
+
+async fn leaf(call: Call) -> Result<ApiResponse, ApiError> {
+    let config = &call.context.config;
+    let options = Options {
+        wait: options::wait(&call.params, config.default_query_time, config.max_query_time)?,
+        min_index: options::min_index(&call.params)?,
+        ..call.own_options()?
+    };
+    let service = call.named("Missing service name")?;
+    let check = || async {
+        let caller = call.caller().await?;
+        Ok::<_, ApiError>(caller.require(Resource::Service, Access::Write, Some(&service))?)
+    };
+    check().await?;
+    let token = if config.acl.enabled { call.token() } else { "".into() };
+    let wait = options.wait + call.jitter(&options);
+    let leaf = call.context.leaves.get(&service, &token, options.min_index, wait).await?;
+    // The token may have lost its permission during the wait.
+    check().await?;
+    let meta = Meta {
+        index: leaf.index,
+        known_leader: call.context.backend.link().leader_known,
+        last_contact_ms: 0,
+        consistency: Consistency::Default,
+        filtered: false,
+    };
+    Ok(ApiResponse::json(leaf.to_json()).meta(&meta))
+}
+
+async fn settings(call: Call) -> Result<ApiResponse, ApiError> {
+    let reply = call.ask(&call.options()?, ConnectOp::Settings.into()).await?;
+    let Some(ConnectReply::Settings { settings, create_index, modify_index }) =
+        reply.body.connect()
+    else {
+        return Err(unexpected_reply());
+    };
+    let body = json!({
+        "Provider": PROVIDER,
+        "Config": settings.to_json(),
+        "State": null,
+        "ForceWithoutCrossSigning": false,
+        "CreateIndex": create_index.0,
+        "ModifyIndex": modify_index.0,
+    });
+    Ok(ApiResponse::json(body.to_string()).meta(&reply.meta))
+}
+
+async fn configure(call: Call) -> Result<ApiResponse, ApiError> {
+    let options = call.write_options()?;
+    let body = call.json()?;
+    let read = || {
+        let mut fields = Object::new(&body, "structs.CAConfiguration")?;
+        let found = (
+            fields.text(&["Provider"])?,
+            fields.map(&["Config"])?.unwrap_or_default(),
+            fields.map(&["State"])?.unwrap_or_default(),
+            fields.bool(&["ForceWithoutCrossSigning", "force_without_cross_signing"])?,
+        );
+        fields.ignore(&["CreateIndex", "ModifyIndex"]);
+        fields.finish().map(|()| found)
+    };
+    let (provider, config, state, is_forced) = read().map_err(decode_failed)?;
+    if !state.is_empty() {
+        let text =
+            "Provider State is read-only. It must be omitted or identical to the current value";
+        return Err(ApiError::BadRequest(text.into()));
+    }
+    if provider != PROVIDER {
+        return Err(ApiError::Internal(format!(
+            "could not initialize provider: unknown CA provider {}; Muster has only \"{PROVIDER}\"",
+            quote(provider)
+        )));
+    }
+    let config = CaConfig::parse(&config)
+        .map_err(|cause| ApiError::Internal(format!("error configuring provider: {cause}")))?;
+    let op = ConnectOp::Configure { config, rotates: call.params.has("rotate"), is_forced };
+    call.write(&options, op.into()).await?;
+    Ok(ApiResponse::empty())
+}
