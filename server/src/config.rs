@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::NodeId;
 use model::acl::DownPolicy;
 use model::row::{AutopilotV1, SecretV1};
+use model::{Name, NodeId};
 use rt::Tunable;
 use tls::RpcTlsSource;
 
@@ -75,6 +75,8 @@ pub struct Config {
     pub connect: Option<Connect>,
     /// Settings for regular archives of the state. `None` turns them off.
     pub snapshot_schedule: Option<SnapshotSchedule>,
+    /// The znodes whose registrations the leader shows in the catalog.
+    pub znode_services: Vec<ZnodeServices>,
     /// The gRPC port that the service `consul` announces. `None` if gRPC is off.
     pub grpc_port: Option<u16>,
     /// Settings of access control.
@@ -142,6 +144,28 @@ pub struct Connect {
     pub cluster_id: Option<NodeId>,
     /// The first root, and the settings that apply until the state has others.
     pub config: model::connect::CaConfig,
+}
+
+/// A znode below which programs register their services.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ZnodeServices {
+    /// Namespace of the znodes and of the services.
+    pub namespace: Name,
+    /// A valid path, such as `/dubbo`.
+    pub path: Name,
+    /// How the programs register.
+    pub format: RegistrationFormat,
+    /// Beginning of the name of each service in the catalog; may be empty.
+    pub prefix: Name,
+}
+
+/// The layout of registrations in znodes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RegistrationFormat {
+    /// `<interface>/providers/<URL>`.
+    Dubbo,
+    /// `<service>/<id>` with JSON, from Curator's service discovery, Spring Cloud and Dubbo 3.
+    Curator,
 }
 
 /// How the first Raft configuration is created.

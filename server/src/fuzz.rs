@@ -1,5 +1,7 @@
-//! Parsers of data from disk, for the fuzz targets in `tests/fuzz/` and for tests. Not part of other
-//! builds.
+//! Parsers of data from disk and from znodes, for the fuzz targets in `tests/fuzz/` and for tests. Not
+//! part of other builds.
+
+use crate::config::{RegistrationFormat, ZnodeServices};
 
 /// Parses a record of the log file.
 pub fn log_record(bytes: &[u8]) {
@@ -35,6 +37,19 @@ pub fn archive(bytes: &[u8]) {
     let _ = crate::raft::archive::inspect(bytes);
 }
 
+/// Parses the name of a Dubbo provider's znode, and the data of a Curator instance.
+pub fn znode_registration(bytes: &[u8]) {
+    let text = String::from_utf8_lossy(bytes);
+    for (format, path) in [
+        (RegistrationFormat::Dubbo, format!("/web/providers/{text}")),
+        (RegistrationFormat::Curator, "/web/1".to_owned()),
+    ] {
+        let (namespace, prefix) = Default::default();
+        let source = ZnodeServices { namespace, path: "/".into(), format, prefix };
+        crate::leader::registration(&source, &path, bytes);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -46,6 +61,7 @@ mod tests {
             super::journal(&bytes);
             super::snapshot_blocks(&bytes);
             super::archive(&bytes);
+            super::znode_registration(&bytes);
         }
     }
 }

@@ -63,8 +63,8 @@ mod watched;
 
 pub use client_limits::{ClientLimitSettings, ClientLimits, LimitMode};
 pub use config::{
-    AclConfig, AuditSink, Bootstrap, Config, ConfigEntrySource, Connect, SnapshotSchedule,
-    TokenSource,
+    AclConfig, AuditSink, Bootstrap, Config, ConfigEntrySource, Connect, RegistrationFormat,
+    SnapshotSchedule, TokenSource, ZnodeServices,
 };
 pub use master_keys::MasterKeys;
 pub use start::{StartError, start};

@@ -400,6 +400,7 @@ static KEYS: &[Key] = &[
     key("snapshot_schedule.interval", Duration, Built),
     key("snapshot_schedule.retain", Int, Built),
     key("snapshot_schedule.path", Text, Built),
+    key("znode_services", Objects, Built),
     key("session_ttl_min", Duration, Built),
     key("session_grace_period", Duration, Built),
     key("config_entries.bootstrap", Objects, Built),

@@ -17,7 +17,7 @@ fn each_namespace_has_its_own_settings_and_wrong_ones_change_nothing() {
         json!([kv["Topic"], kv["Mode"], kv["MaxAge"], kv["MaxBytes"]])
     };
     for (topic, body, reason) in [
-        ("keys", "{}", "must be kv or catalog"),
+        ("keys", "{}", "must be kv, catalog or znodes"),
         ("kv", r#"{"Mode": "yes"}"#, "must be on, off or forbidden"),
         ("kv", r#"{"Mode": "on", "MaxAge": "-1h"}"#, "between 10s and 8760h"),
         ("kv", r#"{"Mode": "on", "MaxBytes": 100}"#, "between 64 KiB and 8 GiB"),

@@ -115,7 +115,7 @@ pub struct LeaseStatus {
     pub row: Arc<ClientLeaseV1>,
     /// Milliseconds until it is overdue or ends; less than its TTL unless the leader is new.
     pub remaining_ms: u64,
-    /// Its keys in order, if the request asked for them.
+    /// Its keys or the paths of its znodes in order, if the request asked for them.
     pub keys: Vec<Bytes>,
     /// Its instances, if the request asked for them.
     pub instances: Vec<InstanceKeyV1>,

@@ -1,6 +1,6 @@
 //! Checks the permissions for client leases, and for the instances of Nacos and Eureka.
 //!
-//! No permission names a lease. It needs those for the keys or services that belong to it.
+//! No permission names a lease. It needs those for the keys, znodes or services that belong to it.
 
 use model::acl::{Access, Resource};
 use model::client_lease::LeaseOp;
@@ -91,7 +91,9 @@ impl ClientPermissions<'_> {
         if subject.require_write_below(resource, b"").is_ok() {
             return Ok(());
         }
-        let services = tables.instances_of(lease).map(|row| row.name.as_bytes());
+        // The instances of a session of ZooKeeper only follow its znodes.
+        let services = tables.instances_of(lease).take_while(|_| lease.kind.has_instances());
+        let services = services.map(|row| row.name.as_bytes());
         let mut names = tables.keys_of(lease).map(|key| &key[..]).chain(services);
         match names.find(|name| !subject.allows(resource, access, name)) {
             None => Ok(()),
@@ -140,5 +142,9 @@ impl ClientPermissions<'_> {
 }
 
 fn resource_of(kind: ClientKindV1) -> Resource {
-    if kind.has_instances() { Resource::Service } else { Resource::Key }
+    match kind {
+        ClientKindV1::Etcd => Resource::Key,
+        ClientKindV1::Nacos | ClientKindV1::Eureka => Resource::Service,
+        ClientKindV1::ZooKeeper => Resource::Znode,
+    }
 }

@@ -152,6 +152,7 @@ pub(crate) fn filter(subject: &Subject, op: &Op, mut body: Body) -> Result<(Body
         | Body::History(_)
         | Body::LockQueue(_)
         | Body::ClientLease(_)
+        | Body::Znode(_)
         | Body::Address(_)
         | Body::ServerStatus(_)
         | Body::Names(_)

@@ -10,6 +10,7 @@
 //! | `appconfig` | who may read and change what in the configuration centre |
 //! | `ranges` | who may use ranges of keys, and the history |
 //! | `clients` | who may read and change client leases, and the instances of Nacos and Eureka |
+//! | `znodes` | who may see and change znodes |
 //! | `names` | valid names of roles, policies and auth methods |
 //! | `filter` | removes from responses what the token may not read |
 //! | `read`, `write` | reads and changes of tokens, policies, roles, auth methods and binding rules |
@@ -39,6 +40,7 @@ mod subject;
 #[cfg(test)]
 mod tests;
 mod write;
+mod znodes;
 
 use std::sync::Arc;
 
@@ -60,6 +62,7 @@ pub(crate) use self::write::{
     Change, Credentials, LoginWay, OwningDatacenter, WriteContext, bootstrap, check_sizes,
     create_user, empty_token, log_in, log_out, method_of_login, owner_of_write, plan, update_user,
 };
+pub(crate) use self::znodes::ZnodePermissions;
 use crate::config::Config;
 
 /// Consul's error text for requests that need ACLs while they are disabled.

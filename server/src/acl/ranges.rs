@@ -9,8 +9,8 @@ use model::history::{
 use model::range::{KeyRangeV1, RangeTxnV1};
 use model::rpc::RpcError;
 
-use super::Subject;
 use super::filter::reads_check;
+use super::{Subject, ZnodePermissions};
 
 /// Requires the permissions for all keys that a transaction may read or write. Leaving out unreadable
 /// keys would not do, because counts and comparisons reveal them too.
@@ -38,6 +38,7 @@ pub(super) fn check_history(subject: &Subject, op: &HistoryOp) -> Result<(), Rpc
             let reads = |resource| subject.allows_some(resource, Access::Read);
             let (resource, is_reader) = match topic {
                 TopicV1::Kv => (Resource::Key, reads(Resource::Key)),
+                TopicV1::Znodes => (Resource::Znode, reads(Resource::Znode)),
                 TopicV1::Catalog => {
                     (Resource::Node, reads(Resource::Node) || reads(Resource::Service))
                 }
@@ -78,6 +79,11 @@ pub(super) fn filter_changes(
             hide(rows, &mut removed, &|row| reads_instance(&row.node, &row.name))
         }
         RowChange::Check(rows) => hide(rows, &mut removed, &|row| reads_check(subject, row)),
+        RowChange::Znode(event) => {
+            let is_visible = ZnodePermissions::new(subject).sees(&event.path);
+            removed |= !is_visible;
+            is_visible
+        }
         RowChange::Details(rows) => {
             hide(rows, &mut removed, &|row| subject.reads(Resource::Service, &row.service))
         }

@@ -12,6 +12,7 @@
 //! | `etcd_auth` | the same for etcd's users and roles |
 //! | `clients` | the same for client leases, and the instances of Nacos and Eureka |
 //! | `connect` | the same for the certificate authority and intentions |
+//! | `znodes` | the same for znodes and ZooKeeper's sessions |
 //! | `result` | how a request has ended |
 
 mod appconfig;
@@ -21,6 +22,7 @@ mod etcd_auth;
 mod operation;
 mod ranges;
 mod result;
+mod znodes;
 
 use std::net::IpAddr;
 use std::sync::Arc;

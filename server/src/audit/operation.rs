@@ -103,6 +103,7 @@ pub(super) fn describe(op: &Op) -> Description {
             combine("catalog.sync", ops.iter().map(describe))
         }
         Op::CoordinateUpdate(update) => ("coordinate.update", node(&update.row.node)),
+        Op::Znode(op) => super::znodes::describe(op),
         Op::ClientLease(op) => clients::describe_lease(op),
         Op::ClientInstances(op) => clients::describe_instances(op),
         Op::LeaseCreate(new) => ("lease.create", registered(&new.registration)),
@@ -181,6 +182,7 @@ pub(super) fn returned_objects(body: &Body) -> Vec<String> {
             LeaseReply::Granted(Some(id)) => vec![clients::lease(LeaseKeyV1::etcd(id))],
             _ => Vec::new(),
         },
+        Body::Znode(reply) => super::znodes::returned_objects(reply),
         Body::PreparedQueryId(id) => vec![object("query", id.to_string())],
         Body::AppConfig(reply) => appconfig::revealed_files(reply),
         Body::Acl(reply) => match &**reply {

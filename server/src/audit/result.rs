@@ -48,6 +48,7 @@ impl AuditResult {
                 let worst = errors.map(Self::of_error).max_by_key(|result| *result == Self::Denied);
                 worst.unwrap_or(Self::Ok)
             }
+            Body::Znode(reply) => super::znodes::result(reply),
             Body::AppConfig(reply) if super::appconfig::is_withheld(reply) => Self::Denied,
             _ => Self::Ok,
         }

@@ -62,6 +62,7 @@ pub(crate) fn config() -> Config {
         autopilot: AutopilotV1::default(),
         connect: None,
         snapshot_schedule: None,
+        znode_services: Vec::new(),
         grpc_port: None,
         acl: crate::config::AclConfig::default(),
         config_entries: crate::config::ConfigEntrySource::default(),

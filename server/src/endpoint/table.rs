@@ -10,6 +10,7 @@ use model::connect::ConnectOp;
 use model::etcd_auth::{EtcdAuthOp, EtcdAuthRead};
 use model::history::HistoryOp;
 use model::rpc::{KvWrite, LockHolders, Op};
+use model::znode::ZnodeOp;
 
 use super::admission::RequestClass;
 use super::family::query;
@@ -215,6 +216,14 @@ pub(crate) fn rule(op: &Op) -> Rule {
             Rule { again: RetryPolicy::Harmless, ..Rule::write() }
         }
         Op::ClientInstances(_) => Rule::read(),
+        Op::Znode(op) => match **op {
+            ZnodeOp::Open { .. } => Rule::write(),
+            // A client whose session cannot be attached would lose its locks.
+            ZnodeOp::Attach { .. } => Rule::session().exempt(),
+            ZnodeOp::Close(_) => Rule::session(),
+            ZnodeOp::Write(_) => Rule { again: RetryPolicy::Harmless, ..Rule::write() },
+            ZnodeOp::Read(_) => Rule::read(),
+        },
         Op::Txn(_) if op.is_write() => Rule::write(),
         Op::Txn(_) => Rule::read(),
         // Agents write their services and the results of checks in batches. A batch may only
@@ -282,6 +291,8 @@ pub(crate) fn need(op: &Op) -> RequiredPermission<'_> {
         Op::Txn(_) | Op::Batch(_) | Op::AgentWrites { .. } => RequiredPermission::ValidToken,
         // These depend on what belongs to a lease, and are checked with `ClientPermissions`.
         Op::ClientLease(_) | Op::ClientInstances(_) => RequiredPermission::ValidToken,
+        // Each read and step is checked with `ZnodePermissions`, and has its own error.
+        Op::Znode(_) => RequiredPermission::ValidToken,
         // Root certificates are public, and load balancers ask for the leader without a token.
         Op::ConnectRoots
         | Op::StatusLeader
@@ -411,6 +422,7 @@ pub(crate) fn is_namespaced(op: &Op) -> bool {
             | Op::LeaseRevoke { .. }
             | Op::ClientLease(_)
             | Op::ClientInstances(_)
+            | Op::Znode(_)
             | Op::AppConfig(_)
             | Op::EtcdAuth(_)
     )

@@ -10,7 +10,8 @@
 //! | module | purpose |
 //! |---|---|
 //! | `timers`, `expiry` | TTLs of sessions and catalog leases: logic and its task |
-//! | `client_leases/` | TTLs of the leases of etcd, Nacos and Eureka |
+//! | `client_leases/` | TTLs of the leases of etcd, Nacos, Eureka and ZooKeeper |
+//! | `znodes/` | deletes containers and expired znodes; shows Dubbo and Curator in the catalog |
 //! | `catalog`, `absence`, `failed_node`, `reconcile` | registers gossip's members in the catalog |
 //! | `servers`, `membership` | adds gossip's servers to Raft: logic and its task |
 //! | `autopilot/` | health of the servers, promotion, removal of dead servers |
@@ -41,6 +42,7 @@ mod schedule;
 mod servers;
 mod timers;
 mod upkeep;
+mod znodes;
 
 #[cfg(test)]
 mod tests;
@@ -63,6 +65,8 @@ pub(crate) use self::coordinates::Coordinates;
 pub(crate) use self::copy_rounds::CopyRounds;
 pub(crate) use self::servers::RecentlyRemoved;
 use self::timers::TtlTimers;
+#[cfg(any(test, fuzzing))]
+pub(crate) use self::znodes::registration;
 use crate::appconfig::SubscriberReports;
 use crate::config::Config;
 use crate::config_entry::ChangeTurns;
@@ -253,6 +257,8 @@ async fn start_epoch_tasks(context: LeaderContext, tasks: Tasks) {
     expiry::begin(&context);
     tasks.spawn_until_stop("session expiry", expiry::run(context.clone()));
     tasks.spawn_until_stop("client leases", client_leases::run(context.clone()));
+    tasks.spawn_until_stop("znode reaper", znodes::reap(context.clone()));
+    tasks.spawn_until_stop("znode services", znodes::mirror(context.clone()));
     tasks.spawn_until_stop("lock queue", lock_queue::run(context.clone()));
     tasks.spawn_until_stop("member reconcile", reconcile::run(context.clone()));
     tasks.spawn_until_stop("autopilot seed", autopilot::seed(context.clone()));
@@ -300,6 +306,7 @@ impl LeaderContext {
                 | Outcome::Bool(_)
                 | Outcome::Txn(Ok(_))
                 | Outcome::RangeTxn(_)
+                | Outcome::Znode(_)
                 | Outcome::AppConfig(_),
             ) => Ok(index),
             (_, Outcome::Rejected(rejection)) => Err(RpcError::Rejected(rejection)),

@@ -10,14 +10,14 @@ use model::row::{
     NodeV1, PreparedQueryV1, RemovedServiceV1, ServiceSettingsV1, ServiceV1, SessionV1,
     TombstoneV1,
 };
-use model::row::{AclUserV1, EtcdAuthRowV1, LockWaiterV1};
+use model::row::{AclUserV1, EtcdAuthRowV1, LockWaiterV1, ZnodeSessionV1};
 use model::wire::{self, Kind};
 use model::{LogIndex, Name, NodeId};
 use serde::{Deserialize, Serialize};
 
 use crate::kv_row::KvRow;
 use crate::state::Space;
-use crate::table::{HistoryRowV1, HistoryTopicV1, Record, Rows};
+use crate::table::{HistoryRowV1, HistoryTopicV1, Record, Rows, ZnodeRow};
 
 /// Defines [`Table`] and [`Row`] from a list of tables and their row types. Methods of both enums
 /// call the [`Record`] implementation of the row type.
@@ -179,6 +179,10 @@ tables! {
     ServiceSettings: ServiceSettings(Arc<ServiceSettingsV1>),
     /// The certificate authority of services.
     ServiceCa: ServiceCa(Arc<model::row::ServiceCaV1>),
+    /// Sessions of ZooKeeper.
+    ZnodeSessions: ZnodeSession(Arc<ZnodeSessionV1>),
+    /// Znodes.
+    Znodes: Znode(ZnodeRow),
 }
 
 /// The nodes and services whose own indexes were raised by a change of the catalog. The indexes of

@@ -54,6 +54,7 @@ impl RunningHash {
             Outcome::Txn(_)
             | Outcome::RangeTxn(_)
             | Outcome::AppConfig(_)
+            | Outcome::Znode(_)
             | Outcome::Rejected(_) => self.bytes(content),
         }
     }
@@ -79,6 +80,10 @@ impl RunningHash {
                 self.number(row.modify_index.0);
                 self.bytes(row.session.as_ref().map_or(&[], |id| &id.0[..]));
             }
+            Some(Row::Znode(row)) => match &change.before {
+                Some(Row::Znode(before)) => row.hash(Some(before), self),
+                _ => row.hash(None, self),
+            },
             Some(row) => {
                 row.encode(buffer);
                 self.bytes(buffer);
@@ -96,6 +101,7 @@ pub(crate) fn encoded_content(outcome: &Outcome) -> Vec<u8> {
         Outcome::Txn(done) => wire::append(buffer(), Kind::SnapshotBlock, done),
         Outcome::RangeTxn(done) => wire::append(Vec::with_capacity(64), Kind::SnapshotBlock, done),
         Outcome::AppConfig(done) => wire::append(buffer(), Kind::SnapshotBlock, done),
+        Outcome::Znode(done) => wire::append(Vec::with_capacity(128), Kind::SnapshotBlock, done),
         Outcome::Rejected(why) => wire::append(buffer(), Kind::SnapshotBlock, why),
     }
 }

@@ -54,5 +54,5 @@ pub use query::{
 };
 pub use state::{Sizes, State};
 pub use table::{AppWriteTarget, ClientLeases, EtcdAuthTables};
-pub use table::{HistoryRowV1, HistoryTopicV1};
+pub use table::{HistoryRowV1, HistoryTopicV1, ZnodeRow, ZnodeTree};
 pub use watch::{Registry, Waiter, WatchKey, WatchedData};

@@ -98,6 +98,8 @@ pub(crate) enum KeptOutcome {
     RangeTxn(Arc<[u8]>),
     /// The results of the configuration centre, as [`encoded_content`].
     AppConfig(Arc<[u8]>),
+    /// The outcome of a command for znodes, as [`encoded_content`].
+    Znode(Arc<[u8]>),
     /// The reason for a rejection, as [`encoded_content`].
     Rejected(Arc<[u8]>),
 }
@@ -111,6 +113,7 @@ impl KeptOutcome {
             Outcome::Txn(_) => Self::Txn(content.into()),
             Outcome::RangeTxn(_) => Self::RangeTxn(content.into()),
             Outcome::AppConfig(_) => Self::AppConfig(content.into()),
+            Outcome::Znode(_) => Self::Znode(content.into()),
             Outcome::Rejected(_) => Self::Rejected(content.into()),
         }
     }
@@ -122,6 +125,7 @@ impl KeptOutcome {
             Self::Txn(content) => Outcome::Txn(decoded(content)),
             Self::RangeTxn(content) => Outcome::RangeTxn(decoded(content)),
             Self::AppConfig(content) => Outcome::AppConfig(decoded(content)),
+            Self::Znode(content) => Outcome::Znode(decoded(content)),
             Self::Rejected(content) => Outcome::Rejected(decoded(content)),
         }
     }
@@ -133,6 +137,7 @@ impl KeptOutcome {
             Self::Txn(content)
             | Self::RangeTxn(content)
             | Self::AppConfig(content)
+            | Self::Znode(content)
             | Self::Rejected(content) => weight_of_content(content),
         }
     }

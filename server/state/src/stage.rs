@@ -9,7 +9,7 @@ use model::command::{
 use model::{DEFAULT_NAMESPACE, LogIndex};
 use sha2::{Digest as _, Sha256};
 
-use crate::apply::keep_live_nodes;
+use crate::apply::{end_restored_sessions, keep_live_nodes};
 use crate::snapshot::{BLOCK_BYTES_MAX, Loader};
 use crate::state::{Space, State};
 
@@ -208,6 +208,7 @@ impl State {
         for name in names {
             if let Some(space) = self.spaces.get_mut(&name) {
                 let space = std::sync::Arc::make_mut(space);
+                end_restored_sessions(space, &self.names, index, then_ms);
                 if let Some(before) = before.get(&name).filter(|_| keeps_live_nodes) {
                     keep_live_nodes(space, before, &self.names, index, then_ms, envelope);
                 }

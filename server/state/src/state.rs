@@ -3,6 +3,7 @@
 use std::sync::{Arc, LazyLock};
 
 use imbl::OrdMap;
+use model::history::TopicV1;
 use model::row::{
     AutopilotV1, CheckV1, ConnectCaV1, KvV1, LeaseV1, NamespaceLimitsV1, NamespaceV1,
     NodeCoordinateV1, NodeV1, ServiceV1, SessionV1,
@@ -19,7 +20,7 @@ use crate::stage::StagedRestore;
 use crate::table::{
     Acl, AppConfig, Checks, ClientTables, ConfigEntries, Coordinates, EtcdAuthTables, History, Kv,
     Leases, LockDelays, LockWaiters, Nodes, PreparedQueries, RemovedServices, Services, Sessions,
-    Tombstones,
+    Tombstones, ZnodeTree,
 };
 
 /// Sizes of some tables, over all namespaces.
@@ -86,6 +87,7 @@ pub(crate) struct Space {
     pub(crate) lock_waiters: Arc<LockWaiters>,
     pub(crate) clients: Arc<ClientTables>,
     pub(crate) service_ca: Option<Arc<model::row::ServiceCaV1>>,
+    pub(crate) znodes: Arc<ZnodeTree>,
     pub(crate) indexes: Indexes,
 }
 
@@ -288,6 +290,16 @@ impl State {
     /// Size of all keys and values of a namespace, in bytes.
     pub fn kv_bytes(&self, namespace: &str) -> u64 {
         self.space(namespace).kv.bytes() as u64
+    }
+
+    /// Returns the znodes and ZooKeeper's sessions of a namespace.
+    pub fn znodes(&self, namespace: &str) -> &ZnodeTree {
+        &self.space(namespace).znodes
+    }
+
+    /// Returns the [revision](model::znode) of the znodes of a namespace.
+    pub fn znode_revision(&self, namespace: &str) -> LogIndex {
+        self.space(namespace).revision(TopicV1::Znodes)
     }
 
     /// Returns the tables of a namespace; empty ones if nothing was ever written in it.

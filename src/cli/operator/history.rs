@@ -27,7 +27,7 @@ The history has the recent changes of a namespace, for streams, reads of the pas
     Command {
         name: "operator history set",
         summary: "Turns the history of a topic on or off, or changes how much it keeps.
-The topic is kv or catalog. Settings that are not given keep their value.
+The topic is kv, catalog or znodes. Settings that are not given keep their value.
 
     muster operator history set -mode=on -max-age=24h -max-bytes=1GiB kv",
         arguments: "<topic>",

@@ -33,6 +33,7 @@
 //! | [`schedule`] | `snapshot_schedule` |
 //! | [`ui`] | `ui_config`: the web UI |
 //! | [`wan`] | several datacenters: the WAN pool and the addresses for other datacenters |
+//! | [`znode_services`] | `znode_services`: Dubbo and Curator in the catalog |
 
 mod access;
 mod acl;
@@ -63,6 +64,7 @@ mod tls;
 mod tunables;
 mod ui;
 mod wan;
+mod znode_services;
 
 use std::path::PathBuf;
 use std::sync::Arc;

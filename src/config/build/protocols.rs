@@ -176,7 +176,7 @@ fn further_listener(
     })
 }
 
-fn namespace(setting: &str, text: &str) -> Result<Name, String> {
+pub(super) fn namespace(setting: &str, text: &str) -> Result<Name, String> {
     let name = text.to_ascii_lowercase();
     model::namespace::check_name(&name).map_err(|error| format!("{setting}: {error}"))?;
     Ok(name.into())

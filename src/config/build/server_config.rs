@@ -8,7 +8,7 @@ use model::row::AutopilotV1;
 use server::ClientLimits;
 
 use super::node::{self, NodeSettings};
-use super::{acl, connect, master_keys, schedule};
+use super::{acl, connect, master_keys, schedule, znode_services};
 use crate::config::tree::Tree;
 
 /// Free disk space in bytes below which a leader refuses writes. The space is enough for pending
@@ -34,6 +34,7 @@ pub(super) fn read(
     let raft_multiplier = raft_multiplier(tree)?;
     let session_grace_period = session_grace_period(tree)?;
     let snapshot_schedule = schedule::read(tree, role.server)?;
+    let znode_services = znode_services::read(tree, role.server)?;
     let connect = connect::read(tree, warnings)?;
     if !role.server {
         return Ok(None);
@@ -64,6 +65,7 @@ pub(super) fn read(
         autopilot: autopilot(tree)?,
         connect,
         snapshot_schedule,
+        znode_services,
         grpc_port: ports.grpc,
         acl: acl::server(tree, node)?,
         master_keys: master_keys::read(tree)?,

@@ -271,6 +271,7 @@ impl World {
             audit: None,
             master_keys: Default::default(),
             snapshot_schedule: None,
+            znode_services: Vec::new(),
         }
     }
 

@@ -31,8 +31,9 @@ async fn list(call: Call) -> Result<ApiResponse, ApiError> {
 
 async fn configure(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.write_options()?;
-    let topic = TopicV1::parse(&call.named("Missing topic")?)
-        .ok_or_else(|| ApiError::BadRequest("The topic must be kv or catalog".to_owned()))?;
+    let topic = TopicV1::parse(&call.named("Missing topic")?).ok_or_else(|| {
+        ApiError::BadRequest("The topic must be kv, catalog or znodes".to_owned())
+    })?;
     let command = parse(topic, &call.json()?).map_err(decode_failed)?;
     let reply = call.write(&options, HistoryOp::Write(command).into()).await?;
     let Body::History(topics) = &reply.body else { return Err(unexpected_reply()) };

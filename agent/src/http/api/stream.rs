@@ -49,6 +49,7 @@ struct LineFormat {
 async fn open(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.options()?;
     let topic = TopicV1::parse(&call.params.text("topic"))
+        .filter(|topic| *topic != TopicV1::Znodes)
         .ok_or_else(|| ApiError::BadRequest("The parameter topic must be kv or catalog".into()))?;
     let prefix = Bytes::copy_from_slice(call.params.bytes("prefix").unwrap_or_default());
     let after = Some(options::min_index(&call.params)?).filter(|index| *index > LogIndex::ZERO);
@@ -165,7 +166,7 @@ impl LineFormat {
         match &change.row {
             RowChange::Key(_) | RowChange::Node(_) => true,
             // Consul's view of an instance is its service and its check.
-            RowChange::Details(_) => false,
+            RowChange::Details(_) | RowChange::Znode(_) => false,
             RowChange::Service(RowVersions { before, after }) => {
                 before.iter().chain(after).any(|row| is_wanted(&row.name))
             }
@@ -204,7 +205,7 @@ impl LineFormat {
                 let write = |json: &mut Json| catalog::check(json, row);
                 self.object(fields, ["check", &row.node, &row.id], &write);
             }
-            RowChange::Details(_) => {}
+            RowChange::Details(_) | RowChange::Znode(_) => {}
         });
         json.into_bytes()
     }

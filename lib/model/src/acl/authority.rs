@@ -32,11 +32,12 @@ pub enum Resource {
     AppConfig,
     AppConfigDraft,
     AppConfigSecret,
+    Znode,
 }
 
 impl Resource {
     /// All resources, in the order of their declaration.
-    pub const ALL: [Resource; 16] = [
+    pub const ALL: [Resource; 17] = [
         Resource::Acl,
         Resource::Agent,
         Resource::Event,
@@ -53,6 +54,7 @@ impl Resource {
         Resource::AppConfig,
         Resource::AppConfigDraft,
         Resource::AppConfigSecret,
+        Resource::Znode,
     ];
 
     /// The name of the resource in rules and in errors.
@@ -74,6 +76,7 @@ impl Resource {
             Resource::AppConfig => "appconfig",
             Resource::AppConfigDraft => "appconfig_draft",
             Resource::AppConfigSecret => "appconfig_secret",
+            Resource::Znode => "znode",
         }
     }
 

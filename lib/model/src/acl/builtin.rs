@@ -30,7 +30,7 @@ const fn reserved(number: u8) -> AclId {
 /// Resources in the built-in policies. Their objects have no names.
 const PLAIN: [&str; 5] = ["acl", "keyring", "operator", "mesh", "peering"];
 /// Resources in the built-in policies. Their objects have names.
-const NAMED: [Resource; 10] = [
+const NAMED: [Resource; 11] = [
     Resource::Agent,
     Resource::Event,
     Resource::Key,
@@ -41,6 +41,7 @@ const NAMED: [Resource; 10] = [
     Resource::AppConfig,
     Resource::AppConfigDraft,
     Resource::AppConfigSecret,
+    Resource::Znode,
 ];
 
 /// Returns rules that give this level for everything, in all namespaces.

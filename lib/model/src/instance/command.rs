@@ -70,7 +70,8 @@ pub struct InstanceRegistrationV1 {
     pub service: Name,
     /// The lease, which is created if it is missing. The instances **replace** all that it has of
     /// this service, so an empty list removes these. Instances of other leases move to this one.
-    /// With `None`, the instances stay until they are deregistered, and replace no others.
+    /// With `None`, the instances stay until they are deregistered, and replace no others. A session of
+    /// ZooKeeper must exist and keeps its TTL, and its instances replace no others either.
     pub lease: Option<InstanceLeaseV1>,
     /// The instances.
     pub instances: Vec<NewInstanceV1>,

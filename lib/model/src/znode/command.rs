@@ -117,10 +117,10 @@ impl ZnodeStepV1 {
 /// Content of [`Outcome::Znode`](crate::command::Outcome::Znode).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ZnodeOutcomeV1 {
-    /// A session was opened or attached at this revision.
-    Attached(SessionTicketV1, LogIndex),
-    /// A session was closed, which led to this revision.
-    Closed(LogIndex),
+    /// A session was opened or attached.
+    Attached(SessionTicketV1),
+    /// A session was closed.
+    Closed,
     /// A write has used up its number.
     Written(WriteOutcomeV1),
     /// Nothing was changed.

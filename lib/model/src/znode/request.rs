@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     SessionLossV1, SessionTicketV1, WriteOutcomeV1, ZnodeAclV1, ZnodeCallerV1, ZnodeErrorV1,
-    ZnodeStepV1,
+    ZnodeOutcomeV1, ZnodeStepV1,
 };
 use crate::id::{LogIndex, Name};
 use crate::row::{ZnodeStatV1, ZnodeV1};
@@ -157,7 +157,7 @@ pub struct ZnodeTotals {
 pub struct ZnodePage {
     /// The znode. Its ACL has no hashes.
     pub znode: ZnodeV1,
-    /// Whether the data is left out, because the token may only read znodes below this one.
+    /// Whether data and ACL are left out, because the token may only read znodes below this one.
     pub is_data_hidden: bool,
     /// Names and stats of children, sorted by name.
     pub children: Vec<(Name, ZnodeStatV1)>,
@@ -175,6 +175,17 @@ impl ZnodeOp {
 impl From<ZnodeOp> for Op {
     fn from(op: ZnodeOp) -> Self {
         Op::Znode(Box::new(op))
+    }
+}
+
+impl From<ZnodeOutcomeV1> for ZnodeReply {
+    fn from(outcome: ZnodeOutcomeV1) -> Self {
+        match outcome {
+            ZnodeOutcomeV1::Attached(ticket) => Self::Attached(ticket),
+            ZnodeOutcomeV1::Closed => Self::Closed,
+            ZnodeOutcomeV1::Written(outcome) => Self::Written(vec![outcome]),
+            ZnodeOutcomeV1::Lost(loss) => Self::Lost(loss),
+        }
     }
 }
 

@@ -38,6 +38,7 @@ mod config_entry;
 mod namespace;
 mod range;
 mod users;
+mod znodes;
 
 const LIMIT: usize = 1 << 16;
 
@@ -446,6 +447,7 @@ fn written() -> BTreeMap<String, Vec<u8>> {
         .chain(config_entry::ops())
         .chain(namespace::ops())
         .chain(clients::ops())
+        .chain(znodes::ops())
         .chain(range::ops())
         .chain(appconfig::ops())
     {
@@ -469,6 +471,7 @@ fn written() -> BTreeMap<String, Vec<u8>> {
         .chain(config_entry::bodies())
         .chain(namespace::bodies())
         .chain(clients::bodies())
+        .chain(znodes::bodies())
         .chain(range::bodies())
         .chain(appconfig::bodies())
     {
@@ -495,6 +498,7 @@ fn written() -> BTreeMap<String, Vec<u8>> {
         .chain(config_entry::commands())
         .chain(namespace::commands())
         .chain(clients::commands())
+        .chain(znodes::commands())
         .chain(range::commands())
         .chain(appconfig::commands());
     for (name, command) in commands {

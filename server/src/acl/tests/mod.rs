@@ -14,6 +14,7 @@ mod secrets;
 mod tokens;
 mod users;
 mod validation;
+mod znodes;
 
 use std::sync::Arc;
 

@@ -218,6 +218,8 @@ fn expected(op: &Op) -> (Needs, Option<Op>) {
         Op::Connect(_) => return (Needs::Token, None),
         // The module `clients` tests these, which the chain of examples leaves out.
         Op::ClientLease(_) | Op::ClientInstances(_) => return (Needs::Token, None),
+        // The module `znodes` tests this family.
+        Op::Znode(_) => return (Needs::Token, None),
         Op::NamespaceWrite(_) => {
             let put = model::range::RangeStepV1::Put(model::range::RangePutV1::new("a", "v"));
             (Needs::Write, Op::RangeTxn(model::range::RangeTxnV1::of(put).into()))

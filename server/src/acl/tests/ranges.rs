@@ -101,7 +101,7 @@ async fn changes_and_past_keys_are_filtered() {
     let deleted = apply(&stage, Command::KvV1(KvCommandV1::DeleteTree("a/".into())));
     [(1, "web"), (1, "db"), (2, "web")].into_iter().for_each(|(n, name)| register(&stage, n, name));
     let mut seen = Vec::new();
-    for topic in TopicV1::ALL {
+    for topic in [TopicV1::Kv, TopicV1::Catalog] {
         let read = HistoryOp::Changes(ChangesRead::new(topic, after));
         let Body::Changes(batch) = body(&stage, "token", read.into()).await else {
             panic!("changes")
@@ -117,7 +117,7 @@ async fn changes_and_past_keys_are_filtered() {
             RowChange::Check(rows) => {
                 format!("{} {}", rows.latest().expect("a row").id, rows.after.is_some())
             }
-            RowChange::Details(rows) => panic!("{rows:?}"),
+            RowChange::Details(_) | RowChange::Znode(_) => panic!("{change:?}"),
         }));
     }
     // The check `up` has moved to `db`, so for this token it is gone.

@@ -8,6 +8,7 @@
 //! | `query` | prepared queries, see [`crate::query`] |
 //! | `namespace` | the namespaces of requests; changes of namespaces |
 //! | `range` | transactions on ranges of keys; the history |
+//! | `znodes` | writes of znodes; ZooKeeper's sessions |
 //! | `archive` | operations with bodies: saving and restoring the state |
 //! | `certificate` | the certificate authority, for agents and services |
 //! | `connect` | reads and writes of the authority and of intentions |
@@ -23,3 +24,4 @@ pub(super) mod namespace;
 mod operator;
 pub(super) mod query;
 pub(super) mod range;
+mod znodes;

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use model::LogIndex;
 use model::command::Command;
-use model::history::{ChangesRead, HistoryCommandV1, HistoryModeV1, HistoryOp, HistorySettingsV1};
+use model::history::{
+    ChangesRead, HistoryCommandV1, HistoryModeV1, HistoryOp, HistorySettingsV1, TopicV1,
+};
 use model::range::{REQUEST_BYTES_MAX, RangeRejectionV1, RangeTxnV1};
 use model::rpc::{Body, Op, RpcError};
 
@@ -19,8 +21,16 @@ const SKIP_INTERVAL: Duration = Duration::from_secs(1);
 pub(in crate::endpoint) fn check_limits(op: &Op) -> Result<(), RpcError> {
     match op.unordered() {
         Op::RangeTxn(txn) => Ok(txn.validate()?),
+        Op::Znode(op) => super::znodes::check_limits(op),
         Op::History(op) => match &**op {
             HistoryOp::Changes(read) => Ok(check_ranges(read)?),
+            HistoryOp::Write(HistoryCommandV1::Configure {
+                topic: TopicV1::Znodes,
+                mode: Some(HistoryModeV1::Off | HistoryModeV1::Forbidden),
+                ..
+            }) => {
+                Err(rejected("the history of znodes cannot be turned off, because watches need it"))
+            }
             HistoryOp::Write(HistoryCommandV1::Configure { age_ms_max, bytes_max, .. }) => {
                 HistorySettingsV1::check(*age_ms_max, *bytes_max).map_err(rejected)
             }

@@ -6,10 +6,12 @@
 //! | `appconfig` | further steps of reads of the configuration centre |
 //! | `rounds` | confirmations and read indexes that concurrent reads share |
 //! | `wakes` | statistics of wake-ups |
+//! | `znodes` | reads of znodes |
 
 mod appconfig;
 pub(super) mod rounds;
 pub(super) mod wakes;
+mod znodes;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -20,6 +22,7 @@ use model::LogIndex;
 use model::history::HistoryOp;
 use model::instance::{CatalogInstance, InstanceOp, InstanceRead};
 use model::rpc::{Body, Meta, Op, Reply, Request, RpcError, RpcResult};
+use model::znode::ZnodeOp;
 use state::{QueryResult, State, query, query_revisions, watch_keys};
 use tokio::time::Instant;
 
@@ -47,8 +50,12 @@ impl Endpoint {
         progress: &mut ReadProgress,
         entered: &mut AdmittedRequest,
     ) -> RpcResult {
-        if self.is_behind(&request.op) {
-            Box::pin(self.catch_up()).await?;
+        match self.missing_index(&request.op) {
+            None => {}
+            Some(index) if matches!(request.op, Op::Znode(_)) => {
+                Box::pin(self.catch_up_with(index)).await?;
+            }
+            Some(_) => Box::pin(self.catch_up()).await?,
         }
         if request.min_index == LogIndex::ZERO {
             self.confirm(confirm).await?;
@@ -128,8 +135,8 @@ impl Endpoint {
         }
     }
 
-    /// Whether a read names an index that this server must have applied, and has not.
-    fn is_behind(&self, op: &Op) -> bool {
+    /// Returns the index that this server must have applied for a read, if it has not.
+    fn missing_index(&self, op: &Op) -> Option<LogIndex> {
         let not_before = match op {
             Op::AtIndex { index, .. } => *index,
             Op::History(op) => match &**op {
@@ -140,9 +147,14 @@ impl Endpoint {
                 InstanceOp::Read { not_before, .. } => not_before,
                 InstanceOp::Write(..) => LogIndex::ZERO,
             },
+            Op::Znode(op) => match &**op {
+                ZnodeOp::Read(reads) => reads.not_before,
+                _ => LogIndex::ZERO,
+            },
             op => appconfig::file_read(op).map_or(LogIndex::ZERO, |(_, not_before)| not_before),
         };
-        not_before > LogIndex::ZERO && not_before > self.parts.consensus.state().applied()
+        Some(not_before)
+            .filter(|it| *it > LogIndex::ZERO && *it > self.parts.consensus.state().applied())
     }
 
     pub(super) async fn confirm(&self, confirm: ReadConfirmation) -> Result<(), RpcError> {
@@ -265,6 +277,12 @@ fn look_for(subject: &Subject, state: &State, request: &Request) -> Result<Query
         namespace::require(state, &request.namespace)?;
         let is_visible = |it: &CatalogInstance| it.is_readable(|of, name| subject.reads(of, name));
         return Ok(state.clients(&request.namespace).page(after.as_ref(), &is_visible));
+    }
+    if let Op::Znode(op) = &request.op
+        && let ZnodeOp::Read(reads) = &**op
+    {
+        namespace::require(state, &request.namespace)?;
+        return Ok(znodes::look(subject, state, &request.namespace, reads));
     }
     if let Op::KvKeys { prefix, .. } = request.op.unordered()
         && acl::needs_whole_keys(subject, &request.op)

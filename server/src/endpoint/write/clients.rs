@@ -14,7 +14,7 @@ use model::command::Command;
 use model::instance::{CHANGES_MAX, InstanceChangeV1, InstanceCommandV1, METADATA_BYTES_MAX};
 use model::row::{ClientKindV1, ClientLeaseV1, InstanceKeyV1, LeaseKeyV1};
 use model::rpc::{Body, RpcError};
-use model::{AclId, LogIndex, Name};
+use model::{LogIndex, Name};
 use state::{ChangeVerdict, State, Table};
 
 use super::{WriteScope, session};
@@ -116,7 +116,7 @@ impl Endpoint {
         };
         if !late.is_empty() {
             // The stamp of a retry may stand for other leases.
-            let frame = WriteScope { retry: None, ..*frame };
+            let frame = frame.without_retry();
             self.propose_lease(&frame, ClientLeaseCommandV1::Revive(late)).await?;
         }
         // Look again, because a lease may have ended meanwhile.
@@ -180,8 +180,11 @@ impl Endpoint {
         if changes.len() > CHANGES_MAX {
             return Err(rejected(format!("more than {CHANGES_MAX} changes of instances at once")));
         }
+        if kind == Some(ClientKindV1::ZooKeeper) {
+            return Err(rejected("only the leader registers the instances of znodes"));
+        }
         // Repeating the changes is harmless, and a retry may need others of them.
-        let frame = &WriteScope { retry: None, ..*frame };
+        let frame = &frame.without_retry();
         self.parts.consensus.confirm_lease().await?;
         let state = self.parts.consensus.state();
         let mut index = state.applied();
@@ -218,10 +221,6 @@ impl Endpoint {
 impl WriteScope<'_> {
     fn permissions<'a>(&'a self, state: &'a State) -> ClientPermissions<'a> {
         ClientPermissions { subject: self.subject, state, namespace: self.namespace }
-    }
-
-    fn accessor(&self) -> Option<AclId> {
-        self.subject.identity().map(|identity| identity.accessor)
     }
 
     /// Returns what a change would do. Fails if it is invalid, forbidden, or beyond a limit.

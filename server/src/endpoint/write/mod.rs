@@ -29,7 +29,8 @@ use model::command::{
 };
 use model::instance::InstanceOp;
 use model::rpc::{Body, CoordinateUpdate, Op, Request, RpcError, RpcResult};
-use model::{LogIndex, Name, NodeId, SessionId};
+use model::znode::ZnodeReply;
+use model::{AclId, LogIndex, Name, NodeId, SessionId};
 
 use super::family::acl::actor;
 use super::table::{may_be_batched, need};
@@ -48,6 +49,19 @@ pub(super) struct WriteScope<'a> {
     pub(super) retry: Option<RetryV1>,
     /// If an agent sent the write, the id of its node.
     agent: Option<NodeId>,
+}
+
+impl WriteScope<'_> {
+    /// Returns the accessor id of the token. `None` if ACLs are disabled.
+    pub(super) fn accessor(&self) -> Option<AclId> {
+        self.subject.identity().map(|identity| identity.accessor)
+    }
+
+    /// Returns the same scope for a write of several log entries, because a retry stamp is only valid
+    /// for one.
+    pub(super) fn without_retry(&self) -> Self {
+        Self { retry: None, ..*self }
+    }
 }
 
 impl Endpoint {
@@ -177,6 +191,7 @@ impl Endpoint {
             }
             Op::NamespaceWrite(command) => self.write_namespace(frame, command).await,
             Op::EtcdAuth(op) => Box::pin(self.write_etcd_auth(frame, op)).await,
+            Op::Znode(op) => Box::pin(self.write_znodes(frame, op)).await,
             Op::ClientLease(op) => Box::pin(self.client_lease(frame, op)).await,
             Op::ClientInstances(op) => match &**op {
                 InstanceOp::Write(kind, changes) => {
@@ -211,8 +226,7 @@ impl Endpoint {
             let text = format!("a batch of {} operations exceeds {BATCH_MAX}", ops.len());
             return Err(rejected(text));
         }
-        // A retry stamp is only valid for a single log entry.
-        let frame = &WriteScope { retry: None, ..*frame };
+        let frame = &frame.without_retry();
         let each = ops.iter().map(|op| async move {
             if !may_be_batched(op) {
                 return Err(rejected("this operation is not allowed in a batch"));
@@ -352,6 +366,7 @@ fn body_of(outcome: Outcome) -> Result<Body, RpcError> {
         Outcome::AppConfig(outcome) => {
             Ok(AppReply::Written { outcome: *outcome, problems: Vec::new() }.into())
         }
+        Outcome::Znode(outcome) => Ok(ZnodeReply::from(*outcome).into()),
         Outcome::Rejected(rejection) => Err(RpcError::Rejected(rejection)),
     }
 }

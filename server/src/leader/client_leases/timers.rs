@@ -20,7 +20,7 @@ use tokio::time::Instant;
 use crate::leader::timers::{TICK, TimerClock};
 use crate::planted::{Bug, planted};
 
-/// Time that a new leader adds for the leases of instances, in milliseconds. After an outage, agents
+/// Time that a new leader adds for all leases but etcd's, in milliseconds. After an outage, agents
 /// need a few seconds to find the servers again.
 pub(super) const RECONNECT_MS: u64 = 10_000;
 
@@ -33,7 +33,7 @@ const COMMAND_ROWS_MAX: usize = 1_024;
 /// Maximum number of rows that the commands of one tick remove.
 const TICK_ROWS_MAX: usize = 4 * COMMAND_ROWS_MAX;
 
-/// A lease of etcd with keys needs a command of its own, because its end is one revision. It counts
+/// A lease with keys or znodes needs a command of its own, because its end is one revision. It counts
 /// as this many rows, which limits the commands of a tick to 256.
 const OWN_COMMAND_ROWS: usize = TICK_ROWS_MAX / 256;
 
@@ -106,7 +106,8 @@ impl LeaseTimers {
         let mut spaces = BTreeMap::<Name, SpaceTimers>::new();
         for namespace in state.namespaces() {
             for row in state.clients(namespace).leases().changed_after(LogIndex::ZERO) {
-                let reconnect_ms = if row.key.kind.has_instances() { RECONNECT_MS } else { 0 };
+                let reconnect_ms =
+                    if row.key.kind == ClientKindV1::Etcd { 0 } else { RECONNECT_MS };
                 // The client of an overdue lease may have returned during the outage.
                 let start_ms = reconnect_ms + if row.is_overdue { row.ttl_ms } else { 0 };
                 spaces.entry(Name::clone(namespace)).or_default().start(row, start_ms);

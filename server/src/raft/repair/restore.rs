@@ -243,6 +243,7 @@ impl Node {
                 | Outcome::Bool(_)
                 | Outcome::Txn(_)
                 | Outcome::RangeTxn(_)
+                | Outcome::Znode(_)
                 | Outcome::AppConfig(_),
             ) => Ok(index),
             (_, Outcome::Rejected(reason)) => Err(RpcError::Rejected(reason)),

@@ -172,7 +172,10 @@ fn is_urgent(command: &Command, is_stamped: bool) -> bool {
         Command::SessionCreateV1(_) | Command::SessionDestroyV1(_) => true,
         // These commands have no retry stamps either. They are not urgent, because there can be
         // many of them, and they can be large.
-        Command::NodeWriteV1(_) | Command::RestoreChunkV1(_) | Command::InstancesV1(_) => false,
+        Command::NodeWriteV1(_)
+        | Command::RestoreChunkV1(_)
+        | Command::InstancesV1(_)
+        | Command::ZnodeV1(_) => false,
         _ => !is_stamped,
     }
 }

@@ -12,6 +12,7 @@ use model::instance::{InstanceChangeV1, InstanceCommandV1};
 use model::range::{RangeStepV1, RangeTxnV1};
 use model::row::{LeaseKeyV1, Status};
 use model::txn::{KvVerbV1, TxnOpV1};
+use model::znode::ZnodeCommandV1;
 use state::State;
 
 /// Maximum number of commands that can be applied in about a millisecond. Also limits the services
@@ -19,7 +20,8 @@ use state::State;
 const COMMANDS_MAX: usize = 64;
 /// Like [`COMMANDS_MAX`], if each command writes a single key, which takes much less time.
 const KEYS_MAX: usize = 512;
-/// Maximum number of comparisons and steps of a transaction on ranges that is applied quickly.
+/// Maximum number of comparisons and steps of a transaction on ranges or znodes that is applied
+/// quickly.
 const RANGE_STEPS_MAX: usize = 8;
 /// Maximum number of locks and prepared queries of a session that can be ended quickly.
 const OWNED_MAX: usize = 8;
@@ -39,6 +41,9 @@ pub(super) fn takes_long<'a>(
             count += 1;
             let writes_one_key = match &envelope.command {
                 Command::RangeTxnV1(txn) => txn.success.len().max(txn.failure.len()) <= 1,
+                Command::ZnodeV1(write) => {
+                    matches!(&**write, ZnodeCommandV1::Write { steps, .. } if steps.len() <= 1)
+                }
                 command => matches!(command, Command::KvV1(_)),
             };
             if !writes_one_key {
@@ -72,6 +77,14 @@ fn changes_few_rows(envelope: &EnvelopeV1, state: &State) -> bool {
         ),
         Command::ClientLeaseV1(write) => matches!(**write, ClientLeaseCommandV1::Grant { .. }),
         Command::InstancesV1(write) => registers_one(write, &envelope.namespace, state),
+        Command::ZnodeV1(write) => match &**write {
+            ZnodeCommandV1::Open { .. } | ZnodeCommandV1::Attach { .. } => true,
+            ZnodeCommandV1::Write { steps, .. } => steps.len() <= RANGE_STEPS_MAX,
+            ZnodeCommandV1::Close(session) => {
+                state.znodes(&envelope.namespace).ephemerals_of(session.id).nth(OWNED_MAX).is_none()
+            }
+            ZnodeCommandV1::Reap(_) => false,
+        },
         Command::SessionCreateV1(_) | Command::TickV1 => true,
         _ => false,
     }

@@ -24,6 +24,7 @@ mod register;
 mod removed_service;
 mod session;
 mod txn;
+mod znodes;
 
 use std::sync::Arc;
 
@@ -33,6 +34,7 @@ use model::{DEFAULT_NAMESPACE, LeaseId, LogIndex, Name};
 
 pub use self::clients::ChangeVerdict;
 pub(crate) use self::clients::judge;
+pub(crate) use self::znodes::end_restored_sessions;
 use crate::change::{Change, Changes, RaisedIndexes, Row, Table};
 use crate::hash::{RunningHash, encoded_content};
 use crate::intern::Interner;
@@ -250,6 +252,7 @@ impl<'a> ApplyContext<'a> {
             Command::HistoryV1(command) => self.history(*command),
             Command::ClientLeaseV1(command) => Ok(self.client_lease(command)),
             Command::InstancesV1(command) => Ok(self.instances(command, envelope.wall_ms)),
+            Command::ZnodeV1(command) => Ok(self.znodes(command, envelope.wall_ms)),
             Command::AppConfigV1(command) => self.appconfig(command, envelope.wall_ms),
             Command::TombstoneReapV1(_)
             | Command::TickV1

@@ -44,10 +44,12 @@ impl<'a> ClientReader<'a> {
         &self.0.clients.leases
     }
 
-    /// Returns the keys of a lease, in order.
+    /// Returns the keys of a lease, or the paths of its znodes, in order.
     pub fn keys_of(self, lease: LeaseKeyV1) -> impl Iterator<Item = &'a Bytes> {
-        let has_keys = !lease.kind.has_instances();
-        self.0.kv.of_lease(lease.id).take_while(move |_| has_keys)
+        let id_if = |kind| (lease.kind == kind).then_some(lease.id);
+        let keys = id_if(ClientKindV1::Etcd).map(|id| self.0.kv.of_lease(id));
+        let paths = id_if(ClientKindV1::ZooKeeper).map(|id| self.0.znodes.ephemerals_of(id));
+        keys.into_iter().flatten().chain(paths.into_iter().flatten())
     }
 
     /// Returns the instances of a lease.
@@ -59,6 +61,11 @@ impl<'a> ClientReader<'a> {
     /// Returns the number of instances with details.
     pub fn instance_count(self) -> usize {
         self.0.clients.details.count()
+    }
+
+    /// Returns the details of all instances that have some.
+    pub fn all_details(self) -> impl Iterator<Item = &'a Arc<InstanceDetailsV1>> {
+        self.0.clients.details.iter()
     }
 
     /// Returns the details of an instance.

@@ -153,6 +153,7 @@ fn watched(op: &Op) -> Vec<WatchedData> {
         | Op::EventFire(_)
         | Op::AgentCertificate(_)
         | Op::ClientLease(_)
+        | Op::Znode(_)
         | Op::LeaseCreate(_)
         | Op::LeaseRenew { .. }
         | Op::LeaseRevoke { .. }

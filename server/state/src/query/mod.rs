@@ -145,6 +145,7 @@ pub fn query(state: &State, namespace: &str, op: &Op) -> Option<QueryResult> {
         | Op::EventFire(_)
         | Op::AgentCertificate(_)
         | Op::ClientLease(_)
+        | Op::Znode(_)
         | Op::LeaseCreate(_)
         | Op::LeaseRenew { .. }
         | Op::LeaseRevoke { .. }

@@ -31,3 +31,4 @@ mod sessions;
 mod snapshots;
 mod txn;
 mod wake;
+mod znodes;

@@ -319,7 +319,7 @@ fn changed_keys(update: &FeedUpdate) -> Vec<InstanceKeyV1> {
             RowChange::Details(rows) => {
                 keys.extend(rows.latest().map(|it| folded_key(&it.key.node, &it.key.id)));
             }
-            RowChange::Key(_) => {}
+            RowChange::Key(_) | RowChange::Znode(_) => {}
         }
     }
     keys

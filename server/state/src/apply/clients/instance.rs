@@ -68,7 +68,7 @@ impl ApplyContext<'_> {
         registration: &InstanceRegistrationV1,
         wall_ms: u64,
     ) {
-        if let Some(lease) = registration.lease.filter(|_| !registration.instances.is_empty()) {
+        if let Some(lease) = plan::stored_lease(kind, registration) {
             let key = LeaseKeyV1 { kind, id: lease.id };
             let old = self.space.clients.leases.get(key);
             let create_index = old.map_or(self.index, |old| old.create_index);
@@ -214,7 +214,8 @@ impl ApplyContext<'_> {
     pub(in crate::apply) fn remove_vacated(&mut self) {
         for old in std::mem::take(&mut self.left_details) {
             let details = &self.space.clients.details;
-            if let Some(lease) = old.lease_key().filter(|it| details.of_lease(*it).next().is_none())
+            if let Some(lease) = old.lease_key().filter(|lease| lease.kind.has_instances())
+                && details.of_lease(lease).next().is_none()
             {
                 self.end_client_lease(lease);
             }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use model::client_lease::ClientLeaseCommandV1;
 use model::command::Outcome;
-use model::row::{ClientLeaseV1, InstanceDetailsV1, InstanceKeyV1, LeaseKeyV1};
+use model::row::{ClientKindV1, ClientLeaseV1, InstanceDetailsV1, InstanceKeyV1, LeaseKeyV1};
 
 use crate::apply::ApplyContext;
 use crate::change::Table;
@@ -57,7 +57,7 @@ impl ApplyContext<'_> {
     }
 
     /// Stores a lease. If it becomes or stops being overdue, updates the checks of its instances.
-    pub(super) fn put_client_lease(&mut self, row: ClientLeaseV1) {
+    pub(in crate::apply) fn put_client_lease(&mut self, row: ClientLeaseV1) {
         let (key, is_overdue, row) = (row.key, row.is_overdue, Arc::new(row));
         let before = self.space.clients_mut().leases.put(Arc::clone(&row));
         let has_flipped = before.as_ref().is_some_and(|old| old.is_overdue != is_overdue);
@@ -75,21 +75,25 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Ends a lease, and deletes its keys in order or its instances. Returns whether it existed.
-    pub(super) fn end_client_lease(&mut self, key: LeaseKeyV1) -> bool {
+    /// Ends a lease, and deletes its keys in order, its znodes and its instances. Returns whether it
+    /// existed.
+    pub(in crate::apply) fn end_client_lease(&mut self, key: LeaseKeyV1) -> bool {
         if self.space.clients.leases.get(key).is_none() {
             return false;
         }
         let before = self.space.clients_mut().leases.remove(key);
         self.raise(Table::ClientLeases);
         self.changed(before, None, None);
-        if key.kind.has_instances() {
-            let instances = self.instances_of_lease(key);
-            instances.iter().for_each(|gone| self.remove_service(&gone.node, &gone.id));
-        } else {
-            let keys: Vec<Bytes> = self.space.kv.of_lease(key.id).cloned().collect();
-            keys.iter().for_each(|gone| self.delete_key(gone));
+        match key.kind {
+            ClientKindV1::Etcd => {
+                let keys: Vec<Bytes> = self.space.kv.of_lease(key.id).cloned().collect();
+                keys.iter().for_each(|gone| self.delete_key(gone));
+            }
+            ClientKindV1::ZooKeeper => self.remove_znode_session(key.id),
+            ClientKindV1::Nacos | ClientKindV1::Eureka => {}
         }
+        let instances = self.instances_of_lease(key);
+        instances.iter().for_each(|gone| self.remove_service(&gone.node, &gone.id));
         true
     }
 

@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use model::catalog::compare::{IgnoredParts, same_check, same_service};
 use model::catalog::protection::METADATA_KEY;
 use model::instance::{
-    InstanceChangeV1, InstanceEditV1, InstanceRegistrationV1, METADATA_BYTES_MAX, NewInstanceV1,
-    metadata_bytes,
+    InstanceChangeV1, InstanceEditV1, InstanceLeaseV1, InstanceRegistrationV1, METADATA_BYTES_MAX,
+    NewInstanceV1, metadata_bytes,
 };
 use model::row::{
     CheckV1, ClientKindV1, InstanceDetailsV1, InstanceKeyV1, InstanceOverrideV1, LeaseKeyV1,
@@ -43,7 +43,7 @@ pub(crate) fn judge(
     change: &InstanceChangeV1,
 ) -> ChangeVerdict {
     let needed_if = |exists| if exists { ChangeVerdict::Needed } else { ChangeVerdict::Missing };
-    let client = kind.filter(|kind| kind.has_instances());
+    let client = kind.filter(|kind| *kind != ClientKindV1::Etcd);
     let judged = match (change, client) {
         (InstanceChangeV1::Register(registration), Some(kind)) => {
             judge_registration(space, kind, registration)
@@ -97,6 +97,10 @@ fn judge_registration(
     kind: ClientKindV1,
     registration: &InstanceRegistrationV1,
 ) -> Result<ChangeVerdict, ChangeVerdict> {
+    let session = registration.lease.filter(|_| kind == ClientKindV1::ZooKeeper);
+    if session.is_some_and(|session| space.znodes.session(session.id).is_none()) {
+        return Err(ChangeVerdict::Missing);
+    }
     let mut is_stored = replaced(space, kind, registration).is_empty();
     for new in &registration.instances {
         let old = own_details(space, Some(kind), &new.key)?;
@@ -108,13 +112,21 @@ fn judge_registration(
                 *old == registered(kind, registration, new, Some(old)) && has_rows(space, old, new)
             });
     }
-    let lease = registration.lease.filter(|_| !registration.instances.is_empty());
-    let has_lease = lease.is_none_or(|new| {
+    let has_lease = stored_lease(kind, registration).is_none_or(|new| {
         let old = space.clients.leases.get(LeaseKeyV1 { kind, id: new.id });
         old.is_some_and(|old| (old.ttl_ms, old.grace_ms) == (new.ttl_ms, new.grace_ms))
     });
     let is_unchanged = has_lease && (is_stored || is_outdated(space, kind, registration));
     Ok(if is_unchanged { ChangeVerdict::Unchanged } else { ChangeVerdict::Needed })
+}
+
+/// Returns the lease that a registration creates or stores again. A session of ZooKeeper only gets
+/// further instances, and stays as it is.
+pub(super) fn stored_lease(
+    kind: ClientKindV1,
+    registration: &InstanceRegistrationV1,
+) -> Option<InstanceLeaseV1> {
+    registration.lease.filter(|_| kind.has_instances() && !registration.instances.is_empty())
 }
 
 /// Whether the service and the checks of an instance are those that follow from its details.
@@ -133,13 +145,16 @@ fn has_rows(space: &Space, details: &InstanceDetailsV1, new: &NewInstanceV1) -> 
         && (!details.is_taken_out() || has(maintenance_check(details)))
 }
 
-/// Returns the instances that the lease of a registration has of its service, in lower case.
+/// Returns the instances that the lease of a registration has of its service, in lower case. Those
+/// of a session of ZooKeeper are independent of each other, and are left out.
 fn in_lease<'a>(
     space: &'a Space,
     kind: ClientKindV1,
     registration: &InstanceRegistrationV1,
 ) -> Vec<&'a InstanceKeyV1> {
-    let Some(lease) = registration.lease else { return Vec::new() };
+    let Some(lease) = registration.lease.filter(|_| kind.has_instances()) else {
+        return Vec::new();
+    };
     let lease = LeaseKeyV1 { kind, id: lease.id };
     space.clients.details.of_registration(lease, fold(&registration.service)).collect()
 }

@@ -1,7 +1,7 @@
 //! Keeps the instances with a client lease when a snapshot is restored. Their clients are still
 //! running, and those of Nacos would not notice that an instance is missing.
 //!
-//! The leases of etcd are those of the snapshot, like the keys.
+//! The leases of etcd are those of the snapshot, like the keys. ZooKeeper's sessions end.
 
 use model::row::{ClientLeaseV1, InstanceDetailsV1, InstanceKeyV1, NodeV1, ServiceV1};
 

@@ -35,6 +35,10 @@ impl InstanceDetails {
         self.rows.len()
     }
 
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Arc<InstanceDetailsV1>> {
+        self.rows.values()
+    }
+
     pub(crate) fn get(&self, key: &InstanceKeyV1) -> Option<&Arc<InstanceDetailsV1>> {
         self.rows.get(key)
     }

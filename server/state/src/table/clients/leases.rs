@@ -67,9 +67,9 @@ impl ClientLeases {
         self.rows.iter().flat_map(|rows| rows.values())
     }
 
-    /// Whether there is a lease with instances.
+    /// Whether there is a lease that exists for its instances.
     pub(crate) fn has_instances(&self) -> bool {
-        self.total() > self.count(ClientKindV1::Etcd)
+        ClientKindV1::ALL.into_iter().any(|kind| kind.has_instances() && self.count(kind) > 0)
     }
 
     pub(crate) fn put(&mut self, row: Arc<ClientLeaseV1>) -> Option<Arc<ClientLeaseV1>> {

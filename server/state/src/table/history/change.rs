@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use model::history::{RowChange, RowVersions, TopicV1};
 use model::row::{CheckV1, InstanceDetailsV1, InstanceKeyV1, NodeV1, ServiceV1};
+use model::znode::{ZnodeEventKindV1, ZnodeEventV1};
 use model::{LogIndex, Name, wire};
 use serde::{Deserialize, Serialize};
 
@@ -12,7 +13,7 @@ use crate::change::{Change, Row};
 use crate::fold::fold;
 use crate::kv_row::KvRow;
 use crate::state::Space;
-use crate::table::fold_key;
+use crate::table::{ZnodeRow, fold_key};
 
 /// Bytes that each change counts in addition to its row. Sizes decide which changes are kept, so
 /// this number and [`KeptChange::new`] can never change.
@@ -26,6 +27,8 @@ pub(crate) enum TopicRowV1 {
     Service(Arc<ServiceV1>),
     Check(Arc<CheckV1>),
     Details(Arc<InstanceDetailsV1>),
+    /// Stands for a change of a znode, as the row before it. Watches need no more than the event.
+    Znode(Arc<ZnodeEventV1>),
 }
 
 /// The key of a [`TopicRowV1`]. Names are in lower case; those of nodes come first.
@@ -36,6 +39,8 @@ pub(super) enum TopicKeyV1 {
     Service(Name, Name),
     Check(Name, Name),
     Details(InstanceKeyV1),
+    /// Events of znodes are not linked with each other, so they need no key.
+    Znode,
 }
 
 /// A change in memory. The row after it costs only a pointer, because the table or a later change
@@ -79,12 +84,14 @@ impl TopicRowV1 {
             Self::Service(row) => TopicKeyV1::Service(fold(&row.node), fold(&row.id)),
             Self::Check(row) => TopicKeyV1::Check(fold(&row.node), fold(&row.id)),
             Self::Details(row) => TopicKeyV1::Details(fold_key(&row.key)),
+            Self::Znode(_) => TopicKeyV1::Znode,
         }
     }
 
     fn bytes(&self) -> u64 {
         match self {
             Self::Key(row) => (row.key().len() + row.value().len()) as u64,
+            Self::Znode(event) => (event.path.len() + event.acl.bytes()) as u64,
             row => wire::size(row),
         }
     }
@@ -96,7 +103,11 @@ impl TopicRowV1 {
 
 impl TopicKeyV1 {
     pub(super) fn topic(&self) -> TopicV1 {
-        if matches!(self, Self::Key(_)) { TopicV1::Kv } else { TopicV1::Catalog }
+        match self {
+            Self::Key(_) => TopicV1::Kv,
+            Self::Znode => TopicV1::Znodes,
+            _ => TopicV1::Catalog,
+        }
     }
 
     /// Returns the row that has this key now.
@@ -109,6 +120,7 @@ impl TopicKeyV1 {
             }
             Self::Check(node, id) => space.checks.get(node, id).cloned().map(TopicRowV1::Check),
             Self::Details(key) => space.clients.details.get(key).cloned().map(TopicRowV1::Details),
+            Self::Znode => None,
         }
     }
 }
@@ -126,10 +138,15 @@ impl KeptChange {
         Self { index, time_ms, bytes: CHANGE_BYTES + row_bytes, before, after }
     }
 
-    pub(super) fn of(change: &Change, time_ms: u64) -> Self {
+    /// Returns `None` for a change of a znode that has no event.
+    pub(super) fn of(change: &Change, time_ms: u64) -> Option<Self> {
+        if let Some(Row::Znode(row)) = change.rows().last() {
+            let event = TopicRowV1::Znode(Arc::new(znode_event(change, row)?));
+            return Some(Self::new(change.index, time_ms, Some(event), None));
+        }
         let [before, after] =
             [&change.before, &change.after].map(|row| row.as_ref().and_then(TopicRowV1::of));
-        Self::new(change.index, time_ms, before, after)
+        Some(Self::new(change.index, time_ms, before, after))
     }
 
     /// Returns the rows before and after a change of the key-value table.
@@ -165,6 +182,7 @@ impl KeptChange {
             TopicRowV1::Service(_) => versions!(Service, Arc::clone),
             TopicRowV1::Check(_) => versions!(Check, Arc::clone),
             TopicRowV1::Details(_) => versions!(Details, Arc::clone),
+            TopicRowV1::Znode(event) => RowChange::Znode(Arc::clone(event)),
         })
     }
 
@@ -175,4 +193,18 @@ impl KeptChange {
         };
         Some(HistoryRowV1 { index: self.index, time_ms: self.time_ms, before })
     }
+}
+
+/// Returns the event for a change of a znode. `row` is the znode after it, or the deleted one.
+fn znode_event(change: &Change, row: &ZnodeRow) -> Option<ZnodeEventV1> {
+    let kind = match (&change.before, &change.after) {
+        (Some(Row::Znode(before)), Some(_)) => match (before.stat(), row.stat()) {
+            (old, new) if old.version != new.version => ZnodeEventKindV1::DataChanged,
+            (old, new) if old.children != new.children => ZnodeEventKindV1::ChildrenChanged,
+            _ => return None,
+        },
+        (_, Some(_)) => ZnodeEventKindV1::Created,
+        (_, None) => ZnodeEventKindV1::Deleted,
+    };
+    Some(ZnodeEventV1 { kind, path: row.path(), acl: row.acl().clone() })
 }

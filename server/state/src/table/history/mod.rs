@@ -60,6 +60,7 @@ pub(crate) fn topic_tables(topic: TopicV1) -> &'static [Table] {
     match topic {
         TopicV1::Kv => &[Table::Kv],
         TopicV1::Catalog => &[Table::Nodes, Table::Services, Table::Checks, Table::InstanceDetails],
+        TopicV1::Znodes => &[Table::Znodes],
     }
 }
 
@@ -104,8 +105,9 @@ impl History {
     pub(crate) fn record(&mut self, changes: &[Change], index: LogIndex, now_ms: u64) {
         for history in self.topics.iter_mut().filter(|history| history.is_on()) {
             let tables = topic_tables(history.row.topic);
-            for change in changes.iter().filter(|change| tables.contains(&change.table)) {
-                history.log.push(KeptChange::of(change, now_ms));
+            let changes = changes.iter().filter(|change| tables.contains(&change.table));
+            for change in changes.filter_map(|change| KeptChange::of(change, now_ms)) {
+                history.log.push(change);
             }
             history.trim(index, now_ms);
         }
@@ -131,7 +133,11 @@ impl History {
 
 impl TopicHistory {
     fn new(topic: TopicV1) -> Self {
-        let (settings, zero) = (HistorySettingsV1::DEFAULT, LogIndex::ZERO);
+        let settings = match topic {
+            TopicV1::Kv | TopicV1::Catalog => HistorySettingsV1::DEFAULT,
+            TopicV1::Znodes => HistorySettingsV1::OF_ZNODES,
+        };
+        let zero = LogIndex::ZERO;
         let row = HistoryTopicV1 { topic, settings, oldest: zero, compacted: zero };
         Self { row, log: ChangeLog::default() }
     }

@@ -48,6 +48,10 @@ fn link(
             Err(key) => (key, None),
         };
         let topic = key.topic();
+        if topic == TopicV1::Znodes && before.is_some() {
+            changes.push((topic, KeptChange::new(index, time_ms, before, None)));
+            continue;
+        }
         let row = later.entry(key).or_insert_with_key(|key| key.live_row(space));
         let after = std::mem::replace(row, before.clone());
         if before.is_none() && after.is_none() {

@@ -1,0 +1,80 @@
+//! Names the operations on znodes and on ZooKeeper's sessions, and their results.
+
+use model::row::LeaseKeyV1;
+use model::znode::{ZnodeErrorV1, ZnodeOp, ZnodeRead, ZnodeReply, ZnodeResultV1, ZnodeStepV1};
+
+use super::operation::{Description, combine, object};
+use super::{AuditResult, OBJECTS_MAX, clients};
+
+pub(super) fn describe(op: &ZnodeOp) -> Description {
+    match op {
+        // The reply has the id.
+        ZnodeOp::Open { .. } => ("znode-session.open", Vec::new()),
+        ZnodeOp::Attach { id, .. } => ("znode-session.attach", vec![session(*id)]),
+        ZnodeOp::Close(ticket) => ("znode-session.close", vec![session(ticket.id)]),
+        ZnodeOp::Write(batch) => combine("znode.multi", batch.writes.iter().flatten().map(step)),
+        ZnodeOp::Read(batch) => {
+            let paths = batch.reads.iter().filter_map(|read| match read {
+                ZnodeRead::Exists(path)
+                | ZnodeRead::Data(path)
+                | ZnodeRead::Children(path)
+                | ZnodeRead::Acl(path)
+                | ZnodeRead::Descendants(path)
+                | ZnodeRead::Browse { path, .. } => Some(object("znode", &**path)),
+                ZnodeRead::Ephemerals(..) | ZnodeRead::Totals => None,
+            });
+            ("znode.read", paths.take(OBJECTS_MAX).collect())
+        }
+    }
+}
+
+fn step(step: &ZnodeStepV1) -> Description {
+    let name = match step {
+        ZnodeStepV1::Create(_) => "znode.create",
+        ZnodeStepV1::Delete { .. } => "znode.delete",
+        ZnodeStepV1::SetData { .. } => "znode.write",
+        ZnodeStepV1::SetAcl { .. } => "znode.set-acl",
+        ZnodeStepV1::Check { .. } | ZnodeStepV1::Fail(_) => "znode.multi",
+    };
+    (name, Vec::from_iter(step.path().map(|path| object("znode", &**path))))
+}
+
+/// Returns the session of a connection, and the znodes that were created with their numbers.
+pub(super) fn returned_objects(reply: &ZnodeReply) -> Vec<String> {
+    match reply {
+        ZnodeReply::Attached(ticket) => vec![session(ticket.id)],
+        ZnodeReply::Written(outcomes) => {
+            let results = outcomes.iter().flat_map(|outcome| outcome.results.iter().flatten());
+            let created = results.filter_map(|result| match result {
+                ZnodeResultV1::Created(path, _) => Some(object("znode", &**path)),
+                _ => None,
+            });
+            created.take(OBJECTS_MAX).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// Returns a refusal if one part was refused, and else the first failure of a write.
+pub(super) fn result(reply: &ZnodeReply) -> AuditResult {
+    let errors: Vec<ZnodeErrorV1> = match reply {
+        ZnodeReply::Attached(_) | ZnodeReply::Closed => Vec::new(),
+        ZnodeReply::Lost(_) => return AuditResult::Failed,
+        ZnodeReply::Written(outcomes) => {
+            outcomes.iter().filter_map(|it| Some(it.results.as_ref().err()?.error)).collect()
+        }
+        ZnodeReply::Answers(answers) => {
+            answers.iter().filter_map(|it| it.as_ref().err().copied()).collect()
+        }
+    };
+    match errors.first() {
+        _ if errors.contains(&ZnodeErrorV1::NoAuth) => AuditResult::Denied,
+        Some(ZnodeErrorV1::BadVersion | ZnodeErrorV1::NodeExists) => AuditResult::Conflict,
+        Some(_) => AuditResult::Failed,
+        None => AuditResult::Ok,
+    }
+}
+
+fn session(id: u64) -> String {
+    clients::lease(LeaseKeyV1::zookeeper(id))
+}

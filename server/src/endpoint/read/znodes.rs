@@ -1,0 +1,155 @@
+//! Reads of znodes. The token decides which znodes a reader sees, and their ACLs what it gets of them.
+
+use std::time::Duration;
+
+use model::command::Rejection;
+use model::range::{READ_BYTES_MAX, RangeRejectionV1};
+use model::row::ZnodeV1;
+use model::rpc::RpcError;
+use model::znode::{
+    PAGE_CHILDREN_MAX, REPLY_BYTES, ZnodeAnswer, ZnodeCallerV1, ZnodeErrorV1, ZnodePage, ZnodeRead,
+    ZnodeReads, ZnodeReply, is_valid_path, permission,
+};
+use model::{LogIndex, Name, wire};
+use state::{QueryResult, State, ZnodeRow, ZnodeTree};
+
+use crate::acl::{Subject, ZnodePermissions};
+use crate::endpoint::Endpoint;
+use crate::planted::{Bug, planted};
+
+/// Time for which a server waits for a log entry before it asks the leader whether the entry exists.
+const APPLY_WAIT: Duration = Duration::from_millis(50);
+
+impl Endpoint {
+    /// Waits until this server has applied an index, or all that the leader has. The index is usually
+    /// that of the client's last write, which reaches a follower a moment after the client's reply.
+    pub(super) async fn catch_up_with(&self, index: LogIndex) -> Result<(), RpcError> {
+        if planted(Bug::NotBeforeIgnored) {
+            return Ok(());
+        }
+        let applied = tokio::time::timeout(APPLY_WAIT, self.parts.consensus.applied(index)).await;
+        if !matches!(applied, Ok(Ok(()))) {
+            self.catch_up().await?;
+        }
+        match self.parts.consensus.state().applied() {
+            newest if newest >= index => Ok(()),
+            newest => {
+                Err(RpcError::Rejected(Rejection::Range(RangeRejectionV1::Future { newest })))
+            }
+        }
+    }
+}
+
+/// Answers reads until the reply is full.
+pub(super) fn look(
+    subject: &Subject,
+    state: &State,
+    namespace: &str,
+    reads: &ZnodeReads,
+) -> QueryResult {
+    let token = ZnodePermissions::new(subject);
+    let verified = reads.caller.is_super.then(|| token.verified(&reads.caller));
+    let caller = verified.as_ref().unwrap_or(&reads.caller);
+    let reader = ZnodeReader { tree: state.znodes(namespace), token, caller };
+    let (mut answers, mut bytes) = (Vec::with_capacity(reads.reads.len()), 0);
+    for read in &reads.reads {
+        if bytes >= REPLY_BYTES {
+            break;
+        }
+        let answer = reader.answer(read);
+        let size = wire::encoded_length(&answer);
+        answers.push(if size > READ_BYTES_MAX { Err(ZnodeErrorV1::QuotaExceeded) } else { answer });
+        bytes += size;
+    }
+    let body = ZnodeReply::Answers(answers).into();
+    QueryResult { index: state.znode_revision(namespace), body, missing: false }
+}
+
+/// Reads the tree for one connection.
+struct ZnodeReader<'a> {
+    tree: &'a ZnodeTree,
+    token: ZnodePermissions<'a>,
+    caller: &'a ZnodeCallerV1,
+}
+
+impl<'a> ZnodeReader<'a> {
+    fn answer(&self, read: &ZnodeRead) -> Result<ZnodeAnswer, ZnodeErrorV1> {
+        Ok(match read {
+            ZnodeRead::Exists(path) => ZnodeAnswer::Stat(self.find(path)?.stat()),
+            ZnodeRead::Data(path) | ZnodeRead::Acl(path) if !self.token.reads(path) => {
+                return Err(ZnodeErrorV1::NoAuth);
+            }
+            ZnodeRead::Data(path) => {
+                let row = self.permitted(path, permission::READ)?;
+                ZnodeAnswer::Data(row.data(), row.stat())
+            }
+            ZnodeRead::Acl(path) => {
+                let row = self.permitted(path, permission::READ | permission::ADMIN)?;
+                let is_admin = row.acl().allows(self.caller, permission::ADMIN);
+                let acl = if is_admin { row.acl().clone() } else { row.acl().without_hashes() };
+                ZnodeAnswer::Acl(acl, row.stat())
+            }
+            ZnodeRead::Children(path) => {
+                let stat = self.permitted(path, permission::READ)?.stat();
+                let children = self.tree.children(path, "").filter(self.visible_below(path));
+                ZnodeAnswer::Children(children.map(ZnodeRow::name).collect(), stat)
+            }
+            ZnodeRead::Descendants(path) => {
+                self.permitted(path, permission::READ)?;
+                let descendants = self.tree.descendants(path).filter(self.visible_below(path));
+                ZnodeAnswer::Count(descendants.count() as u64)
+            }
+            ZnodeRead::Ephemerals(session, prefix) => {
+                let paths = self.tree.ephemerals_of(*session).flat_map(|it| str::from_utf8(it));
+                let paths = paths.filter(|it| it.starts_with(&**prefix) && self.token.sees(it));
+                ZnodeAnswer::Paths(paths.map(Name::from).collect())
+            }
+            ZnodeRead::Totals if self.token.reads_some() => ZnodeAnswer::Totals(self.tree.totals()),
+            ZnodeRead::Totals => return Err(ZnodeErrorV1::NoAuth),
+            ZnodeRead::Browse { path, after, limit } => {
+                ZnodeAnswer::Page(Box::new(self.page(path, after, *limit)?))
+            }
+        })
+    }
+
+    fn page(&self, path: &Name, after: &str, limit: u32) -> Result<ZnodePage, ZnodeErrorV1> {
+        let row = match self.token.manages() {
+            true => self.find(path)?,
+            false => self.permitted(path, permission::READ)?,
+        };
+        let mut rest = self.tree.children(path, after).filter(self.visible_below(path));
+        let listed = rest.by_ref().take(limit.min(PAGE_CHILDREN_MAX) as usize);
+        let children = listed.map(|child| (child.name(), child.stat())).collect();
+        let is_data_hidden = !self.token.reads(path);
+        let znode = ZnodeV1 {
+            path: Name::clone(path),
+            data: row.data().filter(|_| !is_data_hidden),
+            acl: if is_data_hidden { Default::default() } else { row.acl().without_hashes() },
+            stat: row.stat(),
+        };
+        Ok(ZnodePage { znode, is_data_hidden, children, has_more: rest.next().is_some() })
+    }
+
+    /// Returns a znode that the token may see.
+    fn find(&self, path: &str) -> Result<&'a ZnodeRow, ZnodeErrorV1> {
+        if !is_valid_path(path, false) {
+            return Err(ZnodeErrorV1::BadArguments);
+        }
+        if !self.token.sees(path) {
+            return Err(ZnodeErrorV1::NoAuth);
+        }
+        self.tree.get(path).ok_or(ZnodeErrorV1::NoNode)
+    }
+
+    /// Like [`ZnodeReader::find`], if the ACL of the znode grants one of these permissions.
+    fn permitted(&self, path: &str, permissions: i32) -> Result<&'a ZnodeRow, ZnodeErrorV1> {
+        let row = self.find(path)?;
+        if row.acl().allows(self.caller, permissions) { Ok(row) } else { Err(ZnodeErrorV1::NoAuth) }
+    }
+
+    /// Returns the filter for the znodes below a path that the token may see.
+    fn visible_below(&self, path: &str) -> impl Fn(&&ZnodeRow) -> bool {
+        let sees_all = self.token.reads_all(path);
+        move |row: &&ZnodeRow| sees_all || self.token.sees(&row.path())
+    }
+}

@@ -1,0 +1,118 @@
+//! Turns the znode of a Dubbo provider or of a Curator instance into an instance of the catalog
+//! (no I/O).
+
+use bytes::Bytes;
+use model::Name;
+use model::instance::names::lease_id;
+use model::instance::{InstanceChangeV1, InstanceRegistrationV1, NewInstanceV1};
+use model::row::{InstanceStatusV1, InstanceWeightV1};
+use serde_json::Value;
+use url::{Url, form_urlencoded};
+
+use crate::config::{RegistrationFormat, ZnodeServices};
+
+/// Maximum size of Curator's JSON, in bytes.
+const JSON_BYTES_MAX: usize = 256 << 10;
+
+/// Maximum length of a label in DNS (RFC 1035 §2.3.4).
+const LABEL_BYTES_MAX: usize = 63;
+
+/// The parameters of a provider that become metadata. Others can contain secrets.
+const DUBBO_METADATA: [&str; 6] =
+    ["application", "interface", "group", "version", "release", "zone"];
+
+/// Dubbo's weight of a provider that states none.
+const DUBBO_WEIGHT: f64 = 100.0;
+
+/// Returns the name of the znode that stands for the service, if a registration of this source can
+/// have this path.
+pub(super) fn service_folder<'a>(source: &ZnodeServices, path: &'a str) -> Option<&'a str> {
+    let rest = path.strip_prefix(source.path.trim_end_matches('/'))?.strip_prefix('/')?;
+    let (service, rest) = rest.split_once('/')?;
+    let name = match source.format {
+        RegistrationFormat::Dubbo => rest.strip_prefix("providers/")?,
+        RegistrationFormat::Curator => rest,
+    };
+    (!name.contains('/')).then_some(service)
+}
+
+/// Returns the valid registration of one instance, without a lease. `None` if the znode is none.
+pub(crate) fn registration(
+    source: &ZnodeServices,
+    path: &str,
+    data: &[u8],
+) -> Option<InstanceRegistrationV1> {
+    let service = service_name(&source.prefix, service_folder(source, path)?)?;
+    let mut new = match source.format {
+        RegistrationFormat::Dubbo => dubbo_provider(path)?,
+        RegistrationFormat::Curator => curator_instance(path, data)?,
+    };
+    new.record = Bytes::copy_from_slice(path.as_bytes());
+    let found = InstanceRegistrationV1 { service, lease: None, instances: vec![new] };
+    InstanceChangeV1::Register(found.clone()).check().ok().map(|()| found)
+}
+
+/// Returns a name that is one label in DNS. A long name keeps its end, where Java has the class.
+fn service_name(prefix: &str, folder: &str) -> Option<Name> {
+    let plain = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
+    let mut name: String = folder.chars().map(plain).collect();
+    let room = LABEL_BYTES_MAX.saturating_sub(prefix.len());
+    if name.len() > room {
+        let hash = format!("-{:08x}", lease_id("", folder) >> 32);
+        let kept = room.saturating_sub(hash.len());
+        name = format!("{}{hash}", &name[name.len() - kept..]);
+    }
+    let name = name.trim_matches('-');
+    // The servers register themselves under this name.
+    Some(Name::from(format!("{prefix}{name}"))).filter(|all| !name.is_empty() && &**all != "consul")
+}
+
+/// Creates the instance of a znode. Several znodes can name the same port, so the id has a hash of
+/// the path.
+fn instance(path: &str, host: &str, port: u16) -> Option<NewInstanceV1> {
+    let host = host.trim_start_matches('[').trim_end_matches(']');
+    let is_plain = |c: u8| c.is_ascii_alphanumeric() || b".:-_".contains(&c);
+    let id = format!("{host}:{port}:{:016x}", lease_id("", path));
+    host.bytes().all(is_plain).then(|| NewInstanceV1::new(id.into(), host.into(), port))
+}
+
+/// Parses the name of a provider's znode, which is its URL in the encoding of a form.
+fn dubbo_provider(path: &str) -> Option<NewInstanceV1> {
+    let (_, name) = path.rsplit_once('/')?;
+    let (text, _) = form_urlencoded::parse(name.as_bytes()).next()?;
+    let url = Url::parse(&text).ok()?;
+    let mut new = instance(path, url.host_str()?, url.port_or_known_default()?)?;
+    new.tags.push(url.scheme().into());
+    let mut weight = DUBBO_WEIGHT;
+    for (key, value) in url.query_pairs() {
+        match (&*key, &*value) {
+            ("enabled", "false") | ("disabled", "true") => {
+                new.status = InstanceStatusV1::OutOfService;
+            }
+            ("weight", number) => weight = number.parse().unwrap_or(weight),
+            (key, value) if DUBBO_METADATA.contains(&key) => {
+                new.metadata.insert(key.into(), value.into());
+            }
+            _ => {}
+        }
+    }
+    new.weight = InstanceWeightV1::new(weight).unwrap_or(new.weight);
+    Some(new)
+}
+
+/// Parses Curator's `ServiceInstance`. Dubbo 3 and Spring Cloud put their metadata into its payload.
+fn curator_instance(path: &str, data: &[u8]) -> Option<NewInstanceV1> {
+    let data = Some(data).filter(|data| data.len() <= JSON_BYTES_MAX)?;
+    let json: Value = serde_json::from_slice(data).ok()?;
+    let port_of = |field: &str| u16::try_from(json[field].as_u64()?).ok();
+    let port = port_of("port").or_else(|| port_of("sslPort"))?;
+    let mut new = instance(path, json["address"].as_str()?, port)?;
+    let metadata = &json["payload"]["metadata"];
+    let pairs = metadata.as_object().into_iter().flatten();
+    let texts = pairs.filter_map(|(key, it)| Some((Name::from(&**key), Name::from(it.as_str()?))));
+    new.metadata = texts.collect();
+    if json["enabled"] == false || metadata["instance_status"] == "OUT_OF_SERVICE" {
+        new.status = InstanceStatusV1::OutOfService;
+    }
+    Some(new)
+}
