@@ -66,11 +66,32 @@ interface ServiceInstance {
 interface RegisteredInstance {
   Node: string;
   ServiceID: string;
-  Protocol: 'consul' | 'nacos' | 'eureka';
+  Protocol: 'consul' | 'nacos' | 'eureka' | 'zookeeper';
   Weight: number;
   Meta: Record<string, string>;
   Registration?: { Status: string; Weight: number; Lease: string; Time: string };
   Override?: { Status?: string; Weight?: number };
+}
+
+interface ZnodeChild {
+  Name: string;
+  Kind: 'persistent' | 'ephemeral' | 'container' | 'ttl';
+  Size: number;
+  ChildCount: number;
+  ModifyTime: string;
+}
+
+interface Znode extends Omit<ZnodeChild, 'Name'> {
+  Path: string;
+  Session?: string;
+  TTL?: string;
+  Version: number;
+  CreateTime: string;
+  /** Missing if the token may only read znodes below this one. */
+  Data?: string | null;
+  ACL?: string[];
+  Children: ZnodeChild[];
+  MoreChildren: boolean;
 }
 
 interface ServiceSummary {
@@ -703,6 +724,7 @@ interface Reads {
   '/v1/session/node/': Session[];
   '/v1/status/leader': string;
   '/v1/status/peers': string[] | null;
+  '/v1/znodes/': Znode;
 }
 
 /** The body and the answer of `PUT`, by path. */

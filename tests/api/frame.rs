@@ -30,7 +30,8 @@ fn every_route_has_its_methods_and_no_others() {
              internal/ui/gateway-services-nodes/x internal/ui/gateway-intentions/x \
              internal/ui/service-topology/x internal/ui/metrics-proxy/x \
              internal/ui/oidc-auth-methods appconfig/apps appconfig/files/x appconfig/tags/x \
-             appconfig/subscribers/x appconfig/bound/x client-leases catalog/instances/x stream",
+             appconfig/subscribers/x appconfig/bound/x client-leases catalog/instances/x stream \
+             znodes/x",
         ),
         (
             "PUT",

@@ -113,7 +113,8 @@ impl Setup {
             });
         }
         let rules = |level: &str| {
-            let named = "agent appconfig appconfig_draft event key node query service session";
+            let named =
+                "agent appconfig appconfig_draft event key node query service session znode";
             let rule = |rule| format!("{rule}_prefix \"\" {{ policy = \"{level}\" }}\n");
             let named: Vec<String> = named.split(' ').map(rule).collect();
             format!("{}operator = \"{level}\"\nkeyring = \"{level}\"\n", named.concat())

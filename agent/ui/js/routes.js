@@ -19,6 +19,7 @@ export const routes = [
   { path: 'services', load: () => import('./pages/services.js') },
   { path: 'services/:name/*', load: () => import('./pages/service.js') },
   { path: 'kv/*', load: () => import('./pages/kv.js') },
+  { path: 'znodes/*', load: () => import('./pages/znodes.js') },
   { path: 'appconfig', load: () => import('./pages/appconfig/apps.js') },
   { path: 'appconfig/~compare', load: () => import('./pages/appconfig/compare.js') },
   { path: 'appconfig/:app', load: () => import('./pages/appconfig/app.js') },
@@ -61,6 +62,7 @@ export const sections = [
   { path: 'intentions', icon: 'intentions', title: () => say.intentions },
   { path: 'appconfig', icon: 'file', title: () => say.appconfig },
   { path: 'kv', icon: 'keys', title: () => say.keys },
+  { path: 'znodes', icon: 'tree', title: () => say.znodes },
   { path: 'locks', icon: 'lock', title: () => say.locks },
   { path: 'queries', icon: 'queries', title: () => say.queries },
   { path: 'events', icon: 'events', title: () => say.events },
@@ -71,4 +73,4 @@ export const sections = [
 ];
 
 /** The sections whose data belongs to a namespace. All others show the same in every namespace. */
-export const NAMESPACED = ['services', 'nodes', 'appconfig', 'kv'];
+export const NAMESPACED = ['services', 'nodes', 'appconfig', 'kv', 'znodes'];

@@ -113,6 +113,7 @@ pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
     ("PUT /v1/catalog/override", "", OVERRIDE),
     ("GET /v1/catalog/instances/<service>", "orders", ""),
     ("GET /v1/client-leases", "", ""),
+    ("GET /v1/znodes/<path>", "zookeeper", ""),
     // Tokens, policies and the other objects of access control.
     ("GET /v1/acl/replication", "", ""),
     ("GET /v1/acl/token/self", "", ""),

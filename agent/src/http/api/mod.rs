@@ -19,6 +19,7 @@
 //! | `/v1/namespace` | `namespace` |
 //! | `/v1/peerings` | `peering` |
 //! | `/v1/query` | `query` |
+//! | `/v1/znodes` | `znodes` |
 //! | `/v1/internal/ui` | `ui` |
 
 mod acl;
@@ -49,6 +50,7 @@ mod status;
 mod stream;
 mod txn;
 mod ui;
+mod znodes;
 
 use std::sync::Arc;
 
@@ -88,6 +90,7 @@ pub(super) fn routes(config: &Config) -> Vec<Route> {
         namespaced(stream::routes()),
         namespaced(txn::routes(config.txn_body_bytes_max, config.kv_value_bytes_max)),
         namespaced(ui::routes()),
+        namespaced(znodes::routes()),
     ]
     .concat()
 }

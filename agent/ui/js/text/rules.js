@@ -41,6 +41,9 @@ export const say = texts({
   'session read': { en: ['See all sessions', 'See sessions of nodes', 'See sessions of node'], zh: ['查看所有会话', '查看会话，节点：'] },
   'session write': { en: ['Create and end all sessions', 'Create and end sessions of nodes', 'Create and end sessions of node'], zh: ['创建和结束所有会话', '创建和结束会话，节点：'] },
   'session deny': { en: ['No access to sessions', 'No access to sessions of nodes', 'No access to sessions of node'], zh: ['禁止访问所有会话', '禁止访问会话，节点：'] },
+  'znode read': { en: ['Read all znodes', 'Read znodes', 'Read znode'], zh: ['读取所有 Znode', '读取 Znode'] },
+  'znode write': { en: ['Change all znodes', 'Change znodes', 'Change znode'], zh: ['修改所有 Znode', '修改 Znode'] },
+  'znode deny': { en: ['No access to znodes', 'No access to znodes', 'No access to znode'], zh: ['禁止访问所有 Znode', '禁止访问 Znode'] },
 
   // Resources without names
   'acl read': { en: ['See tokens and policies'], zh: ['查看令牌和策略'] },

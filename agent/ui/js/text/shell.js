@@ -22,6 +22,7 @@ export const say = texts({
   locks: { en: 'Locks', zh: '锁' },
   queries: { en: 'Prepared queries', zh: '预定义查询' },
   events: { en: 'Events', zh: '事件' },
+  znodes: { en: 'Znodes', zh: 'Znode' },
   datacenter: { en: 'Datacenter', zh: '数据中心' },
   unknownPage: { en: 'There is no such page', zh: '页面不存在' },
   unknownPageText: {

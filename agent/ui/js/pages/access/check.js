@@ -125,7 +125,7 @@ export function permissionCheck(page) {
       hasNames(resource) && h('input.code', {
         key: 'name',
         'aria-label': say.name,
-        placeholder: resource === 'key' ? 'app/config' : resource.startsWith('appconfig') ? 'shop/db.yml' : say.name,
+        placeholder: resource === 'key' ? 'app/config' : resource === 'znode' ? '/app/locks' : resource.startsWith('appconfig') ? 'shop/db.yml' : say.name,
         value: name,
         spellcheck: 'false',
         autocomplete: 'off',

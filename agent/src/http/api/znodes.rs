@@ -1,0 +1,111 @@
+//! `GET /v1/znodes/<path>`: a znode of ZooKeeper with its children, for operators.
+
+use model::LogIndex;
+use model::api::json::{Json, ObjectWriter};
+use model::row::{ZnodeKindV1, ZnodeStatV1};
+use model::text::date::rfc3339_millis;
+use model::text::duration::GoDuration;
+use model::znode::{
+    AclEntryV1, PAGE_CHILDREN_MAX, ZnodeAnswer, ZnodeErrorV1, ZnodeOp, ZnodePage, ZnodeRead,
+    ZnodeReads, ZnodeReply, permission,
+};
+
+use super::clients::parameter;
+use crate::http::call::{Call, unexpected_reply};
+use crate::http::error::ApiError;
+use crate::http::request::options::Options;
+use crate::http::response::ApiResponse;
+use crate::http::route::Route;
+
+/// The letters of the permissions, in the order of ZooKeeper's shell.
+const LETTERS: [(i32, char); 5] = [
+    (permission::CREATE, 'c'),
+    (permission::DELETE, 'd'),
+    (permission::READ, 'r'),
+    (permission::WRITE, 'w'),
+    (permission::ADMIN, 'a'),
+];
+
+pub(crate) fn routes() -> Vec<Route> {
+    vec![Route::get("/v1/znodes/", browse)]
+}
+
+async fn browse(call: Call) -> Result<ApiResponse, ApiError> {
+    let options = Options { min_index: LogIndex::ZERO, ..call.options()? };
+    let limit = parameter(&call, "limit", "a number from 1 to 1000", &|text| {
+        text.parse::<u32>().ok().filter(|limit| (1..=PAGE_CHILDREN_MAX).contains(limit))
+    })?;
+    let read = ZnodeRead::Browse {
+        path: format!("/{}", call.rest_text().trim_matches('/')).into(),
+        after: call.params.text("after").as_ref().into(),
+        limit: limit.unwrap_or(PAGE_CHILDREN_MAX),
+    };
+    let op = ZnodeOp::Read(ZnodeReads { reads: vec![read], ..ZnodeReads::default() });
+    let reply = call.ask(&options, op.into()).await;
+    let reply = reply.map_err(|error| error.or_needs_upgrade("znodes"))?;
+    let Ok(ZnodeReply::Answers(mut answers)) = ZnodeReply::try_from(reply.body) else {
+        return Err(unexpected_reply());
+    };
+    let page = match answers.pop().ok_or_else(unexpected_reply)? {
+        Ok(ZnodeAnswer::Page(page)) => page,
+        Ok(_) => return Err(unexpected_reply()),
+        Err(ZnodeErrorV1::NoNode) => {
+            return Err(ApiError::NotFound("The znode does not exist".into()));
+        }
+        Err(ZnodeErrorV1::NoAuth) => {
+            return Err(ApiError::Forbidden(
+                "Permission denied: the token lacks permission 'znode:read' on this path, or the \
+                 ACL of the znode does not let everyone read it"
+                    .into(),
+            ));
+        }
+        Err(_) => return Err(ApiError::BadRequest("Invalid path of a znode".into())),
+    };
+    let mut json = Json::default();
+    json.object(|fields| znode(fields, &page));
+    Ok(ApiResponse::json(json.into_bytes()))
+}
+
+fn znode(fields: &mut ObjectWriter<'_>, page: &ZnodePage) {
+    let (row, stat) = (&page.znode, &page.znode.stat);
+    fields.text("Path", &row.path);
+    summary(fields, stat);
+    if let Some(session) = stat.kind.owner() {
+        fields.text("Session", &format!("{session:#x}"));
+    }
+    if let ZnodeKindV1::Ttl(ttl_ms) = stat.kind {
+        fields.name("TTL").plain(GoDuration::from_millis(ttl_ms));
+    }
+    fields.number("Version", stat.version);
+    fields.number("ChildrenVersion", stat.children_version());
+    fields.number("ACLVersion", stat.acl_version);
+    fields.text("CreateTime", &rfc3339_millis(stat.create_ms));
+    fields.number("CreateIndex", stat.create_index.0);
+    fields.number("ModifyIndex", stat.modify_index.0);
+    if !page.is_data_hidden {
+        fields.name("Data").base64_or_null(row.data.as_deref().unwrap_or_default());
+        fields.name("ACL").texts(row.acl.entries().iter().map(acl_entry));
+    }
+    fields.name("Children").array(&page.children, |json, (name, stat)| {
+        json.object(|fields| {
+            fields.text("Name", name);
+            summary(fields, stat);
+        });
+    });
+    fields.bool("MoreChildren", page.has_more);
+}
+
+/// Writes the fields that a znode also has in the list of its parent.
+fn summary(fields: &mut ObjectWriter<'_>, stat: &ZnodeStatV1) {
+    fields.text("Kind", stat.kind.name());
+    fields.number("Size", stat.data_bytes);
+    fields.number("ChildCount", stat.children);
+    fields.text("ModifyTime", &rfc3339_millis(stat.modify_ms));
+}
+
+/// Returns an entry as ZooKeeper's shell takes it, such as `world:anyone:cdrwa`.
+fn acl_entry(entry: &AclEntryV1) -> String {
+    let granted = LETTERS.iter().filter(|(bit, _)| entry.permissions & bit != 0);
+    let letters: String = granted.map(|(_, letter)| letter).collect();
+    format!("{}:{}:{letters}", entry.grantee.scheme(), entry.grantee.id())
+}
