@@ -37,6 +37,7 @@ mod outage_large;
 mod parked;
 mod peers;
 mod processor_waits;
+mod proxy;
 mod reads;
 mod refuse;
 mod secondary;
