@@ -7,13 +7,14 @@ import sys
 import traceback
 from pathlib import Path
 
+from consul_proxy import ConsulProxyScenarios
 from kube_apiserver import KubernetesScenarios
 from postgres import PatroniScenarios
 from support import Machine
-from traefik import TraefikOnEtcdScenarios, TraefikScenarios
+from traefik import TraefikConnectScenarios, TraefikOnEtcdScenarios, TraefikScenarios
 from vault import VaultOnEtcdScenarios, VaultScenarios
 
-GROUPS = [VaultScenarios, TraefikScenarios]
+GROUPS = [VaultScenarios, TraefikScenarios, TraefikConnectScenarios, ConsulProxyScenarios]
 GROUPS += [VaultOnEtcdScenarios, TraefikOnEtcdScenarios, PatroniScenarios, KubernetesScenarios]
 
 folder = Path(sys.argv[1])

@@ -1,6 +1,8 @@
 """Traefik in front of two instances of a service, with its provider for the catalog and with that for etcd."""
 
+import os
 import sys
+import time
 from base64 import b64encode
 
 from support import NETWORK, Agent, EtcdServers, Program, call, eventually, request
@@ -85,6 +87,61 @@ class TraefikScenarios(Traefik):
         for name in self.ports:
             self.agent.put(f"/v1/agent/service/deregister/{name}")
         self.expect(404)
+
+
+class TraefikConnectScenarios(Traefik):
+    """Traefik has the identity `traefik`, and reaches `shop-1` through its sidecar."""
+
+    def __init__(self, machine):
+        Agent(machine, 1)
+        self.machine, self.agent = machine, Agent(machine, 2)
+        provider = f"""
+            [providers.consulCatalog]
+            endpoint.address = "{self.agent.address}"
+            exposedByDefault = false
+            connectAware = true
+            refreshInterval = "1s"
+        """
+        super().__init__(machine, self.agent.ip, provider)
+
+    def test_route_appears_for_a_service_without_a_sidecar(self):
+        self.agent.put("/v1/agent/service/register", {"Name": "plain", "Port": self.ports["shop-2"], "Tags": TAGS})
+        self.expect("shop-2")
+        self.agent.put("/v1/agent/service/deregister/plain")
+        self.expect(404)
+
+    def test_route_leads_through_a_sidecar(self):
+        sidecar = {"Tags": [*TAGS, "traefik.consulcatalog.connect=true"], "Proxy": {"LocalServiceAddress": self.agent.ip}}
+        service = {"Name": "shop", "Address": self.agent.ip, "Port": self.ports["shop-1"], "Tags": sidecar["Tags"]}
+        self.agent.put("/v1/agent/service/register", {**service, "Connect": {"SidecarService": sidecar}})
+        flags = [f"-http-addr={self.agent.address}", "-sidecar-for=shop"]
+        self.proxy = Program(self.machine, "proxy", [os.environ["MUSTER_BINARY"], "connect", "proxy", *flags])
+        self.expect("shop-1")
+
+    def test_intention_denies_traefik(self):
+        path = "/v1/connect/intentions/exact?source=traefik&destination=shop"
+        self.agent.put(path, {"Action": "deny"})
+        eventually("an error", lambda: request(self.address, "GET", "/", headers={"Host": "shop.test"})[0] >= 500)
+        assert "default/traefik => default/shop" in self.proxy.log.read_text()
+        self.agent.put(path, {"Action": "allow"})
+        self.expect("shop-1")
+
+    def test_no_request_fails_while_the_root_is_rotated(self):
+        def serials():
+            return {self.agent.get(f"/v1/agent/connect/ca/leaf/{name}")["SerialNumber"] for name in ("traefik", "shop")}
+
+        def look():
+            response = request(self.address, "GET", "/", headers={"Host": "shop.test"})
+            if response != (200, "shop-1"):
+                raise RuntimeError(response)
+            return not old & serials()
+
+        old = serials()
+        self.agent.put("/v1/connect/ca/configuration?rotate", self.agent.get("/v1/connect/ca/configuration"))
+        eventually("both have new certificates", look)
+        # Traefik applies its new certificate with its next refresh.
+        end = time.monotonic() + 3
+        eventually("three more seconds", lambda: look() and time.monotonic() > end)
 
 
 class TraefikOnEtcdScenarios(Traefik):
