@@ -182,6 +182,9 @@ impl Bench<'_> {
         if self.options.has("datacenters") {
             datacenters::run(self, table).await?;
         }
+        if self.options.has("proxies") {
+            measurements::proxies::run(self, table).await?;
+        }
         if self.options.has("idle") {
             idle::run(self, table).await?;
         }

@@ -54,6 +54,7 @@ const SETS: &[&str] = &[
     "access",
     "tls",
     "datacenters",
+    "proxies",
     "idle",
     "checks",
     "etcd",

@@ -13,4 +13,5 @@ pub(crate) mod idle;
 pub(crate) mod keys;
 pub(crate) mod large_catalog;
 pub(crate) mod park;
+pub(crate) mod proxies;
 pub(crate) mod templates;
