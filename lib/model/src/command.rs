@@ -26,6 +26,7 @@ use crate::row::{
     CheckV1, ConfigEntryV1, ConnectCaV1, NodeCoordinateV1, NodeV1, PreparedQueryV1, ServiceCaV1,
     ServiceV1, SessionV1,
 };
+use crate::traffic::TrafficCommandV1;
 use crate::txn::TxnOpV1;
 use crate::znode::ZnodeCommandV1;
 
@@ -140,6 +141,8 @@ pub enum Command {
     ZnodeV1(Box<ZnodeCommandV1>),
     /// Store the certificate authority of services, unless the stored one has another modify index.
     ServiceCaV1(Box<ServiceCaV1>),
+    /// Write or delete the traffic rules of a service.
+    TrafficV1(Box<TrafficCommandV1>),
 }
 
 /// Identifies one restore; chosen by the leader.

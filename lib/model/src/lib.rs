@@ -29,6 +29,7 @@
 //! | [`namespace`] | names and limits of namespaces |
 //! | [`appconfig`] | the configuration centre: its command, requests, limits and grey rules |
 //! | [`etcd_auth`] | etcd's users and roles: their command and requests, and what they allow |
+//! | [`traffic`] | traffic rules: their command and requests, their limits, token buckets |
 //! | [`txn`] | operations of a transaction and their results |
 //! | [`range`] | transactions on ranges of keys, with etcd's rules |
 //! | [`znode`] | ZooKeeper's znodes and sessions: their command, requests, ACLs and events |
@@ -60,6 +61,7 @@ pub mod range;
 pub mod row;
 pub mod rpc;
 pub mod text;
+pub mod traffic;
 pub mod txn;
 pub mod wire;
 pub mod znode;

@@ -18,6 +18,7 @@ mod prepared_query;
 mod removed_service;
 mod service_ca;
 mod sorted_map;
+mod traffic;
 mod znode;
 
 use bytes::Bytes;
@@ -50,6 +51,10 @@ pub use prepared_query::{
 pub use removed_service::RemovedServiceV1;
 pub use service_ca::{CaSettingsV1, IntermediateCaV1, ServiceCaV1, ServiceRootV1};
 pub use sorted_map::SortedMap;
+pub use traffic::{
+    CircuitBreakerV1, InstanceGroupV1, LabelConditionV1, NearbyRoutingV1, TrafficLimitV1,
+    TrafficRouteV1, TrafficRulesV1,
+};
 pub use znode::{ZnodeKindV1, ZnodeSessionV1, ZnodeStatV1, ZnodeV1};
 
 /// Sorted map of short texts, such as node metadata or tagged addresses.

@@ -35,6 +35,7 @@ use crate::row::{
     AutopilotV1, CheckV1, NameMap, NodeCoordinateV1, NodeV1, ServiceCheckRefV1, ServiceV1,
     SessionBehavior, SessionV1,
 };
+use crate::traffic::TrafficOp;
 use crate::txn::TxnOpV1;
 use crate::znode::ZnodeOp;
 
@@ -343,6 +344,8 @@ pub enum Op {
     /// Reads or changes the certificate authority of services or their intentions, or signs a
     /// certificate. There is no fallback for older servers, except for reading the roots.
     Connect(Box<ConnectOp>),
+    /// Reads or changes traffic rules, or borrows quota. Older servers have no rules.
+    Traffic(Box<TrafficOp>),
 }
 
 /// Decodes the operations inside another operation. They cannot contain further operations, so that

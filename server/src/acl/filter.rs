@@ -112,6 +112,9 @@ pub(crate) fn filter(subject: &Subject, op: &Op, mut body: Body) -> Result<(Body
             rows.retain(|row| subject.sees_namespace(&row.name));
             rows.len() < before
         }
+        Body::TrafficRules(rows) => retain(subject, &[Resource::Service], rows, |row| {
+            subject.reads(Resource::Service, &row.service)
+        }),
         Body::PreparedQueries(rows) => filter_queries(subject, op, rows)?,
         // As in Consul, the permission for its first service is sufficient for a whole chain.
         Body::ConfigEntries(_) if matches!(op, Op::ConfigEntryRead(ConfigEntryRead::Chain(_))) => {
@@ -165,6 +168,7 @@ pub(crate) fn filter(subject: &Subject, op: &Op, mut body: Body) -> Result<(Body
         | Body::AutopilotState(_)
         | Body::ConnectRoots(_)
         | Body::CoordinateMaps(_)
+        | Body::QuotaGrants(_)
         | Body::Usage(_)
         | Body::CatalogHealth(_)
         | Body::PreparedQueryId(_)

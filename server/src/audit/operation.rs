@@ -9,6 +9,7 @@ use model::etcd_auth::EtcdAuthReply;
 use model::query::QueryWrite;
 use model::row::{AclTokenV1, LeaseKeyV1};
 use model::rpc::{Body, KvWrite, Op, Registration, TxnOp};
+use model::traffic::{TrafficCommandV1, TrafficOp};
 use model::txn::{KvVerbV1, TxnOpV1};
 
 use super::{appconfig, clients, ranges};
@@ -146,6 +147,16 @@ pub(super) fn describe(op: &Op) -> Description {
         Op::AclRead(_) => ("acl.read", Vec::new()),
         Op::AclWrite(write) => describe_acl_write(write),
         Op::AppConfig(op) => appconfig::describe(op),
+        Op::Traffic(op) => {
+            let (name, service) = match &**op {
+                TrafficOp::List => return ("traffic.read", Vec::new()),
+                TrafficOp::Read(service) => ("traffic.read", service),
+                TrafficOp::Write(TrafficCommandV1::Put(row, _)) => ("traffic.write", &row.service),
+                TrafficOp::Write(command) => ("traffic.delete", command.service()),
+                TrafficOp::Borrow(service, _) => ("traffic.quota", service),
+            };
+            (name, vec![object("service", &**service)])
+        }
         Op::Namespaces { .. } => ("namespace.read", Vec::new()),
         Op::NamespaceWrite(command) => {
             let is_deletion = matches!(**command, NamespaceCommandV1::Delete(_));

@@ -61,6 +61,7 @@ use self::route::{
     ReadConfirmation, Route, ServerStatus, TimeLimits, is_for_others, may_retry, route,
 };
 use self::table::{RetryPolicy, Rule, rule};
+use self::write::traffic::GlobalBuckets;
 use crate::acl::{OidcLogins, Passwords, Resolver};
 use crate::config::Config;
 use crate::consensus::{Consensus, Leadership};
@@ -114,6 +115,7 @@ pub(crate) struct Endpoint {
     delays: Delays,
     /// Regular expressions of prepared queries.
     patterns: RegexCache,
+    global_buckets: GlobalBuckets,
     oidc_logins: OidcLogins,
     passwords: Passwords,
     /// Has a permit for each check of a large file's format that may run.
@@ -152,6 +154,7 @@ impl Endpoint {
             meters: Meters::default(),
             delays,
             patterns: RegexCache::default(),
+            global_buckets: GlobalBuckets::default(),
             oidc_logins: OidcLogins::default(),
             passwords,
             format_checks: Arc::new(Semaphore::new(FORMAT_CHECKS_MAX)),

@@ -10,6 +10,7 @@ use model::connect::ConnectOp;
 use model::etcd_auth::{EtcdAuthOp, EtcdAuthRead};
 use model::history::HistoryOp;
 use model::rpc::{KvWrite, LockHolders, Op};
+use model::traffic::TrafficOp;
 use model::znode::ZnodeOp;
 
 use super::admission::RequestClass;
@@ -224,6 +225,12 @@ pub(crate) fn rule(op: &Op) -> Rule {
             ZnodeOp::Write(_) => Rule { again: RetryPolicy::Harmless, ..Rule::write() },
             ZnodeOp::Read(_) => Rule::read(),
         },
+        Op::Traffic(op) => match **op {
+            TrafficOp::List | TrafficOp::Read(_) => Rule::read(),
+            TrafficOp::Write(_) => Rule::write(),
+            // Only the leader has the buckets. Without a response, agents would stop limiting.
+            TrafficOp::Borrow(..) => Rule { target: Target::Leader, ..Rule::read().exempt() },
+        },
         Op::Txn(_) if op.is_write() => Rule::write(),
         Op::Txn(_) => Rule::read(),
         // Agents write their services and the results of checks in batches. A batch may only
@@ -345,6 +352,14 @@ pub(crate) fn need(op: &Op) -> RequiredPermission<'_> {
         Op::EventFire(event) => RequiredPermission::FireEvent(&event.name),
         // Archives contain all secrets.
         Op::SnapshotSave | Op::SnapshotRestore => RequiredPermission::MANAGEMENT,
+        Op::Traffic(op) => {
+            let (access, service) = match &**op {
+                TrafficOp::List => return RequiredPermission::ValidToken,
+                TrafficOp::Read(service) | TrafficOp::Borrow(service, _) => (Access::Read, service),
+                TrafficOp::Write(command) => (Access::Write, command.service()),
+            };
+            RequiredPermission::Permission(Resource::Service, access, service.as_bytes())
+        }
         Op::PreparedQueryWrite(write) => query::need(write),
         Op::Connect(op) => match &**op {
             ConnectOp::Roots => RequiredPermission::Nothing,
@@ -421,6 +436,7 @@ pub(crate) fn is_namespaced(op: &Op) -> bool {
             | Op::LeaseRenew { .. }
             | Op::LeaseRevoke { .. }
             | Op::ClientLease(_)
+            | Op::Traffic(_)
             | Op::ClientInstances(_)
             | Op::Znode(_)
             | Op::AppConfig(_)

@@ -8,7 +8,7 @@ use model::row::{
     AppDraftV1, AppFileV1, AppPolicyV1, AppReleaseV1, AppTagV1, CheckV1, ClientLeaseV1,
     ConfigEntryV1, InstanceDetailsV1, KeptOverrideV1, LeaseV1, NamespaceV1, NodeCoordinateV1,
     NodeV1, PreparedQueryV1, RemovedServiceV1, ServiceSettingsV1, ServiceV1, SessionV1,
-    TombstoneV1,
+    TombstoneV1, TrafficRulesV1,
 };
 use model::row::{AclUserV1, EtcdAuthRowV1, LockWaiterV1, ZnodeSessionV1};
 use model::wire::{self, Kind};
@@ -183,6 +183,8 @@ tables! {
     ZnodeSessions: ZnodeSession(Arc<ZnodeSessionV1>),
     /// Znodes.
     Znodes: Znode(ZnodeRow),
+    /// Traffic rules of services.
+    TrafficRules: TrafficRules(Arc<TrafficRulesV1>),
 }
 
 /// The nodes and services whose own indexes were raised by a change of the catalog. The indexes of

@@ -20,7 +20,7 @@ use crate::stage::StagedRestore;
 use crate::table::{
     Acl, AppConfig, Checks, ClientTables, ConfigEntries, Coordinates, EtcdAuthTables, History, Kv,
     Leases, LockDelays, LockWaiters, Nodes, PreparedQueries, RemovedServices, Services, Sessions,
-    Tombstones, ZnodeTree,
+    Tombstones, TrafficTable, ZnodeTree,
 };
 
 /// Sizes of some tables, over all namespaces.
@@ -81,6 +81,7 @@ pub(crate) struct Space {
     pub(crate) config_entries: ConfigEntries,
     pub(crate) leases: Leases,
     pub(crate) removed_services: RemovedServices,
+    pub(crate) traffic: Arc<TrafficTable>,
     pub(crate) appconfig: Arc<AppConfig>,
     pub(crate) history: Arc<History>,
     pub(crate) etcd_auth: Arc<EtcdAuthTables>,

@@ -504,6 +504,7 @@ fn rows(body: &Body) -> Option<usize> {
         Body::Services(rows) => rows.len(),
         Body::Instances(rows) => rows.len(),
         Body::ClientInstances(reply) => reply.instances.len() + reply.names.len(),
+        Body::TrafficRules(rows) => rows.len(),
         Body::Checks(rows) => rows.len(),
         Body::Names(rows) => rows.len(),
         Body::ConfigEntries(rows) => rows.iter().map(|row| rows_of(row.json.0.len())).sum(),

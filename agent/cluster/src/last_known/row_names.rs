@@ -12,6 +12,7 @@ pub(crate) fn names_hash(body: &Body) -> u64 {
     match body {
         Body::Nodes(rows) => sum(rows.iter().map(|node| &node.name)),
         Body::Services(rows) => sum(rows.iter().map(|(name, _)| name)),
+        Body::TrafficRules(rows) => sum(rows.iter().map(|row| &row.service)),
         Body::Names(rows) => sum(rows),
         Body::KvEntries(rows) => sum(rows.iter().map(|row| &row.key)),
         Body::Keys(keys) => sum(keys),

@@ -2,7 +2,7 @@
 
 use std::mem::size_of;
 
-use model::row::{CheckV1, InstanceDetailsV1, NodeV1, ServiceV1};
+use model::row::{CheckV1, InstanceDetailsV1, NodeV1, ServiceV1, TrafficRulesV1};
 use model::rpc::{Body, Instance};
 
 /// Memory of an entry without its answer, in bytes: its task, its place in the table, and its
@@ -30,6 +30,7 @@ pub(super) fn memory(rows: &Body, encoded: usize) -> usize {
         }
         Body::Nodes(rows) => rows.len() * size_of::<NodeV1>(),
         Body::Checks(rows) => rows.len() * size_of::<CheckV1>(),
+        Body::TrafficRules(rows) => rows.len() * size_of::<TrafficRulesV1>(),
         Body::Services(_) => 0,
         // These replies contain mostly keys and values, whose bytes are stored unchanged.
         _ => return encoded,

@@ -12,6 +12,7 @@ use crate::etcd_auth::EtcdAuthCommandV1;
 use crate::instance::InstanceChangeV1;
 use crate::range::{RangeStepV1, RangeTxnV1};
 use crate::row::{LockWaiterV1, ServiceCaV1};
+use crate::traffic::TrafficCommandV1;
 use crate::txn::{CatalogVerbV1, KvVerbV1, TxnOpV1};
 use crate::znode::{ZnodeCommandV1, ZnodeStepV1};
 
@@ -104,6 +105,11 @@ impl Command {
                     LeaseCommandV1::End(_) => NO_PAYLOAD,
                 };
                 ("catalog lease", 8, payload)
+            }
+            Command::TrafficV1(write) => {
+                let is_deletion = matches!(**write, TrafficCommandV1::Delete(..));
+                let growth = if is_deletion { Negligible } else { DataGrowth::Catalog };
+                ("traffic rules", 9, (crate::wire::encoded_length(write), growth))
             }
             Command::DeregisterEverywhereV1(_) => ("deregister everywhere", 8, NO_PAYLOAD),
             Command::RangeTxnV1(txn) => ("range transaction", 9, txn.payload()),

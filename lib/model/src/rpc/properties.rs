@@ -5,6 +5,7 @@ use crate::client_lease::LeaseOp;
 use crate::config_entry::ConfigEntryRead;
 use crate::history::HistoryOp;
 use crate::instance::InstanceOp;
+use crate::traffic::TrafficOp;
 
 /// The properties of an [`Op`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,6 +58,11 @@ impl Op {
             Op::Connect(op) => OpProperties { is_write: op.is_write(), ..OTHER },
             Op::EtcdAuth(op) => OpProperties { is_write: op.is_write(), ..OTHER },
             Op::Znode(op) => OpProperties { is_write: op.is_write(), ..OTHER },
+            Op::Traffic(op) => match **op {
+                TrafficOp::List => DISCOVERY,
+                TrafficOp::Write(_) => WRITE,
+                TrafficOp::Read(_) | TrafficOp::Borrow(..) => OTHER,
+            },
             Op::Txn(ops) if ops.iter().any(TxnOp::is_write) => WRITE,
             Op::Register(_)
             | Op::Deregister { .. }

@@ -18,8 +18,9 @@ use crate::query::QueryOutcome;
 use crate::range::RangeTxnOutcomeV1;
 use crate::row::{
     AutopilotV1, CheckV1, ConfigEntryV1, ConnectRootV1, KvV1, NameMap, NamespaceV1,
-    NodeCoordinateV1, NodeV1, PreparedQueryV1, ServiceV1, SessionV1,
+    NodeCoordinateV1, NodeV1, PreparedQueryV1, ServiceV1, SessionV1, TrafficRulesV1,
 };
+use crate::traffic::QuotaGrant;
 use crate::txn::TxnOutcomeV1;
 use crate::znode::ZnodeReply;
 
@@ -186,6 +187,10 @@ pub enum Body {
     Znode(Box<ZnodeReply>),
     /// `Connect`.
     Connect(Box<ConnectReply>),
+    /// `Traffic`, for a read: sorted by the lower-case name of the service.
+    TrafficRules(Vec<Arc<TrafficRulesV1>>),
+    /// `Traffic`, for a loan: one for each request.
+    QuotaGrants(Vec<QuotaGrant>),
 }
 
 /// The holder of a lock, and the sessions that wait for it.

@@ -37,6 +37,7 @@ mod clients;
 mod config_entry;
 mod namespace;
 mod range;
+mod traffic;
 mod users;
 mod znodes;
 
@@ -446,6 +447,7 @@ fn written() -> BTreeMap<String, Vec<u8>> {
         .chain(users::ops())
         .chain(config_entry::ops())
         .chain(namespace::ops())
+        .chain(traffic::ops())
         .chain(clients::ops())
         .chain(znodes::ops())
         .chain(range::ops())
@@ -470,6 +472,7 @@ fn written() -> BTreeMap<String, Vec<u8>> {
         .chain(users::bodies())
         .chain(config_entry::bodies())
         .chain(namespace::bodies())
+        .chain(traffic::bodies())
         .chain(clients::bodies())
         .chain(znodes::bodies())
         .chain(range::bodies())
@@ -497,6 +500,7 @@ fn written() -> BTreeMap<String, Vec<u8>> {
         .chain(users::commands())
         .chain(config_entry::commands())
         .chain(namespace::commands())
+        .chain(traffic::commands())
         .chain(clients::commands())
         .chain(znodes::commands())
         .chain(range::commands())

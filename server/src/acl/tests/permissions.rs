@@ -15,6 +15,7 @@ use model::rpc::{
     AutopilotWrite, CertificateRequest, CoordinateUpdate, KvWrite, LockHolders, NewLease,
     NewSession, Registration, TxnOp,
 };
+use model::traffic::{TrafficCommandV1, TrafficOp};
 use model::txn::{CatalogVerbV1, KvTxnV1, KvVerbV1, TxnOpV1};
 use model::{EventId, Name, NodeId, QueryId};
 
@@ -199,7 +200,15 @@ fn expected(op: &Op) -> (Needs, Option<Op>) {
             (Needs::Write, Op::DeregisterEverywhere { node: text(), service_id: "web".into() })
         }
         Op::DeregisterEverywhere { .. } => (Needs::Write, Op::FullNodes { node: Some(text()) }),
-        Op::FullNodes { .. } => (Needs::Token, Op::CatalogHealth),
+        Op::FullNodes { .. } => (Needs::Token, TrafficOp::List.into()),
+        Op::Traffic(op) => match **op {
+            TrafficOp::List => (Needs::Token, TrafficOp::Read(service).into()),
+            TrafficOp::Read(_) => (Needs::Read, TrafficOp::Borrow(service, vec![]).into()),
+            TrafficOp::Borrow(..) => {
+                (Needs::Read, TrafficOp::Write(TrafficCommandV1::Delete(service, None)).into())
+            }
+            TrafficOp::Write(_) => (Needs::Write, Op::CatalogHealth),
+        },
         Op::CatalogHealth => {
             (Needs::Read, Op::LockedKeys { holders: LockHolders::Node(text()), limit: 1 })
         }

@@ -8,6 +8,7 @@
 //! | `clients` | client leases; the instances of Nacos and Eureka |
 //! | `config_entry` | changes of config entries, see [`crate::config_entry`] |
 //! | `appconfig` | the configuration centre, see [`crate::appconfig`] |
+//! | `traffic` | traffic rules, and the buckets of global limits |
 //! | `newcomer` | requests for nodes that the catalog does not know yet |
 
 mod appconfig;
@@ -18,6 +19,7 @@ mod lease;
 mod newcomer;
 mod register;
 pub(super) mod session;
+pub(super) mod traffic;
 pub(super) mod txn;
 
 use futures_util::future::join_all;
@@ -199,6 +201,7 @@ impl Endpoint {
                 }
                 InstanceOp::Read { .. } => Err(rejected("this operation is not a write")),
             },
+            Op::Traffic(op) => Box::pin(self.write_traffic(frame, op)).await,
             Op::LeaseCreate(new) => self.create_lease(frame, new).await,
             Op::LeaseRenew { id } => self.renew_lease(frame.namespace, id).await,
             Op::LeaseRevoke { id } => self.revoke_lease(frame, id).await,

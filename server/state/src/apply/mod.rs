@@ -23,6 +23,7 @@ mod range_txn;
 mod register;
 mod removed_service;
 mod session;
+mod traffic;
 mod txn;
 mod znodes;
 
@@ -249,6 +250,7 @@ impl<'a> ApplyContext<'a> {
             Command::LeaseV1(command) => self.lease(command),
             Command::DeregisterEverywhereV1(gone) => self.deregister_everywhere(gone),
             Command::RangeTxnV1(txn) => self.range_txn(txn),
+            Command::TrafficV1(command) => self.traffic(command),
             Command::HistoryV1(command) => self.history(*command),
             Command::ClientLeaseV1(command) => Ok(self.client_lease(command)),
             Command::InstancesV1(command) => Ok(self.instances(command, envelope.wall_ms)),

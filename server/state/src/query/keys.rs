@@ -84,6 +84,7 @@ fn watched(op: &Op) -> Vec<WatchedData> {
             HistoryOp::Status | HistoryOp::Write(_) => Vec::new(),
         },
         Op::ClientInstances(_) => InstanceRead::of(op).map(super::clients::watched).unwrap_or_default(),
+        Op::Traffic(_) => vec![WatchedData::Table(Table::TrafficRules)],
         Op::SessionList => vec![WatchedData::Table(Table::Sessions)],
         Op::SessionsOfNode { node } => vec![WatchedData::NodeSessions(fold(node))],
         Op::Nodes { .. } => vec![WatchedData::Table(Table::Nodes)],

@@ -21,6 +21,7 @@ mod namespace;
 mod overview;
 mod prepared_query;
 mod session;
+mod traffic;
 
 use model::LogIndex;
 use model::appconfig::AppOp;
@@ -110,6 +111,7 @@ pub fn query(state: &State, namespace: &str, op: &Op) -> Option<QueryResult> {
         Op::PreparedQuery { id } => prepared_query::get(space, id),
         Op::AclRead(read) => acl::read(space, read)?,
         Op::ConfigEntryRead(read) => config_entry::read(space, read),
+        Op::Traffic(op) => traffic::read(space, op)?,
         Op::Namespaces { name } => namespace::list(state, name.as_ref()),
         Op::AppConfig(op) => match &**op {
             AppOp::Read { read, .. } => appconfig::read(space, read),

@@ -26,6 +26,7 @@ mod services;
 mod sessions;
 mod tag_index;
 mod tombstones;
+mod traffic;
 mod znodes;
 
 pub(crate) use acl::Acl;
@@ -53,5 +54,6 @@ pub(crate) use removed_services::RemovedServices;
 pub(crate) use services::{Services, connect_target};
 pub(crate) use sessions::Sessions;
 pub(crate) use tombstones::Tombstones;
+pub(crate) use traffic::TrafficTable;
 pub use znodes::{ZnodeRow, ZnodeTree};
 pub(crate) use znodes::{disposable_from, is_built_in};

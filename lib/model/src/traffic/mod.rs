@@ -1,0 +1,16 @@
+//! Traffic rules as agents and servers share them. Servers store the rules and lend the tokens of
+//! global limits. Agents apply the rules, with the crate `cluster`.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `request` | the command and the operations |
+//! | `check` | which rules are valid |
+//! | `bucket` | token buckets, and how the leader lends from them |
+
+mod bucket;
+mod check;
+mod request;
+
+pub use bucket::{QuotaBucket, QuotaRate, RecentBuckets};
+pub use check::{InvalidRule, LABEL_BYTES_MAX, check};
+pub use request::{QuotaGrant, QuotaRequest, TrafficCommandV1, TrafficOp};

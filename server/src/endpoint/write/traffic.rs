@@ -1,0 +1,86 @@
+//! Changes traffic rules, and lends the tokens of global limits to agents.
+
+use std::sync::Mutex;
+
+use model::acl::{Access, Resource};
+use model::command::Command;
+use model::rpc::{Body, RpcError};
+use model::traffic::{
+    self, QuotaBucket, QuotaGrant, QuotaRate, QuotaRequest, RecentBuckets, TrafficCommandV1,
+    TrafficOp,
+};
+use model::{LogIndex, Name};
+
+use super::WriteScope;
+use crate::endpoint::{Endpoint, ReadConfirmation, rejected};
+
+/// The buckets of global limits, by namespace, service, limit and [`QuotaRequest::bucket`], and the
+/// term in which this server has led when it filled them.
+pub(in crate::endpoint) type GlobalBuckets =
+    Mutex<(u64, RecentBuckets<(Name, Name, Name, u64), QuotaBucket>)>;
+
+impl Endpoint {
+    pub(super) async fn write_traffic(
+        &self,
+        frame: &WriteScope<'_>,
+        op: &TrafficOp,
+    ) -> Result<(LogIndex, Body), RpcError> {
+        match op {
+            TrafficOp::Write(command) => {
+                if let TrafficCommandV1::Put(rules, _) = command {
+                    traffic::check(rules).map_err(|error| rejected(error.to_string()))?;
+                }
+                // `Web` and `web` are the same service, but ACL rules distinguish them.
+                let consensus = &self.parts.consensus;
+                if let Some(old) =
+                    consensus.state().traffic_rules(frame.namespace, command.service())
+                {
+                    frame.subject.require(
+                        Resource::Service,
+                        Access::Write,
+                        old.service.as_bytes(),
+                    )?;
+                }
+                self.propose(frame, Command::TrafficV1(Box::new(command.clone()))).await
+            }
+            TrafficOp::Borrow(_, requests) if requests.len() > QuotaRequest::BATCH_MAX => {
+                Err(rejected("too many requests for quota in one operation"))
+            }
+            TrafficOp::Borrow(service, requests) => {
+                self.confirm(ReadConfirmation::Lease).await?;
+                self.lend(frame, service, requests)
+            }
+            TrafficOp::List | TrafficOp::Read(_) => Err(rejected("this operation is not a write")),
+        }
+    }
+
+    fn lend(
+        &self,
+        frame: &WriteScope<'_>,
+        service: &str,
+        requests: &[QuotaRequest],
+    ) -> Result<(LogIndex, Body), RpcError> {
+        let state = self.parts.consensus.state();
+        let rules = state.traffic_rules(frame.namespace, service).unwrap_or_default();
+        if !rules.limits.is_empty() {
+            frame.subject.require(Resource::Service, Access::Read, rules.service.as_bytes())?;
+        }
+        let (term, now) = (self.leadership.get().term, self.now() - self.started);
+        let (filled_in, buckets) = &mut *rt::lock(&self.global_buckets);
+        if std::mem::replace(filled_in, term) != term {
+            *buckets = RecentBuckets::default();
+        }
+        let grants = requests.iter().map(|request| {
+            let Some(limit) = rules.limits.iter().find(|limit| limit.name == request.limit) else {
+                // The agent has not yet learnt that the limit is gone.
+                return QuotaGrant { tokens: request.wanted, level: request.assumed_level };
+            };
+            let [namespace, service, name] =
+                [frame.namespace, &rules.service, &limit.name].map(Name::clone);
+            let key = (namespace, service, name, request.bucket);
+            let bucket = buckets.get_or_insert(key, || QuotaBucket::assumed_by(request, now));
+            bucket.lend(request, QuotaRate::new(limit.rate, limit), now)
+        });
+        Ok((state.applied(), Body::QuotaGrants(grants.collect())))
+    }
+}
