@@ -12,6 +12,7 @@ use crate::appconfig::FileFollower;
 use crate::feed::ChangeFeed;
 use crate::leases::{InstanceWriter, LeaseKeeper};
 use crate::recent_writes::RecentWrites;
+use crate::traffic::Traffic;
 use crate::view::{View, ViewAnswer, ViewError, ViewQuery};
 
 /// Longest time that a read looks for the leader if the view has an answer too.
@@ -34,6 +35,8 @@ pub struct Cluster {
     pub recent_writes: Arc<RecentWrites>,
     /// Renews client leases.
     pub leases: Arc<LeaseKeeper>,
+    /// Applies traffic rules.
+    pub traffic: Arc<Traffic>,
     /// Registers, changes and removes instances.
     pub instances: Arc<InstanceWriter>,
 }

@@ -10,4 +10,4 @@ pub use files::file_at;
 pub use history::{FakeHistory, HistoryState};
 pub use membership::{FakeMembership, member};
 pub use servers::FakeServers;
-pub use setup::{cluster, identity, policy, settings, until_closed};
+pub use setup::{cluster, identity, policy, settings, traffic, until_closed};

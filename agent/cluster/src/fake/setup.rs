@@ -19,6 +19,7 @@ use crate::handles::Cluster;
 use crate::last_known::{FILE, OutagePolicy};
 use crate::leases::{InstanceWriter, LeaseKeeper};
 use crate::settings::{AclSettings, ClusterSettings, LastKnownSettings};
+use crate::traffic::Traffic;
 use crate::view::View;
 
 /// Returns the settings of the server `n1`.
@@ -67,6 +68,7 @@ pub fn cluster(backend: Arc<dyn Backend>, tasks: &Tasks) -> Cluster {
     let instances = InstanceWriter::new(Arc::clone(&leases));
     let feed = ChangeFeed::new(servers(), Rng::from_seed(2), tasks);
     Cluster {
+        traffic: traffic(&view, servers(), tasks),
         backend,
         view,
         authorizer,
@@ -76,6 +78,11 @@ pub fn cluster(backend: Arc<dyn Backend>, tasks: &Tasks) -> Cluster {
         instances,
         recent_writes: Arc::default(),
     }
+}
+
+/// Returns the traffic rules of an agent without access control.
+pub fn traffic(view: &Arc<View>, backend: Arc<dyn Backend>, tasks: &Tasks) -> Arc<Traffic> {
+    Traffic::new(&settings(), view, backend, &Clock::system(), &Rng::from_seed(3), tasks)
 }
 
 /// Waits until an agent that is stopping has closed its file in this folder.

@@ -1,9 +1,11 @@
 //! The results of calls, as callers report them to their agent.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use model::Name;
 use model::api::input::{InputError, JsonValue, Object};
+use model::rpc::Instance;
 use model::text::duration::GoDuration;
 use serde_json::{Value, json};
 
@@ -60,4 +62,26 @@ impl CallReport {
                 .map_err(|_| "Count must be from 0 to 4294967295")?,
         })
     }
+}
+
+/// Finds the instances that reports are about, by address and port.
+pub(super) fn find_targets<'a>(
+    reports: &[&CallReport],
+    instances: &'a [Instance],
+) -> BTreeMap<(&'a str, u16), &'a Instance> {
+    let wanted: BTreeSet<_> = reports.iter().map(|it| (&*it.address, it.port)).collect();
+    let mut found = BTreeMap::new();
+    for instance in instances {
+        let (node, service) = (&*instance.node, &*instance.service);
+        let of_node = node.tagged_addresses.iter().flatten().map(|(_, address)| address);
+        let of_node = of_node.chain([&node.address]).filter(|_| service.address.is_empty());
+        let plain = of_node.chain([&service.address]).map(|address| (&**address, service.port));
+        let tagged = service.tagged_addresses.iter().map(|(_, tagged)| {
+            (&*tagged.address, if tagged.port == 0 { service.port } else { tagged.port })
+        });
+        for target in plain.chain(tagged).filter(|target| wanted.contains(target)) {
+            found.entry(target).or_insert(instance);
+        }
+    }
+    found
 }

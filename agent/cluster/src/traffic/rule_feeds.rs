@@ -1,0 +1,282 @@
+//! Follows the rules of all services with one read for each datacenter, namespace and token. So a
+//! service without rules needs no read of its own.
+
+use std::collections::HashMap;
+use std::convert::Infallible;
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+
+use metrics::Counter;
+use model::Name;
+use model::row::TrafficRulesV1;
+use model::rpc::{Body, Op, RpcError};
+use model::traffic::TrafficOp;
+use rt::{Rng, Tasks};
+use tokio::sync::watch;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use super::labels::stable_hash;
+use super::routing::Rotation;
+use crate::view::{ASK_HOLD, IDLE_MAX, Subscription, View, ViewQuery};
+
+/// Number of feeds above which one that no watch depends on is dropped for each new one.
+const FEEDS_MAX: usize = 1_024;
+
+/// Time after which answers no longer wait for the first rules of a feed.
+const FIRST_WAIT: Duration = Duration::from_secs(1);
+
+/// Pause after a failed read.
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
+
+/// Pause after a read that the servers do not know, because they run an older release.
+const UPGRADE_PAUSE: Duration = Duration::from_secs(20);
+
+/// How many times [`IDLE_MAX`] a feed with rules stays without use: a day, which is the longest
+/// period of a limit. Otherwise rare calls would find no rules, and would never be counted.
+const IDLE_ROUNDS_WITH_RULES: u32 = 288;
+
+/// Says whose rules are meant, and who asks.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct TrafficScope {
+    /// Datacenter of the service; empty for ours.
+    pub dc: Name,
+    /// Namespace of the service.
+    pub namespace: Name,
+    /// Secret of the caller's token.
+    pub token: Name,
+}
+
+impl TrafficScope {
+    /// Returns the scope of a read.
+    pub fn of(question: &ViewQuery) -> Self {
+        let [dc, namespace, token] =
+            [&question.dc, &question.namespace, &question.token].map(Name::clone);
+        Self { dc, namespace, token }
+    }
+
+    pub(super) fn question(&self, op: Op) -> ViewQuery {
+        let Self { dc, namespace, token } = self.clone();
+        ViewQuery { dc, namespace, token, ..ViewQuery::new(op) }
+    }
+}
+
+/// Identifies a service, for all tokens.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct ServiceKey {
+    pub(super) dc: Name,
+    pub(super) namespace: Name,
+    /// In lower case.
+    pub(super) name: Name,
+    /// A hash of the other fields.
+    pub(super) hash: u64,
+}
+
+impl ServiceKey {
+    fn new(scope: &TrafficScope, service: &str) -> Self {
+        let (dc, namespace) = (Name::clone(&scope.dc), Name::clone(&scope.namespace));
+        let name = Name::from(service.to_lowercase());
+        Self { hash: stable_hash(&[&dc, &namespace, &name]), dc, namespace, name }
+    }
+}
+
+/// The rules of a service, with what lasts as long as they do.
+#[derive(Default)]
+pub(super) struct ServiceRules {
+    pub(super) key: ServiceKey,
+    pub(super) row: Arc<TrafficRulesV1>,
+    pub(super) rotation: Rotation,
+    /// Counts the requests for quota that were allowed, and those that were refused.
+    pub(super) quota_counters: OnceLock<[Counter; 2]>,
+}
+
+/// The rules of a scope, by the lower-case names of their services.
+#[derive(Default)]
+pub(super) struct RuleSet(HashMap<Name, Arc<ServiceRules>>);
+
+/// `None` until the first answer.
+pub(super) type KnownRules = Option<RuleSet>;
+
+impl RuleSet {
+    pub(super) fn get(&self, service: &str) -> Option<Arc<ServiceRules>> {
+        match service.bytes().all(|byte| byte.is_ascii() && !byte.is_ascii_uppercase()) {
+            true => self.0.get(service).cloned(),
+            false => self.0.get(service.to_lowercase().as_str()).cloned(),
+        }
+    }
+}
+
+struct RuleFeed {
+    rules: watch::Sender<KnownRules>,
+    /// How often [`IDLE_MAX`] has passed since the last use.
+    idle_rounds: u32,
+    end: CancellationToken,
+}
+
+/// The feeds that are in use. Each has a task. A feed that has receivers never ends.
+pub(super) struct RuleFeeds {
+    view: Arc<View>,
+    /// `None` with access control. Without it, all callers share the feeds of this token.
+    shared_token: Option<Name>,
+    feeds: Mutex<HashMap<TrafficScope, RuleFeed>>,
+    rng: Rng,
+    tasks: Tasks,
+}
+
+impl RuleFeeds {
+    pub(super) fn new(view: &Arc<View>, has_acls: bool, rng: &Rng, tasks: &Tasks) -> Arc<Self> {
+        Arc::new(Self {
+            view: Arc::clone(view),
+            shared_token: (!has_acls).then(Name::default),
+            feeds: Mutex::default(),
+            rng: rng.clone(),
+            tasks: tasks.clone(),
+        })
+    }
+
+    /// Returns the rules of a service, if the scope has a feed that knows some.
+    pub(super) fn find(&self, scope: &TrafficScope, service: &str) -> Option<Arc<ServiceRules>> {
+        let shared = self.shared(scope);
+        let mut feeds = rt::lock(&self.feeds);
+        let feed = feeds.get_mut(shared.as_ref().unwrap_or(scope))?;
+        feed.idle_rounds = 0;
+        feed.rules.borrow().as_ref()?.get(service)
+    }
+
+    /// Returns a receiver of the scope's feed, which it starts if necessary.
+    pub(super) fn subscribe(self: &Arc<Self>, scope: &TrafficScope) -> watch::Receiver<KnownRules> {
+        let shared = self.shared(scope);
+        let scope = shared.as_ref().unwrap_or(scope);
+        let mut feeds = rt::lock(&self.feeds);
+        if let Some(feed) = feeds.get_mut(scope) {
+            feed.idle_rounds = 0;
+            return feed.rules.subscribe();
+        }
+        if feeds.len() >= FEEDS_MAX {
+            let unwatched = feeds.iter().filter(|(_, feed)| feed.rules.is_closed());
+            let idlest = unwatched.max_by_key(|(_, it)| (!has_rules(&it.rules), it.idle_rounds));
+            if let Some(feed) = idlest.map(|(key, _)| key.clone()).and_then(|it| feeds.remove(&it))
+            {
+                feed.end.cancel();
+            }
+        }
+        let ((rules, receiver), end) = (watch::channel(None), CancellationToken::new());
+        let running = Arc::clone(self).run(scope.clone(), rules.clone(), end.clone());
+        feeds.insert(scope.clone(), RuleFeed { rules, idle_rounds: 0, end });
+        self.tasks.spawn_until_stop("traffic-rules", running);
+        receiver
+    }
+
+    /// Returns the scope whose feed serves this one, if that is another scope.
+    fn shared(&self, scope: &TrafficScope) -> Option<TrafficScope> {
+        let token = self.shared_token.as_ref().filter(|_| !scope.token.is_empty())?;
+        Some(TrafficScope { token: Name::clone(token), ..scope.clone() })
+    }
+
+    async fn run(
+        self: Arc<Self>,
+        scope: TrafficScope,
+        rules: watch::Sender<KnownRules>,
+        end: CancellationToken,
+    ) {
+        let until_idle = async {
+            sleep(FIRST_WAIT).await;
+            end_first_wait(&rules);
+            loop {
+                sleep(IDLE_MAX).await;
+                if self.remove_if_idle(&scope, &rules) {
+                    break;
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            () = end.cancelled() => {}
+            () = self.follow(&scope, &rules) => {}
+            () = until_idle => {}
+        }
+    }
+
+    /// Counts a round without use. Returns whether the feed has ended.
+    fn remove_if_idle(&self, scope: &TrafficScope, rules: &watch::Sender<KnownRules>) -> bool {
+        // Rules that are dropped in an outage could not be read again.
+        let is_needed = self.view.outage();
+        let mut feeds = rt::lock(&self.feeds);
+        let Some(feed) = feeds.get_mut(scope).filter(|it| it.rules.same_channel(rules)) else {
+            return true;
+        };
+        feed.idle_rounds = if is_needed || !rules.is_closed() { 0 } else { feed.idle_rounds + 1 };
+        let rounds_max = if has_rules(rules) { IDLE_ROUNDS_WITH_RULES } else { 1 };
+        feed.idle_rounds > rounds_max && feeds.remove(scope).is_some()
+    }
+
+    /// Keeps the rules current. Never returns.
+    async fn follow(&self, scope: &TrafficScope, rules: &watch::Sender<KnownRules>) {
+        loop {
+            let Err(error) = self.publish_answers(scope, rules).await;
+            let is_refused = matches!(
+                error,
+                RpcError::AclNotFound | RpcError::PermissionDenied(_) | RpcError::Forbidden(_)
+            );
+            if is_refused || error.is_missing_namespace() {
+                self.publish(scope, &[], rules);
+            }
+            end_first_wait(rules);
+            sleep(if error.is_foreign() { UPGRADE_PAUSE } else { RETRY_PAUSE }).await;
+        }
+    }
+
+    async fn publish_answers(
+        &self,
+        scope: &TrafficScope,
+        rules: &watch::Sender<KnownRules>,
+    ) -> Result<Infallible, RpcError> {
+        let question = scope.question(TrafficOp::List.into());
+        let mut subscription = Subscription::new(&self.view, question, ASK_HOLD)?;
+        loop {
+            let answer = subscription.answer().await?;
+            let Body::TrafficRules(rows) = &answer.reply.body else {
+                return Err(RpcError::unexpected_reply());
+            };
+            self.publish(scope, rows, rules);
+        }
+    }
+
+    /// Replaces the rules, unless they are the same. Unchanged services keep their rotation.
+    fn publish(
+        &self,
+        scope: &TrafficScope,
+        rows: &[Arc<TrafficRulesV1>],
+        rules: &watch::Sender<KnownRules>,
+    ) {
+        let mut set = HashMap::with_capacity(rows.len());
+        let known = rules.borrow();
+        let mut is_same = known.as_ref().is_some_and(|known| known.0.len() == rows.len());
+        for row in rows {
+            let old = known.as_ref().and_then(|known| known.get(&row.service));
+            let service = old.filter(|old| old.row == *row).unwrap_or_else(|| {
+                is_same = false;
+                Arc::new(ServiceRules {
+                    key: ServiceKey::new(scope, &row.service),
+                    row: Arc::clone(row),
+                    rotation: Rotation::new(self.rng.u64()),
+                    quota_counters: OnceLock::new(),
+                })
+            });
+            set.insert(Name::clone(&service.key.name), service);
+        }
+        drop(known);
+        if !is_same {
+            rules.send_replace(Some(RuleSet(set)));
+        }
+    }
+}
+
+fn has_rules(rules: &watch::Sender<KnownRules>) -> bool {
+    rules.borrow().as_ref().is_some_and(|set| !set.0.is_empty())
+}
+
+/// Lets answers go on without rules, unless these have arrived.
+fn end_first_wait(rules: &watch::Sender<KnownRules>) {
+    rules.send_if_modified(|known| known.is_none() && known.replace(RuleSet::default()).is_none());
+}
