@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use adapter::{AdapterContext, ErrorKind, Sender};
+use cluster::traffic::{RoutingWatch, TrafficScope};
 use cluster::view::{ASK_HOLD, Subscription, ViewAnswer, ViewQuery};
 use model::acl::{Access, Resource};
 use model::backend::BoxFuture;
@@ -148,6 +149,13 @@ impl ClusterAccess {
     /// Follows a read through the view.
     pub(crate) fn follow(&self, sender: &Sender, op: Op) -> Result<Subscription, RpcError> {
         Ok(self.context.agent.cluster.files.follow(self.context.question(sender, op), ASK_HOLD)?)
+    }
+
+    /// Follows the routing of a service.
+    pub(crate) async fn routing(&self, sender: &Sender, service: &Name) -> RoutingWatch {
+        let (namespace, token) = (Name::clone(&sender.namespace), Name::clone(&sender.token));
+        let scope = TrafficScope { dc: Name::default(), namespace, token };
+        self.context.agent.cluster.traffic.watch(&scope, service).await
     }
 
     /// Waits until a read that has failed with this error is worth repeating.

@@ -94,7 +94,7 @@ impl GrpcApi {
             RequestKind::Subscribe => self.subscribe(fields, &scope.sender, session).await,
             RequestKind::ServiceQuery => {
                 let (query, time_ms) = (ServiceQuery::parse(fields)?, self.naming.answer_time_ms());
-                let list = self.naming.list(&scope.sender, &query).await?;
+                let list = self.naming.list(&scope.sender, &query, &session.labels).await?;
                 Ok(service_info(&list, &query, time_ms))
             }
             RequestKind::ServiceList => {
@@ -169,10 +169,11 @@ impl GrpcApi {
         let key = (Name::clone(&sender.namespace), query.clone());
         if fields.flag(&["subscribe"])? != Some(true) {
             session.unsubscribe(&key);
-            let list = self.naming.list(sender, &query).await?;
+            let list = self.naming.list(sender, &query, &session.labels).await?;
             return Ok(service_info(&list, &query, time_ms));
         }
-        let (receiver, snapshot) = self.naming.subscribe(sender, &query).await?;
+        let (receiver, snapshot) =
+            self.naming.subscribe(sender, &query, session.labels.clone()).await?;
         let time_ms = time_ms.max(snapshot.time_ms);
         // A client that subscribes again after it has reconnected ignores the response. So it also
         // gets the instances in a push.

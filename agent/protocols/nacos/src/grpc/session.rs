@@ -20,7 +20,7 @@ use crate::config::listeners::{FileListeners, ListenedFile};
 use crate::config::{Configs, TAG_LABEL};
 use crate::error::{NacosError, NacosResult};
 use crate::fields::pairs_of;
-use crate::naming::feed::{FeedReceiver, ServiceSnapshot};
+use crate::naming::feed::{ClientLabels, FeedReceiver, ServiceSnapshot};
 use crate::naming::hosts::{RecordStyle, ServiceQuery};
 use crate::naming::lease_scope;
 
@@ -45,6 +45,8 @@ pub(super) struct Session {
     context: Arc<AdapterContext>,
     /// The client as grey rules see it.
     identity: AppClient,
+    /// Its labels, for traffic rules.
+    pub(super) labels: ClientLabels,
     /// The lease of its instances in each namespace.
     lease_id: u64,
     state: Mutex<SessionState>,
@@ -89,9 +91,11 @@ impl Session {
             last_heard: context.clock.now(),
         };
         let node = Name::clone(&context.agent.node_name);
+        let identity = AppClient { node, ..identity(setup, address) };
         Self {
             context: Arc::clone(context),
-            identity: AppClient { node, ..identity(setup, address) },
+            labels: identity.labels.as_slice().into(),
+            identity,
             lease_id: context.rng.u64(),
             state: Mutex::new(state),
         }

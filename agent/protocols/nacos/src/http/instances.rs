@@ -232,7 +232,7 @@ impl HttpApi {
         {
             Box::pin(udp.subscribe((call.address, port).into(), sender, &query)).await;
         }
-        let list = self.naming.list(sender, &query).await?;
+        let list = self.naming.list(sender, &query, &[]).await?;
         Ok(Answer::Encoded(match call.version {
             Version::V1 => list.record(&query, time_ms, RecordStyle::V1),
             Version::V2 => list.record(&query, time_ms, RecordStyle::V2),
@@ -260,7 +260,7 @@ impl HttpApi {
             answer.text("ip", &ip);
             answer.number("port", port);
             answer.text("clusterName", cluster);
-            answer.name("weight").raw(&weight);
+            answer.name("weight").raw(&format!("{weight:?}"));
             answer.bool("healthy", found.is_healthy());
             answer.text("instanceId", &format!("{ip}#{port}#{cluster}#{service}"));
             write_pairs(answer.name("metadata"), &metadata);

@@ -77,7 +77,9 @@ impl UdpPusher {
             }
         }
         // If the agent cannot follow the service, the client still gets the list that it asks for.
-        let Ok((receiver, _)) = self.naming.subscribe(sender, &key.3).await else { return };
+        let Ok((receiver, _)) = self.naming.subscribe(sender, &key.3, Arc::default()).await else {
+            return;
+        };
         if rt::lock(&self.ends).insert(key.clone(), end).is_none() {
             self.context
                 .tasks

@@ -1,6 +1,7 @@
 //! Follows a service once for all its subscribers with the same token and clusters.
 //!
-//! Subscribers have no queue. One that reads slowly skips states, and gets the newest one.
+//! Subscribers have no queue. One that reads slowly skips states, and gets the newest one. If the
+//! service has traffic rules, the subscribers with the same route and place share a snapshot.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -10,6 +11,8 @@ use std::sync::{Arc, Mutex, OnceLock};
 use adapter::grpc::Message;
 use adapter::{ErrorKind, Sender};
 use bytes::Bytes;
+use cluster::traffic::{RouteChoice, Routing};
+use cluster::view::ViewAnswer;
 use model::Name;
 use model::instance::{InstanceRead, InstanceReply};
 use model::rpc::RpcError;
@@ -18,6 +21,12 @@ use tokio::sync::watch;
 use super::ListKey;
 use super::hosts::{HostList, ServiceQuery};
 use crate::access::ClusterAccess;
+
+/// Maximum number of routed snapshots that are shared for one state of a service.
+const ROUTED_MAX: usize = 256;
+
+/// The labels of a connection.
+pub(crate) type ClientLabels = Arc<[(Name, Name)]>;
 
 /// `None` until the first answer. There is nothing after an error.
 type FeedState = Option<Result<Arc<ServiceSnapshot>, RpcError>>;
@@ -32,20 +41,61 @@ pub(crate) struct ServiceSnapshot {
     pub(crate) message: OnceLock<Message>,
     /// Likewise, the push over UDP.
     pub(crate) datagram: OnceLock<Bytes>,
+    /// `None` if the service has no traffic rules, or if they have been applied.
+    routed: Option<RoutedSnapshots>,
+}
+
+/// The inputs of routing, and the snapshots that were made from them.
+struct RoutedSnapshots {
+    answer: Arc<ViewAnswer>,
+    routing: Routing,
+    made: Mutex<BTreeMap<RouteChoice, Arc<ServiceSnapshot>>>,
+}
+
+impl ServiceSnapshot {
+    fn new(query: &ServiceQuery, list: HostList, time_ms: u64) -> Self {
+        let (query, message, datagram) = (query.clone(), OnceLock::new(), OnceLock::new());
+        Self { query, list, time_ms, message, datagram, routed: None }
+    }
+
+    /// Returns the snapshot for a client; `None` if the service has no traffic rules.
+    fn routed_for(&self, labels: &[(Name, Name)]) -> Option<Arc<Self>> {
+        let RoutedSnapshots { answer, routing, made } = self.routed.as_ref()?;
+        let (choice, mut made) = (routing.choose(labels), rt::lock(made));
+        if let Some(snapshot) = made.get(&choice) {
+            return Some(Arc::clone(snapshot));
+        }
+        let reply = InstanceReply::of(&answer.reply.body).ok()?;
+        let list = HostList::new(reply, &self.query, Some((routing, &choice)));
+        let snapshot = Arc::new(Self::new(&self.query, list, self.time_ms));
+        if made.len() < ROUTED_MAX {
+            made.insert(choice, Arc::clone(&snapshot));
+        }
+        Some(snapshot)
+    }
 }
 
 /// Receives the snapshots of a service.
-pub(crate) struct FeedReceiver(watch::Receiver<FeedState>);
+pub(crate) struct FeedReceiver {
+    feed: watch::Receiver<FeedState>,
+    labels: ClientLabels,
+    /// The last snapshot, if it was routed.
+    last_routed: Option<Arc<ServiceSnapshot>>,
+}
 
 impl FeedReceiver {
     /// Returns the current snapshot at the first call, and then waits for the next one. Cancelling
     /// it loses nothing.
     pub(crate) async fn next_snapshot(&mut self) -> Result<Arc<ServiceSnapshot>, RpcError> {
         loop {
-            self.0.changed().await.map_err(|_| RpcError::Leaving)?;
-            let state = self.0.borrow_and_update().clone();
-            if let Some(result) = state {
-                return result;
+            self.feed.changed().await.map_err(|_| RpcError::Leaving)?;
+            let state = self.feed.borrow_and_update().clone();
+            let Some(whole) = state.transpose()? else { continue };
+            let routed = whole.routed_for(&self.labels);
+            let last = std::mem::replace(&mut self.last_routed, routed.clone());
+            let snapshot = routed.unwrap_or(whole);
+            if last.is_none_or(|last| last.list != snapshot.list) {
+                return Ok(snapshot);
             }
         }
     }
@@ -62,18 +112,18 @@ impl ServiceFeeds {
         Arc::new(Self { access: Arc::clone(access), feeds: Mutex::default() })
     }
 
-    pub(super) fn subscribe(self: &Arc<Self>, key: ListKey) -> FeedReceiver {
+    pub(super) fn subscribe(self: &Arc<Self>, key: ListKey, labels: ClientLabels) -> FeedReceiver {
         let mut feeds = rt::lock(&self.feeds);
         if let Some(feed) = feeds.get(&key) {
             let mut receiver = feed.subscribe();
             receiver.mark_changed();
-            return FeedReceiver(receiver);
+            return FeedReceiver { feed: receiver, labels, last_routed: None };
         }
         let (feed, receiver) = watch::channel(None);
         feeds.insert(key.clone(), feed.clone());
         drop(feeds);
         self.access.context.tasks.spawn_until_stop("nacos.feed", Arc::clone(self).run(key, feed));
-        FeedReceiver(receiver)
+        FeedReceiver { feed: receiver, labels, last_routed: None }
     }
 
     /// Follows a service until it has no subscribers, or until it cannot be read.
@@ -102,7 +152,7 @@ impl ServiceFeeds {
             let is_refused =
                 matches!(ErrorKind::of(&error), ErrorKind::UnknownToken | ErrorKind::Denied);
             if error.is_missing_namespace() {
-                self.publish(&InstanceReply::default(), &query, feed);
+                self.publish(&InstanceReply::default(), None, &query, feed);
             } else if is_refused || feed.borrow().is_none() {
                 return error;
             }
@@ -118,9 +168,20 @@ impl ServiceFeeds {
     ) -> Result<Infallible, RpcError> {
         let read = InstanceRead::Service(Name::clone(&query.service.catalog));
         let mut subscription = self.access.follow(sender, read.into())?;
+        let mut answer = subscription.answer().await?;
+        let mut watch = self.access.routing(sender, &query.service.catalog).await;
         loop {
-            let answer = subscription.answer().await?;
-            self.publish(InstanceReply::of(&answer.reply.body)?, query, feed);
+            let routed = watch.routing().cloned().map(|routing| RoutedSnapshots {
+                answer: Arc::clone(&answer),
+                routing,
+                made: Mutex::default(),
+            });
+            self.publish(InstanceReply::of(&answer.reply.body)?, routed, query, feed);
+            tokio::select! {
+                biased;
+                () = watch.changed() => {}
+                next = subscription.answer() => answer = next?,
+            }
         }
     }
 
@@ -128,21 +189,23 @@ impl ServiceFeeds {
     fn publish(
         &self,
         reply: &InstanceReply,
+        routed: Option<RoutedSnapshots>,
         query: &ServiceQuery,
         feed: &watch::Sender<FeedState>,
     ) {
-        let list = HostList::new(reply, query);
+        let list = HostList::new(reply, query, None);
         feed.send_if_modified(|state| {
             let earliest_ms = match state {
-                Some(Ok(old)) if old.list == list => return false,
+                Some(Ok(old)) if old.list == list && old.routed.is_none() && routed.is_none() => {
+                    return false;
+                }
                 Some(Ok(old)) => old.time_ms + 1,
                 _ => 0,
             };
             // The clock is read under the channel's lock. So this time is not earlier than any time
             // that a subscriber has read before it got the old snapshot.
             let time_ms = self.access.context.clock.wall_ms().max(earliest_ms);
-            let (query, message, datagram) = (query.clone(), OnceLock::new(), OnceLock::new());
-            let snapshot = ServiceSnapshot { query, list, time_ms, message, datagram };
+            let snapshot = ServiceSnapshot { routed, ..ServiceSnapshot::new(query, list, time_ms) };
             *state = Some(Ok(Arc::new(snapshot)));
             true
         });

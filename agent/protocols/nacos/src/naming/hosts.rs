@@ -1,5 +1,6 @@
 //! Selects and encodes the instances that a client gets (no I/O).
 
+use cluster::traffic::{Candidate, RouteChoice, Routing};
 use model::Name;
 use model::api::json::Json;
 use model::catalog::protection::{Protection, Threshold};
@@ -64,13 +65,40 @@ pub(crate) struct HostList {
 }
 
 impl HostList {
-    pub(crate) fn new(reply: &InstanceReply, query: &ServiceQuery) -> Self {
+    /// Selects the instances. With traffic rules, lists only those that the client should call, with
+    /// their shares in percent as weights.
+    pub(crate) fn new(
+        reply: &InstanceReply,
+        query: &ServiceQuery,
+        route: Option<(&Routing, &RouteChoice)>,
+    ) -> Self {
         let mut listed = distinct(reply);
         listed.retain(|instance| !instance.is_taken_out() && query.selects_cluster_of(instance));
         let is_protected = is_protected(&listed, reply.settings.as_deref());
-        listed.retain(|instance| is_protected || !query.healthy_only || instance.is_healthy());
+        let is_healthy = |instance: &CatalogInstance| is_protected || instance.is_healthy();
+        let hosts: Vec<(&CatalogInstance, Option<f64>)> = match route {
+            None => {
+                listed.retain(|instance| !query.healthy_only || is_healthy(instance));
+                listed.into_iter().map(|instance| (instance, None)).collect()
+            }
+            Some((routing, choice)) => {
+                let candidates = listed.iter().map(|it| Candidate {
+                    rows: &it.rows,
+                    is_healthy: is_healthy(it),
+                    weight: weight_and_metadata(it).0,
+                });
+                let placed = listed.iter().zip(routing.route(choice, candidates).entries);
+                // For clients of Nacos, the weight 0 always means that an instance gets no calls.
+                let included = placed.filter(|(it, (_, placement))| {
+                    placement.exclusion.is_none() && weight_and_metadata(it).0 > 0.0
+                });
+                included.map(|(it, (_, at))| (*it, Some(f64::from(at.weight) / 100.0))).collect()
+            }
+        };
         let (mut json, service) = (Json::default(), query.service.to_string());
-        json.array(listed, |json, instance| write_host(json, instance, &service, is_protected));
+        json.array(hosts, |json, (instance, weight)| {
+            write_weighted_host(json, instance, &service, is_protected, weight);
+        });
         Self { hosts: String::from_utf8(json.into_bytes()).unwrap_or_default(), is_protected }
     }
 
@@ -118,11 +146,10 @@ pub(crate) fn cluster_of(instance: &CatalogInstance) -> &str {
     tagged.or_else(|| Some(MirrorNotes::of(instance)?.cluster)).unwrap_or(DEFAULT_CLUSTER)
 }
 
-/// Returns the weight of any instance as JSON, and its metadata.
-pub(crate) fn weight_and_metadata(instance: &CatalogInstance) -> (String, NameMap) {
+/// Returns the weight of any instance, and its metadata.
+pub(crate) fn weight_and_metadata(instance: &CatalogInstance) -> (f64, NameMap) {
     let mirrored = MirrorNotes::of(instance).and_then(|notes| notes.weight_and_metadata());
-    let (weight, metadata) = mirrored.unwrap_or_else(|| (instance.weight(), instance.metadata()));
-    (format!("{weight:?}"), metadata)
+    mirrored.unwrap_or_else(|| (instance.weight(), instance.metadata()))
 }
 
 /// Returns the instances of a service by address, port and cluster. If several protocols have
@@ -163,6 +190,17 @@ pub(crate) fn write_host(
     service: &str,
     is_protected: bool,
 ) {
+    write_weighted_host(json, instance, service, is_protected, None);
+}
+
+/// Like [`write_host`]. `routed_weight` replaces the weight of the instance.
+fn write_weighted_host(
+    json: &mut Json,
+    instance: &CatalogInstance,
+    service: &str,
+    is_protected: bool,
+    routed_weight: Option<f64>,
+) {
     let (ip, port, cluster) = (instance.address(), instance.port(), cluster_of(instance));
     let (weight, metadata) = weight_and_metadata(instance);
     let times = HeartbeatTimes::of(&metadata);
@@ -170,7 +208,7 @@ pub(crate) fn write_host(
         host.text("instanceId", &format!("{ip}#{port}#{cluster}#{service}"));
         host.text("ip", ip);
         host.number("port", port);
-        host.name("weight").raw(&weight);
+        host.name("weight").raw(&format!("{:?}", routed_weight.unwrap_or(weight)));
         host.bool("healthy", is_protected || instance.is_healthy());
         host.bool("enabled", !instance.is_taken_out());
         host.bool("ephemeral", instance.details.as_ref().is_some_and(|it| it.lease.is_some()));
@@ -239,7 +277,7 @@ mod tests {
                 json!({"serviceName": "web", "clusters": clusters, "healthyOnly": healthy_only});
             let query = ServiceQuery::parse(Fields::Json(&asked)).expect("valid");
             let hosts: Vec<Value> =
-                serde_json::from_str(&HostList::new(&reply, &query).hosts).expect("an array");
+                serde_json::from_str(&HostList::new(&reply, &query, None).hosts).expect("an array");
             let word = |host: &Value| {
                 format!("{}{}", host["port"], if host["healthy"] == true { '+' } else { '-' })
             };

@@ -17,6 +17,7 @@ use std::sync::{Arc, Mutex, Weak};
 
 use adapter::Sender;
 use cluster::leases::ClientScope;
+use cluster::traffic::{RouteChoice, RoutingVersion, RoutingWatch};
 use cluster::view::ViewAnswer;
 use model::Name;
 use model::acl::Access;
@@ -25,7 +26,7 @@ use model::instance::{InstanceChangeV1, InstanceRead, InstanceReply};
 use model::row::ClientKindV1;
 use model::rpc::RpcError;
 
-use self::feed::{FeedReceiver, ServiceFeeds, ServiceSnapshot};
+use self::feed::{ClientLabels, FeedReceiver, ServiceFeeds, ServiceSnapshot};
 use self::hosts::{HostList, ServiceQuery};
 use crate::access::{ClusterAccess, RequestScope, if_namespace_exists};
 use crate::error::NacosResult;
@@ -42,6 +43,8 @@ const ALL_NAMES: &str = "";
 /// A list of instances that several clients share: their namespace, token and query.
 type ListKey = (Name, Name, ServiceQuery);
 
+type ListSource = (Weak<ViewAnswer>, RoutingVersion);
+
 /// Reads and changes instances.
 pub(crate) struct Naming {
     access: Arc<ClusterAccess>,
@@ -49,10 +52,11 @@ pub(crate) struct Naming {
     lists: Mutex<EncodedLists>,
 }
 
-/// The lists that were sent last, each with the answer of the view from which it was made.
+/// The lists that were sent last, each with the answer of the view and the routing from which it was
+/// made.
 #[derive(Default)]
 struct EncodedLists {
-    lists: BTreeMap<ListKey, (Weak<ViewAnswer>, Arc<HostList>)>,
+    lists: BTreeMap<(ListKey, RouteChoice), (ListSource, Arc<HostList>)>,
     bytes: usize,
 }
 
@@ -91,17 +95,21 @@ impl Naming {
         self.access.context.clock.wall_ms().saturating_sub(1)
     }
 
-    /// Returns the encoded instances that a query selects.
+    /// Returns the encoded instances that a query selects for a client with these labels.
     pub(crate) async fn list(
         &self,
         sender: &Sender,
         query: &ServiceQuery,
+        labels: &[(Name, Name)],
     ) -> NacosResult<Arc<HostList>> {
         let service = &query.service.catalog;
         let read = InstanceRead::Service(Name::clone(service));
         let list = match self.access.read(sender, service, read.into()).await? {
-            Some(answer) => self.encoded(list_key(sender, query), &answer)?,
-            None => Arc::new(HostList::new(&InstanceReply::default(), query)),
+            Some(answer) => {
+                let routing = self.access.routing(sender, service).await;
+                self.encoded(list_key(sender, query), &answer, &routing, labels)?
+            }
+            None => Arc::new(HostList::new(&InstanceReply::default(), query, None)),
         };
         self.explain_if_empty(sender, service, &list).await?;
         Ok(list)
@@ -112,8 +120,9 @@ impl Naming {
         &self,
         sender: &Sender,
         query: &ServiceQuery,
+        labels: ClientLabels,
     ) -> NacosResult<(FeedReceiver, Arc<ServiceSnapshot>)> {
-        let mut receiver = self.feeds.subscribe(list_key(sender, query));
+        let mut receiver = self.feeds.subscribe(list_key(sender, query), labels);
         let snapshot = receiver.next_snapshot().await?;
         self.explain_if_empty(sender, &query.service.catalog, &snapshot.list).await?;
         Ok((receiver, snapshot))
@@ -157,19 +166,30 @@ impl Naming {
         }
     }
 
-    fn encoded(&self, key: ListKey, answer: &Arc<ViewAnswer>) -> Result<Arc<HostList>, RpcError> {
-        if let Some((source, list)) = rt::lock(&self.lists).lists.get(&key)
+    fn encoded(
+        &self,
+        key: ListKey,
+        answer: &Arc<ViewAnswer>,
+        watch: &RoutingWatch,
+        labels: &[(Name, Name)],
+    ) -> Result<Arc<HostList>, RpcError> {
+        let key = (key, watch.routing().map(|it| it.choose(labels)).unwrap_or_default());
+        if let Some(((source, version), list)) = rt::lock(&self.lists).lists.get(&key)
             && std::ptr::eq(source.as_ptr(), Arc::as_ptr(answer))
+            && *version == watch.version()
         {
             return Ok(Arc::clone(list));
         }
-        let list = Arc::new(HostList::new(InstanceReply::of(&answer.reply.body)?, &key.2));
+        let ((_, _, query), choice) = &key;
+        let route = watch.routing().map(|routing| (routing, choice));
+        let list = Arc::new(HostList::new(InstanceReply::of(&answer.reply.body)?, query, route));
         let size = |list: &HostList| LIST_OVERHEAD_BYTES + list.hosts.len();
         let mut kept = rt::lock(&self.lists);
         if kept.bytes > LISTS_BYTES_MAX {
             *kept = EncodedLists::default();
         }
-        let old = kept.lists.insert(key, (Arc::downgrade(answer), Arc::clone(&list)));
+        let source = (Arc::downgrade(answer), watch.version());
+        let old = kept.lists.insert(key, (source, Arc::clone(&list)));
         kept.bytes = kept.bytes + size(&list) - old.map_or(0, |(_, old)| size(&old));
         Ok(list)
     }
