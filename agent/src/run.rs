@@ -10,6 +10,7 @@ use cluster::appconfig::FileFollower;
 use cluster::feed::ChangeFeed;
 use cluster::last_known::{LastKnown, OutagePolicy};
 use cluster::leases::{InstanceWriter, LeaseKeeper};
+use cluster::traffic::Traffic;
 use cluster::view::{PermissionWatch, View};
 use cluster::{Cluster, LimitedBackend};
 use gossip::join::{self, JoinExhausted};
@@ -154,6 +155,8 @@ pub async fn start(
     let asked = Arc::clone(&for_clients);
     let permissions = PermissionWatch::new(&config.cluster(), Arc::clone(&backend), tasks);
     let view = View::with_policy(policy, permissions, asked, clock.clone(), rng.clone(), tasks);
+    let traffic = Traffic::new(&config.cluster(), &view, Arc::clone(&backend), &clock, &rng, tasks);
+    traffic.set_node_labels(&config.reloadable.node_meta);
     let (dns, dns_settings) = watch::channel(Arc::new(config.reloadable.dns.clone()));
     let (protection_threshold, threshold) = watch::channel(config.reloadable.protection_threshold);
     let dns_sources = dns::Sources {
@@ -166,6 +169,7 @@ pub async fn start(
         },
         settings: dns_settings,
         protection_threshold: threshold,
+        traffic: Arc::clone(&traffic),
         tokens: tokens.subscribe(),
         view: Arc::clone(&view),
         clock: clock.clone(),
@@ -202,6 +206,7 @@ pub async fn start(
         files: Arc::clone(&files),
         feed: ChangeFeed::new(Arc::clone(&for_clients), rng.clone(), tasks),
         recent_writes: servers.recent_writes(),
+        traffic: Arc::clone(&traffic),
         instances: InstanceWriter::new(Arc::clone(&leases)),
         leases,
     };
@@ -213,6 +218,7 @@ pub async fn start(
         files,
         feed: Arc::clone(&cluster.feed),
         leaves,
+        traffic,
         gossip: membership,
         control,
         authorizer,
@@ -344,6 +350,7 @@ impl Agent {
         self.tokens.configure(new.tokens.clone());
         self.http_connections.set_per_address_max(new.http_max_conns_per_client);
         self.servers.set(new.rpc_limits);
+        self.cluster.traffic.set_node_labels(&new.node_meta);
         self.dns.send_replace(Arc::new(new.dns.clone()));
         self.protection_threshold.send_replace(new.protection_threshold);
         self.gossip.set_timing(new.gossip_lan);

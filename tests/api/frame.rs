@@ -50,6 +50,9 @@ fn every_route_has_its_methods_and_no_others() {
              internal/acl/authorize acl/oidc/auth-url acl/oidc/callback internal/acl/check \
              appconfig/check appconfig/watch acl/login/password",
         ),
+        ("GET", "traffic/rules traffic/explain/x traffic/breakers"),
+        ("PUT", "traffic/report/x traffic/quota/x"),
+        ("GET,PUT,DELETE", "traffic/rules/x"),
         ("DELETE", "operator/raft/peer"),
         ("GET,PUT", "operator/autopilot/configuration snapshot appconfig/keys"),
         (

@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use cluster::traffic::RoutingWatch;
 use cluster::view::EntryHandle;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
@@ -35,8 +36,9 @@ pub(super) struct ResponseCache {
     turn: Semaphore,
 }
 
-/// The rows that a response was built from, with their versions.
-pub(super) type RowVersions = Vec<(EntryHandle, u64)>;
+/// The rows that a response was built from, with their versions. Instances also have the routing of
+/// their service.
+pub(super) type RowVersions = Vec<(EntryHandle, u64, Option<RoutingWatch>)>;
 
 #[derive(Default)]
 struct CacheTable {
@@ -67,7 +69,10 @@ impl CachedResponse {
     /// True if the response may still be used, and its rows have not changed since it was built.
     fn is_current(&self) -> bool {
         self.until.is_none_or(|until| Instant::now() < until)
-            && self.from.iter().all(|(handle, version)| handle.version() == Some(*version))
+            && self.from.iter().all(|(handle, version, routing)| {
+                handle.version() == Some(*version)
+                    && routing.as_ref().is_none_or(RoutingWatch::is_current)
+            })
     }
 }
 
@@ -94,7 +99,7 @@ impl ResponseCache {
         table.fit(settings);
         let turn = table.turn;
         let kept = table.kept.get_mut(key.as_slice())?;
-        let young = |(handle, _): &(EntryHandle, u64)| handle.age() <= settings.dns.max_stale;
+        let young = |(handle, ..): &(EntryHandle, _, _)| handle.age() <= settings.dns.max_stale;
         if !kept.is_current() || !kept.from.iter().all(young) {
             let old = table.remove(key.as_slice());
             // Release the lock before freeing the entry, which may be large.
@@ -103,7 +108,7 @@ impl ResponseCache {
             return None;
         }
         kept.used = turn;
-        for (handle, _) in &kept.from {
+        for (handle, ..) in &kept.from {
             handle.touch();
         }
         Some(Arc::clone(&kept.response))
@@ -119,7 +124,7 @@ impl ResponseCache {
         from: RowVersions,
     ) {
         let key = Key::new(query);
-        let handles = from.len() * size_of::<(EntryHandle, u64)>();
+        let handles = size_of_val(from.as_slice());
         let bytes = response.memory() + handles + key.as_slice().len() + ENTRY_BYTES;
         let mut table = self.lock();
         table.fit(settings);

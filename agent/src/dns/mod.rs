@@ -32,6 +32,7 @@ mod transport;
 
 use std::sync::Arc;
 
+use cluster::traffic::Traffic;
 use cluster::view::View;
 use model::Name;
 use model::acl::AgentTokens;
@@ -69,6 +70,8 @@ pub struct Sources {
     pub tokens: watch::Receiver<AgentTokens>,
     /// Access to the catalog.
     pub view: Arc<View>,
+    /// Traffic rules of services.
+    pub traffic: Arc<Traffic>,
     /// Wall clock for the serial numbers of SOA records.
     pub clock: Clock,
     /// Random numbers for the order of instances in answers.
@@ -88,8 +91,16 @@ pub enum StartError {
 
 /// Starts to answer queries on these sockets, until `tasks` are stopped.
 pub fn start(listeners: Listeners, sources: Sources, tasks: &Tasks) -> Result<(), StartError> {
-    let Sources { zone, mut settings, mut protection_threshold, mut tokens, view, clock, rng } =
-        sources;
+    let Sources {
+        zone,
+        mut settings,
+        mut protection_threshold,
+        mut tokens,
+        view,
+        traffic,
+        clock,
+        rng,
+    } = sources;
     let (own, source) = (listeners.addresses().to_vec(), settings.clone());
     let convert = move |dns: &DnsSettings, tokens: &AgentTokens, threshold| {
         let mut dns = dns.clone();
@@ -136,7 +147,8 @@ pub fn start(listeners: Listeners, sources: Sources, tasks: &Tasks) -> Result<()
         let (view, cache) = (Arc::clone(&view), Arc::clone(&cache));
         let addresses = Arc::clone(&addresses);
         let recursors = Arc::clone(&recursors);
-        Responder::new(view, followed.clone(), clock.clone(), rng, cache, addresses, recursors)
+        let catalog = (view, Arc::clone(&traffic));
+        Responder::new(catalog, followed.clone(), clock.clone(), rng, cache, addresses, recursors)
     };
     let (udp, tcp, encrypted) = listeners.into_parts();
     encrypted::start(encrypted, source, responder(), tasks).map_err(StartError::Thread)?;

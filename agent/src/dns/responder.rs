@@ -7,8 +7,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cluster::traffic::{RoutingWatch, Traffic, TrafficScope};
 use cluster::view::{ASK_HOLD, EntryHandle, View, ViewAnswer, ViewError, ViewQuery};
 use futures_util::future::join_all;
+use model::Name;
 use model::rpc::{Body, Consistency, Op};
 use rt::{Clock, Rng};
 use tokio::sync::{OwnedSemaphorePermit, watch};
@@ -44,6 +46,7 @@ const STALE_COUNTED: Duration = Duration::from_secs(5);
 #[derive(Clone)]
 pub(super) struct Responder {
     view: Arc<View>,
+    traffic: Arc<Traffic>,
     settings: watch::Receiver<Arc<Settings>>,
     clock: Clock,
     rng: Rng,
@@ -97,7 +100,7 @@ thread_local! {
 
 impl Responder {
     pub(super) fn new(
-        view: Arc<View>,
+        (view, traffic): (Arc<View>, Arc<Traffic>),
         settings: watch::Receiver<Arc<Settings>>,
         clock: Clock,
         rng: Rng,
@@ -107,7 +110,7 @@ impl Responder {
     ) -> Self {
         let stale = metrics::counter!("dns.stale_queries");
         let timers = Timers::new(&settings.borrow().node_name);
-        Self { view, settings, clock, rng, cache, addresses, recursors, stale, timers }
+        Self { view, traffic, settings, clock, rng, cache, addresses, recursors, stale, timers }
     }
 
     /// Returns the permit that [`Responder::forward`] needs, or `None` if too many queries wait for
@@ -241,6 +244,7 @@ impl Responder {
         transport: Transport,
         out: &mut Vec<u8>,
     ) {
+        let response = response.take_turn();
         let now_unix = u32::try_from(self.clock.wall_ms() / 1_000).unwrap_or(u32::MAX);
         let mut random = Random::new(if response.groups.len() > 1 { self.rng.u64() } else { 0 });
         let below = &mut |limit| random.below(limit);
@@ -276,7 +280,11 @@ impl Responder {
                 if handle.age() > settings.dns.max_stale {
                     return None;
                 }
-                inputs.insert(question, Ok((Some(handle), answer)));
+                let routing = match service_of(&question, &answer) {
+                    Some((scope, service)) => Some(self.traffic.watch_now(&scope, service)?),
+                    None => None,
+                };
+                inputs.insert(question, Ok((Some(handle), answer)), routing);
             }
         }
         None
@@ -305,15 +313,20 @@ impl Responder {
             drop(turn);
             let rows = missing.questions.into_iter().map(|question| async {
                 let result = self.ask(question.clone(), settings.dns.max_stale).await;
-                (question, result)
+                let routing = match result.as_ref().ok().and_then(|it| service_of(&question, &it.1))
+                {
+                    Some((scope, service)) => Some(self.traffic.watch(&scope, service).await),
+                    None => None,
+                };
+                (question, result, routing)
             });
             let hosts = missing.hosts.into_iter().map(|host| async {
                 let records = self.recursors.look_up(&host, &settings.dns).await;
                 (host, records)
             });
             let (rows, hosts) = tokio::join!(join_all(rows), join_all(hosts));
-            for (question, result) in rows {
-                inputs.insert(question, result);
+            for (question, result, routing) in rows {
+                inputs.insert(question, result, routing);
             }
             for (host, records) in hosts {
                 inputs.insert_host(host, records);
@@ -392,6 +405,20 @@ impl Responder {
     }
 }
 
+/// Returns the service whose instances an answer lists, unless it has none. So a mistyped name never
+/// causes a read of traffic rules.
+fn service_of<'a>(
+    question: &'a ViewQuery,
+    answer: &ViewAnswer,
+) -> Option<(TrafficScope, &'a Name)> {
+    match (&question.op, &answer.reply.body) {
+        (Op::HealthService { service, .. }, Body::Instances(rows)) if !rows.is_empty() => {
+            Some((TrafficScope::of(question), service))
+        }
+        _ => None,
+    }
+}
+
 type ReadResult = Result<(Option<EntryHandle>, Arc<ViewAnswer>), ViewError>;
 
 /// The data from which one response is built.
@@ -409,14 +436,17 @@ struct Inputs {
 }
 
 impl Inputs {
-    fn insert(&mut self, question: ViewQuery, result: ReadResult) {
+    fn insert(&mut self, question: ViewQuery, result: ReadResult, routing: Option<RoutingWatch>) {
         let result = match result {
             Ok((handle, answer)) => {
+                if let Some(routing) = routing.as_ref().and_then(RoutingWatch::routing) {
+                    self.row_cache.insert_routing(&answer, routing.clone());
+                }
                 if let Body::Instances(instances) = &answer.reply.body {
                     self.rows += instances.len();
                 }
                 match handle.and_then(|handle| handle.version_of(&answer).map(|v| (handle, v))) {
-                    Some(from) => self.from.push(from),
+                    Some((handle, version)) => self.from.push((handle, version, routing)),
                     None => self.unkept = true,
                 }
                 Ok(answer)

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use cluster::acl::Authorizer;
 use cluster::appconfig::FileFollower;
 use cluster::feed::ChangeFeed;
+use cluster::traffic::Traffic;
 use cluster::view::View;
 use model::acl::{Access, Resource};
 use model::backend::{Backend, ByteStream};
@@ -34,6 +35,8 @@ pub struct ApiContext {
     pub feed: Arc<ChangeFeed>,
     /// The certificates of services.
     pub leaves: Arc<crate::leaves::Leaves>,
+    /// Applies traffic rules.
+    pub traffic: Arc<Traffic>,
     /// Gossip: members of the cluster.
     pub gossip: Arc<dyn Membership>,
     /// Commands to the whole agent.

@@ -87,6 +87,23 @@ pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
     ("POST /v1/query", "", r#"{"Name": "new$n", "Service": {"Service": "db"}}"#),
     ("PUT /v1/query/<id>", "$query$n", r#"{"Name": "query$n", "Service": {"Service": "db"}}"#),
     ("DELETE /v1/query/<id>", "$query$n", ""),
+    // Traffic rules.
+    (
+        "PUT /v1/traffic/rules/<service>",
+        "db",
+        r#"{"Breaker": {}, "Limits": [{"Name": "l", "Rate": 99}]}"#,
+    ),
+    ("GET /v1/traffic/rules", "", ""),
+    ("GET /v1/traffic/rules/<service>", "db", ""),
+    ("GET /v1/traffic/explain/<service>", "db", ""),
+    ("PUT /v1/traffic/quota/<service>", "db", ""),
+    (
+        "PUT /v1/traffic/report/<service>",
+        "db",
+        r#"[{"Address": "10.0.0.1", "Port": 5432, "OK": true}]"#,
+    ),
+    ("GET /v1/traffic/breakers", "", ""),
+    ("DELETE /v1/traffic/rules/<service>", "db", ""),
     // Config entries.
     ("PUT /v1/config", "", r#"{"Kind": "service-defaults", "Name": "new$n"}"#),
     ("GET /v1/config/<kind>", "service-defaults", ""),
@@ -241,7 +258,7 @@ pub(crate) const ONLY_REFUSED: [(&str, &str); 9] = [
 
 /// Statuses that do not follow from the permission, for the valid tokens from the least to the most
 /// powerful.
-pub(crate) const STATUSES: [(&str, [u16; 5]); 14] = [
+pub(crate) const STATUSES: [(&str, [u16; 5]); 15] = [
     // If a token may not read an object, the response is the same as for an object that does not
     // exist.
     ("GET /v1/coordinate/node/<node>", [404, 404, 200, 200, 200]),
@@ -252,6 +269,7 @@ pub(crate) const STATUSES: [(&str, [u16; 5]); 14] = [
     // Without the permission, the transaction fails with 409, and its list of errors has the
     // reason.
     ("PUT /v1/txn", [409, 409, 409, 200, 200]),
+    ("PUT /v1/traffic/report/<service>", [403, 403, 204, 204, 204]),
     // The status is 429 while the server is not healthy yet.
     ("GET /v1/operator/autopilot/health", [403, 403, ANY, ANY, ANY]),
     ("GET /v1/acl/token/self", [403, 200, 200, 200, 200]),

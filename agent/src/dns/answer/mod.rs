@@ -10,6 +10,7 @@ pub(super) mod node;
 pub(super) mod order;
 pub(super) mod prepared;
 pub(super) mod resolver;
+mod routed;
 pub(super) mod row_cache;
 pub(super) mod service;
 pub(super) mod txt;

@@ -21,19 +21,19 @@ pub(crate) fn node(resolver: &mut Resolver<'_>, name: &str, scope: &LookupScope)
         Err(response) => return response,
     };
     let Body::Node(Some((node, _))) = &answer.reply.body else { return resolver.no_such_name() };
-    let mut response = DnsResponse::empty();
+    let (mut answers, mut additional) = (Vec::new(), Vec::new());
     if resolver.kind != kind::TXT {
         let wan = resolver.uses_wan(&resolver.datacenter(scope));
-        response.answers = addresses(resolver, node, wan, &DnsName::question());
+        answers = addresses(resolver, node, wan, &DnsName::question());
     }
     let owner = DnsName::question();
     let metadata = metadata(node, &owner, resolver.settings.node_ttl);
     match resolver.kind {
-        kind::TXT | kind::ANY => response.answers.extend(metadata),
-        _ if resolver.settings.dns.node_meta_txt => response.additional.extend(metadata),
+        kind::TXT | kind::ANY => answers.extend(metadata),
+        _ if resolver.settings.dns.node_meta_txt => additional.extend(metadata),
         _ => {}
     }
-    response
+    DnsResponse { answers: answers.into(), additional, ..DnsResponse::empty() }
 }
 
 /// Selects the address of a node for this question type. `wan` is explained at [`select`].

@@ -4,6 +4,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use cluster::traffic::Routing;
 use cluster::view::{ViewAnswer, ViewError, ViewQuery};
 use model::catalog::protection::{Protection, Threshold};
 use model::rpc::{AddressOwner, Body, Consistency, Instance, Op, RpcError};
@@ -85,12 +86,19 @@ pub(crate) struct Instances {
     answer: Arc<ViewAnswer>,
     only_passing: bool,
     protection_threshold: Threshold,
+    /// `None` if the service has no traffic rules.
+    pub(crate) routing: Option<Routing>,
 }
 
 impl Instances {
     /// Returns the instances that are healthy enough to be in an answer, in catalog order. If there
     /// are too few of them, also returns the others.
     pub(crate) fn usable(&self) -> impl Iterator<Item = &Instance> {
+        self.all().filter_map(|(instance, is_usable)| is_usable.then_some(instance))
+    }
+
+    /// Returns all instances, each with whether it is [usable](Instances::usable).
+    pub(crate) fn all(&self) -> impl Iterator<Item = (&Instance, bool)> {
         let all = match &self.answer.reply.body {
             Body::Instances(instances) => &**instances,
             _ => &[],
@@ -98,7 +106,7 @@ impl Instances {
         let only_passing = self.only_passing;
         let is_usable = move |instance: &Instance| service::is_usable(instance, only_passing);
         let protection = Protection::decide(all, self.protection_threshold, is_usable);
-        all.iter().filter(move |instance| protection.admits(instance, is_usable(instance)))
+        all.iter().map(move |instance| (instance, protection.admits(instance, is_usable(instance))))
     }
 }
 
@@ -176,7 +184,7 @@ impl Resolver<'_> {
         let ttl = self.settings.node_ttl;
         let record = Record { owner, ttl, data: Data::Address(address) };
         if self.kind == kind::ANY || self.kind == record.data.kind() {
-            DnsResponse { answers: vec![record], ..DnsResponse::empty() }
+            DnsResponse { answers: Box::new([record]), ..DnsResponse::empty() }
         } else {
             DnsResponse { additional: vec![record], ..DnsResponse::empty() }
         }
@@ -190,7 +198,7 @@ impl Resolver<'_> {
         let mut response = match found {
             Some(Ok(Some(target))) => {
                 let ptr = Record { owner: DnsName::question(), ttl: 0, data: Data::Ptr(target) };
-                DnsResponse { answers: vec![ptr], ..DnsResponse::empty() }
+                DnsResponse { answers: Box::new([ptr]), ..DnsResponse::empty() }
             }
             _ if self.settings.recurses() => return DnsResponse::forwarded(),
             Some(Err(response)) => return response,
@@ -281,6 +289,7 @@ impl Resolver<'_> {
             return Err(failure());
         }
         Ok(Instances {
+            routing: self.row_cache.routing(&answer).cloned(),
             answer,
             only_passing: self.settings.dns.only_passing,
             protection_threshold: self.settings.protection_threshold,
@@ -336,10 +345,11 @@ impl Resolver<'_> {
             brief: false,
         };
         let response = inner.resolve();
-        self.varied |= inner.varied || response.groups.len() > 1;
+        self.varied |= inner.varied || response.alternatives.is_some() || response.groups.len() > 1;
+        let response = response.take_turn();
         self.brief |= inner.brief;
         let (mut order, mut random) = (Order::default(), Random::new(self.seed));
-        let drawn = order.draw(&response, response.limit, &mut |limit| random.below(limit));
+        let drawn = order.draw(response, response.limit, &mut |limit| random.below(limit));
         let groups = drawn.iter().filter_map(|group| response.groups.get(*group as usize));
         let spelling = Spelling::new(&name, self.settings);
         let records = response.answers.iter().chain(groups.flat_map(RecordGroup::answers));

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use cluster::traffic::Routing;
 use cluster::view::{ViewAnswer, ViewError, ViewQuery};
 
 use crate::dns::message::record::Record;
@@ -24,10 +25,12 @@ pub(crate) struct HostLookup {
 
 /// The results of reads, and the reads that are still missing. The code that builds an answer does
 /// no I/O. It runs again from the start once the missing results are known.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct RowCache {
     rows: Vec<(ViewQuery, Result<Arc<ViewAnswer>, ViewError>)>,
     hosts: Vec<(HostLookup, Arc<[Record]>)>,
+    /// For the reads of instances whose service has traffic rules.
+    routings: Vec<(Arc<ViewAnswer>, Routing)>,
     missing: MissingReads,
 }
 
@@ -92,6 +95,16 @@ impl RowCache {
         result: Result<Arc<ViewAnswer>, ViewError>,
     ) {
         self.rows.push((question, result));
+    }
+
+    /// Adds the routing of the service whose instances an answer lists.
+    pub(crate) fn insert_routing(&mut self, answer: &Arc<ViewAnswer>, routing: Routing) {
+        self.routings.push((Arc::clone(answer), routing));
+    }
+
+    /// Returns the routing of the service whose instances an answer lists.
+    pub(crate) fn routing(&self, answer: &Arc<ViewAnswer>) -> Option<&Routing> {
+        self.routings.iter().find(|(own, _)| Arc::ptr_eq(own, answer)).map(|(_, routing)| routing)
     }
 
     /// Adds the records of a host name.

@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use cluster::traffic::Candidate;
 use model::row::{NodeV1, Status};
 use model::rpc::Instance;
 
 use super::address::{Address, fits, select};
 use super::lookup::LookupScope;
 use super::resolver::Resolver;
+use super::routed::routed;
 use super::{node, zone};
 use crate::dns::message::query::kind;
 use crate::dns::message::record::{Data, DnsName, DnsResponse, Record, RecordGroup, wire_name};
@@ -46,7 +48,15 @@ pub(crate) fn service(
     let ttl = resolver.settings.service_ttl(name);
     let namespace = scope.namespace().map(str::to_owned);
     let context = AnswerContext { ttl, datacenter, namespace, wan, ordered: false };
-    answer(resolver, &found, &context)
+    let Some(routing) = &instances.routing else { return answer(resolver, &found, &context) };
+    let tagged = instances.all().filter(|(instance, _)| has_tag(instance));
+    let candidates = tagged.map(|(instance, is_usable)| Candidate::new(instance, is_usable));
+    let list = routing.route(&routing.choose(&[]), candidates);
+    if list.included().next().is_none() {
+        return resolver.no_records();
+    }
+    let question_kind = resolver.kind;
+    routed(routing, &list, question_kind, &mut |some| answer(resolver, some, &context))
 }
 
 /// Answers with the records of these instances.

@@ -19,7 +19,7 @@ pub(crate) fn soa_record(settings: &Settings) -> Record {
 /// Answers a query of type SOA for any name in our domain.
 pub(crate) fn soa(resolver: &mut Resolver<'_>) -> DnsResponse {
     DnsResponse {
-        answers: vec![soa_record(resolver.settings)],
+        answers: Box::new([soa_record(resolver.settings)]),
         groups: name_servers(resolver).into(),
         limit: NAME_SERVERS_MAX,
         groups_in_authority: true,

@@ -3,6 +3,8 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use cluster::traffic::Rotation;
+
 use super::query::{LABEL_MAX, NAME_MAX, kind};
 
 /// A name in an answer. It consists of labels in wire format, without the final zero, and a tail
@@ -219,7 +221,7 @@ impl RecordGroup {
 
 /// The part of an answer that is the same for every client: everything except id, flags, spelling,
 /// order and size. Built once for a name and type, and valid until the catalog rows change.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub(crate) struct DnsResponse {
     pub(crate) rcode: super::query::Rcode,
     pub(crate) authoritative: bool,
@@ -227,7 +229,7 @@ pub(crate) struct DnsResponse {
     /// recursor answers.
     pub(crate) forward: bool,
     /// The records at the start of the answer section, in this order.
-    pub(crate) answers: Vec<Record>,
+    pub(crate) answers: Box<[Record]>,
     /// Groups of records. All records of a group are sent together. Each query gets at most `limit`
     /// groups, in random order unless `ordered` is true.
     pub(crate) groups: Box<[RecordGroup]>,
@@ -250,6 +252,16 @@ pub(crate) struct DnsResponse {
     /// True if the response is reused for at most one second. It contains a random choice, or
     /// records from recursors, whose changes the agent does not notice.
     pub(crate) brief: bool,
+    /// If set, each query gets one of these responses instead of this one.
+    pub(crate) alternatives: Option<Box<Alternatives>>,
+}
+
+/// Responses that take turns.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Alternatives {
+    pub(crate) rotation: Rotation,
+    /// Each with its weight.
+    pub(crate) responses: Vec<(f64, DnsResponse)>,
 }
 
 impl DnsResponse {
@@ -259,7 +271,7 @@ impl DnsResponse {
             rcode: super::query::Rcode::NoError,
             authoritative: true,
             forward: false,
-            answers: Vec::new(),
+            answers: Box::default(),
             groups: Box::default(),
             limit: usize::MAX,
             instances: None,
@@ -270,7 +282,20 @@ impl DnsResponse {
             additional: Vec::new(),
             shareable: true,
             brief: false,
+            alternatives: None,
         }
+    }
+
+    /// Returns the response for the next query: this one, or the alternative whose turn it is.
+    pub(crate) fn take_turn(&self) -> &Self {
+        let Some(alternatives) = &self.alternatives else { return self };
+        let Alternatives { rotation, responses } = &**alternatives;
+        let mut left = rotation.turn() * responses.iter().map(|(weight, _)| weight).sum::<f64>();
+        let reached = responses.iter().find(|(weight, _)| {
+            left -= weight;
+            left < 0.0
+        });
+        reached.or(responses.last()).map_or(self, |(_, response)| response)
     }
 
     /// Creates the response to a query that the recursors must answer.
@@ -281,12 +306,14 @@ impl DnsResponse {
 
     /// Estimates the memory that the response uses, in bytes.
     pub(crate) fn memory(&self) -> usize {
-        let lists = [&self.answers, &self.authority, &self.additional];
+        let lists: [&[Record]; 3] = [&self.answers, &self.authority, &self.additional];
         let groups = self.groups.iter().map(|group| &*group.records);
-        let records = lists.into_iter().map(|list| &**list).chain(groups).flatten();
+        let records = lists.into_iter().chain(groups).flatten();
         let instances = self.instances.as_deref().map_or(0, size_of_val);
         let groups = self.groups.len() * size_of::<RecordGroup>();
-        size_of::<Self>() + groups + instances + records.map(Record::memory).sum::<usize>()
+        let others = self.alternatives.iter().flat_map(|it| &it.responses).map(|it| it.1.memory());
+        let parts: usize = records.map(Record::memory).chain(others).sum();
+        size_of::<Self>() + groups + instances + parts
     }
 }
 

@@ -31,6 +31,8 @@ pub(super) const LIMIT: Duration = Duration::from_secs(20);
 /// Fake servers that hold a catalog. Blocking reads return when the catalog is replaced.
 pub(super) struct Servers {
     pub(super) fake: FakeServers,
+    /// Answers the reads of traffic rules, as servers of an older release do.
+    pub(super) rules: FakeServers,
     state: Arc<State>,
 }
 
@@ -60,7 +62,9 @@ impl Servers {
                 answering.wait_for(|answering| *answering).await.expect("the sender exists");
             }
         };
-        Self { fake: FakeServers::delayed(delay, move |request| answering.answer(request)), state }
+        let fake = FakeServers::delayed(delay, move |request| answering.answer(request));
+        let rules = FakeServers::new(|_| Err(model::rpc::RpcError::Protocol("unknown".into())));
+        Self { fake, rules, state }
     }
 
     pub(super) fn put(&self, catalog: Catalog) {
@@ -155,7 +159,9 @@ pub(super) fn fixture_with_policy(
     let (tokens, used) = watch::channel(AgentTokens::default());
     let (protection_threshold, threshold) = watch::channel(Threshold::OFF);
     let (settings_used, zone) = (settings.subscribe(), zone());
+    let rules_view = View::new(servers.rules.backend(), clock.clone(), rng.clone(), &tasks);
     let sources = Sources {
+        traffic: cluster::fake::traffic(&rules_view, servers.rules.backend(), &tasks),
         zone,
         settings: settings_used,
         protection_threshold: threshold,

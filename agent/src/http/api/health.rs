@@ -1,9 +1,12 @@
 //! `/v1/health`: checks, and service instances with their checks.
 
 mod popular_answers;
+mod routed;
 
 use std::sync::Arc;
 
+use cluster::traffic::RoutingVersion;
+use futures_util::future::Either;
 use model::api::json::Json;
 use model::catalog::protection::Protection;
 use model::row::{NameMap, Status};
@@ -12,7 +15,7 @@ use model::text::filter::{CHECK, CheckRecord, HEALTH, HealthRecord};
 use model::{LogIndex, Name, api};
 
 use self::popular_answers::{EncodedAnswer, HealthQuery, PopularAnswers};
-use super::discovery::{elsewhere, filter, instances, near, node_meta, shown_dc, tags};
+use super::discovery::{elsewhere, filter, flag, instances, near, node_meta, shown_dc, tags};
 use crate::http::call::{Call, unexpected_reply};
 use crate::http::error::ApiError;
 use crate::http::reads::cached::CacheStatus;
@@ -33,7 +36,16 @@ pub(crate) fn routes() -> Vec<Route> {
 
 fn service_route(pattern: &'static str, connect: bool, answers: &Arc<PopularAnswers>) -> Route {
     let answers = Arc::clone(answers);
-    Route::watch(pattern, move |call| service(call, connect, Arc::clone(&answers)))
+    Route::watch(pattern, move |call| {
+        let answers = Arc::clone(&answers);
+        match flag(&call, "routed") {
+            // Box this future, so that other requests need no memory for it while they wait.
+            Ok(Some(true)) | Err(_) => {
+                Either::Left(Box::pin(routed::service(call, connect, answers)))
+            }
+            Ok(_) => Either::Right(service(call, connect, answers)),
+        }
+    })
 }
 
 async fn of_node(call: Call) -> Result<ApiResponse, ApiError> {
@@ -82,7 +94,7 @@ async fn service(
 ) -> Result<ApiResponse, ApiError> {
     let options = call.discovery_options()?;
     let name = call.named("Missing service name")?;
-    let passing = passing(&call)?;
+    let passing = flag(&call, "passing")?.unwrap_or(false);
     let elsewhere = elsewhere(&call)?;
     let filter = filter(&call, &HEALTH)?;
     let (tags, meta) = (tags(&call), node_meta(&call));
@@ -127,8 +139,9 @@ async fn service(
             return Ok(encode_rows(&rows).into());
         }
         let namespace = Name::clone(&call.namespace);
-        let question = HealthQuery { namespace, service: name, connect, passing };
-        Ok(answers.get_or_encode(question, &rows, threshold, || encode_rows(&rows)))
+        let question = HealthQuery { namespace, service: name, connect, passing, route: None };
+        let rules = (threshold, RoutingVersion::default());
+        Ok(answers.get_or_encode(question, &rows, rules, || encode_rows(&rows)))
     };
     let answer = match protection {
         None => call.encoded(reply.body, encode)?,
@@ -154,14 +167,4 @@ async fn whole_service(call: &Call, options: &Options, service: Name, connect: b
 
 fn all_passing(row: &Instance) -> bool {
     row.checks.iter().all(|check| check.status == Status::Passing)
-}
-
-/// Parses `passing`, which is true if it has no value.
-fn passing(call: &Call) -> Result<bool, ApiError> {
-    let Some(value) = call.params.bytes("passing") else { return Ok(false) };
-    match value {
-        b"" | b"1" | b"t" | b"T" | b"true" | b"TRUE" | b"True" => Ok(true),
-        b"0" | b"f" | b"F" | b"false" | b"FALSE" | b"False" => Ok(false),
-        _ => Err(ApiError::BadRequest("Invalid value for ?passing".into())),
-    }
 }

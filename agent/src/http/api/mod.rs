@@ -20,6 +20,7 @@
 //! | `/v1/peerings` | `peering` |
 //! | `/v1/query` | `query` |
 //! | `/v1/znodes` | `znodes` |
+//! | `/v1/traffic` | `traffic` |
 //! | `/v1/internal/ui` | `ui` |
 
 mod acl;
@@ -48,6 +49,7 @@ mod session;
 mod snapshot;
 mod status;
 mod stream;
+mod traffic;
 mod txn;
 mod ui;
 mod znodes;
@@ -88,6 +90,7 @@ pub(super) fn routes(config: &Config) -> Vec<Route> {
         snapshot::routes(),
         in_any_namespace(status::routes()),
         namespaced(stream::routes()),
+        namespaced(traffic::routes()),
         namespaced(txn::routes(config.txn_body_bytes_max, config.kv_value_bytes_max)),
         namespaced(ui::routes()),
         namespaced(znodes::routes()),

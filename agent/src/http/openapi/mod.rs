@@ -33,6 +33,7 @@ const FILES: &[&str] = &[
     include_str!("families/namespaces.txt"),
     include_str!("families/sessions.txt"),
     include_str!("families/queries.txt"),
+    include_str!("families/traffic.txt"),
     include_str!("families/events.txt"),
     include_str!("families/coordinates.txt"),
     include_str!("families/agent.txt"),

@@ -179,6 +179,7 @@ pub(super) fn open_on(
             rng.clone(),
             &tasks,
         ),
+        traffic: cluster::fake::traffic(&view, Arc::clone(&backend), &tasks),
         view,
         files,
         feed: cluster::feed::ChangeFeed::new(Arc::clone(&backend), rng.clone(), &tasks),

@@ -96,6 +96,7 @@ impl TestAgent {
                 rng.clone(),
                 &tasks,
             ),
+            traffic: cluster::fake::traffic(&view, servers.clone(), &tasks),
             view,
             files,
             feed: cluster::feed::ChangeFeed::new(servers.clone(), rng.clone(), &tasks),

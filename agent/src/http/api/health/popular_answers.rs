@@ -14,6 +14,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, Weak};
 
 use bytes::Bytes;
+use cluster::traffic::{RouteChoice, RoutingVersion};
 use model::Name;
 use model::catalog::protection::Threshold;
 use model::rpc::Instance;
@@ -43,8 +44,8 @@ struct Answers {
     bytes: usize,
 }
 
-/// The question of a client. The answer also depends on the list of instances and on the
-/// threshold.
+/// The question of a client. The answer also depends on the list of instances and on
+/// [`AnswerRules`].
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct HealthQuery {
     pub(super) namespace: Name,
@@ -52,7 +53,12 @@ pub(super) struct HealthQuery {
     pub(super) connect: bool,
     /// Whether the client wants only healthy instances.
     pub(super) passing: bool,
+    /// For a routed read: the route and the place of the caller.
+    pub(super) route: Option<RouteChoice>,
 }
+
+/// The protection threshold and the traffic rules with which an answer is made.
+type AnswerRules = (Threshold, RoutingVersion);
 
 struct KeptAnswer {
     /// The list of instances from which the answer was made. While this reference exists, no other
@@ -62,15 +68,15 @@ struct KeptAnswer {
     /// Size of the list in bytes. The list can be much larger than the answer if the client wants
     /// only healthy instances.
     list_bytes: usize,
-    threshold: Threshold,
+    rules: AnswerRules,
     /// `None` after the first request. Most services are read rarely, so an answer is only kept
     /// after the second request for it.
     answer: Option<EncodedAnswer>,
 }
 
 impl KeptAnswer {
-    fn is_made_from(&self, list: &Arc<[Instance]>, threshold: Threshold) -> bool {
-        std::ptr::addr_eq(self.list.as_ptr(), Arc::as_ptr(list)) && self.threshold == threshold
+    fn is_made_from(&self, list: &Arc<[Instance]>, rules: AnswerRules) -> bool {
+        std::ptr::addr_eq(self.list.as_ptr(), Arc::as_ptr(list)) && self.rules == rules
     }
 
     /// Returns the size of everything that is kept in memory for this answer, in bytes.
@@ -112,17 +118,18 @@ impl PopularAnswers {
         &self,
         question: HealthQuery,
         list: &Arc<[Instance]>,
-        threshold: Threshold,
+        rules: AnswerRules,
         encode: impl FnOnce() -> EncodedAnswer,
     ) -> ApiResponse {
-        let list_bytes = size_of_val(&**list);
+        let place = question.route.iter().flat_map(|choice| &choice.place).flatten();
+        let list_bytes = size_of_val(&**list) + place.map(|label| label.len()).sum::<usize>();
         if Arc::strong_count(list) == 1 || list_bytes > ANSWER_BYTES_MAX {
             // If only this request has the list, no later one can use the answer.
             return encode().into();
         }
         let mut is_popular = false;
         if let Some(kept) = rt::lock(&self.0).by_question.get(&question)
-            && kept.is_made_from(list, threshold)
+            && kept.is_made_from(list, rules)
         {
             if let Some(answer) = &kept.answer {
                 return answer.clone().into();
@@ -131,7 +138,7 @@ impl PopularAnswers {
         }
         let mut answer = encode();
         let list = Arc::downgrade(list);
-        let mut kept = KeptAnswer { list, list_bytes, threshold, answer: None };
+        let mut kept = KeptAnswer { list, list_bytes, rules, answer: None };
         if is_popular && kept.size() + answer.body.len() <= ANSWER_BYTES_MAX {
             answer.forms = Some(Arc::default());
             kept.answer = Some(answer.clone());
@@ -169,7 +176,7 @@ mod tests {
 
     fn question(service: usize, passing: bool) -> HealthQuery {
         let service = service.to_string().as_str().into();
-        HealthQuery { namespace: "default".into(), service, connect: false, passing }
+        HealthQuery { namespace: "default".into(), service, connect: false, passing, route: None }
     }
 
     #[test]
@@ -177,8 +184,8 @@ mod tests {
         let answers = PopularAnswers::default();
         let made = Cell::new(0_u32);
         let body = |list: &Arc<[Instance]>, passing: bool, threshold: f64| {
-            let threshold = Threshold::new(threshold).expect("valid");
-            let answer = answers.get_or_encode(question(0, passing), list, threshold, || {
+            let rules = (Threshold::new(threshold).expect("valid"), RoutingVersion::default());
+            let answer = answers.get_or_encode(question(0, passing), list, rules, || {
                 made.set(made.get() + 1);
                 EncodedAnswer::new(made.get().to_string().into_bytes(), passing)
             });
@@ -213,9 +220,12 @@ mod tests {
             let _other_reference = Arc::clone(&stored);
             let mut is_kept = false;
             for service in (0..300).flat_map(|service| [service; 2]) {
-                answers.get_or_encode(question(service, true), &stored, Threshold::OFF, || {
-                    EncodedAnswer::new(vec![b' '; body], false)
-                });
+                answers.get_or_encode(
+                    question(service, true),
+                    &stored,
+                    AnswerRules::default(),
+                    || EncodedAnswer::new(vec![b' '; body], false),
+                );
                 let held = rt::lock(&answers.0);
                 let kept = held.by_question.values();
                 assert_eq!(held.bytes, kept.clone().map(KeptAnswer::size).sum::<usize>());

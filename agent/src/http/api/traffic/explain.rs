@@ -1,0 +1,117 @@
+//! `/v1/traffic/explain`: why each instance is or is not in a routed answer.
+
+use cluster::traffic::{BreakerState, Candidate, Exclusion, Labels, Placement};
+use model::acl::{Access, Resource};
+use model::catalog::protection::in_maintenance;
+use model::row::{TrafficRouteV1, TrafficRulesV1};
+use serde_json::{Map, Value, json};
+
+use super::json_response;
+use super::selection::{InstanceSelection, scope};
+use crate::http::api::discovery::{flag, shown_dc};
+use crate::http::call::Call;
+use crate::http::error::ApiError;
+use crate::http::response::ApiResponse;
+
+pub(super) async fn explain(call: Call) -> Result<ApiResponse, ApiError> {
+    let options = call.discovery_options()?;
+    let selection = InstanceSelection::parse(&call, flag(&call, "connect")?.unwrap_or(false))?;
+    call.caller().await?.require(Resource::Service, Access::Read, Some(&selection.service))?;
+    let read = selection.read(&call, &options).await?;
+    let (stored, node) = call.context.traffic.rules(&scope(&options), &selection.service).await;
+    let routing = read.watch.routing().cloned().unwrap_or_default();
+    let choice = routing.choose(&selection.labels);
+    let route = choice.route.and_then(|at| routing.rules().routes.get(at));
+    let (dc, threshold) = (shown_dc(&call, &options), call.context.protection_threshold());
+    let list = routing.route(&choice, selection.candidates(&read.rows, dc, threshold).into_iter());
+    let entry = |(candidate, placement): &(Candidate<'_>, Placement)| {
+        let (node, service) = (&candidate.rows.node, &candidate.rows.service);
+        let is_protected = !selection.is_healthy(candidate.rows);
+        let (step, reason) = match placement.exclusion {
+            Some(exclusion) => left_out(exclusion, candidate),
+            None => ("included", included(placement, routing.rules(), route, is_protected)),
+        };
+        json!({
+            "Node": node.name,
+            "ID": service.id,
+            "Address": if service.address.is_empty() { &node.address } else { &service.address },
+            "Port": service.port,
+            "Share": (placement.share * 1e6).round() / 1e6,
+            "Breaker": placement.breaker.as_str(),
+            "Step": step,
+            "Reason": reason,
+        })
+    };
+    let labels = Labels { given: &selection.labels, node: &node };
+    let limits = stored.iter().flat_map(|rules| &rules.limits).filter(|it| labels.meet(&it.when));
+    let limits: Value = limits.map(|limit| &*limit.name).collect();
+    let instances: Value = list.entries.iter().map(entry).collect();
+    let explanation = json!({
+        "Service": selection.service,
+        "HasRules": stored.is_some(),
+        "Labels": stored.as_ref().map(|rules| used_labels(rules, labels)).unwrap_or_default(),
+        "Route": route.map_or("", |route| &*route.name),
+        "Limits": limits,
+        "Instances": instances,
+    });
+    Ok(read.source.add_headers(json_response(&explanation).meta(&read.meta)))
+}
+
+/// Returns the caller's labels that the rules name. Other metadata of the node stays hidden.
+fn used_labels(rules: &TrafficRulesV1, labels: Labels<'_>) -> Map<String, Value> {
+    let of_routes = rules.routes.iter().flat_map(|route| route.when.keys());
+    let of_levels = rules.nearby.iter().flat_map(|nearby| &nearby.levels);
+    let of_limits = rules.limits.iter().flat_map(|it| it.when.keys().chain([&it.per]));
+    let keys = of_routes.chain(of_levels).chain(of_limits);
+    keys.filter_map(|key| Some((key.to_string(), Value::from(&**labels.get(key)?)))).collect()
+}
+
+/// Returns the step that has left out an instance, and the reason.
+fn left_out(exclusion: Exclusion, candidate: &Candidate<'_>) -> (&'static str, String) {
+    let (step, reason) = match exclusion {
+        Exclusion::Unhealthy if in_maintenance(candidate.rows) => {
+            ("health", "it is in maintenance mode")
+        }
+        Exclusion::Unhealthy => ("health", "its checks do not pass"),
+        Exclusion::NoWeight => ("weight", "its own weight is 0"),
+        Exclusion::BreakerOpen => ("breaker", "its calls have failed, so its breaker is open"),
+        Exclusion::NotInRoute => ("route", "it is in no group of the route"),
+        Exclusion::Isolated => ("route", "its group has the weight 0"),
+        Exclusion::LowerPriority => ("route", "a group with a better priority has instances"),
+        Exclusion::NotNearby => ("nearby", "it is too far from the caller"),
+    };
+    (step, reason.to_owned())
+}
+
+/// Returns the reasons for which an instance is in the answer.
+fn included(
+    placement: &Placement,
+    rules: &TrafficRulesV1,
+    route: Option<&TrafficRouteV1>,
+    is_protected: bool,
+) -> String {
+    let health = if is_protected { "unhealthy, but too few are healthy" } else { "healthy" };
+    let mut reasons = vec![health.to_owned()];
+    if let Some(route) = route {
+        reasons.push(match placement.group.and_then(|at| route.to.get(at)) {
+            None => "no group of the route has instances".to_owned(),
+            Some(group) if group.meta.is_empty() => "in the group of all instances".to_owned(),
+            Some(group) => {
+                let pairs = group.meta.iter().map(|(key, value)| format!("{key}={value}"));
+                format!("in the group {}", pairs.collect::<Vec<_>>().join(","))
+            }
+        });
+    }
+    if let Some(nearby) = &rules.nearby {
+        reasons.push(match placement.level.and_then(|at| nearby.levels.get(at)) {
+            Some(level) => format!("in the caller's {level}"),
+            None => "too few instances are nearby".to_owned(),
+        });
+    }
+    match placement.breaker {
+        BreakerState::Closed => {}
+        BreakerState::Open => reasons.push("its breaker is open, but too many are".to_owned()),
+        BreakerState::HalfOpen => reasons.push("on trial with a tenth of its weight".to_owned()),
+    }
+    reasons.join("; ")
+}

@@ -1,0 +1,158 @@
+//! `/v1/traffic`: rules, reports about calls, and quota. [`cluster::traffic`] applies the rules.
+
+mod explain;
+pub(super) mod selection;
+
+use cluster::traffic::{BreakerStatus, CallReport, QuotaDecision, document};
+use http::header::{HeaderValue, RETRY_AFTER};
+use http::{Method, StatusCode};
+use model::LogIndex;
+use model::acl::{Access, Resource};
+use model::api::input::{self, JsonValue as _, JsonView};
+use model::api::json::Json;
+use model::rpc::Body;
+use model::text::duration::quote;
+use model::traffic::{TrafficCommandV1, TrafficOp};
+use serde_json::{Value, json};
+
+use self::selection::{labels, scope};
+use super::kv::number;
+use crate::http::call::{Call, decode_failed, unexpected_reply};
+use crate::http::context::Permission;
+use crate::http::error::ApiError;
+use crate::http::response::ApiResponse;
+use crate::http::route::Route;
+
+const NO_SERVICE: &str = "Missing service name";
+const FEATURE: &str = "traffic rules";
+
+pub(crate) fn routes() -> Vec<Route> {
+    vec![
+        Route::watch("/v1/traffic/rules", read),
+        Route::watch("/v1/traffic/rules/", read),
+        Route::put("/v1/traffic/rules/", write),
+        Route::new(Method::DELETE, "/v1/traffic/rules/", write),
+        Route::watch("/v1/traffic/explain/", explain::explain),
+        Route::put("/v1/traffic/report/", report).needs(Permission::ByHandler),
+        Route::get("/v1/traffic/breakers", breakers).needs(Permission::ByHandler),
+        Route::new(Method::PUT, "/v1/traffic/quota/", quota).needs(Permission::ByHandler),
+    ]
+}
+
+/// Answers with the rules of a service, or with those of all services if the path names none.
+async fn read(call: Call) -> Result<ApiResponse, ApiError> {
+    let (options, service) = (call.options()?, call.rest_text());
+    let op = if service.is_empty() { TrafficOp::List } else { TrafficOp::Read((*service).into()) };
+    let reply = call.ask(&options, op.into()).await.map_err(|it| it.or_needs_upgrade(FEATURE))?;
+    let Body::TrafficRules(rows) = &reply.body else { return Err(unexpected_reply()) };
+    let mut documents = rows.iter().map(|row| document::to_json(row));
+    let answer = if service.is_empty() {
+        json_response(&documents.collect())
+    } else if let Some(document) = documents.next() {
+        json_response(&document)
+    } else {
+        let text = format!("The service {} has no traffic rules", quote(&service));
+        ApiResponse::text(text).status(StatusCode::NOT_FOUND)
+    };
+    Ok(answer.meta(&reply.meta))
+}
+
+/// Stores or deletes the rules of a service.
+async fn write(call: Call) -> Result<ApiResponse, ApiError> {
+    let (options, service) = (call.write_options()?, call.named(NO_SERVICE)?);
+    let cas = number(&call, "cas").map_err(bad_request)?.map(LogIndex);
+    let command = if call.method == Method::DELETE {
+        TrafficCommandV1::Delete(service, cas)
+    } else {
+        let rules = document::parse(&service, &call.json()?)
+            .map_err(|error| ApiError::BadRequest(format!("Invalid traffic rules: {error}")))?;
+        TrafficCommandV1::Put(rules, cas)
+    };
+    let reply = call.write(&options, TrafficOp::Write(command).into()).await;
+    match reply.map_err(|error| error.or_needs_upgrade(FEATURE))?.body {
+        Body::Bool(has_held) => Ok(ApiResponse::bool(has_held)),
+        _ => Err(unexpected_reply()),
+    }
+}
+
+async fn report(call: Call) -> Result<ApiResponse, ApiError> {
+    let (scope, service) = (scope(&call.write_options()?), call.named(NO_SERVICE)?);
+    call.caller().await?.require(Resource::Service, Access::Read, Some(&service))?;
+    let reports = reports(&call.bytes()?)?;
+    call.context.traffic.report(&scope, &service, &reports).await;
+    Ok(ApiResponse::missing().status(StatusCode::NO_CONTENT))
+}
+
+/// Parses a list of reports, or a single one.
+fn reports(body: &[u8]) -> Result<Vec<CallReport>, ApiError> {
+    let body = input::first_body_value(body).map_err(decode_failed)?;
+    let items = match body.view() {
+        JsonView::List(items) => items,
+        _ => std::slice::from_ref(&body),
+    };
+    if items.len() > CallReport::BATCH_MAX {
+        let most = CallReport::BATCH_MAX;
+        return Err(ApiError::TooMuch(format!("A request can have at most {most} reports")));
+    }
+    let invalid = |at: usize, cause| ApiError::BadRequest(format!("Invalid report {at}: {cause}"));
+    let items = items.iter().enumerate();
+    items.map(|(at, it)| CallReport::from_json(it).map_err(|cause| invalid(at, cause))).collect()
+}
+
+async fn breakers(call: Call) -> Result<ApiResponse, ApiError> {
+    let (options, caller) = (call.write_options()?, call.caller().await?);
+    let mut list = call.context.traffic.breakers(&options.dc, &options.namespace);
+    let all = list.len();
+    list.retain(|breaker| {
+        caller.allows(Resource::Service, Access::Read, &breaker.service)
+            && caller.allows(Resource::Node, Access::Read, &breaker.node)
+    });
+    let entry = |it: &BreakerStatus| {
+        json!({
+            "Service": it.service,
+            "Node": it.node,
+            "ID": it.id,
+            "State": it.state.as_str(),
+            "Calls": it.calls,
+            "Errors": it.errors,
+        })
+    };
+    Ok(call.filtered(list.len() < all, json_response(&list.iter().map(entry).collect())))
+}
+
+async fn quota(call: Call) -> Result<ApiResponse, ApiError> {
+    let (scope, service) = (scope(&call.write_options()?), call.named(NO_SERVICE)?);
+    let count = u32::try_from(number(&call, "count").map_err(bad_request)?.unwrap_or(1))
+        .map_err(|_| ApiError::BadRequest("The count is too large".to_owned()))?;
+    let traffic = &call.context.traffic;
+    // The agent has rules for a token only if the servers let this token read the service.
+    let decision = match traffic.take_quota(&scope, &service, &labels(&call)?, count) {
+        Some(decision) => decision,
+        None => {
+            call.caller().await?.require(Resource::Service, Access::Read, Some(&service))?;
+            traffic.prepare(&scope);
+            QuotaDecision::Allowed(None)
+        }
+    };
+    let mut json = Json::with_capacity(64);
+    json.object(|fields| {
+        fields.bool("Allowed", matches!(decision, QuotaDecision::Allowed(_)));
+        match &decision {
+            QuotaDecision::Allowed(Some(remaining)) => fields.number("Remaining", *remaining),
+            QuotaDecision::Allowed(None) => {}
+            QuotaDecision::Refused(limit, _) => fields.text("Limit", limit),
+        }
+    });
+    let answer = ApiResponse::json(json.into_bytes());
+    let QuotaDecision::Refused(_, wait) = decision else { return Ok(answer) };
+    let seconds = HeaderValue::from(rt::millis(wait).div_ceil(1_000).max(1));
+    Ok(answer.status(StatusCode::TOO_MANY_REQUESTS).header(RETRY_AFTER, seconds))
+}
+
+fn bad_request(error: ApiError) -> ApiError {
+    ApiError::BadRequest(error.to_string())
+}
+
+fn json_response(value: &Value) -> ApiResponse {
+    ApiResponse::json(value.to_string())
+}

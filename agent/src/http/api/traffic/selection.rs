@@ -1,0 +1,134 @@
+//! The parameters of routed health reads and their explanations, and their wait for a change.
+
+use std::sync::Arc;
+
+use cluster::traffic::{Candidate, LABELS_MAX, RoutingWatch, TrafficScope, parse_label};
+use model::catalog::protection::{Protection, Threshold};
+use model::row::{NameMap, Status};
+use model::rpc::{Instance, Meta, Op};
+use model::text::filter::{Filter, HEALTH, HealthRecord};
+use model::{LogIndex, Name};
+
+use crate::http::api::discovery::{elsewhere, filter, flag, instances, near, node_meta, tags};
+use crate::http::call::Call;
+use crate::http::error::ApiError;
+use crate::http::reads::cached::CacheStatus;
+use crate::http::request::options::Options;
+
+pub(super) fn scope(options: &Options) -> TrafficScope {
+    let [dc, namespace, token] = [&options.dc, &options.namespace, &options.token].map(Name::clone);
+    TrafficScope { dc, namespace, token }
+}
+
+/// Parses `label=key:value`.
+pub(super) fn labels(call: &Call) -> Result<Vec<(Name, Name)>, ApiError> {
+    let labels = call.params.all("label").map(|text| parse_label(&text));
+    match labels.collect::<Result<Vec<_>, _>>() {
+        Ok(labels) if labels.len() <= LABELS_MAX => Ok(labels),
+        Ok(_) => Err(ApiError::BadRequest(format!("A request can have {LABELS_MAX} labels"))),
+        Err(cause) => Err(ApiError::BadRequest(format!("Invalid value for ?label: {cause}"))),
+    }
+}
+
+/// The parameters that say which instances of a service are routed, and for whom.
+pub(crate) struct InstanceSelection {
+    pub(crate) service: Name,
+    pub(crate) labels: Vec<(Name, Name)>,
+    /// Whether an instance with a warning is unhealthy.
+    pub(crate) passing: bool,
+    connect: bool,
+    tags: Vec<Name>,
+    node_meta: NameMap,
+    filter: Option<Filter>,
+    is_elsewhere: bool,
+}
+
+/// All instances of a service with its routing.
+pub(crate) struct RoutedRead {
+    pub(crate) rows: Arc<[Instance]>,
+    pub(crate) watch: RoutingWatch,
+    /// Its index also changes with the routing.
+    pub(crate) meta: Meta,
+    pub(crate) source: CacheStatus,
+}
+
+impl InstanceSelection {
+    pub(crate) fn parse(call: &Call, connect: bool) -> Result<Self, ApiError> {
+        Ok(Self {
+            service: call.named(super::NO_SERVICE)?,
+            labels: labels(call)?,
+            passing: flag(call, "passing")?.unwrap_or(true),
+            connect,
+            tags: tags(call),
+            node_meta: node_meta(call),
+            filter: filter(call, &HEALTH)?,
+            is_elsewhere: elsewhere(call)?,
+        })
+    }
+
+    /// Whether all instances are selected.
+    pub(crate) fn is_whole(&self) -> bool {
+        self.tags.is_empty()
+            && self.node_meta.is_empty()
+            && self.filter.is_none()
+            && !self.is_elsewhere
+    }
+
+    /// Reads the instances and the routing. A blocking read waits until either changes. Its index is
+    /// a sum from which that of the catalog cannot be told, so it first reads without waiting.
+    pub(crate) async fn read(
+        &self,
+        call: &Call,
+        options: &Options,
+    ) -> Result<RoutedRead, ApiError> {
+        let (service, connect) = (Name::clone(&self.service), self.connect);
+        let op = Op::HealthService { service, tags: Vec::new(), meta: NameMap::new(), connect };
+        let op = near(call, options, op);
+        let mut own = Options { min_index: LogIndex::ZERO, ..options.clone() };
+        let (mut reply, mut source) = call.ask_cached(&own, op.clone()).await?;
+        let mut watch = call.context.traffic.watch(&scope(options), &self.service).await;
+        let index = |meta: &Meta, watch: &RoutingWatch| {
+            LogIndex(meta.index.0.saturating_add(watch.version().index()))
+        };
+        if options.min_index > LogIndex::ZERO && options.min_index == index(&reply.meta, &watch) {
+            own.min_index = reply.meta.index;
+            tokio::select! {
+                biased;
+                () = watch.changed() => {}
+                newer = call.ask_cached(&own, op) => (reply, source) = newer?,
+            }
+        }
+        let meta = Meta { index: index(&reply.meta, &watch), ..reply.meta };
+        Ok(RoutedRead { rows: instances(reply.body)?, watch, meta, source })
+    }
+
+    /// Returns the selected instances. Whether they are protected depends on all instances.
+    pub(crate) fn candidates<'a>(
+        &self,
+        rows: &'a [Instance],
+        dc: &str,
+        threshold: Threshold,
+    ) -> Vec<Candidate<'a>> {
+        let protection = Protection::decide(rows, threshold, |row| self.is_healthy(row));
+        let selected = rows.iter().filter(|row| self.selects(row, dc));
+        selected.map(|it| Candidate::new(it, protection.admits(it, self.is_healthy(it)))).collect()
+    }
+
+    pub(crate) fn is_healthy(&self, row: &Instance) -> bool {
+        let worst = if self.passing { Status::Passing } else { Status::Warning };
+        row.checks.iter().all(|check| check.status <= worst)
+    }
+
+    fn selects(&self, row: &Instance, dc: &str) -> bool {
+        let has_tag = |tag: &Name| {
+            row.service.tags.iter().any(|own| own.to_lowercase() == tag.to_lowercase())
+        };
+        let has_pair = |(key, value): (&Name, &Name)| {
+            row.node.meta.as_ref().is_some_and(|meta| meta.get(key) == Some(value))
+        };
+        !self.is_elsewhere
+            && self.tags.iter().all(has_tag)
+            && self.node_meta.iter().all(has_pair)
+            && self.filter.as_ref().is_none_or(|filter| filter.matches(&HealthRecord(row, dc)))
+    }
+}
