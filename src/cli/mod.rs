@@ -25,6 +25,7 @@ mod session;
 mod snapshot;
 mod template;
 mod top;
+mod traffic;
 mod watch;
 
 use std::process::ExitCode;
@@ -108,6 +109,7 @@ fn commands() -> Vec<Command> {
     commands.extend(snapshot::COMMANDS);
     commands.extend(template::COMMANDS);
     commands.extend(tls::COMMANDS);
+    commands.extend(traffic::COMMANDS);
     commands.push(control::containers::COMMAND);
     commands.push(migrate::COMMAND);
     commands.push(top::COMMAND);

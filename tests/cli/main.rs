@@ -110,6 +110,7 @@ fn exit_codes_and_help() {
         &["top"],
         &["template", "render"],
         &["template", "status"],
+        &["traffic", "explain"],
         &["tls", "ca", "create"],
         &["tls", "cert", "create"],
         &["keygen"],
