@@ -78,6 +78,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
             "template",
             "net",
             "gossip",
+            "peers",
             "cluster",
             "listener",
             "agent",

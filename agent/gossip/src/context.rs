@@ -69,6 +69,8 @@ pub(crate) enum Effect {
     Persist(Peers),
     /// Deliver an event to the agent.
     DeliveredEvent(DeliveredEvent),
+    /// Deliver a message of another protocol to the agent.
+    Message { from: NodeId, body: Vec<u8> },
     /// This node has announced its leave for long enough, so the process may stop.
     Left,
     /// Carry out a task for the keyring, such as writing it to disk or answering a request.

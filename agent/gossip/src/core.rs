@@ -245,6 +245,10 @@ impl Core {
             Extension::KeysQuestion | Extension::KeysChange => {
                 self.keyring.on_member_question(ctx, from, extension, body)
             }
+            Extension::Message => {
+                ctx.effects.push_back(Effect::Message { from: *from, body: body.to_vec() });
+                Ok(())
+            }
             Extension::KeysReply => {
                 KeyringReply::decode(body).map(|reply| self.keyring.on_reply(ctx, from, reply))
             }

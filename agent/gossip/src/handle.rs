@@ -17,6 +17,7 @@ use tokio::sync::{Notify, broadcast, mpsc, oneshot, watch};
 
 use crate::discovery::JoinEntrySource;
 use crate::events::DeliveredEvent;
+use crate::io::messages::{Inbox, MemberMessage};
 use crate::join;
 use crate::keyring::ring::{Change, Ring};
 use crate::pool::Pool;
@@ -71,9 +72,18 @@ pub(crate) struct SharedState {
     wan: OnceLock<Arc<Gossip>>,
     /// The queue of requests to the LAN pool of the same server. Set only in a WAN pool.
     lan: OnceLock<mpsc::WeakSender<Command>>,
+    /// Set if the agent receives messages.
+    inbox: OnceLock<Inbox>,
 }
 
 impl SharedState {
+    /// Passes a member's message to the agent, or drops it if the agent receives none.
+    pub(crate) fn deliver(&self, from: NodeId, body: Vec<u8>) {
+        if let Some(inbox) = self.inbox.get() {
+            inbox.deliver(from, body);
+        }
+    }
+
     /// Stores the keys that the pool uses from now on, and passes them to the WAN pool.
     pub(crate) fn set_ring(&self, ring: Arc<Ring>) {
         let mut held = rt::lock(&self.ring);
@@ -128,6 +138,8 @@ pub(crate) enum Command {
         change: Option<Change>,
         done: oneshot::Sender<Result<Vec<u8>, String>>,
     },
+    /// See [`Gossip::send_messages`].
+    Send(Vec<(NodeId, Vec<u8>)>),
     /// See [`Gossip::announce_restart`].
     AnnounceRestart,
     /// See [`Membership::failures`].
@@ -204,6 +216,22 @@ impl Gossip {
     /// Subscribes to the events that arrive from now on.
     pub fn events(&self) -> broadcast::Receiver<DeliveredEvent> {
         self.events.subscribe()
+    }
+
+    /// Returns the messages that members send to this node from now on. Only the receiver of the
+    /// first call gets any.
+    pub fn messages(&self) -> mpsc::Receiver<MemberMessage> {
+        let (inbox, messages) = Inbox::new();
+        let _ = self.link.inbox.set(inbox);
+        messages
+    }
+
+    /// Sends messages of at most 8 MiB to other members, with gossip's port and encryption. They may
+    /// be lost or arrive in another order. Members that receive none drop them.
+    pub fn send_messages(&self, messages: Vec<(NodeId, Vec<u8>)>) {
+        if !messages.is_empty() && self.commands.try_send(Command::Send(messages)).is_err() {
+            crate::wire::dropped("message");
+        }
     }
 
     /// Contacts the node at this address, and merges both member tables.

@@ -68,6 +68,7 @@ pub use discovery::check_join_entry;
 pub use events::DeliveredEvent;
 pub use handle::{Contact, Gossip};
 pub use io::keyfile::path as keyring_path;
+pub use io::messages::MemberMessage;
 pub use lifecycle::reap::reconnect_tag;
 pub use members::announce;
 pub use pool::Pool;

@@ -27,6 +27,7 @@ use crate::handle::{Command, Contact, SharedState};
 use crate::io::arrival::{self, ReceivedDatagram};
 use crate::io::channel::{Channel, HandshakeParams};
 use crate::io::keyring_requests::KeyringRequests;
+use crate::io::messages::{self, MessageStreams};
 use crate::io::peers::{self, Peers};
 use crate::io::reach;
 use crate::io::relay::{self, AskedPool};
@@ -103,6 +104,7 @@ pub(crate) struct Driver {
     epoch: Instant,
     open: bool,
     steps: FuturesUnordered<Step>,
+    message_streams: MessageStreams,
     connection_limit: ConnectionLimit,
     /// Limits the number of streams that carry keyring requests to other datacenters.
     relays: ConnectionLimit,
@@ -155,6 +157,7 @@ impl Driver {
             epoch,
             open: false,
             steps: FuturesUnordered::new(),
+            message_streams: MessageStreams::default(),
             connection_limit: ConnectionLimit::new(usize::MAX, STREAMS_PER_ADDRESS),
             relays: ConnectionLimit::new(RELAYS_MAX, RELAYS_MAX),
             writing: false,
@@ -228,6 +231,7 @@ impl Driver {
             Ok(()) = self.remembered.changed() => DriverEvent::Remembered,
             Ok(()) = self.ring.changed() => DriverEvent::Rekeyed,
             Some(stepped) = self.steps.next() => DriverEvent::Stepped(stepped),
+            never = self.message_streams.run() => match never {},
             Ok((stream, from)) = self.tcp.accept(), if self.open && self.steps.len() < STREAMS_MAX =>
                 DriverEvent::Accepted(stream, from),
             () = time => DriverEvent::Time,
@@ -314,6 +318,12 @@ impl Driver {
             let asked = AskedPool { link, pool: config.pool, datacenter };
             return self.steps.push(relay::answer(stream, from, change, asked, permit, limit));
         }
+        if hello.first() == Some(&frame::MESSAGE) {
+            return match messages::sender(&self.core.context, &hello) {
+                Ok(sender) => self.steps.push(messages::read(stream, from, sender, limit)),
+                Err(_) => dropped("message"),
+            };
+        }
         if hello.first() == Some(&frame::PING) {
             return match self.core.on_stream_ping(now, &hello) {
                 Some(pong) => self.steps.push(stream::answer(stream, from, vec![pong], limit)),
@@ -363,6 +373,7 @@ impl Driver {
             StepResult::WrongKey { from, why } => {
                 self.keyring_requests.note_wrong_key(now, from, why)
             }
+            StepResult::Message { from, body } => self.link.deliver(from, body),
             StepResult::Done => {}
             StepResult::Broken => dropped("stream"),
         }
@@ -398,6 +409,11 @@ impl Driver {
                     self.steps.push(relay::ask(to, change, params, permit, limit, done));
                 }
             }
+            Command::Send(all) => self.core.at(now, |core| {
+                for (to, body) in all {
+                    self.message_streams.send(&mut core.context, to, body);
+                }
+            }),
             Command::AnnounceRestart => self.core.announce_restart(),
             Command::Failures { done } => {
                 let _ = done.send(self.core.failures());
@@ -452,6 +468,7 @@ impl Driver {
                 // Events that arrive while the agent starts or stops are dropped, because nothing
                 // receives them.
                 Effect::DeliveredEvent(heard) => drop(self.events.send(heard)),
+                Effect::Message { from, body } => self.link.deliver(from, body),
                 Effect::Keys(order) => {
                     let limit = self.core.context.config.timing.stream_timeout;
                     let step = self.keyring_requests.carry_out(

@@ -6,6 +6,7 @@
 //! | `arrival` | datagrams with the time of their arrival |
 //! | `stream`, `channel` | exchanges over TCP, and their encrypted frames |
 //! | `reach` | contacts a single member outside of the pool's UDP socket |
+//! | `messages` | carries the messages of other protocols between two members |
 //! | `keyring_requests` | open keyring requests, and writing the keyring |
 //! | `relay` | carries keyring requests to all datacenters |
 //! | `peers`, `keyfile` | the files with the known members and the keys |
@@ -16,6 +17,7 @@ pub(crate) mod channel;
 pub(crate) mod driver;
 pub(crate) mod keyfile;
 pub(crate) mod keyring_requests;
+pub(crate) mod messages;
 pub(crate) mod peers;
 pub(crate) mod reach;
 pub(crate) mod recorder;

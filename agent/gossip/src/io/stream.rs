@@ -45,6 +45,8 @@ pub(crate) enum StepResult {
     Refused(NodeId),
     /// A member has answered a ping that this node sent over TCP.
     Pong { node: NodeId, pong: Vec<u8> },
+    /// A member has sent a message of another protocol.
+    Message { from: NodeId, body: Vec<u8> },
     /// Writing the keyring's file has ended.
     KeysStored(Result<(), String>),
     /// The stream has ended normally.

@@ -106,6 +106,7 @@ impl Sim {
                     self.nodes[index].left = true;
                     continue;
                 }
+                Effect::Message { .. } => continue,
                 Effect::DeliveredEvent(heard) => {
                     self.nodes[index].heard.push(heard);
                     continue;

@@ -528,3 +528,28 @@ async fn a_new_process_learns_since_when_a_member_is_gone() {
     let found = members.iter().find(|found| found.member.id == gone).expect("told");
     assert!(found.since >= Duration::from_secs(1_800), "{:?}", found.since);
 }
+
+#[tokio::test]
+async fn members_exchange_small_and_large_messages() {
+    let mut nodes = Vec::new();
+    for (host, name) in [(101, "a"), (102, "b")] {
+        let security = Security { keys: vec![key(1)], ..Security::default() };
+        nodes.push(start(GossipConfig { security, ..config(host, name, None) }).await);
+    }
+    let (sender, receiver) = (&nodes[0].gossip, &nodes[1].gossip);
+    let mut messages = receiver.messages();
+    sender.contact(receiver.local_addr()).await.expect("joined");
+    for size in [1, 1_200, 1_201, 1 << 20] {
+        let body = vec![7; size];
+        let arrival = async {
+            loop {
+                sender.send_messages(vec![(NodeId([102; 16]), body.clone())]);
+                let next = tokio::time::timeout(Duration::from_secs(2), messages.recv()).await;
+                if let Some(message) = next.ok().flatten().filter(|it| it.body == body) {
+                    return message.from;
+                }
+            }
+        };
+        assert_eq!(tokio::time::timeout(LIMIT, arrival).await, Ok(NodeId([101; 16])), "{size}");
+    }
+}

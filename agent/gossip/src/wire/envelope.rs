@@ -98,6 +98,8 @@ pub(crate) enum Extension {
     Heal = 24,
     /// A node's record, with a fingerprint in place of its tags.
     Brief = 25,
+    /// A message of another protocol, for the receiver alone.
+    Message = 40,
 }
 
 impl Extension {
@@ -121,6 +123,7 @@ impl Extension {
             32 => Self::KeysReply,
             24 => Self::Heal,
             25 => Self::Brief,
+            40 => Self::Message,
             _ => return None,
         })
     }

@@ -27,6 +27,7 @@ pub(crate) mod frame {
     pub(crate) const PING: u8 = 5;
     pub(crate) const PONG: u8 = 6;
     pub(crate) const SHARE: u8 = 7;
+    pub(crate) const MESSAGE: u8 = 8;
 }
 
 /// Introduces a node to the other side. This is the first frame in both directions.
