@@ -15,7 +15,7 @@ use crate::row::ConfigEntryV1;
 /// The name that stands for all services.
 pub const WILDCARD: &str = "*";
 
-/// Header of the responses of `/v1/connect/intentions/match`. Its value, `allow` or `deny`, decides
+/// Header of the list of intentions and of their matches. Its value, `allow` or `deny`, decides
 /// about connections that no intention matches. Clients deny them if it is missing.
 pub const DEFAULT_POLICY_HEADER: &str = "x-muster-default-intention-policy";
 

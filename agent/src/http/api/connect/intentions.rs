@@ -51,13 +51,21 @@ pub(super) fn routes() -> Vec<Route> {
 
 async fn list(call: Call) -> Result<ApiResponse, ApiError> {
     let filter = discovery::filter(&call, &INTENTION)?;
-    let (all, meta) = read(&call, IntentionRead::All).await?;
+    let reply = call.ask(&call.options()?, op(IntentionRead::All)).await?;
+    let (all, default) = intentions(&call, &reply)?;
     let passes = |it: &&Intention| {
         filter.as_ref().is_none_or(|filter| filter.matches(&IntentionRecord::new(it)))
     };
     let mut json = Json::default();
     json.array(all.iter().filter(passes), |json, intention| intention.write(json));
-    Ok(ApiResponse::json(json.into_bytes()).meta(&meta))
+    Ok(with_default(json, default).meta(&reply.meta))
+}
+
+/// Returns a list of intentions, with the header that says what happens if none of them matches.
+fn with_default(json: Json, default: DefaultPolicy) -> ApiResponse {
+    let default = HeaderValue::from_static(if default.allows() { "allow" } else { "deny" });
+    ApiResponse::json(json.into_bytes())
+        .header(HeaderName::from_static(DEFAULT_POLICY_HEADER), default)
 }
 
 async fn get_with_id(call: Call) -> Result<ApiResponse, ApiError> {
@@ -114,10 +122,7 @@ async fn matching(call: Call) -> Result<ApiResponse, ApiError> {
             fields.key(key).array(all.iter().filter(matches), |json, it| it.write(json));
         }
     });
-    let default = HeaderValue::from_static(if default.allows() { "allow" } else { "deny" });
-    let answer = ApiResponse::json(json.into_bytes())
-        .header(HeaderName::from_static(DEFAULT_POLICY_HEADER), default);
-    Ok(status.add_headers(answer.meta(&reply.meta)))
+    Ok(status.add_headers(with_default(json, default).meta(&reply.meta)))
 }
 
 async fn check(call: Call) -> Result<ApiResponse, ApiError> {
