@@ -9,13 +9,19 @@ from pathlib import Path
 
 from consul_proxy import ConsulProxyScenarios
 from kube_apiserver import KubernetesScenarios
-from postgres import PatroniScenarios
+from postgres import PatroniOnEtcdScenarios, PatroniOnZooKeeperScenarios
 from support import Machine
-from traefik import TraefikConnectScenarios, TraefikOnEtcdScenarios, TraefikScenarios
-from vault import VaultOnEtcdScenarios, VaultScenarios
+from traefik import TraefikConnectScenarios, TraefikOnEtcdScenarios, TraefikOnZooKeeperScenarios, TraefikScenarios
+from vault import VaultOnEtcdScenarios, VaultOnZooKeeperScenarios, VaultScenarios
+from zookeeper.comparison import ZooKeeperComparisonScenarios
+from zookeeper.curator import CuratorOnZooKeeperScenarios
+from zookeeper.migration import ZooKeeperMigrationScenarios
+from zookeeper.shell import ZooKeeperShellScenarios
 
 GROUPS = [VaultScenarios, TraefikScenarios, TraefikConnectScenarios, ConsulProxyScenarios]
-GROUPS += [VaultOnEtcdScenarios, TraefikOnEtcdScenarios, PatroniScenarios, KubernetesScenarios]
+GROUPS += [VaultOnEtcdScenarios, TraefikOnEtcdScenarios, PatroniOnEtcdScenarios, KubernetesScenarios]
+GROUPS += [ZooKeeperComparisonScenarios, ZooKeeperShellScenarios, ZooKeeperMigrationScenarios]
+GROUPS += [CuratorOnZooKeeperScenarios, VaultOnZooKeeperScenarios, TraefikOnZooKeeperScenarios, PatroniOnZooKeeperScenarios]
 
 folder = Path(sys.argv[1])
 shutil.rmtree(folder, ignore_errors=True)
@@ -26,7 +32,7 @@ for group in (group for group in GROUPS if os.environ.get("MUSTER_PROGRAMS", "")
     with Machine(folder / group.__name__) as machine:
         scenarios = group(machine)
         # The scenarios of a group share its programs, and run in the order of their source.
-        for name in (name for name in vars(group) if name.startswith("test_")):
+        for name in (name for kind in group.__mro__ for name in vars(kind) if name.startswith("test_")):
             try:
                 getattr(scenarios, name)()
                 passed += 1

@@ -1,17 +1,18 @@
-"""Two PostgreSQL servers whose primary Patroni elects through etcd's JSON gateway."""
+"""Two PostgreSQL servers whose primary Patroni elects through etcd's JSON gateway, or through ZooKeeper's protocol."""
 
 import json
 import os
 import time
 
 from support import NETWORK, EtcdServers, Program, call, eventually, request
+from zookeeper.servers import zookeeper_servers
 
 # Seconds after which the lease of a primary ends. It is the least that Patroni allows.
 TTL = 20
 
 
 class Patroni(Program):
-    def __init__(self, machine, number, endpoint):
+    def __init__(self, machine, number, store):
         self.name, ip = f"pg{number}", f"{NETWORK}.{number}"
         self.address = f"{ip}:8008"
         parameters = {"fsync": "off", "unix_socket_directories": ""}
@@ -19,8 +20,7 @@ class Patroni(Program):
             "scope": "shop",
             "name": self.name,
             "restapi": {"listen": self.address, "connect_address": self.address},
-            # Patroni learns the other servers from the list of members.
-            "etcd3": {"host": endpoint},
+            **store,
             "bootstrap": {"dcs": {"ttl": TTL, "loop_wait": 2, "retry_timeout": 9}, "initdb": ["no-sync", {"auth": "trust"}]},
             "postgresql": {
                 "listen": f"{ip}:5432",
@@ -44,14 +44,12 @@ class Patroni(Program):
 
 
 class PatroniScenarios:
-    def __init__(self, machine):
-        self.machine = machine
-        self.servers = EtcdServers(machine)
+    """Subclasses have `machine`, `servers`, the settings `store`, and `leader`."""
 
     def test_patroni_starts_a_primary_and_a_replica(self):
-        self.first = Patroni(self.machine, 4, self.servers.endpoints[0])
+        self.first = Patroni(self.machine, 4, self.store(0))
         eventually("a primary", lambda: self.first.has_role("primary"))
-        self.second = Patroni(self.machine, 5, self.servers.endpoints[1])
+        self.second = Patroni(self.machine, 5, self.store(1))
         eventually("a replica", lambda: self.second.has_role("replica"))
         assert self.leader() == "pg4"
 
@@ -73,6 +71,26 @@ class PatroniScenarios:
         eventually("the failover", lambda: self.first.has_role("primary"))
         assert self.leader() == "pg4"
 
+
+class PatroniOnEtcdScenarios(PatroniScenarios):
+    def __init__(self, machine):
+        self.machine, self.servers = machine, EtcdServers(machine)
+
+    def store(self, number):
+        # Patroni learns the other servers from the list of members.
+        return {"etcd3": {"host": self.servers.endpoints[number]}}
+
     def leader(self):
         """Reads Patroni's key through Consul's API."""
         return self.servers.get("/v1/kv/%2Fservice/shop/leader?raw")
+
+
+class PatroniOnZooKeeperScenarios(PatroniScenarios):
+    def __init__(self, machine):
+        self.machine, self.servers = machine, zookeeper_servers(machine)
+
+    def store(self, _):
+        return {"zookeeper": {"hosts": self.servers.endpoints}}
+
+    def leader(self):
+        return self.servers.read("/service/shop/leader").decode()

@@ -92,40 +92,55 @@ class Agent(Program):
         return call(self.address, "PUT", path, body)
 
 
-class EtcdServers:
-    """Three servers of Muster with the adapter for etcd."""
+class Servers:
+    """Three servers of Muster with an adapter. Subclasses name its `protocol` and `port`, and have `is_ready`."""
 
-    def __init__(self, machine):
+    def __init__(self, machine, *flags):
+        self.machine, self.flags = machine, flags
         self.ips = [f"{NETWORK}.{number}" for number in (1, 2, 3)]
-        self.endpoints = [f"{ip}:2379" for ip in self.ips]
-        self.programs = {}
-        for number, ip in enumerate(self.ips, 1):
-            flags = [f"-node=s{number}", f"-bind={ip}", f"-client={ip}", f"-data-dir={machine.folder / f's{number}'}"]
-            flags += ["-server", "-bootstrap-expect=3", "-etcd-port=2379", f"-retry-join={self.ips[0]}", "-retry-interval=1s"]
-            self.programs[ip] = Program(machine, f"s{number}", [os.environ["MUSTER_BINARY"], "agent", *flags])
+        self.endpoints = [f"{ip}:{self.port}" for ip in self.ips]
+        self.programs = {ip: self.start(number, ip) for number, ip in enumerate(self.ips, 1)}
         self.wait_until_healthy()
 
+    def start(self, number, ip, role=("-server", "-bootstrap-expect=3")):
+        flags = [f"-node=s{number}", f"-bind={ip}", f"-client={ip}", f"-data-dir={self.machine.folder / f's{number}'}"]
+        flags += [*role, f"-{self.protocol}-port={self.port}", f"-retry-join={self.ips[0]}", "-retry-interval=1s"]
+        return Program(self.machine, f"s{number}", [os.environ["MUSTER_BINARY"], "agent", *flags, *self.flags])
+
     def wait_until_healthy(self):
-        for endpoint in self.endpoints:
-            eventually(f"{endpoint} takes writes", lambda: call(endpoint, "POST", "/v3/kv/put", {"key": "cmVhZHk="}))
+        for endpoint in self.running():
+            eventually(f"{endpoint} takes writes", lambda: self.is_ready(endpoint))
 
     def running(self):
-        """Returns the endpoints of the servers that have not been killed."""
-        return [f"{ip}:2379" for ip, program in self.programs.items() if program.process.poll() is None]
+        """Returns the endpoints of the programs that have not been killed."""
+        return [f"{ip}:{self.port}" for ip, program in self.programs.items() if program.process.poll() is None]
 
     def get(self, path):
         return call(f"{self.ips[0]}:8500", "GET", path)
 
-    @contextmanager
+    def leader(self):
+        """Returns the address of the leader, or an empty text."""
+        return self.get("/v1/status/leader").split(":")[0]
+
     def without_leader(self):
-        """Kills the leader, and starts it again at the end of the `with` block."""
-        leader = self.programs[eventually("a leader", lambda: self.get("/v1/status/leader")).split(":")[0]]
-        leader.kill()
+        return self.without(eventually("a leader", self.leader))
+
+    @contextmanager
+    def without(self, ip):
+        """Kills the program with this address, and starts it again at the end of the `with` block."""
+        self.programs[ip].kill()
         try:
             yield
         finally:
-            leader.start()
+            self.programs[ip].start()
             self.wait_until_healthy()
+
+
+class EtcdServers(Servers):
+    protocol, port = "etcd", 2379
+
+    def is_ready(self, endpoint):
+        return call(endpoint, "POST", "/v3/kv/put", {"key": "cmVhZHk="})
 
 
 class Machine:

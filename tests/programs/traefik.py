@@ -1,4 +1,4 @@
-"""Traefik in front of two instances of a service, with its provider for the catalog and with that for etcd."""
+"""Traefik in front of two instances of a service, with its providers for the catalog, etcd and ZooKeeper."""
 
 import os
 import sys
@@ -6,6 +6,7 @@ import time
 from base64 import b64encode
 
 from support import NETWORK, Agent, EtcdServers, Program, call, eventually, request
+from zookeeper.servers import zookeeper_servers
 
 TAGS = ["traefik.enable=true", "traefik.http.routers.shop.rule=Host(`shop.test`)"]
 
@@ -170,3 +171,27 @@ class TraefikOnEtcdScenarios(Traefik):
     def write(self, key, value):
         put = {"key": b64encode(f"traefik/http/{key}".encode()).decode(), "value": b64encode(value.encode()).decode()}
         return call(self.servers.running()[0], "POST", "/v3/kv/put", put)
+
+
+class TraefikOnZooKeeperScenarios(Traefik):
+    """Traefik watches only the children of its root, so each change ends with a new child."""
+
+    def __init__(self, machine):
+        self.servers = zookeeper_servers(machine)
+        self.ip = f"{NETWORK}.4"
+        self.servers.write("/traefik/http/routers/shop/rule", b"Host(`shop.test`)")
+        super().__init__(machine, self.ip, f"[providers.zooKeeper]\nendpoints = {self.servers.endpoints}")
+
+    def test_route_appears_for_znodes(self):
+        self.servers.write("/traefik/http/routers/shop/service", b"shop")
+        self.route_to(8001)
+        self.expect("shop-1")
+
+    def test_route_changes_after_the_leader_is_killed(self):
+        with self.servers.without_leader():
+            eventually("a write", lambda: self.route_to(8002) or True)
+            self.expect("shop-2")
+
+    def route_to(self, port):
+        self.servers.write("/traefik/http/services/shop/loadbalancer/servers/0/url", f"http://{self.ip}:{port}".encode())
+        self.servers.write(f"/traefik/change-{port}", b"")

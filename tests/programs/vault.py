@@ -1,10 +1,12 @@
-"""Two Vaults with high availability: with Consul storage and a client agent each, and with etcd storage."""
+"""Two Vaults with high availability: with Consul storage and a client agent each, and with etcd or ZooKeeper storage."""
 
 import json
 import signal
 import time
 
 from support import NETWORK, Agent, EtcdServers, Program, call, eventually, request
+from zookeeper.servers import zookeeper_servers
+from zookeeper.wire import NO_AUTH, Session
 
 # Nothing contacts other machines: no update check, no telemetry, no search for a cloud's metadata.
 OFFLINE = {"CHECKPOINT_DISABLE": "1", "OPTOUT_LICENSE_REPORTING": "true", "AWS_EC2_METADATA_DISABLED": "true"}
@@ -35,7 +37,7 @@ class Vault(Program):
 
 
 class VaultPair:
-    """What the scenarios for both kinds of storage do with their `vaults`."""
+    """What the scenarios for all kinds of storage do with their `vaults`."""
 
     def initialize(self):
         keys = call(self.vaults[0].address, "PUT", "/v1/sys/init", {"secret_shares": 1, "secret_threshold": 1})
@@ -43,6 +45,14 @@ class VaultPair:
         for vault, state in zip(self.vaults, ("active", "standby")):
             call(vault.address, "PUT", "/v1/sys/unseal", {"key": keys["keys"][0]})
             eventually(f"Vault is {state}", lambda: vault.state() == state)
+
+    def store_a_secret(self):
+        self.initialize()
+        active, standby = self.vaults
+        call(active.address, "POST", "/v1/sys/mounts/secret", {"type": "kv"}, self.token)
+        self.write(active, "first")
+        eventually("the standby forwards", lambda: self.read(standby) == "first")
+        assert call(active.address, "LIST", "/v1/secret/", headers=self.token)["data"]["keys"] == ["app"]
 
     def write(self, vault, value):
         call(vault.address, "PUT", "/v1/secret/app", {"value": value}, self.token)
@@ -138,12 +148,7 @@ class VaultOnEtcdScenarios(VaultPair):
         self.vaults = [Vault(machine, f"{NETWORK}.{number}", storage) for number in (4, 5)]
 
     def test_vault_stores_a_secret_through_etcds_api(self):
-        self.initialize()
-        active, standby = self.vaults
-        call(active.address, "POST", "/v1/sys/mounts/secret", {"type": "kv"}, self.token)
-        self.write(active, "first")
-        eventually("the standby forwards", lambda: self.read(standby) == "first")
-        assert call(active.address, "LIST", "/v1/secret/", headers=self.token)["data"]["keys"] == ["app"]
+        self.store_a_secret()
 
     def test_vault_stays_active_when_the_leader_is_killed(self):
         with self.servers.without_leader():
@@ -158,3 +163,32 @@ class VaultOnEtcdScenarios(VaultPair):
         active.kill()
         eventually("the standby is active", lambda: standby.state() == "active")
         assert self.read(standby) == "second"
+
+
+class VaultOnZooKeeperScenarios(VaultPair):
+    def __init__(self, machine):
+        self.servers = zookeeper_servers(machine)
+        storage = {"address": ",".join(self.servers.endpoints), "path": "vault/"}
+        storage |= {"auth_info": "digest:u:p", "znode_owner": "digest:u:Jq7wMyA/w2Vd5WIDAKdu4OIIFEQ="}
+        self.vaults = [Vault(machine, f"{NETWORK}.{number}", {"zookeeper": storage}) for number in (4, 5)]
+
+    def test_vault_stores_a_secret_in_znodes_that_only_it_may_read(self):
+        self.store_a_secret()
+        with Session(self.servers.endpoints[0]) as stranger:
+            assert stranger.call("getData", "/vault/core/_keyring", False) == NO_AUTH
+
+    def test_vault_works_after_the_leader_is_killed(self):
+        # Vault gives up its lock whenever it loses its connection, so the roles may change.
+        with self.servers.without_leader():
+            eventually("a write", lambda: self.write(self.active(), "second") or True)
+
+    def test_standby_takes_over_when_the_session_of_the_active_vault_ends(self):
+        active = eventually("an active Vault", self.active)
+        active.kill()
+        self.vaults.remove(active)
+        assert self.read(eventually("the standby is active", self.active)) == "second"
+
+    def active(self):
+        [active] = [vault for vault in self.vaults if vault.state() == "active"] or [None]
+        assert active, "no Vault is active"
+        return active
