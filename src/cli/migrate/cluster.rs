@@ -177,6 +177,15 @@ impl Cluster {
         self.write_bytes(method, path, &[], body.to_string().into_bytes())
     }
 
+    /// Sends a write, and returns its response.
+    pub(super) fn put<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        body: Vec<u8>,
+    ) -> Result<T, RequestError> {
+        self.parsed(self.send(Method::PUT, path, &[], Some(body), REQUEST_MAX)?)
+    }
+
     pub(super) fn write_bytes(
         &self,
         method: Method,

@@ -21,6 +21,7 @@ mod plan;
 mod read;
 mod source;
 mod write;
+mod zookeeper;
 
 use self::cluster::ClusterPair;
 use self::source::{Mode, Source};
@@ -28,13 +29,14 @@ use super::console::flags::{Flag, Kind, ParsedArgs, flag};
 use super::{Command, CommandResult, no_arguments};
 
 /// The sources other than Consul.
-static SOURCES: &[Source] = &[self::etcd::SOURCE, self::eureka::SOURCE, self::nacos::SOURCE];
+static SOURCES: &[Source] =
+    &[self::etcd::SOURCE, self::eureka::SOURCE, self::nacos::SOURCE, self::zookeeper::SOURCE];
 
 static FLAGS: &[Flag] = &[
     flag(
         "from",
         Kind::Value,
-        "Address of a Consul agent: host:port, http://…, https://… or unix://…. Or of another system: etcd://…, eureka://… or nacos://…, each with [user:password@]host:port.",
+        "Address of a Consul agent: host:port, http://…, https://… or unix://…. Or of another system: etcd://…, eureka://…, nacos://… or zookeeper://…, each with [user:password@]host:port.",
     ),
     flag("dry-run", Kind::Bool, "Print what would be copied, and change nothing."),
     flag("compare", Kind::Bool, "List the differences. The exit code is 0 only if there are none."),
@@ -80,6 +82,7 @@ Copies keys, policies, roles, tokens with their secrets, auth methods, binding r
 prepared queries, config entries and external nodes, and names what it cannot copy.
 It can be run again. Environment variables apply only to Muster.
 From etcd, it copies the keys that have no lease.
+From ZooKeeper, it copies the persistent znodes.
 From Eureka, -follow mirrors the instances.
 From Nacos, it copies the configuration files, and -follow mirrors the instances.
 
@@ -88,6 +91,7 @@ From Nacos, it copies the configuration files, and -follow mirrors the instances
     muster migrate -from-data-dir=/opt/consul
     muster migrate -from=eureka://eureka1:8761 -follow
     muster migrate -from=nacos://nacos@nacos1:8848 -from-token-file=password.txt
+    muster migrate -from=zookeeper://zk1:2181
     muster migrate -from=etcd://etcd1:2379 -namespace=kubernetes",
     arguments: "",
     flags: || FLAGS.to_vec(),

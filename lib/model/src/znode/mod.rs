@@ -5,6 +5,7 @@
 //! | `request` | the operations and their replies |
 //! | `command` | the command, the steps of a write, their results and errors |
 //! | `acl` | the ACLs of znodes, and the identities of a connection |
+//! | [`copy`] | whole znodes as a migration reads and writes them |
 //! | `event` | changes as watches need them |
 //! | `limits` | the limits, and the rules for paths |
 //!
@@ -26,6 +27,7 @@
 
 mod acl;
 mod command;
+pub mod copy;
 mod event;
 mod limits;
 mod request;

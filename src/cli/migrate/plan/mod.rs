@@ -15,7 +15,7 @@ pub(super) enum Difference {
 
 impl Difference {
     /// Returns `None` if no field differs.
-    fn in_fields(names: Vec<String>) -> Option<Self> {
+    pub(super) fn in_fields(names: Vec<String>) -> Option<Self> {
         (!names.is_empty()).then_some(Self::Fields(names))
     }
 
