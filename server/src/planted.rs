@@ -69,6 +69,8 @@ pub enum Bug {
     RenewalIgnored,
     /// A session that should wait for a lock only tries to acquire it.
     WaiterNotQueued,
+    /// A sequential znode gets the number of its siblings, and not that of all creations so far.
+    SequenceFromChildren,
 }
 
 #[cfg(feature = "planted")]

@@ -4,6 +4,7 @@
 
 mod ranges;
 mod releases;
+mod zookeeper;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,6 +21,7 @@ use net::RetryLedger;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+pub(crate) use self::zookeeper::ZooKeeperWorld;
 use crate::history::{Hold, parse};
 use crate::invariants::TtlHolder;
 use crate::linear::Event;

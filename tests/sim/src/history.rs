@@ -101,7 +101,7 @@ pub struct Counts {
     pub restores: u64,
     /// Number of acknowledged transactions.
     pub transactions: u64,
-    /// Number of acquired locks whose session has a lock-delay.
+    /// Number of acquired locks whose session has a lock-delay, or that are Curator's.
     pub holds: u64,
     /// Number of acknowledged releases of configuration files.
     pub releases: u64,
@@ -109,6 +109,10 @@ pub struct Counts {
     pub streamed: u64,
     /// Number of acknowledged renewals of client leases.
     pub renewals: u64,
+    /// Number of replies that ZooKeeper's clients have got.
+    pub znode_replies: u64,
+    /// Number of their events.
+    pub znode_events: u64,
 }
 
 /// Parses the number in a value that a client wrote.

@@ -43,3 +43,4 @@ pub use run::{Report, run};
 pub use scenario::{Faults, Scenario};
 pub use server::planted::Bug;
 pub use storm::{StormReport, storm};
+pub use zookeeper_core::planted::Bug as ZooKeeperBug;

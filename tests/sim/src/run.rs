@@ -13,7 +13,7 @@ use model::rpc::{KvWrite, Op, Registration, Request};
 use model::{DEFAULT_NAMESPACE, NodeId};
 use tokio::time::{sleep, timeout};
 
-use crate::client::{Client, NODE, REGISTERS, WATCH_MAX, group_key, register_key};
+use crate::client::{Client, NODE, REGISTERS, WATCH_MAX, ZooKeeperWorld, group_key, register_key};
 use crate::history::Counts;
 use crate::net::node_id;
 use crate::scenario::Scenario;
@@ -31,6 +31,8 @@ const EQUAL_MAX: Duration = Duration::from_secs(20);
 /// which each version remains.
 const CALM_WRITES: usize = 3;
 const CALM_STAY: Duration = Duration::from_secs(2);
+/// Maximum time after the quiet phase until all leases have ended. A new leader extends those of ZooKeeper.
+const LEASES_MAX: Duration = Duration::from_secs(10);
 /// Maximum time for clients to complete their last requests.
 const DRAIN_MAX: Duration = Duration::from_secs(60);
 
@@ -88,6 +90,7 @@ pub fn run(scenario: Scenario) -> Report {
     let thread = std::thread::Builder::new().name(SILENT.to_owned());
     let run = move || {
         server::planted::plant(scenario.bug);
+        zookeeper_core::planted::plant(scenario.zookeeper_bug);
         server::sim::run(scenario.seed, play(scenario))
     };
     let joined = thread.spawn(run).expect("a thread").join();
@@ -200,6 +203,11 @@ async fn tell(world: &Arc<World>) -> Result<(), String> {
         watchers.spawn_until_stop("stream", stream);
         clients.spawn("leases", Client::new(world, 700 + number).keep_leases(clients.token()));
     }
+    let shared = Arc::<ZooKeeperWorld>::default();
+    for number in 800..800 + scenario.zookeeper_clients {
+        let client = Client::new(world, number);
+        clients.spawn("zookeeper", client.use_zookeeper(Arc::clone(&shared), clients.token()));
+    }
     for number in scenario.voters + 1..=scenario.voters + scenario.spares {
         world.add(number, false)?;
         world.start(number).await;
@@ -224,13 +232,15 @@ async fn tell(world: &Arc<World>) -> Result<(), String> {
         restorer::calm(world).await?;
     }
     watchers.stop();
+    within(LEASES_MAX, "all leases end, because no client renews them", async {
+        while world.invariants().reference.state().clients(DEFAULT_NAMESPACE).leases().total() > 0 {
+            sleep(Duration::from_millis(100)).await;
+        }
+    })
+    .await?;
     equal(world).await?;
     let invariants = world.invariants();
     invariants.streams.judge_end(streams, registers())?;
-    let leases = invariants.reference.state().clients(DEFAULT_NAMESPACE).leases().total();
-    if leases > 0 {
-        return Err(format!("{leases} leases did not end, although no client renews them"));
-    }
     world.history().judge(&invariants)
 }
 

@@ -25,6 +25,8 @@ pub struct Scenario {
     pub publishers: usize,
     /// Whether clients also use transactions on ranges, the history, client leases and lock queues.
     pub has_revisions: bool,
+    /// Number of clients of ZooKeeper's protocol.
+    pub zookeeper_clients: usize,
     /// Minimum and maximum pause of a client between requests, in milliseconds.
     pub think_ms: (u64, u64),
     /// Number of entries after which a snapshot is taken.
@@ -45,6 +47,8 @@ pub struct Scenario {
     pub faults: Faults,
     /// A deliberate bug that the run should find.
     pub bug: Option<server::planted::Bug>,
+    /// Like `bug`, in the adapter for ZooKeeper.
+    pub zookeeper_bug: Option<zookeeper_core::planted::Bug>,
 }
 
 /// Relative probability of each fault. A fault with probability 0 never happens.
@@ -189,6 +193,7 @@ impl Scenario {
             restorers: 0,
             publishers: 0,
             has_revisions: false,
+            zookeeper_clients: 0,
             think_ms: (0, 120),
             snapshot_every: 20 + seed % 7 * 40,
             trailing: seed % 5 * 25,
@@ -197,6 +202,7 @@ impl Scenario {
             multiplier_max: if seed.is_multiple_of(3) { 5 } else { 1 },
             faults: Faults::ALL,
             bug: None,
+            zookeeper_bug: None,
         }
     }
 
@@ -213,6 +219,13 @@ impl Scenario {
     /// Like [`Self::new`], but shorter, and with clients that behave like those of etcd.
     pub fn revisions(seed: u64) -> Self {
         Self { chaos: Duration::from_secs(20), has_revisions: true, ..Self::new(seed) }
+    }
+
+    /// Like [`Self::new`], but shorter, and with clients of ZooKeeper's protocol. These cannot stop
+    /// writing, as the fault `usurp` requires.
+    pub fn zookeeper(seed: u64) -> Self {
+        let (chaos, faults) = (Duration::from_secs(25), Faults { usurp: 0, ..Faults::ALL });
+        Self { chaos, faults, clients: 1, zookeeper_clients: 8, ..Self::new(seed) }
     }
 
     /// Like [`Self::new`], but shorter, and with writes that follow each other so closely that the

@@ -74,7 +74,7 @@ pub(crate) struct Running {
     pub(crate) host: Arc<Host>,
     /// When the process was started or last resumed, in microseconds of virtual time.
     woken_us: Arc<AtomicU64>,
-    tasks: Tasks,
+    pub(crate) tasks: Tasks,
 }
 
 impl Running {

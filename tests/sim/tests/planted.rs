@@ -1,19 +1,26 @@
 //! Tests that the simulator finds each planted bug. The seeds are tried in order. README.md shows
 //! how many are needed.
 
-use sim::{Bug, Report, Scenario, run};
+use std::fmt::Debug;
+
+use sim::{Bug, Faults, Report, Scenario, ZooKeeperBug, run};
 
 /// Maximum number of runs in which a bug must be found.
 const RUNS_MAX: u64 = 80;
 
 fn find(bug: Bug, scenario: impl Fn(u64) -> Scenario) -> Report {
+    search(&bug, "", &|seed| Scenario { bug: Some(bug), ..scenario(seed) })
+}
+
+/// Returns the first run whose failure begins with a line that contains `text`.
+fn search(bug: &dyn Debug, text: &str, scenario: &dyn Fn(u64) -> Scenario) -> Report {
     for seed in 1..=RUNS_MAX {
-        let report = run(Scenario { bug: Some(bug), ..scenario(seed) });
+        let report = run(scenario(seed));
         crate::seeds::keep(&report);
-        if let Some(what) = &report.failure {
+        let first = report.failure.as_ref().and_then(|what| what.lines().next());
+        if let Some(first) = first.filter(|first| first.contains(text)) {
             #[expect(clippy::print_stdout, reason = "prints measurements for people")]
             {
-                let first = what.lines().next().unwrap_or_default();
                 println!("| {bug:?} | {seed} | {:.0} | {first} |", report.time.as_secs_f64());
             }
             return report;
@@ -156,4 +163,39 @@ fn a_renewal_that_does_not_extend_its_lease() {
 #[test]
 fn a_waiter_that_is_not_queued() {
     find_by("is not linearizable", Bug::WaiterNotQueued, Scenario::revisions);
+}
+
+/// Requires that the check with this text finds a bug of the adapter. In some runs, another check is
+/// faster.
+fn find_in_adapter(check: &str, bug: ZooKeeperBug) {
+    // Servers are cut off for longer than the timeout of a session.
+    let (faults, pause_ms) = (Faults { isolate: 1, heal: 1, ..Faults::NONE }, (4_000, 7_000));
+    let base =
+        |seed| Scenario { voters: 3, spares: 0, faults, pause_ms, ..Scenario::zookeeper(seed) };
+    search(&bug, check, &|seed| Scenario { zookeeper_bug: Some(bug), ..base(seed) });
+}
+
+#[test]
+fn a_read_of_a_znode_that_overtakes_a_write() {
+    find_in_adapter("requests are out of order", ZooKeeperBug::ReadOvertakesWrite);
+}
+
+#[test]
+fn a_reply_that_overtakes_the_event_of_a_znode() {
+    find_in_adapter("an event comes too late", ZooKeeperBug::ReplyOvertakesEvent);
+}
+
+#[test]
+fn a_new_connection_that_reads_old_znodes() {
+    find_in_adapter("a client goes back in time", ZooKeeperBug::PastAfterReconnect);
+}
+
+#[test]
+fn a_session_of_znodes_whose_renewal_is_assumed() {
+    find_in_adapter("has expired while its client was connected", ZooKeeperBug::RenewalAssumed);
+}
+
+#[test]
+fn a_sequence_number_that_is_used_again() {
+    find_by("two clients hold one lock", Bug::SequenceFromChildren, Scenario::zookeeper);
 }

@@ -28,6 +28,8 @@ const BLACKOUTS_SEEDS: u64 = 5;
 const RELEASES_SEEDS: u64 = 6;
 /// Default number of seeds of `Scenario::revisions`.
 const REVISIONS_SEEDS: u64 = 6;
+/// Default number of seeds of `Scenario::zookeeper`.
+const ZOOKEEPER_SEEDS: u64 = 3;
 
 fn variable(name: &str) -> Option<u64> {
     #[expect(clippy::disallowed_methods, reason = "environment variables select the seeds")]
@@ -141,4 +143,9 @@ fn releases() {
 #[test]
 fn revisions() {
     all_well("seeds::revisions", REVISIONS_SEEDS, Scenario::revisions);
+}
+
+#[test]
+fn zookeeper() {
+    all_well("seeds::zookeeper", ZOOKEEPER_SEEDS, Scenario::zookeeper);
 }

@@ -7,6 +7,7 @@
 //! | `watch` | the watches of an agent, and those of one connection |
 //! | `action` | what a connection asks its driver to do |
 //! | `output` | the bytes that wait for a client |
+//! | [`planted`] | deliberate bugs that the simulator must find |
 //!
 //! Three rules give ZooKeeper's guarantees:
 //!
@@ -20,6 +21,7 @@
 mod action;
 pub mod codec;
 mod output;
+pub mod planted;
 mod session;
 mod watch;
 

@@ -28,6 +28,7 @@ use self::heartbeat::Heartbeat;
 use self::pipeline::Pipeline;
 use crate::codec::{ConnectRequest, ConnectResponse, Malformed, Request, split_frame};
 use crate::output::{IDLE_CAPACITY, Output, Traffic};
+use crate::planted::{Bug, planted};
 use crate::{Action, Authentication, CloseReason, WatchTable};
 
 /// Maximum size of the first packet, in bytes. Clients send 45.
@@ -188,6 +189,7 @@ impl Session {
             }
             // A listener with another token has attached the session.
             Ok(RenewalResult::Denied) => self.end_on(Err(CloseReason::Moved)),
+            Err(_) if planted(Bug::RenewalAssumed) => heartbeat.on_confirmed(now),
             Ok(RenewalResult::Unknown) | Err(_) => heartbeat.on_failed(now),
         }
     }
@@ -341,7 +343,8 @@ impl Session {
             return Err(CloseReason::FromFuture);
         }
         // The leader has reported this revision, so it includes all that the client has seen.
-        self.pipeline.seen = revision;
+        self.pipeline.seen =
+            if planted(Bug::PastAfterReconnect) { LogIndex::ZERO } else { revision };
         self.phase = Phase::Open(session, Heartbeat::new(timeout, sent, now));
         let is_new = request.session_id == 0;
         self.output.connect(&ConnectResponse {

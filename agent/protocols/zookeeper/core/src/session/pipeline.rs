@@ -18,6 +18,7 @@ use super::queue::{QueuedWork, RequestQueue, Work};
 use super::translate::{self, ReadResult};
 use crate::codec::{Reply, Request, Response, WatchEvent, code, op};
 use crate::output::Output;
+use crate::planted::{Bug, planted};
 use crate::watch::{WatchKind, WatchTable, Watches};
 use crate::{Action, Authentication, CloseReason};
 
@@ -82,6 +83,7 @@ impl Pipeline {
             if let Some(&(index, _)) = self.outcomes.front() {
                 if let Some(watches) = &mut self.watches
                     && !watches.catch_up(index, &self.caller, output, waker)?
+                    && !planted(Bug::ReplyOvertakesEvent)
                 {
                     return Ok(None);
                 }
@@ -114,6 +116,7 @@ impl Pipeline {
         index: LogIndex,
         reply: ZnodeReply,
     ) -> Result<(), CloseReason> {
+        let before = self.seen;
         self.seen = self.seen.max(index);
         match reply {
             ZnodeReply::Answers(answers) if !answers.is_empty() => {
@@ -127,6 +130,9 @@ impl Pipeline {
                     self.next_write += 1;
                     self.seen = self.seen.max(outcome.revision);
                     self.outcomes.push_back((outcome.revision, Outcome::Write(outcome.results)));
+                }
+                if planted(Bug::ReadOvertakesWrite) {
+                    self.seen = before;
                 }
             }
             ZnodeReply::Lost(SessionLossV1::Expired) => return Err(CloseReason::Expired),
