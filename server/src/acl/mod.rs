@@ -14,6 +14,7 @@
 //! | `names` | valid names of roles, policies and auth methods |
 //! | `filter` | removes from responses what the token may not read |
 //! | `read`, `write` | reads and changes of tokens, policies, roles, auth methods and binding rules |
+//! | `grants` | certifies for an agent which services a token may register |
 //! | `login` | exchanges credentials of other systems for tokens |
 //! | `password` | hashes and checks passwords, and limits wrong ones |
 //! | `etcd` | checks etcd's users and roles |
@@ -28,6 +29,7 @@ pub(crate) mod config_entry;
 pub(crate) mod etcd;
 mod expansion;
 mod filter;
+mod grants;
 pub(crate) mod login;
 mod names;
 mod need;
@@ -52,6 +54,7 @@ use model::rpc::RpcError;
 pub(crate) use self::appconfig::AppPermissions;
 pub(crate) use self::clients::ClientPermissions;
 pub(crate) use self::filter::{filter, has_acl_prefix, needs_whole_keys};
+pub(crate) use self::grants::sign_grants;
 pub(crate) use self::login::{LoginClient, OidcLogins, verify};
 pub(crate) use self::need::RequiredPermission;
 pub(crate) use self::password::{Passwords, login_refused};

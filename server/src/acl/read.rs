@@ -82,6 +82,7 @@ pub(crate) fn owner_of_read(read: &AclRead, config: &Config) -> Result<OwningDat
         | AclRead::RoleNamed { .. }
         | AclRead::Roles { .. }
         | AclRead::Identity
+        | AclRead::Grants(_)
         | AclRead::Replication => Ok(OwningDatacenter::Here),
     }
 }
@@ -176,6 +177,7 @@ pub(crate) fn present(
         | AclReply::BindingRules(_)
         | AclReply::Identity(_)
         | AclReply::Replication(_)
+        | AclReply::Grants(_)
         | AclReply::Deleted(_)
         | AclReply::LoginUrl(_) => {}
     }

@@ -93,6 +93,11 @@ impl Subject {
         self.0.as_deref().map(|grant| &grant.identity)
     }
 
+    /// Returns the token's permissions. `None` if ACLs are disabled.
+    pub(super) fn authority(&self) -> Option<&Authority> {
+        self.0.as_deref().map(|grant| &grant.authority)
+    }
+
     /// Whether the token has expired at this time, in Unix milliseconds. Only reads the clock for
     /// tokens that expire.
     pub(super) fn has_expired(&self, now_ms: impl FnOnce() -> u64) -> bool {

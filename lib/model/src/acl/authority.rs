@@ -1,9 +1,11 @@
 //! Combines the policies of a token and decides what they allow.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
 use super::builtin::UNCHECKED_ACCESSOR;
+use super::grant::NamePattern;
 use super::layer::{LayeredTable, RuleLayer};
 use super::rules::{Level, Rules};
 use super::table::FoundRule;
@@ -277,6 +279,32 @@ impl Authority {
         self.unlimited
             || rules.any(|rule| access.is_allowed_by(rule.entry.level))
             || self.verdict(resource, access, table.covering(resource, prefix))
+    }
+
+    /// Describes the services that may be written: for each rule that allows it, the names of the rule
+    /// and the exceptions among them. The default policy counts as a rule for the empty prefix.
+    pub fn writable_services(&self) -> impl Iterator<Item = (NamePattern, Vec<NamePattern>)> {
+        let (resource, table) = (Resource::Service, self.table(Resource::Service));
+        let patterns = move |prefix: &str| {
+            let rules = table.below(resource, prefix.as_bytes());
+            let pattern = |rule: FoundRule<'_>| (Name::from(rule.label), rule.prefix);
+            rules.map(pattern).collect::<BTreeSet<_>>()
+        };
+        let is_allowed = move |(label, is_prefix): &(Name, bool)| {
+            let rule = match is_prefix {
+                true => table.covering(resource, label.as_bytes()),
+                false => table.find(resource, label.as_bytes()),
+            };
+            self.unlimited || self.verdict(resource, Access::Write, rule)
+        };
+        let pattern = |(label, is_prefix): (Name, bool)| NamePattern { label, is_prefix };
+        let mut all = patterns("");
+        all.insert((Name::default(), true));
+        all.into_iter().filter(is_allowed).map(move |(label, is_prefix)| {
+            let below = if is_prefix { patterns(&label) } else { BTreeSet::new() };
+            let exceptions = below.into_iter().filter(|it| !is_allowed(it)).map(pattern);
+            (NamePattern { label, is_prefix }, exceptions.collect())
+        })
     }
 
     /// Decides like [`Authority::allows`], and says which rule the decision is based on.

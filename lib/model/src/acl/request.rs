@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::grant::{GrantReply, GrantRequest};
 use super::user::{AclUser, AclUserInput, PasswordLogin, SignedText};
 use crate::id::{AclId, Name};
 use crate::row::{
@@ -15,9 +16,9 @@ use crate::row::{
     SecretV1, ServiceIdentityV1, TemplatedPolicyV1,
 };
 
-/// A read. All reads can block, except `Identity`, `Replication`, `Login` and `SigningToken`.
-/// `OwnToken`, `Identity`, `Replication`, `OidcMethods` and `Login` need no permission. The others
-/// need `acl:read`, unless their comment names another permission.
+/// A read. All reads can block, except `Identity`, `Replication`, `Login`, `SigningToken` and
+/// `Grants`. `OwnToken`, `Identity`, `Replication`, `OidcMethods`, `Login` and `Grants` need no
+/// permission. The others need `acl:read`, unless their comment names another permission.
 #[expect(missing_docs, reason = "the line above each variant says what its fields are")]
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum AclRead {
@@ -64,6 +65,9 @@ pub enum AclRead {
     Login { login: Box<PasswordLogin>, accepts_secret: bool },
     /// Returns the token that has made a signature, for the agent of this node. Needs `node:write`.
     SigningToken { node: Name, signed: Box<SignedText> },
+    /// Certifies which services the token of the request may register. There is no fallback for older
+    /// servers.
+    Grants(Box<GrantRequest>),
 }
 
 /// Selects tokens. At most one field may be set; the others are empty.
@@ -272,6 +276,8 @@ pub enum AclReply {
     LoginUrl(SecretV1),
     /// Users, and the names of the policies and roles to which their tokens link.
     Users(Vec<AclUser>, AclNames),
+    /// For `Grants`: the grants, and the keys that verify them.
+    Grants(GrantReply),
 }
 
 /// Names of policies and roles by id. Links whose id is missing here point to nothing, and clients

@@ -40,7 +40,7 @@ pub(super) struct FoundRule<'a> {
     pub(super) resource: Resource,
     pub(super) entry: &'a MergedRule,
     /// Whether the rule is for all names that begin with `label`.
-    prefix: bool,
+    pub(super) prefix: bool,
     pub(super) label: &'a str,
 }
 

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use model::acl::{
-    AclNames, AclRead, AclReply, AclUser, AclUserInput, AclWrite, PasswordLogin, SignedText,
+    AclNames, AclRead, AclReply, AclUser, AclUserInput, AclWrite, Grant, GrantReply, GrantRequest,
+    GrantTerms, NamePattern, PasswordLogin, SignedText,
 };
 use model::command::{
     AclCommandV1, AclKeyV1, AclPutModeV1, AclRowV1, Command, KvCommandV1, KvPutV1,
@@ -13,9 +14,10 @@ use model::etcd_auth::{
 };
 use model::row::{AclUserV1, EtcdAuthStatusV1, EtcdPermissionV1, SecretV1};
 use model::rpc::{Body, KvWrite, LockQueue, Op};
-use model::{AclId, LogIndex, SessionId};
+use model::{AclId, LogIndex, NodeId, SessionId};
 
 const SESSION: SessionId = SessionId([3; 16]);
+const NODE: NodeId = NodeId([4; 16]);
 
 fn secret(text: &str) -> SecretV1 {
     SecretV1(text.into())
@@ -55,6 +57,10 @@ pub(super) fn ops() -> Vec<(&'static str, Op)> {
             "acl signature",
             Op::AclRead(AclRead::SigningToken { node: "n".into(), signed: signed.into() }),
         ),
+        (
+            "acl grants",
+            Op::AclRead(AclRead::Grants(GrantRequest { node: NODE, agent_key: [5; 32] }.into())),
+        ),
         ("acl user create", write(AclWrite::UserCreate(input()))),
         ("acl user update", write(AclWrite::UserUpdate(input()))),
         ("acl user delete", write(AclWrite::UserDelete { name: "u".into() })),
@@ -77,7 +83,18 @@ pub(super) fn bodies() -> Vec<(&'static str, Body)> {
     let status = EtcdAuthStatusV1 { enabled: true, changes: 300 };
     let own = EtcdPermissions::new(&[&permission()]);
     let queue = LockQueue { holder: None, is_delayed: true, length: 300, waiters: vec![SESSION] };
+    let terms = GrantTerms {
+        node: NODE,
+        agent_key: [5; 32],
+        namespace: "n".into(),
+        services: NamePattern { label: "w".into(), is_prefix: true },
+        exceptions: vec![NamePattern { label: "wx".into(), is_prefix: false }],
+        expires_ms: 300,
+    };
+    let grants = vec![Grant { terms, signature: "s".into() }];
+    let grants = GrantReply { server_keys: vec![[6; 32]], grants };
     vec![
+        ("acl grants", Body::Acl(Box::new(AclReply::Grants(grants)))),
         ("acl users", Body::Acl(Box::new(AclReply::Users(users, AclNames::default())))),
         ("etcd auth status", EtcdAuthReply::Status(status).into()),
         ("etcd own permissions", EtcdAuthReply::OwnPermissions(Some(own)).into()),

@@ -7,6 +7,7 @@ mod clients;
 mod config_entries;
 mod etcd;
 mod filters;
+mod grants;
 mod objects;
 mod permissions;
 mod ranges;

@@ -248,7 +248,12 @@ fn expected(op: &Op) -> (Needs, Option<Op>) {
 
 fn expected_of_read(read: &AclRead) -> (Needs, Option<Op>) {
     let (needs, next) = match read {
-        AclRead::Identity => (Needs::Token, AclRead::Replication),
+        AclRead::Identity => {
+            let request =
+                model::acl::GrantRequest { node: model::NodeId([1; 16]), agent_key: [2; 32] };
+            (Needs::Token, AclRead::Grants(Box::new(request)))
+        }
+        AclRead::Grants(_) => (Needs::Token, AclRead::Replication),
         AclRead::Replication => {
             (Needs::Nothing, AclRead::Token { accessor: text(), expanded: true })
         }

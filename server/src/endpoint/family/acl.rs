@@ -159,6 +159,18 @@ impl Endpoint {
                 self.confirm(confirm).await?;
                 Box::pin(self.log_in(request, read)).await?
             }
+            AclRead::Grants(wanted) => {
+                self.confirm(confirm).await?;
+                let subject = self.authorize(request).await?;
+                let authority = self.parts.consensus.state().connect();
+                let authority = authority.ok_or_else(|| match config.connect {
+                    Some(_) => RpcError::NotReady,
+                    None => rejected("the servers sign grants only if connect.enabled is true"),
+                })?;
+                let now_ms = self.parts.clock.wall_ms();
+                let namespace = &request.namespace;
+                AclReply::Grants(acl::sign_grants(&authority, &subject, namespace, wanted, now_ms)?)
+            }
             AclRead::Replication => {
                 self.confirm(confirm).await?;
                 AclReply::Replication(self.parts.duties.replication.get(config))

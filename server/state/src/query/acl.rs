@@ -49,6 +49,7 @@ pub(super) fn tables_of(read: &AclRead) -> &'static [Table] {
         AclRead::Identity
         | AclRead::Replication
         | AclRead::Login { .. }
+        | AclRead::Grants(_)
         | AclRead::SigningToken { .. } => &[],
     }
 }
@@ -97,6 +98,7 @@ pub(super) fn read(space: &Space, read: &AclRead) -> Option<QueryResult> {
         | AclRead::SigningToken { .. }
         | AclRead::OwnToken { .. }
         | AclRead::Identity
+        | AclRead::Grants(_)
         | AclRead::Replication => return None,
     };
     let missing = !is_list(read) && is_empty(&reply);
@@ -128,6 +130,7 @@ fn is_empty(reply: &AclReply) -> bool {
         AclReply::ExpandedToken(_)
         | AclReply::Identity(_)
         | AclReply::Replication(_)
+        | AclReply::Grants(_)
         | AclReply::Deleted(_)
         | AclReply::LoginUrl(_) => false,
     }

@@ -398,3 +398,24 @@ fn templates_are_rendered_and_checked() {
         service.policy("a", &["dc1".into()]).map(|a| a.id)
     );
 }
+
+#[test]
+fn writable_services_are_exactly_those_that_the_rules_allow() {
+    let policies = [
+        r#"service_prefix "web" { policy = "write" } service "web-admin" { policy = "read" }
+           service_prefix "web-db" { policy = "deny" } service "web-db-2" { policy = "write" }"#,
+        r#"service "api" { policy = "write" } service_prefix "web-db-new" { policy = "write" }
+           service "web" { policy = "deny" } service_prefix "api" { policy = "read" }"#,
+    ];
+    let names = "a api api2 we web web1 web-admin web-admin2 web-db web-db-2 web-db-new1 Web1";
+    for default_allow in [false, true] {
+        let authority = authority(default_allow, &policies);
+        for name in names.split(' ') {
+            let is_covered = authority.writable_services().any(|(services, exceptions)| {
+                services.matches(name) && !exceptions.iter().any(|it| it.matches(name))
+            });
+            let is_allowed = authority.allows(Resource::Service, WRITE, name.as_bytes());
+            assert_eq!(is_covered, is_allowed, "{name} {default_allow}");
+        }
+    }
+}
