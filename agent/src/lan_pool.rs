@@ -43,6 +43,9 @@ fn lan_tags(config: &Config, build: &str) -> BTreeMap<Name, Name> {
     set("vsn_min", "2");
     set("vsn_max", "3");
     set("build", build);
+    if config.use_peers {
+        set(peers::TAG.0, peers::TAG.1);
+    }
     if config.server {
         set("raft_vsn", "3");
         set("port", &config.server_port.to_string());

@@ -17,6 +17,7 @@
 //! | [`templates`] | renders templates into files |
 //! | [`leaves`] | the certificates of services |
 //! | `containers` | registers the containers of this node |
+//! | `peer_driver` | connects the protocol between agents with gossip, and gets its grants |
 //! | `checks` | runs health checks |
 //! | [`local`] | services and checks of this node, and anti-entropy |
 //! | `lan_pool`, `wan_pool` | the configurations of the gossip pools |
@@ -43,6 +44,7 @@ pub mod http;
 mod lan_pool;
 pub mod leaves;
 pub mod local;
+mod peer_driver;
 mod remote_exec;
 mod run;
 pub mod telemetry;

@@ -28,6 +28,7 @@ use crate::events::Events;
 use crate::http::{ApiContext, Control, LogSource};
 use crate::leaves::Leaves;
 use crate::local::{self, LocalError, LocalRegistry};
+use crate::peer_driver::{self, PeerSources};
 use crate::remote_exec::RemoteExec;
 use crate::telemetry::Telemetry;
 use crate::templates::{self, TemplateSources};
@@ -144,6 +145,15 @@ pub async fn start(
     }
     let authorizer =
         Authorizer::new(&config.cluster(), Arc::clone(&tokens), for_tokens, clock.clone(), tasks);
+    let peer_sources = PeerSources {
+        gossip: Arc::clone(&gossip),
+        backend: Arc::clone(&backend),
+        local: Arc::clone(&local),
+        authorizer: Arc::clone(&authorizer),
+        clock: clock.clone(),
+        rng: rng.clone(),
+    };
+    let _peers = peer_driver::start(&config, peer_sources, tasks);
     let policy = OutagePolicy::start(
         &config.cluster(),
         Arc::clone(&backend),

@@ -155,7 +155,7 @@ impl PeerCore {
             self.ctx.awaited.extend(end.filter(|end| now < *end).map(|end| (*id, end)));
         }
         self.ctx.roster = roster;
-        self.owner.on_roster(now);
+        self.owner.review(now);
         self.directory.review(now);
         self.reader.review(now);
     }

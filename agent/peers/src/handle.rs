@@ -11,6 +11,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use crate::core::{PeerCore, PeerSettings, PeerStats};
+use crate::evidence::Credentials;
 use crate::mode::Mode;
 use crate::offer::ClientOffer;
 use crate::report::PeerReport;
@@ -109,6 +110,11 @@ impl Peers {
     /// Returns the size of this agent's part in the protocol.
     pub fn stats(&self) -> PeerStats {
         rt::lock(&self.state).core.stats()
+    }
+
+    /// Replaces the keys and grants of this agent.
+    pub fn set_credentials(&self, credentials: Credentials) {
+        self.change(|state| state.core.set_credentials(credentials));
     }
 
     /// For the driver: sets the core's time, lets `drive` pass on events, and notifies subscriptions

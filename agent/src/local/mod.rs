@@ -12,6 +12,7 @@
 //! | `ids` | maps by id; the catalog compares ids without regard to case |
 //! | `store` | `local.redb`: definitions and TTL states that survive a restart |
 //! | `maintenance` | maintenance mode that an operator changes through another agent |
+//! | `offer` | what this agent tells its peers while no server can be reached |
 //! | `paused` | the guard that pauses anti-entropy |
 //! | `sync` | anti-entropy: copies services and checks to the catalog |
 //! | [`LocalRegistry`] | the interface that HTTP endpoints, checks and reload use |
@@ -23,6 +24,7 @@ mod ids;
 mod maintenance;
 mod merge;
 mod node;
+mod offer;
 mod paused;
 mod service;
 mod state;

@@ -37,6 +37,11 @@ pub trait Backend: Send + Sync + 'static {
     /// State of the connection to the servers.
     fn link(&self) -> Link;
 
+    /// Returns as soon as [`Link::leader_known`] is false. The default implementation never returns.
+    fn leader_lost(&self) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::pending())
+    }
+
     /// Prepares to leave the cluster. A server transfers leadership and leaves the Raft
     /// configuration. A client does nothing.
     fn leave(&self) -> BoxFuture<'static, Result<(), RpcError>>;

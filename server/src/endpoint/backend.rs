@@ -144,6 +144,17 @@ impl Backend for LocalBackend {
         self.0.note(leader.is_some())
     }
 
+    fn leader_lost(&self) -> BoxFuture<'static, ()> {
+        let mut leadership = self.0.endpoint.parts.consensus.leadership();
+        Box::pin(async move {
+            while leadership.get_new().leader.is_some() {
+                if leadership.changed().await.is_err() {
+                    return std::future::pending().await;
+                }
+            }
+        })
+    }
+
     fn leave(&self) -> BoxFuture<'static, Result<(), RpcError>> {
         let this = self.clone();
         Box::pin(async move {

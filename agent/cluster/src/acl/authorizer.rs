@@ -3,16 +3,18 @@
 use std::sync::{Arc, Mutex};
 
 use futures_util::FutureExt as _;
-use model::Name;
-use model::acl::{AclIdentity, AclRead, AclReply, DownPolicy, PasswordLogin, SignedText};
+use model::acl::{
+    Access, AclIdentity, AclRead, AclReply, DownPolicy, PasswordLogin, Resource, SignedText,
+};
 use model::backend::Backend;
 use model::row::SecretV1;
 use model::rpc::{Body, Consistency, Op, Request, RpcError};
+use model::{DEFAULT_NAMESPACE, Name};
 use rt::{Clock, SharedRequest, SharedRequests, Tasks};
 
 use super::cache::{ENTRIES_MAX, SECRET_BYTES_MAX, TokenCache, TokenState};
 use super::login::{LoginClient, Logins};
-use super::{AclError, Caller, LoginError, TokenStore};
+use super::{AclError, Caller, LoginError, TokenStore, WriterTokens};
 use crate::settings::{AclSettings, ClusterSettings};
 
 /// How long a request about a token may wait for a server, in milliseconds.
@@ -43,6 +45,7 @@ pub struct Authorizer {
     unlimited: Arc<Caller>,
     recovery: Arc<Caller>,
     logins: Arc<Logins>,
+    writers: WriterTokens,
 }
 
 impl Authorizer {
@@ -65,6 +68,7 @@ impl Authorizer {
             cache: Mutex::new(TokenCache::new(config.acl.token_ttl)),
             requests: SharedRequests::new(ENTRIES_MAX),
             unlimited: Arc::new(Caller::unlimited()),
+            writers: WriterTokens::default(),
             recovery: Arc::new(Caller::recovery(&config.node_name)),
         })
     }
@@ -73,6 +77,11 @@ impl Authorizer {
     #[inline]
     pub fn tokens(&self) -> &Arc<TokenStore> {
         &self.tokens
+    }
+
+    /// Returns the tokens of clients that may register services.
+    pub fn writers(&self) -> &WriterTokens {
+        &self.writers
     }
 
     /// Returns what a token may do. An unknown token is an error. If ACLs are disabled, this
@@ -267,6 +276,11 @@ impl Authorizer {
             _ => {
                 let rules = rt::lock(&self.cache).rules();
                 let caller = Arc::new(Caller::sharing(&mut identity, &rules)?);
+                let may_register = caller.authority().allows_some(Resource::Service, Access::Write);
+                self.writers.on_new_permissions(secret);
+                if may_register {
+                    self.writers.note(secret, &DEFAULT_NAMESPACE.into());
+                }
                 Ok(TokenState::Known { identity, caller })
             }
         }

@@ -10,6 +10,7 @@
 //! | `login_cache` | the passwords and signing keys that servers have accepted (no I/O) |
 //! | `error` | why a token was refused, or could not be checked |
 //! | `tokens` | the tokens of the agent itself: configured, or set over HTTP |
+//! | `writers` | the tokens of clients that may register services |
 //! | `file` | the file with the tokens that were set over HTTP |
 
 mod authorizer;
@@ -22,9 +23,11 @@ mod login_cache;
 #[cfg(test)]
 mod tests;
 mod tokens;
+mod writers;
 
 pub use authorizer::Authorizer;
 pub use caller::Caller;
 pub use error::{AclError, LoginError};
 pub use login::LoginClient;
 pub use tokens::{TokenError, TokenKind, TokenStore};
+pub use writers::WriterTokens;

@@ -78,6 +78,9 @@ impl Owner {
         services.insert(Topic::of(Subject::node(&offer.node.name)), offer.services);
         let is_same_node = self.node.as_ref() == Some(&offer.node)
             && same_results(&self.node_checks, &offer.checks);
+        if self.node.is_none() {
+            self.review(ctx.now);
+        }
         (self.node, self.node_checks) = (Some(offer.node), offer.checks);
         let mut old = std::mem::take(&mut self.services);
         let mut changed = Vec::new();
@@ -131,7 +134,8 @@ impl Owner {
         }
     }
 
-    pub(crate) fn on_roster(&mut self, now: Duration) {
+    /// Looks at all topics again, for example because the members have changed.
+    pub(crate) fn review(&mut self, now: Duration) {
         for publication in self.publications.values_mut() {
             publication.due = publication.due.min(now);
         }
@@ -219,9 +223,12 @@ impl Owner {
             if publication.lease_end + LEASE_MARGIN <= ctx.now {
                 continue;
             }
-            self.make_statement(ctx, &topic, &mut publication);
-            publication.choose_targets(ctx, &topic);
-            publication.send(ctx, &topic);
+            // An agent that has just started does not know the health of its services yet.
+            if self.node.is_some() || topic.kind() == SubjectKind::ServiceNames {
+                self.make_statement(ctx, &topic, &mut publication);
+                publication.choose_targets(ctx, &topic);
+                publication.send(ctx, &topic);
+            }
             let end = match volunteers {
                 true => publication.lease_end.saturating_sub(RENEW_BEFORE),
                 false => publication.lease_end + LEASE_MARGIN,

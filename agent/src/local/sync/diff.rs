@@ -385,7 +385,7 @@ impl LocalState {
     /// Returns the token with which a service or check is registered. This is the first one that is
     /// set: its own token, the agent's token for configuration files (only if the definition is
     /// from a file), the agent's default token, the agent's token for its own requests.
-    fn registration_token<'a>(&'a self, own: &'a str, source: Source) -> &'a str {
+    pub(crate) fn registration_token<'a>(&'a self, own: &'a str, source: Source) -> &'a str {
         let tokens = &self.tokens;
         let of_files = match source {
             Source::File => &*tokens.config_file_service_registration.0,

@@ -75,6 +75,8 @@ struct ClientInner {
     /// leader.
     found: watch::Sender<u64>,
     link: Mutex<LinkState>,
+    /// Repeats `leader_known` of `link`, for those who wait for a change.
+    has_leader: watch::Sender<bool>,
     /// Tells `maintain` to ask the servers for the leader again, because the known leader may be
     /// outdated.
     refresh: Notify,
@@ -104,6 +106,7 @@ impl Client {
             servers: Mutex::default(),
             found: watch::Sender::new(0),
             link: Mutex::new(LinkState { connected: false, leader_known: false, since }),
+            has_leader: watch::Sender::new(false),
             refresh: Notify::new(),
             requests: metrics::counter!("client.rpc"),
             failed: metrics::counter!("client.rpc.failed"),
@@ -147,6 +150,7 @@ impl ClientInner {
         if (connected, leader_known) != (link.connected, link.leader_known) {
             link.since = self.clock.now();
             (link.connected, link.leader_known) = (connected, leader_known);
+            self.has_leader.send_replace(leader_known);
         }
         Link { connected, leader_known, since_ms: rt::millis(self.clock.now() - link.since) }
     }
@@ -551,6 +555,13 @@ impl Backend for Client {
 
     fn link(&self) -> Link {
         self.0.link_now()
+    }
+
+    fn leader_lost(&self) -> BoxFuture<'static, ()> {
+        let mut has_leader = self.0.has_leader.subscribe();
+        Box::pin(async move {
+            let _ = has_leader.wait_for(|has_leader| !has_leader).await;
+        })
     }
 
     fn leave(&self) -> BoxFuture<'static, Result<(), RpcError>> {

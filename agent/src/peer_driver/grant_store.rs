@@ -1,0 +1,182 @@
+//! Decides which grants to ask the servers for, and which to keep (no I/O).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use model::acl::{Grant, GrantReply, PublicKey};
+use model::rpc::RpcError;
+use model::{DEFAULT_NAMESPACE, Name};
+use peers::Credentials;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+use tokio::time::Instant;
+
+/// Grants are renewed after one to two times this. The servers give them for 72 hours.
+const RENEWAL: Duration = Duration::from_secs(3 * 3_600);
+
+/// Pause after an error that passes soon, and after any other, such as that of an older server.
+const RETRY_SOON: Duration = Duration::from_secs(2);
+const RETRY_LATER: Duration = Duration::from_secs(120);
+
+/// Maximum number of tokens of clients for which grants are renewed, and of those whose grants are
+/// kept. The oldest ones make room.
+const TOKENS_MAX: usize = 1_024;
+
+/// The secret of a token, and a namespace.
+pub(super) type TokenScope = (Name, Name);
+
+/// What survives a restart. It contains no token.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct StoredGrants {
+    /// The private key of this agent.
+    pub(super) secret: [u8; 32],
+    server_keys: Vec<PublicKey>,
+    /// By the SHA-256 of the token, and the namespace.
+    grants: BTreeMap<([u8; 32], Name), Vec<Grant>>,
+}
+
+/// The grants of this agent, and the times at which they are renewed.
+pub(super) struct GrantStore {
+    pub(super) stored: StoredGrants,
+    /// The tokens of the agent and of its services.
+    own: BTreeSet<Name>,
+    /// For each token: when it was added, and when to ask for its grants.
+    schedule: BTreeMap<TokenScope, (Instant, Instant)>,
+}
+
+impl StoredGrants {
+    pub(super) fn new(secret: [u8; 32]) -> Self {
+        Self { secret, ..Self::default() }
+    }
+
+    pub(super) fn credentials(&self) -> Credentials {
+        let mut credentials = Credentials::new(&self.secret);
+        credentials.server_keys.clone_from(&self.server_keys);
+        credentials.grants = self.grants.values().flatten().cloned().collect();
+        credentials
+    }
+}
+
+impl GrantStore {
+    pub(super) fn new(stored: StoredGrants) -> Self {
+        Self { stored, own: BTreeSet::new(), schedule: BTreeMap::new() }
+    }
+
+    /// Replaces the tokens of the agent and of its services. The new ones are due.
+    pub(super) fn set_own(&mut self, tokens: BTreeSet<Name>, now: Instant) {
+        let before = std::mem::replace(&mut self.own, tokens.clone());
+        for token in tokens.difference(&before) {
+            let scope = (Name::clone(token), DEFAULT_NAMESPACE.into());
+            if !self.schedule.contains_key(&scope) {
+                self.add(scope, now);
+            }
+        }
+    }
+
+    /// Makes a token due, because it is new or its permissions have changed.
+    pub(super) fn add(&mut self, scope: TokenScope, now: Instant) {
+        self.schedule.insert(scope, (now, now));
+        if self.schedule.len() > TOKENS_MAX + self.own.len() {
+            let of_clients = self.schedule.iter().filter(|(scope, _)| !self.own.contains(&scope.0));
+            let oldest = of_clients.min_by_key(|(_, (added, _))| *added);
+            if let Some(oldest) = oldest.map(|(scope, _)| scope.clone()) {
+                self.schedule.remove(&oldest);
+            }
+        }
+    }
+
+    /// Returns the token to ask for next, and when.
+    pub(super) fn next(&self) -> Option<(TokenScope, Instant)> {
+        let (scope, (_, due)) = self.schedule.iter().min_by_key(|(_, (_, due))| *due)?;
+        Some((scope.clone(), *due))
+    }
+
+    /// Records the answer of the servers. `draw` is a random number from 0 to 1.
+    pub(super) fn on_answer(
+        &mut self,
+        scope: &TokenScope,
+        answer: Result<GrantReply, RpcError>,
+        (now, wall_ms): (Instant, u64),
+        draw: f64,
+    ) {
+        let key = (Sha256::digest(scope.0.as_bytes()).into(), Name::clone(&scope.1));
+        let pause = match answer {
+            Ok(reply) => {
+                self.stored.server_keys = reply.server_keys;
+                self.stored.grants.insert(key, reply.grants);
+                RENEWAL
+            }
+            Err(RpcError::AclNotFound) => {
+                self.stored.grants.remove(&key);
+                // The operator may still create a token that is in the agent's settings.
+                if !self.own.contains(&scope.0) {
+                    self.schedule.remove(scope);
+                }
+                RETRY_LATER
+            }
+            Err(RpcError::NoServers) => RETRY_SOON,
+            Err(error) if error.may_retry() || error.is_limited() => RETRY_SOON,
+            Err(_) => RETRY_LATER,
+        };
+        if let Some((_, due)) = self.schedule.get_mut(scope) {
+            *due = now + pause + pause.mul_f64(draw);
+        }
+        let expiry = |grants: &[Grant]| grants.first().map_or(0, |grant| grant.terms.expires_ms);
+        let all = &mut self.stored.grants;
+        all.retain(|_, grants| wall_ms < expiry(grants));
+        if all.len() > TOKENS_MAX + self.own.len()
+            && let Some(oldest) = all.iter().min_by_key(|(_, it)| expiry(it)).map(|it| it.0.clone())
+        {
+            all.remove(&oldest);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::NodeId;
+    use model::acl::{GrantTerms, NamePattern};
+
+    use super::*;
+
+    fn reply(service: &str, expires_ms: u64) -> Result<GrantReply, RpcError> {
+        let terms = GrantTerms {
+            node: NodeId([1; 16]),
+            agent_key: [2; 32],
+            namespace: DEFAULT_NAMESPACE.into(),
+            services: NamePattern { label: service.into(), is_prefix: false },
+            exceptions: Vec::new(),
+            expires_ms,
+        };
+        let grants = vec![Grant { terms, signature: "s".into() }];
+        Ok(GrantReply { server_keys: vec![[3; 32]], grants })
+    }
+
+    fn services(store: &GrantStore) -> BTreeSet<String> {
+        let grants = store.stored.credentials().grants;
+        grants.iter().map(|grant| grant.terms.services.label.to_string()).collect()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn grants_outlast_errors_and_end_with_their_tokens() {
+        let now = Instant::now();
+        let scope = |token: &str| -> TokenScope { (token.into(), DEFAULT_NAMESPACE.into()) };
+        let mut store = GrantStore::new(StoredGrants::new([9; 32]));
+        store.set_own([Name::from("own")].into(), now);
+        assert_eq!(store.next(), Some((scope("own"), now)));
+        store.on_answer(&scope("own"), reply("web", 900), (now, 0), 0.5);
+        assert_eq!(store.next(), Some((scope("own"), now + RENEWAL * 3 / 2)));
+
+        store.add(scope("client"), now);
+        store.on_answer(&scope("client"), reply("db", 900), (now, 0), 0.0);
+        store.on_answer(&scope("client"), Err(RpcError::NoLeader), (now, 0), 0.0);
+        assert_eq!(store.next(), Some((scope("client"), now + RETRY_SOON)));
+        assert_eq!(services(&store), ["db".to_owned(), "web".to_owned()].into());
+
+        store.on_answer(&scope("client"), Err(RpcError::AclNotFound), (now, 0), 0.0);
+        assert_eq!(services(&store), ["web".to_owned()].into());
+        assert_eq!(store.next().map(|(scope, _)| scope), Some(scope("own")));
+        store.on_answer(&scope("own"), Err(RpcError::NoLeader), (now, 900), 0.0);
+        assert!(services(&store).is_empty(), "it has expired");
+    }
+}

@@ -1,0 +1,145 @@
+//! Gets grants from the servers for the tokens that can register services on this agent, and keeps
+//! them on disk. The format of the file is described in the README of the crate `peers`.
+
+use std::fs::{self, File, OpenOptions};
+use std::future::pending;
+use std::io::{self, Read as _, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use cluster::record;
+use model::NodeId;
+use model::acl::{AclRead, AclReply, GrantReply, GrantRequest};
+use model::backend::Backend;
+use model::rpc::{Body, Op, Request, RpcError};
+use peers::Peers;
+
+use super::PeerSources;
+use super::grant_store::{GrantStore, StoredGrants, TokenScope};
+
+/// Name of the file in the data directory.
+pub(super) const FILE: &str = "peer-grants";
+
+/// Pause between two requests, and between two looks at the tokens of the services.
+const ROUND_GAP: Duration = Duration::from_millis(50);
+
+/// How often the connection to the servers is checked while a request waits for a leader.
+const LOOK: Duration = Duration::from_millis(250);
+
+/// Keeps the credentials of `peers` current until the future is dropped.
+pub(super) async fn run(
+    peers: Arc<Peers>,
+    sources: PeerSources,
+    node: NodeId,
+    path: Option<PathBuf>,
+) {
+    let PeerSources { backend, local, authorizer, clock, rng, .. } = sources;
+    let mut saved = load(path.clone()).await.unwrap_or_else(|| {
+        let mut secret = [0; 32];
+        secret[..16].copy_from_slice(&rng.bytes16());
+        secret[16..].copy_from_slice(&rng.bytes16());
+        StoredGrants::new(secret)
+    });
+    let credentials = saved.credentials();
+    let wanted = GrantRequest { node, agent_key: credentials.agent_key() };
+    peers.set_credentials(credentials);
+    let mut store = GrantStore::new(saved.clone());
+    let (mut local_changes, mut has_warned) = (local.changed(), false);
+    let mut agent_tokens = authorizer.tokens().subscribe();
+    loop {
+        local_changes.mark_unchanged();
+        store.set_own(local.registration_tokens(), clock.now());
+        let due =
+            store.next().filter(|(_, due)| *due <= clock.now() && backend.link().leader_known);
+        if let Some((scope, _)) = due {
+            let answer = ask(&*backend, &scope, &wanted).await;
+            if let Err(error @ RpcError::Rejected(_)) = &answer
+                && !std::mem::replace(&mut has_warned, true)
+            {
+                tracing::warn!(%error, "cannot get grants: while no server can be reached, other \
+                    agents believe new instances of this one only with discovery.trust_peers");
+            }
+            store.on_answer(&scope, answer, (clock.now(), clock.wall_ms()), rng.unit());
+            if store.stored != saved {
+                saved = store.stored.clone();
+                peers.set_credentials(saved.credentials());
+                save(path.clone(), &saved).await;
+            }
+        }
+        tokio::time::sleep(ROUND_GAP).await;
+        let pause = if backend.link().leader_known { Duration::ZERO } else { LOOK };
+        let next = store.next().map(|(_, due)| due.max(clock.now() + pause));
+        let time = async {
+            match next {
+                Some(next) => clock.sleep_until(next).await,
+                None => pending().await,
+            }
+        };
+        tokio::select! {
+            scopes = authorizer.writers().take() => {
+                for scope in scopes {
+                    store.add(scope, clock.now());
+                }
+            }
+            Ok(()) = local_changes.changed() => {}
+            // Another task passes the new tokens to the services.
+            Ok(()) = agent_tokens.changed() => tokio::time::sleep(ROUND_GAP).await,
+            () = time => {}
+        }
+    }
+}
+
+async fn ask(
+    backend: &dyn Backend,
+    scope: &TokenScope,
+    wanted: &GrantRequest,
+) -> Result<GrantReply, RpcError> {
+    let (token, namespace) = scope.clone();
+    let op = Op::AclRead(AclRead::Grants(Box::new(wanted.clone())));
+    match backend.ask(Request { token, namespace, ..Request::new(op) }).await?.body {
+        Body::Acl(reply) => match *reply {
+            AclReply::Grants(reply) => Ok(reply),
+            _ => Err(RpcError::unexpected_reply()),
+        },
+        _ => Err(RpcError::unexpected_reply()),
+    }
+}
+
+/// Reads the file. `None` if there is none, or if it is damaged.
+async fn load(path: Option<PathBuf>) -> Option<StoredGrants> {
+    let path = path?;
+    let read = move || {
+        let mut bytes = Vec::new();
+        File::open(&path)
+            .ok()?
+            .take(record::RECORD_BYTES_MAX as u64)
+            .read_to_end(&mut bytes)
+            .ok()?;
+        let damaged = |error: &String| {
+            tracing::warn!(path = %path.display(), %error, "ignoring a damaged file of grants");
+        };
+        record::decode::<StoredGrants>(&bytes).inspect_err(damaged).ok()
+    };
+    tokio::task::spawn_blocking(read).await.ok()?
+}
+
+async fn save(path: Option<PathBuf>, grants: &StoredGrants) {
+    let Some(path) = path else { return };
+    let bytes = record::encode(grants);
+    let written = tokio::task::spawn_blocking(move || replace(&path, &bytes)).await;
+    if let Ok(Err(error)) = written {
+        tracing::warn!(%error, "cannot save the grants of this agent; a restart loses them");
+    }
+}
+
+fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    // A draft that an interrupted write has left would keep its permissions.
+    let draft = path.with_extension("tmp");
+    let _ = fs::remove_file(&draft);
+    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&draft)?;
+    file.write_all(bytes)?;
+    file.sync_all()?;
+    fs::rename(&draft, path)
+}

@@ -1,0 +1,189 @@
+//! Connects the protocol between agents (crate `peers`) with gossip, the servers and this node's
+//! services. While the servers answer, the driver only waits.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `grants` | gets grants from the servers if access control is on |
+//! | `grant_store` | decides which grants to ask for and to keep (no I/O) |
+
+mod grant_store;
+mod grants;
+
+use std::collections::BTreeMap;
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cluster::acl::Authorizer;
+use gossip::{Gossip, MemberMessage};
+use model::backend::{Backend, BoxFuture};
+use model::gossip::members::Membership as _;
+use model::rpc::{Consistency, Op, Request, RpcResult};
+use peers::{PeerSettings, Peers, Roster};
+use rt::{Clock, Rng, Tasks};
+use tokio::sync::{mpsc, watch};
+
+use crate::config::Config;
+use crate::local::LocalRegistry;
+
+/// Pause between two rounds of the driver. Events that arrive in it are handled together.
+const ROUND_GAP: Duration = Duration::from_millis(20);
+
+/// How often the connection to the servers is checked while no leader is known.
+const LOOK: Duration = Duration::from_millis(200);
+
+/// Maximum number of messages that are handled in one round.
+const ROUND_MESSAGES: usize = 1_024;
+
+/// What the driver connects.
+#[derive(Clone)]
+pub(crate) struct PeerSources {
+    pub(crate) gossip: Arc<Gossip>,
+    /// The servers, without the limits for clients.
+    pub(crate) backend: Arc<dyn Backend>,
+    pub(crate) local: Arc<LocalRegistry>,
+    pub(crate) authorizer: Arc<Authorizer>,
+    pub(crate) clock: Clock,
+    pub(crate) rng: Rng,
+}
+
+struct Driver {
+    peers: Arc<Peers>,
+    sources: PeerSources,
+    inbox: mpsc::Receiver<MemberMessage>,
+    received: Vec<MemberMessage>,
+    local_changes: watch::Receiver<u64>,
+    /// The sequence number of the members that the core has. `None` while the core rests.
+    members_given: Option<u64>,
+    /// Whether the core has the current services of this node.
+    is_offer_given: bool,
+    /// The running request that tests the connection to the servers.
+    probe: Option<BoxFuture<'static, RpcResult>>,
+}
+
+/// Starts the protocol, unless the settings turn it off.
+pub(crate) fn start(config: &Config, sources: PeerSources, tasks: &Tasks) -> Option<Arc<Peers>> {
+    if !config.use_peers {
+        return None;
+    }
+    let needs_evidence = config.acl.enabled && !config.trust_peers;
+    let settings = PeerSettings { node: config.node_id, needs_evidence };
+    let peers = Peers::new(settings, sources.clock.clone(), sources.rng.clone());
+    if config.acl.enabled {
+        // An agent that trusts its peers needs grants too, because they may not trust it.
+        let path = config.data_dir.as_ref().map(|folder| folder.join(grants::FILE));
+        let task = grants::run(Arc::clone(&peers), sources.clone(), config.node_id, path);
+        tasks.spawn_until_stop("peer grants", task);
+    }
+    let driver = Driver {
+        peers: Arc::clone(&peers),
+        inbox: sources.gossip.messages(),
+        received: Vec::new(),
+        local_changes: sources.local.changed(),
+        members_given: None,
+        is_offer_given: false,
+        probe: None,
+        sources,
+    };
+    tasks.spawn_until_stop("peers", driver.run());
+    Some(peers)
+}
+
+impl Driver {
+    async fn run(mut self) {
+        loop {
+            let (has_leader, deadline) = self.round().await;
+            tokio::time::sleep(ROUND_GAP).await;
+            self.wait(has_leader, deadline).await;
+        }
+    }
+
+    /// Passes on what has happened, and sends the core's messages. Returns whether a leader is known,
+    /// and the core's deadline.
+    async fn round(&mut self) -> (bool, Option<Duration>) {
+        let PeerSources { gossip, backend, local, .. } = &self.sources;
+        let members = gossip.members();
+        let failures = match self.members_given {
+            Some(given) if given != members.sequence => gossip.failures().await,
+            _ => BTreeMap::new(),
+        };
+        if self.local_changes.has_changed().unwrap_or(false) {
+            self.local_changes.mark_unchanged();
+            self.is_offer_given = false;
+        }
+        // Each message takes the lock by itself, because verifying its signatures takes time.
+        for message in self.received.drain(..) {
+            metrics::counter!("muster.peers.received_bytes").increment(message.body.len() as u64);
+            self.peers.drive(|core| core.on_message(message.from, &message.body));
+        }
+        let link = backend.link();
+        let (messages, wants_probe, deadline) = self.peers.drive(|core| {
+            core.on_link(link);
+            if core.is_active() && self.members_given != Some(members.sequence) {
+                self.members_given = Some(members.sequence);
+                core.set_roster(Arc::new(Roster::new(members, &failures)));
+            }
+            if core.is_active()
+                && !self.is_offer_given
+                && let Some((offer, is_incomplete)) = local.offer()
+            {
+                self.is_offer_given = !is_incomplete;
+                core.set_local(offer);
+            }
+            let messages = core.turn();
+            if !core.is_active() {
+                (self.members_given, self.is_offer_given) = (None, false);
+            }
+            (messages, core.take_probe_request(), core.deadline())
+        });
+        if !messages.is_empty() {
+            let bytes: usize = messages.iter().map(|(_, body)| body.len()).sum();
+            metrics::counter!("muster.peers.sent_bytes").increment(bytes as u64);
+            gossip.send_messages(messages);
+        }
+        if wants_probe && link.leader_known && self.probe.is_none() {
+            let (consistency, hold_ms) = (Consistency::Stale, 1_000);
+            let request = Request { consistency, hold_ms, ..Request::new(Op::StatusLeader) };
+            self.probe = Some(backend.ask(request));
+        }
+        (link.leader_known, deadline)
+    }
+
+    /// Waits until another round is needed.
+    async fn wait(&mut self, has_leader: bool, deadline: Option<Duration>) {
+        let PeerSources { gossip, backend, local, clock, .. } = &self.sources;
+        let look = (!has_leader).then(|| clock.now() + LOOK);
+        let wake =
+            deadline.map(|deadline| self.peers.instant(deadline)).into_iter().chain(look).min();
+        let time = async {
+            match wake {
+                Some(wake) => clock.sleep_until(wake).await,
+                None => pending().await,
+            }
+        };
+        let is_active = self.members_given.is_some();
+        let mut local_changes = self.local_changes.clone();
+        let probe = &mut self.probe;
+        let probed = async move {
+            let Some(request) = probe.as_mut() else { return pending().await };
+            // The backend learns from the answer whether there is a leader.
+            let _ = request.await;
+            *probe = None;
+        };
+        tokio::select! {
+            Some(message) = self.inbox.recv() => self.received.push(message),
+            () = time => {}
+            () = probed => {}
+            () = self.peers.wants_turn() => {}
+            () = backend.leader_lost(), if has_leader => {}
+            _ = gossip.changed(self.members_given.unwrap_or(0)), if is_active => {}
+            Ok(()) = local_changes.changed(), if is_active => {}
+            () = local.resumed(), if is_active && !self.is_offer_given => {}
+        }
+        while self.received.len() < ROUND_MESSAGES
+            && let Ok(message) = self.inbox.try_recv()
+        {
+            self.received.push(message);
+        }
+    }
+}
