@@ -16,8 +16,9 @@ use crate::support::{Muster, Network, PATIENCE, eventually, http};
 /// Enables ACLs. Requests need a token only if they read tokens, or save or restore an archive.
 const ACLS: &str = r#"-hcl=acl { enabled = true default_policy = "allow" tokens {
     initial_management = "6a1253d2-1785-24fd-91c2-f8e78c745511" } }"#;
-/// Opens the ports of the protocols that have data of their own.
-const PORTS: &str = "-hcl=ports { etcd = 2379 nacos = 8848 eureka = 8761 }";
+/// Opens the ports of the protocols that have data of their own, and keeps the instances of znodes.
+const PORTS: &str = r#"-hcl=ports { etcd = 2379 nacos = 8848 eureka = 8761 }
+    znode_services = [{ path = "/services", format = "curator" }]"#;
 /// Secret of a token with all permissions.
 const MANAGEMENT: &str = "6a1253d2-1785-24fd-91c2-f8e78c745511";
 
@@ -100,9 +101,48 @@ fn check_newer(server: &Muster, release: &Path) {
         return;
     }
     check_files(server);
-    if !release.ends_with("0.2.0-appconfig") {
-        check_protocols(server);
+    check_protocols(server);
+    check_znodes(server);
+    check_mesh(server);
+}
+
+/// Checks znodes of each kind, their session, and the instance that one of them describes.
+fn check_znodes(server: &Muster) {
+    let znode = |path: &str| server.json(&format!("/v1/znodes/{path}?token={MANAGEMENT}"));
+    let (services, private) = (znode("services"), znode("private"));
+    assert_eq!((&services["Kind"], &services["Size"]), (&"container".into(), &2_400.into()));
+    assert_eq!(
+        (&private["ACL"][0], &private["Data"]),
+        (&"digest:u:x:cdrwa".into(), &"bWluZQ==".into())
+    );
+    assert_eq!(znode("timed")["Kind"], "ttl");
+    // Only the data directory has the key `last`. A restore ends the session.
+    let sessions = usize::from(server.get("/v1/kv/last").status == 200);
+    for list in [
+        &znode("services/curated")["Children"],
+        &server.json("/v1/client-leases?protocol=zookeeper"),
+        &server.json("/v1/catalog/service/curated"),
+    ] {
+        assert_eq!(list.as_array().map(Vec::len), Some(sessions), "{list}");
     }
+}
+
+/// Checks the certificate authority, intentions and traffic rules.
+fn check_mesh(server: &Muster) {
+    assert_eq!(
+        server.json("/v1/connect/intentions/check?source=web&destination=db")["Allowed"],
+        false
+    );
+    let settings = server.json(&format!("/v1/connect/ca/configuration?token={MANAGEMENT}"));
+    assert!(settings["Config"]["LeafCertTTL"].to_string().contains("48h"), "{settings}");
+    assert_eq!(server.json("/v1/agent/connect/ca/leaf/web")["Service"], "web");
+    let rules = server.json("/v1/traffic/rules/db");
+    assert_eq!(rules["Routes"][0]["To"][0]["Meta"]["version"], "2", "{rules}");
+    assert_eq!(
+        (&rules["Nearby"]["Levels"][0], &rules["Limits"][0]["Rate"]),
+        (&"rack".into(), &50.into())
+    );
+    assert_eq!(rules["Breaker"]["Consecutive"], 3);
 }
 
 /// Checks users, the lock queue, the history, and the data of the clients of other protocols.
