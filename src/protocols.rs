@@ -9,4 +9,5 @@ pub(crate) static ADAPTERS: &[&dyn Adapter] = &[
     &eureka::EurekaAdapter,
     &apollo::ApolloAdapter,
     &spring::SpringAdapter,
+    &zookeeper::ZookeeperAdapter,
 ];

@@ -37,7 +37,11 @@ pub(super) fn announce(config: &Config, adapters: &[EnabledAdapter]) {
     }
     for enabled in adapters {
         let (scheme, namespace) = (enabled.listener.scheme(), &enabled.listener.namespace);
-        let url = |address| format!("{scheme}://{address}");
+        let url = |address| match (enabled.adapter.has_url(), enabled.listener.tls) {
+            (true, _) => format!("{scheme}://{address}"),
+            (false, true) => format!("{address} with TLS"),
+            (false, false) => format!("{address}"),
+        };
         let urls = enabled.sockets().into_iter().map(url).collect::<Vec<_>>().join(", ");
         lines.push((enabled.adapter.title().to_owned(), format!("{urls} (namespace {namespace})")));
     }

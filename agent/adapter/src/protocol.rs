@@ -19,6 +19,11 @@ pub trait Adapter: Sync {
     /// Returns the port that the other system usually has, for help texts.
     fn usual_port(&self) -> u16;
 
+    /// Whether clients address the adapter by a URL. Otherwise they only name a host and a port.
+    fn has_url(&self) -> bool {
+        true
+    }
+
     /// Returns the distances of further ports from the configured one. All ports of a listener have
     /// the same handler.
     fn extra_ports(&self) -> &'static [u16] {

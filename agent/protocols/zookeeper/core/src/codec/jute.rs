@@ -64,7 +64,8 @@ impl<'a> Reader<'a> {
     /// Reads null as an empty text. Like Java, replaces invalid UTF-8 by U+FFFD, which no valid path
     /// contains.
     pub(super) fn text<T: for<'t> From<&'t str>>(&mut self) -> Result<T, Malformed> {
-        Ok(T::from(&String::from_utf8_lossy(self.slice()?.unwrap_or_default())))
+        let text: &str = &String::from_utf8_lossy(self.slice()?.unwrap_or_default());
+        Ok(T::from(text))
     }
 
     /// Reads null as an empty list. The list grows with the items, whatever its length claims.

@@ -1,0 +1,202 @@
+//! Runs the core of one connection: its socket, its timer and its requests to the servers.
+//!
+//! Everything happens in the connection's task. A read that the own server answers is thus received,
+//! answered and sent without a further wake-up.
+
+use std::mem::MaybeUninit;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use adapter::ClientStream;
+use bytes::Bytes;
+use cluster::leases::{ClientScope, Renewal};
+use model::Name;
+use model::backend::BoxFuture;
+use model::row::ClientKindV1;
+use model::rpc::{Consistency, Request, RpcError, RpcResult};
+use model::znode::ZnodeOp;
+use tokio::io::ReadBuf;
+use tokio::time::{Instant, Sleep};
+use zookeeper_core::{Action, Authentication, CloseReason, Session};
+
+use crate::clients::Client;
+use crate::logins::Login;
+use crate::port::Port;
+
+/// Number of bytes that are read at once.
+const READ_BYTES: usize = 32 << 10;
+
+/// The driver of one connection.
+pub(crate) struct Driver<'a> {
+    port: &'a Port,
+    client: &'a Client,
+    stream: &'a mut dyn ClientStream,
+    session: Session,
+    login: Login,
+    timer: Pin<Box<Sleep>>,
+    reply: Option<BoxFuture<'a, RpcResult>>,
+    renewal: Option<BoxFuture<'a, Result<Renewal, RpcError>>>,
+    authentication: Option<BoxFuture<'a, (Authentication, Login)>>,
+    /// Whether TLS may still have bytes to write.
+    needs_flush: bool,
+}
+
+impl<'a> Driver<'a> {
+    /// Creates the driver for a connection from which the bytes `first` have been read.
+    pub(crate) fn new(
+        port: &'a Port,
+        client: &'a Client,
+        stream: &'a mut dyn ClientStream,
+        first: &[u8],
+    ) -> Self {
+        let (context, address) = (&port.context, client.connection.peer.ip());
+        let now = context.clock.now();
+        let mut session = Session::new(port.limits, address, context.rng.bytes16(), now);
+        session.on_input(first, now);
+        Self {
+            port,
+            client,
+            stream,
+            timer: Box::pin(context.clock.sleep_until(session.deadline())),
+            session,
+            login: Login::new(context.sender(None, Some(address))),
+            reply: None,
+            renewal: None,
+            authentication: None,
+            needs_flush: false,
+        }
+    }
+
+    /// Serves the connection until it must be closed.
+    pub(crate) fn poll(&mut self, context: &mut Context<'_>) -> Poll<CloseReason> {
+        let end = self.run(context);
+        let traffic = self.session.take_traffic();
+        self.port.clients.update(self.client, self.session.status(), &traffic);
+        end
+    }
+
+    /// Gives up the requests in flight, and returns the last bytes for the client.
+    pub(crate) fn finish(self) -> Vec<u8> {
+        let context = &self.port.context;
+        if let Some(id) = self.session.unrenewed() {
+            // The renewal is sent although its answer is dropped.
+            drop(context.agent.cluster.leases.renew(&self.lease_scope(), id));
+        }
+        self.session.output(context.clock.now()).to_vec()
+    }
+
+    fn run(&mut self, context: &mut Context<'_>) -> Poll<CloseReason> {
+        loop {
+            let now = self.port.context.clock.now();
+            let waits_for_input = self.session.wants_input() && !self.read(context, now);
+            loop {
+                self.collect_results(context, now);
+                match self.session.next_action(now, context.waker()) {
+                    Some(Action::Send(op, consistency)) => self.send(op, consistency),
+                    Some(Action::Renew(id)) => {
+                        let leases = &self.port.context.agent.cluster.leases;
+                        self.renewal = Some(leases.renew(&self.lease_scope(), id));
+                    }
+                    Some(Action::Authenticate(scheme, bytes)) => self.authenticate(scheme, bytes),
+                    Some(Action::JoinTable) => {
+                        let token = &self.login.sender.token;
+                        self.session.on_table(self.port.tables.get(&self.port.context, token));
+                    }
+                    Some(Action::Close(reason)) => return Poll::Ready(reason),
+                    None => break,
+                }
+            }
+            if self.write(context, now) || (self.session.wants_input() && !waits_for_input) {
+                continue;
+            }
+            if self.timer.deadline() != self.session.deadline() {
+                self.timer.as_mut().reset(self.session.deadline());
+            }
+            if self.timer.as_mut().poll(context).is_pending() {
+                return Poll::Pending;
+            }
+        }
+    }
+
+    /// Reads once. Returns false if there was nothing to read.
+    fn read(&mut self, context: &mut Context<'_>, now: Instant) -> bool {
+        let mut space = [const { MaybeUninit::uninit() }; READ_BYTES];
+        let mut buffer = ReadBuf::uninit(&mut space);
+        match Pin::new(&mut *self.stream).poll_read(context, &mut buffer) {
+            Poll::Pending => return false,
+            Poll::Ready(Ok(())) if !buffer.filled().is_empty() => {
+                self.session.on_input(buffer.filled(), now);
+            }
+            Poll::Ready(_) => self.session.on_end_of_input(),
+        }
+        true
+    }
+
+    /// Writes once. Returns whether the output has become shorter.
+    fn write(&mut self, context: &mut Context<'_>, now: Instant) -> bool {
+        let output = self.session.output(now);
+        if output.is_empty() {
+            self.needs_flush =
+                self.needs_flush && Pin::new(&mut *self.stream).poll_flush(context).is_pending();
+            return false;
+        }
+        let length = match Pin::new(&mut *self.stream).poll_write(context, output) {
+            Poll::Pending => return false,
+            Poll::Ready(Ok(length)) if length > 0 => length,
+            // The client has gone, which the next read shows. Its last requests are still handled.
+            Poll::Ready(_) => output.len(),
+        };
+        self.session.on_sent(length);
+        self.needs_flush = true;
+        true
+    }
+
+    fn collect_results(&mut self, context: &mut Context<'_>, now: Instant) {
+        if let Some(result) = take_result(&mut self.renewal, context) {
+            self.session.on_renewal(result.map(|renewal| renewal.result), now);
+        }
+        if let Some(result) = take_result(&mut self.reply, context) {
+            self.session.on_reply(result, now);
+        }
+        if let Some((result, login)) = take_result(&mut self.authentication, context) {
+            self.login = login;
+            self.session.on_authentication(result, now);
+        }
+    }
+
+    fn send(&mut self, op: ZnodeOp, consistency: Consistency) {
+        let port = self.port;
+        let is_opening = matches!(op, ZnodeOp::Open { .. } | ZnodeOp::Attach { .. });
+        let request =
+            Request { consistency, ..port.context.request(&self.login.sender, op.into()) };
+        if is_opening {
+            self.reply = Some(Box::pin(async move {
+                let _turn = port.openings.acquire().await;
+                port.context.send(request).await
+            }));
+        } else {
+            self.reply = Some(port.context.send(request));
+        }
+    }
+
+    fn authenticate(&mut self, scheme: Name, credentials: Bytes) {
+        let (port, login) = (self.port, self.login.clone());
+        self.authentication = Some(Box::pin(async move {
+            port.logins.authenticate(&port.context, login, &scheme, &credentials).await
+        }));
+    }
+
+    /// Clients authenticate after they have got their session, so the listener's token owns it.
+    fn lease_scope(&self) -> ClientScope {
+        let listener = &self.port.context.listener;
+        let (namespace, token) = (Name::clone(&listener.namespace), Name::clone(&listener.token));
+        ClientScope { kind: ClientKindV1::ZooKeeper, namespace, token }
+    }
+}
+
+/// Polls a future, if there is one. Once it has a result, returns that and drops the future.
+fn take_result<T>(slot: &mut Option<BoxFuture<'_, T>>, context: &mut Context<'_>) -> Option<T> {
+    let Poll::Ready(result) = slot.as_mut()?.as_mut().poll(context) else { return None };
+    *slot = None;
+    Some(result)
+}

@@ -1,0 +1,58 @@
+//! What the connections of a listener share.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use adapter::AdapterContext;
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+use zookeeper_core::SessionLimits;
+
+use crate::clients::Clients;
+use crate::logins::Logins;
+use crate::tables::WatchTables;
+
+/// Number of sessions that are opened or attached at once. The other connections wait in the order of
+/// their arrival, and cost the servers nothing if their clients give up. So thousands of clients that
+/// keep reconnecting during an election cannot overload the new leader.
+const OPENINGS_MAX: usize = 256;
+
+/// Shortest time between two warnings of one kind.
+const WARNING_INTERVAL: Duration = Duration::from_secs(10);
+
+/// One listener, which serves one namespace. It has no task while it has no connections.
+pub(crate) struct Port {
+    pub(crate) context: Arc<AdapterContext>,
+    pub(crate) limits: SessionLimits,
+    pub(crate) openings: Semaphore,
+    pub(crate) clients: Clients,
+    pub(crate) logins: Logins,
+    pub(crate) tables: Arc<WatchTables>,
+    /// The time of the next warning of each kind.
+    warnings: Mutex<BTreeMap<&'static str, Instant>>,
+}
+
+impl Port {
+    pub(crate) fn new(limits: SessionLimits, context: Arc<AdapterContext>) -> Self {
+        Self {
+            limits,
+            openings: Semaphore::new(OPENINGS_MAX),
+            clients: Clients::new(context.protocol.name()),
+            logins: Logins::default(),
+            tables: Arc::default(),
+            warnings: Mutex::default(),
+            context,
+        }
+    }
+
+    /// Returns whether to log a warning of this kind now. Clients reconnect without pause.
+    pub(crate) fn may_warn(&self, kind: &'static str) -> bool {
+        let (mut warnings, now) = (rt::lock(&self.warnings), self.context.clock.now());
+        let is_due = warnings.get(kind).is_none_or(|next| now >= *next);
+        if is_due {
+            warnings.insert(kind, now + WARNING_INTERVAL);
+        }
+        is_due
+    }
+}
