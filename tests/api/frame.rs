@@ -54,7 +54,7 @@ fn every_route_has_its_methods_and_no_others() {
         ("PUT", "traffic/report/x traffic/quota/x"),
         ("GET,PUT,DELETE", "traffic/rules/x"),
         ("DELETE", "operator/raft/peer"),
-        ("GET,PUT", "operator/autopilot/configuration snapshot appconfig/keys"),
+        ("GET,PUT", "operator/autopilot/configuration operator/znodes snapshot appconfig/keys"),
         (
             "GET,PUT,DELETE",
             "kv/x query/x acl/token/x acl/policy/x acl/role/x acl/auth-method/x acl/binding-rule/x \

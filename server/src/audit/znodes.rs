@@ -13,6 +13,10 @@ pub(super) fn describe(op: &ZnodeOp) -> Description {
         ZnodeOp::Attach { id, .. } => ("znode-session.attach", vec![session(*id)]),
         ZnodeOp::Close(ticket) => ("znode-session.close", vec![session(ticket.id)]),
         ZnodeOp::Write(batch) => combine("znode.multi", batch.writes.iter().flatten().map(step)),
+        ZnodeOp::Import(znodes) => {
+            let paths = znodes.iter().map(|znode| object("znode", &*znode.path));
+            ("znode.import", paths.take(OBJECTS_MAX).collect())
+        }
         ZnodeOp::Read(batch) => {
             let paths = batch.reads.iter().filter_map(|read| match read {
                 ZnodeRead::Exists(path)
@@ -21,7 +25,7 @@ pub(super) fn describe(op: &ZnodeOp) -> Description {
                 | ZnodeRead::Acl(path)
                 | ZnodeRead::Descendants(path)
                 | ZnodeRead::Browse { path, .. } => Some(object("znode", &**path)),
-                ZnodeRead::Ephemerals(..) | ZnodeRead::Totals => None,
+                ZnodeRead::Ephemerals(..) | ZnodeRead::Totals | ZnodeRead::Export(_) => None,
             });
             ("znode.read", paths.take(OBJECTS_MAX).collect())
         }
@@ -59,6 +63,7 @@ pub(super) fn returned_objects(reply: &ZnodeReply) -> Vec<String> {
 pub(super) fn result(reply: &ZnodeReply) -> AuditResult {
     let errors: Vec<ZnodeErrorV1> = match reply {
         ZnodeReply::Attached(_) | ZnodeReply::Closed => Vec::new(),
+        ZnodeReply::Imported(failures) => failures.iter().map(|it| it.error).collect(),
         ZnodeReply::Lost(_) => return AuditResult::Failed,
         ZnodeReply::Written(outcomes) => {
             outcomes.iter().filter_map(|it| Some(it.results.as_ref().err()?.error)).collect()

@@ -218,7 +218,7 @@ pub(crate) fn rule(op: &Op) -> Rule {
         }
         Op::ClientInstances(_) => Rule::read(),
         Op::Znode(op) => match **op {
-            ZnodeOp::Open { .. } => Rule::write(),
+            ZnodeOp::Open { .. } | ZnodeOp::Import(_) => Rule::write(),
             // A client whose session cannot be attached would lose its locks.
             ZnodeOp::Attach { .. } => Rule::session().exempt(),
             ZnodeOp::Close(_) => Rule::session(),
@@ -298,6 +298,9 @@ pub(crate) fn need(op: &Op) -> RequiredPermission<'_> {
         Op::Txn(_) | Op::Batch(_) | Op::AgentWrites { .. } => RequiredPermission::ValidToken,
         // These depend on what belongs to a lease, and are checked with `ClientPermissions`.
         Op::ClientLease(_) | Op::ClientInstances(_) => RequiredPermission::ValidToken,
+        Op::Znode(op) if matches!(**op, ZnodeOp::Import(_)) => {
+            RequiredPermission::Permission(Resource::Acl, Access::Write, b"")
+        }
         // Each read and step is checked with `ZnodePermissions`, and has its own error.
         Op::Znode(_) => RequiredPermission::ValidToken,
         // Root certificates are public, and load balancers ask for the leader without a token.

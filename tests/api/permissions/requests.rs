@@ -130,6 +130,12 @@ pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
     ("PUT /v1/catalog/override", "", OVERRIDE),
     ("GET /v1/catalog/instances/<service>", "orders", ""),
     ("GET /v1/client-leases", "", ""),
+    ("GET /v1/operator/znodes", "", ""),
+    (
+        "PUT /v1/operator/znodes",
+        "",
+        r#"[{"Path": "/no/parent", "ACL": [{"Scheme": "world", "ID": "anyone", "Permissions": 31}]}]"#,
+    ),
     ("GET /v1/znodes/<path>", "zookeeper", ""),
     // Tokens, policies and the other objects of access control.
     ("GET /v1/acl/replication", "", ""),

@@ -19,7 +19,7 @@
 //! | `/v1/namespace` | `namespace` |
 //! | `/v1/peerings` | `peering` |
 //! | `/v1/query` | `query` |
-//! | `/v1/znodes` | `znodes` |
+//! | `/v1/znodes`, `/v1/operator/znodes` | `znodes` |
 //! | `/v1/traffic` | `traffic` |
 //! | `/v1/internal/ui` | `ui` |
 

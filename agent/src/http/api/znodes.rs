@@ -1,4 +1,5 @@
 //! `GET /v1/znodes/<path>`: a znode of ZooKeeper with its children, for operators.
+//! `/v1/operator/znodes`: whole znodes, for a migration.
 
 use model::LogIndex;
 use model::api::json::{Json, ObjectWriter};
@@ -6,9 +7,10 @@ use model::row::{ZnodeKindV1, ZnodeStatV1};
 use model::text::date::rfc3339_millis;
 use model::text::duration::GoDuration;
 use model::znode::{
-    AclEntryV1, PAGE_CHILDREN_MAX, ZnodeAnswer, ZnodeErrorV1, ZnodeOp, ZnodePage, ZnodeRead,
-    ZnodeReads, ZnodeReply, permission,
+    AclEntryV1, PAGE_CHILDREN_MAX, REQUEST_BYTES_MAX, ZnodeAnswer, ZnodeErrorV1, ZnodeOp,
+    ZnodePage, ZnodeRead, ZnodeReads, ZnodeReply, copy, permission,
 };
+use serde_json::{Value, json};
 
 use super::clients::parameter;
 use crate::http::call::{Call, unexpected_reply};
@@ -27,11 +29,68 @@ const LETTERS: [(i32, char); 5] = [
 ];
 
 pub(crate) fn routes() -> Vec<Route> {
-    vec![Route::get("/v1/znodes/", browse)]
+    vec![
+        Route::get("/v1/znodes/", browse),
+        Route::get("/v1/operator/znodes", export),
+        Route::put("/v1/operator/znodes", import).body_max(REQUEST_BYTES_MAX),
+    ]
+}
+
+async fn export(call: Call) -> Result<ApiResponse, ApiError> {
+    let read = ZnodeRead::Export(call.params.text("after").as_ref().into());
+    match read_one(&call, read).await? {
+        Ok(ZnodeAnswer::Znodes(znodes)) => Ok(list(znodes.iter().map(copy::to_json).collect())),
+        Err(ZnodeErrorV1::NoAuth) => Err(ApiError::Forbidden(
+            "Permission denied: the token lacks permission 'acl:write'".into(),
+        )),
+        _ => Err(unexpected_reply()),
+    }
+}
+
+async fn import(call: Call) -> Result<ApiResponse, ApiError> {
+    let Value::Array(items) = call.json()? else {
+        return Err(ApiError::BadRequest("The body must be a list of znodes".into()));
+    };
+    let znodes: Result<Vec<_>, _> = items.iter().map(copy::from_json).collect();
+    let op = ZnodeOp::Import(znodes.map_err(ApiError::BadRequest)?);
+    let reply = call.write(&call.write_options()?, op.into()).await;
+    let reply = reply.map_err(|error| error.or_needs_upgrade("znodes"))?;
+    let Ok(ZnodeReply::Imported(failures)) = ZnodeReply::try_from(reply.body) else {
+        return Err(unexpected_reply());
+    };
+    let failures = failures.iter().map(|failure| {
+        let path = items.get(failure.position as usize).map(|item| &item["Path"]);
+        let error = match failure.error {
+            ZnodeErrorV1::NoNode => "its parent does not exist".to_owned(),
+            ZnodeErrorV1::NodeExists => {
+                "a session has an ephemeral znode with this path".to_owned()
+            }
+            error => error.to_string(),
+        };
+        json!({"Path": path, "Error": error})
+    });
+    Ok(list(failures.collect()))
+}
+
+fn list(items: Vec<Value>) -> ApiResponse {
+    ApiResponse::json(Value::Array(items).to_string().into_bytes())
+}
+
+async fn read_one(
+    call: &Call,
+    read: ZnodeRead,
+) -> Result<Result<ZnodeAnswer, ZnodeErrorV1>, ApiError> {
+    let options = Options { min_index: LogIndex::ZERO, ..call.options()? };
+    let op = ZnodeOp::Read(ZnodeReads { reads: vec![read], ..ZnodeReads::default() });
+    let reply = call.ask(&options, op.into()).await;
+    let reply = reply.map_err(|error| error.or_needs_upgrade("znodes"))?;
+    match ZnodeReply::try_from(reply.body) {
+        Ok(ZnodeReply::Answers(mut answers)) => answers.pop().ok_or_else(unexpected_reply),
+        _ => Err(unexpected_reply()),
+    }
 }
 
 async fn browse(call: Call) -> Result<ApiResponse, ApiError> {
-    let options = Options { min_index: LogIndex::ZERO, ..call.options()? };
     let limit = parameter(&call, "limit", "a number from 1 to 1000", &|text| {
         text.parse::<u32>().ok().filter(|limit| (1..=PAGE_CHILDREN_MAX).contains(limit))
     })?;
@@ -40,13 +99,7 @@ async fn browse(call: Call) -> Result<ApiResponse, ApiError> {
         after: call.params.text("after").as_ref().into(),
         limit: limit.unwrap_or(PAGE_CHILDREN_MAX),
     };
-    let op = ZnodeOp::Read(ZnodeReads { reads: vec![read], ..ZnodeReads::default() });
-    let reply = call.ask(&options, op.into()).await;
-    let reply = reply.map_err(|error| error.or_needs_upgrade("znodes"))?;
-    let Ok(ZnodeReply::Answers(mut answers)) = ZnodeReply::try_from(reply.body) else {
-        return Err(unexpected_reply());
-    };
-    let page = match answers.pop().ok_or_else(unexpected_reply)? {
+    let page = match read_one(&call, read).await? {
         Ok(ZnodeAnswer::Page(page)) => page,
         Ok(_) => return Err(unexpected_reply()),
         Err(ZnodeErrorV1::NoNode) => {

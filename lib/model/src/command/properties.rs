@@ -202,8 +202,11 @@ impl RangeTxnV1 {
 
 impl ZnodeCommandV1 {
     fn payload(&self) -> Payload {
-        let adds =
-            matches!(self, Self::Write { steps, .. } if steps.iter().any(ZnodeStepV1::adds_data));
+        let adds = match self {
+            Self::Write { steps, .. } => steps.iter().any(ZnodeStepV1::adds_data),
+            Self::Import(_) => true,
+            Self::Open { .. } | Self::Attach { .. } | Self::Close(_) | Self::Reap(_) => false,
+        };
         let growth = if adds { DataGrowth::ClientData } else { DataGrowth::Negligible };
         (crate::wire::encoded_length(self), growth)
     }

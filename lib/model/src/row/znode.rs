@@ -7,7 +7,7 @@ use crate::id::{LogIndex, Name};
 use crate::znode::ZnodeAclV1;
 
 /// A node of ZooKeeper's tree.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ZnodeV1 {
     /// The absolute path.
     pub path: Name,
@@ -51,7 +51,7 @@ impl ZnodeKindV1 {
 }
 
 /// Everything that ZooKeeper's `Stat` is made of. Its zxids are log indexes.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ZnodeStatV1 {
     /// The kind. `ephemeralOwner` is its [owner](ZnodeKindV1::owner), or else 0.
     pub kind: ZnodeKindV1,

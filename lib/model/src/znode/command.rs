@@ -6,7 +6,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::{DATA_BYTES_MAX, TTL_MS, ZnodeAclV1, ZnodeCallerV1, is_valid_path};
 use crate::id::{AclId, LogIndex, Name};
-use crate::row::{ZnodeKindV1, ZnodeStatV1};
+use crate::row::{ZnodeKindV1, ZnodeStatV1, ZnodeV1};
 
 /// Body of [`Command::ZnodeV1`](crate::command::Command::ZnodeV1). [`ZnodeOp`](super::ZnodeOp)
 /// describes what clients ask for.
@@ -24,6 +24,8 @@ pub enum ZnodeCommandV1 {
     /// Delete containers and znodes with a TTL. Skips each one that has children, or whose data or
     /// children have changed after the index.
     Reap(Vec<(Name, LogIndex)>),
+    /// Create or replace persistent znodes with their versions and times, whatever their ACLs say.
+    Import(Vec<ZnodeV1>),
 }
 
 /// Identifies one connection of a session.
@@ -125,6 +127,8 @@ pub enum ZnodeOutcomeV1 {
     Written(WriteOutcomeV1),
     /// Nothing was changed.
     Lost(SessionLossV1),
+    /// All znodes were imported, except these.
+    Imported(Vec<StepFailureV1>),
 }
 
 /// The outcome of one write.

@@ -65,6 +65,8 @@ pub fn from_json(json: &Value) -> Result<ZnodeV1, String> {
 /// Checks that a znode can be imported.
 pub fn validate(znode: &ZnodeV1) -> Result<(), ZnodeErrorV1> {
     let is_valid = is_valid_path(&znode.path, false)
+        && &*znode.path != "/zookeeper/config"
+        && znode.stat.version != -1
         && znode.stat.kind == ZnodeKindV1::Persistent
         && znode.data.as_ref().is_none_or(|data| data.len() <= DATA_BYTES_MAX);
     match (is_valid, znode.acl.is_within_limits()) {

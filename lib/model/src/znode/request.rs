@@ -4,8 +4,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    SessionLossV1, SessionTicketV1, WriteOutcomeV1, ZnodeAclV1, ZnodeCallerV1, ZnodeErrorV1,
-    ZnodeOutcomeV1, ZnodeStepV1,
+    SessionLossV1, SessionTicketV1, StepFailureV1, WriteOutcomeV1, ZnodeAclV1, ZnodeCallerV1,
+    ZnodeErrorV1, ZnodeOutcomeV1, ZnodeStepV1,
 };
 use crate::id::{LogIndex, Name};
 use crate::row::{ZnodeStatV1, ZnodeV1};
@@ -38,6 +38,9 @@ pub enum ZnodeOp {
     Write(ZnodeWrites),
     /// Follows `Request::consistency`, and never blocks. Returns [`ZnodeReply::Answers`].
     Read(ZnodeReads),
+    /// Stores at most [`BATCH_MAX`](super::BATCH_MAX) znodes of a migration, each after its parent. No
+    /// number of creations goes down. Needs `acl:write`. Returns [`ZnodeReply::Imported`].
+    Import(Vec<ZnodeV1>),
 }
 
 /// Consecutive writes of one connection. Each becomes a log entry of its own.
@@ -100,6 +103,9 @@ pub enum ZnodeRead {
         /// Maximum number of children, up to [`PAGE_CHILDREN_MAX`](super::PAGE_CHILDREN_MAX).
         limit: u32,
     },
+    /// Lists whole znodes, from the one after this path on, or from the root if it is empty. Needs
+    /// `acl:write`. Returns [`ZnodeAnswer::Znodes`].
+    Export(Name),
 }
 
 /// Content of [`Body::Znode`].
@@ -116,6 +122,8 @@ pub enum ZnodeReply {
     /// The answers to the first reads, at least one unless there were none. They end after
     /// [`REPLY_BYTES`](super::REPLY_BYTES); send the other reads again.
     Answers(Vec<Result<ZnodeAnswer, ZnodeErrorV1>>),
+    /// The znodes that were not imported.
+    Imported(Vec<StepFailureV1>),
 }
 
 /// The answer to a [`ZnodeRead`].
@@ -137,6 +145,8 @@ pub enum ZnodeAnswer {
     Totals(ZnodeTotals),
     /// A znode with some of its children.
     Page(Box<ZnodePage>),
+    /// Some znodes; none if there are no further ones.
+    Znodes(Vec<ZnodeV1>),
 }
 
 /// Sizes of the tree of a namespace.
@@ -185,6 +195,7 @@ impl From<ZnodeOutcomeV1> for ZnodeReply {
             ZnodeOutcomeV1::Closed => Self::Closed,
             ZnodeOutcomeV1::Written(outcome) => Self::Written(vec![outcome]),
             ZnodeOutcomeV1::Lost(loss) => Self::Lost(loss),
+            ZnodeOutcomeV1::Imported(failures) => Self::Imported(failures),
         }
     }
 }

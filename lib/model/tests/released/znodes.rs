@@ -61,6 +61,10 @@ fn steps() -> Vec<ZnodeStepV1> {
     ]
 }
 
+fn whole() -> Vec<ZnodeV1> {
+    vec![ZnodeV1 { path: path(), data: None, acl: acl(), stat: STAT }]
+}
+
 pub(super) fn ops() -> Vec<(&'static str, Op)> {
     let (timeout_ms, password_hash) = (4_000, password_hash(b"p"));
     let writes =
@@ -76,12 +80,15 @@ pub(super) fn ops() -> Vec<(&'static str, Op)> {
         ZnodeRead::Browse { path: path(), after: "b".into(), limit: 9 },
     ];
     let reads = ZnodeReads { caller: caller(), not_before: LogIndex(4), reads };
+    let export = ZnodeReads { reads: vec![ZnodeRead::Export(path())], ..ZnodeReads::default() };
     vec![
         ("znode session open", ZnodeOp::Open { timeout_ms, password_hash }.into()),
         ("znode session attach", ZnodeOp::Attach { id: 300, timeout_ms, password_hash }.into()),
         ("znode session close", ZnodeOp::Close(SESSION).into()),
         ("znode writes", ZnodeOp::Write(writes).into()),
         ("znode reads", ZnodeOp::Read(reads).into()),
+        ("znode export", ZnodeOp::Read(export).into()),
+        ("znode import", ZnodeOp::Import(whole()).into()),
     ]
 }
 
@@ -118,6 +125,8 @@ pub(super) fn bodies() -> Vec<(&'static str, Body)> {
         ("znode session lost", ZnodeReply::Lost(SessionLossV1::OutOfOrder).into()),
         ("znodes written", ZnodeReply::Written(written.into()).into()),
         ("znodes read", ZnodeReply::Answers(answers).into()),
+        ("znodes exported", ZnodeReply::Answers(vec![Ok(ZnodeAnswer::Znodes(whole()))]).into()),
+        ("znodes imported", ZnodeReply::Imported(vec![failure]).into()),
         ("znode events", Body::Changes(Box::new(batch))),
     ]
 }
@@ -135,6 +144,7 @@ pub(super) fn commands() -> Vec<(&'static str, Command)> {
         ("znode session close", ZnodeCommandV1::Close(SESSION)),
         ("znode write", write),
         ("znode reap", ZnodeCommandV1::Reap(vec![(path(), LogIndex(4))])),
+        ("znode import", ZnodeCommandV1::Import(whole())),
     ];
     all.map(|(name, command)| (name, Command::ZnodeV1(Box::new(command)))).into()
 }

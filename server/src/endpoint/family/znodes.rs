@@ -6,12 +6,14 @@ use model::rpc::{Body, RpcError};
 use model::znode::{
     BATCH_MAX, REQUEST_BYTES_MAX, SESSION_TIMEOUT_MS, SESSIONS_MAX, STEPS_MAX, SessionLossV1,
     WriteOutcomeV1, ZnodeCommandV1, ZnodeErrorV1, ZnodeOp, ZnodeReply, ZnodeStepV1, ZnodeWrites,
+    copy, parent_of,
 };
 use model::{LogIndex, wire};
 
 use crate::acl::ZnodePermissions;
 use crate::endpoint::write::WriteScope;
 use crate::endpoint::{Endpoint, rejected};
+use crate::planted::{Bug, planted};
 
 /// Checks the limits of an operation, before anything else works on it.
 pub(super) fn check_limits(op: &ZnodeOp) -> Result<(), RpcError> {
@@ -22,6 +24,17 @@ pub(super) fn check_limits(op: &ZnodeOp) -> Result<(), RpcError> {
             return Err(rejected("the timeout of a session must be between 1s and 24h"));
         }
         ZnodeOp::Open { .. } | ZnodeOp::Attach { .. } | ZnodeOp::Close(_) => return Ok(()),
+        ZnodeOp::Import(znodes) => {
+            if znodes.len() > BATCH_MAX || wire::encoded_length(znodes) > REQUEST_BYTES_MAX {
+                return Err(rejected(format!(
+                    "more than {BATCH_MAX} znodes or {REQUEST_BYTES_MAX} bytes"
+                )));
+            }
+            return znodes
+                .iter()
+                .try_for_each(copy::validate)
+                .map_err(|it| rejected(it.to_string()));
+        }
         ZnodeOp::Read(reads) => (&reads.caller, reads.reads.len()),
         ZnodeOp::Write(batch) => {
             if batch.writes.iter().any(|steps| steps.len() > STEPS_MAX) {
@@ -53,6 +66,7 @@ impl Endpoint {
         let command = match *op {
             ZnodeOp::Write(ref batch) => return self.write_in_order(frame, batch).await,
             ZnodeOp::Read(_) => return Err(rejected("this operation is not a write")),
+            ZnodeOp::Import(ref znodes) => ZnodeCommandV1::Import(znodes.clone()),
             ZnodeOp::Close(session) => ZnodeCommandV1::Close(session),
             ZnodeOp::Open { timeout_ms, password_hash } => {
                 if consensus.state().znodes(frame.namespace).totals().sessions
@@ -77,6 +91,19 @@ impl Endpoint {
         Ok((revision(), body))
     }
 
+    /// Carries out [`Bug::SequenceFromChildren`].
+    fn numbered_by_children(&self, frame: &WriteScope<'_>, step: &ZnodeStepV1) -> ZnodeStepV1 {
+        let mut step = step.clone();
+        if let ZnodeStepV1::Create(new) = &mut step
+            && std::mem::take(&mut new.is_sequential)
+        {
+            let state = self.parts.consensus.state();
+            let count = state.znodes(frame.namespace).children(parent_of(&new.path), "").count();
+            new.path = format!("{}{count:010}", new.path).into();
+        }
+        step
+    }
+
     /// Proposes each write as a log entry of its own. Returns the outcomes up to the first write
     /// that has none.
     async fn write_in_order(
@@ -94,6 +121,7 @@ impl Endpoint {
             Ok(()) if is_disk_low && step.adds_data() => {
                 ZnodeStepV1::Fail(ZnodeErrorV1::QuotaExceeded)
             }
+            Ok(()) if planted(Bug::SequenceFromChildren) => self.numbered_by_children(frame, step),
             Ok(()) => step.clone(),
         };
         let mut proposals = Vec::with_capacity(batch.writes.len());

@@ -20,6 +20,9 @@ use crate::planted::{Bug, planted};
 /// Time for which a server waits for a log entry before it asks the leader whether the entry exists.
 const APPLY_WAIT: Duration = Duration::from_millis(50);
 
+/// Size in bytes after which a page of an export gets no further znode.
+const EXPORT_BYTES: usize = 128 << 10;
+
 impl Endpoint {
     /// Waits until this server has applied an index, or all that the leader has. The index is usually
     /// that of the client's last write, which reaches a follower a moment after the client's reply.
@@ -106,6 +109,16 @@ impl<'a> ZnodeReader<'a> {
             }
             ZnodeRead::Totals if self.token.reads_some() => ZnodeAnswer::Totals(self.tree.totals()),
             ZnodeRead::Totals => return Err(ZnodeErrorV1::NoAuth),
+            ZnodeRead::Export(after) if self.token.manages() => {
+                let mut bytes = 0;
+                let znodes = self.tree.after(after).map(ZnodeRow::unpack).take_while(|znode| {
+                    let has_room = bytes < EXPORT_BYTES;
+                    bytes += wire::encoded_length(znode);
+                    has_room
+                });
+                ZnodeAnswer::Znodes(znodes.collect())
+            }
+            ZnodeRead::Export(_) => return Err(ZnodeErrorV1::NoAuth),
             ZnodeRead::Browse { path, after, limit } => {
                 ZnodeAnswer::Page(Box::new(self.page(path, after, *limit)?))
             }

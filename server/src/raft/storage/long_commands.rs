@@ -83,7 +83,7 @@ fn changes_few_rows(envelope: &EnvelopeV1, state: &State) -> bool {
             ZnodeCommandV1::Close(session) => {
                 state.znodes(&envelope.namespace).ephemerals_of(session.id).nth(OWNED_MAX).is_none()
             }
-            ZnodeCommandV1::Reap(_) => false,
+            ZnodeCommandV1::Reap(_) | ZnodeCommandV1::Import(_) => false,
         },
         Command::SessionCreateV1(_) | Command::TickV1 => true,
         _ => false,

@@ -67,6 +67,9 @@ impl ApplyContext<'_> {
                     ZnodeOutcomeV1::Written(WriteOutcomeV1 { revision, results })
                 })
             }
+            ZnodeCommandV1::Import(znodes) => {
+                Ok(ZnodeOutcomeV1::Imported(self.import_znodes(znodes)))
+            }
             ZnodeCommandV1::Reap(znodes) => {
                 znodes.iter().for_each(|(path, seen)| self.reap_znode(path, *seen));
                 return Outcome::Done;

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use model::Name;
-use model::row::{ZnodeKindV1, ZnodeStatV1};
+use model::row::{ZnodeKindV1, ZnodeStatV1, ZnodeV1};
 use model::znode::{
     StepFailureV1, ZnodeCallerV1, ZnodeCreateV1, ZnodeErrorV1, ZnodeResultV1, ZnodeStepV1,
     parent_of, permission,
@@ -127,6 +127,49 @@ impl ApplyContext<'_> {
         of_parent.children_index = self.index;
         self.put_znode(parent.with_stat(of_parent));
         Ok(ZnodeResultV1::Created(path, stat))
+    }
+
+    /// Stores the znodes of a migration, and returns those that it could not store.
+    pub(super) fn import_znodes(&mut self, znodes: &[ZnodeV1]) -> Vec<StepFailureV1> {
+        let failures = znodes.iter().zip(0..).filter_map(|(znode, position)| {
+            Some(StepFailureV1 { position, error: self.import_znode(znode).err()? })
+        });
+        let failures = failures.collect();
+        if !self.changes.is_empty() {
+            self.raise(Table::Znodes);
+        }
+        failures
+    }
+
+    fn import_znode(&mut self, new: &ZnodeV1) -> Result<(), ZnodeErrorV1> {
+        let (tree, index) = (&self.space.znodes, self.index);
+        let parent = tree.get(parent_of(&new.path)).ok_or(ZnodeErrorV1::NoNode)?.clone();
+        let (old, mut of_parent) = (tree.get(&new.path).cloned(), parent.stat());
+        let mut stat = ZnodeStatV1 { kind: ZnodeKindV1::Persistent, children: 0, ..new.stat };
+        (stat.create_index, stat.modify_index, stat.children_index) = (index, index, index);
+        if of_parent.kind.owner().is_some() {
+            return Err(ZnodeErrorV1::NoChildrenForEphemerals);
+        }
+        if let Some(old) = &old {
+            let was = old.stat();
+            if was.kind.owner().is_some() {
+                return Err(ZnodeErrorV1::NodeExists);
+            }
+            if was.version == stat.version && old.data() == new.data {
+                stat.modify_index = was.modify_index;
+            }
+            (stat.create_index, stat.children_index) = (was.create_index, was.children_index);
+            (stat.children, stat.creations) = (was.children, was.creations.max(stat.creations));
+        }
+        let row = ZnodeRow::new(&new.path, new.data.as_ref(), tree.shared(&new.acl), stat);
+        self.store_znode(old.as_ref().map_or(0, ZnodeRow::bytes), row)?;
+        if old.is_none() {
+            // The imported number of the parent's creations includes this child.
+            of_parent.children = of_parent.children.saturating_add(1);
+            of_parent.children_index = index;
+            self.put_znode(parent.with_stat(of_parent));
+        }
+        Ok(())
     }
 
     /// Returns a znode, if its ACL gives the writer this permission.

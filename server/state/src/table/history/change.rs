@@ -199,7 +199,10 @@ impl KeptChange {
 fn znode_event(change: &Change, row: &ZnodeRow) -> Option<ZnodeEventV1> {
     let kind = match (&change.before, &change.after) {
         (Some(Row::Znode(before)), Some(_)) => match (before.stat(), row.stat()) {
-            (old, new) if old.version != new.version => ZnodeEventKindV1::DataChanged,
+            // An import can change the data without the version.
+            (old, new) if (old.version, old.modify_index) != (new.version, new.modify_index) => {
+                ZnodeEventKindV1::DataChanged
+            }
             (old, new) if old.children != new.children => ZnodeEventKindV1::ChildrenChanged,
             _ => return None,
         },

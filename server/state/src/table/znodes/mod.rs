@@ -140,6 +140,14 @@ impl ZnodeTree {
         self.children(path, "").chain(self.with_prefix(path, b'/', ""))
     }
 
+    /// Returns all znodes that follow the one with this path, or all if it is empty. Each comes after
+    /// its parent.
+    pub fn after<'a>(&'a self, path: &str) -> impl Iterator<Item = &'a ZnodeRow> + use<'a> {
+        let key = key_of(path);
+        let start = if path.is_empty() { Bound::Unbounded } else { Bound::Excluded(&key[..]) };
+        self.rows.range::<_, [u8]>((start, Bound::Unbounded)).map(|ByKey(row)| row)
+    }
+
     /// Returns the rows whose keys begin with a path and a separator, followed by more than `after`.
     fn with_prefix<'a>(
         &'a self,

@@ -169,7 +169,8 @@ impl ZnodeRow {
         }
     }
 
-    pub(crate) fn unpack(&self) -> ZnodeV1 {
+    /// Returns the whole znode.
+    pub fn unpack(&self) -> ZnodeV1 {
         ZnodeV1 { path: self.path(), data: self.data(), acl: self.acl().clone(), stat: self.stat() }
     }
 }

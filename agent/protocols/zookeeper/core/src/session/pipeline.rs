@@ -141,7 +141,7 @@ impl Pipeline {
                 let error = RpcError::Broken("a write may have been applied".to_owned());
                 return Err(CloseReason::Unavailable(error));
             }
-            ZnodeReply::Attached(_) => {}
+            ZnodeReply::Attached(_) | ZnodeReply::Imported(_) => {}
         }
         match (1..=std::mem::take(&mut self.in_flight)).contains(&self.outcomes.len()) {
             true => Ok(()),

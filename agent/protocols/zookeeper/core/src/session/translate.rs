@@ -99,7 +99,7 @@ pub(super) fn read_response(request: &Request, result: ReadResult) -> Result<Res
         (_, Ok(ZnodeAnswer::Count(count))) => {
             Response::Number(count.try_into().unwrap_or(i32::MAX))
         }
-        (_, Ok(ZnodeAnswer::Totals(_) | ZnodeAnswer::Page(_))) => {
+        (_, Ok(ZnodeAnswer::Totals(_) | ZnodeAnswer::Page(_) | ZnodeAnswer::Znodes(_))) => {
             return Err(code::RUNTIME_INCONSISTENCY);
         }
     })
