@@ -17,3 +17,4 @@ mod listeners;
 mod nacos;
 mod shared_files;
 mod spring;
+mod zookeeper;

@@ -20,6 +20,8 @@
 
 mod action;
 pub mod codec;
+#[cfg(any(test, fuzzing))]
+pub mod fuzz;
 mod output;
 pub mod planted;
 mod session;

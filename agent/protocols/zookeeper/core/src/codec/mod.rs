@@ -15,6 +15,8 @@ mod connect;
 mod jute;
 mod reply;
 mod request;
+#[cfg(test)]
+mod tests;
 
 pub use self::connect::{ConnectRequest, ConnectResponse};
 pub use self::jute::{Malformed, split_frame};

@@ -10,6 +10,8 @@
 mod heartbeat;
 mod pipeline;
 mod queue;
+#[cfg(test)]
+mod tests;
 mod translate;
 
 use std::net::IpAddr;

@@ -1,0 +1,93 @@
+//! Tokens, the ACLs of znodes, and TLS.
+
+use std::sync::Arc;
+
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject as _;
+use zookeeper_core::codec::{Acl, Create, Request, Response};
+
+use super::client::{PORT, ZookeeperClient, create, get, new_session, set, socket, sync, word};
+use crate::certificates::Authority;
+use crate::harness::{ACL, DevAgent, ROOT, ServerAndClient, admin, token};
+use crate::support::eventually;
+
+fn auth(scheme: &str, credentials: &str) -> Request {
+    Request::Auth { scheme: scheme.into(), credentials: credentials.to_owned().into() }
+}
+
+/// Creates a znode that only the digests of the connection may use.
+fn create_private(path: &str) -> Request {
+    Request::Create(Create { acl: vec![Acl::new(31, "auth", "")], ..Create::new(path, b"", 0) })
+}
+
+#[test]
+fn the_token_is_the_outer_limit_and_the_acls_of_znodes_restrict_further() {
+    let agents = ServerAndClient::start(&format!("{ACL}\n{PORT}"));
+    let shop = token(&agents.server, r#"znode_prefix "/shop" { policy = "write" }"#);
+    let connect = |requests: &[Request]| {
+        let mut client = ZookeeperClient::of(&agents.client);
+        client.ok(requests);
+        client
+    };
+    // Passwords that Muster does not know are only digests, however often they are sent.
+    let mut anonymous = connect(&vec![auth("digest", "u:p"); 50]);
+    assert_eq!(anonymous.codes(&[create("/shop", 0), get("/shop", true)]), [-102, -102]);
+    anonymous.ok(&[get("/zookeeper/config", true)]);
+
+    let mut root = connect(&[auth("muster", ROOT)]);
+    let mut owner = connect(&[auth("digest", &format!("any:{shop}")), auth("digest", "u:p")]);
+    let everything = Request::AddWatch { path: "/".into(), is_recursive: true };
+    let mut other = connect(&[auth("muster", &shop), everything]);
+    owner.ok(&[create("/shop", 0), create_private("/shop/private")]);
+    assert_eq!(owner.codes(&[create("/other", 0)]), [-102]);
+    let acl = owner.call(Request::GetAcl { path: "/shop/private".into() });
+    let Ok(Response::Acl(acl, _)) = acl else { panic!("{acl:?}") };
+    assert_eq!(acl[1], Acl::new(31, "digest", "u:Jq7wMyA/w2Vd5WIDAKdu4OIIFEQ="));
+    root.ok(&[set("/shop/private", "1"), create("/other", 0)]);
+
+    // These replies reflect changes of which the token gets no event.
+    assert_eq!(other.codes(&[sync(), get("/shop/private", false)]), [0, -102]);
+    assert_eq!(other.events(), ["1/shop"]);
+    anonymous.ok(&[sync()]);
+
+    assert_eq!(other.call(auth("muster", "wrong")), Err(-115));
+    assert_eq!(other.frame(), None);
+    assert_eq!(owner.call(auth("sasl", "")), Err(-115));
+    eventually("a refusal", || match word(&agents.client, "cons") {
+        text if text.contains("lacks agent:read") => Ok(()),
+        text => Err(text),
+    });
+    let log = eventually("a warning", || {
+        let log = std::fs::read_to_string(&agents.client.log).expect("a log");
+        if log.contains("credentials were refused") { Ok(log) } else { Err(log) }
+    });
+    assert!(!log.contains(&shop), "{log}");
+}
+
+#[test]
+fn a_listener_can_require_tls_and_serve_another_namespace() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let authority = Authority::new(dir.path(), "ca");
+    let issued = authority.issue("localhost");
+    let agent = DevAgent::start(&format!(
+        r#"ports {{ zookeeper = 2181 }} tls {{ https {{ cert_file = {:?}, key_file = {:?} }} }}
+        zookeeper {{ listeners = [{{ port = 2281, namespace = "dev", tls = true }}] }}"#,
+        issued.certificate, issued.key
+    ));
+    admin(&agent).put("/v1/namespace/dev", "{}");
+    let mut roots = rustls::RootCertStore::empty();
+    roots.add(CertificateDer::from_pem_file(&authority.file).expect("read")).expect("added");
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+    let config = rustls::ClientConfig::builder_with_provider(provider);
+    let config = config.with_safe_default_protocol_versions().expect("versions");
+    let config = Arc::new(config.with_root_certificates(roots).with_no_client_auth());
+    let tls = rustls::ClientConnection::new(config, "localhost".try_into().expect("a name"));
+    let stream = rustls::StreamOwned::new(tls.expect("a client"), socket(&agent, 2281));
+    let mut secure = ZookeeperClient::over(Box::new(stream), &new_session()).expect("a session");
+
+    let large = "x".repeat(1_000_000);
+    secure.ok(&[create("/a", 1), set("/a", &large), get("/a", true), set("/a", "")]);
+    assert_eq!(secure.events(), ["3/a"]);
+    assert_eq!(ZookeeperClient::of(&agent).codes(&[get("/a", false)]), [-101]);
+    assert!(ZookeeperClient::over(Box::new(socket(&agent, 2281)), &new_session()).is_none());
+}

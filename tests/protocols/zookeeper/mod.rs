@@ -1,0 +1,6 @@
+//! The adapter for the clients of ZooKeeper.
+
+mod access;
+mod client;
+mod failures;
+mod requests;

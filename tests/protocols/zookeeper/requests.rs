@@ -1,0 +1,108 @@
+//! The requests of sessions and the four-letter words, on one agent.
+
+use zookeeper_core::codec::{ConnectRequest, Create, Reply, Request, Response, op};
+
+use super::client::{
+    PORT, ZookeeperClient, children, create, get, names, new_session, set, socket, sync, word,
+};
+use crate::harness::DevAgent;
+use crate::support::eventually;
+
+#[test]
+fn a_session_reads_and_writes_znodes_in_the_order_of_its_requests() {
+    let agent = DevAgent::start(PORT);
+    let mut client = ZookeeperClient::of(&agent);
+    client.ok(&[create("/a", 0), create("/a/s-", 3), create("/a/c", 4), create("/a/c/d", 0)]);
+    assert_eq!(client.call(children("/a", false)), names(&["c", "s-0000000000"]));
+    let ephemerals = Request::GetEphemerals { prefix: "/".into() };
+    assert_eq!(client.call(ephemerals), names(&["/a/s-0000000000"]));
+    let descendants = Request::GetAllChildrenNumber { path: "/a".into() };
+    assert_eq!(client.call(descendants), Ok(Response::Number(3)));
+    let config = client.call(get("/zookeeper/config", true));
+    assert!(matches!(&config, Ok(Response::Data(Some(data), _)) if data.is_empty()), "{config:?}");
+
+    let new = Create::new("/t", b"", 5);
+    let with_ttl = |ttl_ms| Request::Create(Create { op: op::CREATE_TTL, ttl_ms, ..new.clone() });
+    let without_acl = Request::Create(Create { acl: Vec::new(), flags: 0, ..new.clone() });
+    let refused = [create("/a", 0), create("/b", 9), get("a", false), without_acl, with_ttl(0)];
+    assert_eq!(client.codes(&refused), [-110, -8, -8, -114, -8]);
+    assert!(matches!(client.call(with_ttl(600_000)), Ok(Response::Created(..))));
+    assert_eq!(client.codes(&[Request::Other(op::RECONFIG), Request::Other(102)]), [-123, -6]);
+
+    let check = Request::Check { path: "/a".into(), version: 7 };
+    let failed = client.call(Request::Multi(vec![create("/m", 0), check, set("/a", "")]));
+    assert_eq!(failed, Ok(Response::Multi(vec![Err(0), Err(-103), Err(-2)])));
+    let read = client.call(Request::MultiRead(vec![get("/m", false), children("/a/c", false)]));
+    let listed = names(&["d"]).map(|names| (op::GET_CHILDREN, names));
+    assert_eq!(read, Ok(Response::Multi(vec![Err(-101), listed])));
+
+    let round = |_| [set("/a", "1"), set("/a", "2"), get("/a", true)];
+    let results = client.try_all(&(0..30).flat_map(round).collect::<Vec<_>>()).expect("answers");
+    for (results, round) in results.chunks(3).zip(1..) {
+        let Ok(Response::Data(_, stat)) = &results[2] else { panic!("{results:?}") };
+        assert_eq!(stat.version, 2 * round);
+    }
+    assert_eq!(client.events(), ["3/a"; 29]);
+
+    let server = eventually("statistics", || {
+        let text = word(&agent, "stat");
+        if text.contains("Mode: standalone\nNode count: 9\n") { Ok(text) } else { Err(text) }
+    });
+    assert!(server.starts_with("Zookeeper version: 3.8.4-") && server.contains("Clients:\n /127."));
+    let id = format!("{:#x}", client.session.session_id);
+    for (asked, part) in [
+        ("ruok", "imok"),
+        ("isro", "rw"),
+        ("conf", "minSessionTimeout=1000\n"),
+        ("mntr", "\nzk_ephemerals_count\t1\n"),
+        ("cons", &format!(",sid={id},to=3600000,")),
+        ("dump", &format!("{id}:\n\t/a/s-0000000000\n")),
+        ("wchs", "1 connections watching 2 paths\nTotal watches:2\n"),
+        ("srst", "Server stats reset.\n"),
+        ("srvr", "\nReceived: 0\n"),
+        ("wchp", "not in the whitelist"),
+    ] {
+        eventually(asked, || match word(&agent, asked) {
+            text if text.contains(part) => Ok(()),
+            text => Err(text),
+        });
+    }
+}
+
+#[test]
+fn ephemeral_znodes_end_with_their_session_and_bad_packets_only_with_their_connection() {
+    let agent = DevAgent::start(PORT);
+    let (mut watcher, mut first) = (ZookeeperClient::of(&agent), ZookeeperClient::of(&agent));
+    first.ok(&[create("/closed", 1), set("/closed", &"x".repeat(1_048_376))]);
+    watcher.ok(&[Request::AddWatch { path: "/".into(), is_recursive: true }]);
+
+    // A body that cannot be read is refused, and a packet above the limit ends the connection.
+    first.write(&[0, 0, 0, 9, 0, 0, 0, 5, 0, 0, 0, 4, 1]);
+    let reply = Reply::decode(&first.frame().expect("a reply"), op::GET_DATA).expect("a reply");
+    assert_eq!((reply.xid, reply.result), (5, Err(-5)));
+    assert_eq!(first.try_all(&[set("/closed", &"x".repeat(1 << 20))]), None);
+    let future = ConnectRequest { last_zxid: 1 << 40, ..new_session() };
+    assert!(ZookeeperClient::over(Box::new(socket(&agent, 2181)), &future).is_none());
+    let wrong = ConnectRequest { password: vec![1; 16].into(), ..first.session.clone() };
+    assert_eq!(ZookeeperClient::resume(&agent, &wrong).session.timeout_ms, 0);
+
+    let mut second = ZookeeperClient::resume(&agent, &first.session);
+    second.ok(&[sync()]);
+    let mut third = ZookeeperClient::resume(&agent, &first.session);
+    assert_eq!(second.frame(), None);
+    third.ok(&[get("/closed", true), Request::CloseSession]);
+    assert_eq!((third.events(), third.frame()), (vec!["2/closed".to_owned()], None));
+    assert_eq!(watcher.next_event(), "2/closed");
+    assert_eq!(ZookeeperClient::resume(&agent, &first.session).session.timeout_ms, 0);
+
+    let mut silent = ZookeeperClient::of(&agent);
+    silent.ok(&[create("/silent", 1)]);
+    let short = ConnectRequest { timeout_ms: 1_000, ..silent.session.clone() };
+    let _silent = ZookeeperClient::resume(&agent, &short);
+    assert_eq!([watcher.next_event(), watcher.next_event()], ["1/silent", "2/silent"]);
+    let metrics = agent.get("/v1/agent/metrics?format=prometheus").text();
+    assert!(
+        metrics.contains("muster_zookeeper_connections_closed{reason=\"refused\"}"),
+        "{metrics}"
+    );
+}
