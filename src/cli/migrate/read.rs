@@ -1,8 +1,11 @@
 //! Reads the contents of a cluster through Consul's HTTP API, which Muster has too.
 
+use std::collections::BTreeMap;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use model::config_entry::ConfigKind;
+use model::connect::precedence;
 use model::row::SERF_HEALTH;
 use model::text::date::{parse_rfc3339, rfc3339_millis};
 use serde::Deserialize;
@@ -130,19 +133,54 @@ impl ObjectListing {
         {
             for entry in all(cluster, &format!("/v1/config/{}", kind.word()))? {
                 let name = format!("{}/{}", kind.word(), text(&entry, "Name"));
-                listing.add(ObjectType::ConfigEntry, &name, "", without(&entry, &["Status"]));
+                let mut body = without(&entry, &["Status"]);
+                // No cluster accepts the ids of intentions.
+                for source in
+                    body.get_mut("Sources").and_then(Value::as_array_mut).into_iter().flatten()
+                {
+                    *source = select(source, |field| !field.starts_with("Legacy"));
+                }
+                listing.add(ObjectType::ConfigEntry, &name, "", body);
             }
         }
         for session in all(cluster, "/v1/session/list")? {
             let what = format!("a session of node \"{}\"", text(&session, "Node"));
             listing.omissions.push(Omission::note(what, "its program must create a new one"));
         }
-        for intention in all(cluster, "/v1/connect/intentions")? {
-            let [from, to] = ["SourceName", "DestinationName"].map(|name| text(&intention, name));
-            let what = format!("intention \"{from} => {to}\"");
-            listing.omissions.push(Omission::note(what, "Muster has no service mesh"));
-        }
+        listing.add_intentions(&all(cluster, "/v1/connect/intentions")?);
         Ok(listing)
+    }
+
+    /// Adds the config entries for intentions that have none, as before Consul 1.9.
+    fn add_intentions(&mut self, intentions: &[Value]) {
+        let mut sources = BTreeMap::<&str, Vec<Value>>::new();
+        for intention in intentions {
+            let [from, to] = ["SourceName", "DestinationName"].map(|name| text(intention, name));
+            let is_in_default = |(field, name)| {
+                matches!((text(intention, field), name), ("" | "default", _) | ("*", "*"))
+            };
+            if ![("SourceNS", from), ("DestinationNS", to)].into_iter().all(is_in_default) {
+                let what = format!("intention \"{from} => {to}\"");
+                self.omissions
+                    .push(Omission::error(what, "it names a namespace other than default"));
+                continue;
+            }
+            sources.entry(to).or_default().push(json!({
+                "Name": from,
+                "Action": intention["Action"],
+                "Description": intention["Description"],
+                "Precedence": precedence(from, to),
+                "Type": "consul",
+            }));
+        }
+        let kind = ConfigKind::ServiceIntentions.word();
+        for (to, mut sources) in sources {
+            // This is the order in which the target will store them.
+            sources.sort_by_key(|source| source["Name"] == "*");
+            let body = json!({"Kind": kind, "Name": to, "Sources": sources});
+            let key = (ObjectType::ConfigEntry, format!("{kind}/{to}"));
+            self.objects.entry(key).or_insert(Object { id: String::new(), body });
+        }
     }
 
     /// Lists lack rules, settings and in some releases secrets, so this reads such objects singly.
@@ -253,6 +291,22 @@ fn with_portable_links(mut body: Value) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn intentions_of_old_releases_become_config_entries() {
+        let intention = |namespace: &str, source: &str| json!({"SourceNS": namespace, "SourceName": source, "DestinationName": "db", "Action": "deny"});
+        let mut listing = ObjectListing::default();
+        listing.add_intentions(&[
+            intention("*", "*"),
+            intention("default", "web"),
+            intention("eng", "api"),
+        ]);
+        let entry =
+            &listing.objects[&(ObjectType::ConfigEntry, "service-intentions/db".to_owned())];
+        let names: Vec<_> =
+            list(&entry.body, "Sources").iter().map(|it| text(it, "Name")).collect();
+        assert_eq!((names, listing.omissions.len()), (vec!["web", "*"], 1));
+    }
 
     #[test]
     fn token_without_a_usable_secret_is_named_and_not_copied() {
