@@ -165,13 +165,16 @@ async fn topology(call: Call) -> Result<ApiResponse, ApiError> {
     let (reply, source) = ask(&call, &options, Op::FullNodes { node: None }).await?;
     let dc = shown_dc(&call, &options);
     let acl = &call.context.config.acl;
-    let allowed = !acl.enabled || acl.default_allow;
-    let answer = call.encoded(reply.body, |body| {
-        let rows = instances(body)?;
-        let mut json = Json::default();
-        ServiceOverview::of(&rows).topology(&mut json, &service, dc, allowed);
-        Ok(ApiResponse::json(json.into_bytes()))
-    })?;
+    let (intentions, allowed) = match super::connect::all_intentions(&call, &options).await {
+        // Older servers apply no intentions.
+        Err(ApiError::Rpc(error)) if error.is_foreign() => {
+            (Arc::default(), !acl.enabled || acl.default_allow)
+        }
+        found => found?,
+    };
+    let (rows, mut json) = (instances(reply.body)?, Json::default());
+    ServiceOverview::of(&rows).topology(&mut json, &service, dc, &intentions, allowed);
+    let answer = ApiResponse::json(json.into_bytes());
     Ok(source.add_headers(answer.meta(&reply.meta)))
 }
 

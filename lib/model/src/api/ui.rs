@@ -10,6 +10,7 @@ use super::catalog::{self, name_map_or_null, node_id};
 use super::json::{Json, ObjectWriter};
 use crate::catalog::overview::{CatalogHealth, FullNode, StatusCounts};
 use crate::catalog::protection::in_maintenance;
+use crate::connect::{Decision, Intention, WILDCARD, decide};
 use crate::id::Name;
 use crate::row::{ServiceV1, Status};
 use crate::rpc::{Instance, LockedKey};
@@ -218,8 +219,17 @@ impl<'a> ServiceOverview<'a> {
     }
 
     /// Writes the services that this service calls and the services that call it, according to the
-    /// registered proxies. `allowed` says whether services may call each other by default.
-    pub fn topology(&self, json: &mut Json, service: &str, dc: &str, allowed: bool) {
+    /// registered proxies. `allowed` says whether calls without an intention are allowed.
+    pub fn topology(
+        &self,
+        json: &mut Json,
+        service: &str,
+        dc: &str,
+        intentions: &[Intention],
+        allowed: bool,
+    ) {
+        let outgoing = |to: &str| decide(intentions, service, to, allowed);
+        let incoming = |from: &str| decide(intentions, from, service, allowed);
         let pairs = || self.upstreams.iter();
         let upstreams = pairs().filter(|(from, _)| **from == *service).map(|(_, to)| to);
         let downstreams = pairs().filter(|(_, to)| **to == *service).map(|(from, _)| from);
@@ -227,8 +237,8 @@ impl<'a> ServiceOverview<'a> {
         json.object(|fields| {
             fields.text("Protocol", "tcp");
             fields.bool("TransparentProxy", is_transparent);
-            self.neighbours(fields.name("Upstreams"), upstreams, dc, allowed);
-            self.neighbours(fields.name("Downstreams"), downstreams, dc, allowed);
+            self.neighbours(fields.name("Upstreams"), upstreams, dc, &outgoing, allowed);
+            self.neighbours(fields.name("Downstreams"), downstreams, dc, &incoming, allowed);
             fields.bool("FilteredByACLs", false);
         });
     }
@@ -238,6 +248,7 @@ impl<'a> ServiceOverview<'a> {
         json: &mut Json,
         names: impl Iterator<Item = &'b Name>,
         dc: &str,
+        decision_about: &dyn Fn(&str) -> Decision<'b>,
         allowed: bool,
     ) {
         let known = names.filter_map(|name| Some((name, self.summaries.get(name)?)));
@@ -246,10 +257,13 @@ impl<'a> ServiceOverview<'a> {
                 summary.write(fields, name, dc);
                 fields.text("Source", "proxy-registration");
                 fields.name("Intention").object(|fields| {
-                    fields.bool("Allowed", allowed);
-                    fields.bool("HasPermissions", false);
+                    let Decision { is_allowed, intention } = decision_about(name);
+                    fields.bool("Allowed", is_allowed);
+                    fields.bool("HasPermissions", intention.is_some_and(Intention::is_about_http));
                     fields.text("ExternalSource", "");
-                    fields.bool("HasExact", false);
+                    let is_exact =
+                        |it: &Intention| *it.source != *WILDCARD && *it.destination != *WILDCARD;
+                    fields.bool("HasExact", intention.is_some_and(is_exact));
                     fields.bool("DefaultAllow", allowed);
                 });
             });
@@ -347,16 +361,18 @@ mod tests {
             ("db", &[], &["api"]),
             ("none", &[], &[]),
         ] {
-            let found = parsed(|json| overview.topology(json, service, "dc1", true));
+            let found = parsed(|json| overview.topology(json, service, "dc1", &[], true));
             for (side, wanted) in [("Upstreams", upstreams), ("Downstreams", downstreams)] {
                 let list = found[side].as_array().expect("a list");
                 let names: Vec<&Value> = list.iter().map(|item| &item["Name"]).collect();
                 assert_eq!(names, wanted, "{side} of {service}");
             }
         }
-        let found = parsed(|json| overview.topology(json, "web", "dc1", false));
+        let denial =
+            [Intention { source: "web".into(), destination: "api".into(), ..Intention::default() }];
+        let found = parsed(|json| overview.topology(json, "web", "dc1", &denial, true));
         let intention = json!({"Allowed": false, "HasPermissions": false, "ExternalSource": "",
-            "HasExact": false, "DefaultAllow": false});
+            "HasExact": true, "DefaultAllow": true});
         assert_eq!(found["Upstreams"][0]["Intention"], intention);
         assert_eq!(found["Upstreams"][0]["Source"], "proxy-registration");
         assert_eq!(

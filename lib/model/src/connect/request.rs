@@ -136,9 +136,12 @@ impl ConnectOp {
         matches!(self, Self::SignLeaf { .. } | Self::SignIntermediate { .. })
     }
 
-    /// Whether proxies need the answer to accept connections, so that agents keep it for outages.
+    /// Whether agents keep the answer for outages, because proxies or the topology need it.
     pub fn is_kept(&self) -> bool {
-        matches!(self, Self::Roots | Self::Intentions(IntentionRead::ByDestinations(_)))
+        matches!(
+            self,
+            Self::Roots | Self::Intentions(IntentionRead::All | IntentionRead::ByDestinations(_))
+        )
     }
 }
 

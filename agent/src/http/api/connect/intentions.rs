@@ -15,13 +15,14 @@ use model::connect::{
 };
 use model::rpc::{Body, Meta, Op, Reply};
 use model::text::filter::{INTENTION, IntentionRecord};
-use model::{Name, SessionId};
+use model::{LogIndex, Name, SessionId};
 use serde_json::json;
 
 use crate::http::api::discovery;
 use crate::http::call::{Call, decode_failed, unexpected_reply};
 use crate::http::context::Permission;
 use crate::http::error::ApiError;
+use crate::http::request::options::Options;
 use crate::http::response::ApiResponse;
 use crate::http::route::{JSON_BODY_MAX, Route};
 
@@ -199,6 +200,17 @@ fn op(read: IntentionRead) -> Op {
 async fn read(call: &Call, wanted: IntentionRead) -> Result<(Arc<[Intention]>, Meta), ApiError> {
     let reply = call.ask(&call.options()?, op(wanted)).await?;
     Ok((intentions(call, &reply)?.0, reply.meta))
+}
+
+/// Returns the intentions that the caller may read, and whether other connections are allowed.
+/// Never waits for a change.
+pub(in crate::http) async fn all_intentions(
+    call: &Call,
+    options: &Options,
+) -> Result<(Arc<[Intention]>, bool), ApiError> {
+    let options = Options { min_index: LogIndex::ZERO, ..options.clone() };
+    let (reply, _) = call.discover(&options, op(IntentionRead::All)).await?;
+    intentions(call, &reply).map(|(all, default)| (all, default.allows()))
 }
 
 /// Returns the intentions of a reply, and the default policy. This agent's settings can only make

@@ -8,6 +8,7 @@
 mod authority;
 mod intentions;
 
+pub(super) use self::intentions::all_intentions;
 use crate::http::route::Route;
 
 pub(crate) fn routes() -> Vec<Route> {
