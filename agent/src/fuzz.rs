@@ -22,6 +22,21 @@ pub fn session_body(bytes: &[u8]) {
     }
 }
 
+/// Parses the URI of a service, and the body of an intention. Both must come back unchanged.
+pub fn intention(bytes: &[u8]) {
+    use model::connect::{ConnectOp, Intention, IntentionWrite, ServiceIdentity};
+    if let Ok(identity) = ServiceIdentity::parse(&String::from_utf8_lossy(bytes)) {
+        // Escaping can make the URI too long.
+        let again = ServiceIdentity::parse(&identity.to_string());
+        assert!(again.is_err() && bytes.len() > 200 || again == Ok(identity));
+    }
+    let Ok(body) = api::input::first_value(bytes) else { return };
+    if let Ok(Ok(intention)) = Intention::from_request(&body) {
+        let _ = model::config_entry::ConfigEntry::with_intention(None, None, &intention);
+        travels(&ConnectOp::WriteIntention(IntentionWrite::Put(intention)).into());
+    }
+}
+
 /// Parses the body of `txn`.
 pub fn txn_body(bytes: &[u8]) {
     let Ok(body) = api::input::first_body_value(bytes) else { return };
@@ -146,6 +161,7 @@ mod tests {
         fn no_bytes_of_a_client_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
             super::kv_request(&bytes);
             super::session_body(&bytes);
+            super::intention(&bytes);
             super::txn_body(&bytes);
         }
 

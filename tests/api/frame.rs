@@ -30,7 +30,8 @@ fn every_route_has_its_methods_and_no_others() {
              internal/ui/gateway-services-nodes/x internal/ui/gateway-intentions/x \
              internal/ui/service-topology/x internal/ui/metrics-proxy/x \
              internal/ui/oidc-auth-methods appconfig/apps appconfig/files/x appconfig/tags/x \
-             appconfig/subscribers/x appconfig/bound/x client-leases catalog/instances/x stream \
+             appconfig/subscribers/x appconfig/bound/x client-leases catalog/instances/x \
+             agent/connect/ca/leaf/x connect/intentions/match connect/intentions/check stream \
              znodes/x",
         ),
         (
@@ -48,20 +49,24 @@ fn every_route_has_its_methods_and_no_others() {
             "POST",
             "operator/raft/transfer-leader acl/login acl/logout acl/templated-policy/preview/x \
              internal/acl/authorize acl/oidc/auth-url acl/oidc/callback internal/acl/check \
-             appconfig/check appconfig/watch acl/login/password",
+             appconfig/check appconfig/watch acl/login/password agent/connect/authorize",
         ),
         ("GET", "traffic/rules traffic/explain/x traffic/breakers"),
         ("PUT", "traffic/report/x traffic/quota/x"),
         ("GET,PUT,DELETE", "traffic/rules/x"),
         ("DELETE", "operator/raft/peer"),
-        ("GET,PUT", "operator/autopilot/configuration operator/znodes snapshot appconfig/keys"),
+        (
+            "GET,PUT",
+            "operator/autopilot/configuration operator/znodes snapshot appconfig/keys \
+             connect/ca/configuration",
+        ),
         (
             "GET,PUT,DELETE",
             "kv/x query/x acl/token/x acl/policy/x acl/role/x acl/auth-method/x acl/binding-rule/x \
-             acl/user/x \
+             acl/user/x connect/intentions/x connect/intentions/exact \
              appconfig/file/x appconfig/draft/x appconfig/grey/x appconfig/tag/x appconfig/policy/x",
         ),
-        ("GET,POST", "query appconfig/diff/x"),
+        ("GET,POST", "query connect/intentions appconfig/diff/x"),
         ("GET,DELETE", "config/x appconfig/history/x"),
     ] {
         for path in paths.split_whitespace().map(|path| format!("/v1/{path}")) {

@@ -19,6 +19,7 @@ mod dashboards;
 mod frame;
 mod golden;
 mod history;
+mod intentions;
 mod kv;
 mod leases;
 mod limits;

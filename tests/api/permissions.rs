@@ -115,7 +115,14 @@ impl Setup {
         let rules = |level: &str| {
             let named =
                 "agent appconfig appconfig_draft event key node query service session znode";
-            let rule = |rule| format!("{rule}_prefix \"\" {{ policy = \"{level}\" }}\n");
+            let rule = |rule| {
+                let more = if rule == "service" {
+                    format!("intentions = \"{level}\"")
+                } else {
+                    String::new()
+                };
+                format!("{rule}_prefix \"\" {{ policy = \"{level}\" {more} }}\n")
+            };
             let named: Vec<String> = named.split(' ').map(rule).collect();
             format!("{}operator = \"{level}\"\nkeyring = \"{level}\"\n", named.concat())
         };
@@ -200,6 +207,18 @@ impl Setup {
             ("", "PUT", "/v1/agent/service/register", r#"{"Name": "service2"}"#),
             ("", "PUT", "/v1/agent/check/register", CHECKS[0]),
             ("", "PUT", "/v1/agent/check/register", CHECKS[1]),
+            (
+                "$intention1",
+                "POST",
+                "/v1/connect/intentions",
+                r#"{"SourceName": "web", "DestinationName": "db1", "Action": "allow", "Meta": {"a": "b"}}"#,
+            ),
+            (
+                "$intention2",
+                "POST",
+                "/v1/connect/intentions",
+                r#"{"SourceName": "web", "DestinationName": "db2", "Action": "allow", "Description": "d"}"#,
+            ),
             ("$query1", "POST", "/v1/query", r#"{"Name": "query1", "Service": {"Service": "db"}}"#),
             ("$query2", "POST", "/v1/query", r#"{"Name": "query2", "Service": {"Service": "db"}}"#),
         ] {

@@ -9,9 +9,9 @@ use crate::support::http::Answer;
 use crate::support::process::cli;
 use crate::support::{Muster, Network, eventually};
 
-const ROOT: &str = "5f3a1c9e-0b7d-4c52-9a61-2d8e4f7b6a10";
+pub(crate) const ROOT: &str = "5f3a1c9e-0b7d-4c52-9a61-2d8e4f7b6a10";
 const OWN_PRIMARY: &str = r#"-hcl=primary_datacenter = "dc2""#;
-const PRIMARY: &str = r#"-hcl=primary_datacenter = "dc1""#;
+pub(crate) const PRIMARY: &str = r#"-hcl=primary_datacenter = "dc1""#;
 
 /// Starts the only server of a datacenter. `acl` contains further settings of access control.
 fn server(dir: &Path, network: &Network, datacenter: &str, acl: &str, args: &[&str]) -> Muster {
@@ -27,14 +27,19 @@ fn server(dir: &Path, network: &Network, datacenter: &str, acl: &str, args: &[&s
 }
 
 /// Starts `dc1` and `dc2`. `primary` is the argument that names the primary datacenter of `dc2`.
-fn both(dir: &Path, networks: &[Network; 2], acl: &str, primary: &str) -> (Muster, Muster) {
+pub(crate) fn both(
+    dir: &Path,
+    networks: &[Network; 2],
+    acl: &str,
+    primary: &str,
+) -> (Muster, Muster) {
     let near = server(dir, &networks[0], "dc1", "", &[PRIMARY]);
     let join = format!("-retry-join-wan={}", networks[0].ip(1));
     (near, server(dir, &networks[1], "dc2", acl, &[primary, &join]))
 }
 
 /// Runs a command with the token [`ROOT`], and returns its output.
-fn run(server: &Muster, command: &str) -> Result<String, String> {
+pub(crate) fn run(server: &Muster, command: &str) -> Result<String, String> {
     let line = format!("{command} -http-addr={} -token={ROOT}", server.address());
     let (code, out, err) = cli(&line.split(' ').collect::<Vec<_>>());
     if code == 0 { Ok(out) } else { Err(err) }

@@ -111,6 +111,29 @@ pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
     ("GET /v1/discovery-chain/<service>", "db", ""),
     ("POST /v1/discovery-chain/<service>", "db", r#"{"OverrideProtocol": "http"}"#),
     ("DELETE /v1/config/<kind>/<name>", "service-defaults/new$n", ""),
+    // Certificates and intentions.
+    ("GET /v1/agent/connect/ca/leaf/<service>", "web", ""),
+    ("GET /v1/connect/ca/configuration", "", ""),
+    ("PUT /v1/connect/ca/configuration", "?rotate", r#"{"Provider": "consul", "Config": {}}"#),
+    ("POST /v1/agent/connect/authorize", "", CONNECTION),
+    ("GET /v1/connect/intentions", "", ""),
+    ("GET /v1/connect/intentions/<id>", "$intention1", ""),
+    ("GET /v1/connect/intentions/check", "?source=web&destination=db1", ""),
+    ("GET /v1/connect/intentions/exact", "?source=web&destination=db1", ""),
+    ("GET /v1/connect/intentions/match", "?by=destination&name=db1", ""),
+    (
+        "POST /v1/connect/intentions",
+        "",
+        r#"{"SourceName": "a", "DestinationName": "db$n", "Action": "deny"}"#,
+    ),
+    (
+        "PUT /v1/connect/intentions/<id>",
+        "$intention$n",
+        r#"{"SourceName": "web", "DestinationName": "db$n", "Action": "deny"}"#,
+    ),
+    ("PUT /v1/connect/intentions/exact", "?source=b&destination=db$n", r#"{"Action": "allow"}"#),
+    ("DELETE /v1/connect/intentions/exact", "?source=b&destination=db$n", ""),
+    ("DELETE /v1/connect/intentions/<id>", "$intention$n", ""),
     // Services and checks.
     ("PUT /v1/agent/service/register", "", r#"{"Name": "new", "Port": 80}"#),
     ("PUT /v1/agent/service/maintenance/<id>", "web?enable=false", ""),
@@ -301,6 +324,8 @@ pub(super) const EUREKA_INSTANCE: &str = r#"{"instance": {"instanceId": "h7:orde
     "leaseInfo": {"durationInSecs": 3600}}}"#;
 const OVERRIDE: &str = r#"{"Node": "external-10-0-0-7", "ServiceID": "h7:orders:80",
     "TakenOut": true, "Weight": 0.5}"#;
+const CONNECTION: &str =
+    r#"{"Target": "db1", "ClientCertURI": "spiffe://a.consul/ns/default/dc/dc1/svc/web"}"#;
 /// A network coordinate of the node `db1`.
 pub(super) const COORDINATE: &str = r#"{"Node": "db1", "Segment": "",
     "Coord": {"Vec": [0, 0, 0, 0, 0, 0, 0, 0], "Error": 0.1, "Adjustment": 0, "Height": 0.00001}}"#;

@@ -29,13 +29,13 @@ fn roots() -> ConnectRoots {
 }
 
 #[tokio::test]
-async fn roots_are_shown_as_json_and_as_pem_under_both_paths() {
+async fn roots_of_older_servers_are_shown_as_json_and_as_pem_under_both_paths() {
     let server = open(|request| match &request.op {
         Op::ConnectRoots if request.consistency == Consistency::Stale => {
             reply(Body::ConnectRoots(None))
         }
         Op::ConnectRoots => reply(Body::ConnectRoots(Some(Arc::new(roots())))),
-        _ => Err(RpcError::NotReady),
+        _ => Err(RpcError::Protocol("unknown operation".into())),
     })
     .await;
     let json = r#"{"ActiveRootID":"c7:bd","TrustDomain":"11111111-2222-3333-4444-555555555555.consul","Roots":[{"ID":"c7:bd","Name":"Consul CA Primary Cert","SerialNumber":1,"SigningKeyID":"2d:09","ExternalTrustDomain":"11111111-2222-3333-4444-555555555555","NotBefore":"2025-02-20T10:00:00Z","NotAfter":"2035-02-18T10:00:00Z","RootCert":"-----BEGIN CERTIFICATE-----\nAA==\n-----END CERTIFICATE-----\n","IntermediateCerts":null,"Active":true,"PrivateKeyType":"ec","PrivateKeyBits":256,"CreateIndex":4,"ModifyIndex":9}]}"#;

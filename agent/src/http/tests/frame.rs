@@ -9,13 +9,12 @@ async fn invalid_paths_and_methods_are_answered_as_by_go() {
     const NOT_API: &str =
         "Invalid URL path: if attempting to use the HTTP API, ensure the path starts with '/v1/'\n";
     const NO_ENDPOINT: &str = "Invalid URL path: not a recognized HTTP API endpoint\n";
-    const NO_MESH: &str = "Muster has no service mesh yet: intentions, gateways and discovery \
-                           chains are not supported\n";
+    const NO_MESH: &str = "Muster does not have this endpoint of Consul's service mesh; it offers \
+                           no gateways, peering or xDS\n";
     for (method, path, status, text) in [
         ("GET", "/v1/nope", 404, NO_ENDPOINT),
         ("GET", "/v1/acl/list", 404, NO_ENDPOINT),
-        ("GET", "/v1/connect/intentions", 404, NO_MESH),
-        ("PUT", "/v1/connect/intentions/exact?source=a&destination=b", 404, NO_MESH),
+        ("GET", "/v1/health/ingress/web", 404, NO_MESH),
         ("GET", "/x/v1/y", 404, NO_ENDPOINT),
         ("GET", "/nope", 404, NOT_API),
         ("GET", "/v1/catalog/nodes/", 404, NO_ENDPOINT),

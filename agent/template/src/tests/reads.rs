@@ -158,6 +158,31 @@ fn protected_service_keeps_its_unhealthy_instances() {
 }
 
 #[test]
+fn connect_lists_proxies_and_a_leaf_is_secret() {
+    let leaf = model::connect::LeafCertificate {
+        serial: "01".into(),
+        cert_pem: "certificate".into(),
+        key_pem: model::row::SecretV1("hunter2".into()),
+        service: "web".into(),
+        uri: "uri".into(),
+        not_before_ms: 0,
+        not_after_ms: 1_000,
+        index: LogIndex(5),
+    };
+    let (service, meta) = ("web".into(), NameMap::new());
+    let proxies = Op::HealthService { service, tags: Vec::new(), meta, connect: true };
+    let answers = Answers::from([
+        (Read::Leaf("web".into()), Answer::Leaf(leaf.into())),
+        (local(proxies), Answer::of_rows(Body::Instances([].into()), false)),
+    ]);
+    let source =
+        "{{ with caLeaf `web` }}{{ .CertPEM }} {{ .PrivateKeyPEM }}{{ end }} {{ connect `web` }}";
+    assert_eq!(render(source, consul(), &answers), "certificate hunter2 []");
+    let error = render("{{ (caLeaf `web`).PrivateKeyPEM | parseInt }}", consul(), &answers);
+    assert!(error.contains("hidden") && !error.contains("hunter2"), "{error}");
+}
+
+#[test]
 fn appconfig_reads_files_and_properties_and_hides_secrets() {
     let file = |name: &str, content: Option<&'static str>| {
         let (is_properties, is_secret) = (name.ends_with("properties"), name == "password");

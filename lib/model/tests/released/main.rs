@@ -35,6 +35,7 @@ mod acl;
 mod appconfig;
 mod clients;
 mod config_entry;
+mod connect;
 mod namespace;
 mod range;
 mod traffic;
@@ -446,6 +447,7 @@ fn written() -> BTreeMap<String, Vec<u8>> {
         .chain(acl::ops())
         .chain(users::ops())
         .chain(config_entry::ops())
+        .chain(connect::ops())
         .chain(namespace::ops())
         .chain(traffic::ops())
         .chain(clients::ops())
@@ -471,6 +473,7 @@ fn written() -> BTreeMap<String, Vec<u8>> {
         .chain(acl::bodies())
         .chain(users::bodies())
         .chain(config_entry::bodies())
+        .chain(connect::bodies())
         .chain(namespace::bodies())
         .chain(traffic::bodies())
         .chain(clients::bodies())
@@ -499,6 +502,7 @@ fn written() -> BTreeMap<String, Vec<u8>> {
         .chain(acl::commands())
         .chain(users::commands())
         .chain(config_entry::commands())
+        .chain(connect::commands())
         .chain(namespace::commands())
         .chain(traffic::commands())
         .chain(clients::commands())

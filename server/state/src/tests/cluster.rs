@@ -2,7 +2,7 @@
 
 use model::LogIndex;
 use model::command::{AclCommandV1, AclPutModeV1, AclRowV1, AutopilotCommandV1, Command, Outcome};
-use model::row::AutopilotV1;
+use model::row::{AutopilotV1, CaSettingsV1, ServiceCaV1};
 use model::rpc::{Body, Op};
 
 use super::acl_rows::token;
@@ -46,6 +46,23 @@ fn the_first_certificate_authority_stays_and_shows_no_key() {
     let Body::ConnectRoots(Some(ca)) = found.body else { panic!("{shown}") };
     assert_eq!((found.index, &*ca.cluster_id), (LogIndex(11), "c1"));
     assert_eq!((ca.create_index, ca.modify_index), (LogIndex(11), LogIndex(11)));
+}
+
+#[test]
+fn the_authority_of_services_replaces_the_first_root_and_refuses_outdated_changes() {
+    let mut machine = Machine::at(10);
+    machine.run(Command::ConnectCaSeedV1(Box::new(authority(1))));
+    let store = |n, expected| {
+        let row = ServiceCaV1::of_first_root(&authority(n), CaSettingsV1::default());
+        Command::ServiceCaV1(Box::new(ServiceCaV1 { modify_index: LogIndex(expected), ..row }))
+    };
+    for (command, holds) in [(store(2, 0), true), (store(3, 0), false), (store(4, 12), true)] {
+        assert_eq!(machine.run(command), Outcome::Bool(holds));
+    }
+    let found = query(&machine.state, NS, &Op::ConnectRoots).expect("a read");
+    let Body::ConnectRoots(Some(ca)) = found.body else { panic!("no roots") };
+    assert_eq!((found.index, ca.create_index, &*ca.cluster_id), (LogIndex(14), LogIndex(12), "c4"));
+    assert_eq!(machine.state.connect().map(|first| first.cluster_id.clone()), Some("c1".into()));
 }
 
 #[test]

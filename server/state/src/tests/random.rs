@@ -62,6 +62,10 @@ pub(super) fn command() -> impl Strategy<Value = Command> {
         1 => (1_u32..4).prop_map(Command::StateVersionV1),
         1 => autopilot().prop_map(Command::AutopilotV1),
         1 => (0_u8..2).prop_map(|n| Command::ConnectCaSeedV1(Box::new(authority(n)))),
+        1 => (0_u8..2).prop_map(|n| {
+            let row = model::row::ServiceCaV1::of_first_root(&authority(n), Default::default());
+            Command::ServiceCaV1(Box::new(row))
+        }),
         2 => coordinates().prop_map(Command::CoordinatesV1),
         2 => node_write().prop_map(Command::NodeWriteV1),
         3 => query_write().prop_map(Command::PreparedQueryV1),
