@@ -3,4 +3,5 @@
 mod access;
 mod client;
 mod failures;
+mod migration;
 mod requests;
