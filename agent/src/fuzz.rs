@@ -33,7 +33,7 @@ pub fn intention(bytes: &[u8]) {
     let Ok(body) = api::input::first_value(bytes) else { return };
     if let Ok(Ok(intention)) = Intention::from_request(&body) {
         let _ = model::config_entry::ConfigEntry::with_intention(None, None, &intention);
-        travels(&ConnectOp::WriteIntention(IntentionWrite::Put(intention)).into());
+        travels(&ConnectOp::WriteIntention(IntentionWrite::Put(intention).into()).into());
     }
 }
 

@@ -19,7 +19,7 @@ pub(super) fn describe(op: &ConnectOp) -> Description {
             ("certificate.issue", vec![object("datacenter", &**datacenter)])
         }
         ConnectOp::Intentions(_) => ("intention.read", Vec::new()),
-        ConnectOp::WriteIntention(write) => match write {
+        ConnectOp::WriteIntention(write) => match &**write {
             IntentionWrite::Create(it) | IntentionWrite::Update(it) | IntentionWrite::Put(it) => {
                 ("intention.write", between(&it.source, &it.destination))
             }

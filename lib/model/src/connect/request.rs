@@ -28,7 +28,7 @@ pub enum ConnectOp {
     /// Reads intentions.
     Intentions(IntentionRead),
     /// Changes an intention, in the primary datacenter.
-    WriteIntention(IntentionWrite),
+    WriteIntention(Box<IntentionWrite>),
 }
 
 /// The intentions to read.

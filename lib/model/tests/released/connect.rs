@@ -72,7 +72,8 @@ fn intention() -> Intention {
 pub(super) fn ops() -> Vec<(&'static str, Op)> {
     use IntentionRead::{All, ByDestinations, BySources, Check, Exact, WithId};
     use IntentionWrite::{Create, Delete, DeleteWithId, Put, Update};
-    let (read, write) = (ConnectOp::Intentions, ConnectOp::WriteIntention);
+    let read = ConnectOp::Intentions;
+    let write = |write| ConnectOp::WriteIntention(Box::new(write));
     let (key_pem, root_pem) = (SecretV1("k".into()), SecretV1("r".into()));
     let config = CaConfig { settings: settings(), key_pem, root_pem };
     let all = [

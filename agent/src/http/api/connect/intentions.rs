@@ -226,7 +226,9 @@ fn intentions(call: &Call, reply: &Reply) -> Result<(Arc<[Intention]>, DefaultPo
 /// Sends a change, and returns the id of a new intention. The primary datacenter owns all
 /// intentions, so `dc` has no effect.
 async fn write(call: &Call, change: IntentionWrite) -> Result<Name, ApiError> {
-    let reply = call.write(&call.own_options()?, ConnectOp::WriteIntention(change).into()).await?;
+    let reply = call
+        .write(&call.own_options()?, ConnectOp::WriteIntention(Box::new(change)).into())
+        .await?;
     match reply.body.connect() {
         Some(ConnectReply::Written(id)) => Ok(Name::clone(id)),
         _ => Err(unexpected_reply()),
