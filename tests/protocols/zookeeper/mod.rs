@@ -5,3 +5,4 @@ mod client;
 mod failures;
 mod migration;
 mod requests;
+mod services;
