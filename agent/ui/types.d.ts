@@ -660,6 +660,23 @@ interface PermissionQuestion {
 
 // ---- Requests ----
 
+interface TrafficExplanation {
+  HasRules: boolean;
+  Labels: Record<string, string>;
+  Route: string;
+  Limits: string[];
+  Instances: ExplainedInstance[];
+}
+
+interface ExplainedInstance {
+  Node: string;
+  ID: string;
+  /** From 0 to 1. */
+  Share: number;
+  Step: 'included' | 'health' | 'weight' | 'breaker' | 'route' | 'nearby';
+  Reason: string;
+}
+
 /**
  * What `GET` returns, by path. A path that ends with a slash is followed by a name, which is passed
  * separately.
@@ -725,6 +742,8 @@ interface Reads {
   '/v1/status/leader': string;
   '/v1/status/peers': string[] | null;
   '/v1/znodes/': Znode;
+  '/v1/traffic/explain/': TrafficExplanation;
+  '/v1/traffic/rules': ({ Service: string } & Indexes)[];
 }
 
 /** The body and the answer of `PUT`, by path. */

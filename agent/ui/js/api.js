@@ -36,7 +36,7 @@ export class ApiError extends Error {
 /**
  * @typedef {object} Options
  * @property {string} [name] the name at the end of the path
- * @property {Record<string, string | number | boolean | undefined>} [query]
+ * @property {Record<string, string | string[] | number | boolean | undefined>} [query] a list repeats its parameter
  * @property {unknown} [body] an object becomes JSON; a string or `Blob` is sent as it is
  * @property {AbortSignal} [signal]
  * @property {number} [timeout] in milliseconds
@@ -179,8 +179,8 @@ export async function* lines(path, options) {
  * @param {Options} options
  */
 function target(path, { name = '', query = {}, token = secret() }) {
-  const values = Object.entries(query).filter(([, value]) => value !== undefined);
-  const parameters = new URLSearchParams(values.map(([key, value]) => [key, String(value)]));
+  const values = Object.entries(query).flatMap(([key, value]) => [value ?? []].flat().map((one) => [key, String(one)]));
+  const parameters = new URLSearchParams(values);
   const url = `${path}${encodeURIComponent(name)}${values.length > 0 ? `?${parameters}` : ''}`;
   /** @type {Record<string, string>} */
   const headers = {};

@@ -17,6 +17,7 @@ import { say } from './text/shell.js';
 export const routes = [
   { path: 'overview', load: () => import('./pages/overview.js') },
   { path: 'services', load: () => import('./pages/services.js') },
+  { path: 'services/:name/traffic', load: () => import('./pages/service/traffic.js') },
   { path: 'services/:name/*', load: () => import('./pages/service.js') },
   { path: 'kv/*', load: () => import('./pages/kv.js') },
   { path: 'znodes/*', load: () => import('./pages/znodes.js') },

@@ -72,8 +72,11 @@ export default function service(page) {
     heading(page, {
       title: name,
       parents: [{ title: say.title, href: page.link('services') }],
-      actions: permitted(page.may('service', name), 'service:write',
-        h('button', { type: 'button', onclick: () => registerService(page, name) }, icon('plus'), say.registerInstance)),
+      actions: [
+        h('a.button', { href: page.link('services', name, 'traffic') }, say.traffic),
+        permitted(page.may('service', name), 'service:write',
+          h('button', { type: 'button', onclick: () => registerService(page, name) }, icon('plus'), say.registerInstance)),
+      ],
     }),
     loaded(instances, (all) => (all.length > 0
       ? view(all)

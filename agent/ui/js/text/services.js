@@ -23,6 +23,7 @@ export const say = texts({
   }),
 
   // One service
+  traffic: { en: 'Traffic', zh: '流量' },
   searchInstances: { en: 'Search by id, address, node or tag', zh: '按 ID、地址、节点或标签搜索' },
   allInstances: { en: 'All instances', zh: '全部实例' },
   instance: { en: 'Instance', zh: '实例' },
