@@ -40,6 +40,10 @@ pub(crate) enum Work {
     Health {
         services: u64,
     },
+    /// Reads the instances of a random service with `?routed`, for a random user.
+    RoutedHealth,
+    /// Asks for quota for a random user of one service.
+    Quota,
     /// Looks up a random service in DNS.
     Resolve,
     /// Reads the plain value of a key that has the size of a configuration file.
@@ -66,6 +70,8 @@ impl Work {
             Self::Bulk => "txn of 64 puts",
             Self::Churn => "register, deregister",
             Self::Health { .. } => "health read",
+            Self::RoutedHealth => "routed health read",
+            Self::Quota => "ask for quota",
             Self::Resolve => "DNS query",
             Self::GetLarge => "get key of 4 KiB",
             Self::GetFile { .. } => "get file",

@@ -173,6 +173,9 @@ impl Bench<'_> {
         if self.options.has("templates") && self.program.kind == Kind::Muster {
             templates::run(self, table).await?;
         }
+        if self.options.has("traffic") && self.program.kind == Kind::Muster {
+            measurements::traffic::run(self, table).await?;
+        }
         if self.options.has("access") {
             access::run(self, table).await?;
         }

@@ -51,6 +51,7 @@ const SETS: &[&str] = &[
     "dns",
     "containers",
     "templates",
+    "traffic",
     "access",
     "tls",
     "datacenters",

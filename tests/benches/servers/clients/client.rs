@@ -9,6 +9,7 @@ use crate::clients::redis::Redis;
 use crate::clients::target::Target;
 use crate::load::{KEYS, Work};
 use crate::measurements::dns::{self, Resolver};
+use crate::measurements::traffic::USERS;
 use crate::measurements::{appconfig, datacenters};
 use crate::programs::program::Kind;
 use crate::protocols::spring;
@@ -97,6 +98,16 @@ impl Client {
                 asked(http, "GET", &format!("/v1/health/service/{service}?passing"), b"")
                     .await
                     .map(drop)
+            }
+            Work::RoutedHealth => {
+                let (service, user) =
+                    (catalog::service(self.draw() % dns::SIZE.services), key % USERS);
+                let path = format!("/v1/health/service/{service}?routed&label=user:{user}");
+                asked(self.http()?, "GET", &path, b"").await.map(drop)
+            }
+            Work::Quota => {
+                let path = format!("/v1/traffic/quota/svc-0?label=user:{}", key % USERS);
+                asked(self.http()?, "PUT", &path, b"").await.map(drop)
             }
             Work::GetLarge => {
                 let path = format!("/v1/kv/{}?raw", appconfig::key(key % appconfig::FEW_FILES));

@@ -15,3 +15,4 @@ pub(crate) mod large_catalog;
 pub(crate) mod park;
 pub(crate) mod proxies;
 pub(crate) mod templates;
+pub(crate) mod traffic;
