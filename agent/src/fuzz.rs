@@ -51,6 +51,19 @@ pub fn txn_body(bytes: &[u8]) {
     assert!(!of_keys || length <= bytes.len() * 3 + 16, "{length} from {}", bytes.len());
 }
 
+/// Parses traffic rules and a report about calls. What is written of either must mean the same.
+pub fn traffic_rules(bytes: &[u8]) {
+    use cluster::traffic::{CallReport, document};
+    let Ok(body) = api::input::first_value(bytes) else { return };
+    if let Ok(rules) = document::parse("web", &body) {
+        assert_eq!(document::parse("web", &document::to_json(&rules)), Ok(rules));
+    }
+    if let Ok(report) = CallReport::from_json(&body) {
+        let again = CallReport::from_json(&report.to_json()).expect("readable");
+        assert_eq!(CallReport { duration: report.duration, ..again }, report);
+    }
+}
+
 /// Parses a configuration file in HCL. An error must name a line of the file.
 pub fn hcl(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
@@ -155,6 +168,24 @@ mod tests {
         ) {
             super::acl_rules(format!("{rules}\0{name}").as_bytes());
             super::acl_rules(format!("{}\0{name}", blocks.concat()).as_bytes());
+        }
+
+        #[test]
+        fn no_traffic_rules_panic(
+            value in body(),
+            field in "Name|When|To|Rate|Period|Per|Levels|MinHealthy|ErrorRate|Pause|Duration|Count",
+        ) {
+            for (part, mut valid) in [
+                ("Routes", json!({"Name": "r", "To": {"Meta": {"a": "b"}}})),
+                ("Limits", json!({"Name": "l", "Rate": 1})),
+                ("Nearby", json!({})),
+                ("Breaker", json!({})),
+                ("", json!({"Address": "a", "Port": 1, "OK": true})),
+            ] {
+                valid[&field] = value.clone();
+                let whole = if part.is_empty() { valid } else { json!({part: valid}) };
+                super::traffic_rules(whole.to_string().as_bytes());
+            }
         }
 
         #[test]

@@ -32,6 +32,7 @@ mod shell;
 mod template;
 mod tls;
 mod top;
+mod traffic;
 mod watch;
 
 use serde_json::Value;

@@ -48,4 +48,5 @@ mod streams;
 mod survive;
 mod templates;
 mod tls;
+mod traffic;
 mod watchers;

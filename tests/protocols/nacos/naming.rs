@@ -155,3 +155,35 @@ fn a_client_whose_instances_are_gone_is_made_to_register_again() {
     agent.put("/v1/catalog/deregister", r#"{"Node": "external-10-0-0-1"}"#);
     client.wait_for_end();
 }
+
+#[test]
+fn traffic_rules_follow_the_labels_of_each_connection() {
+    let agent = DevAgent::start(PORT);
+    let (client, http) = (JavaClient::of(&agent), HttpClient::of(&agent));
+    let tester = JavaClient::with_labels(&agent, json!({"module": "naming", "app_user": "ann"}));
+    let batch = [("10.0.0.1", "1"), ("10.0.0.2", "2")]
+        .map(|(ip, version)| with(instance(ip), json!({"metadata": {"version": version}})));
+    let request = naming("web", json!({"type": "batchRegisterInstance", "instances": batch}));
+    client.ok("BatchInstanceRequest", "BatchInstanceResponse", request);
+    for subscriber in [&client, &tester] {
+        subscriber.subscribe("web", "");
+        subscriber.wait_for_hosts("10.0.0.1 10.0.0.2");
+    }
+    let to = |version: &str| json!([{"Meta": {"version": version}}]);
+    let testers = json!({"Name": "testers", "When": {"user": "ann"}, "To": to("2")});
+    let rules =
+        json!({"Routes": [testers, {"Name": "rest", "To": to("1")}], "Breaker": {"Pause": "1h"}});
+    agent.put("/v1/traffic/rules/web", rules.to_string());
+    assert_eq!(tester.wait_for_hosts("10.0.0.2")["hosts"][0]["weight"], 100.0);
+    client.wait_for_hosts("10.0.0.1");
+    http.wait_for_hosts("serviceName=web", "10.0.0.1");
+    let response =
+        tester.ok("ServiceQueryRequest", "QueryServiceResponse", naming("web", json!({})));
+    assert_eq!(hosts(&response["serviceInfo"]), "10.0.0.2");
+
+    let report = r#"{"Address": "10.0.0.2", "Port": 80, "OK": false, "Count": 10}"#;
+    assert_eq!(agent.http("PUT", "/v1/traffic/report/web", report).status, 204);
+    tester.wait_for_hosts("10.0.0.1");
+    assert_eq!(agent.http("DELETE", "/v1/traffic/rules/web", "").status, 200);
+    assert_eq!(tester.wait_for_hosts("10.0.0.1 10.0.0.2")["hosts"][0]["weight"], 1.0);
+}
