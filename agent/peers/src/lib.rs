@@ -21,6 +21,8 @@
 
 mod core;
 mod evidence;
+#[cfg(any(test, fuzzing))]
+pub mod fuzz;
 mod handle;
 mod mode;
 mod offer;
@@ -28,6 +30,10 @@ pub mod planted;
 mod report;
 mod roles;
 mod roster;
+#[cfg(any(test, fuzzing, feature = "sim"))]
+pub mod sim;
+#[cfg(test)]
+mod tests;
 mod topic;
 mod wire;
 

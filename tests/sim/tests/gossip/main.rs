@@ -3,7 +3,8 @@
 //!
 //! The tests check how soon dead members are detected, and that running members are not marked as
 //! failed. They also check joining and the recovery from partitions, and measure the traffic. The
-//! module `datacenters` tests several LAN pools that a WAN pool connects.
+//! module `datacenters` tests several LAN pools that a WAN pool connects. The module `peers`
+//! tests discovery while no server can be reached.
 
 mod calm;
 mod datacenters;
@@ -12,6 +13,7 @@ mod determinism;
 mod federation;
 mod healing;
 mod joining;
+mod peers;
 mod planted;
 mod sealed;
 mod traffic;

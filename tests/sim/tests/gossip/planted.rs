@@ -18,7 +18,7 @@ fn find(bug: Bug, scenario: fn(u64)) {
 }
 
 /// Like [`find`], for a bug of any crate. `plant` selects the bug.
-fn find_with<B: Copy + Debug>(plant: fn(Option<B>), bug: B, scenario: fn(u64)) {
+pub(crate) fn find_with<B: Copy + Debug>(plant: fn(Option<B>), bug: B, scenario: fn(u64)) {
     for seed in 1..=RUNS_MAX {
         plant(Some(bug));
         let run = catch_unwind(|| scenario(seed));

@@ -1,0 +1,154 @@
+//! What a report does to the last known rows.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use model::LogIndex;
+use model::catalog::overview::FullNode;
+use model::instance::names::node_name;
+use model::row::{
+    ClientKindV1, InstanceDetailsV1, InstanceKeyV1, InstanceStatusV1, InstanceWeightV1, NameMap,
+    NodeV1, ServiceV1,
+};
+use model::rpc::Instance;
+
+use super::*;
+use crate::{ClientOffer, RemovedInstance};
+
+/// Returns an instance of `web` that a client of Nacos has registered.
+pub(super) fn client_instance(id: &str, port: u16, updated_ms: u64) -> CatalogInstance {
+    let address = Name::from("192.0.2.1");
+    let key = InstanceKeyV1 { node: node_name(&address), id: id.into() };
+    let node = NodeV1 { name: key.node.clone(), address: address.clone(), ..NodeV1::default() };
+    let (name, id) = (Name::from("web"), key.id.clone());
+    let service =
+        ServiceV1 { node: key.node.clone(), id, name, address, port, ..Default::default() };
+    let details = InstanceDetailsV1 {
+        key,
+        service: "web".into(),
+        kind: ClientKindV1::Nacos,
+        lease: None,
+        status: InstanceStatusV1::Up,
+        weight: InstanceWeightV1::ONE,
+        metadata: NameMap::new(),
+        record: Bytes::new(),
+        version: 0,
+        overrides: None,
+        registered_ms: 0,
+        updated_ms,
+        create_index: LogIndex::ZERO,
+        modify_index: LogIndex::ZERO,
+    };
+    let rows = Instance { node: Arc::new(node), service: Arc::new(service), checks: Vec::new() };
+    CatalogInstance { rows, details: Some(Arc::new(details)) }
+}
+
+/// Lets an agent offer instances of clients, and the removal of others.
+pub(super) fn offer(
+    network: &mut Network,
+    agent: usize,
+    instances: &[CatalogInstance],
+    removed: &[(&str, u64)],
+) {
+    let removal = |(id, removed_ms): &(&str, u64)| RemovedInstance {
+        key: client_instance(id, 0, 0).key(),
+        service: "web".into(),
+        removed_ms: *removed_ms,
+    };
+    let removed = removed.iter().map(removal).collect();
+    let offer = ClientOffer { instances: instances.to_vec(), removed };
+    network.core(agent).set_clients(&DEFAULT_NAMESPACE.into(), "web", offer);
+}
+
+#[test]
+fn rows_that_have_not_changed_keep_their_indexes_and_outputs() {
+    let mut network = clients(4, false);
+    let mut known = [client_instance("external", 80, 0), register(&mut network, 1, "a")];
+    let rows = &mut known[1].rows;
+    Arc::make_mut(&mut rows.service).modify_index = LogIndex(7);
+    Arc::make_mut(&mut rows.node).modify_index = LogIndex(8);
+    Arc::make_mut(&mut rows.checks[1]).output = "an earlier output".into();
+    begin_outage(&mut network);
+    assert_eq!(merged(&mut network, &known, SECOND * 2), known);
+
+    // A new output alone is not worth a message.
+    let before = network.traffic(1);
+    Arc::make_mut(&mut network.services(1)[0].checks[0]).output = "12:00 ok".into();
+    network.run(SECOND);
+    assert_eq!(network.traffic(1), before);
+    Arc::make_mut(&mut network.services(1)[0].checks[0]).status = Status::Critical;
+    assert_eq!(answer(&mut network, &known, SECOND), "external");
+}
+
+#[test]
+fn failed_nodes_become_critical_and_nodes_that_left_are_removed() {
+    let mut network = clients(6, false);
+    let known = [register(&mut network, 1, "failed"), register(&mut network, 2, "left")];
+    network.stop(1, false);
+    network.stop(2, true);
+    begin_outage(&mut network);
+    let found = merged(&mut network, &known, SECOND * 5);
+    let [only] = &found[..] else { panic!("{found:?}") };
+    assert_eq!((&*only.rows.service.id, only.is_healthy()), ("failed", false));
+}
+
+#[test]
+fn a_live_owner_corrects_what_the_servers_say_about_its_node() {
+    let mut network = clients(4, false);
+    register(&mut network, 1, "a");
+    let local = local_service(1, "web", "a", Status::Passing);
+    let known = [catalog_row(&node_row(1), &local, Status::Critical)];
+    begin_outage(&mut network);
+    assert_eq!(answer(&mut network, &known, SECOND * 2), "a");
+}
+
+#[test]
+fn a_proxy_is_found_under_the_name_of_its_destination() {
+    let mut network = clients(4, false);
+    let mut proxy = local_service(1, "web-proxy", "proxy", Status::Passing);
+    let row = Arc::make_mut(&mut proxy.service);
+    row.kind = "connect-proxy".into();
+    row.proxy_json = Some(r#"{"DestinationServiceName":"web"}"#.into());
+    network.services(1).push(proxy);
+    begin_outage(&mut network);
+    assert_eq!(answer(&mut network, &[], SECOND * 2), "proxy");
+}
+
+#[test]
+fn the_latest_change_of_a_client_counts_on_whichever_agent_it_was_made() {
+    let mut network = clients(6, false);
+    let known = [client_instance("gone", 80, 10), client_instance("newer", 80, 50)];
+    begin_outage(&mut network);
+    let moved = [client_instance("moved", 81, 20), client_instance("moved", 82, 30)];
+    offer(&mut network, 1, &[moved[0].clone(), client_instance("new", 80, 20)], &[("gone", 20)]);
+    offer(&mut network, 2, &moved[1..], &[("newer", 40)]);
+    let found = merged(&mut network, &known, SECOND * 2);
+    assert_eq!(healthy(&found), names(&["moved", "new", "newer"]));
+    assert_eq!(found[0].port(), 82);
+
+    // The clients of a dead agent have time to move, and its removals stay.
+    network.stop(1, false);
+    assert_eq!(answer(&mut network, &known, SECOND * 40), "moved new newer");
+    assert_eq!(answer(&mut network, &known, SECOND * 15), "moved newer");
+}
+
+#[test]
+fn a_node_tells_its_own_services_and_checks() {
+    let mut network = clients(4, false);
+    let old = register(&mut network, 1, "old").rows;
+    let known = FullNode { node: old.node, services: vec![old.service], checks: old.checks };
+    *network.services(1) = vec![local_service(1, "db", "new", Status::Warning)];
+    begin_outage(&mut network);
+    let subject = Subject::node(&known.node.name.to_uppercase());
+    network.core(0).watch(&subject);
+    network.run(SECOND);
+    let report = network.report(0, &subject, &[]);
+    assert!(report.is_complete);
+    for known in [Some(&known), None] {
+        let node = report.merge_node(known).expect("a member");
+        assert_eq!(node.node, node_row(1));
+        assert_eq!(node.services.iter().map(|it| &*it.id).collect::<Vec<_>>(), ["new"]);
+        let checks: Vec<_> = node.checks.iter().map(|it| (&*it.id, it.status)).collect();
+        assert_eq!(checks, [("serfHealth", Status::Passing), ("service:new", Status::Warning)]);
+    }
+}
