@@ -6,7 +6,7 @@ use std::hash::{Hash, Hasher};
 use serde::{Deserialize, Serialize};
 
 use crate::id::{Name, QueryId};
-use crate::row::{PreparedQueryV1, QueryServiceV1};
+use crate::row::{NameMap, PreparedQueryV1, QueryServiceV1, Status};
 use crate::rpc::Instance;
 use crate::text::duration::GoDuration;
 
@@ -78,6 +78,56 @@ impl Hash for RemoteExecution {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.service.service.hash(state);
     }
+}
+
+impl QueryServiceV1 {
+    /// Whether the query accepts the status of all checks of an instance.
+    pub fn is_healthy(&self, instance: &Instance) -> bool {
+        instance.checks.iter().all(|check| match check.status {
+            Status::Passing => true,
+            Status::Warning if !self.only_passing => true,
+            _ => self.ignore_check_ids.iter().flatten().any(|id| *id == check.id),
+        })
+    }
+}
+
+/// Selects instances by the tags and the metadata of services that a prepared query names.
+pub struct InstanceSelector<'a> {
+    /// The tags that an instance must have, in lower case.
+    required: Vec<String>,
+    /// The tags that it must not have, in lower case.
+    forbidden: Vec<String>,
+    meta: Option<&'a NameMap>,
+}
+
+impl<'a> InstanceSelector<'a> {
+    /// Prepares the conditions of a query.
+    pub fn new(wanted: &'a QueryServiceV1) -> Self {
+        let lower = wanted.tags.iter().flatten().map(|tag| tag.to_lowercase());
+        let (forbidden, required) = lower.partition::<Vec<_>, _>(|tag| tag.starts_with('!'));
+        let forbidden = forbidden.iter().map(|tag| tag[1..].to_owned()).collect();
+        Self { required, forbidden, meta: wanted.service_meta.as_ref() }
+    }
+
+    /// Whether an instance meets the conditions.
+    pub fn matches(&self, instance: &Instance) -> bool {
+        has_meta(instance.service.meta.as_ref(), self.meta) && self.fits(&instance.service.tags)
+    }
+
+    fn fits(&self, tags: &[Name]) -> bool {
+        if self.required.is_empty() && self.forbidden.is_empty() {
+            return true;
+        }
+        let tags: Vec<String> = tags.iter().map(|tag| tag.to_lowercase()).collect();
+        self.required.iter().all(|tag| tags.contains(tag))
+            && !self.forbidden.iter().any(|tag| tags.contains(tag))
+    }
+}
+
+/// Whether metadata contains all `wanted` pairs.
+pub fn has_meta(meta: Option<&NameMap>, wanted: Option<&NameMap>) -> bool {
+    let has = |(key, value)| meta.and_then(|meta| meta.get(key)) == Some(value);
+    wanted.into_iter().flatten().all(has)
 }
 
 /// Result of running a prepared query.

@@ -10,7 +10,6 @@ use model::rpc::{Body, Op, Reply, Request, RpcError};
 use rt::Clock;
 use tokio::time::Instant;
 
-use super::select;
 use crate::datacenters::{Datacenters, OVERTIME};
 
 /// An attempt may take this much longer than the hold time of its request. Responses may arrive up
@@ -88,7 +87,7 @@ pub(super) async fn run(
         match asked.unwrap_or_else(|_| Err(RpcError::Broken("no reply in time".to_owned()))) {
             Ok(Reply { body: Body::PreparedQueryOutcome(found), meta }) => {
                 filtered |= meta.filtered;
-                let is_healthy = |instance| select::is_healthy(&remote.service, instance);
+                let is_healthy = |instance| remote.service.is_healthy(instance);
                 let some_healthy = found.instances.iter().any(is_healthy);
                 if some_healthy || outcome.instances.is_empty() {
                     *outcome = QueryOutcome { failovers: outcome.failovers, ..*found };

@@ -134,7 +134,7 @@ impl QueryRunner<'_> {
         if let Some(to) = select::source(&self.state, &request, execution, near, self.datacenter) {
             select::sort(&self.state, &request.namespace, &to, &mut outcome.instances);
         }
-        let is_healthy = |instance| select::is_healthy(&service, instance);
+        let is_healthy = |instance| service.is_healthy(instance);
         let some_healthy = outcome.instances.iter().any(is_healthy);
         outcome.instances.truncate(limit(execution.limit));
         if !some_healthy {
@@ -167,7 +167,7 @@ impl QueryRunner<'_> {
             _ => Vec::new(),
         };
         self.rng.shuffle(&mut instances);
-        let protected = !instances.iter().all(|instance| select::is_healthy(service, instance));
+        let protected = !instances.iter().all(|instance| service.is_healthy(instance));
         let outcome = QueryOutcome {
             service: Name::clone(&service.service),
             instances,

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use model::catalog::protection::{Protection, Threshold};
 use model::gossip::coordinate::distance;
-use model::query::{NEAR_AGENT, NEAR_CLIENT, QueryExecution};
-use model::row::{CheckV1, NameMap, QueryServiceV1, Status};
+use model::query::{InstanceSelector, NEAR_AGENT, NEAR_CLIENT, QueryExecution};
+use model::row::{NameMap, QueryServiceV1};
 use model::rpc::{AddressOwner, Body, Instance, Op};
 use model::{Name, rpc};
 use state::State;
@@ -43,7 +43,7 @@ pub(super) fn instances(
     let node_meta = wanted.node_meta.clone().unwrap_or_default();
     let is_whole = node_meta.is_empty();
     let found = on_nodes(node_meta);
-    let healthy = |instance: &Instance| is_healthy(wanted, instance);
+    let healthy = |instance: &Instance| wanted.is_healthy(instance);
     // Whether too few instances are healthy is decided for the whole service, and not only for the
     // instances on the selected nodes.
     let protection = if is_whole || !Protection::is_possible(&found, default, healthy) {
@@ -51,58 +51,14 @@ pub(super) fn instances(
     } else {
         Protection::decide(&on_nodes(NameMap::new()), default, healthy)
     };
-    let tags = Tags::new(wanted.tags.as_deref().unwrap_or_default());
+    let selector = InstanceSelector::new(wanted);
     let is_wanted = |instance: &Instance| {
-        protection.admits(instance, healthy(instance))
-            && has_meta(instance.service.meta.as_ref(), wanted.service_meta.as_ref())
-            && tags.fit(&instance.service.tags)
+        protection.admits(instance, healthy(instance)) && selector.matches(instance)
     };
     if found.iter().all(is_wanted) {
         return found;
     }
     found.iter().filter(|instance| is_wanted(instance)).cloned().collect()
-}
-
-/// Returns whether the query accepts the status of all checks of an instance.
-pub(super) fn is_healthy(wanted: &QueryServiceV1, instance: &Instance) -> bool {
-    instance.checks.iter().all(|check| counts_as_healthy(wanted, check))
-}
-
-fn counts_as_healthy(wanted: &QueryServiceV1, check: &CheckV1) -> bool {
-    match check.status {
-        Status::Passing => true,
-        Status::Warning if !wanted.only_passing => true,
-        _ => wanted.ignore_check_ids.iter().flatten().any(|id| *id == check.id),
-    }
-}
-
-fn has_meta(meta: Option<&NameMap>, wanted: Option<&NameMap>) -> bool {
-    let has = |(key, value)| meta.and_then(|meta| meta.get(key)) == Some(value);
-    wanted.into_iter().flatten().all(has)
-}
-
-/// Tags that an instance must have, and tags that it must not have, in lower case.
-struct Tags {
-    required: Vec<String>,
-    forbidden: Vec<String>,
-}
-
-impl Tags {
-    fn new(tags: &[Name]) -> Self {
-        let lower = tags.iter().map(|tag| tag.to_lowercase());
-        let (forbidden, required) = lower.partition::<Vec<_>, _>(|tag| tag.starts_with('!'));
-        let forbidden = forbidden.iter().map(|tag| tag[1..].to_owned()).collect();
-        Self { required, forbidden }
-    }
-
-    fn fit(&self, tags: &[Name]) -> bool {
-        if self.required.is_empty() && self.forbidden.is_empty() {
-            return true;
-        }
-        let tags: Vec<String> = tags.iter().map(|tag| tag.to_lowercase()).collect();
-        self.required.iter().all(|tag| tags.contains(tag))
-            && !self.forbidden.iter().any(|tag| tags.contains(tag))
-    }
 }
 
 /// Returns the node from which the distances of the results are measured. Returns `None` if there
