@@ -9,7 +9,8 @@ use cluster::acl::{Authorizer, TokenStore};
 use cluster::appconfig::FileFollower;
 use cluster::feed::ChangeFeed;
 use cluster::last_known::{LastKnown, OutagePolicy};
-use cluster::leases::{InstanceWriter, LeaseKeeper};
+use cluster::leases::{InstanceRegistrar, InstanceWriter, LeaseKeeper};
+use cluster::merge::PeerSource;
 use cluster::traffic::Traffic;
 use cluster::view::{PermissionWatch, View};
 use cluster::{Cluster, LimitedBackend};
@@ -153,7 +154,7 @@ pub async fn start(
         clock: clock.clone(),
         rng: rng.clone(),
     };
-    let _peers = peer_driver::start(&config, peer_sources, tasks);
+    let peers = peer_driver::start(&config, peer_sources, tasks);
     let policy = OutagePolicy::start(
         &config.cluster(),
         Arc::clone(&backend),
@@ -165,10 +166,14 @@ pub async fn start(
     let asked = Arc::clone(&for_clients);
     let permissions = PermissionWatch::new(&config.cluster(), Arc::clone(&backend), tasks);
     let view = View::with_policy(policy, permissions, asked, clock.clone(), rng.clone(), tasks);
+    let (protection_threshold, threshold) = watch::channel(config.reloadable.protection_threshold);
+    if let Some(peers) = peers {
+        let (datacenter, authorizer) = (config.datacenter.as_str().into(), Arc::clone(&authorizer));
+        view.use_peers(PeerSource::start(peers, datacenter, authorizer, threshold.clone(), tasks));
+    }
     let traffic = Traffic::new(&config.cluster(), &view, Arc::clone(&backend), &clock, &rng, tasks);
     traffic.set_node_labels(&config.reloadable.node_meta);
     let (dns, dns_settings) = watch::channel(Arc::new(config.reloadable.dns.clone()));
-    let (protection_threshold, threshold) = watch::channel(config.reloadable.protection_threshold);
     let dns_sources = dns::Sources {
         zone: dns::Zone {
             domain: config.domain.clone(),
@@ -217,7 +222,10 @@ pub async fn start(
         feed: ChangeFeed::new(Arc::clone(&for_clients), rng.clone(), tasks),
         recent_writes: servers.recent_writes(),
         traffic: Arc::clone(&traffic),
-        instances: InstanceWriter::new(Arc::clone(&leases)),
+        instances: InstanceRegistrar::new(
+            InstanceWriter::new(Arc::clone(&leases)),
+            view.peers().cloned(),
+        ),
         leases,
     };
     let context = ApiContext {

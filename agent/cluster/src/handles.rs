@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use crate::acl::Authorizer;
 use crate::appconfig::FileFollower;
 use crate::feed::ChangeFeed;
-use crate::leases::{InstanceWriter, LeaseKeeper};
+use crate::leases::{InstanceRegistrar, LeaseKeeper};
 use crate::recent_writes::RecentWrites;
 use crate::traffic::Traffic;
 use crate::view::{View, ViewAnswer, ViewError, ViewQuery};
@@ -38,7 +38,7 @@ pub struct Cluster {
     /// Applies traffic rules.
     pub traffic: Arc<Traffic>,
     /// Registers, changes and removes instances.
-    pub instances: Arc<InstanceWriter>,
+    pub instances: Arc<InstanceRegistrar>,
 }
 
 impl Cluster {

@@ -9,6 +9,7 @@
 //! | `handles` | [`Cluster`]: the other parts together, as protocol adapters get them |
 //! | [`view`] | a cache of reads that follows changes; equal reads share one entry |
 //! | [`last_known`] | the last answers of the servers, for the time in which none can be reached |
+//! | [`merge`] | corrects these answers with what other agents say |
 //! | [`appconfig`] | follows configuration files for clients, and reports these clients to the leader |
 //! | [`feed`] | delivers every change of keys or of the catalog to subscribers |
 //! | [`leases`] | renews client leases and registers instances, in batches |
@@ -28,6 +29,7 @@ pub mod feed;
 mod handles;
 pub mod last_known;
 pub mod leases;
+pub mod merge;
 mod recent_writes;
 pub mod record;
 mod rpc_limits;

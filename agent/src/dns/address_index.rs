@@ -39,7 +39,7 @@ impl Index {
     /// Returns the owner of an address, in the same form as the answer of a newer server.
     fn answer(&self, address: IpAddr) -> Arc<ViewAnswer> {
         let body = Body::AddressOwner(self.owners.get(&address.to_canonical()).cloned());
-        Arc::new(ViewAnswer { reply: Reply { meta: self.meta, body } })
+        Arc::new(ViewAnswer::of_servers(Reply { meta: self.meta, body }))
     }
 }
 

@@ -256,8 +256,9 @@ impl TestClient {
             }
             for question in missing.questions {
                 let reply = self.catalog.answer(&question);
-                let result =
-                    reply.map(|reply| Arc::new(ViewAnswer { reply })).map_err(ViewError::Rpc);
+                let result = reply
+                    .map(|reply| Arc::new(ViewAnswer::of_servers(reply)))
+                    .map_err(ViewError::Rpc);
                 row_cache.insert(question, result);
             }
         };

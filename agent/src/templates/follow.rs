@@ -29,6 +29,9 @@ const POLL_PAUSE: Duration = Duration::from_secs(15);
 const RETRY_MIN: Duration = Duration::from_millis(100);
 const RETRY_MAX: Duration = Duration::from_secs(5);
 
+/// Longest pause in an outage. Such a retry reaches no server, and peers may have the answer soon.
+const OUTAGE_RETRY_MAX: Duration = Duration::from_secs(1);
+
 /// Receives each answer, whether it has changed or not.
 type Report<'a> = &'a (dyn Fn(Answer) + Sync);
 
@@ -75,7 +78,8 @@ impl ReadFollower {
                 _ => Answer::Unavailable(error.to_string()),
             });
             sleep(pause).await;
-            pause = (pause * 2).min(RETRY_MAX);
+            let longest = if error == ViewError::Outage { OUTAGE_RETRY_MAX } else { RETRY_MAX };
+            pause = (pause * 2).min(longest);
         }
     }
 

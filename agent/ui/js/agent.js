@@ -12,5 +12,7 @@ export const agent = {
   hasAcl: acl === 'on',
   /** Whether the agent answers from its last known data while no server can be reached. */
   hasLastKnown: lastKnown !== 'off',
+  /** Whether it also asks other agents in that time. */
+  usesPeers: lastKnown === 'peers',
   version,
 };

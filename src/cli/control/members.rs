@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use model::text::regexp;
 use regex::Regex;
+use reqwest::{Method, StatusCode};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::cli::client::Agent;
+use crate::cli::client::{Agent, parse};
 use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::cli::console::out;
 use crate::cli::session::{FORMAT, wants_json};
@@ -208,7 +209,20 @@ fn run(given: &ParsedArgs) -> CommandResult {
     if let Some(filter) = given.get("filter") {
         query.push(("filter", filter));
     }
-    let Some(mut members) = agent.get::<Option<Vec<Member>>>(MEMBERS, &query)? else {
+    let response = agent.call(Method::GET, MEMBERS, &query, None)?;
+    if response.status != StatusCode::OK {
+        return Err(response.refusal().into());
+    }
+    match response.header("X-Muster-Discovery") {
+        Some("peers") => out::error(
+            "warning: no server with a leader can be reached; agents tell each other about services",
+        ),
+        Some("returning") => out::error(
+            "note: the servers are back; agents still correct their answers until the catalog is current",
+        ),
+        _ => {}
+    }
+    let Some(mut members) = parse::<Option<Vec<Member>>>(&response.body)? else {
         if given.is("wan") {
             out::error("only servers know the members of the WAN pool; ask one with -http-addr");
         }

@@ -17,7 +17,7 @@ use crate::appconfig::FileFollower;
 use crate::feed::ChangeFeed;
 use crate::handles::Cluster;
 use crate::last_known::{FILE, OutagePolicy};
-use crate::leases::{InstanceWriter, LeaseKeeper};
+use crate::leases::{InstanceRegistrar, InstanceWriter, LeaseKeeper};
 use crate::settings::{AclSettings, ClusterSettings, LastKnownSettings};
 use crate::traffic::Traffic;
 use crate::view::View;
@@ -65,7 +65,7 @@ pub fn cluster(backend: Arc<dyn Backend>, tasks: &Tasks) -> Cluster {
     let view = View::new(servers(), clock.clone(), Rng::from_seed(1), tasks);
     let files = FileFollower::start(&config, Arc::clone(&view), servers(), tokens, clock, tasks);
     let leases = LeaseKeeper::new(Arc::clone(&backend), Clock::system(), tasks);
-    let instances = InstanceWriter::new(Arc::clone(&leases));
+    let instances = InstanceRegistrar::new(InstanceWriter::new(Arc::clone(&leases)), None);
     let feed = ChangeFeed::new(servers(), Rng::from_seed(2), tasks);
     Cluster {
         traffic: traffic(&view, servers(), tasks),

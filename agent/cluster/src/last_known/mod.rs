@@ -43,6 +43,7 @@ use model::appconfig::{AppRead, AppReply, ContentBody, ReleaseSelector};
 use model::backend::Backend;
 use model::connect::ConnectReply;
 use model::gossip::members::Membership;
+use model::row::SecretV1;
 use model::rpc::{Body, Consistency, Meta, Op, Reply, RpcError, RpcResult};
 use model::{LogIndex, Name};
 use rt::{Clock, Tasks};
@@ -272,8 +273,11 @@ impl LastKnown {
             ..AnswerInfo::default()
         };
         // Copy the rows before taking the lock, because there may be thousands.
-        let body = Arc::new(reply.body.clone());
-        self.answers(read.share()).put(read, info, body);
+        let mut body = reply.body.clone();
+        if let Body::PreparedQueries(queries) = &mut body {
+            queries.iter_mut().for_each(|query| Arc::make_mut(query).token = SecretV1::default());
+        }
+        self.answers(read.share()).put(read, info, Arc::new(body));
         self.unsaved.notify_one();
     }
 
@@ -507,6 +511,7 @@ fn rows(body: &Body) -> Option<usize> {
         Body::TrafficRules(rows) => rows.len(),
         Body::Checks(rows) => rows.len(),
         Body::Names(rows) => rows.len(),
+        Body::PreparedQueries(rows) => rows.len(),
         Body::ConfigEntries(rows) => rows.iter().map(|row| rows_of(row.json.0.len())).sum(),
         Body::Node(found) => found.as_ref().map_or(0, |(_, services)| 1 + services.len()),
         Body::FullNodes(nodes) => nodes.iter().map(|node| 1 + node.services.len()).sum(),
@@ -542,5 +547,5 @@ fn rows_of(bytes: usize) -> usize {
 
 /// Whether the index of an answer tells if its rows have changed.
 fn has_index(body: &Body) -> bool {
-    !matches!(body, Body::Names(_) | Body::PreparedQueryOutcome(_))
+    !matches!(body, Body::Names(_) | Body::PreparedQueryOutcome(_) | Body::PreparedQueries(_))
 }

@@ -32,6 +32,7 @@ impl Share {
             Op::KvGet { .. } | Op::KvList { .. } | Op::KvKeys { .. } => Some(Self::Configuration),
             Op::AppConfig(_) => content_read(op).map(|_| Self::Configuration),
             Op::Connect(op) => op.is_kept().then_some(Self::Configuration),
+            Op::PreparedQueryExplain { .. } => Some(Self::Discovery),
             op => op.properties().is_discovery.then_some(Self::Discovery),
         }
     }

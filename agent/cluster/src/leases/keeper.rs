@@ -1,6 +1,7 @@
 //! Renews client leases at the leader.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -38,7 +39,9 @@ type WaitingRenewal = (u64, oneshot::Sender<Result<Renewal, RpcError>>);
 pub struct LeaseKeeper {
     pub(super) backend: Arc<dyn Backend>,
     pub(super) tasks: Tasks,
-    clock: Clock,
+    pub(super) clock: Clock,
+    /// Whether this agent has accepted registrations that the leader does not have yet.
+    pub(super) has_unwritten: AtomicBool,
     started: Instant,
     confirmed: Mutex<ScopeQueues<WaitingRenewal>>,
     /// The leases to renew in the background. Each scope in this map has a task.
@@ -71,6 +74,7 @@ impl LeaseKeeper {
             tasks: tasks.clone(),
             started: clock.now(),
             clock,
+            has_unwritten: AtomicBool::new(false),
             confirmed: Mutex::default(),
             background: Mutex::default(),
             lost: Mutex::default(),
@@ -128,11 +132,13 @@ impl LeaseKeeper {
                 loop {
                     keeper.clock.sleep_until(keeper.aligned(pause)).await;
                     let token = Name::clone(&rt::lock(&current));
+                    let is_early = keeper.has_unwritten.load(Ordering::Relaxed);
                     let answer = keeper.renew(&ClientScope { token, ..scope.clone() }, id).await;
                     pause = ttl / 3;
                     match answer.map(|renewal| renewal.result) {
                         Ok(RenewalResult::Renewed(_)) => {}
                         Err(error) if is_outage(&error) => pause = RETRY_PAUSE,
+                        Ok(_) | Err(_) if is_early => pause = RETRY_PAUSE,
                         Ok(_) | Err(_) => report.send_replace(()),
                     }
                 }

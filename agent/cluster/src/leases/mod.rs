@@ -8,10 +8,14 @@
 //! |---|---|
 //! | `keeper` | renewals: confirmed, in the background, or for as long as a connection is open |
 //! | `writer` | registrations and other changes of instances |
+//! | `registrar` | accepts them while there is no leader, and writes them later |
+//! | `provisional` | the changes that were accepted in this way |
 //! | `queues` | the queues |
 
 mod keeper;
+mod provisional;
 mod queues;
+mod registrar;
 #[cfg(test)]
 mod tests;
 mod writer;
@@ -21,6 +25,8 @@ use model::row::ClientKindV1;
 use model::rpc::{ClientProtocol, Op, Request};
 
 pub use self::keeper::{HeldLease, LeaseKeeper, Renewal};
+pub use self::provisional::ChangeTarget;
+pub use self::registrar::InstanceRegistrar;
 pub use self::writer::InstanceWriter;
 
 /// The properties that requests must have in common to be sent together.

@@ -25,7 +25,7 @@ const LEASE_END_BYTES: usize = BATCH_BYTES / 32;
 
 /// Changes instances for the clients of this agent.
 pub struct InstanceWriter {
-    keeper: Arc<LeaseKeeper>,
+    pub(super) keeper: Arc<LeaseKeeper>,
     queues: Mutex<ScopeQueues<QueuedChange>>,
 }
 

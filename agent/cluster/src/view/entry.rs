@@ -1,8 +1,8 @@
 //! An entry of the agent's read cache: a question (a read request to the servers) with its latest
 //! answer.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use model::LogIndex;
@@ -12,6 +12,8 @@ use tokio_util::sync::CancellationToken;
 use super::size::ENTRY_BYTES;
 use super::table::EntryTable;
 use super::{ViewAnswer, ViewError, ViewQuery};
+use crate::acl::Caller;
+use crate::merge::PeerReader;
 
 /// Version of an entry that is no longer updated.
 const ENDED: u64 = u64::MAX;
@@ -23,8 +25,25 @@ const WORKS: u64 = u64::MAX;
 #[derive(Debug, Clone)]
 pub(super) enum State {
     Asking,
+    /// There is no answer, but a peer or a server may still bring one.
+    Unknown,
     Answered(Arc<ViewAnswer>),
     Failed(ViewError),
+}
+
+/// The parts from which the answer of an entry is made during an outage; see `overlay`.
+#[derive(Default)]
+pub(super) struct Overlay {
+    /// The last answer of a server.
+    pub(super) known: Option<Arc<ViewAnswer>>,
+    /// Whether the first read of the entry has ended.
+    pub(super) has_asked: bool,
+    /// `None` once the outage is over.
+    pub(super) reader: Option<PeerReader>,
+    pub(super) caller: Option<Arc<Caller>>,
+    pub(super) has_checked_token: bool,
+    /// Whether known rows may be the first answer although peers have not spoken yet.
+    pub(super) is_impatient: bool,
 }
 
 pub(super) struct CacheEntry {
@@ -52,6 +71,7 @@ pub(super) struct CacheEntry {
     /// lock, because the table keeps the sum over all entries.
     bytes: AtomicUsize,
     state: watch::Sender<State>,
+    overlay: Mutex<Option<Box<Overlay>>>,
     end: CancellationToken,
 }
 
@@ -69,6 +89,7 @@ impl CacheEntry {
             server_age_ms: AtomicU64::new(0),
             bytes: AtomicUsize::new(0),
             state: watch::Sender::new(State::Asking),
+            overlay: Mutex::new(None),
             end: CancellationToken::new(),
         }
     }
@@ -99,6 +120,7 @@ impl CacheEntry {
             match now {
                 State::Answered(answer) if fits(&answer) => return Ok(answer),
                 State::Failed(error) => return Err(error),
+                State::Unknown => return Err(ViewError::Outage),
                 State::Answered(_) | State::Asking => {}
             }
             // Cannot fail, because the sender belongs to this entry.
@@ -151,7 +173,7 @@ impl CacheEntry {
     pub(super) fn answer(&self) -> Option<Arc<ViewAnswer>> {
         match &*self.state.borrow() {
             State::Answered(answer) => Some(Arc::clone(answer)),
-            State::Asking | State::Failed(_) => None,
+            State::Asking | State::Unknown | State::Failed(_) => None,
         }
     }
 
@@ -181,19 +203,34 @@ impl CacheEntry {
         (self.asked_again.load(Ordering::Relaxed), self.used_ms.load(Ordering::Relaxed))
     }
 
-    /// Stores a current answer. The version grows only if the rows have changed.
-    pub(super) fn set(&self, answer: Arc<ViewAnswer>) {
-        self.replace(answer, WORKS);
+    /// Returns the parts of a merged answer; `None` unless there is an outage or was one.
+    pub(super) fn overlay(&self) -> MutexGuard<'_, Option<Box<Overlay>>> {
+        rt::lock(&self.overlay)
     }
 
-    /// Stores the last known answer, because no server can be reached now to give a current one.
-    pub(super) fn restore(&self, answer: Arc<ViewAnswer>, now_ms: u64) {
-        self.replace(answer, now_ms);
+    pub(super) fn has_overlay(&self) -> bool {
+        self.overlay().is_some()
     }
 
-    fn replace(&self, answer: Arc<ViewAnswer>, broken_ms: u64) {
+    /// Records that neither a server nor a peer has rows so far.
+    pub(super) fn set_unknown(&self) {
+        self.state.send_if_modified(|state| {
+            let is_first = matches!(state, State::Asking);
+            if is_first {
+                *state = State::Unknown;
+            }
+            is_first
+        });
+    }
+
+    /// Records that a server has just answered.
+    pub(super) fn set_working(&self) {
+        self.broken_ms.store(WORKS, Ordering::Release);
+    }
+
+    /// Replaces the answer. The version grows only if the rows have changed.
+    pub(super) fn replace(&self, answer: Arc<ViewAnswer>) {
         self.server_age_ms.store(answer.reply.meta.last_contact_ms, Ordering::Release);
-        self.broken_ms.store(broken_ms, Ordering::Release);
         let mut moved = true;
         self.state.send_modify(|state| {
             if let State::Answered(old) = state {

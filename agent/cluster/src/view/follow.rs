@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use model::id::LogIndex;
 use model::rpc::{Consistency, Op, Reply, Request, RpcError};
-use model::wire;
 
 use super::entry::CacheEntry;
+use super::overlay::follow_peers;
 use super::permissions::Recheck;
-use super::size::memory;
+use super::size::measured;
 use super::table::{EntryGuard, EntryTable};
 use super::{IDLE_MAX, ViewAnswer, ViewError};
 use crate::last_known::{AnswerWithOrigin, is_configuration};
@@ -54,7 +54,17 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_secs(5);
 /// Updates the entry. Returns when the entry has ended, when it has been idle for too long, or when
 /// the servers refuse to answer.
 pub(super) async fn follow(guard: &EntryGuard, hold: Duration) {
+    tokio::select! {
+        // In an outage, the overlay must exist before the first rows arrive.
+        biased;
+        error = follow_peers(guard) => guard.entry.fail(error),
+        () = follow_servers(guard, hold) => {}
+    }
+}
+
+async fn follow_servers(guard: &EntryGuard, hold: Duration) {
     let EntryGuard { table, entry } = guard;
+    let hold = entry.has_overlay().then(|| table.hold_in_outage()).flatten().unwrap_or(hold);
     let first = tokio::select! {
         biased;
         () = entry.ended() => return,
@@ -65,10 +75,17 @@ pub(super) async fn follow(guard: &EntryGuard, hold: Duration) {
     let mut index = match first {
         Ok(AnswerWithOrigin::Servers(reply)) => keep(guard, LogIndex::ZERO, reply).0,
         Ok(AnswerWithOrigin::LastKnown(reply)) => {
-            let (answer, _, memory) = measured(reply);
-            entry.restore(answer, table.now_ms());
+            let (_, memory) = measured(&reply.body);
+            entry.set_broken(table.now_ms());
+            entry.offer(table, Some(Arc::new(ViewAnswer::of_servers(reply))));
             guard.resize(memory);
             // The next read does not wait for a change, because the answer may be outdated.
+            LogIndex::ZERO
+        }
+        Err(error) if is_outage(&error) && !error.is_limited() && entry.has_overlay() => {
+            entry.set_broken(table.now_ms());
+            entry.offer(table, None);
+            guard.resize(0);
             LogIndex::ZERO
         }
         Err(error) => return entry.fail(ViewError::Rpc(error)),
@@ -132,7 +149,8 @@ async fn idle(table: &EntryTable, entry: &CacheEntry) {
         let left = IDLE_MAX.saturating_sub(entry.idle(table.now_ms()));
         if !left.is_zero() {
             tokio::time::sleep(left).await;
-        } else if entry.is_broken() || !table.backend.link().connected {
+        } else if entry.answer().is_some() && (entry.is_broken() || !table.backend.link().connected)
+        {
             tokio::time::sleep(RETRY_PAUSE_MAX).await;
         } else {
             return;
@@ -175,19 +193,13 @@ async fn renew(
 /// the index went back, the next read starts at 0 (Consul API docs, "Blocking Queries").
 fn keep(guard: &EntryGuard, asked: LogIndex, reply: Reply) -> (LogIndex, usize) {
     let index = reply.meta.index;
-    let (answer, size, memory) = measured(reply);
-    guard.entry.set(answer);
+    let (size, memory) = measured(&reply.body);
+    guard.entry.set_working();
+    guard.entry.offer(&guard.table, Some(Arc::new(ViewAnswer::of_servers(reply))));
     // Record the new size last, because this may evict the entry. Requests that wait for the answer
     // can still read it from the evicted entry.
     guard.resize(memory);
     (if index < asked { LogIndex::ZERO } else { index }, size)
-}
-
-/// Returns an answer, the size of its encoded rows, and the memory that it takes, both in bytes.
-fn measured(reply: Reply) -> (Arc<ViewAnswer>, usize, usize) {
-    let size = usize::try_from(wire::size(&reply.body)).unwrap_or(usize::MAX);
-    let memory = memory(&reply.body, size);
-    (Arc::new(ViewAnswer { reply }), size, memory)
 }
 
 /// Limits the traffic of one entry to its rate, apart from a [`BURST`].

@@ -20,9 +20,14 @@
 //! cached answer gets the last answer that the agent has on disk ([`LastKnown`]), or fails at once.
 //! [`OutagePolicy`] can change this. Reads of keys are stored on disk if and only if they pass the
 //! view, so use it only for keys that must survive an outage, such as those of templates.
+//!
+//! Answers about services and nodes are then also merged with what other agents say (`overlay`,
+//! `merged_reads`).
 
 mod entry;
 mod follow;
+mod merged_reads;
+mod overlay;
 mod permissions;
 mod size;
 mod subscription;
@@ -66,6 +71,10 @@ pub const IDLE_MAX: Duration = Duration::from_secs(300);
 /// How long the first read of a question may look for a server. Shorter than the 5 s after which a
 /// DNS resolver tries another server.
 pub const ASK_HOLD: Duration = Duration::from_secs(3);
+
+/// How long a blocking read waits in an outage if its index is higher than that of the merged answer.
+/// Clients that never lower their index would otherwise ask without a pause.
+const FOREIGN_INDEX_WAIT: Duration = Duration::from_secs(1);
 
 /// A read that the view can answer. Equal questions share one cache entry.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -122,11 +131,20 @@ impl ViewQuery {
     }
 }
 
-/// Answer to a question, as a server sent it.
+/// Answer to a question.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ViewAnswer {
     /// Rows, index and age.
     pub reply: Reply,
+    /// Whether other agents have confirmed or corrected the rows, during an outage or just after it.
+    pub is_from_peers: bool,
+}
+
+impl ViewAnswer {
+    /// Wraps a current or last known reply of a server.
+    pub fn of_servers(reply: Reply) -> Self {
+        Self { reply, is_from_peers: false }
+    }
 }
 
 /// Why a question could not be answered.
@@ -201,12 +219,18 @@ impl View {
         if question.is_held() {
             return self.hold(question, hold).await.map(|(_, answer)| answer);
         }
+        if self.is_merged(&question) {
+            return Box::pin(self.ask_merged(question, hold, LogIndex::ZERO, Duration::ZERO)).await;
+        }
         if self.outage() && !self.table.may_be_stored(&question) {
             return Err(ViewError::Outage);
         }
         let (AnswerWithOrigin::Servers(reply) | AnswerWithOrigin::LastKnown(reply)) =
             self.table.ask(&question, hold).await?;
-        Ok(Arc::new(ViewAnswer { reply }))
+        if question.dc.is_empty() && reply.meta.known_leader {
+            self.keep_definition(&question.op, &question.token, &question.namespace);
+        }
+        Ok(Arc::new(ViewAnswer::of_servers(reply)))
     }
 
     /// Returns the answer with a reference to its cache entry, for callers that store something
@@ -229,14 +253,18 @@ impl View {
         &self,
         question: ViewQuery,
         hold: Duration,
-        after: LogIndex,
+        mut after: LogIndex,
         wait: Duration,
     ) -> Result<(EntryHandle, Arc<ViewAnswer>), ViewError> {
-        let end = self.table.clock.now() + wait;
+        let mut end = self.table.clock.now() + wait;
         loop {
             let entry = self.entry(question.clone(), hold)?;
             let _watcher = entry.watcher();
-            entry.first_answer().await?;
+            let index = entry.first_answer().await?.reply.meta.index;
+            if index < after && entry.has_overlay() {
+                // The client has its index from another agent, or from before our restart.
+                (after, end) = (index, end.min(self.table.clock.now() + FOREIGN_INDEX_WAIT));
+            }
             let ended = tokio::select! {
                 biased;
                 newer = entry.answer_above(after) => {
@@ -316,7 +344,7 @@ impl View {
         if let Some(entry) = self.table.get(&question) {
             return Ok(entry);
         }
-        if self.outage() && !self.table.may_be_stored(&question) {
+        if self.outage() && !self.table.may_be_stored(&question) && !self.is_merged(&question) {
             return Err(ViewError::Outage);
         }
         let (entry, guard) = self.table.enter(question);

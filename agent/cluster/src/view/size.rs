@@ -4,6 +4,7 @@ use std::mem::size_of;
 
 use model::row::{CheckV1, InstanceDetailsV1, NodeV1, ServiceV1, TrafficRulesV1};
 use model::rpc::{Body, Instance};
+use model::wire;
 
 /// Memory of an entry without its answer, in bytes: its task, its place in the table, and its
 /// blocking read.
@@ -12,6 +13,12 @@ pub(super) const ENTRY_BYTES: usize = 4 << 10;
 /// Estimated memory for each encoded byte of a row's strings. The strings are short, and each has
 /// its own allocation, so they take more memory than their encoding.
 const TEXT_FACTOR: usize = 4;
+
+/// Returns the size of the encoded rows, and the memory that they take, both in bytes.
+pub(super) fn measured(rows: &Body) -> (usize, usize) {
+    let size = usize::try_from(wire::size(rows)).unwrap_or(usize::MAX);
+    (size, memory(rows, size))
+}
 
 /// Estimates the memory in bytes of rows whose encoding has `encoded` bytes.
 pub(super) fn memory(rows: &Body, encoded: usize) -> usize {

@@ -45,6 +45,7 @@ impl Subscription {
             let state = self.state.borrow_and_update().clone();
             match state {
                 State::Asking => {}
+                State::Unknown => return Err(ViewError::Outage),
                 State::Failed(error) => return Err(error),
                 State::Answered(answer) if !self.entry.has_ended() => return Ok(answer),
                 State::Answered(_) if self.view.tasks.is_stopping() => {

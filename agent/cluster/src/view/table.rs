@@ -1,10 +1,11 @@
 //! The entries of the view, and their shared state.
 
-use std::collections::HashMap;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::collections::{BTreeSet, HashMap};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
+use model::Name;
 use model::backend::Backend;
 use model::rpc::{Consistency, Reply, RpcError, RpcResult};
 use rt::{Clock, Rng};
@@ -15,6 +16,7 @@ use super::{ENTRIES_MAX, EntryHandle, HELD_BYTES_MAX, PermissionWatch, ViewQuery
 use crate::last_known::{
     AnswerWithOrigin, LastKnown, OutagePolicy, ReadBounds, ReadKey, is_configuration,
 };
+use crate::merge::{Mode, PeerSource, is_mergeable};
 
 /// If no server was reachable for this many milliseconds, a new question fails at once instead of
 /// waiting for a server.
@@ -23,7 +25,7 @@ const OUTAGE_AFTER_MS: u64 = 1_000;
 /// How long the first read of an entry waits for a server that is connected but does not respond,
 /// for example because its machine has just lost power. DNS queries should be answered within 200
 /// ms.
-const PATIENCE: Duration = Duration::from_millis(150);
+pub(super) const PATIENCE: Duration = Duration::from_millis(150);
 
 /// How long the backend's information about the leader is reused, in milliseconds. Every DNS query
 /// needs this information to calculate the age of its answer.
@@ -40,6 +42,12 @@ pub(super) struct EntryTable {
     pub(super) backend: Arc<dyn Backend>,
     pub(super) clock: Clock,
     pub(super) rng: Rng,
+    /// Empty if the agent does not use its peers.
+    pub(super) peers: OnceLock<Arc<PeerSource>>,
+    /// Number of entries with an overlay.
+    pub(super) overlays: AtomicUsize,
+    /// A time, and the prepared queries whose definitions were read since, with token and namespace.
+    pub(super) definitions: Mutex<(u64, BTreeSet<[Name; 3]>)>,
     entries: Mutex<Entries>,
     start: Instant,
     /// When the backend was last asked about the leader, in milliseconds since `start`.
@@ -82,6 +90,9 @@ impl EntryTable {
             backend,
             clock,
             rng,
+            peers: OnceLock::new(),
+            overlays: AtomicUsize::new(0),
+            definitions: Mutex::default(),
             entries: Mutex::default(),
             start,
             looked_ms: AtomicU64::new(0),
@@ -134,6 +145,27 @@ impl EntryTable {
     /// Whether known answers must not be returned now, because no server can check their tokens.
     pub(super) fn is_withheld(&self) -> bool {
         matches!(self.policy, OutagePolicy::Nothing) && self.outage()
+    }
+
+    /// Returns the peers, if they can add to the answer of a cached question.
+    pub(super) fn peers_for(&self, question: &ViewQuery) -> Option<&Arc<PeerSource>> {
+        let source = self.peers.get().filter(|_| question.dc.is_empty());
+        source.filter(|_| is_mergeable(&question.op, &question.namespace))
+    }
+
+    fn is_outage_mode(&self) -> bool {
+        self.peers.get().is_some_and(|source| source.mode() == Mode::Outage)
+    }
+
+    /// Whether a server with a leader can be reached.
+    pub(super) fn has_leader(&self) -> bool {
+        !self.is_outage_mode() && self.backend.link().leader_known
+    }
+
+    /// Returns how long a read looks for a server while peers answer in place of the leader.
+    pub(super) fn hold_in_outage(&self) -> Option<Duration> {
+        let hold_ms = || if self.backend.link().connected { 500 } else { 10 };
+        self.is_outage_mode().then(|| Duration::from_millis(hold_ms()))
     }
 
     /// Returns the last known answers, if the agent stores them.
@@ -330,6 +362,9 @@ impl EntryGuard {
 impl Drop for EntryGuard {
     fn drop(&mut self) {
         self.entry.end();
+        if self.entry.overlay().take().is_some() {
+            self.table.overlays.fetch_sub(1, Ordering::Relaxed);
+        }
         self.table.lock().remove(&self.entry);
     }
 }

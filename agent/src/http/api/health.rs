@@ -105,11 +105,12 @@ async fn service(
     let threshold = call.context.protection_threshold();
     let mut protection = None;
     // Whether a service is protected depends on all its instances, not only on those that match the
-    // request. If no server can be reached, only the matching instances are known, so they decide.
+    // request. If no server can be reached, only the matching instances are known, so they decide,
+    // unless peers have the others.
     if let Body::Instances(rows) = &reply.body
         && passing
         && !is_whole
-        && !matches!(source, CacheStatus::LastKnown { .. })
+        && !matches!(source, CacheStatus::LastKnown { is_from_peers: false, .. })
         && Protection::is_possible(rows, threshold, all_passing)
     {
         // Box this future: it is rarely needed, and a request that waits for a change should use
@@ -157,7 +158,7 @@ async fn service(
 async fn whole_service(call: &Call, options: &Options, service: Name, connect: bool) -> Protection {
     let op = Op::HealthService { service, tags: Vec::new(), meta: NameMap::new(), connect };
     let options = Options { min_index: LogIndex::ZERO, ..options.clone() };
-    let rows = call.ask(&options, op).await.and_then(|reply| instances(reply.body));
+    let rows = call.discover(&options, op).await.and_then(|(reply, _)| instances(reply.body));
     let threshold = call.context.protection_threshold();
     rows.map_or_else(
         |_| Protection::default(),

@@ -5,7 +5,7 @@ use std::future::Future;
 use std::time::Duration;
 
 use cluster::last_known::{AnswerWithOrigin, LastKnown, ReadBounds, ReadKey};
-use cluster::view::{EntryHandle, ViewQuery, is_outage};
+use cluster::view::{EntryHandle, ViewAnswer, ViewQuery, is_outage};
 use http::header::{self, HeaderName, HeaderValue};
 use model::LogIndex;
 use model::backend::BoxFuture;
@@ -36,6 +36,8 @@ pub(crate) enum CacheStatus {
         seconds: u64,
         /// Whether the request allowed a cached answer.
         cached: bool,
+        /// Whether other agents have confirmed or corrected it.
+        is_from_peers: bool,
     },
 }
 
@@ -50,10 +52,11 @@ impl CacheStatus {
             CacheStatus::Hit(seconds) => answer
                 .header(CACHE, HeaderValue::from_static("HIT"))
                 .header(header::AGE, HeaderValue::from(seconds)),
-            CacheStatus::LastKnown { seconds, cached } => {
+            CacheStatus::LastKnown { seconds, cached, is_from_peers } => {
+                let source = if is_from_peers { "peers" } else { "last-known-good" };
                 let hit = if cached { CacheStatus::Hit(seconds) } else { CacheStatus::Servers };
                 hit.add_headers(answer)
-                    .header(SOURCE, HeaderValue::from_static("last-known-good"))
+                    .header(SOURCE, HeaderValue::from_static(source))
                     .header(header::AGE, HeaderValue::from(seconds))
             }
         }
@@ -62,13 +65,15 @@ impl CacheStatus {
 
 /// The future of a reply with its source. It is boxed here and not by the caller. Otherwise, all
 /// functions in between would reserve memory for the operation while a read waits for a change.
-type ReplyFuture<'a> = BoxFuture<'a, Result<(Reply, CacheStatus), ApiError>>;
+pub(super) type ReplyFuture<'a> = BoxFuture<'a, Result<(Reply, CacheStatus), ApiError>>;
 
 impl Call {
-    /// Like [`Call::ask`], for services, nodes, prepared queries and configuration files. If there
-    /// is no leader, any server may answer. While no server can be reached, returns the last known
-    /// answer.
-    pub(crate) fn discover<'a>(&'a self, options: &'a Options, op: Op) -> ReplyFuture<'a> {
+    /// Like [`Call::discover`], without the peers.
+    pub(super) fn discover_at_servers<'a>(
+        &'a self,
+        options: &'a Options,
+        op: Op,
+    ) -> ReplyFuture<'a> {
         let stored_read = self.stored_read(options, &op);
         Box::pin(async move {
             let Some((last_known, read)) = stored_read else {
@@ -121,7 +126,7 @@ impl Call {
         let answer = self.ask_servers(&stale, op.clone()).await;
         let status = match &answer {
             Ok(reply) if !reply.meta.known_leader => {
-                self.last_known_status(Duration::from_millis(reply.meta.last_contact_ms))
+                self.outage_status(Duration::from_millis(reply.meta.last_contact_ms), false)
             }
             _ => CacheStatus::Servers,
         };
@@ -151,7 +156,7 @@ impl Call {
 
     /// Like [`Call::ask_cached`], also without the parameter `cached`.
     pub(crate) fn ask_always_cached<'a>(&'a self, options: &'a Options, op: Op) -> ReplyFuture<'a> {
-        match self.stored_read(options, &op) {
+        match self.stored_read(options, &op).filter(|_| !self.is_merged(options, &op)) {
             None => Box::pin(self.ask_cache(options, op)),
             Some((last_known, read)) => Box::pin(async move {
                 let asking = Box::pin(self.ask_cache(options, op));
@@ -202,13 +207,14 @@ impl Call {
             AnswerWithOrigin::Servers(answer) => answer,
             AnswerWithOrigin::LastKnown(reply) => {
                 let age = Duration::from_millis(reply.meta.last_contact_ms);
-                (self.completed(options, reply), self.last_known_status(age))
+                (self.completed(options, reply), self.outage_status(age, false))
             }
         })
     }
 
-    fn last_known_status(&self, age: Duration) -> CacheStatus {
-        CacheStatus::LastKnown { seconds: age.as_secs(), cached: self.params.has("cached") }
+    pub(super) fn outage_status(&self, age: Duration, is_from_peers: bool) -> CacheStatus {
+        let cached = self.params.has("cached");
+        CacheStatus::LastKnown { seconds: age.as_secs(), cached, is_from_peers }
     }
 
     async fn ask_cache(&self, options: &Options, op: Op) -> Result<(Reply, CacheStatus), ApiError> {
@@ -241,7 +247,7 @@ impl Call {
             && (after == LogIndex::ZERO || answer.reply.meta.index > after)
         {
             let seconds = if held.current() { 0 } else { held.age().as_secs() };
-            return Ok(self.marked(&held, answer.reply.clone(), CacheStatus::Hit(seconds)));
+            return Ok(self.marked(&held, &answer, CacheStatus::Hit(seconds)));
         }
         let answered = if after == LogIndex::ZERO {
             view.hold(question, options.hold).await
@@ -250,7 +256,7 @@ impl Call {
             view.hold_after(question, options.hold, after, wait).await
         };
         let (held, answer) = answered?;
-        Ok(self.marked(&held, answer.reply.clone(), CacheStatus::Miss))
+        Ok(self.marked(&held, &answer, CacheStatus::Miss))
     }
 
     /// Returns an answer of the cache with its status. If no server can be reached, marks it as a
@@ -258,17 +264,19 @@ impl Call {
     fn marked(
         &self,
         held: &EntryHandle,
-        mut reply: Reply,
+        answer: &ViewAnswer,
         status: CacheStatus,
     ) -> (Reply, CacheStatus) {
+        let mut reply = answer.reply.clone();
         let last_known = self.context.view.last_known().filter(|_| !held.current());
         let is_last_known =
             last_known.is_some_and(|known| held.is_broken() || known.servers_lost(Duration::ZERO));
-        if !is_last_known {
+        if !is_last_known && !answer.is_from_peers {
             return (reply, status);
         }
         let age = held.age();
-        (reply.meta.known_leader, reply.meta.last_contact_ms) = (false, rt::millis(age));
-        (reply, self.last_known_status(age))
+        reply.meta.known_leader &= !is_last_known;
+        reply.meta.last_contact_ms = rt::millis(age);
+        (reply, self.outage_status(age, answer.is_from_peers))
     }
 }

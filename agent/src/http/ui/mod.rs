@@ -109,8 +109,11 @@ impl Ui {
         };
         let acl = if config.acl.enabled { "on" } else { "off" };
         let denies = config.acl.enabled && config.acl.down_policy == DownPolicy::Deny;
-        let last_known =
-            if denies || config.last_known_good_max_age.is_zero() { "off" } else { "on" };
+        let last_known = match (denies, config.use_peers) {
+            (false, true) => "peers",
+            (false, false) if !config.last_known_good_max_age.is_zero() => "on",
+            _ => "off",
+        };
         let values = [
             ("{{path}}", path),
             ("{{assets}}", assets),

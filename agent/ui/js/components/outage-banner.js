@@ -18,6 +18,12 @@ export function outageBanner(page) {
     h('strong', { role: 'alert' }, say[kind](agent.datacenter)),
     failed.length > 0 && h('ul', failed.toSorted((a, b) => compareNames(a.name, b.name)).map(({ name, since }) =>
       h('li', { key: name }, say.failed(h('code', name), since && relativeTime(since))))),
-    h('p', kind === 'leaderless' || agent.hasLastKnown ? say.discoveryContinues : say.discoveryFails, ' ', say.changesFail),
+    h('p', discovery(kind), ' ', say.changesFail),
     confirmed && h('p', say.dataAge(relativeTime(confirmed)))));
+}
+
+/** @param {import('../outage.js').Outage['kind']} kind */
+function discovery(kind) {
+  if (agent.usesPeers) return say.discoveryThroughPeers;
+  return kind === 'leaderless' || agent.hasLastKnown ? say.discoveryContinues : say.discoveryFails;
 }

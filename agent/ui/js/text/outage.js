@@ -19,6 +19,10 @@ export const say = texts({
     en: 'Discovery continues: DNS and the API answer with the last known data.',
     zh: '服务发现仍在继续：DNS 和 API 使用最后已知的数据应答。',
   },
+  discoveryThroughPeers: {
+    en: 'Discovery continues: the agents tell each other about their instances, and keep all others as last known.',
+    zh: '服务发现仍在继续：各 Agent 相互通告自己的实例，其余实例保持最后已知的状态。',
+  },
   discoveryFails: {
     en: 'Discovery can fail, because the settings of this agent do not let it keep the last known data.',
     zh: '服务发现可能失败，因为此 Agent 的设置不允许保留最后已知的数据。',

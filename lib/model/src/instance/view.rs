@@ -35,6 +35,11 @@ impl CatalogInstance {
         self.details.as_deref().filter(|details| details.kind == kind)
     }
 
+    /// Whether an agent has accepted it from a client, and the catalog does not have it in this form.
+    pub fn is_provisional(&self) -> bool {
+        self.details.as_ref().is_some_and(|details| details.modify_index.0 == 0)
+    }
+
     /// Returns the name of its service.
     pub fn service(&self) -> &Name {
         &self.rows.service.name

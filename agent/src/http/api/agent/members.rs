@@ -1,6 +1,8 @@
 //! `/v1/agent/members`, `join`, `leave` and `force-leave`: cluster membership as this node's gossip
 //! sees it.
 
+use cluster::merge::Mode;
+use http::{HeaderName, HeaderValue};
 use model::acl::{Access, Resource};
 use model::api::json::Json;
 use model::gossip::members::{Member, Members, MembershipError};
@@ -51,7 +53,13 @@ async fn members(call: Call) -> Result<ApiResponse, ApiError> {
     let kept = visible.filter(|each| keeps(filter.as_ref(), &MemberRecord(each)));
     let mut out = Json::default();
     out.array(kept, |out, each| member(out, each));
-    Ok(call.filtered(hidden, ApiResponse::json(out.into_bytes())))
+    let answer = call.filtered(hidden, ApiResponse::json(out.into_bytes()));
+    let mode = match call.context.view.peers().map(|source| source.mode()) {
+        None | Some(Mode::Normal) => return Ok(answer),
+        Some(Mode::Outage) => "peers",
+        Some(Mode::Returning) => "returning",
+    };
+    Ok(answer.header(HeaderName::from_static("x-muster-discovery"), HeaderValue::from_static(mode)))
 }
 
 /// Writes one member. The protocol numbers are those of Serf in Consul 1.21.

@@ -86,7 +86,8 @@ async fn wait(
         return Ok(Some(response.meta(&reply.meta)));
     }
     let meta = Meta { known_leader: false, last_contact_ms: rt::millis(age), ..reply.meta };
-    let status = CacheStatus::LastKnown { seconds: age.as_secs(), cached: false };
+    let status =
+        CacheStatus::LastKnown { seconds: age.as_secs(), cached: false, is_from_peers: false };
     Ok(Some(status.add_headers(response.meta(&meta))))
 }
 

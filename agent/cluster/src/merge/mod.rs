@@ -1,0 +1,141 @@
+//! Corrects the last rows of the servers with what other agents say, while no server with a leader
+//! can be reached and for a short time afterwards. The crate `peers` has the protocol.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `rows` | merges the body of each kind of read, and leaves out what its token may not read |
+//! | `query` | runs a prepared query on merged rows |
+//!
+//! The view keeps the merged answers (`view::overlay`), so its readers need no code for this.
+
+mod query;
+mod rows;
+
+use std::sync::Arc;
+
+use model::Name;
+use model::catalog::protection::Threshold;
+use model::instance::CatalogInstance;
+use model::rpc::RpcError;
+use peers::{Peers, Subject};
+use rt::Tasks;
+use tokio::sync::watch;
+
+pub use peers::Mode;
+
+pub(crate) use self::query::{QueryRerun, definition_for};
+pub(crate) use self::rows::{MergedBody, is_empty, is_mergeable, subject};
+use crate::acl::{AclError, Authorizer, Caller};
+
+/// The other agents as a source of answers.
+pub struct PeerSource {
+    pub(crate) peers: Arc<Peers>,
+    pub(crate) datacenter: Name,
+    authorizer: Arc<Authorizer>,
+    protection_threshold: watch::Receiver<Threshold>,
+}
+
+/// Follows what peers say about one service, one node, or the names of all services.
+pub struct PeerReader(peers::Subscription);
+
+impl PeerSource {
+    /// Creates the source, and starts to show its mode in the log and the metrics.
+    /// `protection_threshold` is that of services without one of their own.
+    pub fn start(
+        peers: Arc<Peers>,
+        datacenter: Name,
+        authorizer: Arc<Authorizer>,
+        protection_threshold: watch::Receiver<Threshold>,
+        tasks: &Tasks,
+    ) -> Arc<Self> {
+        tasks.spawn_until_stop("discovery mode", show_modes(peers.modes()));
+        Arc::new(Self { peers, datacenter, authorizer, protection_threshold })
+    }
+
+    /// Returns where the agent gets its answers from.
+    #[inline]
+    pub fn mode(&self) -> Mode {
+        self.peers.mode()
+    }
+
+    /// Returns as soon as the mode is a wanted one.
+    pub async fn until(&self, is_wanted: fn(Mode) -> bool) {
+        // Cannot fail, because the sender belongs to `self.peers`.
+        _ = self.peers.modes().wait_for(|mode| is_wanted(*mode)).await;
+    }
+
+    /// Follows the instances of a service. `None` if the agent follows too many.
+    pub fn follow_service(&self, namespace: &Name, service: &str) -> Option<PeerReader> {
+        self.follow(Subject::service(namespace, service))
+    }
+
+    /// Follows the names of all services. `None` if the agent follows too many.
+    pub fn follow_names(&self, namespace: &Name) -> Option<PeerReader> {
+        self.follow(Subject::service_names(namespace))
+    }
+
+    pub(crate) fn follow(&self, subject: Subject) -> Option<PeerReader> {
+        self.peers.subscribe(subject).map(PeerReader)
+    }
+
+    /// Returns what a token may do in a namespace. `Ok(None)` if that is not known now; the token
+    /// then sees no instance that the servers have not shown it.
+    pub async fn caller(
+        &self,
+        token: &Name,
+        namespace: &Name,
+    ) -> Result<Option<Arc<Caller>>, RpcError> {
+        match self.authorizer.resolve(token).await {
+            Ok(caller) => Ok(Some(caller.in_namespace(namespace))),
+            Err(AclError::Rpc(RpcError::AclNotFound)) => Err(RpcError::AclNotFound),
+            Err(_) => Ok(None),
+        }
+    }
+
+    pub(crate) fn protection_threshold(&self) -> Threshold {
+        *self.protection_threshold.borrow()
+    }
+}
+
+async fn show_modes(mut modes: watch::Receiver<Mode>) {
+    let gauge = metrics::gauge!("muster.peers.mode");
+    gauge.set(0.0);
+    while modes.changed().await.is_ok() {
+        let mode = *modes.borrow_and_update();
+        gauge.set(mode as u8);
+        match mode {
+            Mode::Outage => {
+                tracing::info!("discovery: asking other agents, because no leader can be reached");
+            }
+            Mode::Returning => tracing::info!(
+                "discovery: a leader is back; correcting its answers until the catalog is current"
+            ),
+            Mode::Normal => tracing::info!("discovery: using only the servers again"),
+        }
+    }
+}
+
+impl PeerReader {
+    /// Returns a receiver that is notified whenever peers say something new from now on.
+    pub fn changes(&self) -> watch::Receiver<()> {
+        self.0.changes()
+    }
+
+    /// Returns the current instances of the service and its proxies, as far as they are `known` or
+    /// the caller may read them. Also returns whether waiting longer would add none.
+    pub fn instances(
+        &self,
+        known: &[CatalogInstance],
+        caller: Option<&Caller>,
+    ) -> (Vec<CatalogInstance>, bool) {
+        let mut merger = rows::RowMerger::new(self, caller);
+        (merger.instances(known, true), merger.report.is_settled)
+    }
+
+    /// Returns the names of the services that peers have, and whether waiting longer would add none.
+    /// The caller must not show them to clients.
+    pub fn names(&self) -> (Vec<Name>, bool) {
+        let report = self.0.report([]);
+        (report.merge_names(&[]).into_iter().map(|(name, _)| name).collect(), report.is_settled)
+    }
+}

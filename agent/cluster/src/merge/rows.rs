@@ -1,0 +1,304 @@
+//! Merges the body of each kind of read with a report of the peers.
+//!
+//! The servers have filtered the known rows for the token. A further row is shown only if the agent
+//! knows that the token may read it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use model::acl::{Access, Resource};
+use model::catalog::overview::FullNode;
+use model::catalog::protection::in_maintenance;
+use model::instance::{CatalogInstance, InstanceRead, InstanceReply};
+use model::query::has_meta;
+use model::row::{CheckV1, NodeV1, ServiceV1};
+use model::rpc::{Body, Instance, Op};
+use model::{DEFAULT_NAMESPACE, Name};
+use peers::{PeerReport, Subject};
+
+use super::PeerReader;
+use crate::acl::Caller;
+
+/// What a read is about.
+enum ReadTarget<'a> {
+    Service(&'a str),
+    Node(&'a str),
+    ServiceNames,
+}
+
+/// Returns `None` for reads whose answer would need all members, and for those of other data.
+fn target<'a>(op: &'a Op, namespace: &str) -> Option<ReadTarget<'a>> {
+    match op.unordered() {
+        Op::HealthService { service, .. } | Op::ServiceNodes { service, .. } => {
+            Some(ReadTarget::Service(service))
+        }
+        Op::HealthChecks { service, meta } if meta.is_empty() => Some(ReadTarget::Service(service)),
+        Op::Services { meta } if meta.is_empty() => Some(ReadTarget::ServiceNames),
+        Op::NodeServices { node }
+        | Op::HealthNode { node }
+        | Op::FullNodes { node: Some(node) } => {
+            (namespace == DEFAULT_NAMESPACE).then_some(ReadTarget::Node(node))
+        }
+        op => match InstanceRead::of(op)? {
+            InstanceRead::Service(service) => Some(ReadTarget::Service(service)),
+            InstanceRead::ServiceNames => Some(ReadTarget::ServiceNames),
+            _ => None,
+        },
+    }
+}
+
+/// Whether peers can add to the answer of a read in our datacenter.
+pub(crate) fn is_mergeable(op: &Op, namespace: &str) -> bool {
+    target(op, namespace).is_some()
+}
+
+/// Returns what must be followed for a read in our datacenter.
+pub(crate) fn subject(op: &Op, namespace: &Name) -> Option<Subject> {
+    Some(match target(op, namespace)? {
+        ReadTarget::Service(service) => Subject::service(namespace, service),
+        ReadTarget::Node(node) => Subject::node(node),
+        ReadTarget::ServiceNames => Subject::service_names(namespace),
+    })
+}
+
+/// Whether a merged body has no rows.
+pub(crate) fn is_empty(body: &Body) -> bool {
+    match body {
+        Body::Instances(rows) => rows.is_empty(),
+        Body::Checks(rows) => rows.is_empty(),
+        Body::Services(rows) => rows.is_empty(),
+        Body::FullNodes(rows) => rows.is_empty(),
+        Body::ClientInstances(reply) => reply.instances.is_empty() && reply.names.is_empty(),
+        Body::Node(found) => found.is_none(),
+        _ => true,
+    }
+}
+
+/// The result of a merge.
+pub(crate) struct MergedBody {
+    pub(crate) body: Body,
+    /// Whether rows were left out because the token may not read them.
+    pub(crate) is_filtered: bool,
+    /// See [`PeerReport::is_complete`].
+    pub(crate) is_complete: bool,
+    /// See [`PeerReport::is_settled`].
+    pub(crate) is_settled: bool,
+}
+
+impl PeerReader {
+    /// Returns the current answer to a read with a [`subject`].
+    pub(crate) fn merge(
+        &self,
+        op: &Op,
+        known: Option<&Body>,
+        caller: Option<&Caller>,
+    ) -> MergedBody {
+        let mut merger = RowMerger::new(self, caller);
+        let mut body = merger.body(op.unordered(), known);
+        if let (Op::Nearest { .. }, Body::Instances(rows), Some(Body::Instances(known))) =
+            (op, &mut body, known)
+        {
+            sort_like(Arc::make_mut(rows), known);
+        }
+        let RowMerger { report, is_filtered, .. } = merger;
+        MergedBody {
+            body,
+            is_filtered,
+            is_complete: report.is_complete,
+            is_settled: report.is_settled,
+        }
+    }
+}
+
+/// Merges the rows of one read.
+pub(super) struct RowMerger<'a> {
+    reader: &'a PeerReader,
+    caller: Option<&'a Caller>,
+    /// The report that the last merge has used.
+    pub(super) report: PeerReport,
+    pub(super) is_filtered: bool,
+}
+
+impl<'a> RowMerger<'a> {
+    pub(super) fn new(reader: &'a PeerReader, caller: Option<&'a Caller>) -> Self {
+        Self { reader, caller, report: PeerReport::default(), is_filtered: false }
+    }
+
+    fn body(&mut self, op: &Op, known: Option<&Body>) -> Body {
+        let checks: &[Arc<CheckV1>] = match known {
+            Some(Body::Checks(rows)) => rows,
+            _ => &[],
+        };
+        match op {
+            Op::HealthService { service, tags, meta, connect }
+            | Op::ServiceNodes { service, tags, meta, connect } => {
+                let mut rows = self.rows(match known {
+                    Some(Body::Instances(rows)) => rows,
+                    _ => &[],
+                });
+                rows.retain(|row| {
+                    let has = |tag: &Name| row.service.tags.iter().any(|own| is_same(own, tag));
+                    provides(&row.service, service, *connect)
+                        && tags.iter().all(has)
+                        && has_meta(row.node.meta.as_ref(), Some(meta))
+                });
+                if matches!(op, Op::ServiceNodes { .. }) {
+                    rows.iter_mut().for_each(|row| row.checks.clear());
+                }
+                Body::Instances(rows.into())
+            }
+            Op::HealthChecks { service, .. } => {
+                let known = nodes_of(checks);
+                let known: Vec<_> = known.iter().flat_map(FullNode::instances).collect();
+                let all = self.rows(&known).into_iter().flat_map(|row| row.checks);
+                let mut rows: Vec<_> =
+                    all.filter(|it| is_same(&it.service_name, service)).collect();
+                rows.sort_by_cached_key(|it| (it.node.to_lowercase(), it.id.to_lowercase()));
+                Body::Checks(rows)
+            }
+            Op::HealthNode { .. } => {
+                let node = self.node(nodes_of(checks).first());
+                Body::Checks(node.map(|node| node.checks).unwrap_or_default())
+            }
+            Op::NodeServices { .. } => {
+                let known = match known.cloned() {
+                    Some(Body::Node(Some((node, services)))) => {
+                        Some(FullNode { node, services, checks: Vec::new() })
+                    }
+                    _ => None,
+                };
+                Body::Node(self.node(known.as_ref()).map(|full| (full.node, full.services)))
+            }
+            Op::FullNodes { .. } => Body::FullNodes(Vec::from_iter(self.node(match known {
+                Some(Body::FullNodes(rows)) => rows.first(),
+                _ => None,
+            }))),
+            Op::Services { .. } => Body::Services(self.names(match known {
+                Some(Body::Services(rows)) => rows,
+                _ => &[],
+            })),
+            op => self.for_clients(InstanceRead::of(op), known).into(),
+        }
+    }
+
+    fn for_clients(&mut self, read: Option<&InstanceRead>, known: Option<&Body>) -> InstanceReply {
+        let known = known.and_then(|body| InstanceReply::of(body).ok());
+        let mut reply = known.cloned().unwrap_or_default();
+        if let Some(InstanceRead::Service(name)) = read {
+            reply.instances = self.instances(&reply.instances, true);
+            reply.instances.retain(|instance| is_same(instance.service(), name));
+        } else {
+            let known: Vec<_> = reply.names.drain(..).map(|name| (name, Vec::new())).collect();
+            reply.names = self.names(&known).into_iter().map(|(name, _)| name).collect();
+            reply.names.sort_by_cached_key(|name| name.to_lowercase());
+            reply.names.dedup_by(|one, other| is_same(one, other));
+        }
+        reply
+    }
+
+    /// Merges instances for Consul's API.
+    pub(super) fn rows(&mut self, known: &[Instance]) -> Vec<Instance> {
+        let wrap = |rows: &Instance| CatalogInstance { rows: rows.clone(), details: None };
+        let known: Vec<CatalogInstance> = known.iter().map(wrap).collect();
+        self.instances(&known, false).into_iter().map(|instance| instance.rows).collect()
+    }
+
+    /// Merges instances. `has_details` is false for Consul's API, whose rows lack them.
+    pub(super) fn instances(
+        &mut self,
+        known: &[CatalogInstance],
+        has_details: bool,
+    ) -> Vec<CatalogInstance> {
+        self.report = self.reader.0.report(known.iter().map(|it| &it.rows.node.name));
+        let by_id: BTreeMap<_, _> = known.iter().map(|it| (id_of(&it.rows), it)).collect();
+        let mut merged = self.report.merge(known);
+        merged.retain_mut(|new| {
+            let Some(old) = by_id.get(&id_of(&new.rows)) else {
+                let needs_node = !has_details || new.details.is_none();
+                return self.reads(Resource::Service, new.service())
+                    && (!needs_node || self.reads(Resource::Node, &new.rows.node.name));
+            };
+            // The agent that has accepted a registration does not know what an operator has set.
+            let is_overridden = match &old.details {
+                Some(details) => details.overrides.is_some(),
+                None => in_maintenance(&old.rows),
+            };
+            if is_overridden && new.details.is_some() {
+                new.clone_from(old);
+            }
+            new.service() == old.service() || self.reads(Resource::Service, new.service())
+        });
+        merged
+    }
+
+    fn node(&mut self, known: Option<&FullNode>) -> Option<FullNode> {
+        self.report = self.reader.0.report([]);
+        let mut full = self.report.merge_node(known)?;
+        if known.is_none() && !self.reads(Resource::Node, &full.node.name) {
+            return None;
+        }
+        let shown: BTreeSet<&Name> =
+            known.iter().flat_map(|it| &it.services).map(|service| &service.name).collect();
+        let mut is_shown =
+            |name: &Name| shown.contains(name) || self.reads(Resource::Service, name);
+        full.services.retain(|service| is_shown(&service.name));
+        full.checks.retain(|check| check.service_id.is_empty() || is_shown(&check.service_name));
+        Some(full)
+    }
+
+    fn names(&mut self, known: &[(Name, Vec<Name>)]) -> Vec<(Name, Vec<Name>)> {
+        self.report = self.reader.0.report([]);
+        let shown: BTreeSet<&Name> = known.iter().map(|(name, _)| name).collect();
+        let mut merged = self.report.merge_names(known);
+        merged.retain(|(name, _)| shown.contains(name) || self.reads(Resource::Service, name));
+        merged
+    }
+
+    /// Whether the token may read an object. If not, records that a row is left out.
+    fn reads(&mut self, resource: Resource, name: &str) -> bool {
+        let reads = self.caller.is_some_and(|caller| caller.allows(resource, Access::Read, name));
+        self.is_filtered |= !reads;
+        reads
+    }
+}
+
+/// Whether a service is an instance of `name`, or with `connect`, gives access to it in the mesh.
+pub(super) fn provides(service: &ServiceV1, name: &str, connect: bool) -> bool {
+    (!connect || service.connect_native) && is_same(&service.name, name)
+        || connect && service.proxy_destination().is_some_and(|target| is_same(&target, name))
+}
+
+/// Gives instances the order that they have in `known`. Others come last.
+pub(super) fn sort_like(rows: &mut [Instance], known: &[Instance]) {
+    let places: BTreeMap<_, usize> = known.iter().map(id_of).zip(0..).collect();
+    rows.sort_by_cached_key(|row| places.get(&id_of(row)).copied().unwrap_or(usize::MAX));
+}
+
+pub(super) fn id_of(row: &Instance) -> (Name, Name) {
+    (Name::clone(&row.node.name), Name::clone(&row.service.id))
+}
+
+fn is_same(one: &str, other: &str) -> bool {
+    one == other || one.to_lowercase() == other.to_lowercase()
+}
+
+/// Returns the nodes and services that checks belong to. Their rows have only names and ids.
+fn nodes_of(checks: &[Arc<CheckV1>]) -> Vec<FullNode> {
+    let mut by_node: BTreeMap<&Name, Vec<Arc<CheckV1>>> = BTreeMap::new();
+    for check in checks {
+        by_node.entry(&check.node).or_default().push(Arc::clone(check));
+    }
+    let full = |(node, checks): (&Name, Vec<Arc<CheckV1>>)| {
+        let of_services = checks.iter().filter(|check| !check.service_id.is_empty());
+        let names: BTreeMap<_, _> =
+            of_services.map(|it| (&it.service_id, &it.service_name)).collect();
+        let service = |(id, name): (&Name, &Name)| {
+            let (node, id, name) = (Name::clone(node), Name::clone(id), Name::clone(name));
+            Arc::new(ServiceV1 { node, id, name, ..ServiceV1::default() })
+        };
+        let services = names.into_iter().map(service).collect();
+        let node = Arc::new(NodeV1 { name: Name::clone(node), ..NodeV1::default() });
+        FullNode { node, services, checks }
+    };
+    by_node.into_iter().map(full).collect()
+}

@@ -1,0 +1,235 @@
+//! Reads that need the peers although they are not cached: those that would go to the leader, and
+//! prepared queries.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use model::acl::{Access, Resource};
+use model::query::{QueryExecution, QueryOutcome};
+use model::row::NameMap;
+use model::rpc::{Body, Consistency, Op, Reply, RpcError};
+use model::{LogIndex, Name, QueryId};
+
+use super::table::PATIENCE;
+use super::{ASK_HOLD, View, ViewAnswer, ViewError, ViewQuery, is_outage};
+use crate::last_known::AnswerWithOrigin;
+use crate::merge::{Mode, PeerSource, QueryRerun, definition_for, is_mergeable};
+
+/// Time after which the definition of a prepared query that is still in use is read again.
+const DEFINITION_INTERVAL_MS: u64 = 60_000;
+
+/// Maximum number of prepared queries whose definitions are read in that time.
+const DEFINITIONS_MAX: usize = 4_096;
+
+impl View {
+    /// Lets the view merge its answers with what peers say. Must be called before the first read.
+    pub fn use_peers(&self, source: Arc<PeerSource>) {
+        _ = self.table.peers.set(source);
+    }
+
+    /// Returns the other agents as a source of answers, unless that is turned off.
+    #[inline]
+    pub fn peers(&self) -> Option<&Arc<PeerSource>> {
+        self.table.peers.get()
+    }
+
+    /// Like [`View::peers`], if they can add to the answer of this read in our datacenter.
+    #[inline]
+    pub fn peers_for(&self, op: &Op, namespace: &str) -> Option<&Arc<PeerSource>> {
+        let is_query = matches!(op, Op::PreparedQueryExecute(_));
+        self.peers().filter(|_| is_query || is_mergeable(op, namespace))
+    }
+
+    /// Whether any read may need [`View::ask_merged`] now. This costs two atomic loads.
+    #[inline]
+    pub fn may_merge(&self) -> bool {
+        self.peers().is_some_and(|source| source.mode() != Mode::Normal)
+            || self.table.overlays.load(Ordering::Relaxed) > 0
+    }
+
+    /// Whether a question needs [`View::ask_merged`] now, because the servers alone would answer it
+    /// with older rows or with a lower index.
+    pub fn is_merged(&self, question: &ViewQuery) -> bool {
+        if !self.may_merge()
+            || !question.dc.is_empty()
+            || question.consistency == Consistency::Consistent
+        {
+            return false;
+        }
+        self.peers_for(&question.op, &question.namespace).is_some_and(|source| {
+            source.mode() != Mode::Normal
+                || self.table.get(&stale(question)).is_some_and(|entry| entry.has_overlay())
+        })
+    }
+
+    /// Returns the servers' rows together with what peers say. If there is a leader, the rows are as
+    /// new as the question demands. Like a blocking read, waits for an index above `after`, unless
+    /// that is 0.
+    pub async fn ask_merged(
+        &self,
+        question: ViewQuery,
+        hold: Duration,
+        after: LogIndex,
+        wait: Duration,
+    ) -> Result<Arc<ViewAnswer>, ViewError> {
+        if let (Op::PreparedQueryExecute(execution), Some(source)) = (&question.op, self.peers()) {
+            return self.run_query(source, &question, execution, hold).await.map(Arc::new);
+        }
+        let held = match after {
+            LogIndex::ZERO => self.hold(stale(&question), hold).await,
+            after => self.hold_after(stale(&question), hold, after, wait).await,
+        };
+        if self.table.has_leader() {
+            match self.table.ask(&question, hold).await {
+                Ok(AnswerWithOrigin::Servers(reply)) => {
+                    return Ok(match self.table.get(&stale(&question)) {
+                        Some(entry) => entry.merged_with(&self.table, reply),
+                        None => Arc::new(ViewAnswer::of_servers(reply)),
+                    });
+                }
+                Err(error) if !is_outage(&error) || error.is_limited() => return Err(error.into()),
+                Ok(AnswerWithOrigin::LastKnown(_)) | Err(_) => {}
+            }
+        }
+        let (handle, answer) = held?;
+        let mut answer = ViewAnswer::clone(&answer);
+        let meta = &mut answer.reply.meta;
+        (meta.known_leader, meta.consistency) = (false, Consistency::Stale);
+        meta.last_contact_ms = rt::millis(handle.age());
+        Ok(Arc::new(counted(answer)))
+    }
+
+    /// Reads the definition of a prepared query that a client has just run, unless that was done
+    /// recently. The last known answers then have it for an outage.
+    pub fn keep_definition(&self, op: &Op, token: &Name, namespace: &Name) {
+        let (Op::PreparedQueryExecute(execution), Some(source), Some(_)) =
+            (op, self.peers(), self.last_known())
+        else {
+            return;
+        };
+        let (name, now_ms) = (Name::clone(&execution.query), self.table.now_ms());
+        let key = [Name::clone(&name), Name::clone(token), Name::clone(namespace)];
+        {
+            let (since_ms, read) = &mut *rt::lock(&self.table.definitions);
+            if now_ms >= *since_ms + DEFINITION_INTERVAL_MS {
+                *since_ms = now_ms;
+                read.clear();
+            }
+            if read.len() >= DEFINITIONS_MAX || !read.insert(key) {
+                return;
+            }
+        }
+        let (table, source) = (Arc::clone(&self.table), Arc::clone(source));
+        let question = explanation(&name, token, namespace);
+        self.tasks.spawn_until_stop("query definition", async move {
+            // A refusal would get a line in the audit log.
+            let caller = source.caller(&question.token, &question.namespace).await.ok().flatten();
+            if name.parse::<QueryId>().is_ok()
+                || caller.is_some_and(|caller| caller.allows(Resource::Query, Access::Read, &name))
+            {
+                _ = table.ask(&question, ASK_HOLD).await;
+            }
+        });
+    }
+
+    async fn run_query(
+        &self,
+        source: &PeerSource,
+        question: &ViewQuery,
+        execution: &QueryExecution,
+        hold: Duration,
+    ) -> Result<ViewAnswer, ViewError> {
+        if self.is_withheld() {
+            return Err(ViewError::Outage);
+        }
+        let ViewQuery { token, namespace, .. } = question;
+        let consistency =
+            if self.table.has_leader() { question.consistency } else { Consistency::Stale };
+        let execute = ViewQuery { consistency, ..question.clone() };
+        let explain = explanation(&execution.query, token, namespace);
+        let (known, explained) =
+            tokio::join!(self.known_reply(&execute, hold), self.known_reply(&explain, hold));
+        let known = known?;
+        let Body::PreparedQueryOutcome(outcome) = &known.body else {
+            return Err(RpcError::unexpected_reply().into());
+        };
+        let explained = explained.map(|reply| reply.body);
+        let definition = match &explained {
+            Ok(Body::PreparedQueries(rows)) => rows.first().map(|row| &**row),
+            _ => None,
+        };
+        // After a failover, the result is from another datacenter.
+        let is_local = outcome.failovers == 0;
+        let definition = definition_for(definition, is_local.then_some(&**outcome));
+        let local = QueryOutcome {
+            instances: if is_local { outcome.instances.clone() } else { Vec::new() },
+            datacenter: Name::clone(&source.datacenter),
+            failovers: 0,
+            ..QueryOutcome::clone(outcome)
+        };
+        // This entry keeps the subscription from one execution to the next.
+        let op = Op::HealthService {
+            service: Name::clone(&outcome.service),
+            tags: Vec::new(),
+            meta: NameMap::new(),
+            connect: execution.connect || definition.is_some_and(|query| query.service.connect),
+        };
+        let all = self.hold(ViewQuery { op, ..stale(question) }, hold);
+        let all = tokio::time::timeout(PATIENCE * 2, all).await.ok().and_then(Result::ok);
+        let caller = source.caller(token, namespace).await?;
+        let Some(reader) = source.follow_service(namespace, &outcome.service) else {
+            return Ok(ViewAnswer::of_servers(known));
+        };
+        let rerun = QueryRerun {
+            execution,
+            definition: definition.map(|query| &query.service),
+            known: &local,
+            others: match all.as_ref().map(|(_, answer)| &answer.reply.body) {
+                Some(Body::Instances(rows)) => rows,
+                _ => &[],
+            },
+            threshold: source.protection_threshold(),
+            rng: &self.table.rng,
+        };
+        let mut merged = rerun.run(&reader, caller.as_deref());
+        let has_order = !execution.near.is_empty()
+            || definition.is_none_or(|query| !query.service.near.is_empty());
+        if let Body::PreparedQueryOutcome(found) = &mut merged.body {
+            if !is_local && (found.instances.is_empty() || found.protected) {
+                return Ok(ViewAnswer::of_servers(known));
+            }
+            if !has_order && !known.meta.known_leader {
+                self.table.rng.shuffle(&mut found.instances);
+            }
+        }
+        Ok(counted(self.table.merged_answer(Some(&known), merged, known.meta.index)))
+    }
+
+    /// Returns the answer of a server, or else the last known one.
+    async fn known_reply(&self, question: &ViewQuery, hold: Duration) -> Result<Reply, RpcError> {
+        let (AnswerWithOrigin::Servers(reply) | AnswerWithOrigin::LastKnown(reply)) =
+            self.table.ask(question, self.table.hold_in_outage().unwrap_or(hold)).await?;
+        Ok(reply)
+    }
+}
+
+/// Returns the question whose cache entry has the merged answer to `question`.
+fn stale(question: &ViewQuery) -> ViewQuery {
+    ViewQuery { consistency: Consistency::Stale, client: None, ..question.clone() }
+}
+
+fn explanation(query: &Name, token: &Name, namespace: &Name) -> ViewQuery {
+    ViewQuery {
+        token: Name::clone(token),
+        namespace: Name::clone(namespace),
+        ..ViewQuery::new(Op::PreparedQueryExplain { query: Name::clone(query) })
+    }
+}
+
+fn counted(answer: ViewAnswer) -> ViewAnswer {
+    if answer.is_from_peers {
+        metrics::counter!("muster.peers.answers").increment(1);
+    }
+    answer
+}

@@ -1,0 +1,212 @@
+//! Merges the answer of a cache entry with what peers say, during an outage and just after it.
+//!
+//! Merged rows have no index of the log. Each change of them raises the entry's index by one, so
+//! that blocking reads wake up. The entry keeps counting in this way until the index of the servers
+//! has caught up. So an index never goes back, and never stands for two different answers.
+
+use std::future::pending;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use model::LogIndex;
+use model::rpc::{Consistency, Meta, Reply};
+use tokio::time::sleep;
+
+use super::entry::{CacheEntry, Overlay};
+use super::size::measured;
+use super::table::{EntryGuard, EntryTable, PATIENCE};
+use super::{ViewAnswer, ViewError};
+use crate::merge::{MergedBody, Mode, PeerReader, PeerSource, is_empty, subject};
+
+/// How long a new question waits for peers after an outage, before it gets the servers' rows alone.
+const RETURN_PATIENCE: Duration = Duration::from_secs(1);
+
+/// Time between two looks at the permissions of the token, which can expire.
+const TOKEN_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Merges the entry's answer in each outage. Returns only if the entry must end.
+pub(super) async fn follow_peers(guard: &EntryGuard) -> ViewError {
+    let EntryGuard { table, entry } = guard;
+    let Some(source) = table.peers_for(&entry.question) else { return pending().await };
+    loop {
+        source.until(|mode| mode != Mode::Normal).await;
+        // Most entries never see an outage, and should not reserve memory for it.
+        if let Err(error) = Box::pin(merge_until_normal(guard, source)).await {
+            return error;
+        }
+    }
+}
+
+async fn merge_until_normal(guard: &EntryGuard, source: &PeerSource) -> Result<(), ViewError> {
+    let EntryGuard { table, entry } = guard;
+    let question = &entry.question;
+    let reader = subject(&question.op, &question.namespace).and_then(|it| source.follow(it));
+    let Some(reader) = reader else {
+        source.until(|mode| mode == Mode::Normal).await;
+        return Ok(());
+    };
+    let mut changes = reader.changes();
+    entry.begin_overlay(table, reader);
+    let update = |change: &dyn Fn(&mut Overlay)| {
+        let (is_changed, answer) = (entry.change_overlay(table, change), entry.answer());
+        // An entry without an answer must count too, so that it can be evicted.
+        if is_changed {
+            guard.resize(answer.map_or(0, |answer| measured(&answer.reply.body).1));
+        }
+    };
+    let checking = async {
+        loop {
+            match source.caller(&question.token, &question.namespace).await {
+                Ok(caller) => update(&|overlay| {
+                    (overlay.caller, overlay.has_checked_token) = (caller.clone(), true);
+                }),
+                Err(error) => return error,
+            }
+            match table.permissions {
+                Some(_) => sleep(TOKEN_INTERVAL).await,
+                None => pending().await,
+            }
+        }
+    };
+    let merging = async {
+        while changes.changed().await.is_ok() {
+            update(&|_| {});
+        }
+    };
+    let waiting = async {
+        sleep(if source.mode() == Mode::Outage { PATIENCE } else { RETURN_PATIENCE }).await;
+        update(&|overlay| overlay.is_impatient = true);
+        source.until(|mode| mode == Mode::Normal).await;
+    };
+    tokio::select! {
+        biased;
+        error = checking => return Err(error.into()),
+        () = waiting => {}
+        () = merging => {}
+    }
+    update(&|overlay| overlay.reader = None);
+    let has_nothing = entry.overlay().as_ref().is_some_and(|it| it.has_asked && it.known.is_none());
+    if has_nothing { Err(ViewError::Outage) } else { Ok(()) }
+}
+
+impl CacheEntry {
+    fn begin_overlay(&self, table: &EntryTable, reader: PeerReader) {
+        let mut overlay = self.overlay();
+        let overlay = overlay.get_or_insert_with(|| {
+            table.overlays.fetch_add(1, Ordering::Relaxed);
+            let known = self.answer();
+            Box::new(Overlay { has_asked: known.is_some(), known, ..Overlay::default() })
+        });
+        overlay.reader = Some(reader);
+    }
+
+    /// Stores what a read of the servers has found; `None` if no server has answered the first one.
+    pub(super) fn offer(&self, table: &EntryTable, known: Option<Arc<ViewAnswer>>) {
+        let mut overlay = self.overlay();
+        match (overlay.as_deref_mut(), known) {
+            (Some(parts), known) => {
+                parts.has_asked = true;
+                parts.known = known.or(parts.known.take());
+                self.publish(table, &mut overlay);
+            }
+            (None, Some(answer)) => self.replace(answer),
+            (None, None) => {}
+        }
+    }
+
+    /// Returns the merged answer for a reply that a request has read itself.
+    pub(super) fn merged_with(&self, table: &EntryTable, reply: Reply) -> Arc<ViewAnswer> {
+        let (meta, fresh) = (reply.meta, Arc::new(ViewAnswer::of_servers(reply)));
+        let mut overlay = self.overlay();
+        let Some(parts) = overlay.as_deref_mut() else { return fresh };
+        if parts.known.as_ref().is_none_or(|known| known.reply.meta.index <= meta.index) {
+            parts.known = Some(Arc::clone(&fresh));
+        }
+        parts.has_asked = true;
+        self.publish(table, &mut overlay);
+        let Some(shown) = self.answer() else { return fresh };
+        let ViewAnswer { reply, is_from_peers } = &*shown;
+        let meta = Meta { index: reply.meta.index, filtered: reply.meta.filtered, ..meta };
+        let reply = Reply { meta, body: reply.body.clone() };
+        Arc::new(ViewAnswer { reply, is_from_peers: *is_from_peers })
+    }
+
+    /// Changes the overlay and merges again. Returns whether the entry's size must be recorded.
+    fn change_overlay(&self, table: &EntryTable, change: &dyn Fn(&mut Overlay)) -> bool {
+        let mut overlay = self.overlay();
+        let Some(parts) = overlay.as_deref_mut() else { return false };
+        change(parts);
+        self.publish(table, &mut overlay)
+    }
+
+    /// Merges the parts, and replaces the answer. Removes the overlay once it makes no difference.
+    /// Returns whether the rows have changed.
+    fn publish(&self, table: &EntryTable, overlay: &mut Option<Box<Overlay>>) -> bool {
+        let parts = overlay.as_deref().filter(|parts| parts.has_asked && !self.has_ended());
+        let Some(parts) = parts else { return false };
+        let (known, shown) = (parts.known.as_ref().map(|known| &known.reply), self.answer());
+        let known_body = known.map(|reply| &reply.body);
+        let merged = match (&parts.reader, known_body) {
+            (Some(reader), _) => {
+                reader.merge(&self.question.op, known_body, parts.caller.as_deref())
+            }
+            (None, Some(body)) => {
+                let body = body.clone();
+                MergedBody { body, is_filtered: false, is_complete: false, is_settled: true }
+            }
+            (None, None) => return false,
+        };
+        if shown.is_none() && parts.reader.is_some() {
+            let is_settled = merged.is_settled && parts.has_checked_token;
+            if !(is_settled || known.is_some() && parts.is_impatient) {
+                return false;
+            }
+            // The name may have instances without an agent, so an empty answer could be wrong.
+            if known.is_none() && is_empty(&merged.body) {
+                self.set_unknown();
+                return true;
+            }
+        }
+        let before = shown.as_ref().map(|shown| &shown.reply).or(known);
+        let is_changed = before.is_none_or(|before| before.body != merged.body);
+        let known_index = known.map_or(LogIndex::ZERO, |known| known.meta.index);
+        let index = before.map_or(0, |before| before.meta.index.0);
+        let index = LogIndex(index.saturating_add(is_changed.into())).max(known_index);
+        let answer = table.merged_answer(known, merged, index);
+        if parts.reader.is_none() && index == known_index {
+            *overlay = None;
+            table.overlays.fetch_sub(1, Ordering::Relaxed);
+        }
+        self.replace(Arc::new(answer));
+        is_changed || shown.is_none()
+    }
+}
+
+impl EntryTable {
+    /// Gives merged rows their index and source.
+    pub(super) fn merged_answer(
+        &self,
+        known: Option<&Reply>,
+        merged: MergedBody,
+        index: LogIndex,
+    ) -> ViewAnswer {
+        let differs = known.is_none_or(|known| known.body != merged.body);
+        let mode = self.peers.get().map_or(Mode::Normal, |source| source.mode());
+        let is_current = mode != Mode::Outage && known.is_some_and(|it| it.meta.known_leader);
+        if let Some(source) = self.peers.get().filter(|_| is_current && differs) {
+            source.peers.catalog_is_behind();
+        }
+        let meta = Meta {
+            index,
+            known_leader: is_current,
+            last_contact_ms: known.map_or(0, |known| known.meta.last_contact_ms),
+            consistency: known
+                .filter(|_| is_current)
+                .map_or(Consistency::Stale, |known| known.meta.consistency),
+            filtered: merged.is_filtered || known.is_some_and(|known| known.meta.filtered),
+        };
+        let is_from_peers = differs || merged.is_complete && !is_current;
+        ViewAnswer { reply: Reply { meta, body: merged.body }, is_from_peers }
+    }
+}
