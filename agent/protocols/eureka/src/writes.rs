@@ -6,7 +6,7 @@ use std::time::Duration;
 use adapter::http::{Params, StatusCode};
 use adapter::{AdapterContext, Sender};
 use cluster::acl::Caller;
-use cluster::leases::ClientScope;
+use cluster::leases::{ChangeTarget, ClientScope};
 use cluster::view::is_outage;
 use model::Name;
 use model::acl::{Access, Resource};
@@ -56,7 +56,7 @@ impl InstanceCall<'_> {
         let (key, registration) = registration(instance, grace);
         let keys = old.map(|old| old.key).into_iter().chain([key.clone()]).collect();
         self.write(InstanceChangeV1::Register(registration), keys).await?;
-        if wanted_override.is_some() {
+        if wanted_override.is_some() && !self.context.agent.cluster.instances.is_provisional() {
             let stored = self.of_leader(self.context.agent.hold_ms).await?;
             if stored.is_some_and(|stored| stored.instance.overridden_status.is_none()) {
                 self.edit(key, vec![InstanceEditV1::OverrideStatus(wanted_override)]).await?;
@@ -76,10 +76,21 @@ impl InstanceCall<'_> {
         let dirty_ms = self.dirty_ms();
         let is_valid =
             |it: &ListedInstance| it.origin == Origin::Eureka && !it.is_outdated(dirty_ms);
-        match self.listed().await {
-            Some(listed) if is_valid(&listed) => {}
+        let (scope, lease) = (self.scope(), lease_id(self.app, self.id));
+        let listed = self.listed().await;
+        if cluster.instances.renew(&scope, self.app, lease).is_some() {
+            let is_outdated = listed.is_some_and(|listed| listed.is_outdated(dirty_ms));
+            return if is_outdated { Err(EurekaError::NOT_FOUND) } else { Ok(()) };
+        }
+        // Only the agent that gets the renewals can keep a provisional instance.
+        let is_provisional = cluster.instances.is_provisional();
+        match listed {
+            Some(listed) if is_valid(&listed) && !(is_provisional && listed.is_provisional) => {}
             // Some tools renew all instances that they see.
             Some(listed) if listed.origin == Origin::Other => return Ok(()),
+            _ if is_provisional && self.require_write().is_ok() => {
+                return Err(EurekaError::NOT_FOUND);
+            }
             // A registration would fail anyway.
             _ if !has_leader => {}
             // The client may have registered through another agent a moment ago.
@@ -90,7 +101,7 @@ impl InstanceCall<'_> {
                 Err(error) => return Err(error.into()),
             },
         }
-        match cluster.leases.renew_later(&self.scope(), lease_id(self.app, self.id)) {
+        match cluster.leases.renew_later(&scope, lease) {
             true => Ok(()),
             false => Err(EurekaError::NOT_FOUND),
         }
@@ -205,14 +216,14 @@ impl InstanceCall<'_> {
 
     /// Makes a change that concerns the instances with these keys.
     async fn write(&self, change: InstanceChangeV1, keys: Vec<InstanceKeyV1>) -> EurekaResult<()> {
-        let cluster = &self.context.agent.cluster;
-        if cluster.view.outage() {
-            return Err(RpcError::NoServers.into());
-        }
-        if !cluster.instances.write(&self.scope(), self.sender.address, change).await? {
+        let (service, replaced) = (application_name(self.app), keys.clone());
+        let target = ChangeTarget { service, replaced, is_held: false };
+        let instances = &self.context.agent.cluster.instances;
+        if !instances.write(self.scope(), self.sender.address, change, target).await? {
             return Err(EurekaError::NOT_FOUND);
         }
-        if let Some(copy) = &self.copy {
+        // The copy learns of a provisional change as it learns of those of other agents.
+        if let Some(copy) = self.copy.as_ref().filter(|_| !instances.is_provisional()) {
             copy.on_write(keys);
         }
         Ok(())

@@ -4,8 +4,8 @@
 //! leader. It is the only writer of its copy and sends one read at a time, so the copy never goes back.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use adapter::{AdapterContext, Sender};
@@ -21,6 +21,7 @@ use model::{LogIndex, Name};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
+use super::catalog_rows::{CatalogRows, RowUpdate, key_of};
 use super::shared::RegistryCopy;
 use crate::catalog::{ListedInstance, Origin, folded_key};
 
@@ -54,6 +55,7 @@ pub(super) struct Follower {
     pub(super) copy: Arc<RegistryCopy>,
     /// Whether other callers use the copy too, so that the token must be able to read everything.
     pub(super) is_complete: bool,
+    pub(super) rows: Mutex<CatalogRows>,
 }
 
 impl Follower {
@@ -62,6 +64,7 @@ impl Follower {
     pub(super) async fn run(&self) -> RpcError {
         tokio::select! {
             error = self.keep_current() => error,
+            error = self.follow_peers() => error,
             () = self.tidy_until_idle() => RpcError::NotReady,
         }
     }
@@ -200,10 +203,8 @@ impl Follower {
     /// and then yields an error, so that the load is repeated.
     async fn load(&self, consistency: Consistency) -> Result<(), RpcError> {
         let writes = self.copy.take_written(&mut BTreeSet::new());
-        let (mut unseen, was_loaded) = {
-            let registry = self.copy.registry();
-            (BTreeSet::from_iter(registry.keys(&InstanceKeyV1::default())), registry.is_loaded)
-        };
+        let mut unseen = BTreeSet::from_iter(rt::lock(&self.rows).keys(&InstanceKeyV1::default()));
+        let was_loaded = self.copy.registry().is_loaded;
         let (mut after, mut is_confirmed) = (None, true);
         let index = loop {
             let answer = self.page(after, consistency).await?;
@@ -255,8 +256,8 @@ impl Follower {
                 }
             };
             let mut unseen: BTreeSet<InstanceKeyV1> = {
-                let registry = self.copy.registry();
-                keys.iter().flat_map(|key| registry.keys(key)).collect()
+                let rows = rt::lock(&self.rows);
+                keys.iter().flat_map(|key| rows.keys(key)).collect()
             };
             self.store(&InstanceReply::of(&reply.body)?.instances, reply.meta.index, &mut unseen);
             self.remove(&unseen, reply.meta.index);
@@ -272,20 +273,40 @@ impl Follower {
         index: LogIndex,
         unseen: &mut BTreeSet<InstanceKeyV1>,
     ) {
-        let lists_others = self.context.settings.bool("list_other_services").unwrap_or(true);
-        let listed = found.iter().filter(|found| found.is_application()).map(ListedInstance::new);
-        let listed: Vec<_> =
-            listed.filter(|it| lists_others || it.origin != Origin::Other).collect();
-        let (mut registry, now) = (self.copy.registry(), self.context.clock.now());
-        for instance in listed {
-            unseen.remove(&instance.key);
-            registry.put(instance, index, now);
-        }
+        let found = || found.iter().filter(|found| found.is_application());
+        found().for_each(|instance| _ = unseen.remove(&key_of(instance)));
+        self.apply(index, &mut |rows| rows.update(found().cloned().map(RowUpdate::Put).collect()));
     }
 
     fn remove(&self, keys: &BTreeSet<InstanceKeyV1>, index: LogIndex) {
+        let removals = || keys.iter().cloned().map(RowUpdate::Remove).collect();
+        self.apply(index, &mut |rows| rows.update(removals()));
+    }
+
+    /// Changes the rows, and passes the resulting changes on to the registry.
+    pub(super) fn apply(
+        &self,
+        index: LogIndex,
+        change: &mut dyn FnMut(&mut CatalogRows) -> Vec<RowUpdate>,
+    ) {
+        let lists_others = self.context.settings.bool("list_other_services").unwrap_or(true);
+        let updates = change(&mut rt::lock(&self.rows));
+        let translate = |update| match update {
+            RowUpdate::Remove(key) => Err(key),
+            RowUpdate::Put(found) => {
+                let listed = ListedInstance::new(&found);
+                let is_shown = lists_others || listed.origin != Origin::Other;
+                if is_shown && found.is_application() { Ok(listed) } else { Err(listed.key) }
+            }
+        };
+        let updates: Vec<_> = updates.into_iter().map(translate).collect();
         let (mut registry, now) = (self.copy.registry(), self.context.clock.now());
-        keys.iter().for_each(|key| registry.remove(key, index, now));
+        for update in updates {
+            match update {
+                Ok(listed) => registry.put(listed, index, now),
+                Err(key) => registry.remove(&key, index, now),
+            }
+        }
     }
 }
 

@@ -93,21 +93,6 @@ impl Registry {
         self.apps.values().find_map(|instances| instances.get(id)?.last())
     }
 
-    /// Returns the keys of the instances that `selector` names: one, all of a node if it has no id, or
-    /// all if it has no node either.
-    pub(super) fn keys(&self, selector: &InstanceKeyV1) -> Vec<InstanceKeyV1> {
-        let matches = |key: &&InstanceKeyV1| {
-            (selector.node.is_empty() || key.node == selector.node)
-                && (selector.id.is_empty() || key.id == selector.id)
-        };
-        self.names
-            .range(selector.clone()..)
-            .map(|(key, _)| key)
-            .take_while(matches)
-            .cloned()
-            .collect()
-    }
-
     /// Stores an instance that was read at this index.
     pub(super) fn put(&mut self, new: ListedInstance, index: LogIndex, now: Instant) {
         let name = (Name::clone(&new.instance.app), Name::clone(&new.instance.id));
@@ -231,6 +216,7 @@ mod tests {
             key,
             origin: Origin::Eureka,
             own_status: status,
+            is_provisional: false,
             instance: instance.into(),
         }
     }

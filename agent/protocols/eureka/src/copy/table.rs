@@ -53,6 +53,7 @@ impl CopyTable {
             sender: Sender { address: None, ..sender.clone() },
             copy: Arc::clone(&copy),
             is_complete: key.is_none(),
+            rows: Mutex::default(),
         };
         let this = Arc::clone(self);
         self.context.tasks.spawn_until_stop("eureka registry", async move {

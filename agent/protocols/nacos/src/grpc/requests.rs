@@ -4,6 +4,7 @@ use std::net::IpAddr;
 
 use adapter::Sender;
 use adapter::http::StatusCode;
+use cluster::leases::ChangeTarget;
 use model::Name;
 use model::instance::names::DEFAULT_GROUP;
 use model::instance::{InstanceChangeV1, NewInstanceV1};
@@ -146,15 +147,22 @@ impl GrpcApi {
             _ => return Err(NacosError::illegal("type", "registerInstance or deregisterInstance")),
         };
         let instances = parse_all(given, &service)?;
-        let has_instances = !instances.is_empty();
+        let keys: Vec<_> = instances.iter().map(|instance| instance.key.clone()).collect();
         let change = match session {
             Some(session) => registration(&service, Some(session.lease(&scope.sender)?), instances),
-            None if has_instances => registration(&service, None, instances),
+            None if !keys.is_empty() => registration(&service, None, instances),
             None => InstanceChangeV1::Deregister(Endpoint::parse(Fields::Json(one))?.key(&service)),
         };
-        self.naming.write(scope, &service.catalog, change).await?;
+        let target = ChangeTarget {
+            service: Name::clone(&service.catalog),
+            replaced: session
+                .map(|it| it.keys(&scope.sender, &service.catalog))
+                .unwrap_or_default(),
+            is_held: true,
+        };
+        self.naming.write_to(scope, &target, change).await?;
         if let Some(session) = session {
-            session.on_registered(&scope.sender, &service.catalog, has_instances);
+            session.on_registered(&scope.sender, &service.catalog, keys);
         }
         Ok(object(|response| response.text("type", &verb)))
     }

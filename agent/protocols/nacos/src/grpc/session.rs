@@ -1,6 +1,6 @@
 //! The state of a connection: its instances, subscriptions and followed files.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
@@ -8,11 +8,13 @@ use std::time::Duration;
 
 use adapter::grpc::Message;
 use adapter::{AdapterContext, Sender};
+use cluster::leases::ChangeTarget;
 use futures_util::StreamExt as _;
 use futures_util::stream::{self, AbortHandle, Abortable, BoxStream, SelectAll};
 use model::Name;
 use model::appconfig::AppClient;
-use model::instance::{InstanceChangeV1, InstanceLeaseV1};
+use model::instance::InstanceLeaseV1;
+use model::row::InstanceKeyV1;
 use tokio::time::Instant;
 
 use super::payload::{GrpcRequest, push};
@@ -68,8 +70,8 @@ struct SessionState {
 /// The instances of a session in one namespace.
 struct SessionLease {
     sender: Sender,
-    /// The services that have instances.
-    services: BTreeSet<Name>,
+    /// The instances, by service.
+    services: BTreeMap<Name, Vec<InstanceKeyV1>>,
     /// Stops the renewals.
     renewals: Option<AbortHandle>,
 }
@@ -128,21 +130,28 @@ impl Session {
                 return Err(NacosError::invalid(text));
             }
             let new =
-                SessionLease { sender: sender.clone(), services: BTreeSet::new(), renewals: None };
+                SessionLease { sender: sender.clone(), services: BTreeMap::new(), renewals: None };
             leases.insert(Name::clone(&sender.namespace), new);
         }
         Ok(InstanceLeaseV1 { id: self.lease_id, ttl_ms: rt::millis(LEASE_TTL), grace_ms: 0 })
     }
 
-    /// Records whether the session has instances of a service now, and renews its lease while it
+    /// Returns the session's instances of a service.
+    pub(super) fn keys(&self, sender: &Sender, service: &Name) -> Vec<InstanceKeyV1> {
+        let state = rt::lock(&self.state);
+        let lease = state.leases.get(&sender.namespace);
+        lease.and_then(|lease| lease.services.get(service)).cloned().unwrap_or_default()
+    }
+
+    /// Records which instances of a service the session has now, and renews its lease while it
     /// has any.
-    pub(super) fn on_registered(&self, sender: &Sender, service: &Name, has_instances: bool) {
+    pub(super) fn on_registered(&self, sender: &Sender, service: &Name, keys: Vec<InstanceKeyV1>) {
         let mut state = rt::lock(&self.state);
         let Some(mut lease) = state.leases.remove(&sender.namespace) else { return };
-        if has_instances {
-            lease.services.insert(Name::clone(service));
-        } else {
+        if keys.is_empty() {
             lease.services.remove(service);
+        } else {
+            lease.services.insert(Name::clone(service), keys);
         }
         let is_outdated = lease.services.is_empty() || lease.sender.token != sender.token;
         if let Some(renewals) = lease.renewals.take_if(|_| is_outdated) {
@@ -229,10 +238,11 @@ impl Session {
     /// Removes the instances of a client that has gone. If that fails, their lease expires.
     pub(super) fn end_leases(&self) {
         let leases = std::mem::take(&mut rt::lock(&self.state).leases);
-        for SessionLease { sender, .. } in leases.into_values() {
-            let change = InstanceChangeV1::EndLease(self.lease_id);
-            let writer = &self.context.agent.cluster.instances;
-            drop(writer.write(&lease_scope(&sender), sender.address, change));
+        for SessionLease { sender, services, .. } in leases.into_values() {
+            let target = |(service, replaced)| ChangeTarget { service, replaced, is_held: true };
+            let (instances, scope) = (&self.context.agent.cluster.instances, lease_scope(&sender));
+            let targets = services.into_iter().map(target).collect();
+            instances.end_lease(scope, sender.address, self.lease_id, targets);
         }
     }
 }

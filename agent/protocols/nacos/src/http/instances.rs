@@ -93,7 +93,18 @@ impl HttpApi {
         let (sender, keeper) = (&call.scope.sender, &self.access.context.agent.cluster.leases);
         self.access.require_service(sender, Access::Write, &service.catalog).await?;
         let (scope, id) = (lease_scope(sender), endpoint.lease_id(service));
-        if self.access.has_leader()
+        let instances = &self.access.context.agent.cluster.instances;
+        if let Some(ttl) = instances.renew(&scope, &service.catalog, id) {
+            return Ok(Some(rt::millis(ttl)));
+        }
+        // Only the agent that gets the heartbeats can keep an instance that the catalog lacks.
+        if instances.is_provisional() {
+            let reply = Box::pin(self.naming.service(sender, &service.catalog)).await;
+            let is_stored = |it: &CatalogInstance| endpoint.is_of(it) && !it.is_provisional();
+            if !reply.is_ok_and(|reply| reply.instances.iter().any(is_stored)) {
+                return Ok(None);
+            }
+        } else if self.access.has_leader()
             && let Ok(answer) = tokio::time::timeout(RENEWAL_WAIT, keeper.renew(&scope, id)).await
         {
             match answer.map(|renewal| renewal.result) {

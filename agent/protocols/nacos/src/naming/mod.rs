@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
 
 use adapter::Sender;
-use cluster::leases::ClientScope;
+use cluster::leases::{ChangeTarget, ClientScope};
 use cluster::traffic::{RouteChoice, RoutingVersion, RoutingWatch};
 use cluster::view::ViewAnswer;
 use model::Name;
@@ -73,9 +73,20 @@ impl Naming {
         service: &str,
         change: InstanceChangeV1,
     ) -> NacosResult<bool> {
-        self.access.require_servers()?;
+        let target = ChangeTarget { service: service.into(), ..ChangeTarget::default() };
+        self.write_to(scope, &target, change).await
+    }
+
+    /// Like [`Naming::write`], for the instances of a connection.
+    pub(crate) async fn write_to(
+        &self,
+        scope: &RequestScope,
+        target: &ChangeTarget,
+        change: InstanceChangeV1,
+    ) -> NacosResult<bool> {
         let (sender, writer) = (&scope.sender, &self.access.context.agent.cluster.instances);
-        let send = |change| writer.write(&lease_scope(sender), sender.address, change);
+        let send =
+            |change| writer.write(lease_scope(sender), sender.address, change, target.clone());
         let creates = !change.only_removes() && !matches!(change, InstanceChangeV1::Edit(..));
         let found = match if_namespace_exists(send(change.clone()).await)? {
             None if creates => {
@@ -84,7 +95,7 @@ impl Naming {
             }
             found => found.unwrap_or(false),
         };
-        self.access.note_write(sender, service);
+        self.access.note_write(sender, &target.service);
         self.access.note_write(sender, ALL_NAMES);
         Ok(found)
     }

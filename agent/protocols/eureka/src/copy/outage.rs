@@ -1,0 +1,84 @@
+//! Corrects a copy of the registry with what other agents say, during an outage and just after it.
+
+use std::time::Duration;
+
+use cluster::merge::{Mode, PeerSource};
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use model::rpc::RpcError;
+use model::{LogIndex, Name};
+use tokio::sync::watch;
+
+use super::follower::Follower;
+
+/// Time between two looks at the permissions of the copy's token, which can expire.
+const TOKEN_INTERVAL: Duration = Duration::from_secs(5);
+
+impl Follower {
+    /// Follows the peers in each outage. Returns only if the token is no longer valid.
+    pub(super) async fn follow_peers(&self) -> RpcError {
+        let Some(source) = self.context.agent.cluster.view.peers() else {
+            return std::future::pending().await;
+        };
+        loop {
+            source.until(|mode| mode != Mode::Normal).await;
+            tokio::select! {
+                Err(error) = self.merge_reports(source) => return error,
+                () = source.until(|mode| mode == Mode::Normal) => {}
+            }
+            self.apply(LogIndex::ZERO, &mut |rows| rows.forget_peers());
+        }
+    }
+
+    /// Follows each service that the catalog or a peer has.
+    async fn merge_reports(&self, source: &PeerSource) -> Result<(), RpcError> {
+        let (namespace, clock) = (&self.sender.namespace, &self.context.clock);
+        let Some(names) = source.follow_names(namespace) else { return Ok(()) };
+        let (mut name_changes, mut reports) = (names.changes(), FuturesUnordered::new());
+        let (mut loads, mut token_due) = (self.copy.progress.subscribe(), clock.now());
+        loop {
+            if clock.now() >= token_due {
+                let caller = source.caller(&self.sender.token, namespace).await?;
+                rt::lock(&self.rows).set_caller(caller);
+                token_due = clock.now() + TOKEN_INTERVAL;
+            }
+            let (listed, is_settled) = names.names();
+            rt::lock(&self.rows).follow(listed, &mut |name| {
+                let reader = source.follow_service(namespace, name)?;
+                reports.push(next_report(Name::clone(name), reader.changes()));
+                Some(reader)
+            });
+            loop {
+                self.apply(LogIndex::ZERO, &mut |rows| rows.merge());
+                if is_settled {
+                    self.finish_load();
+                }
+                tokio::select! {
+                    Some((name, changes)) = reports.next() => {
+                        rt::lock(&self.rows).on_report(Name::clone(&name));
+                        reports.push(next_report(name, changes));
+                    }
+                    Ok(()) = name_changes.changed() => break,
+                    Ok(()) = loads.changed() => break,
+                    () = clock.sleep_until(token_due) => break,
+                }
+            }
+        }
+    }
+
+    /// Lets requests use a copy that no server has filled, once the peers have spoken. An empty one
+    /// would make clients forget all instances.
+    fn finish_load(&self) {
+        let has_failed = matches!(self.copy.progress.borrow().loaded, Some(Err(_)));
+        if has_failed && rt::lock(&self.rows).is_settled() && self.copy.registry().len() > 0 {
+            self.copy.registry().is_loaded = true;
+            self.copy.progress.send_modify(|progress| progress.loaded = Some(Ok(())));
+        }
+    }
+}
+
+async fn next_report(name: Name, mut changes: watch::Receiver<()>) -> (Name, watch::Receiver<()>) {
+    if changes.changed().await.is_err() {
+        std::future::pending::<()>().await;
+    }
+    (name, changes)
+}
