@@ -61,6 +61,9 @@ impl InstanceRegistrar {
             };
             // This also puts the token into the cache, where an outage needs it.
             let caller = source.caller(&scope.token, &scope.namespace).await;
+            if matches!(caller, Ok(Some(_))) {
+                source.note_writer(&scope.token, &scope.namespace);
+            }
             if !this.must_accept(source, &scope, &target) {
                 // Repeating a change has no further effect, so it may also reach a server.
                 tokio::select! {

@@ -92,6 +92,11 @@ impl PeerSource {
         }
     }
 
+    /// Records that a client registers instances with a token, so that the agent gets grants for it.
+    pub(crate) fn note_writer(&self, token: &Name, namespace: &Name) {
+        self.authorizer.writers().note(token, namespace);
+    }
+
     pub(crate) fn protection_threshold(&self) -> Threshold {
         *self.protection_threshold.borrow()
     }
