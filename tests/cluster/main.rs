@@ -50,3 +50,4 @@ mod templates;
 mod tls;
 mod traffic;
 mod watchers;
+mod without_servers;

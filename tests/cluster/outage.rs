@@ -181,12 +181,14 @@ impl Load {
     }
 }
 
-/// Whether the agent says that its answer is the last known one.
+/// Whether the agent says that no leader has confirmed its answer.
 fn is_last_known(agent: &Muster) -> bool {
     let answer = agent.get(PATHS[0]);
-    let marked = answer.header("X-Muster-Source") == "last-known-good";
-    assert_eq!(answer.header("X-Consul-KnownLeader"), if marked { "false" } else { "true" });
-    assert_eq!(answer.header("Age").parse::<u64>().is_ok(), marked);
+    let marked = answer.header("X-Consul-KnownLeader") == "false";
+    // Peers may still correct the answers of servers that have just returned.
+    let source = answer.header("X-Muster-Source");
+    assert!(source == "peers" || source == if marked { "last-known-good" } else { "" }, "{source}");
+    assert_eq!(answer.header("Age").parse::<u64>().is_ok(), !source.is_empty());
     marked
 }
 
@@ -224,7 +226,10 @@ fn agents_answer_discovery_without_servers_and_after_their_restart() {
     let network = Network::new();
     let mut server = Muster::server(dir.path(), &network, 1, 1);
     server.wait_for_leader();
-    let mut agents = [11, 12, 13].map(|n| Muster::client(dir.path(), &network, n));
+    // `without_servers` has the tests with peers.
+    let alone = ["-hcl=discovery { use_peers = false }"];
+    let mut agents =
+        [11, 12, 13].map(|n| Muster::member(dir.path(), &network, n, &format!("c{n}"), &alone));
     for agent in &agents {
         agent.wait_for_leader();
         agent.put("/v1/agent/service/register", r#"{"Name": "web", "Port": 80}"#);
@@ -255,10 +260,10 @@ fn agents_answer_discovery_without_servers_and_after_their_restart() {
         load.more(100);
     }
     for agent in &agents {
-        assert!(is_last_known(agent));
+        assert_eq!(agent.get(PATHS[0]).header("X-Muster-Source"), "last-known-good");
         // These agents were never asked for this service, so they have no answer for it.
-        assert_eq!(agent.get("/v1/health/service/other").status, 500);
-        assert_eq!(look_up(&agent.ip, "other.service.consul"), Ok((2, 0)));
+        assert_eq!(agent.get("/v1/health/service/late").status, 500);
+        assert_eq!(look_up(&agent.ip, "late.service.consul"), Ok((2, 0)));
         for path in ["/v1/kv/a", "/v1/session/list", "/v1/health/service/web?consistent"] {
             assert_eq!(agent.get(path).status, 500, "{path}");
         }

@@ -77,7 +77,10 @@ fn assert_nothing_is_missing(agent: &Muster) {
 /// gets no requests.
 fn start_agents(cluster: &Cluster) -> Vec<Muster> {
     let numbers = 11..11 + ASKED + NOT_ASKED;
-    let start = |n| Muster::client(cluster.dir.path(), &cluster.network, n);
+    // Peers would rightly take out the instance of an agent whose restart is slow.
+    let alone = ["-hcl=discovery { use_peers = false }"];
+    let start =
+        |n| Muster::member(cluster.dir.path(), &cluster.network, n, &format!("c{n}"), &alone);
     let agents: Vec<Muster> = numbers.map(start).collect();
     for agent in &agents {
         within(START_MAX, "the agent knows a leader", || {

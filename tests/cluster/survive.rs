@@ -226,7 +226,7 @@ fn services_are_found_while_most_servers_are_down() {
         });
         let answer = muster.get(path);
         assert_eq!(answer.json().as_array().map(Vec::len), Some(1), "{}", answer.text());
-        assert_eq!(answer.header("X-Muster-Source"), "last-known-good");
+        assert!(["last-known-good", "peers"].contains(&answer.header("X-Muster-Source")));
         assert_eq!(muster.get("/v1/kv/a").status, 500);
     }
 }

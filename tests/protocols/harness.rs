@@ -59,6 +59,7 @@ pub(crate) struct ServerAndClient {
     pub(crate) server: Muster,
     pub(crate) client: Muster,
     pub(crate) dir: tempfile::TempDir,
+    network: Network,
 }
 
 impl ServerAndClient {
@@ -71,7 +72,15 @@ impl ServerAndClient {
         wait_until_ready(&server);
         let client = Muster::member(dir.path(), &network, 2, "c2", &[&settings]);
         wait_until_ready(&client);
-        Self { server, client, dir }
+        Self { server, client, dir, network }
+    }
+
+    /// Starts the client agent with the address `n`, and waits until it accepts all commands.
+    pub(crate) fn another_client(&self, n: u8, settings: &str) -> Muster {
+        let (name, settings) = (format!("c{n}"), format!("-hcl={settings}"));
+        let client = Muster::member(self.dir.path(), &self.network, n, &name, &[&settings]);
+        wait_until_ready(&client);
+        client
     }
 }
 

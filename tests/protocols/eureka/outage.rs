@@ -1,9 +1,9 @@
-//! A client agent whose server dies.
+//! Client agents whose server dies.
 
 use std::time::Duration;
 
 use super::*;
-use crate::harness::{ACL, ROOT, ServerAndClient, admin, wait_until_ready};
+use crate::harness::{ACL, ROOT, ServerAndClient, admin, token, wait_until_ready};
 use crate::support::now;
 
 #[test]
@@ -33,7 +33,8 @@ fn instances_are_served_during_an_outage_and_outlast_it() {
         );
         if killed.elapsed() > Duration::from_secs(3) { Ok(()) } else { Err("not yet".into()) }
     });
-    assert_eq!(register(&client, &instance("a", 3)), 503);
+    let status = format!("{}/status?value=OUT_OF_SERVICE", path_of("a", 1));
+    assert_eq!(client.send("PUT", &status, "").status, 503);
 
     pair.server.start();
     wait_until_ready(&pair.server);
@@ -60,4 +61,45 @@ fn instances_are_served_during_an_outage_and_outlast_it() {
         Some(statuses(&client)).filter(|it| it.contains("h1:a:8080=UP")).ok_or(statuses(&client))
     });
     assert_eq!(renew(&client, "a", 1), 200);
+}
+
+#[test]
+fn applications_come_and_go_without_servers() {
+    let settings = format!("{PORTS}{ACL}");
+    let mut pair = ServerAndClient::start(&settings);
+    let other = pair.another_client(3, &settings);
+    let reading = token(&pair.server, r#"service_prefix "" { policy = "read" }"#);
+    let writer = eureka(&pair.client).with_password("any", ROOT);
+    let (reader, powerless) =
+        (eureka(&other).with_password("any", ROOT), eureka(&pair.client).with_password("any", &reading));
+    assert_eq!((register(&writer, &instance("a", 1)), register(&writer, &instance("a", 2))), (204, 204));
+    for client in [&reader, &writer, &powerless] {
+        wait_for_statuses(client, "UP_2_ h1:a:8080=UP h2:a:8080=UP");
+    }
+    for agent in ["c2", "c3"] {
+        let file = pair.dir.path().join(agent).join("peer-grants");
+        // The file is smaller until it has a grant.
+        let has_grant = || std::fs::metadata(&file).is_ok_and(|file| file.len() > 200);
+        eventually("a grant", || has_grant().then_some(()).ok_or("none".to_owned()));
+    }
+
+    pair.server.kill();
+    assert_eq!(register(&writer, &instance("b", 3)), 204);
+    assert_eq!(register(&powerless, &instance("b", 4)), 403);
+    assert_eq!(writer.send("DELETE", &path_of("a", 1), "").status, 200);
+    let current = "UP_2_ h2:a:8080=UP h3:b:8080=UP";
+    wait_for_statuses(&reader, current);
+    assert!(summary(&reader, "/eureka/apps/delta", "actionType").contains("h1:a:8080=DELETED"));
+    // A client whose renewals reach another agent must register there.
+    assert_eq!((renew(&writer, "b", 3), renew(&reader, "b", 3)), (200, 404));
+
+    pair.server.start();
+    eventually("the catalog has the changes", || {
+        assert_eq!(statuses(&reader), current);
+        crate::support::http(&pair.server.address(), "GET", "/v1/agent/self", b"")?;
+        let nodes = admin(&pair.server).get("/v1/catalog/nodes?consistent").text();
+        let is_current = nodes.contains("external-10-0-0-3") && !nodes.contains("external-10-0-0-1");
+        is_current.then_some(()).ok_or(nodes)
+    });
+    assert_eq!((statuses(&reader).as_str(), renew(&writer, "b", 3)), (current, 200));
 }

@@ -4,6 +4,7 @@ use serde_json::json;
 
 use super::client::{HttpClient, JavaClient, PORT, hosts, instance};
 use crate::harness::{ServerAndClient, wait_until_ready};
+use crate::support::dns::addresses;
 use crate::support::{PATIENCE, eventually};
 
 const GET_FILE: &str = "GET /v1/cs/configs?dataId=app.yml&group=shop";
@@ -27,8 +28,7 @@ fn clients_keep_their_data_and_their_instances_through_an_outage() {
     // No error may look like a missing file, or clients would delete their own copy.
     assert_eq!(client.publish("app.yml", "b", json!({}))["errorCode"], 503);
     assert_eq!(client.query("unknown.yml")["errorCode"], 503);
-    assert_eq!(client.try_register("db", instance("10.0.0.3")), 503);
-    assert_eq!(http.send("POST /v1/ns/instance?serviceName=db&ip=10.0.0.3&port=80").status, 503);
+    assert_eq!(http.send(&format!("PUT /v1/ns/instance?{SECOND}&weight=2")).status, 503);
     assert_eq!(http.json(&format!("PUT /v1/ns/instance/beat?{SECOND}"))["code"], 10_200);
     assert_eq!(http.text(GET_FILE), "a");
     let newcomer = JavaClient::of(&agents.client);
@@ -64,4 +64,46 @@ fn clients_keep_their_data_and_their_instances_through_an_outage() {
     });
     http.wait_for_text(GET_FILE, "b");
     http.wait_for_hosts("serviceName=web", "10.0.0.1 10.0.0.2 10.0.0.3");
+}
+
+#[test]
+fn instances_come_and_go_without_servers() {
+    let mut agents = ServerAndClient::start(PORT);
+    let other = agents.another_client(3, PORT);
+    let (old, consumer) = (JavaClient::of(&agents.client), JavaClient::of(&other));
+    old.register("web", "10.0.0.1");
+    consumer.subscribe("web", "");
+    consumer.wait_for_hosts("10.0.0.1");
+
+    agents.server.kill();
+    let (new, http) = (JavaClient::of(&agents.client), HttpClient::of(&agents.client));
+    new.register("web", "10.0.0.2");
+    consumer.wait_for_hosts("10.0.0.1 10.0.0.2");
+    drop(old);
+    consumer.wait_for_hosts("10.0.0.2");
+    let (db, lasting) = (
+        "serviceName=db&ip=10.0.0.3&port=80",
+        "metadata=preserved.heart.beat.timeout=600000,preserved.ip.delete.timeout=600000",
+    );
+    http.text(&format!("POST /v1/ns/instance?{db}&{lasting}"));
+    let (beat, elsewhere) = (format!("PUT /v1/ns/instance/beat?{db}"), HttpClient::of(&other));
+    assert_eq!(http.json(&beat)["code"], 10_200);
+    eventually("the instance is in DNS", || match addresses(&other.ip, "db.service.consul") {
+        (_, found) if found == ["10.0.0.3"] => Ok(()),
+        (code, _) => Err(code),
+    });
+    // A client whose heartbeats reach another agent must register there.
+    assert_eq!(elsewhere.json(&beat)["code"], 20_404);
+
+    agents.server.start();
+    wait_until_ready(&agents.server);
+    eventually("the catalog has the changes", || {
+        assert_eq!(hosts(&elsewhere.json("GET /v1/ns/instance/list?serviceName=web")), "10.0.0.2");
+        let nodes = agents.server.get("/v1/catalog/nodes?consistent").text();
+        let has = |n: u8| nodes.contains(&format!("external-10-0-0-{n}"));
+        (!has(1) && has(2) && has(3)).then_some(()).ok_or(nodes.clone())
+    });
+    // The connection has lasted, and still owns its instance.
+    new.register("web", "10.0.0.4");
+    consumer.wait_for_hosts("10.0.0.4");
 }
