@@ -60,11 +60,11 @@ groups:
           description: '"muster members -status=failed" lists them. "muster force-leave" removes a machine that will not return.'
 
       - alert: MusterAgentWithoutServers
-        expr: increase(muster_last_known_answers[5m]) > 0
+        expr: increase(muster_last_known_answers[5m]) > 0 or muster_peers_mode == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.instance }} reaches no server, and answers from the last known data.'
+          summary: '{{ $labels.instance }} reaches no leader, and answers from its peers and the last known data.'
 
       - alert: MusterRequestsRefused
         expr: sum by (job, instance, class) (increase(muster_rpc_refused[5m])) > 0
