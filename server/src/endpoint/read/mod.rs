@@ -52,7 +52,7 @@ impl Endpoint {
     ) -> RpcResult {
         match self.missing_index(&request.op) {
             None => {}
-            Some(index) if matches!(request.op, Op::Znode(_)) => {
+            Some(index) if znodes::is_for_sessions(&request.op) => {
                 Box::pin(self.catch_up_with(index)).await?;
             }
             Some(_) => Box::pin(self.catch_up()).await?,

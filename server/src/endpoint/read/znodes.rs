@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use model::command::Rejection;
+use model::history::{ChangesRead, HistoryOp, TopicV1};
 use model::range::{READ_BYTES_MAX, RangeRejectionV1};
 use model::row::ZnodeV1;
-use model::rpc::RpcError;
+use model::rpc::{Op, RpcError};
 use model::znode::{
     PAGE_CHILDREN_MAX, REPLY_BYTES, ZnodeAnswer, ZnodeCallerV1, ZnodeErrorV1, ZnodePage, ZnodeRead,
     ZnodeReads, ZnodeReply, is_valid_path, permission,
@@ -40,6 +41,16 @@ impl Endpoint {
                 Err(RpcError::Rejected(Rejection::Range(RangeRejectionV1::Future { newest })))
             }
         }
+    }
+}
+
+/// Whether an operation reads znodes, or the changes for which the replies of sessions wait.
+pub(super) fn is_for_sessions(op: &Op) -> bool {
+    match op {
+        Op::History(op) => {
+            matches!(**op, HistoryOp::Changes(ChangesRead { topic: TopicV1::Znodes, .. }))
+        }
+        op => matches!(op, Op::Znode(_)),
     }
 }
 
