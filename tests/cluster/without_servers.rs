@@ -47,7 +47,8 @@ fn ids(answer: &Answer) -> String {
     }
     let body = answer.json();
     let rows = body.as_array().or(body["Nodes"].as_array()).into_iter().flatten();
-    let id = |row: &Value| row["Service"]["ID"].as_str().or(row["ServiceID"].as_str()).map(String::from);
+    let id =
+        |row: &Value| row["Service"]["ID"].as_str().or(row["ServiceID"].as_str()).map(String::from);
     let mut ids: Vec<String> = rows.filter_map(id).collect();
     ids.sort();
     ids.join(" ")
@@ -84,7 +85,9 @@ fn until_resolved(agent: &Muster, name: &str, count: usize) {
 #[track_caller]
 fn until_mode(apis: &[&AppClient], wanted: &str) {
     for api in apis {
-        until("the mode", wanted, || api.get("/v1/agent/members").header("X-Muster-Discovery").into());
+        until("the mode", wanted, || {
+            api.get("/v1/agent/members").header("X-Muster-Discovery").into()
+        });
     }
 }
 
@@ -144,13 +147,15 @@ fn a_deployment_is_followed_while_all_servers_are_dead() {
     let settings = format!("-config-file={}", settings.display());
     let reader = Muster::member(dir.path(), &network, 11, "c11", &[&settings]);
     let mut owners = [12, 13, 14].map(|n| Muster::client(dir.path(), &network, n));
-    let (read, [one, two, three]) = (&AppClient::of(&reader), &owners.each_ref().map(AppClient::of));
+    let (read, [one, two, three]) =
+        (&AppClient::of(&reader), &owners.each_ref().map(AppClient::of));
     for (owner, n) in owners.iter().zip(1..) {
         owner.wait_for_leader();
         register(&AppClient::of(owner), "web", n);
     }
     register(two, "db", 2);
-    let external = json!({"Node": "x", "Address": "10.0.0.9", "Service": {"ID": "web9", "Service": "web"}});
+    let external =
+        json!({"Node": "x", "Address": "10.0.0.9", "Service": {"ID": "web9", "Service": "web"}});
     server.put("/v1/catalog/register", external.to_string());
     create_query(&AppClient::of(&server));
     let rendered = || std::fs::read_to_string(&file).unwrap_or_default().trim().to_owned();
@@ -215,15 +220,21 @@ fn a_deployment_is_followed_while_all_servers_are_dead() {
     let newcomer = Muster::member(dir.path(), &network, 15, "c15", &[&join]);
     until_responding(&newcomer);
     until_found(&[&AppClient::of(&newcomer)], WEB, "web4 web5");
-    let refusals = ["/v1/kv/a", "/v1/session/list", "/v1/health/service/web?consistent"].map(|path| {
-        let read = read.clone();
-        thread(move || read.get(path).status)
-    });
+    let refusals =
+        ["/v1/kv/a", "/v1/session/list", "/v1/health/service/web?consistent"].map(|path| {
+            let read = read.clone();
+            thread(move || read.get(path).status)
+        });
     assert_eq!(refusals.map(|refusal| refusal.join().expect("no panic")), [500; 3]);
 
     // The server returns with its old catalog.
     server.start();
-    let paths = [WEB, QUERY, "/v1/health/service/web?passing&stale", "/v1/health/service/web?passing&cached"];
+    let paths = [
+        WEB,
+        QUERY,
+        "/v1/health/service/web?passing&stale",
+        "/v1/health/service/web?passing&cached",
+    ];
     until("the catalog", "web4 web5 web9", || {
         assert_eq!(showing(read, &paths, &["web1", "web2", "web3"]), [""; 0]);
         assert_eq!(resolved(&reader, "web.service.consul"), "NOERROR 3");

@@ -1,13 +1,13 @@
 //! What this agent tells its peers about its node while no server can be reached.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::Name;
 use peers::{LocalOffer, LocalService};
 
 use super::LocalRegistry;
-use super::entry::CheckEntry;
+use super::entry::{CheckEntry, Source};
 
 impl LocalRegistry {
     /// Returns the rows that anti-entropy would write to the catalog. `None` while it is paused: the
@@ -38,14 +38,17 @@ impl LocalRegistry {
     }
 
     /// Returns the tokens of the agent and of its services, and those that new services without a
-    /// token would get.
-    pub(crate) fn registration_tokens(&self) -> BTreeSet<Name> {
+    /// token would get. Each comes with the names of the services that it has registered.
+    pub(crate) fn registration_tokens(&self) -> BTreeMap<Name, BTreeSet<Name>> {
         let state = self.state();
-        let services = state.services.values().map(|entry| (&*entry.token, entry.source));
-        let all = services.chain([("", super::Source::Api), ("", super::Source::File)]);
-        let mut tokens: BTreeSet<&str> =
-            all.map(|(own, source)| state.registration_token(own, source)).collect();
-        tokens.insert(&state.tokens.for_agent().0);
-        tokens.into_iter().map(Name::from).collect()
+        let defaults = [Source::Api, Source::File].map(|it| state.registration_token("", it));
+        let own = defaults.into_iter().chain([&*state.tokens.for_agent().0]);
+        let mut tokens: BTreeMap<&str, BTreeSet<Name>> =
+            own.map(|token| (token, BTreeSet::new())).collect();
+        for entry in state.services.values() {
+            let names = tokens.entry(state.registration_token(&entry.token, entry.source));
+            names.or_default().extend((!entry.is_denied).then(|| Name::clone(&entry.row.name)));
+        }
+        tokens.into_iter().map(|(token, names)| (token.into(), names)).collect()
     }
 }

@@ -14,9 +14,9 @@ use tokio::time::Instant;
 /// Grants are renewed after one to two times this. The servers give them for 72 hours.
 const RENEWAL: Duration = Duration::from_secs(3 * 3_600);
 
-/// Pause after an error that passes soon, and after any other, such as that of an older server.
-const RETRY_SOON: Duration = Duration::from_secs(2);
-const RETRY_LATER: Duration = Duration::from_secs(120);
+/// Pause after the first error. It doubles with each further one, up to [`RETRY_MAX`].
+const RETRY_FIRST: Duration = Duration::from_secs(1);
+const RETRY_MAX: Duration = Duration::from_secs(120);
 
 /// Maximum number of tokens of clients for which grants are renewed, and of those whose grants are
 /// kept. The oldest ones make room.
@@ -38,10 +38,18 @@ pub(super) struct StoredGrants {
 /// The grants of this agent, and the times at which they are renewed.
 pub(super) struct GrantStore {
     pub(super) stored: StoredGrants,
-    /// The tokens of the agent and of its services.
-    own: BTreeSet<Name>,
-    /// For each token: when it was added, and when to ask for its grants.
-    schedule: BTreeMap<TokenScope, (Instant, Instant)>,
+    /// The tokens of the agent and of its services, with the names of these services.
+    own: BTreeMap<Name, BTreeSet<Name>>,
+    schedule: BTreeMap<TokenScope, Renewal>,
+}
+
+/// When to ask for the grants of a token.
+#[derive(Clone, Copy)]
+struct Renewal {
+    added: Instant,
+    due: Instant,
+    /// The pause after the next error.
+    retry: Duration,
 }
 
 impl StoredGrants {
@@ -59,15 +67,25 @@ impl StoredGrants {
 
 impl GrantStore {
     pub(super) fn new(stored: StoredGrants) -> Self {
-        Self { stored, own: BTreeSet::new(), schedule: BTreeMap::new() }
+        Self { stored, own: BTreeMap::new(), schedule: BTreeMap::new() }
     }
 
-    /// Replaces the tokens of the agent and of its services. The new ones are due.
-    pub(super) fn set_own(&mut self, tokens: BTreeSet<Name>, now: Instant) {
+    /// Replaces the tokens of the agent and of its services. A token is due if it is new, or if it
+    /// has a new service that its grants do not cover, because its policies may have changed.
+    pub(super) fn set_own(&mut self, tokens: BTreeMap<Name, BTreeSet<Name>>, now: Instant) {
+        if tokens == self.own {
+            return;
+        }
         let before = std::mem::replace(&mut self.own, tokens.clone());
-        for token in tokens.difference(&before) {
-            let scope = (Name::clone(token), DEFAULT_NAMESPACE.into());
-            if !self.schedule.contains_key(&scope) {
+        for (token, services) in tokens {
+            let old = before.get(&token);
+            let scope = (token, Name::from(DEFAULT_NAMESPACE));
+            let grants = self.stored.grants.get(&stored_key(&scope));
+            let is_covered = |name: &Name| {
+                old.is_some_and(|old| old.contains(name))
+                    || grants.is_some_and(|all| all.iter().any(|it| it.terms.covers(name)))
+            };
+            if !self.schedule.contains_key(&scope) || !services.iter().all(is_covered) {
                 self.add(scope, now);
             }
         }
@@ -75,10 +93,10 @@ impl GrantStore {
 
     /// Makes a token due, because it is new or its permissions have changed.
     pub(super) fn add(&mut self, scope: TokenScope, now: Instant) {
-        self.schedule.insert(scope, (now, now));
+        self.schedule.insert(scope, Renewal { added: now, due: now, retry: RETRY_FIRST });
         if self.schedule.len() > TOKENS_MAX + self.own.len() {
-            let of_clients = self.schedule.iter().filter(|(scope, _)| !self.own.contains(&scope.0));
-            let oldest = of_clients.min_by_key(|(_, (added, _))| *added);
+            let of_clients = self.schedule.iter().filter(|it| !self.own.contains_key(&it.0.0));
+            let oldest = of_clients.min_by_key(|(_, renewal)| renewal.added);
             if let Some(oldest) = oldest.map(|(scope, _)| scope.clone()) {
                 self.schedule.remove(&oldest);
             }
@@ -87,8 +105,8 @@ impl GrantStore {
 
     /// Returns the token to ask for next, and when.
     pub(super) fn next(&self) -> Option<(TokenScope, Instant)> {
-        let (scope, (_, due)) = self.schedule.iter().min_by_key(|(_, (_, due))| *due)?;
-        Some((scope.clone(), *due))
+        let (scope, renewal) = self.schedule.iter().min_by_key(|(_, renewal)| renewal.due)?;
+        Some((scope.clone(), renewal.due))
     }
 
     /// Records the answer of the servers. `draw` is a random number from 0 to 1.
@@ -99,27 +117,26 @@ impl GrantStore {
         (now, wall_ms): (Instant, u64),
         draw: f64,
     ) {
-        let key = (Sha256::digest(scope.0.as_bytes()).into(), Name::clone(&scope.1));
-        let pause = match answer {
+        if let Some(renewal) = self.schedule.get_mut(scope) {
+            let (pause, retry) = match answer {
+                Ok(_) => (RENEWAL, RETRY_FIRST),
+                Err(_) => (renewal.retry, RETRY_MAX.min(renewal.retry * 2)),
+            };
+            (renewal.due, renewal.retry) = (now + pause + pause.mul_f64(draw), retry);
+        }
+        match answer {
             Ok(reply) => {
                 self.stored.server_keys = reply.server_keys;
-                self.stored.grants.insert(key, reply.grants);
-                RENEWAL
+                self.stored.grants.insert(stored_key(scope), reply.grants);
             }
             Err(RpcError::AclNotFound) => {
-                self.stored.grants.remove(&key);
+                self.stored.grants.remove(&stored_key(scope));
                 // The operator may still create a token that is in the agent's settings.
-                if !self.own.contains(&scope.0) {
+                if !self.own.contains_key(&scope.0) {
                     self.schedule.remove(scope);
                 }
-                RETRY_LATER
             }
-            Err(RpcError::NoServers) => RETRY_SOON,
-            Err(error) if error.may_retry() || error.is_limited() => RETRY_SOON,
-            Err(_) => RETRY_LATER,
-        };
-        if let Some((_, due)) = self.schedule.get_mut(scope) {
-            *due = now + pause + pause.mul_f64(draw);
+            Err(_) => {}
         }
         let expiry = |grants: &[Grant]| grants.first().map_or(0, |grant| grant.terms.expires_ms);
         let all = &mut self.stored.grants;
@@ -130,6 +147,10 @@ impl GrantStore {
             all.remove(&oldest);
         }
     }
+}
+
+fn stored_key((token, namespace): &TokenScope) -> ([u8; 32], Name) {
+    (Sha256::digest(token.as_bytes()).into(), Name::clone(namespace))
 }
 
 #[cfg(test)]
@@ -162,15 +183,21 @@ mod tests {
         let now = Instant::now();
         let scope = |token: &str| -> TokenScope { (token.into(), DEFAULT_NAMESPACE.into()) };
         let mut store = GrantStore::new(StoredGrants::new([9; 32]));
-        store.set_own([Name::from("own")].into(), now);
+        let own = |service: &str| BTreeMap::from([("own".into(), [service.into()].into())]);
+        store.set_own(own("api"), now);
         assert_eq!(store.next(), Some((scope("own"), now)));
         store.on_answer(&scope("own"), reply("web", 900), (now, 0), 0.5);
         assert_eq!(store.next(), Some((scope("own"), now + RENEWAL * 3 / 2)));
+        store.set_own(own("web"), now);
+        assert_ne!(store.next(), Some((scope("own"), now)), "it has a grant for this name");
+        store.set_own(own("mail"), now);
+        assert_eq!(store.next(), Some((scope("own"), now)));
+        store.on_answer(&scope("own"), reply("web", 900), (now, 0), 0.5);
 
         store.add(scope("client"), now);
         store.on_answer(&scope("client"), reply("db", 900), (now, 0), 0.0);
         store.on_answer(&scope("client"), Err(RpcError::NoLeader), (now, 0), 0.0);
-        assert_eq!(store.next(), Some((scope("client"), now + RETRY_SOON)));
+        assert_eq!(store.next(), Some((scope("client"), now + RETRY_FIRST)));
         assert_eq!(services(&store), ["db".to_owned(), "web".to_owned()].into());
 
         store.on_answer(&scope("client"), Err(RpcError::AclNotFound), (now, 0), 0.0);

@@ -22,8 +22,11 @@ use super::grant_store::{GrantStore, StoredGrants, TokenScope};
 /// Name of the file in the data directory.
 pub(super) const FILE: &str = "peer-grants";
 
-/// Pause between two requests, and between two looks at the tokens of the services.
+/// Pause between two requests.
 const ROUND_GAP: Duration = Duration::from_millis(50);
+
+/// Minimum time between two looks at the services, whose checks may change all the time.
+const SERVICES_GAP: Duration = Duration::from_millis(500);
 
 /// How often the connection to the servers is checked while a request waits for a leader.
 const LOOK: Duration = Duration::from_millis(250);
@@ -50,6 +53,7 @@ pub(super) async fn run(
     let mut agent_tokens = authorizer.tokens().subscribe();
     loop {
         local_changes.mark_unchanged();
+        let next_look = clock.now() + SERVICES_GAP;
         store.set_own(local.registration_tokens(), clock.now());
         let due =
             store.next().filter(|(_, due)| *due <= clock.now() && backend.link().leader_known);
@@ -77,13 +81,17 @@ pub(super) async fn run(
                 None => pending().await,
             }
         };
+        let services_changed = async {
+            let _ = local_changes.changed().await;
+            clock.sleep_until(next_look).await;
+        };
         tokio::select! {
             scopes = authorizer.writers().take() => {
                 for scope in scopes {
                     store.add(scope, clock.now());
                 }
             }
-            Ok(()) = local_changes.changed() => {}
+            () = services_changed => {}
             // Another task passes the new tokens to the services.
             Ok(()) = agent_tokens.changed() => tokio::time::sleep(ROUND_GAP).await,
             () = time => {}

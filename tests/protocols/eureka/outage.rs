@@ -70,9 +70,14 @@ fn applications_come_and_go_without_servers() {
     let other = pair.another_client(3, &settings);
     let reading = token(&pair.server, r#"service_prefix "" { policy = "read" }"#);
     let writer = eureka(&pair.client).with_password("any", ROOT);
-    let (reader, powerless) =
-        (eureka(&other).with_password("any", ROOT), eureka(&pair.client).with_password("any", &reading));
-    assert_eq!((register(&writer, &instance("a", 1)), register(&writer, &instance("a", 2))), (204, 204));
+    let (reader, powerless) = (
+        eureka(&other).with_password("any", ROOT),
+        eureka(&pair.client).with_password("any", &reading),
+    );
+    assert_eq!(
+        (register(&writer, &instance("a", 1)), register(&writer, &instance("a", 2))),
+        (204, 204)
+    );
     for client in [&reader, &writer, &powerless] {
         wait_for_statuses(client, "UP_2_ h1:a:8080=UP h2:a:8080=UP");
     }
@@ -98,7 +103,8 @@ fn applications_come_and_go_without_servers() {
         assert_eq!(statuses(&reader), current);
         crate::support::http(&pair.server.address(), "GET", "/v1/agent/self", b"")?;
         let nodes = admin(&pair.server).get("/v1/catalog/nodes?consistent").text();
-        let is_current = nodes.contains("external-10-0-0-3") && !nodes.contains("external-10-0-0-1");
+        let is_current =
+            nodes.contains("external-10-0-0-3") && !nodes.contains("external-10-0-0-1");
         is_current.then_some(()).ok_or(nodes)
     });
     assert_eq!((statuses(&reader).as_str(), renew(&writer, "b", 3)), (current, 200));
