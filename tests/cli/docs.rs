@@ -290,6 +290,11 @@ fn the_page_on_namespaces_is_true() {
 }
 
 #[test]
+fn the_page_on_segmentation_is_true() {
+    follow("docs/using/segmentation.md", 4);
+}
+
+#[test]
 fn the_page_on_traffic_rules_is_true() {
     follow("docs/using/traffic.md", 9);
 }

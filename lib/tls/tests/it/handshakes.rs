@@ -196,6 +196,24 @@ async fn agents_use_certificates_that_the_cluster_has_issued() {
     closed.inherit(&server);
     assert!(connect(&closed, &agent, "dc1").await.server.is_err());
 
+    // The certificate of a service is refused, although the same root has signed it.
+    let (key_pem, csr) = tls::authority::signing_request().expect("a request");
+    let now_ms = rustls::pki_types::UnixTime::now().as_secs() * 1_000;
+    let root = tls::authority::first_root("id", &Default::default(), now_ms).expect("a root");
+    let shared = vec![root.cert_pem.clone()];
+    let first = model::row::ConnectCaV1 {
+        cluster_id: "id".into(),
+        roots: vec![root],
+        create_index: model::LogIndex::ZERO,
+        modify_index: model::LogIndex::ZERO,
+    };
+    let authority = model::row::ServiceCaV1::of_first_root(&first, Default::default());
+    let leaf = tls::authority::sign_leaf(&authority, "dc1", &"web".into(), &csr, now_ms);
+    let (trusting, service) = (load(&strict), load(&agent_settings(&files, &own)));
+    service.use_certificate(&leaf.expect("a leaf").cert_pem, &key_pem.0, &shared).expect("valid");
+    trusting.trust_agents_of(move || shared.clone());
+    assert!(connect(&trusting, &service, "dc1").await.server.is_err());
+
     // A certificate that the cluster has issued to an agent never counts as that of a server, even
     // if it contains the name of a server.
     let posing = cluster.issue("server.dc1.consul");
