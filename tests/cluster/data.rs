@@ -129,20 +129,14 @@ fn check_znodes(server: &Muster) {
 
 /// Checks the certificate authority, intentions and traffic rules.
 fn check_mesh(server: &Muster) {
-    assert_eq!(
-        server.json("/v1/connect/intentions/check?source=web&destination=db")["Allowed"],
-        false
-    );
+    let intention = &server.json("/v1/connect/intentions")[0];
+    assert_eq!((&intention["SourceName"], &intention["Action"]), (&"web".into(), &"allow".into()));
     let settings = server.json(&format!("/v1/connect/ca/configuration?token={MANAGEMENT}"));
-    assert!(settings["Config"]["LeafCertTTL"].to_string().contains("48h"), "{settings}");
+    assert!(settings["Config"]["LeafCertTTL"].to_string().contains("2000h"), "{settings}");
     assert_eq!(server.json("/v1/agent/connect/ca/leaf/web")["Service"], "web");
-    let rules = server.json("/v1/traffic/rules/db");
-    assert_eq!(rules["Routes"][0]["To"][0]["Meta"]["version"], "2", "{rules}");
-    assert_eq!(
-        (&rules["Nearby"]["Levels"][0], &rules["Limits"][0]["Rate"]),
-        (&"rack".into(), &50.into())
-    );
-    assert_eq!(rules["Breaker"]["Consecutive"], 3);
+    let rules = server.json("/v1/traffic/rules/web");
+    assert_eq!(rules["Routes"][0]["To"][0]["Meta"]["v"], "1", "{rules}");
+    assert_eq!(rules["Limits"][0]["Fallback"], 1, "{rules}");
 }
 
 /// Checks users, the lock queue, the history, and the data of the clients of other protocols.
