@@ -330,6 +330,11 @@ fn the_page_on_prepared_queries_is_true() {
 }
 
 #[test]
+fn the_page_on_the_proxy_is_true() {
+    follow("docs/using/proxy.md", 7);
+}
+
+#[test]
 fn the_page_on_config_entries_is_true() {
     follow("docs/using/config-entries.md", 9);
 }
