@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use model::acl::{Access, Resource};
 use model::query::{QueryExecution, QueryOutcome};
-use model::row::NameMap;
+use model::row::{NameMap, PreparedQueryV1};
 use model::rpc::{Body, Consistency, Op, Reply, RpcError};
 use model::{LogIndex, Name, QueryId};
 
@@ -150,14 +150,19 @@ impl View {
         let explain = explanation(&execution.query, token, namespace);
         let (known, explained) =
             tokio::join!(self.known_reply(&execute, hold), self.known_reply(&explain, hold));
-        let known = known?;
+        let explained = explained.ok();
+        let definition = match explained.as_ref().map(|reply| &reply.body) {
+            Some(Body::PreparedQueries(rows)) => rows.first().map(|row| &**row),
+            _ => None,
+        };
+        let (known, has_result) = match (known, definition.zip(explained.as_ref())) {
+            (Err(error), Some((query, reply))) if is_outage(&error) && !error.is_limited() => {
+                (Reply { meta: reply.meta, body: empty_result(query) }, false)
+            }
+            (known, _) => (known?, true),
+        };
         let Body::PreparedQueryOutcome(outcome) = &known.body else {
             return Err(RpcError::unexpected_reply().into());
-        };
-        let explained = explained.map(|reply| reply.body);
-        let definition = match &explained {
-            Ok(Body::PreparedQueries(rows)) => rows.first().map(|row| &**row),
-            _ => None,
         };
         // After a failover, the result is from another datacenter.
         let is_local = outcome.failovers == 0;
@@ -176,10 +181,11 @@ impl View {
             connect: execution.connect || definition.is_some_and(|query| query.service.connect),
         };
         let all = self.hold(ViewQuery { op, ..stale(question) }, hold);
-        let all = tokio::time::timeout(PATIENCE * 2, all).await.ok().and_then(Result::ok);
+        let patience = if has_result { PATIENCE * 2 } else { hold };
+        let all = tokio::time::timeout(patience, all).await.ok().and_then(Result::ok);
         let caller = source.caller(token, namespace).await?;
         let Some(reader) = source.follow_service(namespace, &outcome.service) else {
-            return Ok(ViewAnswer::of_servers(known));
+            return has_result.then(|| ViewAnswer::of_servers(known)).ok_or(ViewError::Outage);
         };
         let rerun = QueryRerun {
             execution,
@@ -196,6 +202,9 @@ impl View {
         let has_order = !execution.near.is_empty()
             || definition.is_none_or(|query| !query.service.near.is_empty());
         if let Body::PreparedQueryOutcome(found) = &mut merged.body {
+            if !has_result && found.instances.is_empty() {
+                return Err(ViewError::Outage);
+            }
             if !is_local && (found.instances.is_empty() || found.protected) {
                 return Ok(ViewAnswer::of_servers(known));
             }
@@ -225,6 +234,18 @@ fn explanation(query: &Name, token: &Name, namespace: &Name) -> ViewQuery {
         namespace: Name::clone(namespace),
         ..ViewQuery::new(Op::PreparedQueryExplain { query: Name::clone(query) })
     }
+}
+
+fn empty_result(query: &PreparedQueryV1) -> Body {
+    Body::PreparedQueryOutcome(Box::new(QueryOutcome {
+        service: Name::clone(&query.service.service),
+        instances: Vec::new(),
+        dns_ttl: Name::clone(&query.dns_ttl),
+        datacenter: Name::default(),
+        peer: Name::clone(&query.service.peer),
+        failovers: 0,
+        protected: false,
+    }))
 }
 
 fn counted(answer: ViewAnswer) -> ViewAnswer {
