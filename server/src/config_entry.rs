@@ -73,8 +73,17 @@ impl EntryChange {
         }
     }
 
-    /// Fails if the change contradicts the other stored entries.
-    pub(crate) fn check_references(&self, state: &State, namespace: &str) -> Result<(), RpcError> {
+    /// Fails if the subject may not change the stored entry, or if the change contradicts other ones.
+    pub(crate) fn check_stored(
+        &self,
+        subject: &Subject,
+        state: &State,
+        namespace: &str,
+    ) -> Result<(), RpcError> {
+        // `Web` and `web` are the same entry, but ACL rules distinguish them.
+        if let Some(stored) = (Tables { state, namespace }).get(self.kind, &self.name) {
+            check_write(subject, self.kind, &stored.name, &[])?;
+        }
         check_references(state, namespace, self.kind, &self.name, self.new.as_ref())
     }
 }

@@ -104,6 +104,19 @@ async fn sending_requests_to_a_service_needs_the_permission_to_read_it() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn another_spelling_of_a_name_does_not_reach_its_entry() {
+    let stage = stage();
+    let entry = |name: &str| put_entry(&json!({"Kind": "service-defaults", "Name": name}));
+    grant(&stage, 9, "owner", r#"service "web" { policy = "write" }"#);
+    grant(&stage, 10, "other", r#"service "Web" { policy = "write" }"#);
+    ask(&stage, "owner", entry("web")).await.expect("allowed");
+    for op in [entry("Web"), delete_entry("service-defaults", "Web")] {
+        let answer = ask(&stage, "other", op).await;
+        assert!(matches!(answer, Err(RpcError::PermissionDenied(_))), "{answer:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_the_controller_writes_bound_gateways() {
     let stage = stage();
     let bound = json!({"Kind": "bound-api-gateway", "Name": "web"});

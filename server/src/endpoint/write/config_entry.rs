@@ -26,7 +26,7 @@ impl Endpoint {
         let _turn = self.parts.duties.config_changes.next().await?;
         // A new leader may not have applied all log entries yet. Wait until it has.
         self.parts.consensus.confirm_lease().await?;
-        change.check_references(&self.parts.consensus.state(), &request.namespace)?;
+        change.check_stored(subject, &self.parts.consensus.state(), &request.namespace)?;
         self.propose(frame, Command::ConfigEntryV1(change.command)).await
     }
 
