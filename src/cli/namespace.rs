@@ -19,11 +19,8 @@ use crate::config::Block;
 const PATH: &str = "/v1/namespace";
 
 /// The flag of each limit, and its field in the API.
-const LIMITS: [(&str, &str); 3] = [
-    ("appconfig-bytes", "AppConfigBytes"),
-    ("appconfig-file-bytes", "AppConfigFileBytes"),
-    ("znode-bytes", "ZnodeBytes"),
-];
+const LIMITS: [(&str, &str); 2] =
+    [("appconfig-bytes", "AppConfigBytes"), ("appconfig-file-bytes", "AppConfigFileBytes")];
 
 /// The units of sizes, each with its number of bytes.
 const UNITS: [(&str, u64); 3] = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
@@ -41,11 +38,6 @@ static SETTINGS: &[Flag] = &[
         "appconfig-file-bytes",
         Kind::Value,
         "Limit for the content of one configuration file, at most 8MiB. At first 1MiB.",
-    ),
-    flag(
-        "znode-bytes",
-        Kind::Value,
-        "Limit for all of ZooKeeper's znodes together. At first 1GiB.",
     ),
 ];
 static MERGE: Flag =

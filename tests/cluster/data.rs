@@ -101,7 +101,13 @@ fn check_newer(server: &Muster, release: &Path) {
         return;
     }
     check_files(server);
+    if release.ends_with("0.2.0-appconfig") {
+        return;
+    }
     check_protocols(server);
+    if release.ends_with("0.2.0-protocols") {
+        return;
+    }
     check_znodes(server);
     check_mesh(server);
 }

@@ -17,8 +17,8 @@ pub const NAMESPACES_MAX: usize = 1_024;
 /// Maximum size of a description in bytes.
 const DESCRIPTION_BYTES_MAX: usize = 4 << 10;
 
-/// Highest limit for the files or the znodes of a namespace. A larger state cannot be restored.
-const BYTES_CEILING: u64 = 16 << 30;
+/// Highest value of [`NamespaceLimitsV1::appconfig_bytes_max`]. A larger state cannot be restored.
+const APPCONFIG_BYTES_CEILING: u64 = 16 << 30;
 
 /// Fails unless a namespace can have this name. It must be a DNS label in lower case.
 pub fn check_name(name: &str) -> Result<(), String> {
@@ -72,9 +72,8 @@ impl NamespaceSettingsV1 {
         metadata::validate(pairs, ReservedKeys::Allowed)?;
         let file_ceiling = NamespaceLimitsV1::FILE_BYTES_CEILING;
         for (field, given, ceiling) in [
-            ("AppConfigBytes", self.appconfig_bytes_max, BYTES_CEILING),
+            ("AppConfigBytes", self.appconfig_bytes_max, APPCONFIG_BYTES_CEILING),
             ("AppConfigFileBytes", self.appconfig_file_bytes_max, file_ceiling),
-            ("ZnodeBytes", self.znode_bytes_max, BYTES_CEILING),
         ] {
             if given.is_some_and(|bytes| !(1..=ceiling).contains(&bytes)) {
                 return Err(format!("Limits.{field} must be between 1 and {ceiling}"));

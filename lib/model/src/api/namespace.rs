@@ -22,7 +22,6 @@ pub fn namespace(json: &mut Json, row: &NamespaceV1) {
         fields.name("Limits").object(|fields| {
             fields.number("AppConfigBytes", row.limits.appconfig_bytes_max);
             fields.number("AppConfigFileBytes", row.limits.appconfig_file_bytes_max);
-            fields.number("ZnodeBytes", row.limits.znode_bytes_max);
         });
         fields.number("CreateIndex", row.create_index.0);
         fields.number("ModifyIndex", row.modify_index.0);
@@ -45,7 +44,6 @@ pub fn settings(body: &Value) -> Result<NamespaceSettingsV1, InputError> {
         meta: names(object.text_map(&["Meta"])?).unwrap_or_default(),
         appconfig_bytes_max: bytes(&["AppConfigBytes", "appconfig_bytes"])?,
         appconfig_file_bytes_max: bytes(&["AppConfigFileBytes", "appconfig_file_bytes"])?,
-        znode_bytes_max: bytes(&["ZnodeBytes", "znode_bytes"])?,
     };
     limits.finish()?;
     let mut defaults = object.take(&["ACLs"]).into_iter().flat_map(|acls| acls.fields());

@@ -27,5 +27,4 @@ pub struct NamespaceSettingsV1 {
     pub meta: NameMap,
     pub appconfig_bytes_max: Option<u64>,
     pub appconfig_file_bytes_max: Option<u64>,
-    pub znode_bytes_max: Option<u64>,
 }

@@ -30,9 +30,6 @@ pub struct NamespaceLimitsV1 {
     pub appconfig_bytes_max: u64,
     /// Maximum size of the content of one configuration file, in bytes.
     pub appconfig_file_bytes_max: u64,
-    /// Maximum size of all znodes together, in bytes. Each counts 128 bytes in addition to its path,
-    /// data and ACL.
-    pub znode_bytes_max: u64,
 }
 
 impl NamespaceV1 {
@@ -52,11 +49,8 @@ impl NamespaceV1 {
 impl NamespaceLimitsV1 {
     /// The limits of a new namespace, and of `default` while it has no row. Applying commands
     /// depends on these numbers, so they must never change.
-    pub const DEFAULT: Self = Self {
-        appconfig_bytes_max: 256 << 20,
-        appconfig_file_bytes_max: 1 << 20,
-        znode_bytes_max: 1 << 30,
-    };
+    pub const DEFAULT: Self =
+        Self { appconfig_bytes_max: 256 << 20, appconfig_file_bytes_max: 1 << 20 };
 
     /// Highest value of [`NamespaceLimitsV1::appconfig_file_bytes_max`].
     pub const FILE_BYTES_CEILING: u64 = 8 << 20;

@@ -14,7 +14,6 @@ fn settings() -> NamespaceSettingsV1 {
         meta: super::map(),
         appconfig_bytes_max: Some(300),
         appconfig_file_bytes_max: None,
-        znode_bytes_max: Some(400),
     }
 }
 

@@ -77,7 +77,6 @@ fn changed_row(
         limits: NamespaceLimitsV1 {
             appconfig_bytes_max: settings.appconfig_bytes_max.unwrap_or(old.appconfig_bytes_max),
             appconfig_file_bytes_max: file_bytes_max,
-            znode_bytes_max: settings.znode_bytes_max.unwrap_or(old.znode_bytes_max),
         },
         create_index: before.map_or(index, |row| row.create_index),
         modify_index: before.map_or(index, |row| row.modify_index),

@@ -1,7 +1,7 @@
 //! Tests of znodes and of ZooKeeper's sessions.
 
 use model::client_lease::ClientLeaseCommandV1;
-use model::command::{Command, NamespaceCommandV1, NamespaceSettingsV1, Outcome};
+use model::command::{Command, Outcome};
 use model::history::{ChangesRead, HistoryOp, RowChange, TopicV1};
 use model::row::{LeaseKeyV1, ZnodeKindV1, ZnodeStatV1};
 use model::rpc::Body;
@@ -251,9 +251,10 @@ fn a_full_namespace_only_accepts_writes_that_add_nothing() {
     let mut machine = Machine::at(1);
     let session = machine.open_session();
     machine.step(session, plain("/a"));
-    let znode_bytes_max = Some(machine.state.znodes(NS).totals().bytes + 1);
-    let settings = NamespaceSettingsV1 { name: NS.into(), znode_bytes_max, ..Default::default() };
-    machine.run(Command::NamespaceV1(NamespaceCommandV1::Put(settings).into()));
+    machine.step(session, plain("/filler"));
+    machine.step(session, set("/filler", "", -1));
+    let room = (4 << 20) - machine.state.znodes(NS).totals().bytes as usize;
+    assert_eq!(machine.step(session, set("/filler", &"x".repeat(room - 1), -1)), None);
     let steps =
         [plain("/b"), set("/a", "xyz", -1), set("/a", "xy", -1), delete("/a", -1), plain("/b")];
     let full = Some(ZnodeErrorV1::QuotaExceeded);

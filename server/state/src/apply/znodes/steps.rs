@@ -14,6 +14,10 @@ use crate::apply::ApplyContext;
 use crate::change::Table;
 use crate::table::{ZnodeRow, is_built_in};
 
+/// Maximum size of the znodes of a namespace, in bytes. Applying commands depends on this number, so
+/// it must never change. Tests get one that they can reach.
+const NAMESPACE_BYTES_MAX: u64 = if cfg!(test) { 4 << 20 } else { 4 << 30 };
+
 /// The connection that writes, and the time of its write.
 pub(super) struct ZnodeWriter<'a> {
     pub(super) session: u64,
@@ -195,7 +199,7 @@ impl ApplyContext<'_> {
     ) -> Result<ZnodeStatV1, ZnodeErrorV1> {
         let growth = row.bytes().saturating_sub(old_bytes) as u64;
         let bytes = self.space.znodes.totals().bytes + growth;
-        if growth > 0 && bytes > self.space.limits().znode_bytes_max {
+        if growth > 0 && bytes > NAMESPACE_BYTES_MAX {
             return Err(ZnodeErrorV1::QuotaExceeded);
         }
         let stat = row.stat();
