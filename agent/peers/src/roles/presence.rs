@@ -25,6 +25,8 @@ pub(super) struct NodeEntry {
     pub(super) presence: Presence,
     /// Whether the node has been absent for [`CLIENTS_MOVE_TIME`].
     pub(super) has_lost_clients: bool,
+    /// Until when the known rows of the node are left out, unless its agent speaks.
+    pub(super) withheld_until: Option<Duration>,
     absent_since: Option<Duration>,
 }
 

@@ -33,7 +33,8 @@ const BACKUP_DELAY: Duration = Duration::from_millis(500);
 /// directory is complete.
 const MISSING_DELAY: Duration = Duration::from_secs(1);
 
-/// Time after which a subscription counts as settled, whatever it has received.
+/// Time after which a subscription counts as settled, whatever it has received. The reader waits as
+/// long for the owner of rows that it learns of later.
 const SETTLE_MAX: Duration = Duration::from_millis(2_500);
 
 /// The subscriptions of this agent.
@@ -219,12 +220,16 @@ impl Reader {
             report.is_complete &= watch.is_complete;
             report.is_settled &= watch.is_settled;
             for (name, entry) in &watch.nodes {
-                let NodeEntry { member: Some(member), presence, has_lost_clients, .. } =
+                let NodeEntry { member: Some(member), mut presence, has_lost_clients, .. } =
                     entry.clone()
                 else {
                     continue;
                 };
-                let claims = watch.statements.get(&member.id).and_then(|held| held.claims.clone());
+                let held = watch.statements.get(&member.id);
+                if held.is_none() && entry.withheld_until.is_some() {
+                    (presence, report.is_settled) = (Presence::Gone, false);
+                }
+                let claims = held.and_then(|held| held.claims.clone());
                 report.add(name, NodeReport { member, presence, has_lost_clients, claims });
             }
             let is_concerned =
@@ -267,6 +272,12 @@ impl TopicWatch {
             entry.member.as_ref().filter(|it| !self.statements.contains_key(&it.id))
         {
             miss(&mut self.sources, member.id, ctx.now);
+            // Clients have had answers without this node. Its rows may be from an old catalog, and
+            // must not bring back an instance that is gone.
+            if self.is_settled && is_peer(member) && member.id != ctx.own {
+                entry.withheld_until = Some(ctx.now + SETTLE_MAX);
+                self.nodes_due = self.nodes_due.min(ctx.now + SETTLE_MAX);
+            }
         }
         self.nodes.insert(name, entry);
     }
@@ -349,6 +360,8 @@ impl TopicWatch {
             self.nodes_due = self.nodes_due.min(entry.refresh(ctx, name));
             let after = state(entry);
             has_changed |= after != before;
+            has_changed |= entry.withheld_until.take_if(|end| *end <= ctx.now).is_some();
+            self.nodes_due = self.nodes_due.min(entry.withheld_until.unwrap_or(NEVER));
             // The directories may have forgotten an owner while it could not be reached.
             if let (Some(id), Presence::Alive, _) = after
                 && after != before

@@ -175,3 +175,19 @@ fn the_list_of_names_follows_new_services() {
     network.services(4).clear();
     assert_eq!(listed(&mut network), found[1..]);
 }
+
+#[test]
+fn an_old_catalog_brings_back_no_instance_of_a_name_that_was_first_asked_in_the_outage() {
+    let mut network = clients(6, false);
+    let known = [register(&mut network, 1, "gone"), register(&mut network, 2, "b")];
+    network.services(1).clear();
+    begin_outage(&mut network);
+    assert_eq!(answer(&mut network, &[], SECOND * 2), "b");
+    for agent in 0..6 {
+        network.set_link(agent, true, true);
+    }
+    for time in [Duration::ZERO, SECOND / 50, SECOND * 5] {
+        assert_eq!(answer(&mut network, &known, time), "b");
+    }
+    assert!(network.report(0, &web(), &known).is_settled);
+}
