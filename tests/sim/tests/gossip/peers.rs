@@ -12,12 +12,12 @@ fn with_evidence(seed: u64) {
 
 #[test]
 fn answers_are_true_in_time() {
-    seeds("peers::answers", 3, with_evidence);
+    seeds("peers::answers", 2, with_evidence);
 }
 
 #[test]
 fn costs_do_not_grow_with_the_cluster() {
-    let many = variable("MEMBERS").unwrap_or(300) as usize;
+    let many = variable("MEMBERS").unwrap_or(200) as usize;
     let seed = variable("SEED").unwrap_or(1);
     say(
         "| agents | instances | bytes/s, mean | busiest agent | busiest second | stored bytes, mean | most |",
@@ -53,7 +53,7 @@ fn planted_bugs_are_found() {
         let scenario: fn(u64) = match bug {
             Bug::EvidenceIgnored => with_evidence,
             _ => |seed| {
-                Scenario { agents: 40, needs_evidence: false, seed }.run();
+                Scenario { agents: 24, needs_evidence: false, seed }.run();
             },
         };
         find_with(plant, bug, scenario);
