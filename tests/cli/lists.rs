@@ -28,6 +28,7 @@ fn every_list_is_printed_as_json() {
         ("appconfig tag list", &["app"]),
         ("catalog instances", &["consul"]),
         ("config list", &["-kind=service-defaults"]),
+        ("intention match", &["web"]),
         ("keyring", &["-list"]),
         ("kv get", &["-keys"]),
         ("kv get", &["-recurse"]),
