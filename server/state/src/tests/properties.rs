@@ -182,6 +182,6 @@ fn random_commands_are_of_every_kind() {
             kinds.push(kind);
         }
     }
-    // The commands cover all variants of `model::command`, except those for restores.
-    assert_eq!((kinds.len(), keys.len()), (19, 7));
+    // The other variants of `model::command` are for restores, or have property tests of their own.
+    assert_eq!((kinds.len(), keys.len()), (20, 7));
 }
