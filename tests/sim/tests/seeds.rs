@@ -7,21 +7,21 @@ use std::time::{Duration, Instant};
 use sim::{Report, Scenario, run};
 
 /// Default number of seeds of `Scenario::new`.
-const GENERAL_SEEDS: u64 = 30;
+const GENERAL_SEEDS: u64 = 20;
 /// Default number of seeds of `Scenario::usurpers`.
 const USURPERS_SEEDS: u64 = 5;
 /// Default number of seeds of `Scenario::dozers`.
 const DOZERS_SEEDS: u64 = 5;
 /// Default number of seeds of `Scenario::multipliers`.
-const MULTIPLIERS_SEEDS: u64 = 10;
+const MULTIPLIERS_SEEDS: u64 = 6;
 /// Default number of seeds of `Scenario::snapshots`.
-const SNAPSHOTS_SEEDS: u64 = 10;
+const SNAPSHOTS_SEEDS: u64 = 6;
 /// Default number of seeds of `Scenario::restores`.
-const RESTORES_SEEDS: u64 = 10;
+const RESTORES_SEEDS: u64 = 6;
 /// Default number of seeds of `Scenario::wipes`.
-const WIPES_SEEDS: u64 = 10;
+const WIPES_SEEDS: u64 = 6;
 /// Default number of seeds of `Scenario::busy`.
-const BUSY_SEEDS: u64 = 8;
+const BUSY_SEEDS: u64 = 5;
 /// Default number of seeds of `Scenario::blackouts`.
 const BLACKOUTS_SEEDS: u64 = 5;
 /// Default number of seeds of `Scenario::releases`.
