@@ -21,7 +21,7 @@ use crate::wire::{CONTENT_MAX, Statement, Version};
 /// Maximum number of grants in a statement. Only that about a whole node needs more than two.
 const GRANTS_MAX: usize = 256;
 
-/// What an agent has got from the servers to prove its instances, and to verify those of others.
+/// The keys and grants with which an agent proves its instances, and verifies those of others.
 #[derive(Debug, Default)]
 pub struct Credentials {
     agent_key: Option<Ed25519KeyPair>,

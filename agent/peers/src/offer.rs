@@ -1,4 +1,4 @@
-//! What an agent says about its instances.
+//! The contents of an agent's statements about its instances.
 
 use std::sync::Arc;
 
@@ -31,8 +31,8 @@ pub struct LocalService {
     pub checks: Vec<Arc<CheckV1>>,
 }
 
-/// What clients of Nacos and Eureka have changed in one service through this agent, and the catalog
-/// does not know yet.
+/// The changes that clients of Nacos and Eureka have made to one service through this agent, and
+/// that the catalog does not know yet.
 ///
 /// If several agents or the catalog know the same instance, the latest change counts: `updated_ms`
 /// of the details, or `removed_ms`.

@@ -30,7 +30,7 @@ use crate::topic::fold;
 /// Id of the service that the leader registers for each server.
 const SERVER_SERVICE: &str = "consul";
 
-/// What the peers and gossip say about a subject at one moment. While the mode is normal, a report
+/// The statements of peers and gossip about a subject at one moment. While the mode is normal, a report
 /// is empty and changes no rows.
 #[derive(Debug, Clone, Default)]
 pub struct PeerReport {
@@ -47,7 +47,7 @@ pub struct PeerReport {
     lists: Vec<Arc<Claims>>,
 }
 
-/// What is known about one member.
+/// The known facts about one member.
 #[derive(Debug, Clone)]
 pub(crate) struct NodeReport {
     pub(crate) member: Arc<Member>,

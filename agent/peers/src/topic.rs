@@ -1,4 +1,4 @@
-//! What statements and subscriptions are about.
+//! The subjects of statements and subscriptions.
 
 use model::{DEFAULT_NAMESPACE, Name};
 use serde::{Deserialize, Serialize};
@@ -10,7 +10,7 @@ const NAME_SHARDS: u8 = 16;
 /// Maximum length of the name in a subject, and of its namespace, in bytes.
 const NAME_BYTES_MAX: usize = 1_024;
 
-/// What a reader can subscribe to. Case does not matter in the names of services and nodes.
+/// The data that a reader can subscribe to. Case does not matter in the names of services and nodes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Subject {
     pub(crate) kind: SubjectKind,

@@ -27,7 +27,7 @@ use crate::tunnel::Tunnel;
 /// reset the connection.
 const DISCARD_MAX: Duration = Duration::from_secs(1);
 
-/// What the proxy knows about the intentions for its service.
+/// The proxy's knowledge of the intentions for its service.
 enum KnownIntentions {
     NotYet,
     /// The agent has refused the read, for example because the token was deleted.

@@ -1,4 +1,4 @@
-//! What the proxy listens on, and where its connections go (no I/O).
+//! The addresses that the proxy listens on, and the targets of its connections (no I/O).
 
 use std::time::Duration;
 

@@ -10,7 +10,7 @@ use super::*;
 
 const LIFE: Duration = Duration::from_secs(3_600);
 
-/// What the fake servers know. The index also serves as the id of their root.
+/// The data of the fake servers. The index also serves as the id of their root.
 struct Authority {
     index: u64,
     failure: Option<RpcError>,

@@ -1,4 +1,4 @@
-//! What this agent tells its peers about its node while no server can be reached.
+//! The rows of this node that the agent tells its peers while no server can be reached.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -25,7 +25,7 @@ const TOKENS_MAX: usize = 1_024;
 /// The secret of a token, and a namespace.
 pub(super) type TokenScope = (Name, Name);
 
-/// What survives a restart. It contains no token.
+/// The data that survives a restart. It contains no token.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct StoredGrants {
     /// The private key of this agent.

@@ -35,7 +35,7 @@ const LOOK: Duration = Duration::from_millis(200);
 /// Maximum number of messages that are handled in one round.
 const ROUND_MESSAGES: usize = 1_024;
 
-/// What the driver connects.
+/// The parts that the driver connects.
 #[derive(Clone)]
 pub(crate) struct PeerSources {
     pub(crate) gossip: Arc<Gossip>,

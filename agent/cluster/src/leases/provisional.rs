@@ -25,7 +25,7 @@ const CHANGE_BYTES: usize = 512;
 /// How long peers still learn of a change after the catalog has it, because their rows may lag.
 const LINGER: Duration = Duration::from_secs(5);
 
-/// What an agent must know about a change, to accept it without the servers.
+/// The facts about a change that an agent needs to accept it without the servers.
 #[derive(Debug, Clone, Default)]
 pub struct ChangeTarget {
     /// Name of the service in the catalog.

@@ -28,7 +28,7 @@ pub(crate) fn definition_for<'a>(
     })
 }
 
-/// What is needed to run a prepared query without the servers.
+/// The inputs for running a prepared query without the servers.
 pub(crate) struct QueryRerun<'a> {
     pub(crate) execution: &'a QueryExecution,
     /// Without it, instances are only removed from the known result.

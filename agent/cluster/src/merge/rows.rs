@@ -19,7 +19,7 @@ use peers::{PeerReport, Subject};
 use super::PeerReader;
 use crate::acl::Caller;
 
-/// What a read is about.
+/// The subject of a read.
 enum ReadTarget<'a> {
     Service(&'a str),
     Node(&'a str),

@@ -76,7 +76,7 @@ pub enum Exclusion {
     NotNearby,
 }
 
-/// What routing has decided about an instance.
+/// The decision of routing about an instance.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct Placement {
     /// `None` if the instance is in the answer.

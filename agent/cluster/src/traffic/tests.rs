@@ -65,7 +65,7 @@ fn scope() -> TrafficScope {
     TrafficScope { dc: "".into(), namespace: "default".into(), token: "".into() }
 }
 
-/// What the fake servers know about the service `web`.
+/// The data of the fake servers about the service `web`.
 #[derive(Default)]
 struct ServerState {
     index: u64,

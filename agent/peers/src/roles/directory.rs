@@ -34,7 +34,7 @@ const LISTERS: usize = 2;
 /// Minimum time between two computations of the listed names.
 const LISTING_GAP: Duration = Duration::from_millis(200);
 
-/// What a subscriber counts against [`STORED_BYTES_MAX`].
+/// The size that a subscriber counts against [`STORED_BYTES_MAX`].
 const SUBSCRIBER_BYTES: usize = 128;
 
 /// The topics for which other agents have chosen this one.

@@ -47,7 +47,7 @@ const RETRY_FIRST: Duration = Duration::from_millis(400);
 /// Longest time between two retries.
 const RETRY_MAX: Duration = Duration::from_secs(5);
 
-/// What all roles need.
+/// The state that all roles need.
 #[derive(Debug)]
 pub(crate) struct Context {
     pub(crate) own: NodeId,

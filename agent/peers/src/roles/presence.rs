@@ -1,4 +1,4 @@
-//! What a reader concludes from gossip about one node.
+//! A reader's conclusions from gossip about one node.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -35,7 +35,7 @@ pub enum Role {
     Older,
 }
 
-/// What has happened to a member.
+/// An event that concerns a member.
 #[derive(Debug)]
 pub(super) struct MemberHistory {
     pub(super) role: Role,

@@ -23,7 +23,7 @@ const ROUND_GAP: Duration = Duration::from_millis(20);
 /// Longest delay of a message. Each has its own, so they overtake each other.
 const DELAY_MAX: Duration = Duration::from_millis(30);
 
-/// What the headers of IP, UDP and encrypted gossip add to a message, in bytes.
+/// The size that the headers of IP, UDP and encrypted gossip add to a message, in bytes.
 const HEADER_BYTES: u64 = 85;
 
 /// Agents on virtual time. They are known by their numbers, and all begin with a leader.

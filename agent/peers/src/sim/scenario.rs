@@ -58,7 +58,7 @@ pub struct Scenario {
     pub seed: u64,
 }
 
-/// What the protocol has cost an agent while the servers were dead, in bytes.
+/// The cost of the protocol for an agent while the servers were dead, in bytes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Costs {
     /// Number of instances in the cluster.

@@ -1,4 +1,4 @@
-//! What has really happened in the scenario, and what each answer must therefore say.
+//! The real events of the scenario, and the answers that follow from them.
 
 use std::time::Duration;
 

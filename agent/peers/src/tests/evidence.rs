@@ -1,4 +1,4 @@
-//! What agents believe if access control is on.
+//! The statements that agents believe if access control is on.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What a report does to the last known rows.
+//! The effect of a report on the last known rows.
 
 use std::sync::Arc;
 

@@ -6,7 +6,7 @@ use model::NodeId;
 
 use super::{DATAGRAM_MAX, Part};
 
-/// What each role may send in one turn of the core. A small part costs 1.
+/// The budget of each role in one turn of the core. A small part costs 1.
 const TURN_BUDGET: usize = 128;
 
 /// Additional cost of a part that needs a stream.

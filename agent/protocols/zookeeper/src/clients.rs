@@ -30,7 +30,7 @@ pub(crate) struct Client {
     report: Mutex<ClientReport>,
 }
 
-/// What a connection has last reported.
+/// The last report of a connection.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct ClientReport {
     pub(crate) status: SessionStatus,

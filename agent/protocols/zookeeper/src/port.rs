@@ -1,4 +1,4 @@
-//! What the connections of a listener share.
+//! The state that the connections of a listener share.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};

@@ -19,7 +19,7 @@ pub struct NamePattern {
     pub is_prefix: bool,
 }
 
-/// What a [`Grant`] certifies.
+/// The permission that a [`Grant`] certifies.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GrantTerms {
     /// The node of the agent.
@@ -39,7 +39,7 @@ pub struct GrantTerms {
 /// Terms with the signature of a server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Grant {
-    /// What the grant certifies.
+    /// The permission that the grant certifies.
     pub terms: GrantTerms,
     /// Ed25519 signature of [`GrantTerms::signed_text`].
     pub signature: Bytes,

@@ -8,7 +8,7 @@ use crate::id::{LogIndex, Name};
 use crate::row::SecretV1;
 use crate::text::date::{parse_rfc3339, rfc3339};
 
-/// What a client needs from `/v1/agent/connect/ca/roots` to verify its peers.
+/// The data from `/v1/agent/connect/ca/roots` that a client needs to verify its peers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TrustedRoots {
     /// The host in the URIs of all identities.

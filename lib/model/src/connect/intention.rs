@@ -19,7 +19,7 @@ pub const WILDCARD: &str = "*";
 /// about connections that no intention matches. Clients deny them if it is missing.
 pub const DEFAULT_POLICY_HEADER: &str = "x-muster-default-intention-policy";
 
-/// What an intention does with a connection.
+/// The effect of an intention on a connection.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum IntentionAction {
     /// Allows it.
@@ -63,7 +63,7 @@ pub struct Intention {
     pub source_peer: Name,
     /// The called service, or [`WILDCARD`].
     pub destination: Name,
-    /// What happens to the connection.
+    /// The effect on the connection.
     pub action: IntentionAction,
     /// The list of rules about HTTP requests, or `null`.
     #[serde(with = "as_text")]

@@ -98,7 +98,7 @@ pub struct SignedCertificate {
     pub root_id: Name,
 }
 
-/// What decides about a connection that no intention matches.
+/// The rule for a connection that no intention matches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DefaultPolicy {
     /// Nothing: it is allowed.

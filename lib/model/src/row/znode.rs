@@ -13,7 +13,7 @@ pub struct ZnodeV1 {
     pub path: Name,
     /// The data. ZooKeeper distinguishes null from empty data.
     pub data: Option<Bytes>,
-    /// Who may do what with this znode and its children.
+    /// The permissions for this znode and its children.
     pub acl: ZnodeAclV1,
     /// Kind, versions and times.
     pub stat: ZnodeStatV1,
@@ -84,7 +84,7 @@ impl ZnodeStatV1 {
     }
 }
 
-/// What a session of ZooKeeper has in addition to its client lease, which has the same id.
+/// The data of a ZooKeeper session in addition to its client lease, which has the same id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ZnodeSessionV1 {
     /// Id of the session.

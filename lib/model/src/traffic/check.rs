@@ -32,7 +32,7 @@ const HOUR_MS: u64 = 3_600_000;
 pub struct InvalidRule {
     /// Path of the field, such as `Routes[0].To`; empty for the whole document.
     pub field: String,
-    /// What is wrong with it.
+    /// The problem with it.
     pub cause: String,
 }
 

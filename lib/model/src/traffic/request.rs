@@ -50,7 +50,7 @@ impl From<TrafficOp> for Op {
     }
 }
 
-/// What an agent tells the leader about one bucket of a global limit.
+/// An agent's message to the leader about one bucket of a global limit.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct QuotaRequest {
     /// Name of the limit.
@@ -63,7 +63,7 @@ pub struct QuotaRequest {
     pub bridged: u32,
     /// Number of tokens that the agent asks for.
     pub wanted: u32,
-    /// What the agent takes the level to be without `owed`, in thousandths of a token. A new
+    /// The level that the agent assumes without `owed`, in thousandths of a token. A new
     /// leader begins with it.
     pub assumed_level: i64,
 }
@@ -78,6 +78,6 @@ impl QuotaRequest {
 pub struct QuotaGrant {
     /// Number of tokens that now belong to the agent.
     pub tokens: u32,
-    /// What is left in the bucket, in thousandths of a token. Negative while it has debts.
+    /// The rest in the bucket, in thousandths of a token. Negative while it has debts.
     pub level: i64,
 }

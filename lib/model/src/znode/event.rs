@@ -12,7 +12,7 @@ use crate::id::Name;
 /// its steps. Servers leave out those of paths that the token may not see.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ZnodeEventV1 {
-    /// What has happened.
+    /// The kind of change.
     pub kind: ZnodeEventKindV1,
     /// Path of the znode.
     pub path: Name,
@@ -20,7 +20,7 @@ pub struct ZnodeEventV1 {
     pub acl: ZnodeAclV1,
 }
 
-/// What has happened to a znode. The values are those of ZooKeeper's protocol.
+/// The kind of change of a znode. The values are those of ZooKeeper's protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum ZnodeEventKindV1 {
     /// It was created.

@@ -41,7 +41,7 @@ const PARENTS: u64 = 200;
 /// Number of sessions that are opened at the same time before the storm.
 const OPENED_TOGETHER: u64 = 250;
 
-/// What all clients share.
+/// The state that all clients share.
 struct Storm {
     servers: Vec<SocketAddr>,
     /// Becomes true when the leader is killed.

@@ -1,4 +1,4 @@
-//! What users may write, and what they are told otherwise.
+//! The documents that users may write, and the errors for other ones.
 
 use model::text::hcl;
 use serde_json::{Value, json};

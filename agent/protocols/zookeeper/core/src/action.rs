@@ -1,4 +1,4 @@
-//! What a connection asks its driver to do.
+//! The actions that a connection asks of its driver.
 
 use bytes::Bytes;
 use model::Name;

@@ -35,7 +35,7 @@ const COUNTED: &str = "/counted";
 /// The parent of the znodes of the lock.
 const LOCK: &str = "/lock";
 
-/// What all clients and agents share.
+/// The state that all clients and agents share.
 #[derive(Default)]
 pub(crate) struct ZooKeeperWorld {
     tables: Arc<WatchTables>,

@@ -1,4 +1,4 @@
-//! What a server sends after its first message: replies and events.
+//! The messages of a server after its first one: replies and events.
 
 use bytes::Bytes;
 use model::Name;

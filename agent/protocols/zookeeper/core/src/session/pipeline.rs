@@ -28,7 +28,7 @@ const BATCH_BYTES: usize = 1 << 20;
 /// Maximum size of the reply to a `multiRead`, in bytes. Further parts fail.
 const PARTS_BYTES_MAX: usize = 64 << 20;
 
-/// What the servers have answered to one entry of the queue.
+/// The servers' answer to one entry of the queue.
 enum Outcome {
     Read(ReadResult),
     Write(Result<Vec<ZnodeResultV1>, StepFailureV1>),
