@@ -338,7 +338,7 @@ test('names and values may contain any characters', async (t) => {
 test('a name that is not UTF-8 is explained', async (t) => {
   await agent.request('PUT', '/v1/kv/bytes/%FFz', 'x');
   const page = await open(t, agent, '/ui/dc1/kv/bytes/');
-  await page.getByRole('link', { name: 'z' }).click();
+  await page.getByRole('main').getByRole('link', { name: 'z' }).click();
   await page.getByText('A browser cannot read this key').waitFor();
 });
 

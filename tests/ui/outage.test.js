@@ -59,7 +59,7 @@ test('without last known data, the members are shown, and the banner ends with t
   const page = await open(t, forgetful, '/ui/');
   await bannerOf(page).getByText('Discovery can fail').waitFor();
   await page.locator('.servers li', { hasText: 's1' }).getByText('Does not respond').waitFor();
-  await page.getByRole('navigation').getByRole('link', { name: 'Nodes' }).click();
+  await page.getByRole('navigation').getByRole('link', { name: 'Nodes', exact: true }).click();
   await page.getByText('the members that it knows from gossip').waitFor();
   await page.locator('.row', { hasText: 's1' }).getByText('Critical').waitFor();
   await page.locator('.row', { hasText: 'c1' }).getByText('Healthy').waitFor();
