@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use model::Name;
 use model::connect::LeafCertificate;
 
+use super::records::text;
 use crate::context::Context;
 use crate::functions::{Function, function};
 use crate::inputs::{Answer, CaRoot, Read};
@@ -22,10 +22,6 @@ pub(super) static FUNCTIONS: &[Function] = &[
         }))
     }),
 ];
-
-fn text(name: &Name) -> Value {
-    Value::text(&**name)
-}
 
 fn leaf(context: &mut Context<'_>, service: &str) -> Fallible<Value> {
     if service.is_empty() {

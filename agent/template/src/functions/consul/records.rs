@@ -9,7 +9,7 @@ use model::rpc::Instance;
 
 use crate::value::{InstanceField, Map, MapKey, Value};
 
-fn text(name: &Name) -> Value {
+pub(super) fn text(name: &Name) -> Value {
     Value::text(&**name)
 }
 
