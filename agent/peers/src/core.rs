@@ -110,7 +110,8 @@ impl PeerCore {
         self.ctx.mode
     }
 
-    /// Whether the agent takes part in the protocol, for itself or for others.
+    /// Whether the protocol is running: the mode is not normal, or the agent still publishes or stores
+    /// statements for other agents.
     pub fn is_active(&self) -> bool {
         self.ctx.mode != Mode::Normal || self.owner.topics() > 0 || self.directory.topics() > 0
     }
