@@ -3,6 +3,8 @@
 //! [`tls::authority`] makes the certificates.
 
 mod secondary;
+#[cfg(test)]
+mod tests;
 
 use std::time::Duration;
 

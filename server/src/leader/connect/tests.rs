@@ -1,0 +1,119 @@
+//! Tests of the authority's timers, with a fake Raft and paused time.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use model::Name;
+use model::backend::BoxFuture;
+use model::connect::{CaConfig, ConnectOp, ConnectReply};
+use model::rpc::{Consistency, Meta, Op, Reply, Request, RpcResult};
+use rt::{Clock, Rng, Tasks};
+
+use super::*;
+use crate::datacenters::Datacenters;
+use crate::endpoint::fake::{self, FakeConsensus, FakeGossip};
+
+/// Returns a wall clock in Unix milliseconds, which stands still until a test sets it.
+fn wall_clock() -> Arc<AtomicU64> {
+    Arc::new(AtomicU64::new(1_800_000_000_000))
+}
+
+fn settings() -> Connect {
+    Connect { cluster_id: None, config: CaConfig::default() }
+}
+
+/// Returns a leader that has created its first root.
+async fn leader(wall_ms: &Arc<AtomicU64>, datacenters: Arc<dyn Datacenters>) -> LeaderContext {
+    let consensus = FakeConsensus::new();
+    consensus.lead(Some(1));
+    let context = LeaderContext {
+        config: Arc::new(fake::config()),
+        consensus,
+        gossip: FakeGossip::new(Vec::new()),
+        datacenters,
+        duties: Arc::default(),
+        clock: Clock::with_wall(Arc::clone(wall_ms)),
+        rng: Rng::from_seed(1),
+    };
+    seed(&context, &settings()).await;
+    context
+}
+
+fn authority_of(leader: &LeaderContext) -> Arc<ServiceCaV1> {
+    leader.consensus.state().service_ca_or_first(&settings().config.settings).expect("a root")
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replaced_root_is_removed_when_its_time_is_over() {
+    let (wall_ms, tasks) = (wall_clock(), Tasks::new());
+    let leader = leader(&wall_ms, fake::no_datacenters()).await;
+    let context = leader.clone();
+    tasks.spawn_until_stop("authority", async move { remove_old_roots(&context).await });
+    sleep(LOOK_MAX).await;
+
+    let (first, now_ms) = (authority_of(&leader), leader.clock.wall_ms());
+    let rotated = tls::authority::configure(&first, &settings().config, true, false, now_ms);
+    let rotated = rotated.expect("a new root");
+    let (due_ms, new) = (rotated.next_removal_ms().expect("a time"), rotated.roots[1].clone());
+    store(&leader, rotated).await.expect("stored");
+
+    wall_ms.store(due_ms - 1, Ordering::Relaxed);
+    sleep(2 * LOOK_MAX).await;
+    assert_eq!(authority_of(&leader).roots.len(), 2);
+    wall_ms.store(due_ms, Ordering::Relaxed);
+    sleep(2 * LOOK_MAX).await;
+    assert_eq!(authority_of(&leader).roots, [new]);
+}
+
+/// A primary datacenter whose roots never change.
+struct PrimaryDatacenter(LeaderContext);
+
+impl Datacenters for PrimaryDatacenter {
+    fn nearest_first(&self) -> Vec<Name> {
+        vec!["primary".into()]
+    }
+
+    fn ask(&self, _dc: &Name, request: Request) -> BoxFuture<'static, RpcResult> {
+        let (authority, now_ms) = (authority_of(&self.0), self.0.clock.wall_ms());
+        let Op::Connect(op) = &request.op else { panic!("{:?}", request.op) };
+        let reply = match &**op {
+            ConnectOp::SignIntermediate { csr, .. } => ConnectReply::Certificate(
+                tls::authority::sign_intermediate(&authority, csr, now_ms).expect("signed"),
+            ),
+            _ => ConnectReply::Roots(authority.public()),
+        };
+        let meta = Meta {
+            index: LogIndex(1),
+            known_leader: true,
+            last_contact_ms: 0,
+            consistency: Consistency::Default,
+            filtered: false,
+        };
+        Box::pin(async move {
+            sleep(Duration::from_millis(request.wait_ms)).await;
+            Ok(Reply { meta, body: reply.into() })
+        })
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_secondary_datacenter_renews_its_intermediate_before_it_ends() {
+    let (wall_ms, tasks) = (wall_clock(), Tasks::new());
+    let primary = PrimaryDatacenter(leader(&wall_ms, fake::no_datacenters()).await);
+    let leader = leader(&wall_ms, Arc::new(primary)).await;
+    let context = leader.clone();
+    let copying = async move { secondary::run(&context, &settings(), &"primary".into()).await };
+    tasks.spawn_until_stop("authority", copying);
+    assert_eq!(leader.duties.authority.catch_up(PROPOSE_MAX).await, None);
+    let intermediate = || authority_of(&leader).intermediate.clone().expect("an intermediate");
+    let first = intermediate();
+    let lifetime_ms = settings().config.settings.intermediate_ttl_ms;
+    assert!(first.renewal_ms <= leader.clock.wall_ms() + lifetime_ms / 2);
+
+    wall_ms.store(first.renewal_ms - 1, Ordering::Relaxed);
+    sleep(LOOK_MAX).await;
+    assert_eq!(intermediate(), first);
+    wall_ms.store(first.renewal_ms, Ordering::Relaxed);
+    sleep(LOOK_MAX).await;
+    assert!(intermediate().renewal_ms > first.renewal_ms);
+}
