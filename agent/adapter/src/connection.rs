@@ -26,6 +26,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> ClientStream for S {}
 
 /// Serves the connections of a listener.
 pub trait ConnectionHandler: Send + Sync {
+    /// Whether clients use HTTP or gRPC. Beyond the limit of connections, only these get a response.
+    fn uses_http(&self) -> bool {
+        true
+    }
+
     /// Serves one connection. Must return soon after [`Connection::closing`].
     fn serve(
         self: Arc<Self>,

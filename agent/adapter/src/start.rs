@@ -109,6 +109,10 @@ struct AdapterServer {
 }
 
 impl ConnectionServer for AdapterServer {
+    fn uses_http(&self) -> bool {
+        self.handler.uses_http()
+    }
+
     fn set_peer(&mut self, address: SocketAddr) {
         self.peer = address;
     }

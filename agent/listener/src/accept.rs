@@ -20,6 +20,11 @@ const REFUSALS_MAX: usize = 256;
 
 /// Serves the connections of one protocol. It is cloned for each connection.
 pub trait ConnectionServer: Clone + Send + 'static {
+    /// Whether clients understand a response of HTTP. Others are refused without one.
+    fn uses_http(&self) -> bool {
+        true
+    }
+
     /// Gets the address and port of a TCP client, before its connection is served.
     fn set_peer(&mut self, _address: SocketAddr) {}
 
@@ -59,7 +64,7 @@ pub async fn accept<P: ConnectionServer>(
         let accepted = match accepted {
             Ok(accepted) => accepted,
             Err(error) => {
-                tracing::warn!(%error, "cannot accept an HTTP connection; retrying");
+                tracing::warn!(%error, "cannot accept a connection; retrying");
                 tokio::time::sleep(ACCEPT_PAUSE).await;
                 continue;
             }
@@ -77,7 +82,9 @@ pub async fn accept<P: ConnectionServer>(
             Ok(permit) => begin(accepted, tls.as_ref(), server.clone(), &tasks, permit),
             Err(reached) => {
                 metrics::counter!("http.connections_refused").increment(1);
-                if let Ok(permit) = refusals.admit(ip) {
+                if server.uses_http()
+                    && let Ok(permit) = refusals.admit(ip)
+                {
                     let refusal = refuse(accepted, tls.clone(), reached, permit);
                     tasks.spawn_until_stop("http.refuse", refusal);
                 }

@@ -22,6 +22,10 @@ const START_TIME_MAX: Duration = Duration::from_secs(10);
 const CLOSE_TIME_MAX: Duration = Duration::from_secs(2);
 
 impl ConnectionHandler for Port {
+    fn uses_http(&self) -> bool {
+        false
+    }
+
     fn serve(
         self: Arc<Self>,
         mut stream: Box<dyn ClientStream>,
