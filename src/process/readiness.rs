@@ -9,7 +9,7 @@ use cluster::acl::TokenStore;
 use cluster::last_known::LastKnown;
 use model::Name;
 use model::backend::Backend;
-use model::rpc::{Body, Consistency, Instance, Op, Request, RpcError};
+use model::rpc::{Body, Consistency, Instance, Op, Request};
 
 use super::notify::ServiceManager;
 
@@ -80,17 +80,11 @@ pub(super) async fn report_readiness(
         manager.notify(STARTING);
         let token = Name::clone(&tokens.current().for_agent().0);
         let request = Request { token, consistency: Consistency::Stale, ..servers() };
-        match backend.ask(request).await {
-            Ok(_)
-            | Err(RpcError::AclNotFound | RpcError::PermissionDenied(_) | RpcError::Forbidden(_)) =>
-            {
-                return manager.notify("READY=1\nSTATUS=");
-            }
-            Err(_) if last_known.is_some_and(LastKnown::is_answering) => {
-                return manager.notify("READY=1\nSTATUS=");
-            }
-            Err(_) => tokio::time::sleep(READY_PAUSE).await,
+        let is_answered = backend.ask(request).await.err().is_none_or(|error| error.is_denied());
+        if is_answered || last_known.is_some_and(LastKnown::is_answering) {
+            return manager.notify("READY=1\nSTATUS=");
         }
+        tokio::time::sleep(READY_PAUSE).await;
     }
 }
 
@@ -136,7 +130,7 @@ mod tests {
 
     use model::LogIndex;
     use model::backend::{BoxFuture, ByteStream, Link};
-    use model::rpc::{Meta, Reply, RpcResult};
+    use model::rpc::{Meta, Reply, RpcError, RpcResult};
 
     use super::*;
 

@@ -156,7 +156,7 @@ impl Leaves {
                         }
                     }
                 }
-                Err(error) if index == LogIndex::ZERO || is_refusal(&error) => {
+                Err(error) if index == LogIndex::ZERO || error.is_denied() => {
                     rt::lock(&self.entries).remove(key);
                     state.send_replace(LeafState { leaf: None, failure: Some(error) });
                     return;
@@ -234,11 +234,6 @@ impl Leaves {
             sleep(Duration::from_millis(left_ms.min(millis(LOOK_MAX)))).await;
         }
     }
-}
-
-/// Whether the servers have refused the token.
-fn is_refusal(error: &RpcError) -> bool {
-    matches!(error, RpcError::PermissionDenied(_) | RpcError::Forbidden(_) | RpcError::AclNotFound)
 }
 
 fn rejected(text: &str) -> RpcError {

@@ -96,7 +96,7 @@ impl RemoteTokens {
             None => Err(RpcError::Busy),
         };
         let found = match answer {
-            Err(error) if !is_refusal(&error) => self.0.without_answer(&hash(secret), error),
+            Err(error) if !error.is_denied() => self.0.without_answer(&hash(secret), error),
             answer => answer,
         };
         found.and_then(|subject| self.0.unexpired(subject))
@@ -157,7 +157,7 @@ impl Inner {
                 memory.free_memory(&self.rules);
                 memory.put(key, subject.clone(), now + ttl);
             }
-            Err(error) if is_refusal(error) => {
+            Err(error) if error.is_denied() => {
                 memory.put_unknown(key, error.clone(), now + ttl.min(UNKNOWN_TTL_MAX));
             }
             Err(_) => {}
@@ -221,12 +221,6 @@ impl Inner {
 
 fn hash(secret: &str) -> SecretHash {
     Sha256::digest(secret).into()
-}
-
-/// Whether the primary datacenter has responded that the token is not valid. All other errors mean
-/// that it could not decide.
-fn is_refusal(error: &RpcError) -> bool {
-    matches!(error, RpcError::AclNotFound | RpcError::Forbidden(_) | RpcError::PermissionDenied(_))
 }
 
 /// The last responses. Does no I/O.

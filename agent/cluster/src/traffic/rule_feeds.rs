@@ -214,11 +214,7 @@ impl RuleFeeds {
     async fn follow(&self, scope: &TrafficScope, rules: &watch::Sender<KnownRules>) {
         loop {
             let Err(error) = self.publish_answers(scope, rules).await;
-            let is_refused = matches!(
-                error,
-                RpcError::AclNotFound | RpcError::PermissionDenied(_) | RpcError::Forbidden(_)
-            );
-            if is_refused || error.is_missing_namespace() {
+            if error.is_denied() || error.is_missing_namespace() {
                 self.publish(scope, &[], rules);
             }
             end_first_wait(rules);

@@ -121,6 +121,11 @@ impl RpcError {
         }
     }
 
+    /// Whether the token is unknown, or may not do what was asked (status 403).
+    pub fn is_denied(&self) -> bool {
+        matches!(self, Self::PermissionDenied(_) | Self::Forbidden(_) | Self::AclNotFound)
+    }
+
     /// Whether another attempt, possibly at another server, may succeed within the hold time.
     /// Writes carry a [`RetryV1`](crate::command::RetryV1), so a write that is sent twice is
     /// applied only once.

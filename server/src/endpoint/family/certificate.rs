@@ -83,9 +83,7 @@ impl Endpoint {
         (!is_ready()).then(|| {
             Err(match failure {
                 // Clients would take these words for a refusal of their own token.
-                Some(
-                    RpcError::PermissionDenied(_) | RpcError::Forbidden(_) | RpcError::AclNotFound,
-                ) => rejected(format!(
+                Some(error) if error.is_denied() => rejected(format!(
                     "CA has not finished initializing: the replication token of the servers \
                          needs operator:write in {primary}"
                 )),
