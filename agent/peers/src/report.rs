@@ -21,11 +21,10 @@ use model::gossip::members::Member;
 use model::instance::CatalogInstance;
 use model::row::{CheckV1, NodeV1, SERF_HEALTH, ServiceV1, Status};
 use model::rpc::Instance;
+use model::text::case::{self, fold};
 
 use crate::evidence::Claims;
 use crate::offer::{LocalService, same_result};
-use crate::roster::compare_names;
-use crate::topic::fold;
 
 /// Id of the service that the leader registers for each server.
 const SERVER_SERVICE: &str = "consul";
@@ -203,7 +202,7 @@ impl PeerReport {
             checks.extend(instance.checks.into_iter().filter(|check| !check.service_id.is_empty()));
             services.push(instance.service);
         }
-        checks.sort_by(|one, other| compare_names(&one.id, &other.id));
+        checks.sort_by(|one, other| case::compare(&one.id, &other.id));
         Some(FullNode { node, services, checks })
     }
 }
@@ -303,6 +302,6 @@ fn check_rows(new: &[Arc<CheckV1>], old: &[Arc<CheckV1>]) -> Vec<Arc<CheckV1>> {
         let known = old.get(&new.id).copied().filter(|old| same_result(old, new));
         rows.push(Arc::clone(known.unwrap_or(new)));
     }
-    rows.sort_by(|one, other| compare_names(&one.id, &other.id));
+    rows.sort_by(|one, other| case::compare(&one.id, &other.id));
     rows
 }

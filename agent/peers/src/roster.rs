@@ -1,12 +1,12 @@
 //! The members of the cluster, arranged for choosing directories.
 
-use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use model::NodeId;
 use model::gossip::members::{FailureKind, Member, MemberState, Members};
+use model::text::case;
 
 use crate::planted::{Bug, planted};
 use crate::topic::{SubjectKind, Topic, hash};
@@ -76,7 +76,7 @@ impl Roster {
     /// Returns the member with this name, ignoring case.
     pub fn by_name(&self, name: &str) -> Option<&Arc<Member>> {
         let list = &self.members.list;
-        list.get(list.binary_search_by(|member| compare_names(&member.name, name)).ok()?)
+        list.get(list.binary_search_by(|member| case::compare(&member.name, name)).ok()?)
     }
 
     /// Whether this agent is alone or hears from very few members. It then draws no conclusions from
@@ -132,10 +132,4 @@ pub(crate) fn is_peer(member: &Member) -> bool {
 /// Returns the position of a member on the ring.
 pub(crate) fn position(id: NodeId) -> u64 {
     hash(&[&id.0])
-}
-
-/// The order of gossip's list of members.
-pub(crate) fn compare_names(one: &str, other: &str) -> Ordering {
-    let lower = |byte: u8| byte.to_ascii_lowercase();
-    one.bytes().map(lower).cmp(other.bytes().map(lower))
 }

@@ -1,5 +1,6 @@
 //! The subjects of statements and subscriptions.
 
+use model::text::case::{fold_str, same};
 use model::{DEFAULT_NAMESPACE, Name};
 use serde::{Deserialize, Serialize};
 
@@ -37,7 +38,11 @@ pub(crate) struct Topic {
 impl Subject {
     /// The instances of a service, and the proxies that forward to it.
     pub fn service(namespace: &Name, service: &str) -> Self {
-        Self { kind: SubjectKind::Service, namespace: Name::clone(namespace), name: fold(service) }
+        Self {
+            kind: SubjectKind::Service,
+            namespace: Name::clone(namespace),
+            name: fold_str(service),
+        }
     }
 
     /// The names and tags of all services in a namespace.
@@ -48,7 +53,7 @@ impl Subject {
 
     /// The services and checks of one agent's node.
     pub fn node(node: &str) -> Self {
-        Self { kind: SubjectKind::Node, namespace: DEFAULT_NAMESPACE.into(), name: fold(node) }
+        Self { kind: SubjectKind::Node, namespace: DEFAULT_NAMESPACE.into(), name: fold_str(node) }
     }
 
     /// Whether the names are short enough for messages.
@@ -58,7 +63,7 @@ impl Subject {
 
     /// Whether the subject is about the service or node with this name.
     pub(crate) fn has_name(&self, name: &str) -> bool {
-        name.chars().flat_map(char::to_lowercase).eq(self.name.chars())
+        same(name, &self.name)
     }
 
     /// Returns the topics that together make up the subject.
@@ -89,11 +94,6 @@ impl Topic {
         let Subject { kind, namespace, name } = &self.subject;
         hash(&[&[*kind as u8, self.shard], namespace.as_bytes(), &[0], name.as_bytes()])
     }
-}
-
-/// Returns a name in lower case.
-pub(crate) fn fold(name: &str) -> Name {
-    name.chars().flat_map(char::to_lowercase).collect::<String>().into()
 }
 
 /// Hashes the concatenation of `parts`: FNV-1a, followed by the finalizer of SplitMix64. Agents of

@@ -4,12 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Deref;
 
 use model::Name;
-
-/// Converts an id to lower case. The catalog treats ids that differ only in case as equal.
-pub(crate) fn fold(id: &Name) -> Name {
-    let folded = id.bytes().all(|byte| byte.is_ascii() && !byte.is_ascii_uppercase());
-    if folded { Name::clone(id) } else { id.to_lowercase().into() }
-}
+use model::text::case::fold;
 
 /// A map by id that can be read like a [`BTreeMap`]. Such reads need the exact id. Consul requires
 /// the exact id from clients too. For ids from the catalog, [`Self::by_folded`] ignores case.

@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use model::Name;
 use model::row::{ServiceV1, Status};
+use model::text::case::fold;
 use tokio::time::Instant;
 
-use super::ids::fold;
 use super::state::LocalState;
 use super::store::Edit;
 use super::{LocalError, Source};

@@ -17,11 +17,12 @@ use std::time::Duration;
 use model::Name;
 use model::acl::AgentTokens;
 use model::row::{NodeV1, Status};
+use model::text::case::fold;
 use tokio::time::Instant;
 
 use super::LocalError;
 use super::entry::{CheckEntry, CheckJob, ServiceEntry, Source};
-use super::ids::{ById, fold};
+use super::ids::ById;
 use super::status::output;
 use super::status::ttl::{self, TtlCheck};
 use super::store::Edit;

@@ -10,6 +10,7 @@ use model::row::{
     SERVICE_MAINTENANCE, ServiceV1, Status, WeightsV1,
 };
 use model::rpc::{Instance, RpcError};
+use model::text::case;
 use model::{LogIndex, Name, wire};
 use peers::{ClientOffer, RemovedInstance};
 use tokio::time::Instant;
@@ -242,7 +243,7 @@ impl ProvisionalChanges {
 }
 
 fn is_same(one: &InstanceKeyV1, other: &InstanceKeyV1) -> bool {
-    one.node.eq_ignore_ascii_case(&other.node) && one.id.eq_ignore_ascii_case(&other.id)
+    case::same(&one.node, &other.node) && case::same(&one.id, &other.id)
 }
 
 /// Returns the rows that the catalog will have for an instance. Their indexes are 0.

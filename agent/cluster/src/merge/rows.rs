@@ -13,6 +13,7 @@ use model::instance::{CatalogInstance, InstanceRead, InstanceReply};
 use model::query::has_meta;
 use model::row::{CheckV1, NodeV1, ServiceV1};
 use model::rpc::{Body, Instance, Op};
+use model::text::case;
 use model::{DEFAULT_NAMESPACE, Name};
 use peers::{PeerReport, Subject};
 
@@ -137,7 +138,7 @@ impl<'a> RowMerger<'a> {
                     _ => &[],
                 });
                 rows.retain(|row| {
-                    let has = |tag: &Name| row.service.tags.iter().any(|own| is_same(own, tag));
+                    let has = |tag: &Name| row.service.tags.iter().any(|own| case::same(own, tag));
                     provides(&row.service, service, *connect)
                         && tags.iter().all(has)
                         && has_meta(row.node.meta.as_ref(), Some(meta))
@@ -152,7 +153,7 @@ impl<'a> RowMerger<'a> {
                 let known: Vec<_> = known.iter().flat_map(FullNode::instances).collect();
                 let all = self.rows(&known).into_iter().flat_map(|row| row.checks);
                 let mut rows: Vec<_> =
-                    all.filter(|it| is_same(&it.service_name, service)).collect();
+                    all.filter(|it| case::same(&it.service_name, service)).collect();
                 rows.sort_by_cached_key(|it| (it.node.to_lowercase(), it.id.to_lowercase()));
                 Body::Checks(rows)
             }
@@ -186,12 +187,12 @@ impl<'a> RowMerger<'a> {
         let mut reply = known.cloned().unwrap_or_default();
         if let Some(InstanceRead::Service(name)) = read {
             reply.instances = self.instances(&reply.instances, true);
-            reply.instances.retain(|instance| is_same(instance.service(), name));
+            reply.instances.retain(|instance| case::same(instance.service(), name));
         } else {
             let known: Vec<_> = reply.names.drain(..).map(|name| (name, Vec::new())).collect();
             reply.names = self.names(&known).into_iter().map(|(name, _)| name).collect();
             reply.names.sort_by_cached_key(|name| name.to_lowercase());
-            reply.names.dedup_by(|one, other| is_same(one, other));
+            reply.names.dedup_by(|one, other| case::same(one, other));
         }
         reply
     }
@@ -264,8 +265,8 @@ impl<'a> RowMerger<'a> {
 
 /// Whether a service is an instance of `name`, or with `connect`, gives access to it in the mesh.
 pub(super) fn provides(service: &ServiceV1, name: &str, connect: bool) -> bool {
-    (!connect || service.connect_native) && is_same(&service.name, name)
-        || connect && service.proxy_destination().is_some_and(|target| is_same(&target, name))
+    (!connect || service.connect_native) && case::same(&service.name, name)
+        || connect && service.proxy_destination().is_some_and(|target| case::same(&target, name))
 }
 
 /// Gives instances the order that they have in `known`. Others come last.
@@ -276,10 +277,6 @@ pub(super) fn sort_like(rows: &mut [Instance], known: &[Instance]) {
 
 pub(super) fn id_of(row: &Instance) -> (Name, Name) {
     (Name::clone(&row.node.name), Name::clone(&row.service.id))
-}
-
-fn is_same(one: &str, other: &str) -> bool {
-    one == other || one.to_lowercase() == other.to_lowercase()
 }
 
 /// Returns the nodes and services that checks belong to. Their rows have only names and ids.

@@ -10,20 +10,18 @@ use model::row::{
 };
 use model::text::duration::{GoDuration, quote};
 use model::text::suggest::nearest_key;
+use model::text::{case, shortened};
 use model::traffic::{self, InvalidRule};
 use model::{LogIndex, Name};
 use serde_json::{Map, Value, json};
 
 type ParseResult<T> = Result<T, InvalidRule>;
 
-/// Maximum number of characters of a key that an error repeats.
-const SHOWN_CHARS_MAX: usize = 64;
-
 /// Reads and checks the rules for a service.
 pub fn parse(service: &str, document: &Value) -> ParseResult<TrafficRulesV1> {
     let known = ["Service", "Routes", "Nearby", "Limits", "Breaker", "CreateIndex", "ModifyIndex"];
     let fields = RuleFields::new(document, &known)?;
-    if fields.read("Service", text)?.is_some_and(|it| it.to_lowercase() != service.to_lowercase()) {
+    if fields.read("Service", text)?.is_some_and(|it| !case::same(&it, service)) {
         return Err(InvalidRule::new("Service", format!("must be {} or left out", quote(service))));
     }
     let rules = TrafficRulesV1 {
@@ -134,10 +132,6 @@ impl<'a> RuleFields<'a> {
         let items = self.get(name).map(elements).unwrap_or_default().iter().enumerate();
         items.map(|(at, it)| parse(it).map_err(|e| e.within(&format!("{name}[{at}]")))).collect()
     }
-}
-
-fn shortened(key: &str) -> String {
-    key.chars().take(SHOWN_CHARS_MAX).collect()
 }
 
 fn wrong(cause: &str) -> InvalidRule {

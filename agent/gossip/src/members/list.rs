@@ -1,10 +1,10 @@
 //! The list of members that this node publishes to the rest of the process. It has one member for
 //! each name.
 
-use std::cmp::Ordering;
 use std::sync::Arc;
 
 use model::gossip::members::{Member, Members};
+use model::text::case;
 
 use crate::members::entry::MemberEntry;
 use crate::members::table::MemberTable;
@@ -33,13 +33,14 @@ impl MemberList {
     /// which to insert it.
     fn position(&self, member: &Member) -> Result<usize, usize> {
         self.order.binary_search_by(|known| {
-            by_name(&known.name, &member.name).then_with(|| known.id.cmp(&member.id))
+            case::compare(&known.name, &member.name).then_with(|| known.id.cmp(&member.id))
         })
     }
 
     /// Returns whether the entry at this index in `order`, or the one before it, has this name.
     fn named_beside(&self, at: usize, name: &str) -> bool {
-        let same = |at: usize| self.order.get(at).is_some_and(|it| by_name(&it.name, name).is_eq());
+        let same =
+            |at: usize| self.order.get(at).is_some_and(|it| case::compare(&it.name, name).is_eq());
         same(at) || at.checked_sub(1).is_some_and(same)
     }
 
@@ -85,8 +86,9 @@ impl MemberTable {
     /// Returns all entries with this name, ignoring case. The published entry comes first.
     fn of_name(&self, name: &str) -> Vec<&MemberEntry> {
         let order = &self.list.order;
-        let from = order.partition_point(|known| by_name(&known.name, name).is_lt());
-        let same = order[from..].iter().take_while(|known| by_name(&known.name, name).is_eq());
+        let from = order.partition_point(|known| case::compare(&known.name, name).is_lt());
+        let same =
+            order[from..].iter().take_while(|known| case::compare(&known.name, name).is_eq());
         let mut found: Vec<&MemberEntry> = same.filter_map(|member| self.get(&member.id)).collect();
         found.sort_by(|a, b| outranks(b, a).cmp(&outranks(a, b)));
         found
@@ -112,7 +114,7 @@ impl MemberTable {
         }
         for pair in self.list.order.windows(2) {
             let [one, other] = pair else { continue };
-            if by_name(&one.name, &other.name).is_eq() {
+            if case::compare(&one.name, &other.name).is_eq() {
                 let mut live = self.of_name(&one.name).into_iter().filter(|entry| entry.is_live());
                 if let Some(first) = live.next() {
                     rivals.extend(live.map(|rival| (first, rival)));
@@ -146,7 +148,7 @@ impl MemberTable {
         let mut list: Vec<Arc<Member>> = Vec::with_capacity(self.list.order.len());
         for member in &self.list.order {
             match list.last_mut() {
-                Some(last) if by_name(&last.name, &member.name).is_eq() => {
+                Some(last) if case::compare(&last.name, &member.name).is_eq() => {
                     if wins(member, last) {
                         *last = Arc::clone(member);
                     }
@@ -170,12 +172,6 @@ fn outranks(one: &MemberEntry, other: &MemberEntry) -> bool {
         (false, false) => one.since() > other.since(),
         (live, _) => live,
     }
-}
-
-/// Compares names, ignoring case.
-fn by_name(one: &str, other: &str) -> Ordering {
-    let fold = |byte: u8| byte.to_ascii_lowercase();
-    one.bytes().map(fold).cmp(other.bytes().map(fold))
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::text::case::fold_str;
 use model::{Name, NodeId};
 
 use super::presence::NodeEntry;
@@ -17,7 +18,7 @@ use crate::mode::Mode;
 use crate::planted::{Bug, planted};
 use crate::report::{NodeReport, PeerReport, Presence};
 use crate::roster::{is_peer, position};
-use crate::topic::{Subject, SubjectKind, Topic, fold};
+use crate::topic::{Subject, SubjectKind, Topic};
 use crate::wire::{
     Cursor, MISSING_MAX, Part, Statement, SubscribeRequest, Update, Version, digest,
 };
@@ -235,7 +236,7 @@ impl Reader {
             let is_concerned =
                 |name: &str| subject.kind != SubjectKind::Node || subject.has_name(name);
             if let Some(member) = ctx.roster.by_id(ctx.own).filter(|it| is_concerned(&it.name)) {
-                report.add(&fold(&member.name), NodeReport::own(member, own(&topic)));
+                report.add(&fold_str(&member.name), NodeReport::own(member, own(&topic)));
             }
         }
         report
@@ -261,7 +262,7 @@ impl TopicWatch {
         if self.nodes.contains_key(name) {
             return;
         }
-        let name = fold(name);
+        let name = fold_str(name);
         if self.nodes.contains_key(&name) {
             return;
         }
@@ -348,7 +349,7 @@ impl TopicWatch {
         for member in
             owners.filter(|member| !self.nodes.contains_key(&member.name)).collect::<Vec<_>>()
         {
-            self.nodes.entry(fold(&member.name)).or_default();
+            self.nodes.entry(fold_str(&member.name)).or_default();
         }
         self.nodes_due = NEVER;
         let mut has_changed = false;

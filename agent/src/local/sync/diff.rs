@@ -7,11 +7,11 @@ use std::sync::Arc;
 use model::catalog::compare::{IgnoredParts, same_check, same_node, same_service};
 use model::row::{CheckV1, NodeV1, SERF_HEALTH, ServiceV1, Status};
 use model::rpc::{Op, Registration, RpcError};
+use model::text::case::fold;
 use model::{Name, wire};
 
 use super::unsynced::{Removal, SyncTarget, UnsyncedChange};
 use crate::local::entry::{CheckEntry, ServiceEntry, Source};
-use crate::local::ids::fold;
 use crate::local::state::LocalState;
 
 /// Service that the leader registers for each server.
@@ -74,9 +74,7 @@ impl PushOutcome {
     pub(crate) fn of(op: &Op, result: &Result<(), RpcError>) -> Self {
         match result {
             Ok(()) => PushOutcome::Done,
-            Err(RpcError::PermissionDenied(_) | RpcError::AclNotFound | RpcError::Forbidden(_)) => {
-                PushOutcome::Refused
-            }
+            Err(error) if error.is_denied() => PushOutcome::Refused,
             // Removing something that does not exist counts as success, as in Consul.
             Err(RpcError::NotFound(_)) if matches!(op, Op::Deregister { .. }) => PushOutcome::Done,
             Err(RpcError::Rejected(why))

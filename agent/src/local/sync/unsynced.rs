@@ -8,9 +8,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use model::Name;
+use model::text::case::fold;
 use tokio::time::Instant;
-
-use crate::local::ids::fold;
 
 /// The agent learns within this time that a service was deregistered everywhere, unless the event
 /// is lost. If a client registers the service again in this time, the agent cannot know which of

@@ -9,11 +9,12 @@ use serde_json::{Map, Value, json};
 use sha2::{Digest as _, Sha256};
 
 use super::decode::{DecodeError, decode};
-use super::graph::{Graph, StoredEntries, Target, failover_targets, is_same_name};
+use super::graph::{Graph, StoredEntries, Target, failover_targets};
 use super::schema::{Field, Type, field, flag, list, map, object, set, text};
 use super::{ConfigEntry, ConfigKind, InvalidEntry, referenced_services};
 use crate::id::Name;
 use crate::row::{ConfigEntryV1, SecretV1};
+use crate::text::case;
 use crate::text::duration::{GoDuration, quote};
 
 /// The kinds of entries from which chains are compiled.
@@ -158,7 +159,7 @@ impl StoredEntries for ChainEntries<'_> {
 
     fn referring_to(&self, kind: ConfigKind, service: &str) -> Vec<Arc<ConfigEntryV1>> {
         let mut rows = self.of_kind(kind);
-        rows.retain(|row| referenced_services(row).iter().any(|to| is_same_name(to, service)));
+        rows.retain(|row| referenced_services(row).iter().any(|to| case::same(to, service)));
         rows
     }
 }
@@ -305,7 +306,7 @@ impl ChainCompiler<'_> {
         let mut splits = Vec::new();
         for split in list(splitter.fields(), "Splits") {
             let (next, weight) = (target.rewritten(split), weight_of(split));
-            let is_own = is_same_name(&next.service, service);
+            let is_own = case::same(&next.service, service);
             let Some(nested) = (if is_own { None } else { self.splits(&next)? }) else {
                 let node = self.resolver_node(&next)?;
                 splits.push(self.counted(compiled_split(split.clone(), weight, &node))?);

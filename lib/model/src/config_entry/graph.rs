@@ -15,6 +15,7 @@ use super::schema::{list, object, text, texts};
 use super::{ConfigEntry, ConfigKind, InvalidEntry};
 use crate::id::Name;
 use crate::row::ConfigEntryV1;
+use crate::text::case;
 use crate::text::duration::quote;
 
 /// The kinds that change the chain of a service.
@@ -137,7 +138,7 @@ impl<'a> Graph<'a> {
         if let Some(known) = self.read.borrow().get(&key) {
             return known.clone();
         }
-        let entry = match kind == self.kind && is_same_name(name, self.name) {
+        let entry = match kind == self.kind && case::same(name, self.name) {
             true => self.new.cloned(),
             false => self.stored.get(kind, name).and_then(|row| ConfigEntry::stored(&row)),
         };
@@ -254,7 +255,7 @@ impl Target {
     pub(super) fn rewritten(&self, object: &Value) -> Self {
         let mut next = self.clone();
         let service = text(object, "Service");
-        if !service.is_empty() && !is_same_name(service, &self.service) {
+        if !service.is_empty() && !case::same(service, &self.service) {
             next = Self { datacenter: next.datacenter, ..Self::new(service) };
         }
         for (part, field) in
@@ -301,7 +302,7 @@ impl ChainChecker<'_> {
             return self.resolve(target.clone(), false);
         };
         self.require_http()?;
-        let is_open = self.splitters.iter().any(|open| is_same_name(open, service));
+        let is_open = self.splitters.iter().any(|open| case::same(open, service));
         if is_open || self.splitters.len() >= SPLITTERS_MAX {
             let services = self.splitters.join(" -> ");
             let what = if is_open { "circular reference" } else { "too many splitters" };
@@ -313,7 +314,7 @@ impl ChainChecker<'_> {
         self.splitters.push(service.clone());
         for split in list(splitter.fields(), "Splits") {
             let next = target.rewritten(split);
-            match is_same_name(&next.service, service) {
+            match case::same(&next.service, service) {
                 true => self.resolve(next, false)?,
                 false => self.split(&next)?,
             }
@@ -433,9 +434,4 @@ pub(super) fn failover_targets(target: &Target, resolver: &Value) -> Vec<Target>
     }
     targets.retain(|to| to != target);
     targets
-}
-
-/// Whether two names belong to the same service.
-pub(super) fn is_same_name(a: &str, b: &str) -> bool {
-    a.eq_ignore_ascii_case(b) || (!a.is_ascii() && a.to_lowercase() == b.to_lowercase())
 }

@@ -2,6 +2,7 @@
 //!
 //! | module | contents |
 //! |---|---|
+//! | [`case`] | compares names without regard to case |
 //! | [`network`] | networks in CIDR notation |
 //! | [`duration`] | durations in Go's syntax, as clients write them |
 //! | [`date`] | wall-clock time as text |
@@ -12,6 +13,7 @@
 //! | [`filter`] | the expression language of `filter=` |
 //! | [`hcl`] | HCL, the language of configuration files and policies |
 
+pub mod case;
 pub mod date;
 pub mod duration;
 pub mod encoding;

@@ -6,6 +6,7 @@ use cluster::traffic::{Candidate, LABELS_MAX, RoutingWatch, TrafficScope, parse_
 use model::catalog::protection::{Protection, Threshold};
 use model::row::{NameMap, Status};
 use model::rpc::{Instance, Meta, Op};
+use model::text::case;
 use model::text::filter::{Filter, HEALTH, HealthRecord};
 use model::{LogIndex, Name};
 
@@ -120,9 +121,7 @@ impl InstanceSelection {
     }
 
     fn selects(&self, row: &Instance, dc: &str) -> bool {
-        let has_tag = |tag: &Name| {
-            row.service.tags.iter().any(|own| own.to_lowercase() == tag.to_lowercase())
-        };
+        let has_tag = |tag: &Name| row.service.tags.iter().any(|own| case::same(own, tag));
         let has_pair = |(key, value): (&Name, &Name)| {
             row.node.meta.as_ref().is_some_and(|meta| meta.get(key) == Some(value))
         };
