@@ -6,6 +6,8 @@ mod certificates;
 mod register;
 #[path = "../support/mod.rs"]
 mod support;
+#[path = "../support/zookeeper.rs"]
+mod zookeeper_client;
 
 mod absence;
 mod appconfig;

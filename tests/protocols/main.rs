@@ -8,6 +8,8 @@ mod grpc;
 mod nacos_client;
 #[path = "../support/mod.rs"]
 mod support;
+#[path = "../support/zookeeper.rs"]
+mod zookeeper_client;
 
 mod apollo;
 mod etcd;

@@ -173,7 +173,14 @@ impl Muster {
         Self::prepare_member(dir, network, n, &format!("s{n}"), &args)
     }
 
-    fn prepare_member(dir: &Path, network: &Network, n: u8, name: &str, args: &[&str]) -> Self {
+    /// Prepares an agent like [`Self::member`] without starting it.
+    pub(crate) fn prepare_member(
+        dir: &Path,
+        network: &Network,
+        n: u8,
+        name: &str,
+        args: &[&str],
+    ) -> Self {
         let ip = network.ip(n);
         let data = dir.join(name);
         let mut all = vec![

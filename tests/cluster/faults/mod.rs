@@ -1,12 +1,15 @@
-//! Kills, pauses and cuts off servers while clients read and write. All responses must be
-//! linearizable, no acknowledged write may be lost, and no term may have two leaders. In the end,
-//! everything must work again.
+//! Kills, pauses and cuts off servers while clients of all protocols read and write, at the servers
+//! and at a client agent. All responses about keys must be linearizable, no acknowledged write may be
+//! lost, and no term may have two leaders. In the end, everything must work again.
 //!
 //! `MUSTER_FAULT_SECONDS` sets the duration of the faults in each test, and `MUSTER_FAULT_SEED`
 //! their random seed. Without these variables, the test always injects the same faults.
 
+mod adapters;
 mod clients;
 mod nemesis;
+mod registers;
+mod znodes;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,8 +24,11 @@ use crate::support::namespaces::Namespaces;
 use crate::support::process::{Cluster, Muster};
 use crate::support::{Network, PATIENCE, eventually, http, now, thread, within};
 
-use self::clients::{Witness, mode};
+use self::adapters::PROTOCOLS;
+use self::clients::Witness;
 use self::nemesis::Nemesis;
+use self::registers::Protocol;
+use self::znodes::Counter;
 
 /// How long faults are injected by default, in seconds.
 const SECONDS: u64 = 20;
@@ -37,8 +43,12 @@ const OPERATIONS_MIN: usize = 50;
 /// shorter time than this.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
 
-/// Number of clients that read and write registers.
-const CLIENTS: u64 = 5;
+/// The clients that read and write registers.
+const CLIENTS: [Protocol; 5] =
+    [Protocol::Consul, Protocol::Etcd, Protocol::Consul, Protocol::Etcd, Protocol::Consul];
+
+/// Number of sessions of ZooKeeper.
+const SESSIONS: u64 = 2;
 
 /// Number of clients that each write their own series of keys.
 const WRITERS: u64 = 2;
@@ -95,7 +105,7 @@ fn run(size: u8) {
 }
 
 fn scenario(size: u8, seed: u64, time: Duration) {
-    let namespaces = Namespaces::new(size)
+    let namespaces = Namespaces::new(size + 1)
         .inspect(Namespaces::enter)
         .inspect_err(|why| say(&format!("no links are cut: cannot create namespaces: {why}")))
         .ok();
@@ -107,34 +117,50 @@ fn scenario(size: u8, seed: u64, time: Duration) {
         Shim::build(&own)
     });
     let disks: Vec<Shim> = disks.collect();
+    let complete = |n, agent: Muster| match &namespaces {
+        Some(namespaces) => agent.argument(PROTOCOLS).wrapped(namespaces.wrap(n)),
+        None => agent.argument(PROTOCOLS),
+    };
     let cluster = Cluster::start_as(size, network, |n, mut server| {
         server
             .variables
             .extend(disks.get(usize::from(n) - 1).into_iter().flat_map(Shim::variables));
-        match &namespaces {
-            Some(namespaces) => server.wrapped(namespaces.wrap(n)),
-            None => server,
-        }
+        complete(n, server)
     });
-    let addresses = cluster.servers.iter().map(|server| server.address()).collect();
-    let witness = Arc::new(Witness::new(addresses));
+    let agent = Muster::prepare_member(cluster.dir.path(), &cluster.network, size + 1, "c", &[]);
+    let mut agent = complete(size + 1, agent);
+    agent.start();
+    agent.wait_for_leader();
+    adapters::prepare(&agent);
+    let counter = Arc::new(Counter::create(&agent));
+    let ips = cluster.servers.iter().chain([&agent]).map(|agent| agent.ip.clone());
+    let witness = Arc::new(Witness::new(ips.collect()));
     let mut threads = Vec::new();
     for i in 0..u64::from(size) {
         let witness = Arc::clone(&witness);
         threads.push(thread(move || witness.watch_leader(i as usize)));
     }
-    threads.extend(use_registers(&witness, seed));
+    threads.extend(use_registers(&witness, CLIENTS, seed));
     for n in 0..WRITERS {
         let witness = Arc::clone(&witness);
         threads.push(thread(move || witness.write_row(n)));
     }
+    for n in 0..SESSIONS {
+        let (witness, counter) = (Arc::clone(&witness), Arc::clone(&counter));
+        threads.push(thread(move || counter.count(&witness, n, Dice(seed ^ n << 16))));
+    }
+    let (reader, writer) = (Arc::clone(&witness), Arc::clone(&witness));
+    threads.push(thread(move || adapters::read(&reader, Dice(seed ^ 1 << 24))));
+    let changes = thread(move || adapters::write(&writer, Dice(seed ^ 2 << 24)));
 
     let mut nemesis = Nemesis::new(cluster, namespaces, disks, Arc::clone(&witness), Dice(seed));
     let began = now();
     let mut faults = 0;
     // On a busy machine, the clients may need more time.
-    let is_short = || witness.operations() <= OPERATIONS_MIN && began.elapsed() < time + PATIENCE;
-    while began.elapsed() < time || is_short() {
+    let is_idle = || witness.operations() <= OPERATIONS_MIN || counter.acknowledged() == 0;
+    let is_short = || is_idle() && began.elapsed() < time + PATIENCE;
+    let has_failed = || changes.is_finished() || threads.iter().any(JoinHandle::is_finished);
+    while (began.elapsed() < time || is_short()) && !has_failed() {
         nemesis.strike_and_heal();
         faults += 1;
     }
@@ -160,22 +186,29 @@ fn scenario(size: u8, seed: u64, time: Duration) {
     for thread in threads {
         thread.join().expect("no panic");
     }
+    let (changes, counted) = (changes.join().expect("no panic"), counter.acknowledged());
     judge_rows(&nemesis.cluster, &witness);
+    adapters::judge(&witness);
     let (operations, unknown) = judge_registers(&witness);
     let doubled = witness.doubled.lock().expect("no panic").clone();
     assert!(doubled.is_empty(), "terms with two leaders: {doubled:?}");
     let terms = witness.leaders.lock().expect("no panic").len();
     say(&format!(
-        "{size} servers, seed {seed}: {faults} faults, {operations} operations, {unknown} of \
-         unknown outcome, {terms} terms, working again after {recovery:?}"
+        "{size} servers, seed {seed}: {faults} faults, {operations} operations on registers, \
+         {unknown} of unknown outcome, {counted} writes of a znode, {changes} changes of files and \
+         instances, {terms} terms, working again after {recovery:?}"
     ));
-    assert!(operations > OPERATIONS_MIN, "only {operations} operations in {time:?}");
+    assert!(!is_idle() && changes > 0, "the clients have done too little in {time:?}");
 }
 
-fn use_registers(witness: &Arc<Witness>, seed: u64) -> impl Iterator<Item = JoinHandle<()>> {
-    (0..CLIENTS).map(move |n| {
+fn use_registers(
+    witness: &Arc<Witness>,
+    clients: [Protocol; 5],
+    seed: u64,
+) -> impl Iterator<Item = JoinHandle<()>> {
+    (0..).zip(clients).map(move |(n, protocol)| {
         let (witness, dice) = (Arc::clone(witness), Dice(seed ^ n << 8));
-        thread(move || witness.use_registers(n, dice))
+        thread(move || witness.use_registers(n, protocol, dice))
     })
 }
 
@@ -188,8 +221,8 @@ pub(crate) struct Registers {
 impl Registers {
     /// Starts the clients, which use all these servers.
     pub(crate) fn start<'a>(servers: impl Iterator<Item = &'a Muster>) -> Self {
-        let witness = Arc::new(Witness::new(servers.map(Muster::address).collect()));
-        let threads = use_registers(&witness, 1).collect();
+        let witness = Arc::new(Witness::new(servers.map(|server| server.ip.clone()).collect()));
+        let threads = use_registers(&witness, [Protocol::Consul; 5], 1).collect();
         Self { witness, threads }
     }
 
@@ -228,10 +261,10 @@ fn judge_registers(witness: &Witness) -> (usize, usize) {
     let mut history = witness.history.lock().expect("no panic").clone();
     let (mut operations, mut unknown) = (0, 0);
     for (n, (key, list)) in history.iter_mut().enumerate() {
-        let address = &witness.addresses[n % witness.addresses.len()];
+        let address = witness.with_port(n, Protocol::Consul.port());
         let (call, value) = eventually("the current value", || {
             let call = witness.time();
-            clients::read(address, key, mode::CONSISTENT).map(|(value, _)| (call, value))
+            Protocol::Consul.read(&address, key, true).map(|(value, _)| (call, value))
         });
         let end = Some(witness.time());
         list.push(Operation { action: Action::Read(value), call, end });

@@ -6,10 +6,12 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use zookeeper_core::codec::{Acl, Create, Request, Response};
 
-use super::client::{PORT, ZookeeperClient, create, get, new_session, set, socket, sync, word};
 use crate::certificates::Authority;
 use crate::harness::{ACL, DevAgent, ROOT, ServerAndClient, admin, token};
 use crate::support::eventually;
+use crate::zookeeper_client::{
+    PORT, ZookeeperClient, create, get, new_session, set, socket, sync, word,
+};
 
 fn auth(scheme: &str, credentials: &str) -> Request {
     Request::Auth { scheme: scheme.into(), credentials: credentials.to_owned().into() }

@@ -2,10 +2,12 @@
 
 use zookeeper_core::codec::{Request, WatchLists};
 
-use super::client::{PORT, ZookeeperClient, children, create, get, names, set, sync, word};
 use crate::harness::{ServerAndClient, wait_until_ready};
 use crate::support::eventually;
 use crate::support::process::{Cluster, PATIENT, RARE_ELECTIONS};
+use crate::zookeeper_client::{
+    PORT, ZookeeperClient, children, create, get, names, set, sync, word,
+};
 
 #[test]
 fn a_session_moves_with_its_znodes_and_watches_when_the_leader_dies() {

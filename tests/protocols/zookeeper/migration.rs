@@ -2,9 +2,9 @@
 
 use zookeeper_core::codec::{Acl, Create, Request, Response};
 
-use super::client::{PORT, ZookeeperClient, create, get, set, sync};
 use crate::harness::{ACL, DevAgent, ROOT, ServerAndClient};
 use crate::support::process::cli;
+use crate::zookeeper_client::{PORT, ZookeeperClient, create, get, set, sync};
 
 fn auth(scheme: &str, credentials: &'static str) -> Request {
     Request::Auth { scheme: scheme.into(), credentials: credentials.into() }

@@ -1,7 +1,6 @@
 //! The adapter for the clients of ZooKeeper.
 
 mod access;
-mod client;
 mod failures;
 mod migration;
 mod requests;

@@ -1,12 +1,21 @@
 //! The requests of sessions and the four-letter words, on one agent.
 
+use std::io::Read as _;
+
 use zookeeper_core::codec::{ConnectRequest, Create, Reply, Request, Response, op};
 
-use super::client::{
-    PORT, ZookeeperClient, children, create, get, names, new_session, set, socket, sync, word,
-};
 use crate::harness::DevAgent;
 use crate::support::eventually;
+use crate::zookeeper_client::{
+    PORT, ZookeeperClient, children, create, get, names, new_session, set, socket, sync, word,
+};
+
+#[test]
+fn a_connection_beyond_the_limit_is_closed_without_a_response() {
+    let agent = DevAgent::start(&format!("{PORT}\nlimits {{ http_max_conns_per_client = 3 }}"));
+    let _sessions = [(); 3].map(|()| ZookeeperClient::of(&agent));
+    assert_eq!(socket(&agent, 2181).read(&mut [0]).expect("the end"), 0);
+}
 
 #[test]
 fn a_session_reads_and_writes_znodes_in_the_order_of_its_requests() {

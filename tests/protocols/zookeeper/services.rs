@@ -3,10 +3,10 @@
 use serde_json::{Value, json};
 use zookeeper_core::codec::{Create, Request};
 
-use super::client::{PORT, ZookeeperClient, create, set};
 use crate::harness::{ACL, DevAgent, PortClient, ROOT, token};
 use crate::support::dns::addresses;
 use crate::support::{Muster, eventually};
+use crate::zookeeper_client::{PORT, ZookeeperClient, create, set};
 
 const SOURCES: &str = r#"znode_services = [
     { path = "/dubbo", format = "dubbo" },

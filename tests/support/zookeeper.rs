@@ -1,5 +1,7 @@
 //! A client of ZooKeeper that sends no pings, and never reconnects by itself.
 
+#![allow(dead_code, reason = "each test binary uses only a part of this module")]
+
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 
@@ -11,22 +13,22 @@ use zookeeper_core::codec::{
 use crate::support::{Muster, PATIENCE, eventually};
 
 /// Settings that open the port. With this timeout, a session needs no pings.
-pub(super) const PORT: &str = r#"ports { zookeeper = 2181 }
+pub(crate) const PORT: &str = r#"ports { zookeeper = 2181 }
 zookeeper { min_session_timeout = "1s", max_session_timeout = "1h" }"#;
 
-pub(super) trait Stream: Read + Write {}
+pub(crate) trait Stream: Read + Write {}
 
 impl<S: Read + Write> Stream for S {}
 
-pub(super) struct ZookeeperClient {
+pub(crate) struct ZookeeperClient {
     stream: Box<dyn Stream>,
     /// The first packet of the session's next connection.
-    pub(super) session: ConnectRequest,
+    pub(crate) session: ConnectRequest,
     /// The kind and the path of each event that has arrived, such as `3/a`.
     events: Vec<String>,
 }
 
-pub(super) fn socket(agent: &Muster, port: u16) -> TcpStream {
+pub(crate) fn socket(agent: &Muster, port: u16) -> TcpStream {
     let stream = TcpStream::connect((agent.ip.as_str(), port)).expect("a connection");
     stream.set_read_timeout(Some(PATIENCE)).expect("a timeout");
     stream.set_nodelay(true).expect("an option");
@@ -34,7 +36,7 @@ pub(super) fn socket(agent: &Muster, port: u16) -> TcpStream {
 }
 
 /// Returns the answer to a four-letter word.
-pub(super) fn word(agent: &Muster, word: &str) -> String {
+pub(crate) fn word(agent: &Muster, word: &str) -> String {
     let (mut stream, mut answer) = (socket(agent, 2181), String::new());
     writeln!(stream, "{word}").expect("sent");
     stream.read_to_string(&mut answer).expect("an answer");
@@ -42,24 +44,24 @@ pub(super) fn word(agent: &Muster, word: &str) -> String {
 }
 
 /// Returns the first packet of a new session.
-pub(super) fn new_session() -> ConnectRequest {
+pub(crate) fn new_session() -> ConnectRequest {
     ConnectRequest { timeout_ms: i32::MAX, ..ConnectRequest::default() }
 }
 
 impl ZookeeperClient {
-    pub(super) fn of(agent: &Muster) -> Self {
+    pub(crate) fn of(agent: &Muster) -> Self {
         Self::resume(agent, &new_session())
     }
 
     /// Connects until the agent answers.
-    pub(super) fn resume(agent: &Muster, session: &ConnectRequest) -> Self {
+    pub(crate) fn resume(agent: &Muster, session: &ConnectRequest) -> Self {
         eventually("a session", || {
             Self::over(Box::new(socket(agent, 2181)), session).ok_or_else(|| "closed".to_owned())
         })
     }
 
     /// Returns `None` if the connection is closed without an answer.
-    pub(super) fn over(stream: Box<dyn Stream>, request: &ConnectRequest) -> Option<Self> {
+    pub(crate) fn over(stream: Box<dyn Stream>, request: &ConnectRequest) -> Option<Self> {
         let mut client = Self { stream, session: request.clone(), events: Vec::new() };
         let mut bytes = Vec::new();
         request.encode(&mut bytes);
@@ -71,12 +73,12 @@ impl ZookeeperClient {
     }
 
     /// Sends bytes. If the connection is closed, the next read shows that.
-    pub(super) fn write(&mut self, bytes: &[u8]) {
+    pub(crate) fn write(&mut self, bytes: &[u8]) {
         let _ = self.stream.write_all(bytes);
     }
 
     /// Returns the next frame, or `None` if the connection is closed.
-    pub(super) fn frame(&mut self) -> Option<Vec<u8>> {
+    pub(crate) fn frame(&mut self) -> Option<Vec<u8>> {
         let mut read = |length: usize| {
             let mut bytes = vec![0; length];
             match self.stream.read_exact(&mut bytes) {
@@ -89,7 +91,7 @@ impl ZookeeperClient {
     }
 
     /// Sends requests together, and returns their results. Returns `None` if the connection is closed.
-    pub(super) fn try_all(&mut self, requests: &[Request]) -> Option<Vec<Result<Response, i32>>> {
+    pub(crate) fn try_all(&mut self, requests: &[Request]) -> Option<Vec<Result<Response, i32>>> {
         let (mut bytes, mut results) = (Vec::new(), Vec::new());
         requests.iter().zip(1..).for_each(|(request, xid)| request.encode(xid, &mut bytes));
         self.write(&bytes);
@@ -108,30 +110,30 @@ impl ZookeeperClient {
     }
 
     #[track_caller]
-    pub(super) fn call(&mut self, request: Request) -> Result<Response, i32> {
+    pub(crate) fn call(&mut self, request: Request) -> Result<Response, i32> {
         self.try_all(&[request]).expect("an open connection").remove(0)
     }
 
     /// Sends requests together, and returns their codes.
     #[track_caller]
-    pub(super) fn codes(&mut self, requests: &[Request]) -> Vec<i32> {
+    pub(crate) fn codes(&mut self, requests: &[Request]) -> Vec<i32> {
         let results = self.try_all(requests).expect("an open connection");
         results.into_iter().map(|result| result.err().unwrap_or(0)).collect()
     }
 
     /// Sends requests together, which must all succeed.
     #[track_caller]
-    pub(super) fn ok(&mut self, requests: &[Request]) {
+    pub(crate) fn ok(&mut self, requests: &[Request]) {
         assert_eq!(self.codes(requests), vec![0; requests.len()]);
     }
 
     /// Returns the events that have arrived before the last reply, and forgets them.
-    pub(super) fn events(&mut self) -> Vec<String> {
+    pub(crate) fn events(&mut self) -> Vec<String> {
         std::mem::take(&mut self.events)
     }
 
     /// Returns the next event, and waits for it if necessary.
-    pub(super) fn next_event(&mut self) -> String {
+    pub(crate) fn next_event(&mut self) -> String {
         match self.events.is_empty() {
             true => event_text(&self.frame().expect("an open connection")),
             false => self.events.remove(0),
@@ -144,27 +146,27 @@ fn event_text(frame: &[u8]) -> String {
     format!("{}{}", event.kind, event.path)
 }
 
-pub(super) fn create(path: &str, flags: i32) -> Request {
+pub(crate) fn create(path: &str, flags: i32) -> Request {
     Request::Create(Create::new(path, b"", flags))
 }
 
-pub(super) fn set(path: &str, data: &str) -> Request {
+pub(crate) fn set(path: &str, data: &str) -> Request {
     let data = Some(Bytes::copy_from_slice(data.as_bytes()));
     Request::SetData { path: path.into(), data, version: -1 }
 }
 
-pub(super) fn get(path: &str, watch: bool) -> Request {
+pub(crate) fn get(path: &str, watch: bool) -> Request {
     Request::GetData { path: path.into(), watch }
 }
 
-pub(super) fn children(path: &str, watch: bool) -> Request {
+pub(crate) fn children(path: &str, watch: bool) -> Request {
     Request::GetChildren { path: path.into(), watch, with_stat: false }
 }
 
-pub(super) fn sync() -> Request {
+pub(crate) fn sync() -> Request {
     Request::Sync { path: "/".into() }
 }
 
-pub(super) fn names(names: &[&str]) -> Result<Response, i32> {
+pub(crate) fn names(names: &[&str]) -> Result<Response, i32> {
     Ok(Response::Names(names.iter().map(|name| (*name).into()).collect()))
 }
