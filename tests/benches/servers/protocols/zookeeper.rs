@@ -33,8 +33,10 @@ const SIBLINGS: u64 = 100;
 /// Number of changes that the watchers get, and the pause before each.
 const CHANGES: u64 = 30;
 const CHANGE_PAUSE: Duration = Duration::from_millis(50);
-/// Time that servers get to release memory.
+/// Time that servers get to release memory, or to finish their work.
 const SETTLE: Duration = Duration::from_secs(5);
+/// Time for which servers must be quiet before a measurement.
+const QUIET: Duration = Duration::from_millis(300);
 
 /// An operation that clients repeat.
 #[derive(Clone, Copy)]
@@ -69,6 +71,7 @@ pub(crate) async fn run(
     for _ in 0..options.rounds {
         for (step, name) in STEPS {
             for cluster in &clusters {
+                wait_until_quiet(&clusters).await;
                 let sync_us = load::fdatasync_us(dir)?;
                 let run = closed_loop(cluster, step, Duration::from_secs(options.secs)).await?;
                 let what = format!("ZooKeeper's {name} c{USUAL}");
@@ -76,6 +79,7 @@ pub(crate) async fn run(
             }
         }
         for cluster in &clusters {
+            wait_until_quiet(&clusters).await;
             let run = change_to_watchers(cluster, options.watchers).await?;
             let what = format!("change read by {} watchers of a znode", options.watchers);
             table.add(what, cluster.kind(), Figures::of(&run, None));
@@ -94,6 +98,21 @@ pub(crate) async fn run(
         cluster.stop();
     }
     Ok(())
+}
+
+/// Waits until all servers together use less than a fifth of a processor, but no longer than
+/// [`SETTLE`]. After a measurement, they may still compile, collect garbage or write snapshots, which
+/// would slow down the other system.
+async fn wait_until_quiet(clusters: &[Cluster]) {
+    let cpu = || clusters.iter().map(Cluster::cpu).sum::<Duration>();
+    let end = Instant::now() + SETTLE;
+    while Instant::now() < end {
+        let before = cpu();
+        sleep(QUIET).await;
+        if cpu().saturating_sub(before) < QUIET / 5 {
+            return;
+        }
+    }
 }
 
 /// Starts three servers, and waits until each of them opens sessions.
