@@ -235,11 +235,14 @@ fn subnet(options: &[u8]) -> Option<Subnet<'_>> {
         let [source_prefix, _scope] = *option.take(2)?.first_chunk()?;
         let address = data.get(4..)?;
         let bits = match family {
+            // Older versions of dig send this for a prefix of length 0.
+            0 => 0,
             1 => 32,
             2 => 128,
-            _ => 0,
+            _ => return None,
         };
-        let fits = source_prefix <= bits && address.len() <= usize::from(bits / 8);
+        let lengths = usize::from(source_prefix.div_ceil(8))..=usize::from(bits / 8_u8);
+        let fits = lengths.contains(&address.len());
         return fits.then_some(Subnet { family, source_prefix, address });
     }
 }

@@ -240,6 +240,26 @@ fn compression_can_be_turned_off() {
 }
 
 #[test]
+fn a_malformed_subnet_is_not_echoed() {
+    let client = many(2, false);
+    // The family, the lengths of prefix and scope, and the address.
+    for (option, is_echoed) in [
+        (&[0, 1, 17, 0, 198, 18, 128][..], true),
+        (&[0, 0, 0, 0], true),
+        (&[0, 1, 17, 0, 198, 18], false),
+        (&[0, 2, 1, 0], false),
+        (&[0, 3, 0, 0], false),
+    ] {
+        let mut asked = with_edns(question("web.service.consul", RecordType::A), 1_232);
+        let edns = asked.edns.as_mut().expect("set above");
+        edns.options_mut().insert(EdnsOption::Unknown(EdnsCode::Subnet.into(), option.to_vec()));
+        let answer = client.bytes(&asked.to_vec().expect("encoded")).expect("an answer");
+        let echo = [&[0, 8, 0, option.len() as u8], option].concat();
+        assert_eq!(answer.ends_with(&echo), is_echoed, "{option:?}");
+    }
+}
+
+#[test]
 fn the_opt_record_echoes_size_and_subnet() {
     let mut client = many(2, false);
     let mut asked = with_edns(question("web.service.consul", RecordType::A), 12_345);
