@@ -108,7 +108,7 @@ async fn transfer(
     let mut reader = FramedRead::with_capacity(reader, decoder, read_bytes(peer.role));
     let outbox = Arc::new(Outbox::new(limits.unwritten_bytes_max));
     let mut exchanges = Exchanges::new(peer, channel, handler, limits, Arc::clone(&outbox));
-    let mut writing = pin!(outbox.write_to(&mut writer));
+    let mut writing = pin!(outbox.write_to(&mut writer, || false));
     let mut stopped = pin!(stop.cancelled());
     let mut unwritten = 0;
     let ended = loop {

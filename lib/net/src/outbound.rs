@@ -28,6 +28,10 @@ use crate::message::for_peer;
 use crate::outbox::{Closed, Outbox};
 use crate::{Channel, Identity, Limits, NetError, secure, socket};
 
+/// Number of open calls from which further ones are likely to start at the same time, and can share a
+/// write.
+const MANY_CALLS: usize = 8;
+
 /// An open connection.
 pub(crate) struct Outbound {
     address: SocketAddr,
@@ -166,9 +170,11 @@ impl Outbound {
             }
             Ok(CleanClose::Closed)
         };
+        let has_many_calls = || self.with(|pending| pending.by_id.len() >= MANY_CALLS);
+        let write = self.outbox.write_to(&mut writer, has_many_calls);
         tokio::select! {
             biased;
-            written = self.outbox.write_to(&mut writer) => written.map(|()| CleanClose::Closed),
+            written = write => written.map(|()| CleanClose::Closed),
             read = read => read,
             () = self.idle(), if matches!(self.channel, Channel::Rpc | Channel::Certificate) => Ok(CleanClose::Idle),
         }

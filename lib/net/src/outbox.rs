@@ -134,10 +134,21 @@ impl Outbox {
     }
 
     /// Writes the queued frames until the queue is closed and empty.
-    pub(crate) async fn write_to(&self, writer: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
+    ///
+    /// The runtime runs this task right after the one that has queued the first frame. If
+    /// `has_many_senders` returns true, all other tasks that are ready may queue theirs first.
+    pub(crate) async fn write_to(
+        &self,
+        writer: &mut (impl AsyncWrite + Unpin),
+        has_many_senders: impl Fn() -> bool,
+    ) -> io::Result<()> {
         let mut batch = BytesMut::new();
         loop {
-            poll_fn(|context| self.poll_queued(context, &mut batch)).await;
+            poll_fn(|context| self.poll_queued(context)).await;
+            if has_many_senders() {
+                tokio::task::yield_now().await;
+            }
+            self.with(|queue| std::mem::swap(&mut queue.bytes, &mut batch));
             if batch.is_empty() {
                 return Ok(());
             }
@@ -153,15 +164,13 @@ impl Outbox {
         }
     }
 
-    /// Waits until frames are queued or the queue is closed. Then exchanges the queued bytes for
-    /// the empty buffer `batch`.
-    fn poll_queued(&self, context: &mut Context<'_>, batch: &mut BytesMut) -> Poll<()> {
+    /// Waits until frames are queued or the queue is closed.
+    fn poll_queued(&self, context: &mut Context<'_>) -> Poll<()> {
         self.with(|queue| {
             if queue.bytes.is_empty() && !queue.closed {
                 queue.writer = Some(context.waker().clone());
                 return Poll::Pending;
             }
-            std::mem::swap(&mut queue.bytes, batch);
             Poll::Ready(())
         })
     }
@@ -194,7 +203,7 @@ mod tests {
         let (outbox, mut written) = (Outbox::new(1_000), Vec::<u8>::new());
         let push = |id| outbox.push(&Frame::End { id }).expect("open");
         {
-            let mut writing = pin!(outbox.write_to(&mut written));
+            let mut writing = pin!(outbox.write_to(&mut written, || false));
             let mut suppressed = pin!(outbox.suppress_wakes());
             assert!(writing.as_mut().poll(&mut context).is_pending());
             push(1);
@@ -214,5 +223,20 @@ mod tests {
         let mut expected = BytesMut::new();
         (1..=4).for_each(|id| Frame::End { id }.encode(&mut expected));
         assert_eq!(written, expected);
+    }
+
+    #[test]
+    fn the_writer_lets_many_senders_queue_their_frames_first() {
+        let mut context = Context::from_waker(Waker::noop());
+        for has_many_senders in [false, true] {
+            let (outbox, mut written) = (Outbox::new(1_000), Vec::<u8>::new());
+            let mut writing = pin!(outbox.write_to(&mut written, || has_many_senders));
+            let mut writes_all = |id| {
+                outbox.push(&Frame::End { id }).expect("open");
+                assert!(writing.as_mut().poll(&mut context).is_pending());
+                outbox.with(|queue| queue.bytes.is_empty())
+            };
+            assert_eq!([writes_all(1), writes_all(2)], [!has_many_senders, true]);
+        }
     }
 }
