@@ -13,8 +13,8 @@ use model::history::{RowChange, TopicV1};
 use model::rpc::RpcError;
 use zookeeper_core::WatchTable;
 
-/// Interval at which a table is dropped if no connection uses it.
-const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+/// Interval at which a table is dropped if no connection uses it. Until then, it reads all changes.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The tables of watches of a listener, by the secret of their token. Each has a task.
 #[derive(Default)]
