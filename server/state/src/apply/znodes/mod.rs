@@ -116,12 +116,12 @@ impl ApplyContext<'_> {
     /// Uses up the number of a write. This is not listed as a change, because no read depends on it,
     /// and the outcome already says whether the number was right.
     fn count_write(&mut self, ticket: SessionTicketV1, number: u64) -> Result<(), SessionLossV1> {
-        let session = self.session_of(ticket)?;
-        if session.next_write != number {
+        if self.session_of(ticket)?.next_write != number {
             return Err(SessionLossV1::OutOfOrder);
         }
-        let counted = ZnodeSessionV1 { next_write: number.wrapping_add(1), ..session };
-        self.space.znodes_mut().sessions.insert(ticket.id, counted);
+        if let Some(session) = self.space.znodes_mut().sessions.get_mut(&ticket.id) {
+            session.next_write = number.wrapping_add(1);
+        }
         Ok(())
     }
 

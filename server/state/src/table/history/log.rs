@@ -112,7 +112,10 @@ impl ChangeLog {
 impl Segment {
     fn new(changes: Vec<KeptChange>) -> Self {
         let mut keys: Vec<(&[u8], u16)> = changes.iter().map(KeptChange::key).zip(0..).collect();
-        keys.sort_unstable();
+        // Only the changes of the key-value table have keys.
+        if keys.iter().any(|(key, _)| !key.is_empty()) {
+            keys.sort_unstable();
+        }
         let by_key = keys.into_iter().map(|(_, position)| position).collect();
         Self { changes, by_key }
     }

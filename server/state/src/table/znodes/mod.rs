@@ -212,14 +212,16 @@ impl ZnodeTree {
         let [old, new] = versions.map(|it| it.map_or(0, ZnodeRow::bytes) as u64);
         self.bytes = self.bytes + new - old;
 
-        let stats = versions.map(|it| it.map(ZnodeRow::stat));
-        let [old, new] = stats.map(|stat| stat?.kind.owner());
-        if old != new {
-            let key = |session| (session, Bytes::copy_from_slice(row.path().as_bytes()));
-            reindex_key(&mut self.ephemerals, old.map(key), new.map(key));
+        if !versions.into_iter().flatten().all(ZnodeRow::is_persistent) {
+            let stats = versions.map(|it| it.map(ZnodeRow::stat));
+            let [old, new] = stats.map(|stat| stat?.kind.owner());
+            if old != new {
+                let key = |session| (session, Bytes::copy_from_slice(row.path().as_bytes()));
+                reindex_key(&mut self.ephemerals, old.map(key), new.map(key));
+            }
+            let [old, new] = stats.map(|stat| Some((disposable_from(&stat?)?, row.path())));
+            reindex_key(&mut self.disposable, old, new);
         }
-        let [old, new] = stats.map(|stat| Some((disposable_from(&stat?)?, row.path())));
-        reindex_key(&mut self.disposable, old, new);
 
         let [old, new] = versions.map(|it| it.map(ZnodeRow::acl).filter(|acl| !acl.is_open()));
         if old != new {

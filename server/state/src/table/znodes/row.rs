@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use model::Name;
-use model::row::{ZnodeStatV1, ZnodeV1};
+use model::row::{ZnodeKindV1, ZnodeStatV1, ZnodeV1};
 use model::wire::{self, Kind};
 use model::znode::ZnodeAclV1;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -39,6 +39,7 @@ struct Head {
     key_bytes: u32,
     inline_bytes: u16,
     has_data: bool,
+    is_persistent: bool,
 }
 
 /// Returns the key of the znode with this path.
@@ -48,6 +49,10 @@ pub(super) fn key_of(path: &str) -> Vec<u8> {
         *slash = 0;
     }
     key
+}
+
+fn name_of(bytes: &[u8]) -> Name {
+    str::from_utf8(bytes).expect("keys are made from paths").into()
 }
 
 impl ZnodeRow {
@@ -68,7 +73,8 @@ impl ZnodeRow {
 
     /// Returns the same znode with another ACL.
     pub(crate) fn with_acl(&self, acl: ZnodeAclV1, stat: ZnodeStatV1) -> Self {
-        let head = Head { acl, ..self.head().clone() };
+        let is_persistent = stat.kind == ZnodeKindV1::Persistent;
+        let head = Head { acl, is_persistent, ..self.head().clone() };
         Self::pack(head, self.key(), self.inline_data(), &stat)
     }
 
@@ -86,6 +92,7 @@ impl ZnodeRow {
             key_bytes: key.len() as u32,
             inline_bytes: inline.len() as u16,
             has_data: data.is_some(),
+            is_persistent: stat.kind == ZnodeKindV1::Persistent,
         };
         let data_bytes = data.map_or(0, Bytes::len) as u32;
         Self::pack(head, key, inline, &ZnodeStatV1 { data_bytes, ..stat })
@@ -126,13 +133,12 @@ impl ZnodeRow {
             Some(separator) => *separator = b'/',
             None => path.push(b'/'),
         }
-        Name::from(&*String::from_utf8_lossy(&path))
+        name_of(&path)
     }
 
     /// Returns the last part of the path.
     pub fn name(&self) -> Name {
-        let name = self.key().rsplit(|byte| *byte == 0).next().unwrap_or_default();
-        Name::from(&*String::from_utf8_lossy(name))
+        name_of(self.key().rsplit(|byte| *byte == 0).next().unwrap_or_default())
     }
 
     /// Returns the data.
@@ -146,6 +152,11 @@ impl ZnodeRow {
     /// Returns the ACL.
     pub fn acl(&self) -> &ZnodeAclV1 {
         &self.head().acl
+    }
+
+    /// Whether the znode is of the kind [`ZnodeKindV1::Persistent`].
+    pub(super) fn is_persistent(&self) -> bool {
+        self.head().is_persistent
     }
 
     /// Decodes the stat.
