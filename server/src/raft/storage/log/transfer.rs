@@ -120,7 +120,7 @@ pub(super) fn take_over(
         if let Some(from) = changes.cut {
             log.retain_in(from.., |_, _| false)?;
         }
-        append(&mut log, &changes.entries)?;
+        // Delete first. The pages that this reads would otherwise push the new ones out of the cache.
         // After a snapshot was installed, there may be millions of indexes without a record. So
         // begin at the first record that exists.
         let first = log.first()?.map_or(purged_below, |(index, _)| index.value());
@@ -129,6 +129,7 @@ pub(super) fn take_over(
         if !purged.is_empty() {
             log.retain_in(purged, |_, _| false)?;
         }
+        append(&mut log, &changes.entries)?;
         let mut table = transaction.open_table(META)?;
         let mut put =
             |key: &'static str, bytes: Vec<u8>| table.insert(key, bytes.as_slice()).map(|_| ());
