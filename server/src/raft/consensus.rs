@@ -113,8 +113,8 @@ impl Consensus for Raft {
         if !self.0.core.is_leader() {
             return Box::pin(std::future::ready(Err(RpcError::NoLeader)));
         }
-        let proposer = self.0.proposer.clone();
-        Box::pin(async move { proposer.propose(proposal).await })
+        let node = Arc::clone(&self.0);
+        Box::pin(async move { node.proposer.propose(proposal).await })
     }
 
     fn lease_holds(&self) -> bool {

@@ -257,7 +257,7 @@ impl StartContext {
         Ok(inbound)
     }
 
-    /// Starts the task that proposes commands.
+    /// Starts the task that proposes commands, on Raft's thread.
     fn start_proposer(
         &self,
         inbound: &Inbound,
@@ -272,6 +272,7 @@ impl StartContext {
         };
         let gate =
             VersionGate::new(inbound.raft.clone(), Arc::clone(&inbound.published), peer_stats);
+        let _own_thread = inbound.runtime.as_ref().map(|runtime| runtime.handle().enter());
         Proposer::start(stamping, gate, inbound.disk_space.clone(), &self.tasks)
     }
 

@@ -3,6 +3,9 @@
 //!
 //! A single task does all this, so the time stamps are in the same order as the log entries.
 //! Cluster time (the clock that the leader advances through the log) therefore never goes back.
+//!
+//! The task runs on Raft's thread. Proposals thus do not wait behind the requests of other clients,
+//! and all that arrive while this thread is busy become one append.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -45,6 +48,10 @@ const BYTES_RESERVED: usize = 8 << 20;
 /// Maximum number of proposals that are passed to openraft together.
 const BATCH_MAX: usize = 1_024;
 
+/// Size in bytes of a command after which Raft's other tasks may run, so that encoding many such
+/// commands does not delay heartbeats.
+const LARGE_BYTES: usize = 64 << 10;
+
 /// Counts the bytes of commands in flight.
 #[derive(Debug, Clone, Default)]
 struct BytesInFlight(Arc<AtomicUsize>);
@@ -67,13 +74,6 @@ impl BytesInFlight {
         };
         self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).ok()?;
         Some(AdmittedBytes { bytes, total: Arc::clone(&self.0) })
-    }
-}
-
-impl AdmittedBytes {
-    /// Returns whether no other command is in flight.
-    fn is_alone(&self) -> bool {
-        self.total.load(Ordering::Relaxed) == self.bytes
     }
 }
 
@@ -197,13 +197,6 @@ async fn run(stamping: StampingContext, mut pending: mpsc::Receiver<PendingPropo
     };
     while let Some(first) = pending.recv().await {
         let queued = first.queued;
-        // Many callers may propose at the same time, and the first proposal has woken this task.
-        // Yield first, so that the other callers can submit theirs too. All these proposals then
-        // become one append, on this server and on the followers. A single caller need not wait for
-        // others, and yielding would also wake another thread for nothing.
-        if !first.admitted.is_alone() {
-            tokio::task::yield_now().await;
-        }
         batch.push(first);
         while batch.len() < BATCH_MAX
             && let Ok(next) = pending.try_recv()
@@ -213,7 +206,11 @@ async fn run(stamping: StampingContext, mut pending: mpsc::Receiver<PendingPropo
         current = match stamping.term(current.take()).await {
             Ok(term) => {
                 for pending in batch.drain(..) {
+                    let is_large = pending.admitted.bytes >= LARGE_BYTES;
                     stamping.submit(pending, &term, &meters).await;
+                    if is_large {
+                        tokio::task::yield_now().await;
+                    }
                 }
                 Some(term)
             }
@@ -289,9 +286,8 @@ mod tests {
     fn bytes_in_flight_are_limited() {
         let in_flight = BytesInFlight::default();
         let first = in_flight.admit(UNCOMMITTED_BYTES_MAX, false).expect("nothing is in flight");
-        assert!(first.is_alone() && in_flight.admit(1, false).is_none());
+        assert!(in_flight.admit(1, false).is_none());
         let urgent = in_flight.admit(BYTES_RESERVED, true).expect("it may use the reserve");
-        assert!(!first.is_alone() && !urgent.is_alone());
         assert!(in_flight.admit(1, true).is_none());
         drop((first, urgent));
         let larger = in_flight.admit(UNCOMMITTED_BYTES_MAX * 2, false).expect("alone, it may go");
