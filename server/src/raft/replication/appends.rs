@@ -134,7 +134,7 @@ where
                     if let Ok(Ok(Some(last))) = &answer
                         && self.acknowledged.fetch_max(last.index, Ordering::Relaxed) < last.index
                     {
-                        self.pacing.on_acknowledged(last.index);
+                        self.pacing.on_acknowledged(last.index, Clock::system().now());
                     }
                     let may_know = self.unanswered.answered();
                     if may_know || !matches!(answer, Ok(Ok(_))) {

@@ -11,6 +11,9 @@
 //! if another server fails or slows down, writes wait for one pause at most. No commit happens
 //! without a majority of acknowledgements before it, so the followers are never all spare.
 //!
+//! On overloaded servers, a request can take longer than the usual pause, which would then save
+//! nothing. So while many clients write, the pause grows with the time that requests take.
+//!
 //! Nothing waits after a single write, while the follower catches up, or if a consistent read may
 //! be waiting for the follower.
 
@@ -24,9 +27,16 @@ use tokio::time::Instant;
 use super::appends::Request;
 use crate::watched::ValueReceiver;
 
-/// If two requests with entries are sent within this time, a third one is expected within the same
-/// time. No request waits longer than this after the previous one.
-const CLOSE: Duration = Duration::from_millis(3);
+/// The usual and the longest value of [`Pacing::pause`].
+const PAUSE_MIN: Duration = Duration::from_millis(3);
+const PAUSE_MAX: Duration = Duration::from_millis(10);
+
+/// Number of entries in a request from which the pause grows. With fewer clients, further entries may
+/// not come, because a client can wait for a follower to apply its write.
+const MANY_ENTRIES: usize = 4;
+
+/// The pause for many clients, as a multiple of the time until a request is acknowledged.
+const ROUND_TRIPS: u32 = 3;
 
 /// The log indexes on the leader that decide whether a request may wait.
 #[derive(Clone)]
@@ -47,6 +57,7 @@ struct SentRequest {
     last: u64,
     /// Whether the log had no further entries. If it had, the follower is catching up.
     is_complete: bool,
+    has_many_entries: bool,
 }
 
 /// Decides when to take the next request for one follower from openraft.
@@ -55,14 +66,24 @@ pub(in crate::raft) struct Pacing {
     sent: Option<SentRequest>,
     /// The last index that the follower was told to be committed.
     announced: u64,
-    /// Whether further entries are expected within [`CLOSE`] after `sent`.
+    /// If two requests with entries are sent within this time, a third one is expected within the
+    /// same time. No request waits longer than this after the previous one.
+    pause: Duration,
+    /// Whether further entries are expected within `pause` after `sent`.
     is_busy: bool,
     is_spare: bool,
 }
 
 impl Pacing {
     pub(in crate::raft) fn new(progress: Progress) -> Self {
-        Self { progress, sent: None, announced: 0, is_busy: false, is_spare: false }
+        Self {
+            progress,
+            sent: None,
+            announced: 0,
+            pause: PAUSE_MIN,
+            is_busy: false,
+            is_spare: false,
+        }
     }
 
     /// Records a request that is being sent to the follower.
@@ -73,15 +94,27 @@ impl Pacing {
             return;
         };
         // The time in which entries were collected was no pause between writes.
-        let limit = if self.collects() { CLOSE * 2 } else { CLOSE };
+        let limit = if self.collects() { self.pause * 2 } else { self.pause };
         self.is_busy = self.sent.is_some_and(|sent| now < sent.at + limit);
-        self.sent =
-            Some(SentRequest { at: now, last, is_complete: last >= self.progress.appended.get() });
+        self.sent = Some(SentRequest {
+            at: now,
+            last,
+            is_complete: last >= self.progress.appended.get(),
+            has_many_entries: request.entries.len() >= MANY_ENTRIES,
+        });
     }
 
     /// Records that the follower has acknowledged further entries, up to this index.
-    pub(super) fn on_acknowledged(&mut self, index: u64) {
+    pub(super) fn on_acknowledged(&mut self, index: u64, now: Instant) {
         self.is_spare = index <= self.progress.committed.load(Ordering::Relaxed);
+        if let Some(sent) = self.sent.filter(|sent| sent.last <= index) {
+            let suitable = match sent.has_many_entries {
+                true => ((now - sent.at) * ROUND_TRIPS).clamp(PAUSE_MIN, PAUSE_MAX),
+                false => PAUSE_MIN,
+            };
+            // A single slow request changes little.
+            self.pause = (self.pause * 3 + suitable) / 4;
+        }
     }
 
     /// Returns whether new entries wait for further ones.
@@ -98,7 +131,7 @@ impl Pacing {
             biased;
             _ = appended.until(|appended| *appended > sent.last), if !collects => {}
             _ = read_index.until(|index| *index > announced) => {}
-            () = Clock::system().sleep_until(sent.at + CLOSE) => {}
+            () = Clock::system().sleep_until(sent.at + self.pause) => {}
         }
     }
 }
@@ -120,7 +153,7 @@ mod tests {
             request.leader_commit = Some(log_id(1, index - 1));
             pacing.on_request(&request, clock.now());
             self.committed.store(index, Ordering::Relaxed);
-            pacing.on_acknowledged(index);
+            pacing.on_acknowledged(index, clock.now());
             offered.elapsed().as_millis()
         }
 
@@ -141,6 +174,26 @@ mod tests {
         assert_eq!(leader.send_each(&mut pacing, [1, 2, 3, 4]).await, [0, 0, 3, 3]);
         tokio::time::sleep(Duration::from_secs(1)).await;
         assert_eq!(leader.send_each(&mut pacing, [5, 6, 7]).await, [0, 0, 3]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_pause_grows_only_while_many_clients_write_and_requests_are_slow() {
+        let (leader, mut last) = (Leader::default(), 0);
+        let mut pacing = leader.pacing();
+        // Columns: entries in each request, milliseconds until it is acknowledged, the pause.
+        for (entries, took_ms, pause_ms) in
+            [(50, 1, 3), (3, 20, 3), (4, 2, 6), (50, 1_000, 10), (1, 20, 3)]
+        {
+            for _ in 0..30 {
+                last += entries;
+                leader.appended.set(last);
+                pacing.on_request(&request(entries, last), Clock::system().now());
+                tokio::time::sleep(Duration::from_millis(took_ms)).await;
+                pacing.on_acknowledged(last, Clock::system().now());
+            }
+            let expected = Duration::from_millis(pause_ms);
+            assert!(pacing.pause.abs_diff(expected).as_micros() < 10, "{entries} {took_ms}");
+        }
     }
 
     #[tokio::test(start_paused = true)]
