@@ -24,7 +24,7 @@ fn defaults_are_those_of_consul_except_for_some() {
     assert_eq!(settings.agent.dns, ["127.0.0.1:8600".parse().expect("address")]);
     let server = settings.server.expect("a server");
     assert_eq!(server.rpc_advertise, "127.0.0.1:8300".parse().expect("address"));
-    assert_eq!((server.raft_multiplier, server.raft_snapshot_threshold.get()), (1, 50_000));
+    assert_eq!((server.raft_multiplier, server.raft_snapshot_threshold.get()), (1, 100_000));
     assert_eq!(server.raft_trailing_logs.get(), 20_000);
     assert!(!settings.leave_on_terminate && settings.skip_leave_on_interrupt);
     let client = built(json!({"data_dir": "/tmp/x"}), false).expect("valid");

@@ -21,7 +21,7 @@ impl Tunables {
             Ok::<_, String>(Tunable::new(tree.positive_or_default(path, default)? as u64))
         };
         Ok(Self {
-            raft_snapshot_threshold: number("raft_snapshot_threshold", 50_000)?,
+            raft_snapshot_threshold: number("raft_snapshot_threshold", 100_000)?,
             raft_trailing_logs: number("raft_trailing_logs", 20_000)?,
             protection_threshold: Tunable::new(discovery::protection_threshold(tree)?.millionths()),
         })
