@@ -32,13 +32,14 @@ const ROW_BYTES: usize = 128;
 #[derive(Clone)]
 pub struct ZnodeRow(ThinArc<Head, u8>);
 
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, Default, PartialEq, Eq)]
 struct Head {
     acl: ZnodeAclV1,
     large_data: Option<Arc<Bytes>>,
     key_bytes: u32,
     inline_bytes: u16,
     has_data: bool,
+    /// Follows from the stat, and saves decoding it. [`ZnodeRow::pack`] sets it.
     is_persistent: bool,
 }
 
@@ -73,9 +74,7 @@ impl ZnodeRow {
 
     /// Returns the same znode with another ACL.
     pub(crate) fn with_acl(&self, acl: ZnodeAclV1, stat: ZnodeStatV1) -> Self {
-        let is_persistent = stat.kind == ZnodeKindV1::Persistent;
-        let head = Head { acl, is_persistent, ..self.head().clone() };
-        Self::pack(head, self.key(), self.inline_data(), &stat)
+        Self::pack(Head { acl, ..self.head().clone() }, self.key(), self.inline_data(), &stat)
     }
 
     /// Returns the same znode with another stat.
@@ -92,13 +91,14 @@ impl ZnodeRow {
             key_bytes: key.len() as u32,
             inline_bytes: inline.len() as u16,
             has_data: data.is_some(),
-            is_persistent: stat.kind == ZnodeKindV1::Persistent,
+            ..Head::default()
         };
         let data_bytes = data.map_or(0, Bytes::len) as u32;
         Self::pack(head, key, inline, &ZnodeStatV1 { data_bytes, ..stat })
     }
 
-    fn pack(head: Head, key: &[u8], inline: &[u8], stat: &ZnodeStatV1) -> Self {
+    fn pack(mut head: Head, key: &[u8], inline: &[u8], stat: &ZnodeStatV1) -> Self {
+        head.is_persistent = stat.kind == ZnodeKindV1::Persistent;
         let mut block = Vec::with_capacity(key.len() + inline.len() + STAT_BYTES);
         block.extend_from_slice(key);
         block.extend_from_slice(inline);
