@@ -272,7 +272,7 @@ impl StartContext {
         };
         let gate =
             VersionGate::new(inbound.raft.clone(), Arc::clone(&inbound.published), peer_stats);
-        let _own_thread = inbound.runtime.as_ref().map(|runtime| runtime.handle().enter());
+        let _own_thread = inbound.enter_runtime();
         Proposer::start(stamping, gate, inbound.disk_space.clone(), &self.tasks)
     }
 
@@ -290,7 +290,7 @@ impl StartContext {
         tasks.spawn_until_stop("raft wakes", Arc::clone(&inbound.published).wake());
         // openraft updates its metrics with each heartbeat, even when idle. The tasks that watch the
         // metrics run on Raft's own thread, so that the process's other threads can sleep.
-        let own_thread = inbound.runtime.as_ref().map(|runtime| runtime.handle().enter());
+        let own_thread = inbound.enter_runtime();
         tasks.spawn_until_stop("raft peer stats", collector.run());
         let readmission = Readmission {
             core: core.clone(),

@@ -18,7 +18,7 @@ use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
 use openraft::{Raft, ServerState};
 use rt::Clock;
 use serde::de::DeserializeOwned;
-use tokio::runtime::Handle;
+use tokio::runtime::{EnterGuard, Handle};
 use tokio::time::Instant;
 
 use super::transport::method;
@@ -163,6 +163,11 @@ pub(crate) struct Inbound {
 }
 
 impl Inbound {
+    /// Makes new tasks run on Raft's own thread, if it has one, until the result is dropped.
+    pub(in crate::raft) fn enter_runtime(&self) -> Option<EnterGuard<'_>> {
+        self.runtime.as_ref().map(|runtime| runtime.handle().enter())
+    }
+
     /// Handles one request of another server.
     pub(crate) async fn call(self, method: u16, body: Bytes) -> Result<Bytes, NetError> {
         match method {
