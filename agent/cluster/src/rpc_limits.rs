@@ -70,7 +70,7 @@ impl Backend for LimitedBackend {
         // Do not limit renewals. Without them, a session would lose its locks, and a lease its
         // services.
         if !request.op.is_renewal()
-            && let Err(error) = self.admit()
+            && let Err(error) = (0..request.op.request_count()).try_for_each(|_| self.admit())
         {
             return Box::pin(std::future::ready(Err(error)));
         }

@@ -6,6 +6,11 @@ use model::znode::{ZnodeErrorV1, ZnodeOp, ZnodeRead, ZnodeReply, ZnodeResultV1, 
 use super::operation::{Description, combine, object};
 use super::{AuditResult, OBJECTS_MAX, clients};
 
+/// Combined writes get no line as a whole, because each of their connections gets its own.
+pub(super) fn is_audited_write(op: &ZnodeOp) -> bool {
+    op.is_write() && !matches!(op, ZnodeOp::Combined(_))
+}
+
 pub(super) fn describe(op: &ZnodeOp) -> Description {
     match op {
         // The reply has the id.
@@ -13,6 +18,10 @@ pub(super) fn describe(op: &ZnodeOp) -> Description {
         ZnodeOp::Attach { id, .. } => ("znode-session.attach", vec![session(*id)]),
         ZnodeOp::Close(ticket) => ("znode-session.close", vec![session(ticket.id)]),
         ZnodeOp::Write(batch) => combine("znode.multi", batch.writes.iter().flatten().map(step)),
+        ZnodeOp::Combined(batches) => {
+            let writes = batches.iter().flat_map(|batch| &batch.writes);
+            combine("znode.multi", writes.flatten().map(step))
+        }
         ZnodeOp::Import(znodes) => {
             let paths = znodes.iter().map(|znode| object("znode", &*znode.path));
             ("znode.import", paths.take(OBJECTS_MAX).collect())

@@ -217,8 +217,7 @@ impl Endpoint {
         rule: &Rule,
         caller: Caller,
     ) -> Result<(Option<Name>, RequestClass, AdmittedRequest), RpcError> {
-        let is_leader = || self.leadership.get().is_leader;
-        self.parts.config.client_limits.admit(rule.kind, is_leader, &self.parts.clock)?;
+        self.limit_rate(&request.op, rule)?;
         self.admit_namespace(request)?;
         family::range::check_limits(&request.op)?;
         let elsewhere = self.other_datacenter(request, caller)?;
@@ -227,6 +226,19 @@ impl Endpoint {
             class => class,
         };
         Ok((elsewhere, class, self.admission.enter(class)?))
+    }
+
+    /// Counts a request in the rate limits, and rejects it if it exceeds them.
+    fn limit_rate(&self, op: &Op, rule: &Rule) -> Result<(), RpcError> {
+        let is_leader = || self.leadership.get().is_leader;
+        let admit =
+            |_| self.parts.config.client_limits.admit(rule.kind, is_leader, &self.parts.clock);
+        match op.request_count() {
+            1 => admit(0),
+            // The limit may never allow all parts at once. A request is not retried after this
+            // error, so the agent sends the parts separately without delay.
+            count => (0..count).try_for_each(admit).map_err(|_| RpcError::agent_limited()),
+        }
     }
 
     async fn ask_elsewhere(

@@ -222,7 +222,9 @@ pub(crate) fn rule(op: &Op) -> Rule {
             // A client whose session cannot be attached would lose its locks.
             ZnodeOp::Attach { .. } => Rule::session().exempt(),
             ZnodeOp::Close(_) => Rule::session(),
-            ZnodeOp::Write(_) => Rule { again: RetryPolicy::Harmless, ..Rule::write() },
+            ZnodeOp::Write(_) | ZnodeOp::Combined(_) => {
+                Rule { again: RetryPolicy::Harmless, ..Rule::write() }
+            }
             ZnodeOp::Read(_) => Rule::read(),
         },
         Op::Traffic(op) => match **op {

@@ -6,6 +6,7 @@ use crate::config_entry::ConfigEntryRead;
 use crate::history::HistoryOp;
 use crate::instance::InstanceOp;
 use crate::traffic::TrafficOp;
+use crate::znode::ZnodeOp;
 
 /// The properties of an [`Op`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -124,6 +125,17 @@ impl Op {
     pub fn is_renewal(&self) -> bool {
         matches!(self, Op::SessionRenew { .. } | Op::LeaseRenew { .. })
             || matches!(self, Op::ClientLease(op) if matches!(**op, LeaseOp::Renew(..)))
+    }
+
+    /// Returns the number of requests that the operation counts as in rate limits: one for each client
+    /// that it is sent for.
+    pub fn request_count(&self) -> usize {
+        if let Op::Znode(op) = self
+            && let ZnodeOp::Combined(batches) = &**op
+        {
+            return batches.len().max(1);
+        }
+        1
     }
 
     /// Short for [`OpProperties::is_write`].

@@ -41,6 +41,10 @@ pub enum ZnodeOp {
     /// Stores at most [`BATCH_MAX`](super::BATCH_MAX) znodes of a migration, each after its parent. No
     /// number of creations goes down. Needs `acl:write`. Returns [`ZnodeReply::Imported`].
     Import(Vec<ZnodeV1>),
+    /// The writes of several connections with one token, together within the limits of one
+    /// [`ZnodeOp::Write`]. Returns [`Body::Batch`], with the result of such an operation for each
+    /// connection. Fallback for older servers: an operation for each connection.
+    Combined(Vec<ZnodeWrites>),
 }
 
 /// Consecutive writes of one connection. Each becomes a log entry of its own.

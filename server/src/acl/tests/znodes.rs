@@ -4,8 +4,9 @@ use model::history::{ChangesRead, HistoryOp, RowChange, TopicV1};
 use model::range::RangeRejectionV1;
 use model::row::ZnodeKindV1;
 use model::znode::{
-    SessionLossV1, SessionTicketV1, ZnodeAclV1, ZnodeAnswer, ZnodeCallerV1, ZnodeCreateV1,
-    ZnodeErrorV1, ZnodeOp, ZnodeRead, ZnodeReads, ZnodeReply, ZnodeStepV1, ZnodeWrites, permission,
+    BATCH_MAX, DATA_BYTES_MAX, SessionLossV1, SessionTicketV1, ZnodeAclV1, ZnodeAnswer,
+    ZnodeCallerV1, ZnodeCreateV1, ZnodeErrorV1, ZnodeOp, ZnodeRead, ZnodeReads, ZnodeReply,
+    ZnodeStepV1, ZnodeWrites, permission,
 };
 
 use super::*;
@@ -46,6 +47,19 @@ impl<'a> Connection<'a> {
             panic!("written")
         };
         done.into_iter().map(|outcome| outcome.results.err().map(|it| it.error)).collect()
+    }
+
+    /// Returns the next write, as that of the client with the address 10.0.0.`host`.
+    fn next_write(&mut self, host: u8, step: ZnodeStepV1) -> ZnodeWrites {
+        let caller =
+            ZnodeCallerV1 { address: Some([10, 0, 0, host].into()), ..self.caller.clone() };
+        self.next += 1;
+        ZnodeWrites {
+            session: self.session,
+            first: self.next - 1,
+            caller,
+            writes: vec![vec![step]],
+        }
     }
 
     async fn read(&self, secret: &str, read: ZnodeRead) -> Result<ZnodeAnswer, ZnodeErrorV1> {
@@ -186,4 +200,61 @@ async fn the_audit_log_names_znodes_and_sessions() {
         "znode.read [znode:/a] denied",
     ];
     assert_eq!(lines.summary(), wanted);
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_connection_of_a_combined_request_gets_its_own_result_and_audit_line() {
+    let (stage, lines) = audit::audited();
+    grant(&stage, 9, "token", r#"znode_prefix "/a" { policy = "write" }"#);
+    let mut all = Vec::new();
+    for (path, host) in ["/a", "/b", "/a", "/a/c"].into_iter().zip(1..) {
+        all.push(Connection::open(&stage).await.next_write(host, create(path)));
+    }
+    all.push(all[0].clone());
+    lines.take();
+
+    let written = ask(&stage, "token", ZnodeOp::Combined(all).into()).await.expect("a reply");
+    assert_eq!(written.meta.index, stage.consensus.state().znode_revision("default"));
+    let Body::Batch(results) = written.body else { panic!("a batch") };
+    let errors = results.into_iter().map(|body| match body.and_then(ZnodeReply::try_from) {
+        Ok(ZnodeReply::Written(done)) => Ok(done[0].results.as_ref().err().map(|it| it.error)),
+        Ok(ZnodeReply::Lost(loss)) => Err(loss),
+        other => panic!("{other:?}"),
+    });
+    let (exists, repeated) = (Some(ZnodeErrorV1::NodeExists), SessionLossV1::OutOfOrder);
+    assert_eq!(Vec::from_iter(errors), [Ok(None), Ok(DENIED), Ok(exists), Ok(None), Err(repeated)]);
+
+    let found = lines.take().into_iter().map(|line| {
+        assert_eq!(line["accessor"], id(9).to_string());
+        format!("{} {} {}", line["client"], line["objects"], line["result"]).replace('"', "")
+    });
+    let wanted = [
+        "10.0.0.1 [znode:/a] ok",
+        "10.0.0.2 [znode:/b] denied",
+        "10.0.0.3 [znode:/a] conflict",
+        "10.0.0.4 [znode:/a/c] ok",
+        "10.0.0.1 [znode:/a] failed",
+    ];
+    assert_eq!(Vec::from_iter(found), wanted);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_limits_of_a_request_apply_to_all_its_connections_together() {
+    let stage = stage();
+    let mut client = Connection::open(&stage).await;
+    let small = client.next_write(1, create("/a"));
+    let data = Some(vec![0; DATA_BYTES_MAX].into());
+    let large = client.next_write(1, ZnodeStepV1::Create(ZnodeCreateV1 { data, ..new("/b") }));
+    let empty = ZnodeWrites { writes: Vec::new(), ..small.clone() };
+    let proposed = stage.consensus.proposed();
+    for (all, wanted) in [
+        (Vec::new(), "no write"),
+        (vec![small.clone(), empty], "no write"),
+        (vec![small; BATCH_MAX + 1], "more than 1024"),
+        (vec![large; 2], "exceed"),
+    ] {
+        let error = ask(&stage, MANAGER, ZnodeOp::Combined(all).into()).await.expect_err("refused");
+        assert!(error.to_string().contains(wanted), "{error}");
+    }
+    assert_eq!(stage.consensus.proposed(), proposed);
 }

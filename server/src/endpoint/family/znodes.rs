@@ -2,53 +2,67 @@
 
 use futures_util::future::join_all;
 use model::command::Command;
-use model::rpc::{Body, RpcError};
+use model::rpc::{Body, Request, RpcError, RpcResult};
 use model::znode::{
     BATCH_MAX, REQUEST_BYTES_MAX, SESSION_TIMEOUT_MS, SESSIONS_MAX, STEPS_MAX, SessionLossV1,
-    WriteOutcomeV1, ZnodeCommandV1, ZnodeErrorV1, ZnodeOp, ZnodeReply, ZnodeStepV1, ZnodeWrites,
-    copy, parent_of,
+    WriteOutcomeV1, ZnodeCallerV1, ZnodeCommandV1, ZnodeErrorV1, ZnodeOp, ZnodeReply, ZnodeStepV1,
+    ZnodeWrites, copy, parent_of,
 };
-use model::{LogIndex, wire};
+use model::{LogIndex, Name, wire};
 
 use crate::acl::ZnodePermissions;
 use crate::endpoint::write::WriteScope;
 use crate::endpoint::{Endpoint, rejected};
 use crate::planted::{Bug, planted};
 
+const NO_WRITE: &str = "the operation has no write";
+
 /// Checks the limits of an operation, before anything else works on it.
 pub(super) fn check_limits(op: &ZnodeOp) -> Result<(), RpcError> {
-    let (caller, count) = match op {
+    match op {
         ZnodeOp::Open { timeout_ms, .. } | ZnodeOp::Attach { timeout_ms, .. }
             if !SESSION_TIMEOUT_MS.contains(timeout_ms) =>
         {
-            return Err(rejected("the timeout of a session must be between 1s and 24h"));
+            Err(rejected("the timeout of a session must be between 1s and 24h"))
         }
-        ZnodeOp::Open { .. } | ZnodeOp::Attach { .. } | ZnodeOp::Close(_) => return Ok(()),
+        ZnodeOp::Open { .. } | ZnodeOp::Attach { .. } | ZnodeOp::Close(_) => Ok(()),
         ZnodeOp::Import(znodes) => {
             if znodes.len() > BATCH_MAX || wire::encoded_length(znodes) > REQUEST_BYTES_MAX {
                 return Err(rejected(format!(
                     "more than {BATCH_MAX} znodes or {REQUEST_BYTES_MAX} bytes"
                 )));
             }
-            return znodes
-                .iter()
-                .try_for_each(copy::validate)
-                .map_err(|it| rejected(it.to_string()));
+            znodes.iter().try_for_each(copy::validate).map_err(|it| rejected(it.to_string()))
         }
-        ZnodeOp::Read(reads) => (&reads.caller, reads.reads.len()),
-        ZnodeOp::Write(batch) => {
-            if batch.writes.iter().any(|steps| steps.len() > STEPS_MAX) {
-                return Err(rejected(format!("a write can have {STEPS_MAX} steps at most")));
-            }
-            if wire::encoded_length(batch) > REQUEST_BYTES_MAX {
-                return Err(rejected(format!("the writes exceed {REQUEST_BYTES_MAX} bytes")));
-            }
-            (&batch.caller, batch.writes.len())
-        }
-    };
-    if count > BATCH_MAX {
-        return Err(rejected(format!("more than {BATCH_MAX} reads or writes of znodes at once")));
+        ZnodeOp::Read(reads) => check_count(reads.reads.len()).and(check_caller(&reads.caller)),
+        ZnodeOp::Write(batch) => check_writes(std::slice::from_ref(batch)),
+        ZnodeOp::Combined(batches) => check_writes(batches),
     }
+}
+
+fn check_writes(batches: &[ZnodeWrites]) -> Result<(), RpcError> {
+    if batches.is_empty() || batches.iter().any(|batch| batch.writes.is_empty()) {
+        return Err(rejected(NO_WRITE));
+    }
+    let writes = || batches.iter().flat_map(|batch| &batch.writes);
+    if writes().any(|steps| steps.len() > STEPS_MAX) {
+        return Err(rejected(format!("a write can have {STEPS_MAX} steps at most")));
+    }
+    if batches.iter().map(wire::encoded_length).sum::<usize>() > REQUEST_BYTES_MAX {
+        return Err(rejected(format!("the writes exceed {REQUEST_BYTES_MAX} bytes")));
+    }
+    check_count(writes().count())?;
+    batches.iter().try_for_each(|batch| check_caller(&batch.caller))
+}
+
+fn check_count(count: usize) -> Result<(), RpcError> {
+    match count <= BATCH_MAX {
+        true => Ok(()),
+        false => Err(rejected(format!("more than {BATCH_MAX} reads or writes of znodes at once"))),
+    }
+}
+
+fn check_caller(caller: &ZnodeCallerV1) -> Result<(), RpcError> {
     match caller.is_within_limits() {
         true => Ok(()),
         false => Err(rejected("the connection has too many or too long identities")),
@@ -59,12 +73,20 @@ impl Endpoint {
     pub(in crate::endpoint) async fn write_znodes(
         &self,
         frame: &WriteScope<'_>,
+        request: &Request,
         op: &ZnodeOp,
     ) -> Result<(LogIndex, Body), RpcError> {
         let (consensus, owner) = (&self.parts.consensus, frame.accessor());
         let revision = || consensus.state().znode_revision(frame.namespace);
         let command = match *op {
             ZnodeOp::Write(ref batch) => return self.write_in_order(frame, batch).await,
+            ZnodeOp::Combined(ref batches) => {
+                let each = batches.iter().map(|batch| self.write_audited(frame, request, batch));
+                let replies = join_all(each).await;
+                let index = replies.iter().flatten().map(|reply| reply.meta.index).max();
+                let bodies = replies.into_iter().map(|reply| Ok(reply?.body)).collect();
+                return Ok((index.unwrap_or_else(revision), Body::Batch(bodies)));
+            }
             ZnodeOp::Read(_) => return Err(rejected("this operation is not a write")),
             ZnodeOp::Import(ref znodes) => ZnodeCommandV1::Import(znodes.clone()),
             ZnodeOp::Close(session) => ZnodeCommandV1::Close(session),
@@ -89,6 +111,31 @@ impl Endpoint {
         };
         let (_, body) = self.propose(frame, Command::ZnodeV1(Box::new(command))).await?;
         Ok((revision(), body))
+    }
+
+    /// Carries out the writes of one connection in a combined request. The audit log gets the same
+    /// line as if the connection had sent its own request.
+    async fn write_audited(
+        &self,
+        frame: &WriteScope<'_>,
+        combined: &Request,
+        batch: &ZnodeWrites,
+    ) -> RpcResult {
+        let request = self.parts.config.audit.as_ref().map(|_| Request {
+            token: Name::clone(&combined.token),
+            namespace: Name::clone(&combined.namespace),
+            trace_id: combined.trace_id,
+            client: batch.caller.address,
+            protocol: combined.protocol,
+            ..Request::new(ZnodeOp::Write(batch.clone()).into())
+        });
+        let line = request.as_ref().and_then(|request| self.begin_audit(request));
+        let written = self.write_in_order(frame, batch).await;
+        let answer = written.and_then(|(index, body)| self.reply(index, body));
+        if let Some(request) = &request {
+            self.end_audit(line, request, answer.as_ref());
+        }
+        answer
     }
 
     /// Carries out [`Bug::SequenceFromChildren`].
@@ -124,19 +171,19 @@ impl Endpoint {
             Ok(()) if planted(Bug::SequenceFromChildren) => self.numbered_by_children(frame, step),
             Ok(()) => step.clone(),
         };
-        let mut proposals = Vec::with_capacity(batch.writes.len());
-        for (steps, offset) in batch.writes.iter().zip(0..) {
+        let proposals = batch.writes.iter().zip(0..).map(|(steps, offset)| {
             let command = ZnodeCommandV1::Write {
                 session: batch.session,
                 number: batch.first.wrapping_add(offset),
                 caller: token.verified(&batch.caller),
                 steps: steps.iter().map(checked).collect(),
             };
-            proposals.push(self.propose(frame, Command::ZnodeV1(Box::new(command))));
-        }
+            self.propose(frame, Command::ZnodeV1(Box::new(command)))
+        });
         // Each proposal enters the log's queue when it is first polled, which happens in order.
-        let mut outcomes: Vec<WriteOutcomeV1> = Vec::with_capacity(proposals.len());
-        for result in join_all(proposals).await {
+        let results = join_all(proposals).await;
+        let mut outcomes: Vec<WriteOutcomeV1> = Vec::with_capacity(results.len());
+        for result in results {
             match result.and_then(|(_, body)| ZnodeReply::try_from(body)) {
                 Ok(ZnodeReply::Written(outcome)) => outcomes.extend(outcome),
                 _ if !outcomes.is_empty() => break,
@@ -146,7 +193,7 @@ impl Endpoint {
                 }
             }
         }
-        let last = outcomes.last().ok_or_else(|| rejected("the operation has no write"))?;
+        let last = outcomes.last().ok_or_else(|| rejected(NO_WRITE))?;
         Ok((last.revision, ZnodeReply::Written(outcomes).into()))
     }
 }

@@ -1,6 +1,7 @@
 //! Tests of the rate limits of a server.
 
 use model::rpc::KvWrite;
+use model::znode::{SessionTicketV1, ZnodeCallerV1, ZnodeOp, ZnodeWrites};
 use rt::Rate;
 
 use super::*;
@@ -49,6 +50,18 @@ async fn operators_and_renewals_of_sessions_have_no_rate_limit() {
     for _ in 0..5 {
         let renewal = Request::new(Op::SessionRenew { id: "none".into() });
         assert!(matches!(ask(&stage, renewal).await, Err(RpcError::NotFound(_))));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn combined_writes_of_znodes_count_once_for_each_connection() {
+    let (session, caller) = (SessionTicketV1 { id: 1, generation: 1 }, ZnodeCallerV1::default());
+    let writes = ZnodeWrites { session, first: 0, caller, writes: vec![Vec::new()] };
+    for (connections, error) in [(1, None), (2, Some(RpcError::agent_limited()))] {
+        let stage = limited(LimitMode::Enforcing, FakePeers::silent());
+        stage.consensus.lead(Some(1));
+        let op = ZnodeOp::Combined(vec![writes.clone(); connections]);
+        assert_eq!(ask(&stage, Request::new(op.into())).await.err(), error);
     }
 }
 

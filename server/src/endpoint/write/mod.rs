@@ -98,6 +98,7 @@ impl Endpoint {
             }
             Op::AppConfig(op) => Box::pin(self.write_appconfig(&frame, request, op)).await?,
             Op::Connect(op) => Box::pin(self.write_connect(&frame, request, op)).await?,
+            Op::Znode(op) => Box::pin(self.write_znodes(&frame, request, op)).await?,
             op => self.write_one(&frame, op).await?,
         };
         self.reply(index, body)
@@ -193,7 +194,6 @@ impl Endpoint {
             }
             Op::NamespaceWrite(command) => self.write_namespace(frame, command).await,
             Op::EtcdAuth(op) => Box::pin(self.write_etcd_auth(frame, op)).await,
-            Op::Znode(op) => Box::pin(self.write_znodes(frame, op)).await,
             Op::ClientLease(op) => Box::pin(self.client_lease(frame, op)).await,
             Op::ClientInstances(op) => match &**op {
                 InstanceOp::Write(kind, changes) => {
