@@ -16,9 +16,9 @@ use crate::support::{Muster, PATIENCE, eventually};
 pub(crate) const PORT: &str = r#"ports { zookeeper = 2181 }
 zookeeper { min_session_timeout = "1s", max_session_timeout = "1h" }"#;
 
-pub(crate) trait Stream: Read + Write {}
+pub(crate) trait Stream: Read + Write + Send {}
 
-impl<S: Read + Write> Stream for S {}
+impl<S: Read + Write + Send> Stream for S {}
 
 pub(crate) struct ZookeeperClient {
     stream: Box<dyn Stream>,

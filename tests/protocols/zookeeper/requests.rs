@@ -1,10 +1,12 @@
 //! The requests of sessions and the four-letter words, on one agent.
 
 use std::io::Read as _;
+use std::time::Duration;
 
+use rt::Clock;
 use zookeeper_core::codec::{ConnectRequest, Create, Reply, Request, Response, op};
 
-use crate::harness::DevAgent;
+use crate::harness::{DevAgent, ServerAndClient};
 use crate::support::eventually;
 use crate::zookeeper_client::{
     PORT, ZookeeperClient, children, create, get, names, new_session, set, socket, sync, word,
@@ -114,4 +116,34 @@ fn ephemeral_znodes_end_with_their_session_and_bad_packets_only_with_their_conne
         metrics.contains("muster_zookeeper_connections_closed{reason=\"refused\"}"),
         "{metrics}"
     );
+}
+
+#[test]
+fn concurrent_writes_of_many_sessions_are_each_applied_once_and_keep_to_rate_limits() {
+    const SESSIONS: usize = 16;
+    const WRITES: usize = 20;
+    const RATE: u32 = 100;
+    // Columns: the limits, and the number of requests that they allow at once.
+    for (limits, burst) in
+        [(String::new(), SESSIONS * WRITES), (format!("rpc_rate = {RATE}, rpc_max_burst = 20"), 20)]
+    {
+        let agents = ServerAndClient::start(&format!("{PORT}\nlimits {{ {limits} }}"));
+        let mut clients = [(); SESSIONS].map(|()| ZookeeperClient::of(&agents.client));
+        clients[0].ok(&[create("/a", 0)]);
+        let began = Clock::system().now();
+        std::thread::scope(|scope| {
+            for (number, client) in clients.iter_mut().enumerate() {
+                scope.spawn(move || {
+                    for write in 0..WRITES {
+                        let path = format!("/a/{number}-{write}");
+                        assert_eq!(client.call(create(&path, 0)), Ok(Response::Path(path.into())));
+                    }
+                });
+            }
+        });
+        let least = Duration::from_secs((SESSIONS * WRITES - burst) as u64) / RATE;
+        assert!(began.elapsed() >= least, "{limits}: {:?}", began.elapsed());
+        let found = clients[0].call(children("/a", false));
+        assert!(matches!(found, Ok(Response::Names(names)) if names.len() == SESSIONS * WRITES));
+    }
 }

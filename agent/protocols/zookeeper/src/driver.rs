@@ -92,6 +92,9 @@ impl<'a> Driver<'a> {
             loop {
                 self.collect_results(context, now);
                 match self.session.next_action(now, context.waker()) {
+                    Some(Action::Send(ZnodeOp::Write(writes), _)) => {
+                        self.reply = Some(self.port.combiner.send(&self.login.sender, writes));
+                    }
                     Some(Action::Send(op, consistency)) => self.send(op, consistency),
                     Some(Action::Renew(id)) => {
                         let leases = &self.port.context.agent.cluster.leases;

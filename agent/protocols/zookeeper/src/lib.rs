@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `server` | tells sessions from four-letter words, and ends connections |
 //! | `driver` | runs the core of one connection |
+//! | `combiner` | lets connections that write at the same time share a request |
 //! | `words` | the four-letter words |
 //! | `port` | what the connections of a listener share |
 //! | `clients` | the list of these connections, and their statistics |
@@ -14,6 +15,7 @@
 //! | `tables` | follows the changes of znodes for each token with watches |
 
 mod clients;
+mod combiner;
 mod driver;
 mod logins;
 mod port;

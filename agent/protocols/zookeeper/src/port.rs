@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use zookeeper_core::SessionLimits;
 
 use crate::clients::Clients;
+use crate::combiner::WriteCombiner;
 use crate::logins::Logins;
 use crate::tables::WatchTables;
 
@@ -28,6 +29,7 @@ pub(crate) struct Port {
     pub(crate) openings: Semaphore,
     pub(crate) clients: Clients,
     pub(crate) logins: Logins,
+    pub(crate) combiner: Arc<WriteCombiner>,
     pub(crate) tables: Arc<WatchTables>,
     /// The time of the next warning of each kind.
     warnings: Mutex<BTreeMap<&'static str, Instant>>,
@@ -40,6 +42,7 @@ impl Port {
             openings: Semaphore::new(OPENINGS_MAX),
             clients: Clients::new(context.protocol.name()),
             logins: Logins::default(),
+            combiner: WriteCombiner::new(Arc::clone(&context)),
             tables: Arc::default(),
             warnings: Mutex::default(),
             context,

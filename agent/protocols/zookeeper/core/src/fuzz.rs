@@ -86,7 +86,7 @@ fn answer(op: ZnodeOp) -> ZnodeReply {
             ZnodeReply::Attached(SessionTicketV1 { id: 1, generation: 1 })
         }
         ZnodeOp::Close(_) => ZnodeReply::Closed,
-        ZnodeOp::Import(_) => unreachable!("no session imports znodes"),
+        ZnodeOp::Import(_) | ZnodeOp::Combined(_) => unreachable!("no session sends this"),
         ZnodeOp::Write(batch) => {
             let results = Err(StepFailureV1 { position: 0, error });
             let outcome = WriteOutcomeV1 { revision: LogIndex(1), results };
