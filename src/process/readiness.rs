@@ -165,13 +165,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn search_for_the_own_service_pauses_after_every_answer() {
-        let meta = Meta {
-            index: LogIndex(1),
-            known_leader: true,
-            last_contact_ms: 0,
-            consistency: Consistency::Default,
-            filtered: false,
-        };
+        let meta = Meta::new(LogIndex(1), Consistency::Default);
         for answer in [
             Err(RpcError::AclNotFound),
             Err(RpcError::Forbidden("ACL system must be bootstrapped".to_owned())),

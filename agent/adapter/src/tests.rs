@@ -229,9 +229,7 @@ fn servers_with_files(number: &Arc<AtomicU64>) -> FakeServers {
             "changing" => number.load(Ordering::Relaxed),
             _ => 1,
         };
-        let (index, consistency) = (LogIndex(10 * number), request.consistency);
-        let meta =
-            Meta { index, known_leader: true, last_contact_ms: 0, consistency, filtered: false };
+        let meta = Meta::new(LogIndex(10 * number), request.consistency);
         Ok(Reply { meta, body: AppReply::File(Some(file_at(id, number))).into() })
     })
 }

@@ -183,13 +183,7 @@ impl Catalog {
             }
             op => panic!("DNS never sends this operation: {op:?}"),
         };
-        let meta = Meta {
-            index: LogIndex(7),
-            known_leader: true,
-            last_contact_ms: 0,
-            consistency: Consistency::Stale,
-            filtered: false,
-        };
+        let meta = Meta::new(LogIndex(7), Consistency::Stale);
         Ok(Reply { meta, body })
     }
 }

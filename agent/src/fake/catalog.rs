@@ -194,13 +194,7 @@ impl Backend for CatalogServers {
     fn ask(&self, request: Request) -> BoxFuture<'static, RpcResult> {
         let answer = self.answer(request.op);
         Box::pin(async move {
-            let meta = Meta {
-                index: LogIndex(1),
-                known_leader: true,
-                last_contact_ms: 0,
-                consistency: Consistency::Default,
-                filtered: false,
-            };
+            let meta = Meta::new(LogIndex(1), Consistency::Default);
             answer.map(|body| Reply { meta, body })
         })
     }

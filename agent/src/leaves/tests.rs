@@ -42,8 +42,7 @@ fn answer(authority: &mut Authority, request: &Request, now_ms: u64) -> RpcResul
             root_id,
         })
     };
-    let consistency = Consistency::Stale;
-    let meta = Meta { index, known_leader: true, last_contact_ms: 0, consistency, filtered: false };
+    let meta = Meta::new(index, Consistency::Stale);
     Ok(Reply { meta, body: reply.into() })
 }
 

@@ -43,13 +43,7 @@ fn servers(job: serde_json::Value, failure: Option<RpcError>) -> FakeServers {
             Op::Kv(_) => Body::Bool(true),
             op => panic!("{op:?}"),
         };
-        let meta = Meta {
-            index: LogIndex(1),
-            known_leader: true,
-            last_contact_ms: 0,
-            consistency: request.consistency,
-            filtered: false,
-        };
+        let meta = Meta::new(LogIndex(1), request.consistency);
         Ok(Reply { meta, body })
     })
 }

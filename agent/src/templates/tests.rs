@@ -52,13 +52,7 @@ impl Keys {
             create_index: LogIndex(1),
             modify_index: LogIndex(1),
         };
-        let meta = Meta {
-            index,
-            known_leader: true,
-            last_contact_ms: 0,
-            consistency: Consistency::Stale,
-            filtered: false,
-        };
+        let meta = Meta::new(index, Consistency::Stale);
         Ok(Reply { meta, body: Body::KvEntry(self.values.get(key).map(row).map(Arc::new)) })
     }
 }

@@ -150,13 +150,7 @@ impl Datacenters for Others {
                 return Err(RpcError::Broken("cut off".to_owned()));
             };
             let body = datacenter.run(request, &Others::default()).await?;
-            let meta = Meta {
-                index: LogIndex(1),
-                known_leader: true,
-                last_contact_ms: 0,
-                consistency: Consistency::Default,
-                filtered: false,
-            };
+            let meta = Meta::new(LogIndex(1), Consistency::Default);
             Ok(Reply { meta, body })
         })
     }

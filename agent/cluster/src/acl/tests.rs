@@ -30,13 +30,7 @@ fn answer(request: &Request) -> RpcResult {
         "writer" => identity(AclId([8; 16]), r#"agent_prefix "" { policy = "write" }"#),
         _ => return Err(RpcError::AclNotFound),
     };
-    let meta = Meta {
-        index: LogIndex(1),
-        known_leader: true,
-        last_contact_ms: 0,
-        consistency: request.consistency,
-        filtered: false,
-    };
+    let meta = Meta::new(LogIndex(1), request.consistency);
     Ok(Reply { meta, body: Body::Acl(Box::new(AclReply::Identity(identity))) })
 }
 

@@ -56,13 +56,7 @@ impl Fixture {
                 _ => Body::Done,
             };
             let index = LogIndex((10 * number).max(1));
-            let meta = Meta {
-                index,
-                known_leader: true,
-                last_contact_ms: 0,
-                consistency,
-                filtered: false,
-            };
+            let meta = Meta::new(index, consistency);
             Ok(Reply { meta, body })
         });
         let (tasks, clock) = (Tasks::new(), Clock::system());

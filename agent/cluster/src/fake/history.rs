@@ -98,13 +98,9 @@ impl HistoryState {
         self.error.clone().map_or(Ok(()), Err)?;
         let batch = self.changes(read)?;
         let has_news = read.ranges.is_empty() || !batch.entries.is_empty();
-        let meta = Meta {
-            index: if has_news { batch.complete.max(request.min_index) } else { request.min_index },
-            known_leader: true,
-            last_contact_ms: 0,
-            consistency: request.consistency,
-            filtered: false,
-        };
+        let index =
+            if has_news { batch.complete.max(request.min_index) } else { request.min_index };
+        let meta = Meta::new(index, request.consistency);
         Ok(Reply { meta, body: Body::Changes(Box::new(batch)) })
     }
 

@@ -49,13 +49,7 @@ fn fixture(tasks: &Tasks) -> KeeperFixture {
             },
             op => panic!("{op:?}"),
         };
-        let meta = Meta {
-            index: LogIndex(5),
-            known_leader: true,
-            last_contact_ms: 0,
-            consistency: Consistency::Default,
-            filtered: false,
-        };
+        let meta = Meta::new(LogIndex(5), Consistency::Default);
         Ok(Reply { meta, body })
     };
     let servers = FakeServers::delayed(|_| sleep(Duration::from_millis(10)), answer);

@@ -101,9 +101,7 @@ impl ServerState {
             }
             _ => Body::Instances(Arc::default()),
         };
-        let (index, consistency) = (LogIndex(self.index + 1), Consistency::Stale);
-        let meta =
-            Meta { index, known_leader: true, last_contact_ms: 0, consistency, filtered: false };
+        let meta = Meta::new(LogIndex(self.index + 1), Consistency::Stale);
         Ok(Reply { meta, body })
     }
 }

@@ -187,13 +187,7 @@ mod tests {
                     (ZnodeOp::Combined(all), None) => Body::Batch(all.iter().map(result).collect()),
                     _ => return Err(error.clone().expect("only writes are sent")),
                 };
-                let meta = Meta {
-                    index: LogIndex(1),
-                    known_leader: true,
-                    last_contact_ms: 0,
-                    consistency: Consistency::Default,
-                    filtered: false,
-                };
+                let meta = Meta::new(LogIndex(1), Consistency::Default);
                 Ok(Reply { meta, body })
             });
             let context = AdapterContext::fake(ClientProtocol::ZOOKEEPER, servers.backend());

@@ -59,13 +59,7 @@ fn answer(node: &Node, request: &Request) -> RpcResult {
         Op::NodeServices { node } if **node == *"n2" => Body::Node(None),
         _ => return Err(RpcError::NoLeader),
     };
-    let meta = Meta {
-        index: LogIndex(index),
-        known_leader: true,
-        last_contact_ms: 0,
-        consistency: Consistency::Stale,
-        filtered: false,
-    };
+    let meta = Meta::new(LogIndex(index), Consistency::Stale);
     Ok(Reply { meta, body })
 }
 

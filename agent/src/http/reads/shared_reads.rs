@@ -109,13 +109,7 @@ mod tests {
             let index = Arc::new(AtomicU64::new(index));
             let current = Arc::clone(&index);
             let fake = FakeServers::new(move |request| {
-                let meta = Meta {
-                    index: LogIndex(current.load(Ordering::SeqCst)),
-                    known_leader: true,
-                    last_contact_ms: 0,
-                    consistency: request.consistency,
-                    filtered: false,
-                };
+                let meta = Meta::new(LogIndex(current.load(Ordering::SeqCst)), request.consistency);
                 Ok(Reply { meta, body: Body::Done })
             });
             Self { index, fake }

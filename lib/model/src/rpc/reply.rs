@@ -45,6 +45,13 @@ pub struct Meta {
     pub filtered: bool,
 }
 
+impl Meta {
+    /// Returns the metadata of a complete reply from the leader.
+    pub fn new(index: LogIndex, consistency: Consistency) -> Self {
+        Self { index, known_leader: true, last_contact_ms: 0, consistency, filtered: false }
+    }
+}
+
 /// A successful reply.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reply {

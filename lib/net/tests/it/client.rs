@@ -25,13 +25,7 @@ use crate::fake::{Dropped, FakeGossip, LONG, Server, identity, pool_as, until};
 const BOOT: NodeId = NodeId([42; 16]);
 
 fn reply(body: Body) -> Reply {
-    let meta = Meta {
-        index: LogIndex(1),
-        known_leader: true,
-        last_contact_ms: 0,
-        consistency: Consistency::Default,
-        filtered: false,
-    };
+    let meta = Meta::new(LogIndex(1), Consistency::Default);
     Reply { meta, body }
 }
 

@@ -39,13 +39,7 @@ fn request() -> Request {
 }
 
 fn answer() -> RpcResult {
-    let meta = Meta {
-        index: LogIndex(7),
-        known_leader: true,
-        last_contact_ms: 0,
-        consistency: Consistency::Default,
-        filtered: false,
-    };
+    let meta = Meta::new(LogIndex(7), Consistency::Default);
     Ok(Reply { meta, body: Body::Address("10.0.0.1:8300".into()) })
 }
 

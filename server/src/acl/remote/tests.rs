@@ -100,13 +100,7 @@ fn expanded(secret: &str) -> Reply {
 }
 
 fn reply(body: AclReply) -> Reply {
-    let meta = Meta {
-        index: LogIndex(1),
-        known_leader: true,
-        last_contact_ms: 0,
-        consistency: Consistency::Default,
-        filtered: false,
-    };
+    let meta = Meta::new(LogIndex(1), Consistency::Default);
     Reply { meta, body: Body::Acl(Box::new(body)) }
 }
 

@@ -185,13 +185,7 @@ async fn an_entry_that_contradicts_others_is_refused() {
 #[tokio::test(start_paused = true)]
 async fn a_secondary_datacenter_forwards_changes_once() {
     let peers = FakePeers::new(|_, _| {
-        let meta = Meta {
-            index: LogIndex(5),
-            known_leader: true,
-            last_contact_ms: 0,
-            consistency: Consistency::Default,
-            filtered: false,
-        };
+        let meta = Meta::new(LogIndex(5), Consistency::Default);
         Box::pin(async move { Ok(Reply { meta, body: Body::Bool(true) }) })
     });
     let mut config = fake::config();

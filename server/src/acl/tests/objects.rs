@@ -183,13 +183,7 @@ async fn the_primary_datacenter_changes_what_it_owns() {
 #[tokio::test(start_paused = true)]
 async fn a_secondary_datacenter_forwards_changes_with_the_clients_token() {
     let peers = FakePeers::new(|_, _| {
-        let meta = Meta {
-            index: LogIndex(5),
-            known_leader: true,
-            last_contact_ms: 0,
-            consistency: Consistency::Default,
-            filtered: false,
-        };
+        let meta = Meta::new(LogIndex(5), Consistency::Default);
         let body = Body::Acl(Box::new(AclReply::Deleted(true)));
         Box::pin(async move { Ok(Reply { meta, body }) })
     });

@@ -98,16 +98,8 @@ async fn the_index_is_at_least_one() {
 
 #[tokio::test(start_paused = true)]
 async fn a_parked_read_goes_on_at_the_new_leader() {
-    let answered = Reply {
-        meta: Meta {
-            index: LogIndex(99),
-            known_leader: true,
-            last_contact_ms: 0,
-            consistency: Consistency::Default,
-            filtered: false,
-        },
-        body: Body::KvEntry(None),
-    };
+    let answered =
+        Reply { meta: Meta::new(LogIndex(99), Consistency::Default), body: Body::KvEntry(None) };
     let reply = answered.clone();
     let stage = TestEndpoint::new(FakePeers::new(move |_, _| {
         let reply = reply.clone();

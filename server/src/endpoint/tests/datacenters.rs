@@ -12,13 +12,7 @@ use super::*;
 
 /// Returns an answer with the address of the server, so that a test can see which server answered.
 fn answered_by(server: SocketAddr) -> RpcResult {
-    let meta = Meta {
-        index: LogIndex(5),
-        known_leader: true,
-        last_contact_ms: 0,
-        consistency: Consistency::Default,
-        filtered: false,
-    };
+    let meta = Meta::new(LogIndex(5), Consistency::Default);
     Ok(Reply { meta, body: Body::Address(server.to_string().into()) })
 }
 

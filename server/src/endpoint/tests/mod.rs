@@ -54,13 +54,7 @@ fn blocking(mut request: Request, index: u64, wait_ms: u64) -> Request {
 
 /// Returns the metadata of a reply from another server.
 fn meta() -> Meta {
-    Meta {
-        index: LogIndex(5),
-        known_leader: true,
-        last_contact_ms: 0,
-        consistency: Consistency::Default,
-        filtered: false,
-    }
+    Meta::new(LogIndex(5), Consistency::Default)
 }
 
 /// Sends a request in a separate task.

@@ -290,13 +290,7 @@ async fn status_and_configuration_are_answered() {
 async fn a_leaving_leader_hands_over_and_asks_to_be_removed() {
     let stage = TestEndpoint::new(FakePeers::new(|_, _| {
         Box::pin(async {
-            let meta = Meta {
-                index: LogIndex(1),
-                known_leader: true,
-                last_contact_ms: 0,
-                consistency: Consistency::Default,
-                filtered: false,
-            };
+            let meta = Meta::new(LogIndex(1), Consistency::Default);
             Ok(Reply { meta, body: Body::Done })
         })
     }));

@@ -82,13 +82,7 @@ impl Datacenters for PrimaryDatacenter {
             ),
             _ => ConnectReply::Roots(authority.public()),
         };
-        let meta = Meta {
-            index: LogIndex(1),
-            known_leader: true,
-            last_contact_ms: 0,
-            consistency: Consistency::Default,
-            filtered: false,
-        };
+        let meta = Meta::new(LogIndex(1), Consistency::Default);
         Box::pin(async move {
             sleep(Duration::from_millis(request.wait_ms)).await;
             Ok(Reply { meta, body: reply.into() })

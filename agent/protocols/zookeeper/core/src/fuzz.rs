@@ -43,8 +43,7 @@ pub fn frame(frame: &[u8]) {
 
 /// Returns a reply of the servers.
 pub(crate) fn rpc_reply(index: u64, reply: ZnodeReply) -> RpcResult {
-    let (index, consistency) = (LogIndex(index), Consistency::Default);
-    let meta = Meta { index, known_leader: true, last_contact_ms: 0, consistency, filtered: false };
+    let meta = Meta::new(LogIndex(index), Consistency::Default);
     Ok(RpcReply { meta, body: reply.into() })
 }
 

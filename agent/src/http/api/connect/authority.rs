@@ -86,13 +86,8 @@ async fn leaf(call: Call) -> Result<ApiResponse, ApiError> {
     let leaf = call.context.leaves.get(&service, &token, options.min_index, wait).await?;
     // The token may have lost its permission during the wait.
     check().await?;
-    let meta = Meta {
-        index: leaf.index,
-        known_leader: call.context.backend.link().leader_known,
-        last_contact_ms: 0,
-        consistency: Consistency::Default,
-        filtered: false,
-    };
+    let known_leader = call.context.backend.link().leader_known;
+    let meta = Meta { known_leader, ..Meta::new(leaf.index, Consistency::Default) };
     Ok(ApiResponse::json(leaf.to_json()).meta(&meta))
 }
 

@@ -159,13 +159,7 @@ mod tests {
     }
 
     fn reply(index: u64, body: Body) -> Reply {
-        let meta = Meta {
-            index: LogIndex(index),
-            known_leader: true,
-            last_contact_ms: 0,
-            consistency: Consistency::Default,
-            filtered: false,
-        };
+        let meta = Meta::new(LogIndex(index), Consistency::Default);
         Reply { meta, body }
     }
 

@@ -59,13 +59,7 @@ impl Primary {
             Op::AclRead(AclRead::Tokens(_)) => AclReply::Tokens(data.tokens, AclNames::default()),
             op => panic!("unexpected {op:?}"),
         };
-        let meta = Meta {
-            index: LogIndex(data.index),
-            known_leader: true,
-            last_contact_ms: 0,
-            consistency: Consistency::Default,
-            filtered: false,
-        };
+        let meta = Meta::new(LogIndex(data.index), Consistency::Default);
         Ok(Reply { meta, body: Body::Acl(Box::new(reply)) })
     }
 }
