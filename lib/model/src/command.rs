@@ -182,7 +182,7 @@ impl RestoreCommitV1 {
 }
 
 /// Highest version of the replicated state's format that this release supports.
-pub const STATE_VERSION: u32 = 9;
+pub const STATE_VERSION: u32 = 10;
 
 /// Body of [`Command::AutopilotV1`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
