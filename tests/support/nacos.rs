@@ -12,8 +12,9 @@ use crate::grpc::{GrpcClient, GrpcReceiver, GrpcSender};
 /// The address that the client reports as its own.
 pub(crate) const CLIENT_IP: &str = "10.9.9.9";
 
+/// The message in which each request and response travels.
 #[derive(prost::Message)]
-struct Payload {
+pub(crate) struct Payload {
     #[prost(message, optional, tag = "2")]
     metadata: Option<Metadata>,
     #[prost(message, optional, tag = "3")]
@@ -40,7 +41,7 @@ struct JsonBody {
 pub(crate) type TypedJson = (String, Value);
 
 impl Payload {
-    fn new(kind: &str, headers: BTreeMap<String, String>, json: &Value) -> Self {
+    pub(crate) fn new(kind: &str, headers: BTreeMap<String, String>, json: &Value) -> Self {
         let metadata = Metadata { kind: kind.to_owned(), headers, client_ip: CLIENT_IP.to_owned() };
         Self { metadata: Some(metadata), body: Some(JsonBody { value: json.to_string() }) }
     }

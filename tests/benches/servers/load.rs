@@ -91,7 +91,9 @@ impl Work {
                 matches!(self, Self::Put | Self::GetStale | Self::GetConsistent | Self::Bulk)
             }
             Kind::Redis => matches!(self, Self::Put | Self::GetDefault),
-            Kind::Rnacos | Kind::ZooKeeper => false,
+            Kind::Rnacos | Kind::ZooKeeper | Kind::Nacos | Kind::Eureka | Kind::ConfigServer => {
+                false
+            }
             Kind::Bare => self == Self::GetDefault,
         }
     }

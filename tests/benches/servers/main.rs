@@ -1,4 +1,4 @@
-//! Benchmarks real servers of this release, and for comparison Consul, etcd, ZooKeeper and Redis if
+//! Benchmarks real servers of this release, and for comparison those of other systems if
 //! they are installed. docs/reference/benchmarks.md explains the figures.
 
 #![expect(clippy::print_stdout, reason = "the tables are what this program is for")]
@@ -54,7 +54,7 @@ fn main() -> Result<(), String> {
         .build()
         .map_err(|cause| cause.to_string())?;
     let place = tempfile::tempdir().map_err(|cause| cause.to_string())?;
-    let programs = Program::all(options.muster.as_deref(), options.peers.as_deref());
+    let programs = Program::all(&options);
     for absent in Kind::ALL {
         if programs.iter().all(|program| program.kind != absent) {
             println!("{}: not found, left out", absent.name());
@@ -78,6 +78,14 @@ fn main() -> Result<(), String> {
     for program in with_znodes().filter(|_| options.has("storm")) {
         let bench = Bench { options: &options, program, dir: place.path() };
         runtime.block_on(protocols::zookeeper_storm::run(&bench, &mut table))?;
+    }
+    if let [muster, peers @ ..] = &programs[..]
+        && options.has("java")
+    {
+        let bench = Bench { options: &options, program: muster, dir: place.path() };
+        for peer in peers {
+            runtime.block_on(protocols::java_servers::run(&bench, peer, &mut table))?;
+        }
     }
     for round in 0..options.rounds {
         for program in &programs {
@@ -113,7 +121,10 @@ impl Bench<'_> {
         if self.options.has("nacos") && matches!(kind, Kind::Muster | Kind::Redis | Kind::Rnacos) {
             protocols::nacos::run(self, table).await?;
         }
-        if matches!(kind, Kind::Rnacos | Kind::ZooKeeper) {
+        if matches!(
+            kind,
+            Kind::Rnacos | Kind::ZooKeeper | Kind::Nacos | Kind::Eureka | Kind::ConfigServer
+        ) {
             return Ok(());
         }
         if kind.is_cluster()

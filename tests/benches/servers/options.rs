@@ -32,12 +32,14 @@ pub(crate) struct Options {
     pub(crate) only: Vec<String>,
     pub(crate) muster: Option<PathBuf>,
     pub(crate) peers: Option<PathBuf>,
+    pub(crate) nacos_jar: Option<PathBuf>,
 }
 
 /// The available measurements, in the order in which they run.
 const SETS: &[&str] = &[
     "zookeeper",
     "storm",
+    "java",
     "nacos",
     "put",
     "get",
@@ -87,6 +89,7 @@ impl Options {
             only: SETS.iter().map(|set| (*set).to_owned()).collect(),
             muster: None,
             peers: None,
+            nacos_jar: None,
         };
         while let Some(arg) = args.next() {
             // Ignore the argument that Cargo adds.
@@ -125,6 +128,11 @@ impl Options {
                 }
                 "--muster" => options.muster = Some(value.into()),
                 "--peers" => options.peers = Some(value.into()),
+                "--nacos-jar" => {
+                    let jar = std::fs::canonicalize(&value);
+                    options.nacos_jar =
+                        Some(jar.map_err(|cause| format!("{arg}: {value}: {cause}"))?);
+                }
                 _ => return Err(format!("unknown option {arg}")),
             }
         }

@@ -1,4 +1,4 @@
-//! A minimal gRPC client without TLS. A connection serves one method, with one call at a time.
+//! A minimal gRPC client without TLS. A connection makes one call at a time.
 //!
 //! A general HTTP/2 library would use as much processor time as the servers. This client does not
 //! decode the headers of responses: a call has failed if it ends without a message.
@@ -38,6 +38,8 @@ pub(crate) struct Grpc {
     socket: TcpStream,
     /// Path of the method, such as `/etcdserverpb.KV/Put`.
     method: &'static str,
+    /// Whether the server has the method's headers in its table.
+    is_method_known: bool,
     /// Id of the current call's stream; 0 before the first call.
     stream: u32,
     to_send: Vec<u8>,
@@ -53,7 +55,16 @@ impl Grpc {
         socket.set_nodelay(true)?;
         let to_send = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
         let (frames, messages) = (BytesMut::new(), BytesMut::new());
-        let mut client = Self { socket, method, stream: 0, to_send, frames, messages, received: 0 };
+        let mut client = Self {
+            socket,
+            method,
+            is_method_known: false,
+            stream: 0,
+            to_send,
+            frames,
+            messages,
+            received: 0,
+        };
         client.frame(SETTINGS, 0, 0, &[&[0, 4][..], &WINDOW.to_be_bytes()].concat());
         client.frame(WINDOW_UPDATE, 0, 0, &WINDOW.to_be_bytes());
         Ok(client)
@@ -67,13 +78,17 @@ impl Grpc {
         self.take_message().ok_or_else(|| self.failed())
     }
 
+    /// Sets the method of further calls. An open call stays open, and its responses are ignored.
+    pub(crate) fn change_method(&mut self, method: &'static str) {
+        (self.method, self.is_method_known) = (method, false);
+    }
+
     /// Begins a call. Nothing is sent before the client waits for a response.
     pub(crate) fn open(&mut self) {
-        if self.stream > 0 {
-            self.stream += 2;
+        self.stream += if self.stream == 0 { 1 } else { 2 };
+        if std::mem::replace(&mut self.is_method_known, true) {
             return self.frame(HEADERS, END_HEADERS, self.stream, &KNOWN_HEADERS);
         }
-        self.stream = 1;
         let mut block = vec![0x83, 0x86];
         for (name, value) in [
             ("\x41", "localhost"),
@@ -83,7 +98,7 @@ impl Grpc {
         ] {
             block.extend([name.as_bytes(), &[value.len() as u8], value.as_bytes()].concat());
         }
-        self.frame(HEADERS, END_HEADERS, 1, &block);
+        self.frame(HEADERS, END_HEADERS, self.stream, &block);
     }
 
     /// Adds requests to the open call. Together they must fit into one frame of 16 KiB.
@@ -141,7 +156,9 @@ impl Grpc {
         let payload = self.frames.split_to(length);
         match kind {
             DATA => {
-                self.messages.extend_from_slice(&payload);
+                if stream == self.stream {
+                    self.messages.extend_from_slice(&payload);
+                }
                 self.received += length as u32;
                 if self.received > WINDOW / 2 {
                     let received = std::mem::take(&mut self.received);

@@ -53,7 +53,7 @@ impl Watched {
         match kind {
             Kind::Muster | Kind::Consul => &[Self::Key, Self::Prefix, Self::Service],
             Kind::Redis => &[Self::Service],
-            Kind::Etcd | Kind::Rnacos | Kind::ZooKeeper | Kind::Bare => &[],
+            _ => &[],
         }
     }
 

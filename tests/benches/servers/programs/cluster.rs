@@ -12,9 +12,9 @@ use serde_json::Value;
 use crate::clients::http::Http;
 use crate::clients::target::Target;
 use crate::clients::zookeeper::status_line;
-use crate::programs::bare;
 use crate::programs::processes::Processes;
 use crate::programs::program::{Kind, Program};
+use crate::programs::{bare, java};
 
 /// Maximum time for servers to form a cluster, or to load their data.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
@@ -70,7 +70,7 @@ impl Cluster {
     fn spawn(&mut self, n: usize) -> Result<(), String> {
         let kind = self.program.kind;
         let failed = |cause: io::Error| format!("cannot start {}: {cause}", kind.name());
-        let dir = self.dir.join(n.to_string());
+        let dir = self.server_dir(n);
         fs::create_dir_all(&dir).map_err(failed)?;
         let mut command = Command::new(&self.program.path);
         match self.program.kind {
@@ -79,6 +79,9 @@ impl Cluster {
             Kind::Redis => self.redis(&mut command, n, &dir),
             Kind::Rnacos => self.rnacos(&mut command, n, &dir),
             Kind::ZooKeeper => command = self.zookeeper(n, &dir).map_err(failed)?,
+            Kind::Nacos | Kind::Eureka | Kind::ConfigServer => {
+                command = java::command(&self.program, self.ports[n][0], &dir)
+            }
             Kind::Bare => {
                 command.arg(bare::ARGUMENT).arg(self.address(n).to_string());
                 command.args(self.extra.probed.iter().map(SocketAddr::to_string));
@@ -177,6 +180,11 @@ impl Cluster {
         command.arg(&self.program.path).arg("org.apache.zookeeper.server.quorum.QuorumPeerMain");
         command.arg(dir.join("zoo.cfg"));
         Ok(command)
+    }
+
+    /// Returns the directory of server `n`.
+    pub(crate) fn server_dir(&self, n: usize) -> PathBuf {
+        self.dir.join(n.to_string())
     }
 
     /// Returns the address of server `n` for clients.
@@ -278,7 +286,7 @@ impl Cluster {
                         leader = Some(self.address(n));
                     }
                 }
-                Kind::Redis | Kind::Rnacos | Kind::ZooKeeper | Kind::Bare => return None,
+                _ => return None,
             }
         }
         leader
@@ -287,7 +295,7 @@ impl Cluster {
     /// Returns the last log line of a server that has exited, if there is one.
     fn ended(&self) -> Option<String> {
         let n = self.processes.ended()?;
-        let log = fs::read_to_string(self.dir.join(n.to_string()).join("log")).unwrap_or_default();
+        let log = fs::read_to_string(self.server_dir(n).join("log")).unwrap_or_default();
         Some(log.trim_end().lines().next_back().unwrap_or("its log is empty").to_owned())
     }
 

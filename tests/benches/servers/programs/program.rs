@@ -5,6 +5,8 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use crate::options::Options;
+
 /// Maximum depth of the folders that are searched.
 const DEPTH: usize = 5;
 /// The place of ZooKeeper in Debian. The file names the libraries that it needs.
@@ -19,18 +21,25 @@ pub(crate) enum Kind {
     /// r-nacos, a server for the clients of Nacos.
     Rnacos,
     ZooKeeper,
+    Nacos,
+    Eureka,
+    /// Spring Cloud Config Server.
+    ConfigServer,
     /// The baseline: this program, which does only the work that every server must do.
     Bare,
 }
 
 impl Kind {
-    pub(crate) const ALL: [Self; 7] = [
+    pub(crate) const ALL: [Self; 10] = [
         Self::Muster,
         Self::Consul,
         Self::Etcd,
         Self::Redis,
         Self::Rnacos,
         Self::ZooKeeper,
+        Self::Nacos,
+        Self::Eureka,
+        Self::ConfigServer,
         Self::Bare,
     ];
 
@@ -42,6 +51,9 @@ impl Kind {
             Self::Redis => "redis",
             Self::Rnacos => "rnacos",
             Self::ZooKeeper => "zookeeper",
+            Self::Nacos => "nacos",
+            Self::Eureka => "eureka",
+            Self::ConfigServer => "config-server",
             Self::Bare => "bare",
         }
     }
@@ -67,13 +79,17 @@ pub(crate) struct Program {
 impl Program {
     /// Returns the programs that can be run. Muster is the program of this build unless a path is
     /// given. The others come from the folder `peers` or from the PATH.
-    pub(crate) fn all(muster: Option<&Path>, peers: Option<&Path>) -> Vec<Self> {
+    pub(crate) fn all(options: &Options) -> Vec<Self> {
+        let (muster, peers) = (options.muster.as_deref(), options.peers.as_deref());
         let path = |kind: Kind| match kind {
             Kind::Muster => Some(muster.unwrap_or(Path::new(env!("CARGO_BIN_EXE_muster"))).into()),
             Kind::Bare => std::env::current_exe().ok(),
             Kind::Consul | Kind::Etcd => found(kind.name(), peers),
             Kind::Redis => found("redis-server", peers),
             Kind::Rnacos => below(peers?, kind.name(), DEPTH),
+            Kind::Nacos => options.nacos_jar.clone(),
+            Kind::Eureka => below(peers?, "eureka-server.jar", DEPTH),
+            Kind::ConfigServer => below(peers?, "config-server.jar", DEPTH),
             Kind::ZooKeeper => found("java", None).and(fs::canonicalize(ZOOKEEPER_JAR).ok()),
         };
         let all = Kind::ALL.into_iter();
@@ -90,13 +106,14 @@ fn found(name: &str, peers: Option<&Path>) -> Option<PathBuf> {
     asked.status().is_ok().then(|| name.into())
 }
 
-/// Returns whether a file is an ELF program. Unpacked packages also contain service scripts with
-/// the same name as the program.
+/// Returns whether a file is an ELF program or a jar. Unpacked packages also contain service scripts
+/// with the same name as the program.
 fn is_program(path: &Path) -> bool {
     const ELF: [u8; 4] = *b"\x7fELF";
+    const ZIP: [u8; 4] = *b"PK\x03\x04";
     let mut magic = [0; 4];
     let read = fs::File::open(path).and_then(|mut file| file.read_exact(&mut magic));
-    read.is_ok() && magic == ELF
+    read.is_ok() && matches!(magic, ELF | ZIP)
 }
 
 /// Searches a folder for a program with this name.

@@ -23,7 +23,8 @@ const PER_APP: u64 = 100;
 const INTERVAL: Duration = Duration::from_secs(30);
 /// Time after which the registrations have left the delta.
 const SETTLE: Duration = Duration::from_secs(3);
-const HEADERS: &str = "Accept: application/json\r\nAccept-Encoding: gzip\r\n";
+pub(super) const HEADERS: &str =
+    "Content-Type: application/json\r\nAccept: application/json\r\nAccept-Encoding: gzip\r\n";
 
 /// A client's action for the instance whose turn it is.
 #[derive(Clone, Copy)]
@@ -47,15 +48,10 @@ impl Stepper for Client {
     async fn step(&mut self) -> Result<(), String> {
         let n = self.next % self.instances;
         self.next += self.stride;
-        let (app, host) = (format!("APP-{}", n / PER_APP), format!("host-{n}"));
-        let id = format!("{host}:{app}:8080");
-        let (method, path, body) = match self.step {
-            Step::Register => ("POST", format!("/eureka/apps/{app}"), record(n, &app, &host, &id)),
-            Step::Renew => {
-                let path = format!("/eureka/apps/{app}/{id}?status=UP&lastDirtyTimestamp=1");
-                ("PUT", path, String::new())
-            }
-            Step::Fetch(path) => ("GET", path.to_owned(), String::new()),
+        let (method, (path, body)) = match self.step {
+            Step::Register => ("POST", registration(n, 0)),
+            Step::Renew => ("PUT", (renewal_path(n), String::new())),
+            Step::Fetch(path) => ("GET", (path.to_owned(), String::new())),
         };
         match self.http.ask(method, &path, body.as_bytes()).await.map_err(|it| it.to_string())? {
             (200 | 204, _) => Ok(()),
@@ -64,19 +60,34 @@ impl Stepper for Client {
     }
 }
 
-/// Returns the registration of a Spring application. Ten instances share an address.
-fn record(n: u64, app: &str, host: &str, id: &str) -> String {
+/// Returns the application, host and id of an instance.
+fn names(n: u64) -> (String, String, String) {
+    let (app, host) = (format!("APP-{}", n / PER_APP), format!("host-{n}"));
+    let id = format!("{host}:{app}:8080");
+    (app, host, id)
+}
+
+pub(super) fn renewal_path(n: u64) -> String {
+    let (app, _, id) = names(n);
+    format!("/eureka/apps/{app}/{id}?status=UP&lastDirtyTimestamp=1")
+}
+
+/// Returns the path and body that register a Spring application. Ten instances share an address.
+pub(super) fn registration(n: u64, version: u64) -> (String, String) {
+    let (app, host, id) = names(n);
     let [.., a, b, c] = (n / 10).to_be_bytes();
     let (url, vip) = (format!("http://{host}:8080/"), app.to_lowercase());
     let instance = json!({
         "instanceId": id, "app": app, "hostName": host, "ipAddr": format!("10.{a}.{b}.{c}"),
-        "port": {"$": 8080, "@enabled": "true"}, "dataCenterInfo": {"name": "MyOwn"},
-        "leaseInfo": {"durationInSecs": 900}, "metadata": {"management.port": "8080"},
+        "port": {"$": 8080, "@enabled": "true"}, "status": "UP", "dataCenterInfo":
+            {"@class": "com.netflix.appinfo.InstanceInfo$DefaultDataCenterInfo", "name": "MyOwn"},
+        "leaseInfo": {"durationInSecs": 900},
+        "metadata": {"management.port": "8080", "version": version.to_string()},
         "homePageUrl": url, "statusPageUrl": format!("{url}actuator/info"),
         "healthCheckUrl": format!("{url}actuator/health"), "vipAddress": vip,
         "secureVipAddress": vip, "lastDirtyTimestamp": "1",
     });
-    json!({"instance": instance}).to_string()
+    (format!("/eureka/apps/{app}"), json!({"instance": instance}).to_string())
 }
 
 async fn clients(

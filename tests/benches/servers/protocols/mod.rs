@@ -3,6 +3,7 @@
 pub(crate) mod apollo;
 pub(crate) mod etcd;
 pub(crate) mod eureka;
+pub(crate) mod java_servers;
 pub(crate) mod nacos;
 pub(crate) mod spring;
 pub(crate) mod zookeeper;

@@ -23,11 +23,12 @@ use crate::table::{Figures, Table};
 use crate::{Bench, USUAL};
 
 /// Number of services in the measurements of HTTP. Each has ten instances.
-const SERVICES: u64 = 100;
+pub(super) const SERVICES: u64 = 100;
 /// Number of services that each connection registers, and of instances that each service has.
 const PER_CONNECTION: u64 = 100;
 /// Time that a server gets to release memory after the registrations.
 const SETTLE: Duration = Duration::from_secs(3);
+pub(super) const FORM: &str = "Content-Type: application/x-www-form-urlencoded\r\n";
 
 pub(crate) async fn run(bench: &Bench<'_>, table: &mut Table) -> Result<(), String> {
     let (kind, watchers) = (bench.program.kind, bench.options.watchers);
@@ -74,18 +75,17 @@ impl Stepper for HttpClient {
     }
 }
 
-fn file_path(n: u64) -> String {
+pub(super) fn file_path(n: u64) -> String {
     format!("/nacos/v1/cs/configs?group=bench&dataId={}.yml", n % FEW_FILES)
 }
 
-fn instance_query(n: u64) -> String {
+pub(super) fn instance_query(n: u64) -> String {
     format!("serviceName=web-{}&ip=127.1.0.{}&port=8080", n % SERVICES, n / SERVICES % 10)
 }
 
 async fn over_http(bench: &Bench<'_>, table: &mut Table) -> Result<(), String> {
     let (cluster, to) = start(bench, 1).await?;
-    let headers = "Content-Type: application/x-www-form-urlencoded\r\n";
-    let target = Target { headers, ..Target::new(cluster.kind(), to) };
+    let target = Target { headers: FORM, ..Target::new(cluster.kind(), to) };
     let (mut http, began) = (connect(&target).await?, Instant::now());
     for n in 0..FEW_FILES {
         let form = format!("content={}", appconfig::content(n, 0, READ_BYTES).replace(' ', "+"));
@@ -146,28 +146,36 @@ async fn over_http(bench: &Bench<'_>, table: &mut Table) -> Result<(), String> {
     Ok(())
 }
 
-async fn session(to: SocketAddr) -> Result<(NacosConnection, NacosStream), String> {
+/// Returns the first message of a connection. With a table of abilities, the server confirms it.
+pub(super) fn setup() -> Value {
+    json!({"clientVersion": "Nacos-Java-Client:v2.5.1", "abilityTable": {},
+        "labels": {"source": "sdk", "module": "naming"}})
+}
+
+pub(super) async fn session(to: SocketAddr) -> Result<(NacosConnection, NacosStream), String> {
     let connection = NacosConnection::connect(to).await?;
-    let mut stream = connection.set_up(&json!({"labels": {}, "abilityTable": {}})).await?;
+    let mut stream = connection.set_up(&setup()).await?;
     stream.next_push().await?;
     Ok((connection, stream))
 }
 
 /// Returns the registration of a Spring application by the client with this number.
-fn registration(service: u64, client: u64, weight: u64) -> Value {
+pub(super) fn registration(service: u64, client: u64, weight: u64) -> Value {
     let [.., a, b] = client.to_be_bytes();
-    json!({"serviceName": format!("web-{service}"), "type": "registerInstance", "instance": {
-        "ip": format!("127.1.{a}.{b}"), "port": 8080, "weight": weight,
+    json!({"namespace": "public", "groupName": "DEFAULT_GROUP",
+        "serviceName": format!("web-{service}"), "type": "registerInstance", "instance": {
+        "ip": format!("127.1.{a}.{b}"), "port": 8080, "weight": weight, "clusterName": "DEFAULT",
         "metadata": {"preserved.register.source": "SPRING_CLOUD"}}})
 }
 
-async fn subscribe(connection: &NacosConnection, service: u64) -> Result<(), String> {
-    let request = json!({"serviceName": format!("web-{service}"), "subscribe": true});
+pub(super) async fn subscribe(connection: &NacosConnection, service: u64) -> Result<(), String> {
+    let request = json!({"namespace": "public", "groupName": "DEFAULT_GROUP", "clusters": "",
+        "serviceName": format!("web-{service}"), "subscribe": true});
     connection.ok("SubscribeServiceRequest", &request).await.map(drop)
 }
 
 /// Acknowledges pushes, so that the server keeps the connection.
-async fn acknowledge(mut stream: NacosStream) {
+pub(super) async fn acknowledge(mut stream: NacosStream) {
     while stream.next_push().await.is_ok() {}
 }
 

@@ -8,6 +8,8 @@ use crate::programs::cluster::Extra;
 use crate::table::Table;
 use crate::{Bench, USUAL};
 
+pub(super) const HEADERS: &str = "Accept: application/vnd.spring-cloud.config-server.v2+json\r\n";
+
 /// Returns the name of an application. Each has one file.
 pub(crate) fn application(number: u64) -> String {
     format!("spring{}", number % FEW_FILES)
@@ -25,8 +27,8 @@ pub(crate) async fn run(bench: &Bench<'_>, table: &mut Table) -> Result<(), Stri
             asked(&mut http, "PUT", &format!("/v1/{path}"), content.as_bytes()).await?;
         }
     }
-    let headers = "Accept: application/vnd.spring-cloud.config-server.v2+json\r\n";
-    let spring = Target { address: cluster.protocol_address().await?, headers, ..target.clone() };
+    let spring =
+        Target { address: cluster.protocol_address().await?, headers: HEADERS, ..target.clone() };
     // The first request for an application fills the caches, which is not what is compared.
     let mut http = appconfig::connect(&spring).await?;
     for number in 0..FEW_FILES {

@@ -103,7 +103,7 @@ pub(crate) async fn run(
 /// Waits until all servers together use less than a fifth of a processor, but no longer than
 /// [`SETTLE`]. After a measurement, they may still compile, collect garbage or write snapshots, which
 /// would slow down the other system.
-async fn wait_until_quiet(clusters: &[Cluster]) {
+pub(super) async fn wait_until_quiet(clusters: &[Cluster]) {
     let cpu = || clusters.iter().map(Cluster::cpu).sum::<Duration>();
     let end = Instant::now() + SETTLE;
     while Instant::now() < end {
