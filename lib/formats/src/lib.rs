@@ -10,7 +10,7 @@
 //! | module | contents |
 //! |---|---|
 //! | [`properties`] | reads Java's properties files into keys and values |
-//! | [`flat`] | turns properties, YAML and JSON into flat properties, as Spring does |
+//! | [`flat`] | turns properties, YAML, JSON and XML into flat properties, as Spring does |
 //! | `json`, `toml`, `xml`, `yaml` | the checks of the other formats |
 //! | `source` | decodes a content, and normalizes its line ends |
 //! | `report` | collects problems, and finds their lines and columns |

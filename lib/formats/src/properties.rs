@@ -48,6 +48,36 @@ pub fn list(content: &[u8]) -> Result<(String, Vec<Property>), Problem> {
     problem.map_or_else(|| Ok((source.text.into_owned(), properties)), Err)
 }
 
+/// Splits the value in the lines of one valid property at its commas, as Spring Boot does for
+/// `key[]=a,b`. An escaped comma is text, and a last one is ignored.
+pub(crate) fn elements(lines: &str) -> Vec<String> {
+    let trimmed = lines.split('\n').map(|line| (0, line.trim_start_matches(BLANKS)));
+    let Some(line) = LogicalLine::read(trimmed) else { return Vec::new() };
+    let (mut report, mut elements) = (Report::new(lines), Vec::new());
+    let (_, mut start) = line.split();
+    loop {
+        let rest = line.text[start..].trim_start_matches(BLANKS);
+        start = line.text.len() - rest.len();
+        let end = start + plain_length(rest, |c| c == ',');
+        elements.push(line.unescape(start, end, &mut report));
+        start = end + 1;
+        if start >= line.text.len() {
+            return elements;
+        }
+    }
+}
+
+/// Returns the number of bytes before the first separator that is not escaped.
+fn plain_length(text: &str, is_separator: fn(char) -> bool) -> usize {
+    let mut is_escaped = false;
+    let end = text.find(|c| {
+        let is_end = !is_escaped && is_separator(c);
+        is_escaped = c == '\\' && !is_escaped;
+        is_end
+    });
+    end.unwrap_or(text.len())
+}
+
 pub(crate) fn check(text: &str, report: &mut Report) {
     read(text, report);
 }
@@ -119,13 +149,7 @@ impl LogicalLine {
 
     /// Returns the end of the key and the start of the value.
     fn split(&self) -> (usize, usize) {
-        let mut is_escaped = false;
-        let key_end = self.text.find(|c| {
-            let ends_key = !is_escaped && (matches!(c, '=' | ':') || BLANKS.contains(&c));
-            is_escaped = c == '\\' && !is_escaped;
-            ends_key
-        });
-        let key_end = key_end.unwrap_or(self.text.len());
+        let key_end = plain_length(&self.text, |c| matches!(c, '=' | ':') || BLANKS.contains(&c));
         let rest = self.text[key_end..].trim_start_matches(BLANKS);
         let value = rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_start_matches(BLANKS);
         (key_end, self.text.len() - value.len())

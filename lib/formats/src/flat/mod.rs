@@ -4,7 +4,9 @@
 //! |---|---|
 //! | `tree` | builds the values of YAML and JSON documents |
 //! | `scalar` | the types of plain scalars in YAML 1.1 |
+//! | `entries` | reads Java's properties in XML |
 
+mod entries;
 mod scalar;
 #[cfg(test)]
 mod tests;
@@ -34,14 +36,36 @@ pub struct FlatProperty {
     pub key: String,
     /// A string, a number or a boolean. Null, an empty list and an empty map are `""`.
     pub value: Value,
-    /// Line and column, which both begin at 1. They are not known in JSON.
+    /// Line and column, which both begin at 1. They are not known in JSON and XML.
     pub place: Option<(u32, u32)>,
 }
 
+/// The spelling of the keys that YAML reads as numbers or booleans.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TypedKeys {
+    /// Their value in brackets, as in Spring: `a[404]`.
+    Bracketed,
+    /// Their text, which cannot be taken for an index: `a.404`.
+    AsWritten,
+}
+
 /// Returns the properties of each document that has any, in the order of the file. If a key is
-/// repeated, its last value counts. Formats other than properties and JSON are read as YAML.
+/// repeated, its last value counts. Formats other than properties, JSON and XML are read as YAML.
 pub fn documents(format: AppFormatV1, content: &[u8]) -> Result<Vec<Vec<FlatProperty>>, Problem> {
+    documents_with(format, content, TypedKeys::Bracketed)
+}
+
+/// Like [`documents`], with a choice of the spelling of keys.
+pub fn documents_with(
+    format: AppFormatV1,
+    content: &[u8],
+    keys: TypedKeys,
+) -> Result<Vec<Vec<FlatProperty>>, Problem> {
     let mut output = FlatDocuments::default();
+    if format == AppFormatV1::Xml {
+        entries::read(content, &mut output)?;
+        return Ok(output.finish());
+    }
     if format == AppFormatV1::Properties {
         read_properties(content, &mut output)?;
         return Ok(output.finish());
@@ -52,7 +76,7 @@ pub fn documents(format: AppFormatV1, content: &[u8]) -> Result<Vec<Vec<FlatProp
         return Err(problem);
     }
     let text = Source::new(content).text;
-    for root in if is_json { tree::of_json(&text)? } else { tree::of_yaml(&text)? } {
+    for root in if is_json { tree::of_json(&text)? } else { tree::of_yaml(&text, keys)? } {
         match &root.kind {
             NodeKind::Scalar(Value::Null) => {}
             NodeKind::Map(members) if members.is_empty() => {}
@@ -75,8 +99,19 @@ fn read_properties(content: &[u8], output: &mut FlatDocuments) -> Result<(), Pro
             output.end_document();
         }
         line += count_lines(between);
-        let (key, value) = (property.key, Value::String(property.value));
-        output.add(FlatProperty { key, value, place: Some((line, 1)) })?;
+        let place = Some((line, 1));
+        if let Some(name) = property.key.strip_suffix("[]") {
+            let lines = text.get(property.lines.clone()).unwrap_or_default();
+            for (index, value) in properties::elements(lines).into_iter().enumerate() {
+                output.add(FlatProperty {
+                    key: format!("{name}[{index}]"),
+                    value: value.into(),
+                    place,
+                })?;
+            }
+        } else {
+            output.add(FlatProperty { key: property.key, value: property.value.into(), place })?;
+        }
         end = property.lines.end;
         line += count_lines(text.get(property.lines).unwrap_or_default());
     }

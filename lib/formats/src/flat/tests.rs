@@ -22,8 +22,9 @@ fn nested_values_get_springs_keys_in_the_order_of_the_file() {
         ("z: 1\na: {b: [x, {c: 1}]}", r#"[{"z":1,"a.b[0]":"x","a.b[1].c":1}]"#),
         (
             "a: {x.y: 1, '[x.y]': 2, 404: 3, on: 4}",
-            r#"[{"a.x.y":1,"a[x.y]":2,"a.404":3,"a.on":4}]"#,
+            r#"[{"a.x.y":1,"a[x.y]":2,"a[404]":3,"a[true]":4}]"#,
         ),
+        ("a: {1.5: 1, '5': 2, 0x10: 3}\n7: 4", r#"[{"a[1.5]":1,"a.5":2,"a[16]":3,"[7]":4}]"#),
         ("a: []\nb: {}\nc:\nd: ~", r#"[{"a":"","b":"","c":"","d":""}]"#),
         ("a.b: 1\nc: 2\na: {b: 3}", r#"[{"a.b":3,"c":2}]"#),
         ("a: 1\n---\n---\n{}\n---\n- x", r#"[{"a":1},{"document[0]":"x"}]"#),
@@ -91,6 +92,28 @@ fn problems_and_values_have_their_lines() {
     assert_eq!(flat(AppFormatV1::Properties, text), Ok(wanted));
 }
 
+#[test]
+fn empty_brackets_in_properties_make_a_list() {
+    let text = "h[]=a, b ,\\\n  c\\,d\ni[]=\nj[]=a,,b,";
+    let wanted = json!([{"h[0]": "a", "h[1]": "b ", "h[2]": "c,d", "i[0]": "",
+        "j[0]": "a", "j[1]": "", "j[2]": "b"}]);
+    assert_eq!(flat(AppFormatV1::Properties, text), Ok(wanted));
+}
+
+#[test]
+fn only_javas_form_of_xml_has_properties() {
+    let read = |inner: &str| {
+        let start = "<!DOCTYPE properties SYSTEM 'properties.dtd'><properties>";
+        flat(AppFormatV1::Xml, format!("{start}\n{inner}</properties>"))
+    };
+    let found = read("<comment>c</comment><entry key='a'> <![CDATA[<]]></entry><entry key='b'/>");
+    assert_eq!(found, Ok(json!([{"a": " <", "b": ""}])));
+    for wrong in ["<entry/>", "<entry key='a'><b/></entry>", "<entry key='a'>&e;</entry>", "<"] {
+        assert_eq!(read(wrong).expect_err(wrong).line, 2, "{wrong}");
+    }
+    assert_eq!(flat(AppFormatV1::Xml, "<beans><entry key='a'/></beans>"), Ok(json!([])));
+}
+
 fn values() -> impl Strategy<Value = Value> {
     let scalar = prop_oneof![
         any::<bool>().prop_map(Value::from),
@@ -106,6 +129,16 @@ fn values() -> impl Strategy<Value = Value> {
 }
 
 proptest! {
+    #[test]
+    fn escaped_texts_are_read_from_lists_and_xml(text in r"[a,\\ <&'é]{1,8}") {
+        let escaped: String = text.chars().flat_map(|c| ['\\', c]).collect();
+        let found = flat(AppFormatV1::Properties, format!("a[]={escaped},{escaped}"));
+        prop_assert_eq!(found, Ok(json!([{"a[0]": text, "a[1]": text}])));
+        let escaped = quick_xml::escape::escape(&text);
+        let xml = format!("<properties><entry key='{escaped}'>{escaped}</entry></properties>");
+        prop_assert_eq!(flat(AppFormatV1::Xml, xml), Ok(json!([{&text: &text}])));
+    }
+
     #[test]
     fn json_has_the_same_properties_when_it_is_read_as_yaml(value in values()) {
         let text = value.to_string();

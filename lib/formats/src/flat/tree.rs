@@ -6,7 +6,7 @@ use std::rc::Rc;
 use saphyr_parser::{Event, Marker, Parser, ScalarStyle};
 use serde_json::Value;
 
-use super::{plain_scalar, problem};
+use super::{TypedKeys, plain_scalar, problem};
 use crate::DEPTH_MAX;
 use crate::report::{Problem, too_deep};
 
@@ -63,7 +63,7 @@ pub(super) fn of_json(text: &str) -> Result<Vec<Rc<Node>>, Problem> {
 }
 
 /// Returns the documents of a YAML text.
-pub(super) fn of_yaml(text: &str) -> Result<Vec<Rc<Node>>, Problem> {
+pub(super) fn of_yaml(text: &str, keys: TypedKeys) -> Result<Vec<Rc<Node>>, Problem> {
     // The nodes of the collection that is being read, and at last the documents.
     let mut nodes: Vec<Rc<Node>> = Vec::new();
     // For each open collection: the nodes of its parent, its anchor and its place.
@@ -79,7 +79,12 @@ pub(super) fn of_yaml(text: &str) -> Result<Vec<Rc<Node>>, Problem> {
                     None => style == ScalarStyle::Plain,
                 };
                 let value = if is_typed { plain_scalar(&text) } else { Value::from(&*text) };
-                let text = Some(Rc::from(&*text));
+                let text = Some(match value {
+                    Value::Number(_) | Value::Bool(_) if keys == TypedKeys::Bracketed => {
+                        Rc::from(format!("[{value}]"))
+                    }
+                    _ => Rc::from(&*text),
+                });
                 (Node { text, ..Node::new(NodeKind::Scalar(value), here) }, anchor)
             }
             Event::Alias(anchor) => {
