@@ -68,7 +68,9 @@ impl RecentWrites {
         let (app, name) = match read {
             AppRead::File(id) => (&id.app, Some(&id.name)),
             AppRead::Layers { app, name, .. } => (app, Some(name)),
-            AppRead::Files { app, .. } | AppRead::Tag { app, .. } => (app, None),
+            AppRead::Files { app, .. }
+            | AppRead::Tag { app, .. }
+            | AppRead::Withheld { app, .. } => (app, None),
             _ => return LogIndex::ZERO,
         };
         let mut changes = rt::lock(&self.0);

@@ -14,7 +14,7 @@ use model::Name;
 use model::acl::{Access, Resource};
 use model::appconfig::{
     AppChangeV1, AppEditV1, AppOp, AppRead, AppReply, AppSummary, FileEditV1, FileSummary,
-    PlainText,
+    PlainText, SHARED_APP, file_name_hash,
 };
 use model::row::{AppFileIdV1, AppTagV1};
 use model::rpc::{Body, RpcError};
@@ -57,7 +57,14 @@ impl AppPermissions<'_> {
                 self.file(Access::Read, &AppFileIdV1::new(Name::clone(app), Name::clone(name)))
             }),
             AppRead::Policy { .. } if self.operator(Access::Read).is_ok() => Ok(()),
+            AppRead::Withheld { app, .. }
+                if &**app == SHARED_APP
+                    && self.subject.allows_some(Resource::AppConfig, Access::Read) =>
+            {
+                Ok(())
+            }
             AppRead::Files { app, names: None, .. }
+            | AppRead::Withheld { app, .. }
             | AppRead::Tags { app }
             | AppRead::Tag { app, .. }
             | AppRead::Policy { app } => {
@@ -117,6 +124,7 @@ impl AppPermissions<'_> {
         };
         let mut removed = false;
         match (reply, read) {
+            (reply, AppRead::Withheld { .. }) => *reply = AppReply::Withheld(self.withheld(reply)),
             (AppReply::Files(views), AppRead::Files { app, .. }) if !self.reads_all(app) => {
                 removed = retain(views, limit, |view| self.reads(&view.file.id));
             }
@@ -161,6 +169,21 @@ impl AppPermissions<'_> {
             _ => {}
         }
         Ok(removed && !self.subject.is_anonymous())
+    }
+
+    /// Returns the hashes of the unreadable files in a list or a tag.
+    fn withheld(&self, listing: &AppReply) -> Option<Vec<u64>> {
+        let mut files: Vec<&AppFileIdV1> = match listing {
+            AppReply::Files(views) => {
+                views.iter().filter(|it| !it.file.deleted).map(|it| &it.file.id).collect()
+            }
+            AppReply::Tag(Some(tag)) => tag.releases.iter().map(|(file, _)| file).collect(),
+            _ => return None,
+        };
+        files.retain(|file| file.variant.is_empty() && !self.reads(file));
+        let mut hashes: Vec<u64> = files.iter().map(|file| file_name_hash(&file.name)).collect();
+        hashes.sort_unstable();
+        Some(hashes)
     }
 
     /// Leaves only what the token may read in an entry of a list. Returns whether anything is left.

@@ -42,6 +42,7 @@ fn describe_read(read: &AppRead) -> Description {
         | AppRead::List { app, .. }
         | AppRead::Tags { app }
         | AppRead::Tag { app, .. }
+        | AppRead::Withheld { app, .. }
         | AppRead::Policy { app } => ("appconfig.read", vec![object("app", &**app)]),
         AppRead::Binding { key } => ("appconfig.read", vec![object("key", key)]),
         AppRead::Apps { .. } | AppRead::DataKeys => ("appconfig.read", Vec::new()),

@@ -2,7 +2,7 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher as _};
 
-use model::appconfig::ContentBody;
+use model::appconfig::{AppReply, ContentBody};
 use model::rpc::{AddressOwner, Body};
 
 use super::app_files::{contents, files};
@@ -16,10 +16,15 @@ pub(crate) fn names_hash(body: &Body) -> u64 {
         Body::Names(rows) => sum(rows),
         Body::KvEntries(rows) => sum(rows.iter().map(|row| &row.key)),
         Body::Keys(keys) => sum(keys),
-        Body::AppConfig(_) => {
-            let hidden = contents(body).filter(|it| matches!(it.body, ContentBody::Hidden(_)));
-            sum(files(body).iter().map(|view| &view.file.id)).wrapping_add(hidden.count() as u64)
-        }
+        Body::AppConfig(reply) => match &**reply {
+            AppReply::Withheld(hashes) => sum(hashes.iter().flatten()),
+            AppReply::Tag(Some(tag)) => sum(tag.releases.iter().map(|(file, _)| file)),
+            _ => {
+                let hidden = contents(body).filter(|it| matches!(it.body, ContentBody::Hidden(_)));
+                sum(files(body).iter().map(|view| &view.file.id))
+                    .wrapping_add(hidden.count() as u64)
+            }
+        },
         Body::Checks(rows) => sum(rows.iter().map(|check| (&check.node, &check.id))),
         Body::Instances(rows) => sum(rows.iter().map(|row| (&row.node.name, &row.service.id))),
         Body::ClientInstances(reply) => {

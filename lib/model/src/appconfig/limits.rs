@@ -169,7 +169,7 @@ fn check_app_edit(edit: &AppEditV1) -> Result<(), String> {
             check_size("the prefix", name_prefix.len())
         }
         AppEditV1::SetTag(tag) | AppEditV1::DeleteTag(tag) | AppEditV1::ApplyTag(tag) => {
-            check_short_name("tag", tag)
+            super::check_tag_name(tag)
         }
         AppEditV1::SetPolicy(update) => check_policy(update),
         AppEditV1::DeletePolicy => Ok(()),

@@ -32,7 +32,7 @@ pub use command::{
     PolicyUpdateV1, RuleUpdateV1, WrappedKeyV1,
 };
 pub use grey::AppClient;
-pub use names::{check_file_name, check_short_name};
+pub use names::{SHARED_APP, check_file_name, check_short_name, check_tag_name, file_name_hash};
 pub use outcome::{AppOutcomeV1, AppRejectionV1, ConflictKindV1, FileOutcomeV1, FormatProblemV1};
 pub use reply::{
     AppReply, AppSummary, ContentBody, ContentView, DataKeySummary, DraftView, FileSummary,

@@ -2,11 +2,16 @@
 
 use std::fmt;
 
+use sha2::{Digest as _, Sha256};
+
 use super::limits::{FILE_NAME_BYTES_MAX, SHORT_NAME_BYTES_MAX};
 use crate::id::Name;
 use crate::row::{AppFileIdV1, AppFormatV1, AppReleaseKindV1};
 
-/// Checks the name of an app, variant, tag or grey rule. `what` is one of these words, for the
+/// The app with the files that all applications of Spring share.
+pub const SHARED_APP: &str = "application";
+
+/// Checks the name of an app, variant or grey rule. `what` is one of these words, for the
 /// error message.
 pub fn check_short_name(what: &str, name: &str) -> Result<(), String> {
     let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"_-.:@".contains(&byte);
@@ -22,6 +27,20 @@ pub fn check_short_name(what: &str, name: &str) -> Result<(), String> {
         return Err(format!("invalid {what} {name:?}: the name is reserved"));
     }
     Ok(())
+}
+
+/// Checks the name of a tag. Like a branch in git, it can have slashes between its parts.
+pub fn check_tag_name(name: &str) -> Result<(), String> {
+    match name.split('/').all(|part| check_short_name("tag", part).is_ok()) {
+        true if name.len() <= SHORT_NAME_BYTES_MAX => Ok(()),
+        _ => check_short_name("tag", name),
+    }
+}
+
+/// Returns the number that stands for the name of a file in
+/// [`AppReply::Withheld`](super::AppReply::Withheld). It must never change.
+pub fn file_name_hash(name: &str) -> u64 {
+    Sha256::digest(name).iter().take(8).fold(0, |hash, byte| (hash << 8) | u64::from(*byte))
 }
 
 /// Checks the name of a file. A valid name is a relative path that stays within its folder.

@@ -51,6 +51,9 @@ pub enum AppReply {
     },
     /// The clients of a file.
     Subscribers(SubscriberList),
+    /// The [`file_name_hash`](super::file_name_hash) of each withheld file, in ascending order. So an
+    /// agent can test the names that it needs, but gets no list of names.
+    Withheld(Option<Vec<u64>>),
 }
 
 impl From<AppReply> for Body {
@@ -87,7 +90,8 @@ impl AppReply {
             | Self::Binding(_)
             | Self::DataKeys(_)
             | Self::Written { .. }
-            | Self::Subscribers(_) => {}
+            | Self::Subscribers(_)
+            | Self::Withheld(_) => {}
         }
     }
 }

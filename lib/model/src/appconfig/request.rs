@@ -105,6 +105,10 @@ pub enum AppRead {
     /// of other apps that have it, all in one of the `variants`. Includes deleted files. Reply:
     /// `Files`. A blocking read does not wake when a file ceases to be public.
     Layers { app: Name, name: Name, variants: Vec<Name> },
+    /// The files of an app, or of one of its tags, that have no variant and that the token may not
+    /// read. The state answers as for `Files` or `Tag`, and the server reduces that to hashes. With
+    /// older servers, agents cannot learn which files are missing from an answer.
+    Withheld { app: Name, tag: Option<Name> },
 }
 
 /// Selects a release of a file.

@@ -221,6 +221,7 @@ pub(super) fn ops() -> Vec<(&'static str, Op)> {
             "appconfig layers",
             AppRead::Layers { app: app(), name: "f".into(), variants: vec!["eu".into()] }.into(),
         ),
+        ("appconfig withheld", AppRead::Withheld { app: app(), tag: Some("t1".into()) }.into()),
         ("appconfig write", write.into()),
         ("appconfig rotate", AppOp::RotateDataKey.into()),
         ("appconfig rewrap", AppOp::RewrapDataKeys.into()),
@@ -356,6 +357,10 @@ pub(super) fn bodies() -> Vec<(&'static str, Body)> {
             AppReply::Written { outcome: outcome(), problems: problems() }.into(),
         ),
         ("appconfig subscribers", AppReply::Subscribers(subscribers).into()),
+        (
+            "appconfig withheld",
+            AppReply::Withheld(Some(vec![model::appconfig::file_name_hash("f")])).into(),
+        ),
         ("appconfig rejections", rejections()),
     ]
 }

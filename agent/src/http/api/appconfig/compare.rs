@@ -98,7 +98,7 @@ fn read_of(file: AppFileIdV1, param: &str, version: &str) -> Result<AppRead, Api
     let selector = match version.split_once(':') {
         None if version == "draft" => return Ok(AppRead::Draft(file)),
         None if version == "current" => ReleaseSelector::Current,
-        Some(("tag", tag)) => ReleaseSelector::Tag(request::short_name("tag", tag)?),
+        Some(("tag", tag)) => ReleaseSelector::Tag(request::tag_name(tag)?),
         Some(("rule", id)) => ReleaseSelector::Rule(request::short_name("rule id", id)?),
         _ => ReleaseSelector::Number(parse_u64(version).ok_or_else(|| {
             request::invalid(

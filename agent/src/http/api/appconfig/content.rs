@@ -53,7 +53,7 @@ fn selector(call: &Call) -> Result<Option<ReleaseSelector>, ApiError> {
     match (request::number(call, "release")?, request::text(call, "tag")) {
         (Some(_), Some(_)) => Err(request::bad("a request cannot name both a release and a tag")),
         (Some(number), None) => Ok(Some(ReleaseSelector::Number(number))),
-        (None, Some(tag)) => Ok(Some(ReleaseSelector::Tag(request::short_name("tag", &tag)?))),
+        (None, Some(tag)) => Ok(Some(ReleaseSelector::Tag(request::tag_name(&tag)?))),
         (None, None) => Ok(None),
     }
 }

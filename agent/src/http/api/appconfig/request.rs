@@ -1,7 +1,7 @@
 //! Reads the paths and parameters of requests, and sends operations to the servers.
 
 use model::Name;
-use model::appconfig::{AppRead, AppRejectionV1, AppReply, check_short_name};
+use model::appconfig::{AppRead, AppRejectionV1, AppReply, check_short_name, check_tag_name};
 use model::row::{AppFileIdV1, AppFormatV1};
 use model::rpc::{Body, Meta, Reply, RpcError};
 use model::text::duration::quote;
@@ -30,7 +30,7 @@ pub(super) fn app(call: &Call) -> Result<Name, ApiError> {
 /// Returns the app and the tag that the path names.
 pub(super) fn tag(call: &Call) -> Result<(Name, Name), ApiError> {
     let (app, tag) = path(call)?.split_once('/').ok_or_else(|| bad("write the tag as APP/TAG"))?;
-    Ok((short_name("app", app)?, short_name("tag", tag)?))
+    Ok((short_name("app", app)?, tag_name(tag)?))
 }
 
 /// Returns `?variant`, if the request has it. It may be empty.
@@ -38,6 +38,11 @@ pub(super) fn variant(call: &Call) -> Result<Option<Name>, ApiError> {
     let checked =
         |text: Name| if text.is_empty() { Ok(text) } else { short_name("variant", &text) };
     text(call, "variant").map(checked).transpose()
+}
+
+pub(super) fn tag_name(name: &str) -> Result<Name, ApiError> {
+    check_tag_name(name).map_err(ApiError::BadRequest)?;
+    Ok(name.into())
 }
 
 pub(super) fn short_name(what: &str, name: &str) -> Result<Name, ApiError> {

@@ -75,6 +75,7 @@ pub(super) fn read(space: &Space, read: &AppRead) -> QueryResult {
         }
         AppRead::Binding { key } => AppReply::Binding(tables.binding_of(key).cloned()),
         AppRead::DataKeys => AppReply::DataKeys(lists::data_keys(tables)),
+        AppRead::Withheld { app, tag } => return self::read(space, &listing(app, tag.as_ref())),
     };
     let index = own_index.unwrap_or_else(|| {
         let watched: Vec<Table> = watched(read).iter().map(WatchedData::group).collect();
@@ -124,6 +125,16 @@ pub(super) fn watched(read: &AppRead) -> Vec<WatchedData> {
         AppRead::Policy { app } => vec![of_app(AppPolicies, app)],
         AppRead::Binding { .. } => vec![WatchedData::Table(AppPolicies)],
         AppRead::DataKeys => [AppDataKeys, AppReleases, AppDrafts].map(WatchedData::Table).into(),
+        AppRead::Withheld { app, tag } => watched(&listing(app, tag.as_ref())),
+    }
+}
+
+/// Returns the read that lists the files of an app or of its tag, without contents.
+fn listing(app: &Name, tag: Option<&Name>) -> AppRead {
+    let (app, variant) = (Name::clone(app), Some(Name::default()));
+    match tag {
+        Some(name) => AppRead::Tag { app, name: Name::clone(name) },
+        None => AppRead::Files { app, variant, names: None, content_bytes_max: 0 },
     }
 }
 
