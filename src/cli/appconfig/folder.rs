@@ -115,9 +115,16 @@ impl<'a> FolderWriter<'a> {
 }
 
 /// Returns the files in a folder, each with its path, sorted by their names. The manifest only
-/// describes files that are found, so it cannot name anything outside the folder.
-pub(super) fn read(root: &Path) -> Result<Vec<(PathBuf, ManifestEntry)>, String> {
+/// describes files that are found, so it cannot name anything outside the folder. With `app`, the
+/// folder has the files of this app only, at `<name>`.
+pub(super) fn read(
+    root: &Path,
+    app: Option<&str>,
+) -> Result<Vec<(PathBuf, ManifestEntry)>, String> {
     let manifest = read_manifest(&root.join(MANIFEST))?;
+    if app.is_some() && !manifest.is_empty() {
+        return Err(format!("{} is an export, which names its apps; omit -app", root.display()));
+    }
     let mut found = BTreeMap::new();
     let mut folders = vec![root.to_owned()];
     while let Some(folder) = folders.pop() {
@@ -132,7 +139,8 @@ pub(super) fn read(root: &Path) -> Result<Vec<(PathBuf, ManifestEntry)>, String>
             let is_hidden = name.starts_with('.') || name.ends_with('~');
             let skip =
                 |why: &str| out::error(format!("warning: skipped {}: {why}", path.display()));
-            let entry = match (manifest.get(relative), relative.split_once('/')) {
+            let in_app = app.filter(|_| !is_hidden).map(|app| (app, relative));
+            let entry = match (manifest.get(relative), in_app.or(relative.split_once('/'))) {
                 (Some(entry), _) if kind.is_file() => entry.clone(),
                 (_, Some((top, name))) if kind.is_file() && !is_hidden && top != RENAMED => {
                     let (app, variant) = top.split_once('+').unwrap_or((top, ""));
@@ -144,7 +152,7 @@ pub(super) fn read(root: &Path) -> Result<Vec<(PathBuf, ManifestEntry)>, String>
                         _ if kind.is_dir() && !name.starts_with('.') => folders.push(path.clone()),
                         None if is_hidden => {}
                         _ if !kind.is_file() && !kind.is_dir() => skip("it is no regular file"),
-                        None => skip("it is not in the folder of an app"),
+                        None => skip("it is not in the folder of an app; see -app"),
                         Some(_) => skip(&format!("it is imported only if {MANIFEST} lists it")),
                     }
                     continue;
@@ -193,7 +201,7 @@ mod tests {
         }
         writer.finish().expect("finished");
         let content = |path| fs::read_to_string(path).expect("a text");
-        let found = read(&root).expect("read").into_iter();
+        let found = read(&root, None).expect("read").into_iter();
         let found: BTreeMap<_, _> =
             found.map(|(path, entry)| (entry.file, content(path))).collect();
         assert_eq!(found, expected);

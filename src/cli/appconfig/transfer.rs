@@ -6,6 +6,7 @@ use std::path::Path;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use formats::Version;
+use model::appconfig::check_short_name;
 use model::appconfig::limits::{BATCH_BYTES_MAX, BATCH_FILES_MAX};
 use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
@@ -19,6 +20,8 @@ use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::cli::console::{input, out};
 use crate::cli::{Command, CommandResult, Failure};
 
+const APP: Flag =
+    flag("app", Kind::Value, "Put all files into this app, with their paths as names.");
 const NO_SECRETS: Flag = flag("no-secrets", Kind::Bool, "Leave out secret files.");
 const SPLIT: Flag =
     flag("split", Kind::Bool, "Publish in several steps if the changes are too large for one.");
@@ -42,7 +45,7 @@ The folder has the layout that export writes. Files that it lacks are not delete
     muster appconfig export -namespace=test files shop
     muster appconfig import -namespace=prod files",
         arguments: "<folder>",
-        flags: || vec![COMMENT, DRY_RUN, FORCE, SPLIT, YES],
+        flags: || vec![APP, COMMENT, DRY_RUN, FORCE, SPLIT, YES],
         client: true,
         run: import,
     },
@@ -96,7 +99,8 @@ struct Change {
 
 fn import(given: &ParsedArgs) -> CommandResult {
     let [root] = arguments(given, ["<folder>"])?;
-    let files = folder::read(Path::new(root))?;
+    given.get("app").map(|app| check_short_name("app", app)).transpose()?;
+    let files = folder::read(Path::new(root), given.get("app"))?;
     if files.is_empty() {
         return Err(format!("{root} has no files; put them at {root}/<app>/<name>").into());
     }
