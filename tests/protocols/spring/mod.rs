@@ -3,6 +3,7 @@
 mod access;
 mod consul;
 mod files;
+mod repository;
 
 use serde_json::Value;
 

@@ -1,19 +1,19 @@
-//! The bodies of recent responses. Without them, each request would parse its files.
+//! The bodies of recent responses, and the directives of recent files. Without them, each request
+//! would parse its files.
 
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::sync::Mutex;
 
-use bytes::Bytes;
 use sha2::{Digest as _, Sha256};
 
-use crate::repository::ChosenFiles;
 use crate::route::ConfigQuery;
+use crate::selection::ChosenFiles;
 
 /// Maximum size of each of the two generations, in bytes.
 const GENERATION_BYTES_MAX: usize = 16 << 20;
 
-/// Memory of an entry without its body, in bytes.
+/// Memory of an entry without its value, in bytes.
 const ENTRY_BYTES: usize = 128;
 
 /// Identifies a body by its request and its releases. It needs no token, because a client can only
@@ -24,10 +24,10 @@ pub(crate) struct BodyKey([u8; 32]);
 impl BodyKey {
     pub(crate) fn of(query: &ConfigQuery, files: &ChosenFiles) -> Self {
         let mut input = HashInput(Vec::with_capacity(512));
-        (query, files.sources.len()).hash(&mut input);
+        (query, &files.profiles, files.sources.len()).hash(&mut input);
         for file in files.sources.iter().chain(&files.plain) {
             let release = &file.release;
-            (&file.id, file.label, release.info.create_index, release.content.hash)
+            (&file.id, &file.part, release.info.create_index, release.content.hash)
                 .hash(&mut input);
         }
         Self(Sha256::digest(input.0).into())
@@ -47,41 +47,49 @@ impl Hasher for HashInput {
     }
 }
 
-/// Keeps the bodies that were used since the newer generation was last full, and those before.
-#[derive(Default)]
-pub(crate) struct BodyCache(Mutex<Generations>);
+/// Keeps the values that were used since the newer generation was last full, and those before.
+pub(crate) struct RecentCache<K, V>(Mutex<Generations<K, V>>);
 
-#[derive(Default)]
-struct Generations {
-    newer: BTreeMap<BodyKey, Bytes>,
+/// Each value has its size in bytes.
+struct Generations<K, V> {
+    newer: BTreeMap<K, (V, usize)>,
     newer_bytes: usize,
-    older: BTreeMap<BodyKey, Bytes>,
+    older: BTreeMap<K, (V, usize)>,
 }
 
-impl BodyCache {
-    pub(crate) fn get(&self, key: BodyKey) -> Option<Bytes> {
+impl<K, V> Default for RecentCache<K, V> {
+    fn default() -> Self {
+        Self(Mutex::new(Generations {
+            newer: BTreeMap::new(),
+            newer_bytes: 0,
+            older: BTreeMap::new(),
+        }))
+    }
+}
+
+impl<K: Ord, V: Clone> RecentCache<K, V> {
+    pub(crate) fn get(&self, key: K) -> Option<V> {
         let mut generations = rt::lock(&self.0);
-        if let Some(body) = generations.newer.get(&key) {
-            return Some(body.clone());
+        if let Some((value, _)) = generations.newer.get(&key) {
+            return Some(value.clone());
         }
-        let body = generations.older.remove(&key)?;
-        generations.put(key, body.clone());
-        Some(body)
+        let (value, bytes) = generations.older.remove(&key)?;
+        generations.put(key, value.clone(), bytes);
+        Some(value)
     }
 
-    pub(crate) fn put(&self, key: BodyKey, body: Bytes) {
-        rt::lock(&self.0).put(key, body);
+    pub(crate) fn put(&self, key: K, value: V, bytes: usize) {
+        rt::lock(&self.0).put(key, value, bytes);
     }
 }
 
-impl Generations {
-    fn put(&mut self, key: BodyKey, body: Bytes) {
-        let bytes = ENTRY_BYTES + body.len();
-        if self.newer_bytes + bytes > GENERATION_BYTES_MAX {
+impl<K: Ord, V> Generations<K, V> {
+    fn put(&mut self, key: K, value: V, bytes: usize) {
+        if self.newer_bytes + ENTRY_BYTES + bytes > GENERATION_BYTES_MAX {
             (self.older, self.newer_bytes) = (std::mem::take(&mut self.newer), 0);
         }
-        self.newer_bytes += bytes;
-        self.newer.insert(key, body);
+        self.newer_bytes += ENTRY_BYTES + bytes;
+        self.newer.insert(key, (value, bytes));
     }
 }
 
@@ -91,9 +99,9 @@ mod tests {
 
     #[test]
     fn bodies_that_are_used_stay_and_others_are_dropped() {
-        let (cache, body) = (BodyCache::default(), Bytes::from(vec![0; 1 << 20]));
+        let (cache, body) = (RecentCache::default(), "body");
         for number in 0..100 {
-            cache.put(BodyKey([number; 32]), body.clone());
+            cache.put(BodyKey([number; 32]), body, 1 << 20);
             assert!(cache.get(BodyKey([0; 32])).is_some());
         }
         assert!(cache.get(BodyKey([1; 32])).is_none());

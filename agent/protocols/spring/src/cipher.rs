@@ -6,7 +6,8 @@
 //! | Muster's | `{muster:ID}`, then URL-safe Base64: 12 random bytes, then AES-256-GCM |
 //!
 //! Spring derives its key with PBKDF2-HMAC-SHA1 and 1,024 rounds. Muster's key and its id are HMACs
-//! with that key. Values stay in files for years, so none of this may change.
+//! with that key. The associated data of GCM is the namespace; values of release 0.2.0 have none.
+//! Values stay in files for years, so none of this may change.
 
 use std::fmt::Write as _;
 use std::num::NonZeroU32;
@@ -31,6 +32,7 @@ pub(crate) struct ValueKey {
     own: hmac::Tag,
     /// `{muster:ID}`.
     prefix: String,
+    namespace: String,
 }
 
 impl ValueKey {
@@ -40,7 +42,12 @@ impl ValueKey {
         let signing = hmac::Key::new(hmac::HMAC_SHA256, &legacy);
         let id = hex(&hmac::sign(&signing, b"muster key id").as_ref()[..4]);
         let own = hmac::sign(&signing, b"muster cipher values");
-        Self { legacy, own, prefix: format!("{{muster:{id}}}") }
+        Self { legacy, own, prefix: format!("{{muster:{id}}}"), namespace: String::new() }
+    }
+
+    /// Returns a key whose values in Muster's format cannot be decrypted in other namespaces.
+    pub(crate) fn bound_to(self, namespace: &str) -> Self {
+        Self { namespace: namespace.to_owned(), ..self }
     }
 
     /// Encrypts a text in Muster's format, which reveals any change of the result.
@@ -48,7 +55,9 @@ impl ValueKey {
         let nonce = *random.first_chunk::<NONCE_LEN>()?;
         let mut sealed = plain.as_bytes().to_vec();
         let unique = Nonce::assume_unique_for_key(nonce);
-        self.aes_gcm()?.seal_in_place_append_tag(unique, Aad::empty(), &mut sealed).ok()?;
+        self.aes_gcm()?
+            .seal_in_place_append_tag(unique, Aad::from(&self.namespace), &mut sealed)
+            .ok()?;
         let encoded = BASE64_URL_SAFE_NO_PAD.encode([&nonce[..], &sealed[..]].concat());
         Some(format!("{}{encoded}", self.prefix))
     }
@@ -68,10 +77,12 @@ impl ValueKey {
         let text = text.strip_prefix(MARK).unwrap_or(text);
         let encoded = without_options(text);
         let plain = if text.contains(&self.prefix) {
-            let mut bytes = BASE64_URL_SAFE_NO_PAD.decode(encoded).ok()?;
-            let (nonce, sealed) = bytes.split_first_chunk_mut::<NONCE_LEN>()?;
-            let nonce = Nonce::assume_unique_for_key(*nonce);
-            self.aes_gcm()?.open_in_place(nonce, Aad::empty(), sealed).ok()?.to_vec()
+            let bytes = BASE64_URL_SAFE_NO_PAD.decode(encoded).ok()?;
+            let (key, (nonce, sealed)) = (self.aes_gcm()?, bytes.split_first_chunk::<NONCE_LEN>()?);
+            [&*self.namespace, ""].into_iter().find_map(|namespace| {
+                let (nonce, mut sealed) = (Nonce::assume_unique_for_key(*nonce), sealed.to_vec());
+                Some(key.open_in_place(nonce, Aad::from(namespace), &mut sealed).ok()?.to_vec())
+            })?
         } else {
             let mut bytes = unhex(encoded)?;
             let (start, sealed) = bytes.split_first_chunk_mut::<16>()?;
@@ -151,6 +162,15 @@ mod tests {
         assert_eq!(key("test key").decrypt(&sealed).as_deref(), Some("s3crét"));
         assert_eq!(key("other key").decrypt(&sealed), None);
         assert_eq!(key("test key").decrypt(&sealed.replace("}B", "}C")), None);
+    }
+
+    #[test]
+    fn only_values_without_a_namespace_are_decrypted_in_all() {
+        let keys = ["", "prod", "dev"].map(|namespace| key("test key").bound_to(namespace));
+        for (writer, wanted) in keys.iter().zip([[true; 3], [false, true, false]]) {
+            let sealed = writer.encrypt("a", [7; 16]).expect("encrypted");
+            assert_eq!(keys.each_ref().map(|key| key.decrypt(&sealed).is_some()), wanted);
+        }
     }
 
     #[test]

@@ -6,15 +6,19 @@ use bytes::Bytes;
 use model::row::AppFileIdV1;
 
 use crate::error::SpringResult;
-use crate::render::{self, LoadedFile, RenderInput};
+use crate::render::directives::FileDirectives;
+use crate::render::{self, FilePart, LoadedFile, RenderInput};
 use crate::route::{Output, query_of};
+use crate::search::ImportTarget;
 use crate::settings::SpringSettings;
 
 /// Uses the bytes as a path, and as the content of files. A response in JSON must be valid.
 pub fn spring_config(bytes: &[u8]) {
     let _ = query_of(&String::from_utf8_lossy(bytes));
     let Ok(settings) = SpringSettings::read(&AdapterSettings::default()) else { return };
-    for name in ["a.yml", "a.properties"] {
+    for name in ["a.yml", "a.properties", "a.xml"] {
+        let _ = ImportTarget::new(name, &String::from_utf8_lossy(bytes));
+        let _ = FileDirectives::read(FilePart::whole(name, 0).format, bytes);
         for target in ["/a/p", "/a-p.json", "/a-p.yml", "/a-p.properties", "/a/p/main/a"] {
             let body = rendered(target, &[(name, bytes)], &settings);
             if let (Ok(body), "/a/p") = (body, target) {
@@ -34,11 +38,12 @@ pub(crate) fn rendered(
     let load = |(name, content): &(&str, &[u8])| LoadedFile {
         id: AppFileIdV1::new("my-shop", *name),
         hash: [0; 32],
-        label: 0,
+        part: FilePart::whole(name, 0),
         content: Bytes::copy_from_slice(content),
     };
     let query = query_of(target)?;
     let plain = files.first().filter(|_| matches!(query.output, Output::File { .. })).map(load);
     let sources = files.iter().map(load).collect();
-    render::body(&RenderInput { query, namespace: "default".to_owned(), sources, plain }, settings)
+    let (namespace, profiles) = ("default".to_owned(), Vec::new());
+    render::body(&RenderInput { query, namespace, profiles, sources, plain }, settings)
 }

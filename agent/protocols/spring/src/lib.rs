@@ -8,8 +8,9 @@
 //! |---|---|
 //! | `server` | answers requests |
 //! | `encryption` | `/encrypt` and `/decrypt` |
+//! | `selection` | chooses the files of a request, with their imports and added profiles |
 //! | `repository` | reads the files and contents that a request needs |
-//! | `cache` | the bodies of recent responses |
+//! | `cache` | the bodies of recent responses, and the directives of recent files |
 //! | `render` | turns contents into the body of a response (no I/O, like all further modules) |
 //! | `search` | the names of the files for a request, in Spring's order |
 //! | `route` | finds what a request asks for |
@@ -27,6 +28,7 @@ mod render;
 mod repository;
 mod route;
 mod search;
+mod selection;
 mod server;
 mod settings;
 
@@ -63,7 +65,8 @@ impl Adapter for SpringAdapter {
     }
 
     fn start(&self, context: Arc<AdapterContext>) -> Result<Arc<dyn ConnectionHandler>, String> {
-        let settings = SpringSettings::read(&context.settings)?;
+        let settings =
+            SpringSettings::read(&context.settings)?.for_namespace(&context.listener.namespace);
         let server = ConfigServer::new(Arc::clone(&context), settings);
         Ok(adapter::http::server(&context, Arc::new(server)))
     }

@@ -1,66 +1,70 @@
 //! Reads the files and contents that a request needs.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use adapter::{AdapterContext, ErrorKind, Sender};
 use bytes::Bytes;
 use cluster::appconfig::{FileAnswer, app_read};
+use cluster::view::is_outage;
 use model::Name;
 use model::appconfig::{
     AppClient, AppRead, AppReply, ContentBody, ReleaseSelector, ReleaseView, check_short_name,
+    check_tag_name, file_name_hash,
 };
 use model::row::{AppFileIdV1, AppTagV1};
 use model::rpc::{Body, RpcError};
 use model::text::shortened;
+use tokio::sync::Semaphore;
 
+use crate::cache::RecentCache;
 use crate::error::{SpringError, SpringResult};
-use crate::route::{ConfigQuery, Output};
-use crate::search::{FileSearch, SHARED};
+use crate::render::FilePart;
+use crate::render::directives::FileDirectives;
+use crate::search::SHARED;
 
 /// Labels that mean the current releases.
 const CURRENT_LABELS: [&str; 3] = ["main", "master", "latest"];
 
-/// Maximum number of files in one response.
-const FILES_MAX: usize = 64;
+/// Number of requests that parse files at the same time. Further requests wait.
+const PARSING_MAX: usize = 2;
 
 /// Maximum number of tokens that are remembered as having no permission for the shared app.
 const REFUSED_TOKENS_MAX: usize = 4_096;
 
 /// A file with the release that the client gets.
+#[derive(Clone)]
 pub(crate) struct ChosenFile {
     pub(crate) id: AppFileIdV1,
     pub(crate) release: ReleaseView,
-    /// Position of the label that has led to it, the most specific first.
-    pub(crate) label: usize,
-}
-
-/// The files for one request.
-#[derive(Default)]
-pub(crate) struct ChosenFiles {
-    /// The property sources, the most specific first.
-    pub(crate) sources: Vec<ChosenFile>,
-    /// The plain file, if the request asks for one that exists.
-    pub(crate) plain: Option<ChosenFile>,
-    /// Whether the token may not read all files of the apps.
-    pub(crate) is_filtered: bool,
+    pub(crate) part: FilePart,
 }
 
 /// The files of one app, as one label selects them.
 #[derive(Default)]
-struct AppFiles {
+pub(crate) struct AppFiles {
     current: Option<FileAnswer>,
     tag: Option<Arc<AppTagV1>>,
+    /// Whether the token may not read all files.
+    pub(crate) is_filtered: bool,
+    /// The sorted hashes of the names of these files.
+    withheld: Vec<u64>,
 }
 
 /// A file that exists. If a tag names it, only the number of its release is known.
-enum FoundFile<'a> {
+pub(crate) enum FoundFile<'a> {
     Current(&'a AppFileIdV1, &'a ReleaseView),
     Tagged(&'a AppFileIdV1, u64),
 }
 
 impl AppFiles {
-    fn find(&self, name: &str, client: &AppClient) -> Option<FoundFile<'_>> {
+    /// Whether the app has a file with this name that the token may not read.
+    pub(crate) fn withholds(&self, name: &str) -> bool {
+        !self.withheld.is_empty() && self.withheld.binary_search(&file_name_hash(name)).is_ok()
+    }
+
+    pub(crate) fn find(&self, name: &str, client: &AppClient) -> Option<FoundFile<'_>> {
         if let Some(tag) = &self.tag {
             let order = |id: &AppFileIdV1| (&*id.name, &*id.variant).cmp(&(name, ""));
             let place = tag.releases.binary_search_by(|(id, _)| order(id)).ok()?;
@@ -79,59 +83,51 @@ pub(crate) struct Repository {
     /// Tokens that may read nothing of the shared app. The view keeps no refusals, so without this
     /// list their requests would fail during an outage.
     refused: Mutex<BTreeSet<Name>>,
+    /// Whether the servers are asked for the files that a token may not read.
+    finds_withheld: bool,
+    /// Whether they did not know that request the last time, so that no answer is kept for an outage.
+    has_old_servers: AtomicBool,
+    /// By the hash and the format of a content.
+    directives: RecentCache<([u8; 32], &'static str), Arc<FileDirectives>>,
+    pub(crate) parsing: Arc<Semaphore>,
 }
 
 impl Repository {
-    pub(crate) fn new(context: Arc<AdapterContext>) -> Self {
-        Self { context, refused: Mutex::default() }
+    pub(crate) fn new(context: Arc<AdapterContext>, finds_withheld: bool) -> Self {
+        Self {
+            finds_withheld: finds_withheld && context.agent.acl_enabled,
+            context,
+            has_old_servers: AtomicBool::new(false),
+            refused: Mutex::default(),
+            directives: RecentCache::default(),
+            parsing: Arc::new(Semaphore::new(PARSING_MAX)),
+        }
     }
 
-    /// Finds the files for a request.
-    pub(crate) async fn choose(
+    /// Returns the imports and profiles that a file names.
+    pub(crate) async fn directives(
         &self,
         sender: &Sender,
-        query: &ConfigQuery,
-        search_paths: &[String],
-    ) -> SpringResult<ChosenFiles> {
-        let app = query.apps.last().map(|app| app.as_str().into()).unwrap_or_default();
-        let client = AppClient { app, ..self.context.app_client(sender) };
-        let mut chosen = ChosenFiles::default();
-        for place in 0..query.labels.len().max(1) {
-            let label = query.labels.iter().rev().nth(place).map_or("main", String::as_str);
-            let search = FileSearch::new(query, label, search_paths)?;
-            let apps = self.read_apps(sender, &search.apps, label, &mut chosen.is_filtered).await?;
-            let (mut sources, mut plain) = (Vec::new(), None);
-            let find = |app: usize, name: &str| apps.get(app)?.find(name, &client);
-            let mut needs_sources = true;
-            if let Output::File { name, is_binary } = &query.output {
-                search.plain_files(name, &mut |app, name| {
-                    plain = plain.take().or_else(|| find(app, name));
-                });
-                needs_sources = query.resolves_placeholders && !is_binary;
-            }
-            if needs_sources {
-                search.sources(&mut |app, name| sources.extend(find(app, name)));
-            }
-            if chosen.sources.len() + sources.len() > FILES_MAX {
-                let text = format!("the configuration has more than {FILES_MAX} files");
-                return Err(SpringError::broken(text));
-            }
-            for found in sources {
-                let file = self.with_release(sender, found, place).await?;
-                match file.release.content.body {
-                    ContentBody::Hidden(_) => chosen.is_filtered = true,
-                    _ => chosen.sources.push(file),
-                }
-            }
-            if let Some(found) = plain.filter(|_| chosen.plain.is_none()) {
-                let file = self.with_release(sender, found, place).await?;
-                if let ContentBody::Hidden(refusal) = file.release.content.body {
-                    return Err(RpcError::Forbidden(refusal).into());
-                }
-                chosen.plain = Some(file);
-            }
+        file: &ChosenFile,
+    ) -> SpringResult<Arc<FileDirectives>> {
+        let format = file.part.format;
+        let key = (file.release.content.hash, format.as_str());
+        if let Some(found) = self.directives.get(key) {
+            return Ok(found);
         }
-        Ok(chosen)
+        let content = Box::pin(self.content(sender, file)).await?;
+        let permit = Arc::clone(&self.parsing).acquire_owned().await;
+        if let Some(found) = self.directives.get(key) {
+            return Ok(found);
+        }
+        let work =
+            tokio::task::spawn_blocking(move || (FileDirectives::read(format, &content), permit));
+        let (found, _permit) =
+            work.await.map_err(|error| SpringError::broken(error.to_string()))?;
+        let found =
+            Arc::new(found.map_err(|why| SpringError::broken(format!("{}: {why}", file.id)))?);
+        self.directives.put(key, Arc::clone(&found), found.bytes());
+        Ok(found)
     }
 
     /// Returns the content of a file. The list of an app's files lacks the large ones.
@@ -154,36 +150,75 @@ impl Repository {
     }
 
     /// Reads the files of all apps. An app that lacks the label's tag has its current files.
-    async fn read_apps(
+    pub(crate) async fn read_apps(
         &self,
         sender: &Sender,
         apps: &[&str],
         label: &str,
-        is_filtered: &mut bool,
     ) -> SpringResult<Vec<AppFiles>> {
         let tag = Some(label).filter(|label| !CURRENT_LABELS.contains(label));
         let unknown = || SpringError::not_found(format!("No such label: {}", shortened(label)));
-        if tag.is_some_and(|tag| check_short_name("tag", tag).is_err()) {
+        if tag.is_some_and(|tag| check_tag_name(tag).is_err()) {
             return Err(unknown());
         }
-        let mut all = Vec::with_capacity(apps.len());
+        let (mut all, mut has_tag) = (Vec::with_capacity(apps.len()), false);
         for app in apps {
-            let read = match check_short_name("app", app) {
-                Ok(()) => self.read_app(sender, app, tag, is_filtered).await,
-                Err(_) => Ok(AppFiles::default()),
-            };
-            let may_be_left_out = *app == SHARED && apps.len() > 1;
-            if may_be_left_out && self.is_refused(&sender.token, read.as_ref().err()) {
-                *is_filtered = true;
+            if check_short_name("app", app).is_err() {
                 all.push(AppFiles::default());
-            } else {
-                all.push(read?);
+                continue;
             }
+            let read = self.read_app(sender, app, tag).await;
+            let may_be_left_out = *app == SHARED && apps.len() > 1;
+            let mut files =
+                match may_be_left_out && self.is_refused(&sender.token, read.as_ref().err()) {
+                    true => AppFiles { is_filtered: true, ..AppFiles::default() },
+                    false => read?,
+                };
+            has_tag |= files.tag.is_some();
+            // Replies to the anonymous token never say that they are filtered.
+            if self.finds_withheld
+                && (files.is_filtered || matches!(&*sender.token, "" | "anonymous"))
+            {
+                let mut withheld = Box::pin(self.withheld(sender, app, tag)).await?;
+                has_tag |= withheld.is_some();
+                if withheld.is_none() && tag.is_some() {
+                    withheld = Box::pin(self.withheld(sender, app, None)).await?;
+                }
+                files.withheld = withheld.unwrap_or_default();
+            }
+            all.push(files);
         }
-        if tag.is_some() && all.iter().all(|app| app.tag.is_none()) {
+        if tag.is_some() && !has_tag {
             return Err(unknown());
         }
         Ok(all)
+    }
+
+    /// Returns `None` if the app lacks the tag, or if the servers are too old to tell.
+    async fn withheld(
+        &self,
+        sender: &Sender,
+        app: &str,
+        tag: Option<&str>,
+    ) -> Result<Option<Vec<u64>>, RpcError> {
+        let read = AppRead::Withheld { app: app.into(), tag: tag.map(Name::from) };
+        let answer = match self.context.read(sender, read.into()).await {
+            Err(error) if error.is_foreign() => {
+                self.has_old_servers.store(true, Ordering::Relaxed);
+                return Ok(None);
+            }
+            Err(error) if is_outage(&error) && self.has_old_servers.load(Ordering::Relaxed) => {
+                return Ok(None);
+            }
+            answer => answer?,
+        };
+        self.has_old_servers.store(false, Ordering::Relaxed);
+        if let Body::AppConfig(reply) = &answer.reply.body
+            && let AppReply::Withheld(hashes) = &**reply
+        {
+            return Ok(hashes.clone());
+        }
+        Err(RpcError::unexpected_reply())
     }
 
     async fn read_app(
@@ -191,7 +226,6 @@ impl Repository {
         sender: &Sender,
         app: &str,
         tag: Option<&str>,
-        is_filtered: &mut bool,
     ) -> Result<AppFiles, RpcError> {
         let app = Name::from(app);
         if let Some(tag) = tag {
@@ -200,13 +234,17 @@ impl Repository {
             if let Body::AppConfig(reply) = &answer.reply.body
                 && let AppReply::Tag(Some(tag)) = &**reply
             {
-                *is_filtered |= answer.reply.meta.filtered;
-                return Ok(AppFiles { current: None, tag: Some(Arc::clone(tag)) });
+                let is_filtered = answer.reply.meta.filtered;
+                return Ok(AppFiles {
+                    tag: Some(Arc::clone(tag)),
+                    is_filtered,
+                    ..AppFiles::default()
+                });
             }
         }
         let answer = self.context.read(sender, app_read(&app, &Name::default()).into()).await?;
-        *is_filtered |= answer.reply.meta.filtered;
-        Ok(AppFiles { current: Some(FileAnswer::new(answer)?), tag: None })
+        let is_filtered = answer.reply.meta.filtered;
+        Ok(AppFiles { current: Some(FileAnswer::new(answer)?), is_filtered, ..AppFiles::default() })
     }
 
     /// Returns whether a token may read nothing of the shared app, after a read with this error.
@@ -232,7 +270,7 @@ impl Repository {
         }
     }
 
-    async fn with_release(
+    pub(crate) async fn with_release(
         &self,
         sender: &Sender,
         found: FoundFile<'_>,
@@ -242,7 +280,7 @@ impl Repository {
             FoundFile::Current(id, release) => (id, release.clone()),
             FoundFile::Tagged(id, number) => (id, self.release(sender, id, number).await?),
         };
-        Ok(ChosenFile { id: id.clone(), release, label })
+        Ok(ChosenFile { id: id.clone(), release, part: FilePart::whole(&id.name, label) })
     }
 
     async fn release(

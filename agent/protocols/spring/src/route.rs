@@ -9,7 +9,7 @@ use crate::error::{SpringError, SpringResult};
 /// Maximum number of applications, and of labels, in a request.
 const NAMES_MAX: usize = 8;
 /// Maximum number of profiles in a request.
-const PROFILES_MAX: usize = 32;
+pub(crate) const PROFILES_MAX: usize = 32;
 /// Maximum size of each of these names, in bytes.
 const NAME_BYTES_MAX: usize = 256;
 

@@ -1,13 +1,16 @@
 //! The names of the files for a request, in Spring's order.
 
+use model::appconfig::SHARED_APP;
+use model::row::AppFormatV1;
+
 use crate::error::{SpringError, SpringResult};
 use crate::route::ConfigQuery;
 
 /// The app with the files that all applications share, which is also the stem of their names.
-pub(crate) const SHARED: &str = "application";
+pub(crate) const SHARED: &str = SHARED_APP;
 
 /// The extensions of property sources. For one stem, an earlier one wins.
-const EXTENSIONS: [&str; 4] = [".properties", ".yml", ".yaml", ".json"];
+const EXTENSIONS: [&str; 5] = [".properties", ".xml", ".yml", ".yaml", ".json"];
 
 /// Maximum number of folders that the search paths may stand for in one request.
 const FOLDERS_MAX: usize = 64;
@@ -45,24 +48,39 @@ impl<'a> FileSearch<'a> {
         Ok(Self { apps: own.chain([SHARED]).collect(), profiles: &query.profiles, folders })
     }
 
-    /// Calls `visit` for each possible property source, the most specific first. It gets the position
-    /// of an app in `apps`, and the name of a file.
-    pub(crate) fn sources(&self, visit: &mut dyn FnMut(usize, &str)) {
-        let mut name = String::new();
-        for profile in self.profiles.iter().rev().map(Some).chain([None]) {
-            let (hyphen, profile) = profile.map_or(("", ""), |profile| ("-", profile.as_str()));
-            for stem in &self.apps {
-                for (place, app) in self.apps.iter().enumerate() {
-                    if app != stem && *app != SHARED && *stem != SHARED {
-                        continue;
-                    }
-                    for folder in &self.folders {
-                        for extension in EXTENSIONS {
-                            name.clear();
-                            name.extend([folder.as_str(), *stem, hyphen, profile, extension]);
-                            visit(place, &name);
-                        }
-                    }
+    /// Calls `visit` for each possible property source of a profile, the most specific first. It gets
+    /// the position of an app in `apps`, and the name of a file. The general files have the profile "".
+    pub(crate) fn sources(&self, profile: &str, visit: &mut dyn FnMut(usize, &str)) {
+        self.folders.iter().for_each(|folder| self.in_folder(folder, profile, visit));
+    }
+
+    /// Like [`FileSearch::sources`], for an import.
+    pub(crate) fn imported(
+        &self,
+        target: &ImportTarget,
+        profile: &str,
+        visit: &mut dyn FnMut(usize, &str),
+    ) {
+        if target.format.is_none() {
+            return self.in_folder(&target.stem, profile, visit);
+        }
+        let hyphen = if profile.is_empty() { "" } else { "-" };
+        let name = [&target.stem, hyphen, profile, &target.extension].concat();
+        (0..self.apps.len()).for_each(|place| visit(place, &name));
+    }
+
+    fn in_folder(&self, folder: &str, profile: &str, visit: &mut dyn FnMut(usize, &str)) {
+        let (mut name, hyphen) =
+            (String::with_capacity(64), if profile.is_empty() { "" } else { "-" });
+        for stem in &self.apps {
+            for (place, app) in self.apps.iter().enumerate() {
+                if app != stem && *app != SHARED && *stem != SHARED {
+                    continue;
+                }
+                for extension in EXTENSIONS {
+                    name.clear();
+                    name.extend([folder, *stem, hyphen, profile, extension]);
+                    visit(place, &name);
                 }
             }
         }
@@ -83,6 +101,46 @@ impl<'a> FileSearch<'a> {
     }
 }
 
+/// The file or folder that `spring.config.import` names.
+pub(crate) struct ImportTarget {
+    /// Path within an app, without the extension. That of a folder is empty or ends with a slash.
+    stem: String,
+    /// With its dot. It is empty if a hint such as `[.yml]` gives the format.
+    extension: String,
+    /// `None` for a folder.
+    pub(crate) format: Option<AppFormatV1>,
+}
+
+impl ImportTarget {
+    /// Resolves a location in the file `importer`. Returns `None` if it is no source within the app.
+    pub(crate) fn new(importer: &str, location: &str) -> Option<Self> {
+        let location = location.strip_prefix("optional:").unwrap_or(location);
+        if location.contains(':') || location.starts_with('/') {
+            return None;
+        }
+        let (folders, name) = location.rsplit_once('/').unwrap_or(("", location));
+        let mut parts: Vec<&str> = importer.split('/').collect();
+        parts.pop();
+        for folder in folders.split('/') {
+            match folder {
+                "" | "." => {}
+                ".." => _ = parts.pop()?,
+                folder => parts.push(folder),
+            }
+        }
+        let hinted = name.strip_suffix(']').and_then(|name| name.rsplit_once('['));
+        let (stem, ending) = hinted.unwrap_or_else(|| name.split_at(name.rfind('.').unwrap_or(0)));
+        let format = EXTENSIONS.contains(&ending).then(|| AppFormatV1::of_file_name(ending));
+        let extension = if hinted.is_some() { "" } else { ending }.to_owned();
+        parts.push(stem);
+        (format.is_some() || name.is_empty()).then(|| Self {
+            stem: parts.join("/"),
+            extension,
+            format,
+        })
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -92,9 +150,13 @@ mod tests {
     fn order(target: &str, paths: &[String]) -> String {
         let query = query_of(target).expect("valid");
         let (search, mut found) = (FileSearch::new(&query, "v1", paths).expect("few"), Vec::new());
-        search.sources(&mut |app, name| {
-            found.extend(name.strip_suffix(".yml").map(|it| format!("{}:{it}", search.apps[app])));
-        });
+        for profile in query.profiles.iter().rev().map(String::as_str).chain([""]) {
+            search.sources(profile, &mut |app, name| {
+                found.extend(
+                    name.strip_suffix(".yml").map(|it| format!("{}:{it}", search.apps[app])),
+                );
+            });
+        }
         found.join(" ").replace(SHARED, "*")
     }
 
@@ -106,6 +168,23 @@ mod tests {
         let paths = ["conf".to_owned(), "{label}/{profile}".to_owned()];
         let wanted = "*:v1/p/*-p *:conf/*-p *:*-p *:v1/p/* *:conf/* *:*";
         assert_eq!(order("/application/p", &paths), wanted);
+        assert!(order("/a/p", &paths[..1]).ends_with("a:conf/* *:conf/* a:a *:a a:* *:*"));
+    }
+
+    #[test]
+    fn imports_are_relative_to_their_file_and_stay_in_its_app() {
+        for (location, wanted) in [
+            ("optional:./db.yml", Some("conf/db.yml")),
+            ("../more/", Some("more/")),
+            ("raw[.yml]", Some("conf/raw")),
+            ("../../other/db.yml", None),
+            ("/etc/db.yml", None),
+            ("file:db.yml", None),
+            ("notes.txt", None),
+        ] {
+            let found = ImportTarget::new("conf/a.yml", location);
+            assert_eq!(found.map(|it| it.stem + &it.extension).as_deref(), wanted, "{location}");
+        }
     }
 
     #[test]

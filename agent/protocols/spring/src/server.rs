@@ -1,6 +1,7 @@
 //! Answers requests.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, UNIX_EPOCH};
 
 use adapter::http::{
@@ -8,21 +9,22 @@ use adapter::http::{
 };
 use adapter::{AdapterContext, Sender};
 use bytes::Bytes;
+use model::appconfig::AppClient;
 use model::backend::BoxFuture;
 use model::text::shortened;
 use serde_json::{Value, json};
-use tokio::sync::Semaphore;
 
-use crate::cache::{BodyCache, BodyKey};
+use crate::cache::{BodyKey, RecentCache};
 use crate::encryption;
 use crate::error::{SpringError, SpringResult};
 use crate::render::{self, LoadedFile, RenderInput};
-use crate::repository::{ChosenFile, ChosenFiles, Repository};
+use crate::repository::{ChosenFile, Repository};
 use crate::route::{ConfigQuery, Output, Route, WITH_ORIGINS};
+use crate::selection::{self, ChosenFiles};
 use crate::settings::SpringSettings;
 
-/// Number of bodies that are rendered at the same time. Further requests wait.
-const RENDERING_MAX: usize = 2;
+/// Length of the periods in which one incomplete configuration is logged, in milliseconds.
+const WARNING_PERIOD_MS: u64 = 10_000;
 
 /// Maximum size of the body of `/monitor`, in bytes.
 const MONITOR_BYTES_MAX: usize = 64 << 10;
@@ -32,8 +34,9 @@ pub(crate) struct ConfigServer {
     context: Arc<AdapterContext>,
     settings: Arc<SpringSettings>,
     repository: Repository,
-    bodies: BodyCache,
-    rendering: Arc<Semaphore>,
+    bodies: RecentCache<BodyKey, Bytes>,
+    /// Number of the period of the last warning.
+    warned: AtomicU64,
 }
 
 impl HttpHandler for ConfigServer {
@@ -55,11 +58,11 @@ impl HttpHandler for ConfigServer {
 impl ConfigServer {
     pub(crate) fn new(context: Arc<AdapterContext>, settings: SpringSettings) -> Self {
         Self {
-            repository: Repository::new(Arc::clone(&context)),
+            repository: Repository::new(Arc::clone(&context), !settings.accept_incomplete),
             context,
             settings: Arc::new(settings),
-            bodies: BodyCache::default(),
-            rendering: Arc::new(Semaphore::new(RENDERING_MAX)),
+            bodies: RecentCache::default(),
+            warned: AtomicU64::new(0),
         }
     }
 
@@ -113,7 +116,22 @@ impl ConfigServer {
 
     async fn read(&self, request: &HttpRequest, query: ConfigQuery) -> SpringResult<HttpResponse> {
         let sender = self.sender(request).await?;
-        let files = self.repository.choose(&sender, &query, &self.settings.search_paths).await?;
+        let app = query.apps.last().map(|app| app.as_str().into()).unwrap_or_default();
+        let client = AppClient { app, ..self.context.app_client(&sender) };
+        let paths = &self.settings.search_paths;
+        let files = selection::choose(&self.repository, &sender, &client, &query, paths).await?;
+        if let Some(refusal) = files.withheld.as_ref().filter(|_| !self.settings.accept_incomplete)
+        {
+            let is_needed = match &files.plain {
+                Some(file) => {
+                    render::has_placeholders(&Box::pin(self.load(&sender, file)).await?.content)
+                }
+                None => !matches!(query.output, Output::File { .. }),
+            };
+            if is_needed {
+                return Err(self.refuse_incomplete(refusal));
+            }
+        }
         let is_empty = files.sources.is_empty() && self.settings.overrides.is_empty();
         match &query.output {
             Output::File { name, .. } if files.plain.is_none() => {
@@ -155,6 +173,18 @@ impl ConfigServer {
         Ok(response)
     }
 
+    /// Also logs the refusal, because a client with an optional import starts nevertheless.
+    fn refuse_incomplete(&self, refusal: &str) -> SpringError {
+        let period = self.context.clock.wall_ms() / WARNING_PERIOD_MS;
+        if self.warned.swap(period, Ordering::Relaxed) != period {
+            tracing::warn!(refusal, "refusing an incomplete configuration of Spring Cloud Config");
+        }
+        SpringError::new(
+            StatusCode::FORBIDDEN,
+            format!("the configuration would be incomplete: {refusal}"),
+        )
+    }
+
     /// Reads the contents, renders the body on a blocking thread, and caches it.
     async fn render(
         &self,
@@ -163,15 +193,16 @@ impl ConfigServer {
         files: &ChosenFiles,
         key: BodyKey,
     ) -> SpringResult<Bytes> {
-        let namespace = sender.namespace.to_string();
-        let mut input = RenderInput { query, namespace, sources: Vec::new(), plain: None };
+        let (namespace, profiles) = (sender.namespace.to_string(), files.profiles.clone());
+        let mut input =
+            RenderInput { query, namespace, profiles, sources: Vec::new(), plain: None };
         for file in &files.sources {
             input.sources.push(self.load(sender, file).await?);
         }
         if let Some(file) = &files.plain {
             input.plain = Some(self.load(sender, file).await?);
         }
-        let permit = Arc::clone(&self.rendering).acquire_owned().await;
+        let permit = Arc::clone(&self.repository.parsing).acquire_owned().await;
         // Many instances of an application start together.
         if let Some(body) = self.bodies.get(key) {
             return Ok(body);
@@ -179,13 +210,13 @@ impl ConfigServer {
         let settings = Arc::clone(&self.settings);
         let work = tokio::task::spawn_blocking(move || (render::body(&input, &settings), permit));
         let (body, _permit) = work.await.map_err(|error| SpringError::broken(error.to_string()))?;
-        body.inspect(|body| self.bodies.put(key, body.clone()))
+        body.inspect(|body| self.bodies.put(key, body.clone(), body.len()))
     }
 
     async fn load(&self, sender: &Sender, file: &ChosenFile) -> SpringResult<LoadedFile> {
         let content = self.repository.content(sender, file).await?;
         let hash = file.release.content.hash;
-        Ok(LoadedFile { id: file.id.clone(), hash, label: file.label, content })
+        Ok(LoadedFile { id: file.id.clone(), hash, part: file.part.clone(), content })
     }
 }
 

@@ -1,5 +1,6 @@
 //! The block `spring_config`.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read as _;
 
@@ -18,10 +19,12 @@ pub(crate) const DECLARED: &[Setting] = &[
     Setting::new("prefix", SettingKind::Text),
     Setting::new("search_paths", SettingKind::Texts),
     Setting::new("accept_empty", SettingKind::Bool),
+    Setting::new("accept_incomplete", SettingKind::Bool),
     Setting::new("overrides", SettingKind::TextMap),
     Setting::new("decrypt", SettingKind::Bool),
     Setting::new("encrypt_key", SettingKind::Secret),
     Setting::new("encrypt_key_file", SettingKind::Text),
+    Setting::new("namespace_key_files", SettingKind::TextMap),
     Setting::new("encrypt_salt", SettingKind::Text),
     Setting::new("encrypt_format", SettingKind::Text),
 ];
@@ -33,11 +36,16 @@ pub(crate) struct SpringSettings {
     pub(crate) search_paths: Vec<String>,
     /// Whether an application without files gets an empty environment, instead of the status 404.
     pub(crate) accept_empty: bool,
+    /// Whether files that the token may not read are left out, instead of the status 403.
+    pub(crate) accept_incomplete: bool,
     /// Properties that all applications get, above those of their files.
     pub(crate) overrides: Vec<(String, String)>,
     /// Whether `{cipher}` values are decrypted. If not, clients get them as they are.
     pub(crate) decrypt: bool,
     pub(crate) key: Option<ValueKey>,
+    /// The passwords that replace the common one in some namespaces.
+    passwords: BTreeMap<String, String>,
+    salt: Vec<u8>,
     /// Whether `/encrypt` uses Spring's format.
     pub(crate) encrypts_legacy: bool,
 }
@@ -67,12 +75,32 @@ impl SpringSettings {
             prefix: prefix.filter(|part| !part.is_empty()).map(str::to_owned).collect(),
             search_paths: search_paths.iter().map(|it| it.trim_matches('/').to_owned()).collect(),
             accept_empty: settings.bool("accept_empty").unwrap_or(true),
+            accept_incomplete: settings.bool("accept_incomplete").unwrap_or(false),
             overrides: overrides.map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
             decrypt: settings.bool("decrypt").unwrap_or(true),
             key: password(settings)?.map(|password| ValueKey::derive(&password, &salt)),
+            passwords: namespace_passwords(settings)?,
+            salt,
             encrypts_legacy,
         })
     }
+
+    /// Chooses the key for the namespace of a listener.
+    pub(crate) fn for_namespace(mut self, namespace: &str) -> Self {
+        let own = std::mem::take(&mut self.passwords).remove(namespace);
+        let key = own.map(|password| ValueKey::derive(&password, &self.salt)).or(self.key);
+        Self { key: key.map(|key| key.bound_to(namespace)), ..self }
+    }
+}
+
+fn namespace_passwords(settings: &AdapterSettings) -> Result<BTreeMap<String, String>, String> {
+    let read = |(namespace, path): (&str, &str)| {
+        let setting = format!("namespace_key_files.{namespace}");
+        let text = read_key_file(path)
+            .map_err(|cause| format!("spring_config.{setting} {path}: {cause}"))?;
+        Ok((namespace.to_ascii_lowercase(), symmetric(&setting, text)?))
+    };
+    settings.text_map("namespace_key_files").into_iter().map(read).collect()
 }
 
 /// Returns the text from which the key is derived, which is Spring's `encrypt.key`.
@@ -88,10 +116,14 @@ fn password(settings: &AdapterSettings) -> Result<Option<String>, String> {
             return Err("spring_config.encrypt_key cannot be set together with its file".into());
         }
     };
+    symmetric(setting, text).map(Some)
+}
+
+fn symmetric(setting: &str, text: String) -> Result<String, String> {
     if text.contains("-----BEGIN") {
         return Err(format!("spring_config.{setting} is a key pair, but it must be a password"));
     }
-    Ok(Some(text))
+    Ok(text)
 }
 
 fn read_key_file(path: &str) -> Result<String, String> {

@@ -4,11 +4,13 @@
 //! |---|---|
 //! | `sources` | turns files into property sources, and writes them as an environment |
 //! | `profiles` | decides whether a document belongs to the active profiles |
+//! | `directives` | the imports and the profiles that a file adds to a request |
 //! | `merged` | merges the sources, and writes them as properties, JSON or YAML |
 //! | `nested` | turns flat keys into maps and lists |
 //! | `yaml` | writes YAML |
 //! | `placeholders` | replaces `${name}` and `${name:default}` |
 
+pub(crate) mod directives;
 mod merged;
 mod nested;
 mod placeholders;
@@ -18,8 +20,10 @@ mod sources;
 mod tests;
 mod yaml;
 
+use std::ops::Range;
+
 use bytes::Bytes;
-use model::row::AppFileIdV1;
+use model::row::{AppFileIdV1, AppFormatV1};
 use model::text::encoding;
 
 use self::placeholders::Placeholders;
@@ -30,12 +34,27 @@ use crate::settings::SpringSettings;
 /// Maximum size of a body, and of the properties behind it, in bytes.
 const BODY_BYTES_MAX: usize = 8 << 20;
 
+/// Says how a file is used in a response.
+#[derive(Clone, Hash)]
+pub(crate) struct FilePart {
+    /// Position of its label, the most specific first.
+    pub(crate) label: usize,
+    pub(crate) format: AppFormatV1,
+    /// The numbers of its documents. Imports stand between documents, and so divide a file.
+    pub(crate) documents: Range<usize>,
+}
+
+impl FilePart {
+    pub(crate) fn whole(name: &str, label: usize) -> Self {
+        Self { label, format: AppFormatV1::of_file_name(name), documents: 0..usize::MAX }
+    }
+}
+
 /// A file with its content.
 pub(crate) struct LoadedFile {
     pub(crate) id: AppFileIdV1,
     pub(crate) hash: [u8; 32],
-    /// Position of its label, the most specific first.
-    pub(crate) label: usize,
+    pub(crate) part: FilePart,
     pub(crate) content: Bytes,
 }
 
@@ -43,6 +62,8 @@ pub(crate) struct LoadedFile {
 pub(crate) struct RenderInput {
     pub(crate) query: ConfigQuery,
     pub(crate) namespace: String,
+    /// The active profiles for each label.
+    pub(crate) profiles: Vec<Vec<String>>,
     /// The files with properties, the most specific first.
     pub(crate) sources: Vec<LoadedFile>,
     pub(crate) plain: Option<LoadedFile>,
@@ -76,6 +97,11 @@ fn plain_file(
     }
     let sources = sources::read(input, settings)?;
     limited(Placeholders::new(&merged::merge(&sources)).resolve(&text)?)
+}
+
+/// Whether a plain file can depend on properties.
+pub(crate) fn has_placeholders(content: &[u8]) -> bool {
+    encoding::decode(content).is_ok_and(|text| text.contains("${"))
 }
 
 fn limited(mut text: String) -> SpringResult<Bytes> {

@@ -17,6 +17,20 @@ const DEPTH_MAX: usize = 32;
 
 const MALFORMED: &str = "malformed profile expression";
 
+/// Whether a property limits its document to profiles.
+pub(super) fn is_condition(property: &FlatProperty) -> bool {
+    KEYS.contains(&property.key.split_once('[').map_or(&*property.key, |(name, _)| name))
+}
+
+/// Whether a document counts only on a cloud platform, such as Kubernetes.
+pub(super) fn needs_platform(document: &[FlatProperty]) -> bool {
+    document.iter().any(|property| {
+        let name = property.key.strip_prefix("spring.config.activate.");
+        matches!(name, Some("on-cloud-platform" | "onCloudPlatform" | "on_cloud_platform"))
+            && !matches!(&*text_of(&property.value).to_lowercase(), "" | "none")
+    })
+}
+
 /// Returns whether any of the document's profile expressions is true; `None` if it has none.
 pub(super) fn is_active(
     document: &[FlatProperty],
@@ -24,8 +38,7 @@ pub(super) fn is_active(
 ) -> Result<Option<bool>, &'static str> {
     let mut result = None;
     for property in document {
-        let name = property.key.split_once('[').map_or(&*property.key, |(name, _)| name);
-        if !KEYS.contains(&name) {
+        if !is_condition(property) {
             continue;
         }
         for text in text_of(&property.value).split(',').filter(|text| !text.trim().is_empty()) {

@@ -1,13 +1,13 @@
 //! Turns files into property sources, and writes them as an environment.
 
-use formats::flat::{self, FlatProperty};
-use model::row::AppFormatV1;
+use formats::flat::{self, FlatProperty, TypedKeys};
 use serde_json::{Map, Value, json};
 use sha2::{Digest as _, Sha256};
 
 use super::{BODY_BYTES_MAX, LoadedFile, RenderInput, profiles, too_large};
 use crate::cipher::{MARK, hex};
 use crate::error::{SpringError, SpringResult};
+use crate::route::Output;
 use crate::settings::SpringSettings;
 
 /// Maximum number of sources in a response.
@@ -61,11 +61,18 @@ pub(super) fn read(
     Ok(sources)
 }
 
-/// Returns the active documents of a file: first those for certain profiles, and in each of the two
-/// groups the later ones first.
+/// Returns the active documents of a file, the later ones first.
 fn of_file(file: &LoadedFile, input: &RenderInput) -> SpringResult<Vec<PropertySource>> {
     let id = &file.id;
-    let documents = flat::documents(AppFormatV1::of_file_name(&id.name), &file.content)
+    let keys = match input.query.output {
+        // Nesting would turn `a[404]` into a list with 405 elements.
+        Output::Json | Output::Yaml => TypedKeys::AsWritten,
+        _ => TypedKeys::Bracketed,
+    };
+    // Only Java's client asks for origins. It knows its platform, and drops the other documents.
+    let checks_platform = input.query.output == Output::Environment { origins: true };
+    let active = input.profiles.get(file.part.label).unwrap_or(&input.query.profiles);
+    let documents = flat::documents_with(file.part.format, &file.content, keys)
         .map_err(|problem| SpringError::broken(format!("{id}: {problem}")))?;
     // Java's client takes a source for that of a profile if its name contains `-PROFILE` anywhere.
     // So only the name of the file keeps its hyphens.
@@ -73,16 +80,20 @@ fn of_file(file: &LoadedFile, input: &RenderInput) -> SpringResult<Vec<PropertyS
     let place = format!("{}/{}/{folder}", input.namespace, id.app).replace('-', "%2D");
     let (count, mut sources) = (documents.len(), Vec::new());
     for (number, properties) in documents.into_iter().enumerate().rev() {
-        let is_active = profiles::is_active(&properties, &input.query.profiles)
+        if !file.part.documents.contains(&number)
+            || (!checks_platform && profiles::needs_platform(&properties))
+        {
+            continue;
+        }
+        let is_active = profiles::is_active(&properties, active)
             .map_err(|why| SpringError::broken(format!("{id}: document #{number}: {why}")))?;
         let suffix = if count > 1 { format!(" (document #{number})") } else { String::new() };
         let (name, file) = (format!("muster:{place}{name}{suffix}"), Some(id.name.to_string()));
         if is_active != Some(false) {
-            sources.push((is_active.is_none(), PropertySource { name, file, properties }));
+            sources.push(PropertySource { name, file, properties });
         }
     }
-    sources.sort_by_key(|(is_general, _)| *is_general);
-    Ok(sources.into_iter().map(|(_, source)| source).collect())
+    Ok(sources)
 }
 
 impl PropertySource {
@@ -108,7 +119,7 @@ impl PropertySource {
                 source = self.name,
                 key,
                 "cannot decrypt a value for a client of Spring Cloud Config; check \
-                 spring_config.encrypt_key_file"
+                 spring_config.encrypt_key_file, and that the value was encrypted in this namespace"
             );
         }
     }
@@ -150,7 +161,7 @@ pub(super) fn environment(
 fn version(input: &RenderInput) -> String {
     let of_label = |label: usize| {
         let mut hash = Sha256::new();
-        for file in input.sources.iter().filter(|file| file.label == label) {
+        for file in input.sources.iter().filter(|file| file.part.label == label) {
             hash.update(format!("{}\n", file.id));
             hash.update(file.hash);
         }

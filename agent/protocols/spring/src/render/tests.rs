@@ -29,13 +29,13 @@ fn sources(environment: SpringResult<String>) -> Vec<Value> {
 }
 
 #[test]
-fn documents_for_active_profiles_rank_above_the_others() {
+fn later_active_documents_rank_above_earlier_ones() {
     let text =
         "n: 0\n---\nspring.config.activate.on-profile: dev\n---\nspring.profiles: prod\n---\nn: 3";
     let found = sources(get("/a/dev", &[("my-dev/my-shop.yml", text)]));
     let name = |n| format!("muster:default/my%2Dshop/my%2Ddev/my-shop.yml (document #{n})");
     let names: Vec<_> = found.iter().map(|source| source["name"].clone()).collect();
-    assert_eq!(names, [name(1), name(3), name(0)]);
+    assert_eq!(names, [name(3), name(1), name(0)]);
 }
 
 #[test]
@@ -80,7 +80,7 @@ fn merged_formats_replace_lists_as_a_whole() {
         assert_eq!(get(&format!("/a-p.{extension}"), &files).as_deref(), Ok(wanted));
     }
     assert_eq!(get("/a-p.yml", &[("a.yml", "[1, b]")]).as_deref(), Ok("- 1\n- b\n"));
-    for text in ["a..b=1", "a[]=1", "a.=1", "a[0=1", "a[999999999]=1", "a.b=1\na[0]=2"] {
+    for text in ["a..b=1", "a[].b=1", "a.=1", "a[0=1", "a[999999999]=1", "a.b=1\na[0]=2"] {
         let error = get("/a-p.json", &[("a.properties", text)]).expect_err(text);
         assert_eq!(error.status, 400, "{text}");
     }
@@ -158,7 +158,7 @@ proptest! {
     }
 
     #[test]
-    fn no_file_causes_a_panic(text in r"([ab0]|\.|\[|\]|: |=|\n|\$\{|\}|- |&|\*|/|é){0,30}") {
+    fn no_file_causes_a_panic(text in r"([ab0]|\.|\[|\]|: |=|\n|\$\{|\}|- |&|\*|/|é|,|spring\.config\.import){0,30}") {
         spring_config(text.as_bytes());
     }
 }
