@@ -62,16 +62,19 @@ fn instances(agent: &Agent) -> Result<SourceListing, String> {
     let mut listing = SourceListing::default();
     for instance in ::eureka::read_registry(&response.body)? {
         match instance {
-            Ok(instance) => listing.instances.push(SourceInstance {
-                service: application_name(&instance.app),
-                port: instance.main_port(),
-                record: instance.record(true),
-                id: instance.id,
-                address: instance.address,
-                status: instance.status,
-                weight: 1,
-                metadata: instance.metadata,
-            }),
+            Ok(mut instance) => {
+                instance.derive_metadata();
+                listing.instances.push(SourceInstance {
+                    service: application_name(&instance.app),
+                    port: instance.main_port(),
+                    record: instance.record(true),
+                    address: instance.main_address(false),
+                    id: instance.id,
+                    status: instance.status,
+                    weight: 1,
+                    metadata: instance.metadata,
+                });
+            }
             Err(why) => listing.omissions.push(Omission::error("an instance", why)),
         }
     }

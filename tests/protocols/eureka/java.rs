@@ -103,6 +103,32 @@ fn an_override_outlasts_registrations_until_it_is_removed() {
 }
 
 #[test]
+fn unusual_records_are_treated_as_in_eureka() {
+    let agent = DevAgent::start(PORTS);
+    let (client, mut record) = (eureka(&agent), instance("consul", 1));
+    assert_eq!(client.get("/actuator/health").json()["status"], "UP");
+    (record["sid"], record["appGroupName"]) = ("s1".into(), "shop".into());
+    (record["port"]["$"], record["metadata"]) = (json!(-1), json!({"a": null}));
+    for id in ["Ab", "aB", "Ab", "aB"] {
+        record["instanceId"] = id.into();
+        assert_eq!(register(&client, &record), 204);
+    }
+    assert_eq!(statuses(&client), "UP_2_ Ab=UP aB=UP");
+    let path = "/eureka/apps/CONSUL/aB";
+    let found = &client.get(path).json()["instance"];
+    assert_eq!(
+        json!([found["sid"], found["appGroupName"], found["port"]["$"], found["metadata"]]),
+        json!(["s1", "SHOP", -1, {"a": "null"}])
+    );
+    let leases = agent.json("/v1/client-leases?protocol=eureka");
+    assert_eq!(leases[0]["TTL"], "30m0s", "twice the duration: {leases}");
+    client.ok("PUT", &format!("{path}/status?value=UNKNOWN"), "");
+    assert_eq!(client.send("PUT", path, "").status, 404);
+    client.ok("DELETE", path, "");
+    assert_eq!(statuses(&client), "UP_1_ Ab=UP");
+}
+
+#[test]
 fn xml_and_gzip_work_and_bad_input_changes_nothing() {
     let agent = DevAgent::start(PORTS);
     let client = PortClient::of(&agent, 8761);

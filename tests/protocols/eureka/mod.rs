@@ -3,6 +3,7 @@
 mod access;
 mod java;
 mod migrate;
+mod mixed;
 mod one_state;
 mod outage;
 
@@ -44,7 +45,7 @@ fn instance(app: &str, n: u8) -> Value {
     })
 }
 
-/// Returns such a record with a lease of this many seconds.
+/// Returns such a record with a duration of this many seconds. Its lease lasts twice as long.
 fn short_lived(app: &str, n: u8, seconds: u32) -> Value {
     let mut instance = instance(app, n);
     instance["leaseInfo"]["durationInSecs"] = seconds.into();

@@ -38,7 +38,7 @@ fn all_protocols_agree_about_an_instance() {
     let found = &agent.json("/v1/health/service/orders")[0];
     assert_eq!(
         (&found["Service"]["Port"], &found["Service"]["Meta"]),
-        (&json!(8080), &json!({"zone": "a"}))
+        (&json!(8080), &json!({"management-port": "8080", "zone": "a"}))
     );
     client.ok("PUT", &format!("{}/status?value=OUT_OF_SERVICE", path_of("orders", 1)), "");
     all_show(&agent, "OUT_OF_SERVICE");

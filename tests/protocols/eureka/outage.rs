@@ -13,7 +13,7 @@ fn instances_are_served_during_an_outage_and_outlast_it() {
     assert_eq!(register(&client, &instance("a", 1)), 204);
     // A renewal finds an instance that has just registered through another agent.
     let other = eureka(&pair.server).with_password("any", ROOT);
-    assert_eq!((register(&other, &short_lived("a", 2, 3)), renew(&client, "a", 2)), (204, 200));
+    assert_eq!((register(&other, &short_lived("a", 2, 2)), renew(&client, "a", 2)), (204, 200));
     let both = "UP_2_ h1:a:8080=UP h2:a:8080=UP";
     let renew_until_listed = || {
         eventually("both instances", || {
@@ -31,7 +31,7 @@ fn instances_are_served_during_an_outage_and_outlast_it() {
             (renew(&client, "a", 2), summary(&client, "/eureka/apps/delta", "app").contains("h2")),
             (200, true)
         );
-        if killed.elapsed() > Duration::from_secs(3) { Ok(()) } else { Err("not yet".into()) }
+        if killed.elapsed() > Duration::from_secs(4) { Ok(()) } else { Err("not yet".into()) }
     });
     let status = format!("{}/status?value=OUT_OF_SERVICE", path_of("a", 1));
     assert_eq!(client.send("PUT", &status, "").status, 503);

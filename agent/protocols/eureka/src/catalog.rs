@@ -9,7 +9,8 @@ use model::instance::{CatalogInstance, InstanceLeaseV1, InstanceRegistrationV1, 
 use model::row::{ClientKindV1, InstanceKeyV1, InstanceStatusV1};
 
 use crate::codec::read_record;
-use crate::instance::{Instance, Port, app_name};
+use crate::foreign;
+use crate::instance::{Instance, app_name};
 
 /// Says who has put an instance into the catalog. Of instances with the same id, the last kind wins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,15 +43,23 @@ impl ListedInstance {
             Some(instance) => (Origin::Eureka, Instance { metadata: found.metadata(), ..instance }),
             None => match mirrored(found) {
                 Some(instance) => (Origin::Mirror, instance),
-                None => (Origin::Other, of_other_protocol(found)),
+                None => (Origin::Other, foreign::describe(found)),
             },
         };
         // These fields can also be changed through Consul's API.
-        (instance.app, instance.address) = (app_name(found.service()), found.address().clone());
-        match instance.is_only_secure() {
-            true => instance.secure_port.number = found.port(),
-            false => instance.port.number = found.port(),
+        if origin != Origin::Other {
+            instance.app = app_name(found.service());
         }
+        if *found.address() != instance.host {
+            instance.address = found.address().clone();
+        }
+        match instance.is_only_secure() {
+            _ if found.port() == instance.main_port() => {}
+            true => instance.secure_port.number = found.port().into(),
+            false => instance.port.number = found.port().into(),
+        }
+        let (all, derived) = (instance.metadata.into_iter(), &instance.derived_metadata);
+        instance.metadata = all.filter(|(key, value)| derived.get(&**key) != Some(value)).collect();
         let own_status = details.map_or_else(|| found.status(), |details| details.status);
         // In Eureka, an instance's report of its failure comes before an override.
         instance.status = if own_status.is_failure() { own_status } else { found.status() };
@@ -73,7 +82,7 @@ impl ListedInstance {
     /// Whether a renewal must be refused, so that the client sends its record again. `dirty_ms` is
     /// the time of the client's record.
     pub(crate) fn is_outdated(&self, dirty_ms: u64) -> bool {
-        self.own_status == InstanceStatusV1::Unknown || self.instance.dirty_ms < dirty_ms
+        self.instance.status == InstanceStatusV1::Unknown || self.instance.dirty_ms < dirty_ms
     }
 }
 
@@ -83,38 +92,32 @@ fn mirrored(found: &CatalogInstance) -> Option<Instance> {
     read_record(check.notes.as_bytes())
 }
 
-fn of_other_protocol(found: &CatalogInstance) -> Instance {
-    let service = &found.rows.service;
-    let id = [&*service.node, &*service.id].join(":").into();
-    let mut instance = Instance::new(id, Name::default(), found.address().clone());
-    instance.metadata = found.metadata();
-    // Spring marks the instances with TLS in this way, in Consul and in Nacos.
-    if instance.metadata.get("secure").is_some_and(|secure| &**secure == "true") {
-        instance.port = Port { number: service.port, is_enabled: false };
-        instance.secure_port.is_enabled = true;
-    }
-    instance.texts[..2].fill(Some(Name::clone(&service.name)));
-    instance
-}
-
 pub(crate) fn folded_key(node: &str, id: &str) -> InstanceKeyV1 {
     InstanceKeyV1 { node: node.to_lowercase().into(), id: id.to_lowercase().into() }
 }
 
 /// Returns the registration of an instance, and its key in lower case. After its lease has run out,
-/// the instance is critical for the time `grace`.
+/// the instance is critical for the time `grace`. `is_taken` says whether another instance has a key.
 pub(crate) fn registration(
-    instance: Instance,
+    mut instance: Instance,
+    address: Name,
     grace: Duration,
+    is_taken: impl Fn(&InstanceKeyV1) -> bool,
 ) -> (InstanceKeyV1, InstanceRegistrationV1) {
+    instance.derive_metadata();
     let (service, record) = (application_name(&instance.app), instance.record(false).into());
     let lease = InstanceLeaseV1 {
         id: lease_id(&service, &instance.id),
-        ttl_ms: u64::from(instance.duration_secs) * 1_000,
+        // Eureka waits twice the duration, and its users' settings depend on that.
+        ttl_ms: 2 * u64::from(instance.duration_secs) * 1_000,
         grace_ms: rt::millis(grace),
     };
     let id = instance_id(&service, &instance.id);
-    let base = NewInstanceV1::new(id, Name::clone(&instance.address), instance.main_port());
+    let mut base = NewInstanceV1::new(id, address, instance.main_port());
+    // Eureka distinguishes upper and lower case in ids, and the catalog does not.
+    if is_taken(&folded_key(&base.key.node, &base.key.id)) {
+        base.key.id = format!("{}:{:016x}", base.key.id, lease.id).into();
+    }
     let key = folded_key(&base.key.node, &base.key.id);
     let Instance { status, metadata, dirty_ms: version, .. } = instance;
     let instances = vec![NewInstanceV1 { status, metadata, record, version, ..base }];

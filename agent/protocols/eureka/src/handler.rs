@@ -12,6 +12,7 @@ use cluster::acl::{Caller, LoginClient};
 use model::Name;
 use model::acl::{Access, Resource};
 use model::backend::BoxFuture;
+use model::instance::aliases::group_alias;
 use model::rpc::RpcError;
 
 use crate::codec::{Action, DocumentWriter, Encoding, read_registration};
@@ -63,6 +64,13 @@ impl EurekaHandler {
     ) -> EurekaResult<HttpResponse> {
         if request.path() == "/" {
             return Ok(text(StatusCode::OK, "Muster serves Eureka's API below /eureka/\n"));
+        }
+        if matches!(
+            request.path().strip_prefix("/actuator/health"),
+            Some("" | "/liveness" | "/readiness")
+        ) {
+            let body = Bytes::from_static(br#"{"status":"UP"}"#);
+            return Ok(response(StatusCode::OK, "application/json", body));
         }
         let token = self.token(request).await?;
         *has_credentials = token.is_some();
@@ -154,16 +162,20 @@ impl EurekaHandler {
         if !copy.is_current() {
             copy.wait_until_current().await?;
         }
+        // A service in a group is also found under its name in the catalog.
+        let named = path.get(1).copied().unwrap_or_default();
+        let alias = group_alias(named).filter(|_| !copy.registry().has_app(&app_name(named)));
+        let app = || app_name(alias.as_deref().unwrap_or(named));
         let selection = match *path {
             ["apps"] => Selection::All,
             ["apps", "delta"] => Selection::Delta,
-            ["apps", app] => Selection::App(app_name(app)),
+            ["apps", _] => Selection::App(app()),
             ["vips", vip] => Selection::Vip(vip.into(), false),
             ["svips", vip] => Selection::Vip(vip.into(), true),
             _ => {
                 let registry = copy.registry();
                 let found = match *path {
-                    ["apps", app, id] => registry.get(&app_name(app), id),
+                    ["apps", _, id] => registry.get(&app(), id),
                     ["instances", id] => registry.find(id),
                     _ => None,
                 };

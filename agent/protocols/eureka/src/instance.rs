@@ -1,10 +1,13 @@
 //! An instance as Eureka describes it.
 
+use std::net::IpAddr;
+
 use model::Name;
+use model::instance::aliases::derived_metadata;
 use model::row::{InstanceStatusV1, NameMap};
 
 /// The optional texts of an instance, each with whether the compact form of responses has it.
-pub(crate) const TEXT_FIELDS: [(&str, bool); 8] = [
+pub(crate) const TEXT_FIELDS: [(&str, bool); 9] = [
     ("vipAddress", true),
     ("secureVipAddress", true),
     ("appGroupName", false),
@@ -13,6 +16,7 @@ pub(crate) const TEXT_FIELDS: [(&str, bool); 8] = [
     ("healthCheckUrl", false),
     ("secureHealthCheckUrl", false),
     ("asgName", true),
+    ("sid", false),
 ];
 
 /// All statuses, ordered by their names.
@@ -37,6 +41,8 @@ pub struct Instance {
     pub status: InstanceStatusV1,
     /// Its metadata.
     pub metadata: NameMap,
+    /// The pairs that the catalog has only for other protocols.
+    pub(crate) derived_metadata: NameMap,
     pub(crate) host: Name,
     pub(crate) port: Port,
     pub(crate) secure_port: Port,
@@ -51,7 +57,7 @@ pub struct Instance {
     /// Time for which a renewal lasts, in seconds.
     pub(crate) duration_secs: u32,
     /// The values of [`TEXT_FIELDS`].
-    pub(crate) texts: [Option<Name>; 8],
+    pub(crate) texts: [Option<Name>; TEXT_FIELDS.len()],
     /// The time at which the client has last changed the record, in Unix milliseconds; 0 if unknown.
     pub(crate) dirty_ms: u64,
     pub(crate) registered_ms: u64,
@@ -61,7 +67,8 @@ pub struct Instance {
 /// A port, which has a number even if it is not used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Port {
-    pub(crate) number: u16,
+    /// Spring announces -1 for an application without a web server.
+    pub(crate) number: i32,
     pub(crate) is_enabled: bool,
 }
 
@@ -75,6 +82,7 @@ impl Instance {
             address,
             status: InstanceStatusV1::Up,
             metadata: NameMap::new(),
+            derived_metadata: NameMap::new(),
             port: Port { number: 7001, is_enabled: true },
             secure_port: Port { number: 7002, is_enabled: false },
             overridden_status: None,
@@ -92,7 +100,29 @@ impl Instance {
 
     /// Returns the port for other protocols: the secure one only if the other is not used.
     pub fn main_port(&self) -> u16 {
-        if self.is_only_secure() { self.secure_port.number } else { self.port.number }
+        let port = if self.is_only_secure() { self.secure_port } else { self.port };
+        u16::try_from(port.number).unwrap_or(0)
+    }
+
+    /// Returns the address for other protocols. Eureka's callers use the host name, but a name
+    /// instead of an IP address changes the answers of DNS.
+    pub fn main_address(&self, prefers_host_names: bool) -> Name {
+        let uses_host =
+            self.host.parse::<IpAddr>().map_or(prefers_host_names, |ip| !ip.is_unspecified());
+        Name::clone(if uses_host { &self.host } else { &self.address })
+    }
+
+    /// Adds the metadata that the callers of other protocols need.
+    pub fn derive_metadata(&mut self) {
+        self.derived_metadata = derived_metadata(&self.metadata, self.is_only_secure());
+        self.metadata.extend(self.derived_metadata.clone());
+    }
+
+    /// Sets one of the [`TEXT_FIELDS`].
+    pub(crate) fn set_text(&mut self, field: &str, text: &str) {
+        if let Some(place) = TEXT_FIELDS.iter().position(|(name, _)| *name == field) {
+            self.texts[place] = Some(text.into());
+        }
     }
 
     pub(crate) fn is_only_secure(&self) -> bool {

@@ -9,6 +9,7 @@
 //! | `writes` | registrations, renewals and other changes of an instance |
 //! | `copy` | the agent's copies of the registry, with their deltas and encoded responses |
 //! | `catalog` | translates instances to and from those of the catalog (no I/O) |
+//! | `foreign` | describes the instances of other protocols (no I/O) |
 //! | `codec` | reads and writes JSON and XML (no I/O) |
 //! | `instance` | an instance as Eureka describes it |
 //! | `error` | refusals and failures |
@@ -17,6 +18,7 @@ mod catalog;
 mod codec;
 mod copy;
 mod error;
+mod foreign;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
 mod handler;
@@ -38,6 +40,7 @@ const HOUR: Duration = Duration::from_secs(3_600);
 const SETTINGS: &[Setting] = &[
     Setting::new("delta_retention", SettingKind::Duration(Duration::from_secs(1), HOUR)),
     Setting::new("list_other_services", SettingKind::Bool),
+    Setting::new("prefer_host_names", SettingKind::Bool),
     Setting::new("reap_after", SettingKind::Duration(Duration::ZERO, HOUR)),
 ];
 

@@ -10,10 +10,11 @@ use cluster::leases::{ChangeTarget, ClientScope};
 use cluster::view::is_outage;
 use model::Name;
 use model::acl::{Access, Resource};
+use model::instance::aliases::derived_metadata;
 use model::instance::names::{application_name, lease_id};
-use model::instance::{InstanceChangeV1, InstanceEditV1, InstanceRead, InstanceReply};
+use model::instance::{InstanceChangeV1, InstanceEditV1, InstanceOp, InstanceRead, InstanceReply};
 use model::row::{ClientKindV1, InstanceKeyV1, InstanceStatusV1, LeaseKeyV1, NameMap};
-use model::rpc::{Request, RpcError};
+use model::rpc::{Body, Request, RpcError};
 
 use crate::catalog::{ListedInstance, Origin, registration};
 use crate::copy::RegistryCopy;
@@ -53,9 +54,18 @@ impl InstanceCall<'_> {
         }
         let wanted_override = instance.overridden_status;
         let grace = self.context.settings.duration("reap_after").unwrap_or(REAP_AFTER);
-        let (key, registration) = registration(instance, grace);
+        let address =
+            instance.main_address(self.context.settings.bool("prefer_host_names") == Some(true));
+        let needs_leader = self.claims_new_name(&instance);
+        let (key, registration) = registration(instance, address, grace, |key| {
+            self.copy.as_ref().is_some_and(|copy| copy.registry().is_taken(key, self.app, self.id))
+        });
+        let change = InstanceChangeV1::Register(registration);
+        if needs_leader {
+            self.write_at_leader(change.clone()).await?;
+        }
         let keys = old.map(|old| old.key).into_iter().chain([key.clone()]).collect();
-        self.write(InstanceChangeV1::Register(registration), keys).await?;
+        self.write(change, keys).await?;
         if wanted_override.is_some() && !self.context.agent.cluster.instances.is_provisional() {
             let stored = self.of_leader(self.context.agent.hold_ms).await?;
             if stored.is_some_and(|stored| stored.instance.overridden_status.is_none()) {
@@ -153,7 +163,11 @@ impl InstanceCall<'_> {
         let pairs: Vec<(Name, Name)> =
             pairs.map(|(key, value)| (key.into(), value.into())).collect();
         // The first value of a key counts.
-        let added: NameMap = pairs.into_iter().rev().collect();
+        let mut added: NameMap = pairs.into_iter().rev().collect();
+        let copies = derived_metadata(&added, false).into_iter();
+        added.extend(
+            copies.filter(|(key, _)| stored.instance.derived_metadata.contains_key(&**key)),
+        );
         self.edit(stored.key, vec![InstanceEditV1::AddMetadata(added)]).await
     }
 
@@ -175,6 +189,26 @@ impl InstanceCall<'_> {
     fn require_write(&self) -> EurekaResult<()> {
         let service = application_name(self.app);
         Ok(self.caller.require(Resource::Service, Access::Write, Some(&service))?)
+    }
+
+    /// Whether an instance has a virtual address that is new for its application, and that the token
+    /// may not write. Only the leader knows whether another service uses it.
+    fn claims_new_name(&self, instance: &Instance) -> bool {
+        instance.vips(false).chain(instance.vips(true)).any(|vip| {
+            let name = application_name(vip.trim());
+            !self.caller.allows(Resource::Service, Access::Write, &name)
+                && name != application_name(self.app)
+                && self.copy.as_ref().is_none_or(|copy| !copy.registry().has_vip(self.app, vip))
+        })
+    }
+
+    /// Makes a change that must not be accepted provisionally. Repeating it has no further effect.
+    async fn write_at_leader(&self, change: InstanceChangeV1) -> Result<(), RpcError> {
+        let write = InstanceOp::Write(Some(ClientKindV1::Eureka), vec![change]);
+        match self.context.ask(self.sender, write.into()).await?.body {
+            Body::Batch(results) => results.into_iter().try_for_each(|result| result.map(drop)),
+            _ => Err(RpcError::unexpected_reply()),
+        }
     }
 
     /// Returns the instance as the agent's copy has it.

@@ -13,8 +13,10 @@
 //! | `command` | registrations and other changes, with their limits |
 //! | `request` | reads and their replies |
 //! | `view` | address, weight, metadata and health of any instance, the same for all protocols |
+//! | [`aliases`] | further names and metadata under which Spring's callers find an instance |
 //! | [`names`] | names of nodes and services, ids of instances and leases |
 
+pub mod aliases;
 mod command;
 pub mod names;
 mod request;

@@ -99,7 +99,8 @@ impl CatalogInstance {
 
     /// Whether it belongs to an application, and neither to the mesh nor to the servers.
     pub fn is_application(&self) -> bool {
-        self.rows.service.kind.is_empty() && &**self.service() != "consul"
+        self.rows.service.kind.is_empty()
+            && (&**self.service() != "consul" || self.details.is_some())
     }
 
     /// Whether a token may see it. `reads` says whether the token may read an object. The node of

@@ -27,7 +27,9 @@ pub(crate) fn read_registration(
 
 /// Reads the result of [`Instance::record`].
 pub(crate) fn read_record(record: &[u8]) -> Option<Instance> {
-    read_instance(&serde_json::from_slice(record).ok()?, None).ok()
+    let tree: Value = serde_json::from_slice(record).ok()?;
+    let derived_metadata = map(&tree["derivedMetadata"]);
+    Some(Instance { derived_metadata, ..read_instance(&tree, None).ok()? })
 }
 
 /// Reads the JSON in which an Eureka server lists all its instances. An instance that cannot be read
@@ -100,7 +102,12 @@ fn read_instance(tree: &Value, wanted_app: Option<&str>) -> Result<Instance, Str
     instance.dirty_ms =
         number(&tree["lastDirtyTimestamp"]).map_or(0, |ms| ms.max(0).unsigned_abs());
     instance.metadata = map(&tree["metadata"]);
-    instance.texts = TEXT_FIELDS.map(|(field, _)| filled(&tree[field]));
+    instance.texts = TEXT_FIELDS.map(|(field, _)| match (field, filled(&tree[field])?) {
+        ("appGroupName", name) => Some(name.to_uppercase().into()),
+        // Eureka does not write this default.
+        ("sid", sid) if &*sid == "na" => None,
+        (_, text) => Some(text),
+    });
     if instance.vips(false).count().max(instance.vips(true).count()) > VIPS_MAX {
         return Err(format!("More than {VIPS_MAX} VIP addresses"));
     }
@@ -123,14 +130,16 @@ fn number(value: &Value) -> Option<i64> {
 fn map(value: &Value) -> NameMap {
     let members = value.as_object().into_iter().flatten();
     let members = members.filter(|(key, _)| !matches!(key.as_str(), "@class" | ""));
+    let text = |value: &Value| if value.is_null() { Some("null".into()) } else { text(value) };
     members.filter_map(|(key, value)| Some((Name::from(key.as_str()), text(value)?))).collect()
 }
 
 fn read_port(value: &Value, port: &mut Port) -> Result<(), String> {
     let given = if value.is_object() { &value["$"] } else { value };
     if !given.is_null() {
-        let number = number(given).and_then(|number| u16::try_from(number).ok());
-        port.number = number.ok_or("Invalid port")?;
+        let number = number(given).and_then(|number| i32::try_from(number).ok());
+        port.number =
+            number.filter(|number| *number <= i32::from(u16::MAX)).ok_or("Invalid port")?;
     }
     if let Some(flag) = text(&value["@enabled"]) {
         port.is_enabled = flag.eq_ignore_ascii_case("true");
@@ -162,6 +171,9 @@ impl Instance {
         });
         if !self.amazon_metadata.is_empty() {
             record["dataCenterInfo"]["metadata"] = object(&self.amazon_metadata).into();
+        }
+        if !self.derived_metadata.is_empty() {
+            record["derivedMetadata"] = object(&self.derived_metadata).into();
         }
         if with_metadata {
             record["metadata"] = object(&self.metadata).into();

@@ -14,6 +14,7 @@ use cluster::feed::{FeedClient, FeedScope, FeedUpdate};
 use cluster::view::{ViewAnswer, ViewQuery, is_outage};
 use model::acl::{AclRead, AclReply, Resource};
 use model::history::{RowChange, TopicV1};
+use model::instance::aliases::is_url_safe;
 use model::instance::{CatalogInstance, InstanceRead, InstanceReply};
 use model::row::InstanceKeyV1;
 use model::rpc::{Body, Consistency, Op, Request, RpcError};
@@ -295,7 +296,9 @@ impl Follower {
             RowUpdate::Remove(key) => Err(key),
             RowUpdate::Put(found) => {
                 let listed = ListedInstance::new(&found);
-                let is_shown = lists_others || listed.origin != Origin::Other;
+                // Spring Cloud Gateway does not start if one name makes no URL.
+                let is_shown = listed.origin != Origin::Other
+                    || (lists_others && is_url_safe(&listed.instance.app));
                 if is_shown && found.is_application() { Ok(listed) } else { Err(listed.key) }
             }
         };

@@ -8,7 +8,7 @@ use model::row::{InstanceKeyV1, InstanceStatusV1};
 use model::{LogIndex, Name};
 use tokio::time::Instant;
 
-use crate::catalog::ListedInstance;
+use crate::catalog::{ListedInstance, Origin};
 use crate::codec::Action;
 use crate::instance::{Instance, STATUSES};
 
@@ -91,6 +91,22 @@ impl Registry {
     /// Returns the instance with this id of any application.
     pub(crate) fn find(&self, id: &str) -> Option<&ListedInstance> {
         self.apps.values().find_map(|instances| instances.get(id)?.last())
+    }
+
+    /// Whether a key belongs to an instance of the application with another id than this one.
+    pub(crate) fn is_taken(&self, key: &InstanceKeyV1, app: &str, id: &str) -> bool {
+        let other = self.names.get(key).filter(|name| &*name.0 == app && &*name.1 != id);
+        other.and_then(|(app, id)| self.get(app, id)).is_some_and(|it| it.origin == Origin::Eureka)
+    }
+
+    pub(crate) fn has_app(&self, app: &str) -> bool {
+        self.apps.contains_key(app)
+    }
+
+    /// Whether an instance of the application has this virtual address.
+    pub(crate) fn has_vip(&self, app: &str, vip: &str) -> bool {
+        let first = (Name::from(vip), (Name::from(app), Name::default()));
+        self.vips.range(first..).next().is_some_and(|(own, name)| &**own == vip && &*name.0 == app)
     }
 
     /// Stores an instance that was read at this index.
@@ -204,7 +220,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::catalog::{Origin, folded_key};
+    use crate::catalog::folded_key;
 
     fn listed(node: u8, id: u8, status: InstanceStatusV1) -> ListedInstance {
         let app = if id.is_multiple_of(2) { "A" } else { "B" };
