@@ -59,6 +59,10 @@ export const say = texts({
   operatorStatus: { en: 'Status from an operator', zh: '运维人员设置的状态' },
   clientWeight: { en: 'Weight from the client', zh: '客户端上报的权重' },
   changeWeight: { en: 'Change weight', zh: '修改权重' },
+  znodesIgnoreOverrides: {
+    en: 'Clients of ZooKeeper, such as Dubbo, ignore maintenance and weights that are set here, and keep calling this instance.',
+    zh: 'ZooKeeper 的客户端（如 Dubbo）会忽略此处设置的维护状态和权重，并继续调用此实例。',
+  },
   overrideHint: {
     en: 'Stays when the client registers again. Leave it empty to use the weight from the client.',
     zh: '客户端重新注册后仍然有效。留空则使用客户端上报的权重。',

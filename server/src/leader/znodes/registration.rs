@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use model::Name;
+use model::instance::aliases::derived_metadata;
 use model::instance::names::lease_id;
 use model::instance::{InstanceChangeV1, InstanceRegistrationV1, NewInstanceV1};
 use model::row::{InstanceStatusV1, InstanceWeightV1};
@@ -42,11 +43,15 @@ pub(crate) fn registration(
     path: &str,
     data: &[u8],
 ) -> Option<InstanceRegistrationV1> {
-    let service = service_name(&source.prefix, service_folder(source, path)?)?;
-    let mut new = match source.format {
-        RegistrationFormat::Dubbo => dubbo_provider(path)?,
-        RegistrationFormat::Curator => curator_instance(path, data)?,
+    let folder = service_folder(source, path)?;
+    let (name, mut new) = match source.format {
+        // Dubbo encodes the name of an interface like the URL of a provider.
+        RegistrationFormat::Dubbo => {
+            (form_urlencoded::parse(folder.as_bytes()).next()?.0, dubbo_provider(path)?)
+        }
+        RegistrationFormat::Curator => (folder.into(), curator_instance(path, data)?),
     };
+    let service = service_name(&source.prefix, &name)?;
     new.record = Bytes::copy_from_slice(path.as_bytes());
     let found = InstanceRegistrationV1 { service, lease: None, instances: vec![new] };
     InstanceChangeV1::Register(found.clone()).check().ok().map(|()| found)
@@ -105,12 +110,15 @@ fn curator_instance(path: &str, data: &[u8]) -> Option<NewInstanceV1> {
     let data = Some(data).filter(|data| data.len() <= JSON_BYTES_MAX)?;
     let json: Value = serde_json::from_slice(data).ok()?;
     let port_of = |field: &str| u16::try_from(json[field].as_u64()?).ok();
-    let port = port_of("port").or_else(|| port_of("sslPort"))?;
+    // Spring's own callers use TLS whenever an instance has a port for it.
+    let secure_port = port_of("sslPort").filter(|port| *port > 0);
+    let port = secure_port.or_else(|| port_of("port"))?;
     let mut new = instance(path, json["address"].as_str()?, port)?;
     let metadata = &json["payload"]["metadata"];
     let pairs = metadata.as_object().into_iter().flatten();
     let texts = pairs.filter_map(|(key, it)| Some((Name::from(&**key), Name::from(it.as_str()?))));
     new.metadata = texts.collect();
+    new.metadata.extend(derived_metadata(&new.metadata, secure_port.is_some()));
     if json["enabled"] == false || metadata["instance_status"] == "OUT_OF_SERVICE" {
         new.status = InstanceStatusV1::OutOfService;
     }

@@ -49,6 +49,9 @@ fn a_provider_of_dubbo_has_its_address_weight_and_harmless_parameters() {
     assert_eq!((&*new.address, new.port, new.weight.rounded()), ("2001:db8::1", 80, 7));
     assert_eq!(new.status, InstanceStatusV1::OutOfService);
 
+    let inner = provider("shop.Node%24Inner", "dubbo://host:1").expect("valid");
+    assert_eq!(&*inner.service, "shop-node-inner");
+
     for (interface, url) in [
         ("a", "dubbo://host/a"),
         ("a", "empty"),
@@ -65,12 +68,13 @@ fn an_instance_of_curator_has_the_metadata_of_its_payload() {
     let source = source(RegistrationFormat::Curator, "zk-");
     let parse =
         |path, json: serde_json::Value| registration(&source, path, json.to_string().as_bytes());
-    let valid = json!({"address": "web1.example", "port": null, "sslPort": 443,
+    let valid = json!({"address": "web1.example", "port": 80, "sslPort": 443,
         "payload": {"metadata": {"instance_status": "OUT_OF_SERVICE", "number": 1}}});
     let found = parse("/r/Web/1", valid.clone()).expect("valid");
     let new = &found.instances[0];
     assert_eq!((&*found.service, &*new.address, new.port), ("zk-web", "web1.example", 443));
-    assert_eq!((new.metadata.len(), new.status), (1, InstanceStatusV1::OutOfService));
+    assert_eq!((new.metadata.len(), new.status), (2, InstanceStatusV1::OutOfService));
+    assert_eq!(new.metadata.get("secure").map(|it| &**it), Some("true"));
     for (path, json) in [
         ("/r/web", valid.clone()),
         ("/r/web/1/2", valid.clone()),

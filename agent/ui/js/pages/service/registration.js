@@ -47,6 +47,7 @@ export function registrationDetails({ Protocol, Registration, Override }) {
       [say.operatorStatus, Override?.Status],
       [say.clientWeight, Override?.Weight !== undefined && String(Registration.Weight)],
     ]),
+    Protocol === 'zookeeper' && h('p.muted', say.znodesIgnoreOverrides),
   ];
 }
 
@@ -58,11 +59,12 @@ export function registrationDetails({ Protocol, Registration, Override }) {
  * @param {InstanceWatch} watch
  * @param {boolean} isOut
  */
-export async function takeOut(page, { Node, ServiceID, Registration }, watch, isOut) {
+export async function takeOut(page, { Node, ServiceID, Protocol, Registration }, watch, isOut) {
   // Putting an instance back needs an override only if its client has taken it out.
   const TakenOut = isOut || Registration?.Status === 'OUT_OF_SERVICE' ? isOut : null;
   await page.put('/v1/catalog/override', { body: { Node, ServiceID, TakenOut } });
-  toast(isOut ? say.maintenanceStarted : say.maintenanceEnded);
+  const started = Protocol === 'zookeeper' ? say.znodesIgnoreOverrides : say.maintenanceStarted;
+  toast(isOut ? started : say.maintenanceEnded);
   watch.refresh();
 }
 
