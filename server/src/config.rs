@@ -109,6 +109,8 @@ pub struct AclConfig {
     pub default_intention_allow: Option<bool>,
     /// Whether listing keys needs the level `list` (`enable_key_list_policy`).
     pub key_list_policy: bool,
+    /// Whether all virtual addresses of Eureka, and taking quota, need `service:write`.
+    pub strict_service_permissions: bool,
     /// Secret of the token that the leader creates with all permissions. Empty if the leader
     /// creates no token.
     pub initial_management: SecretV1,

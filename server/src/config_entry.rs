@@ -7,14 +7,16 @@ use std::sync::Arc;
 
 use model::Name;
 use model::command::{ConfigEntryCommandV1, ConfigEntryKeyV1};
-use model::config_entry::{ConfigEntry, ConfigEntryWrite, ConfigKind, StoredEntries, check_change};
+use model::config_entry::{
+    ConfigEntry, ConfigEntryWrite, ConfigKind, EntryPermission, StoredEntries, check_change,
+};
 use model::row::ConfigEntryV1;
 use model::rpc::RpcError;
 use state::State;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::acl::config_entry::check_write;
-use crate::acl::{Subject, rejected};
+use crate::acl::{ServiceNames, Subject, rejected};
 
 /// Lets the leader check and store one change at a time. Otherwise, two changes could both agree
 /// with the stored entries and yet contradict each other.
@@ -80,9 +82,10 @@ impl EntryChange {
         state: &State,
         namespace: &str,
     ) -> Result<(), RpcError> {
-        // `Web` and `web` are the same entry, but ACL rules distinguish them.
-        if let Some(stored) = (Tables { state, namespace }).get(self.kind, &self.name) {
-            check_write(subject, self.kind, &stored.name, &[])?;
+        if let EntryPermission::Resource(resource) = self.kind.write_permission() {
+            let stored = (Tables { state, namespace }).get(self.kind, &self.name);
+            let names = ServiceNames { subject, state, namespace };
+            names.change(resource, &self.name, stored.as_ref().map(|row| &*row.name))?;
         }
         check_references(state, namespace, self.kind, &self.name, self.new.as_ref())
     }

@@ -16,7 +16,7 @@ use model::text::date::rfc3339;
 use model::{DEFAULT_NAMESPACE, LogIndex, Name};
 use state::State;
 
-use crate::acl::{Subject, rejected};
+use crate::acl::{ServiceNames, Subject, rejected};
 use crate::config::Config;
 
 /// Returns what decides about connections that no intention matches.
@@ -100,8 +100,12 @@ pub(crate) fn change(
     };
     let row = state.config_entry(DEFAULT_NAMESPACE, &kind, &destination);
     // The name of the stored entry can differ in case, and rules do not ignore case.
-    let name = row.as_ref().map_or(&destination, |row| &row.name);
-    if !subject.allows(Resource::Intention, Access::Write, name.as_bytes()) {
+    let names = ServiceNames { subject, state, namespace: DEFAULT_NAMESPACE };
+    let stored = row.as_ref().map(|row| &*row.name);
+    if names.change(Resource::Intention, &destination, stored).is_err()
+        || (stored.is_none()
+            && !subject.allows(Resource::Intention, Access::Write, destination.as_bytes()))
+    {
         return Err(denied());
     }
     let entry = row.as_deref().and_then(ConfigEntry::stored);

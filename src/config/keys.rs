@@ -263,6 +263,7 @@ static KEYS: &[Key] = &[
     key("acl.policy_ttl", Duration, Built),
     key("acl.role_ttl", Duration, Built),
     key("acl.enable_key_list_policy", Bool, Built),
+    key("acl.strict_service_permissions", Bool, Built),
     key("acl.enable_token_replication", Bool, Built),
     key("acl.enable_token_persistence", Bool, Built),
     key("acl.msp_disable_bootstrap", Bool, Later),

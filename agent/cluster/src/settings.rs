@@ -68,6 +68,8 @@ pub struct AclSettings {
     pub token_ttl: Duration,
     /// Whether tokens that were set over HTTP are stored on disk.
     pub persist_tokens: bool,
+    /// Whether taking quota needs `service:write`.
+    pub strict_service_permissions: bool,
 }
 
 impl Default for AclSettings {
@@ -78,6 +80,7 @@ impl Default for AclSettings {
             down_policy: DownPolicy::ExtendCache,
             token_ttl: Duration::from_secs(30),
             persist_tokens: false,
+            strict_service_permissions: false,
         }
     }
 }

@@ -9,7 +9,7 @@ use model::row::{ClientKindV1, ClientLeaseV1, InstanceKeyV1, LeaseKeyV1};
 use model::rpc::RpcError;
 use state::State;
 
-use super::Subject;
+use super::{ServiceNames, Subject};
 
 /// Checks the permissions of one token in one namespace.
 pub(crate) struct ClientPermissions<'a> {
@@ -46,10 +46,12 @@ impl ClientPermissions<'_> {
     }
 
     /// Fails unless the token may make a change for a client of this kind, or for an operator.
+    /// `is_strict` is the setting `strict_service_permissions`.
     pub(crate) fn change(
         &self,
         kind: Option<ClientKindV1>,
         change: &InstanceChangeV1,
+        is_strict: bool,
     ) -> Result<(), RpcError> {
         if self.subject.is_unlimited() {
             return Ok(());
@@ -58,6 +60,17 @@ impl ClientPermissions<'_> {
         match change {
             InstanceChangeV1::Register(registration) => {
                 self.write_service(&registration.service)?;
+                if !registration.instances.is_empty() {
+                    self.names().register(&registration.service)?;
+                }
+                if kind == Some(ClientKindV1::Eureka) {
+                    let records = registration.instances.iter().map(|new| &new.record[..]);
+                    self.names().use_virtual_addresses(
+                        &registration.service,
+                        records,
+                        is_strict,
+                    )?;
+                }
                 registration.instances.iter().try_for_each(|new| self.write_instance(&new.key))?;
                 registration
                     .lease
@@ -121,23 +134,23 @@ impl ClientPermissions<'_> {
         self.subject.require(Resource::Operator, Access::Read, b"")
     }
 
+    fn names(&self) -> ServiceNames<'_> {
+        ServiceNames { subject: self.subject, state: self.state, namespace: self.namespace }
+    }
+
     fn write_service(&self, name: &str) -> Result<(), RpcError> {
         self.subject.require(Resource::Service, Access::Write, name.as_bytes())
     }
 
     fn write_instance(&self, key: &InstanceKeyV1) -> Result<(), RpcError> {
         let stored = self.state.service(self.namespace, &key.node, &key.id);
-        stored.map_or(Ok(()), |row| self.write_service(&row.name))
+        stored.map_or(Ok(()), |row| self.names().change_instance(&row.name))
     }
 
-    /// `Web` and `web` are the same service, but rules distinguish them. So this also requires the
-    /// permission for the names that are stored.
     fn write_settings(&self, name: &str) -> Result<(), RpcError> {
         self.write_service(name)?;
         let settings = self.state.clients(self.namespace).settings(name);
-        settings.map_or(Ok(()), |row| self.write_service(&row.name))?;
-        let instances = self.state.instances(self.namespace, name);
-        instances.iter().try_for_each(|row| self.write_service(&row.name))
+        self.names().change(Resource::Service, name, settings.map(|row| &*row.name))
     }
 }
 

@@ -10,6 +10,7 @@
 //! | `appconfig` | who may read and change what in the configuration centre |
 //! | `ranges` | who may use ranges of keys, and the history |
 //! | `clients` | who may read and change client leases, and the instances of Nacos and Eureka |
+//! | `service_names` | who may use the other spellings and the virtual addresses of a service |
 //! | `znodes` | who may see and change znodes |
 //! | `names` | valid names of roles, policies and auth methods |
 //! | `filter` | removes from responses what the token may not read |
@@ -38,6 +39,7 @@ mod ranges;
 mod read;
 pub(crate) mod remote;
 mod resolver;
+mod service_names;
 mod subject;
 #[cfg(test)]
 mod tests;
@@ -60,6 +62,7 @@ pub(crate) use self::need::RequiredPermission;
 pub(crate) use self::password::{Passwords, login_refused};
 pub(crate) use self::read::{check_id, is_expired, look, owner_of_read, present, signing_token};
 pub(crate) use self::resolver::{Resolver, TokenHolder};
+pub(crate) use self::service_names::ServiceNames;
 pub(crate) use self::subject::Subject;
 pub(crate) use self::write::{
     Change, Credentials, LoginWay, OwningDatacenter, WriteContext, bootstrap, check_sizes,

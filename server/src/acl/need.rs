@@ -5,11 +5,13 @@ use model::acl::{Access, Resource};
 use model::appconfig::AppOp;
 use model::catalog::compare::same_node;
 use model::history::HistoryOp;
+use model::instance::names::MIRROR_CHECK;
 use model::range::RangeTxnV1;
 use model::row::{CheckV1, LeaseKeyV1, NodeV1, ServiceV1};
 use model::rpc::{Registration, RpcError};
 use state::State;
 
+use super::service_names::ServiceNames;
 use super::{
     AppPermissions, ClientPermissions, PERMISSION_DENIED, Subject, config_entry, ranges, rejected,
 };
@@ -203,6 +205,10 @@ impl Checker<'_> {
         }
     }
 
+    fn names(&self) -> ServiceNames<'_> {
+        ServiceNames { subject: self.subject, state: self.state, namespace: self.namespace }
+    }
+
     fn write_service(&self, name: &str) -> Result<(), RpcError> {
         self.subject.require(Resource::Service, Access::Write, name.as_bytes())
     }
@@ -216,7 +222,7 @@ impl Checker<'_> {
             self.write_service(name)?;
         }
         match self.state.service(self.namespace, node, id) {
-            Some(known) if *known.name != *name => self.write_service(&known.name),
+            Some(known) if *known.name != *name => self.names().change_instance(&known.name),
             _ => Ok(()),
         }
     }
@@ -225,7 +231,10 @@ impl Checker<'_> {
     /// too.
     fn store_instance(&self, node: &str, service: &ServiceV1) -> Result<(), RpcError> {
         self.write_instance(node, instance_id(service), &service.name)?;
-        service.proxy_destination().map_or(Ok(()), |name| self.write_service(&name))
+        self.names().register(&service.name)?;
+        let Some(destination) = service.proxy_destination() else { return Ok(()) };
+        self.write_service(&destination)?;
+        self.names().register(&destination)
     }
 
     /// Requires the token that created the lease, or `service:write` and `node:write` for
@@ -260,6 +269,10 @@ impl Checker<'_> {
     /// services.
     fn replace_check(&self, node: &str, check: &CheckV1) -> Result<(), RpcError> {
         let id = if check.id.is_empty() { &check.name } else { &check.id };
+        // Eureka's clients get the virtual addresses in the notes of such a check.
+        if id.starts_with(MIRROR_CHECK) {
+            self.names().use_virtual_addresses("", [check.notes.as_bytes()].into_iter(), true)?;
+        }
         match self.state.check(self.namespace, node, id) {
             Some(known) => self.write_owner(node, &known.service_id),
             None => Ok(()),
@@ -311,7 +324,7 @@ impl Checker<'_> {
         let Err(refusal) = self.write_on_node(Resource::Node, node) else { return Ok(()) };
         if !service.is_empty() {
             if let Some(known) = self.state.service(self.namespace, node, service) {
-                return self.write_service(&known.name);
+                return self.names().change_instance(&known.name);
             }
             // After a client has deregistered a service everywhere, the agent of the node removes
             // it too. The agent uses the token of the service, which may lack the permission for

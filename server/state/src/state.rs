@@ -250,6 +250,16 @@ impl State {
         self.space(namespace).services.named(&fold_str(service)).cloned().collect()
     }
 
+    /// Returns the first result of `find` for the instances of a service, without copying them.
+    pub fn find_instance<T>(
+        &self,
+        namespace: &str,
+        service: &str,
+        find: impl FnMut(&Arc<ServiceV1>) -> Option<T>,
+    ) -> Option<T> {
+        self.space(namespace).services.named(&fold_str(service)).find_map(find)
+    }
+
     /// Returns a check by node and id, without regard to case.
     pub fn check(&self, namespace: &str, node: &str, id: &str) -> Option<Arc<CheckV1>> {
         self.space(namespace).checks.get(&fold_str(node), &fold_str(id)).cloned()

@@ -58,6 +58,9 @@ auto_encrypt {{
 acl {{
   enabled        = true
   default_policy = "deny"
+
+  strict_service_permissions = true
+
   tokens {{
     agent = "{token}"
     dns   = "{dns_token}"
@@ -101,6 +104,9 @@ auto_encrypt {{
 acl {{
   enabled        = true
   default_policy = "deny"
+
+  strict_service_permissions = true
+
   tokens {{
     agent = "{client_token}"
     dns   = "{dns_token}"

@@ -41,6 +41,7 @@ pub(super) fn read(tree: &Tree) -> Result<AclSettings, String> {
         default_allow,
         down_policy,
         token_ttl: ttl(tree),
+        strict_service_permissions: tree.is_on("acl.strict_service_permissions"),
         persist_tokens: tree.is_on("acl.enable_token_persistence"),
     })
 }
@@ -78,6 +79,7 @@ pub(super) fn server(tree: &Tree, node: &NodeSettings) -> Result<AclConfig, Stri
         default_allow,
         default_intention_allow: super::connect::allows_by_default(tree)?,
         key_list_policy: tree.is_on("acl.enable_key_list_policy"),
+        strict_service_permissions: tree.is_on("acl.strict_service_permissions"),
         initial_management: secret(tree, "initial_management"),
         primary_datacenter: if primary == node.datacenter { String::new() } else { primary },
         replicate_tokens: tree.is_on("acl.enable_token_replication"),
@@ -137,6 +139,7 @@ mod tests {
             let tree = tree(object);
             assert_eq!(tree.warnings.len(), warnings, "{:?}", tree.warnings);
             let expected = AclSettings {
+                strict_service_permissions: false,
                 enabled: true,
                 default_allow: false,
                 down_policy: DownPolicy::AsyncCache,

@@ -76,7 +76,7 @@ func main() {
 	described := read(filepath.Join(chart, "Chart.yaml"))
 	data := object{
 		"Values":  values,
-		"Release": object{"Name": name, "Namespace": "default", "Service": "Helm"},
+		"Release": object{"Name": name, "Namespace": "default", "Service": "Helm", "IsInstall": true},
 		"Chart":   object{"Name": described["name"], "AppVersion": described["appVersion"]},
 	}
 
@@ -84,6 +84,8 @@ func main() {
 	all.Funcs(template.FuncMap{
 		"toYaml":   toYaml,
 		"required": required,
+		// As in `helm template`, there is no cluster to look into.
+		"lookup": func(...string) map[string]interface{} { return map[string]interface{}{} },
 		"include": func(name string, data interface{}) (string, error) {
 			var out bytes.Buffer
 			err := all.ExecuteTemplate(&out, name, data)

@@ -159,6 +159,11 @@ impl Traffic {
         Some(self.limiter.take(&rules, &scope.token, Labels { given: labels, node: &node }, count))
     }
 
+    /// Returns the name of a service as its rules spell it, if the agent knows them.
+    pub fn spelling(&self, scope: &TrafficScope, service: &str) -> Option<Name> {
+        self.feeds.find(scope, service).map(|rules| Name::clone(&rules.row.service))
+    }
+
     /// Begins to follow the rules of a scope, without waiting for them.
     pub fn prepare(&self, scope: &TrafficScope) {
         drop(self.feeds.subscribe(scope));

@@ -188,7 +188,9 @@ impl Endpoint {
         self.parts.consensus.confirm_lease().await?;
         let state = self.parts.consensus.state();
         let mut index = state.applied();
-        let mut verdicts: Vec<_> = changes.iter().map(|it| frame.judge(&state, kind, it)).collect();
+        let is_strict = self.parts.config.acl.strict_service_permissions;
+        let mut verdicts: Vec<_> =
+            changes.iter().map(|it| frame.judge(&state, kind, it, is_strict)).collect();
         drop(state);
 
         let unchanged = changes.iter().zip(&verdicts).enumerate().filter_map(|(at, found)| {
@@ -229,9 +231,10 @@ impl WriteScope<'_> {
         state: &State,
         kind: Option<ClientKindV1>,
         change: &InstanceChangeV1,
+        is_strict: bool,
     ) -> Result<ChangeVerdict, RpcError> {
         change.check().map_err(rejected)?;
-        self.permissions(state).change(kind, change)?;
+        self.permissions(state).change(kind, change, is_strict)?;
         let tables = state.clients(self.namespace);
         let rows = match (change, kind) {
             (InstanceChangeV1::Register(new), Some(kind)) => {

@@ -12,6 +12,7 @@ use model::traffic::{
 use model::{LogIndex, Name};
 
 use super::WriteScope;
+use crate::acl::ServiceNames;
 use crate::endpoint::{Endpoint, ReadConfirmation, rejected};
 
 /// The buckets of global limits, by namespace, service, limit and [`QuotaRequest::bucket`], and the
@@ -30,17 +31,15 @@ impl Endpoint {
                 if let TrafficCommandV1::Put(rules, _) = command {
                     traffic::check(rules).map_err(|error| rejected(error.to_string()))?;
                 }
-                // `Web` and `web` are the same service, but ACL rules distinguish them.
-                let consensus = &self.parts.consensus;
-                if let Some(old) =
-                    consensus.state().traffic_rules(frame.namespace, command.service())
-                {
-                    frame.subject.require(
-                        Resource::Service,
-                        Access::Write,
-                        old.service.as_bytes(),
-                    )?;
-                }
+                let (state, service) = (self.parts.consensus.state(), command.service());
+                let old = state.traffic_rules(frame.namespace, service);
+                let names = ServiceNames {
+                    subject: frame.subject,
+                    state: &state,
+                    namespace: frame.namespace,
+                };
+                names.change(Resource::Service, service, old.as_ref().map(|old| &*old.service))?;
+                drop(state);
                 self.propose(frame, Command::TrafficV1(Box::new(command.clone()))).await
             }
             TrafficOp::Borrow(_, requests) if requests.len() > QuotaRequest::BATCH_MAX => {
@@ -63,7 +62,9 @@ impl Endpoint {
         let state = self.parts.consensus.state();
         let rules = state.traffic_rules(frame.namespace, service).unwrap_or_default();
         if !rules.limits.is_empty() {
-            frame.subject.require(Resource::Service, Access::Read, rules.service.as_bytes())?;
+            let is_strict = self.parts.config.acl.strict_service_permissions;
+            let access = if is_strict { Access::Write } else { Access::Read };
+            frame.subject.require(Resource::Service, access, rules.service.as_bytes())?;
         }
         let (term, now) = (self.leadership.get().term, self.now() - self.started);
         let (filled_in, buckets) = &mut *rt::lock(&self.global_buckets);

@@ -125,6 +125,16 @@ async fn quota(call: Call) -> Result<ApiResponse, ApiError> {
     let count = u32::try_from(number(&call, "count").map_err(bad_request)?.unwrap_or(1))
         .map_err(|_| ApiError::BadRequest("The count is too large".to_owned()))?;
     let traffic = &call.context.traffic;
+    if call.context.config.acl.strict_service_permissions {
+        let caller = call.caller().await?;
+        // The rules can spell the service in another way, and permissions do not ignore case.
+        let name = traffic.spelling(&scope, &service);
+        caller.require(
+            Resource::Service,
+            Access::Write,
+            Some(name.as_deref().unwrap_or(&service)),
+        )?;
+    }
     // The agent has rules for a token only if the servers let this token read the service.
     let decision = match traffic.take_quota(&scope, &service, &labels(&call)?, count) {
         Some(decision) => decision,
