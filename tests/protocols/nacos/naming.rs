@@ -51,6 +51,38 @@ fn instances_belong_to_their_connection_and_reach_subscribers() {
 }
 
 #[test]
+fn providers_that_register_again_at_once_never_leave_an_empty_list() {
+    let agent = DevAgent::start(PORT);
+    let providers = ["10.0.0.1", "10.0.0.2"].map(|ip| (JavaClient::of(&agent), ip));
+    let consumer = JavaClient::of(&agent);
+    consumer.subscribe("web", "");
+    providers.iter().for_each(|(provider, ip)| provider.register("web", ip));
+    consumer.wait_for_hosts("10.0.0.1 10.0.0.2");
+    for weight in [2.0, 3.0, 4.0] {
+        let start = tokio::time::Instant::now();
+        for (provider, ip) in &providers {
+            let request = json!({"type": "deregisterInstance", "instance": instance(ip)});
+            provider.ok("InstanceRequest", "InstanceResponse", naming("web", request));
+        }
+        assert_eq!(agent.json("/v1/health/service/web"), json!([]));
+        for (provider, ip) in &providers {
+            assert_eq!(
+                provider.try_register("web", with(instance(ip), json!({"weight": weight}))),
+                0
+            );
+        }
+        loop {
+            let record = consumer.push("NotifySubscriberRequest")["serviceInfo"].take();
+            // On a slow machine, the providers may really have been away for too long.
+            assert!(!hosts(&record).is_empty() || start.elapsed().as_millis() >= 500);
+            if record["hosts"][1]["weight"] == weight {
+                break;
+            }
+        }
+    }
+}
+
+#[test]
 fn groups_clusters_and_namespaces_keep_instances_apart() {
     let agent = DevAgent::start(PORT);
     let (client, consumer) = (JavaClient::of(&agent), JavaClient::of(&agent));

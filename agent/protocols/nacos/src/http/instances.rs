@@ -283,7 +283,7 @@ impl HttpApi {
         let query = ServiceQuery::parse(call.fields())?;
         let reply = self.naming.service(&call.scope.sender, &query.service.catalog).await?;
         let mut all = distinct(&reply);
-        all.retain(|instance| query.selects_cluster_of(instance));
+        all.retain(|instance| query.selects(instance));
         let (page, service) = (call.fields().page(&all)?, query.service.to_string());
         Ok(Answer::Encoded(object(|answer| {
             answer.number("count", all.len() as u64);

@@ -6,13 +6,13 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
 use adapter::grpc::Message;
 use adapter::{ErrorKind, Sender};
 use bytes::Bytes;
 use cluster::traffic::{RouteChoice, Routing};
-use cluster::view::ViewAnswer;
 use model::Name;
 use model::instance::{InstanceRead, InstanceReply};
 use model::rpc::RpcError;
@@ -20,6 +20,7 @@ use tokio::sync::watch;
 
 use super::ListKey;
 use super::hosts::{HostList, ServiceQuery};
+use super::removals::HeldRemovals;
 use crate::access::ClusterAccess;
 
 /// Maximum number of routed snapshots that are shared for one state of a service.
@@ -41,13 +42,15 @@ pub(crate) struct ServiceSnapshot {
     pub(crate) message: OnceLock<Message>,
     /// Likewise, the push over UDP.
     pub(crate) datagram: OnceLock<Bytes>,
+    /// Whether the list has instances that were removed a moment ago.
+    has_removed: AtomicBool,
     /// `None` if the service has no traffic rules, or if they have been applied.
     routed: Option<RoutedSnapshots>,
 }
 
 /// The inputs of routing, and the snapshots that were made from them.
 struct RoutedSnapshots {
-    answer: Arc<ViewAnswer>,
+    reply: InstanceReply,
     routing: Routing,
     made: Mutex<BTreeMap<RouteChoice, Arc<ServiceSnapshot>>>,
 }
@@ -55,17 +58,24 @@ struct RoutedSnapshots {
 impl ServiceSnapshot {
     fn new(query: &ServiceQuery, list: HostList, time_ms: u64) -> Self {
         let (query, message, datagram) = (query.clone(), OnceLock::new(), OnceLock::new());
-        Self { query, list, time_ms, message, datagram, routed: None }
+        Self {
+            query,
+            list,
+            time_ms,
+            message,
+            datagram,
+            has_removed: AtomicBool::new(false),
+            routed: None,
+        }
     }
 
     /// Returns the snapshot for a client; `None` if the service has no traffic rules.
     fn routed_for(&self, labels: &[(Name, Name)]) -> Option<Arc<Self>> {
-        let RoutedSnapshots { answer, routing, made } = self.routed.as_ref()?;
+        let RoutedSnapshots { reply, routing, made } = self.routed.as_ref()?;
         let (choice, mut made) = (routing.choose(labels), rt::lock(made));
         if let Some(snapshot) = made.get(&choice) {
             return Some(Arc::clone(snapshot));
         }
-        let reply = InstanceReply::of(&answer.reply.body).ok()?;
         let list = HostList::new(reply, &self.query, Some((routing, &choice)));
         let snapshot = Arc::new(Self::new(&self.query, list, self.time_ms));
         if made.len() < ROUTED_MAX {
@@ -126,6 +136,14 @@ impl ServiceFeeds {
         FeedReceiver { feed: receiver, labels, last_routed: None }
     }
 
+    /// Returns the list of the subscribers while it has instances that were removed a moment ago.
+    /// A subscriber that also polls must get this list, because no push follows if they come back.
+    pub(super) fn held_list(&self, key: &ListKey, labels: &[(Name, Name)]) -> Option<HostList> {
+        let whole = rt::lock(&self.feeds).get(key)?.borrow().clone()?.ok()?;
+        let has_removed = whole.has_removed.load(Ordering::Relaxed);
+        has_removed.then(|| whole.routed_for(labels).unwrap_or(whole).list.clone())
+    }
+
     /// Follows a service until it has no subscribers, or until it cannot be read.
     async fn run(self: Arc<Self>, key: ListKey, feed: watch::Sender<FeedState>) {
         let mut following = pin!(self.follow(&key, &feed));
@@ -170,18 +188,29 @@ impl ServiceFeeds {
         let mut subscription = self.access.follow(sender, read.into())?;
         let mut answer = subscription.answer().await?;
         let mut watch = self.access.routing(sender, &query.service.catalog).await;
+        let (clock, mut removals) = (&self.access.context.clock, HeldRemovals::default());
         loop {
+            let (now, current) = (clock.now(), InstanceReply::of(&answer.reply.body)?);
+            let listed = removals.listed(now, current);
             let routed = watch.routing().cloned().map(|routing| RoutedSnapshots {
-                answer: Arc::clone(&answer),
+                reply: InstanceReply::clone(&listed),
                 routing,
                 made: Mutex::default(),
             });
-            self.publish(InstanceReply::of(&answer.reply.body)?, routed, query, feed);
-            tokio::select! {
-                biased;
-                () = watch.changed() => {}
-                next = subscription.answer() => answer = next?,
+            self.publish(&listed, routed, query, feed);
+            let deadline = removals.next_deadline();
+            if let Some(Ok(snapshot)) = &*feed.borrow() {
+                snapshot.has_removed.store(deadline.is_some(), Ordering::Relaxed);
             }
+            let next = tokio::select! {
+                biased;
+                () = watch.changed() => continue,
+                next = subscription.answer() => next?,
+                () = clock.sleep_until(deadline.unwrap_or(now)), if deadline.is_some() => continue,
+            };
+            let replies = [current, InstanceReply::of(&next.reply.body)?];
+            removals.on_change(clock.now(), replies, query, watch.routing().is_some());
+            answer = next;
         }
     }
 

@@ -40,7 +40,7 @@ impl ServiceQuery {
         Ok(Self { service: ServiceName::parse(fields)?, clusters: clusters.into(), healthy_only })
     }
 
-    pub(crate) fn selects_cluster_of(&self, instance: &CatalogInstance) -> bool {
+    pub(crate) fn selects(&self, instance: &CatalogInstance) -> bool {
         let own = cluster_of(instance);
         self.clusters.is_empty() || self.clusters.split(',').any(|name| name.trim() == own)
     }
@@ -56,7 +56,7 @@ pub(crate) enum RecordStyle {
 }
 
 /// The instances that a query selects.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct HostList {
     /// A JSON array.
     pub(crate) hosts: String,
@@ -73,7 +73,7 @@ impl HostList {
         route: Option<(&Routing, &RouteChoice)>,
     ) -> Self {
         let mut listed = distinct(reply);
-        listed.retain(|instance| !instance.is_taken_out() && query.selects_cluster_of(instance));
+        listed.retain(|instance| !instance.is_taken_out() && query.selects(instance));
         let is_protected = is_protected(&listed, reply.settings.as_deref());
         let is_healthy = |instance: &CatalogInstance| is_protected || instance.is_healthy();
         let hosts: Vec<(&CatalogInstance, Option<f64>)> = match route {
@@ -223,7 +223,7 @@ fn write_weighted_host(
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use std::sync::Arc;
 
     use model::catalog::protection::METADATA_KEY;
@@ -234,7 +234,7 @@ mod tests {
 
     /// Makes an instance from a word such as `3-b`: its port, whether it is healthy (`+`), critical
     /// (`-`) or in maintenance (`m`), and its cluster. `t` is critical with a threshold of 0.9.
-    fn instance(word: &str) -> CatalogInstance {
+    pub(crate) fn instance(word: &str) -> CatalogInstance {
         let (state, cluster) = (&word[1..2], &word[2..]);
         let service = ServiceV1 {
             name: "web".into(),

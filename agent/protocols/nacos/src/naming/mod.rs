@@ -6,11 +6,13 @@
 //! | `hosts` | selects and encodes the instances that a client gets (no I/O) |
 //! | `mirror` | instances that are mirrored from a Nacos server (no I/O) |
 //! | `feed` | follows a service once for all its subscribers |
+//! | `removals` | decides which removals subscribers learn of only after a moment (no I/O) |
 
 pub(crate) mod feed;
 pub(crate) mod hosts;
 pub(crate) mod instance;
 pub(crate) mod mirror;
+mod removals;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
@@ -118,7 +120,11 @@ impl Naming {
         let list = match self.access.read(sender, service, read.into()).await? {
             Some(answer) => {
                 let routing = self.access.routing(sender, service).await;
-                self.encoded(list_key(sender, query), &answer, &routing, labels)?
+                let key = list_key(sender, query);
+                match self.feeds.held_list(&key, labels) {
+                    Some(held) => Arc::new(held),
+                    None => self.encoded(key, &answer, &routing, labels)?,
+                }
             }
             None => Arc::new(HostList::new(&InstanceReply::default(), query, None)),
         };
