@@ -5,6 +5,7 @@
 use model::acl::{Access, Resource};
 use model::client_lease::LeaseOp;
 use model::instance::InstanceChangeV1;
+use model::instance::names::nacos_service;
 use model::row::{ClientKindV1, ClientLeaseV1, InstanceKeyV1, LeaseKeyV1};
 use model::rpc::RpcError;
 use state::State;
@@ -79,6 +80,10 @@ impl ClientPermissions<'_> {
             }
             InstanceChangeV1::Deregister(key) | InstanceChangeV1::Edit(key, _) => {
                 self.write_instance(key)
+            }
+            InstanceChangeV1::PrepareOverride(key, _) => {
+                self.write_instance(key)?;
+                self.write_service(nacos_service(&key.node, &key.id).unwrap_or_default())
             }
             InstanceChangeV1::EndLease(id) => {
                 lease(*id).map_or(Ok(()), |key| self.all_attached(key, Access::Write))

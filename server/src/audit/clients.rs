@@ -40,7 +40,9 @@ pub(super) fn describe_instances(op: &InstanceOp) -> Description {
             let key = kind.map(|kind| LeaseKeyV1 { kind, id: *id });
             ("instance.deregister", Vec::from_iter(key.map(lease)))
         }
-        InstanceChangeV1::Edit(key, _) => ("instance.edit", vec![instance(key)]),
+        InstanceChangeV1::Edit(key, _) | InstanceChangeV1::PrepareOverride(key, _) => {
+            ("instance.edit", vec![instance(key)])
+        }
         InstanceChangeV1::PutSettings(row) => {
             ("service.write", vec![object("service", &*row.name)])
         }

@@ -81,8 +81,11 @@ fn what_an_operator_sets_outlasts_a_new_registration() {
         let is_set = host["weight"] == 7.0 && host["metadata"] == wanted;
         if is_set { Ok(()) } else { Err(host.to_string()) }
     });
-    let unknown = http.send(&format!("PUT /v1/ns/instance?{WEB}&ip=10.0.0.2&port=80"));
-    assert_eq!(unknown.status, 400);
+
+    // An instance can get its override before it registers.
+    http.text(&format!("PUT /v1/ns/instance?{WEB}&ip=10.0.0.2&port=80&weight=3"));
+    provider.register("web", "10.0.0.2");
+    assert_eq!(http.wait_for_hosts(WEB, "10.0.0.2")["hosts"][0]["weight"], 3.0);
 }
 
 #[test]

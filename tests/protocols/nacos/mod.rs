@@ -7,3 +7,4 @@ mod failures;
 mod http_naming;
 mod migration;
 mod naming;
+mod shared_addresses;

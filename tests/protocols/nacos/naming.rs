@@ -180,12 +180,30 @@ fn bad_calls_get_errors_and_change_nothing() {
 }
 
 #[test]
-fn a_client_whose_instances_are_gone_is_made_to_register_again() {
+fn the_instance_of_an_open_connection_comes_back_after_its_removal() {
     let agent = DevAgent::start(PORT);
     let client = JavaClient::of(&agent);
     client.register("web", "10.0.0.1");
     agent.put("/v1/catalog/deregister", r#"{"Node": "external-10-0-0-1"}"#);
-    client.wait_for_end();
+    HttpClient::of(&agent).wait_for_hosts("serviceName=web", "10.0.0.1");
+    client.ok("HealthCheckRequest", "HealthCheckResponse", json!({}));
+}
+
+#[test]
+fn instances_keep_their_own_ids_and_high_weights() {
+    let agent = DevAgent::start(PORT);
+    let (client, http) = (JavaClient::of(&agent), HttpClient::of(&agent));
+    let listed = |service: &str, fields: Value| {
+        assert_eq!(client.try_register(service, with(instance("10.0.0.1"), fields)), 0);
+        http.wait_for_hosts(&format!("serviceName={service}"), "10.0.0.1")["hosts"][0].take()
+    };
+    assert_eq!(listed("a", json!({"instanceId": "mine-7"}))["instanceId"], "mine-7");
+    assert_eq!(listed("b", json!({"weight": 20_000}))["weight"], 20_000.0);
+    assert_eq!(listed("c", json!({"weight": 1e6}))["weight"], 1e6);
+    let host = listed("d", json!({"metadata": {"preserved.instance.id.generator": "snowflake"}}));
+    let number =
+        host["instanceId"].as_str().and_then(|id| id.strip_suffix("#DEFAULT#DEFAULT_GROUP@@d"));
+    assert!(number.is_some_and(|number| number.parse::<i64>().is_ok()), "{host}");
 }
 
 #[test]

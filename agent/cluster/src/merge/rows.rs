@@ -191,8 +191,8 @@ impl<'a> RowMerger<'a> {
         } else {
             let known: Vec<_> = reply.names.drain(..).map(|name| (name, Vec::new())).collect();
             reply.names = self.names(&known).into_iter().map(|(name, _)| name).collect();
-            reply.names.sort_by_cached_key(|name| name.to_lowercase());
-            reply.names.dedup_by(|one, other| case::same(one, other));
+            reply.names.sort_by_cached_key(|name| (name.to_lowercase(), Name::clone(name)));
+            reply.names.dedup();
         }
         reply
     }

@@ -122,7 +122,15 @@ impl Command {
             Command::InstancesV1(write) => {
                 let only_removes = write.changes.iter().all(InstanceChangeV1::only_removes);
                 let growth = if only_removes { Negligible } else { DataGrowth::Catalog };
-                ("instances of Nacos and Eureka", 9, (crate::wire::encoded_length(write), growth))
+                let payload = (crate::wire::encoded_length(write), growth);
+                match write
+                    .changes
+                    .iter()
+                    .any(|it| matches!(it, InstanceChangeV1::PrepareOverride(..)))
+                {
+                    true => ("overrides of missing instances", 10, payload),
+                    false => ("instances of Nacos and Eureka", 9, payload),
+                }
             }
             Command::ZnodeV1(write) => ("znodes", 9, write.payload()),
             Command::NamespaceV1(_) => ("namespace", 9, NO_PAYLOAD),

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::names::node_name;
+use super::names::{nacos_service, node_name};
 use crate::catalog::protection::Threshold;
 use crate::client_lease::TTL_MS;
 use crate::id::{AclId, Name};
@@ -61,6 +61,9 @@ pub enum InstanceChangeV1 {
     PutSettings(ServiceSettingsV1),
     /// Delete the settings of the service with this name.
     DeleteSettings(Name),
+    /// Like [`InstanceChangeV1::Edit`], for an instance of Nacos that need not exist. It gets the
+    /// override if it registers within a minute. Needs state version 10.
+    PrepareOverride(InstanceKeyV1, Vec<InstanceEditV1>),
 }
 
 /// Body of [`InstanceChangeV1::Register`].
@@ -169,7 +172,12 @@ impl InstanceChangeV1 {
                 at_most("the number of instances", instances.len(), REGISTERED_AT_ONCE_MAX)?;
                 instances.iter().try_for_each(NewInstanceV1::check)
             }
-            Self::Edit(_, edits) => {
+            Self::PrepareOverride(key, _)
+                if key.id.len() > NAME_BYTES_MAX || nacos_service(&key.node, &key.id).is_none() =>
+            {
+                Err("only an instance of Nacos can have an override in advance".to_owned())
+            }
+            Self::Edit(_, edits) | Self::PrepareOverride(_, edits) => {
                 at_most("the number of edits", edits.len(), PARTS_MAX)?;
                 edits.iter().try_for_each(|edit| match edit {
                     InstanceEditV1::OverrideWeight(Some(weight)) => check_weight(*weight),
@@ -195,7 +203,7 @@ impl InstanceChangeV1 {
         match self {
             Self::Register(registration) => registration.instances.is_empty(),
             Self::Deregister(_) | Self::EndLease(_) | Self::DeleteSettings(_) => true,
-            Self::Edit(..) | Self::PutSettings(_) => false,
+            Self::Edit(..) | Self::PutSettings(_) | Self::PrepareOverride(..) => false,
         }
     }
 }

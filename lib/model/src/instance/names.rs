@@ -3,6 +3,7 @@
 use sha2::{Digest as _, Sha256};
 
 use crate::id::Name;
+use crate::row::InstanceKeyV1;
 
 /// The group of Nacos whose services have their plain names in the catalog.
 pub const DEFAULT_GROUP: &str = "DEFAULT_GROUP";
@@ -56,4 +57,52 @@ pub fn lease_id(service: &str, instance: &str) -> u64 {
         hash.update(part);
     }
     hash.finalize().iter().take(8).fold(0, |id, byte| (id << 8) | u64::from(*byte))
+}
+
+/// Returns the usual key of an instance of Nacos. Its id differs from those of Eureka, because a
+/// program that moves between the two registers with both.
+pub fn nacos_key(service: &str, address: &str, port: u16) -> InstanceKeyV1 {
+    InstanceKeyV1 {
+        node: node_name(address),
+        id: format!("nacos:{address}:{port}:{service}").into(),
+    }
+}
+
+/// Returns another key for an instance of Nacos whose key is taken. Each `number` gives a different
+/// one, and so does each spelling of the service.
+pub fn nacos_alias(key: &InstanceKeyV1, number: u64) -> InstanceKeyV1 {
+    let rest = key.id.split_once(':').map_or(&*key.id, |(_, rest)| rest);
+    let id = format!("nacos-{:012x}:{rest}", lease_id(&number.to_string(), &key.id) >> 16);
+    InstanceKeyV1 { node: Name::clone(&key.node), id: id.into() }
+}
+
+/// Returns the key that the leader gives an instance of Nacos if its own belongs to a persistent
+/// instance, or to another spelling of the service.
+pub fn nacos_second_key(key: &InstanceKeyV1, has_lease: bool) -> InstanceKeyV1 {
+    nacos_alias(key, u64::from(has_lease))
+}
+
+/// Returns the service in a key from [`nacos_key`] or [`nacos_alias`].
+pub fn nacos_service<'a>(node: &str, id: &'a str) -> Option<&'a str> {
+    let (_, rest) = id.strip_prefix("nacos")?.split_once(':')?;
+    // Addresses and services can contain colons, but the node tells the length of the address.
+    let rest = rest.get(node.strip_prefix("external-")?.len()..)?;
+    Some(rest.strip_prefix(':')?.split_once(':')?.1)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn each_key_of_nacos_names_its_service(service in "[aA1:é]{1,9}", address in "[1.:]{1,9}") {
+            let key = nacos_key(&service, &address, 1);
+            for key in [nacos_alias(&key, 7), key] {
+                prop_assert_eq!(nacos_service(&key.node, &key.id), Some(&*service));
+            }
+        }
+    }
 }

@@ -131,6 +131,10 @@ pub(super) fn bodies() -> Vec<(&'static str, Body)> {
 pub(super) fn commands() -> Vec<(&'static str, Command)> {
     let lease = |command| Command::ClientLeaseV1(Box::new(command));
     let instances = InstanceCommandV1 { kind: Some(LEASE.kind), owner: OWNER, changes: changes() };
+    let alias = names::nacos_second_key(&names::nacos_key("Web", "::1", 80), true);
+    let changes =
+        vec![InstanceChangeV1::PrepareOverride(alias, vec![InstanceEditV1::OverrideWeight(None)])];
+    let prepared = InstanceCommandV1 { kind: Some(ClientKindV1::Nacos), owner: None, changes };
     vec![
         (
             "client lease grant",
@@ -140,5 +144,6 @@ pub(super) fn commands() -> Vec<(&'static str, Command)> {
         ("client lease expire", lease(ClientLeaseCommandV1::Expire(vec![(LEASE, LogIndex(4))]))),
         ("client lease revive", lease(ClientLeaseCommandV1::Revive(vec![LEASE]))),
         ("instances", Command::InstancesV1(Box::new(instances))),
+        ("instances prepare override", Command::InstancesV1(Box::new(prepared))),
     ]
 }

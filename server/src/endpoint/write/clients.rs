@@ -11,6 +11,7 @@ use model::client_lease::{
     RENEWALS_MAX, RenewalResult, TTL_MS,
 };
 use model::command::Command;
+use model::instance::names::{nacos_second_key, nacos_service};
 use model::instance::{CHANGES_MAX, InstanceChangeV1, InstanceCommandV1, METADATA_BYTES_MAX};
 use model::row::{ClientKindV1, ClientLeaseV1, InstanceKeyV1, LeaseKeyV1};
 use model::rpc::{Body, RpcError};
@@ -189,6 +190,10 @@ impl Endpoint {
         let state = self.parts.consensus.state();
         let mut index = state.applied();
         let is_strict = self.parts.config.acl.strict_service_permissions;
+        let mut changes = changes.to_vec();
+        if kind == Some(ClientKindV1::Nacos) {
+            changes.iter_mut().for_each(|change| avoid_taken_keys(&state, frame.namespace, change));
+        }
         let mut verdicts: Vec<_> =
             changes.iter().map(|it| frame.judge(&state, kind, it, is_strict)).collect();
         drop(state);
@@ -210,8 +215,8 @@ impl Endpoint {
         }
 
         let needed =
-            changes.iter().zip(&verdicts).filter(|(_, it)| **it == Ok(ChangeVerdict::Needed));
-        let changes: Vec<_> = needed.map(|(change, _)| change.clone()).collect();
+            changes.into_iter().zip(&verdicts).filter(|(_, it)| **it == Ok(ChangeVerdict::Needed));
+        let changes: Vec<_> = needed.map(|(change, _)| change).collect();
         if !changes.is_empty() {
             let command = InstanceCommandV1 { kind, owner: frame.accessor(), changes };
             index = self.propose(frame, Command::InstancesV1(Box::new(command))).await?.0;
@@ -258,6 +263,31 @@ impl WriteScope<'_> {
             return Err(rejected(text));
         }
         Ok(tables.judge(kind, change))
+    }
+}
+
+/// Gives the instances of a change their second keys where they would replace a persistent instance
+/// of Nacos with an ephemeral one, or an instance of another spelling of the service.
+fn avoid_taken_keys(state: &State, namespace: &str, change: &mut InstanceChangeV1) {
+    let tables = state.clients(namespace);
+    let place = |key: &mut InstanceKeyV1, has_lease: bool| {
+        let Some(service) = nacos_service(&key.node, &key.id) else { return };
+        let is_taken = tables.details(key).map(|old| {
+            old.kind == ClientKindV1::Nacos
+                && (*old.service != *service || has_lease && old.lease.is_none())
+        });
+        // An instance keeps its second key also after the first one has become free.
+        let second = nacos_second_key(key, has_lease);
+        if is_taken == Some(true) || tables.details(&second).is_some() {
+            *key = second;
+        }
+    };
+    match change {
+        InstanceChangeV1::Register(new) => {
+            new.instances.iter_mut().for_each(|it| place(&mut it.key, new.lease.is_some()));
+        }
+        InstanceChangeV1::PrepareOverride(key, _) => place(key, true),
+        _ => {}
     }
 }
 

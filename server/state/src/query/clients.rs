@@ -15,7 +15,7 @@ use model::{LogIndex, Name};
 use super::{QueryResult, catalog};
 use crate::apply::{ChangeVerdict, judge};
 use crate::change::Table;
-use crate::fold::{fold, fold_str, same};
+use crate::fold::{fold, fold_str};
 use crate::instances::instance;
 use crate::state::{Space, State};
 use crate::table::{ClientLeases, Record, fold_key};
@@ -161,8 +161,9 @@ impl<'a> ClientReader<'a> {
         let registered = space.services.names_and_tags().iter().map(|(name, _)| name);
         let all = registered.chain(space.clients.settings.values().map(|row| &row.name));
         let mut names: Vec<Name> = all.cloned().collect();
-        names.sort_by_cached_key(fold);
-        names.dedup_by(|one, other| same(one, other));
+        // For Nacos, each spelling is a service of its own.
+        names.sort_by_cached_key(|name| (fold(name), Name::clone(name)));
+        names.dedup();
         let index = space.indexes.max(&[Table::Services, Table::ServiceSettings]);
         QueryResult::new(index, InstanceReply { names, ..InstanceReply::default() }.into())
     }

@@ -7,7 +7,6 @@ use adapter::http::StatusCode;
 use cluster::leases::ChangeTarget;
 use model::Name;
 use model::instance::names::DEFAULT_GROUP;
-use model::instance::{InstanceChangeV1, NewInstanceV1};
 use serde_json::Value;
 
 use super::GrpcApi;
@@ -146,23 +145,21 @@ impl GrpcApi {
             ("deregisterInstance", _) => &[],
             _ => return Err(NacosError::illegal("type", "registerInstance or deregisterInstance")),
         };
-        let instances = parse_all(given, &service)?;
-        let keys: Vec<_> = instances.iter().map(|instance| instance.key.clone()).collect();
-        let change = match session {
-            Some(session) => registration(&service, Some(session.lease(&scope.sender)?), instances),
-            None if !keys.is_empty() => registration(&service, None, instances),
-            None => InstanceChangeV1::Deregister(Endpoint::parse(Fields::Json(one))?.key(&service)),
-        };
-        let target = ChangeTarget {
-            service: Name::clone(&service.catalog),
-            replaced: session
-                .map(|it| it.keys(&scope.sender, &service.catalog))
-                .unwrap_or_default(),
-            is_held: true,
-        };
-        self.naming.write_to(scope, &target, change).await?;
+        let (instances, name) = (instance::parse_batch(given, &service)?, &service.catalog);
         if let Some(session) = session {
-            session.on_registered(&scope.sender, &service.catalog, keys);
+            let _turn = session.turn.acquire().await;
+            let (held, replaced) = session.registration(&scope.sender, name, instances)?;
+            let target = ChangeTarget { service: Name::clone(name), replaced, is_held: true };
+            self.naming.write_to(scope, &target, held.change()).await?;
+            session.on_registered(&scope.sender, &held);
+            if !held.is_empty() {
+                self.naming.held.keep(&scope.sender, &held);
+            }
+        } else if instances.is_empty() {
+            let endpoint = Endpoint::parse(Fields::Json(one))?;
+            Box::pin(self.naming.deregister(scope, &service, &endpoint, Some(false))).await?;
+        } else {
+            self.naming.write(scope, name, registration(&service, None, instances)).await?;
         }
         Ok(object(|response| response.text("type", &verb)))
     }
@@ -215,15 +212,6 @@ impl GrpcApi {
             list.array(&changed, |json, file| json.object(|entry| file.write_fields(entry)));
         }))
     }
-}
-
-/// Reads instances. Of several with the same address and port, the last one counts.
-fn parse_all(given: &[Value], service: &ServiceName) -> NacosResult<Vec<NewInstanceV1>> {
-    let parsed = given.iter().rev().map(|one| instance::parse(Fields::Json(one), service));
-    let mut instances = parsed.collect::<NacosResult<Vec<_>>>()?;
-    instances.sort_by(|a, b| a.key.cmp(&b.key));
-    instances.dedup_by(|a, b| a.key == b.key);
-    Ok(instances)
 }
 
 fn listened_file(context: &Value) -> Option<ListenedFile> {

@@ -13,8 +13,10 @@ use futures_util::StreamExt as _;
 use futures_util::stream::{self, AbortHandle, Abortable, BoxStream, SelectAll};
 use model::Name;
 use model::appconfig::AppClient;
-use model::instance::InstanceLeaseV1;
+use model::instance::{InstanceLeaseV1, NewInstanceV1};
 use model::row::InstanceKeyV1;
+use model::text::case::fold;
+use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use super::payload::{GrpcRequest, push};
@@ -23,6 +25,7 @@ use crate::config::{Configs, TAG_LABEL};
 use crate::error::{NacosError, NacosResult};
 use crate::fields::pairs_of;
 use crate::naming::feed::{ClientLabels, FeedReceiver, ServiceSnapshot};
+use crate::naming::held::HeldRegistration;
 use crate::naming::hosts::{RecordStyle, ServiceQuery};
 use crate::naming::lease_scope;
 
@@ -49,8 +52,10 @@ pub(super) struct Session {
     identity: AppClient,
     /// Its labels, for traffic rules.
     pub(super) labels: ClientLabels,
-    /// The lease of its instances in each namespace.
+    /// The first lease of its instances in each namespace.
     lease_id: u64,
+    /// See [`HeldRegistration::turn`].
+    pub(super) turn: Arc<Semaphore>,
     state: Mutex<SessionState>,
 }
 
@@ -61,17 +66,18 @@ struct SessionState {
     sources: SelectAll<Abortable<BoxStream<'static, Option<Message>>>>,
     /// By namespace and query.
     subscriptions: BTreeMap<(Name, ServiceQuery), AbortHandle>,
-    /// By namespace.
-    leases: BTreeMap<Name, SessionLease>,
+    /// By namespace and id.
+    leases: BTreeMap<(Name, u64), SessionLease>,
     files: FileListeners,
     last_heard: Instant,
 }
 
-/// The instances of a session in one namespace.
+/// The instances of a session in one namespace. A lease has one registration for all spellings of a
+/// service, so a second spelling gets a second lease.
 struct SessionLease {
     sender: Sender,
-    /// The instances, by service.
-    services: BTreeMap<Name, Vec<InstanceKeyV1>>,
+    /// By the name of the service in lower case.
+    services: BTreeMap<Name, Arc<HeldRegistration>>,
     /// Stops the renewals.
     renewals: Option<AbortHandle>,
 }
@@ -99,6 +105,7 @@ impl Session {
             labels: identity.labels.as_slice().into(),
             identity,
             lease_id: context.rng.u64(),
+            turn: Arc::new(Semaphore::new(1)),
             state: Mutex::new(state),
         }
     }
@@ -121,37 +128,54 @@ impl Session {
         rt::lock(&self.state).last_heard
     }
 
-    /// Returns the lease for a registration. From now on, the end of the session ends it.
-    pub(super) fn lease(&self, sender: &Sender) -> NacosResult<InstanceLeaseV1> {
-        let leases = &mut rt::lock(&self.state).leases;
-        if !leases.contains_key(&sender.namespace) {
-            if leases.len() >= NAMESPACES_MAX {
-                let text = format!("a connection can register in {NAMESPACES_MAX} namespaces");
-                return Err(NacosError::invalid(text));
-            }
-            let new =
-                SessionLease { sender: sender.clone(), services: BTreeMap::new(), renewals: None };
-            leases.insert(Name::clone(&sender.namespace), new);
+    /// Returns the registration of these instances, and the keys of those that it replaces. From now
+    /// on, the end of the session ends its lease.
+    pub(super) fn registration(
+        &self,
+        sender: &Sender,
+        service: &Name,
+        instances: Vec<NewInstanceV1>,
+    ) -> NacosResult<(Arc<HeldRegistration>, Vec<InstanceKeyV1>)> {
+        let (leases, folded) = (&mut rt::lock(&self.state).leases, fold(service));
+        let own = leases.iter().filter(|((namespace, _), _)| *namespace == sender.namespace);
+        let spellings: Vec<_> = own.filter_map(|(_, lease)| lease.services.get(&folded)).collect();
+        let old = spellings.iter().find(|held| held.service == *service);
+        let (mut id, replaced) =
+            old.map_or((self.lease_id, Vec::new()), |old| (old.lease.id, old.keys()));
+        while old.is_none() && spellings.iter().any(|held| held.lease.id == id) {
+            id = id.wrapping_add(1);
         }
-        Ok(InstanceLeaseV1 { id: self.lease_id, ttl_ms: rt::millis(LEASE_TTL), grace_ms: 0 })
-    }
-
-    /// Returns the session's instances of a service.
-    pub(super) fn keys(&self, sender: &Sender, service: &Name) -> Vec<InstanceKeyV1> {
-        let state = rt::lock(&self.state);
-        let lease = state.leases.get(&sender.namespace);
-        lease.and_then(|lease| lease.services.get(service)).cloned().unwrap_or_default()
+        let key = (Name::clone(&sender.namespace), id);
+        if leases.len() >= NAMESPACES_MAX && !leases.contains_key(&key) {
+            let text = format!("a connection can register in {NAMESPACES_MAX} namespaces");
+            return Err(NacosError::invalid(text));
+        }
+        leases.entry(key).or_insert_with(|| SessionLease {
+            sender: sender.clone(),
+            services: BTreeMap::new(),
+            renewals: None,
+        });
+        let held = HeldRegistration {
+            service: Name::clone(service),
+            lease: InstanceLeaseV1 { id, ttl_ms: rt::millis(LEASE_TTL), grace_ms: 0 },
+            turn: Arc::clone(&self.turn),
+            instances: Mutex::new(instances),
+        };
+        Ok((Arc::new(held), replaced))
     }
 
     /// Records which instances of a service the session has now, and renews its lease while it
     /// has any.
-    pub(super) fn on_registered(&self, sender: &Sender, service: &Name, keys: Vec<InstanceKeyV1>) {
-        let mut state = rt::lock(&self.state);
-        let Some(mut lease) = state.leases.remove(&sender.namespace) else { return };
-        if keys.is_empty() {
-            lease.services.remove(service);
-        } else {
-            lease.services.insert(Name::clone(service), keys);
+    pub(super) fn on_registered(&self, sender: &Sender, held: &Arc<HeldRegistration>) {
+        let (mut state, id) = (rt::lock(&self.state), held.lease.id);
+        let key = (Name::clone(&sender.namespace), id);
+        let Some(mut lease) = state.leases.remove(&key) else { return drop(held.end()) };
+        let old = match held.is_empty() {
+            true => lease.services.remove(&fold(&held.service)),
+            false => lease.services.insert(fold(&held.service), Arc::clone(held)),
+        };
+        if let Some(old) = old {
+            old.end();
         }
         let is_outdated = lease.services.is_empty() || lease.sender.token != sender.token;
         if let Some(renewals) = lease.renewals.take_if(|_| is_outdated) {
@@ -159,9 +183,9 @@ impl Session {
         }
         if lease.renewals.is_none() && !lease.services.is_empty() {
             let keeper = &self.context.agent.cluster.leases;
-            let mut held = keeper.hold(lease_scope(sender), self.lease_id, LEASE_TTL);
-            // A client registers everything again after it has reconnected. So the agent need not
-            // keep a copy of the instances.
+            let mut held = keeper.hold(lease_scope(sender), id, LEASE_TTL);
+            // A client registers everything again after it has reconnected. That also helps if its
+            // token is no longer valid.
             let lost = stream::once(async move {
                 held.lost().await;
                 tracing::debug!("closing a connection of Nacos whose instances have expired");
@@ -170,7 +194,7 @@ impl Session {
             lease.renewals = Some(state.add_source(lost.boxed()));
         }
         lease.sender.clone_from(sender);
-        state.leases.insert(Name::clone(&sender.namespace), lease);
+        state.leases.insert(key, lease);
     }
 
     /// Pushes `first`, and then each snapshot from `receiver`.
@@ -238,11 +262,15 @@ impl Session {
     /// Removes the instances of a client that has gone. If that fails, their lease expires.
     pub(super) fn end_leases(&self) {
         let leases = std::mem::take(&mut rt::lock(&self.state).leases);
-        for SessionLease { sender, services, .. } in leases.into_values() {
-            let target = |(service, replaced)| ChangeTarget { service, replaced, is_held: true };
+        for ((_, id), SessionLease { sender, services, .. }) in leases {
+            let target = |held: Arc<HeldRegistration>| ChangeTarget {
+                service: Name::clone(&held.service),
+                replaced: held.end(),
+                is_held: true,
+            };
             let (instances, scope) = (&self.context.agent.cluster.instances, lease_scope(&sender));
-            let targets = services.into_iter().map(target).collect();
-            instances.end_lease(scope, sender.address, self.lease_id, targets);
+            let targets = services.into_values().map(target).collect();
+            instances.end_lease(scope, sender.address, id, targets);
         }
     }
 }

@@ -7,8 +7,10 @@ use futures_util::future::try_join_all;
 use model::acl::Access;
 use model::api::json::Json;
 use model::client_lease::RenewalResult;
-use model::instance::{CHANGES_MAX, CatalogInstance, InstanceChangeV1, InstanceEditV1};
-use model::row::{ClientKindV1, InstanceStatusV1, InstanceWeightV1};
+use model::instance::{
+    CHANGES_MAX, CatalogInstance, InstanceChangeV1, InstanceEditV1, InstanceReply,
+};
+use model::row::{ClientKindV1, InstanceDetailsV1, InstanceStatusV1, InstanceWeightV1};
 use serde_json::{Value, json};
 
 use super::HttpApi;
@@ -17,9 +19,9 @@ use crate::error::{NacosError, NacosResult};
 use crate::fields::{Fields, object, parse_json, write_pairs};
 use crate::names::ServiceName;
 use crate::naming::hosts::{
-    RecordStyle, ServiceQuery, cluster_of, distinct, weight_and_metadata, write_host,
+    RecordStyle, ServiceQuery, cluster_of, distinct, instance_id, weight_and_metadata, write_host,
 };
-use crate::naming::instance::{self, Endpoint, HeartbeatTimes};
+use crate::naming::instance::{self, DEFAULT_CLUSTER, Endpoint, HeartbeatTimes};
 use crate::naming::lease_scope;
 
 /// Longest time that a heartbeat waits for the leader. It is accepted without an answer after that.
@@ -90,9 +92,30 @@ impl HttpApi {
         service: &ServiceName,
         endpoint: &Endpoint,
     ) -> NacosResult<Option<u64>> {
+        let id = endpoint.lease_id(service);
+        let renewed = self.renew_lease(call, service, endpoint, id).await?;
+        let old_id = renewed.is_none().then(|| endpoint.caseless_lease_id(service));
+        let Some(old_id) = old_id.filter(|old_id| *old_id != id) else { return Ok(renewed) };
+        // The instance may have registered at an agent of release 0.2.0.
+        let reply = Box::pin(self.naming.service(&call.scope.sender, &service.catalog)).await;
+        let is_old =
+            |it: &CatalogInstance| it.details.as_ref().is_some_and(|it| it.lease == Some(old_id));
+        if !reply.is_ok_and(|reply| reply.instances.iter().any(is_old)) {
+            return Ok(None);
+        }
+        Box::pin(self.renew_lease(call, service, endpoint, old_id)).await
+    }
+
+    async fn renew_lease(
+        &self,
+        call: &Call,
+        service: &ServiceName,
+        endpoint: &Endpoint,
+        id: u64,
+    ) -> NacosResult<Option<u64>> {
         let (sender, keeper) = (&call.scope.sender, &self.access.context.agent.cluster.leases);
         self.access.require_service(sender, Access::Write, &service.catalog).await?;
-        let (scope, id) = (lease_scope(sender), endpoint.lease_id(service));
+        let scope = lease_scope(sender);
         let instances = &self.access.context.agent.cluster.instances;
         if let Some(ttl) = instances.renew(&scope, &service.catalog, id) {
             return Ok(Some(rt::millis(ttl)));
@@ -122,26 +145,11 @@ impl HttpApi {
 
     pub(super) async fn deregister(&self, call: &Call) -> NacosResult<Answer> {
         let (service, endpoint) = target(call)?;
-        let change = InstanceChangeV1::Deregister(endpoint.key(&service));
-        if !self.naming.write(&call.scope, &service.catalog, change).await? {
-            self.refuse_if_foreign(call, &service, &endpoint).await?;
+        let is_ephemeral = call.fields().flag(&["ephemeral"])?;
+        if !self.naming.deregister(&call.scope, &service, &endpoint, is_ephemeral).await? {
+            own_rows(&self.naming.service(&call.scope.sender, &service.catalog).await?, &endpoint)?;
         }
         Ok(Answer::ok())
-    }
-
-    /// Fails if the instance that a change did not find belongs to another protocol.
-    async fn refuse_if_foreign(
-        &self,
-        call: &Call,
-        service: &ServiceName,
-        endpoint: &Endpoint,
-    ) -> NacosResult<()> {
-        let reply = self.naming.service(&call.scope.sender, &service.catalog).await?;
-        let is_foreign = |it: &CatalogInstance| it.details_of(ClientKindV1::Nacos).is_none();
-        if reply.instances.iter().any(|it| endpoint.is_of(it) && is_foreign(it)) {
-            return Err(NacosError::denied("this instance was not registered through Nacos's API"));
-        }
-        Ok(())
     }
 
     /// Sets what an operator has chosen. If `is_complete`, what is not sent gets its default.
@@ -160,7 +168,24 @@ impl HttpApi {
             edits.push(InstanceEditV1::RemoveOverrideMetadata(None));
             edits.push(InstanceEditV1::AddOverrideMetadata(fields.metadata()?));
         }
-        self.edit(call, edits).await
+        let ((service, endpoint), sender) = (target(call)?, &call.scope.sender);
+        let reply = self.naming.current_service(sender, &service.catalog).await?;
+        let mut rows = own_rows(&reply, &endpoint)?;
+        // Some clients name another cluster than in their registration.
+        let cluster = fields.any(&["clusterName", "cluster"]).unwrap_or(DEFAULT_CLUSTER.into());
+        if rows.iter().any(|(own, _)| *own == cluster) {
+            rows.retain(|(own, _)| *own == cluster);
+        }
+        let mut is_set = false;
+        for (_, row) in rows {
+            let change = InstanceChangeV1::Edit(row.key.clone(), edits.clone());
+            is_set |= self.naming.write(&call.scope, &service.catalog, change).await?;
+        }
+        let change = InstanceChangeV1::PrepareOverride(endpoint.key(&service), edits);
+        if is_set || self.access.write_alone(sender, change).await? {
+            return Ok(Answer::ok());
+        }
+        Err(not_registered(&service))
     }
 
     pub(super) async fn set_health(&self, call: &Call) -> NacosResult<Answer> {
@@ -170,32 +195,20 @@ impl HttpApi {
             None => return Err(NacosError::missing("healthy")),
         };
         let (service, endpoint) = target(call)?;
-        let reply = self.naming.service(&call.scope.sender, &service.catalog).await?;
-        let found = distinct(&reply).into_iter().find(|instance| endpoint.is_of(instance));
-        let details = found.and_then(|instance| instance.details_of(ClientKindV1::Nacos));
+        let reply = self.naming.current_service(&call.scope.sender, &service.catalog).await?;
+        let found = own_rows(&reply, &endpoint)?.into_iter().min_by_key(|(_, row)| row.lease);
+        let (_, row) = found.ok_or_else(|| not_registered(&service))?;
+        if row.lease.is_some() {
+            return Err(NacosError::invalid("only a persistent instance's health can be set"));
+        }
         let mut edits = vec![InstanceEditV1::Status(status)];
-        match details {
-            Some(details) if details.lease.is_some() => {
-                return Err(NacosError::invalid("only a persistent instance's health can be set"));
-            }
-            // The new status replaces the one with which the client has switched the instance off.
-            Some(details) if details.is_taken_out() => {
-                edits.push(InstanceEditV1::OverrideStatus(Some(InstanceStatusV1::OutOfService)));
-            }
-            _ => {}
+        // The new status replaces the one with which the client has switched the instance off.
+        if row.is_taken_out() {
+            edits.push(InstanceEditV1::OverrideStatus(Some(InstanceStatusV1::OutOfService)));
         }
-        self.edit(call, edits).await
-    }
-
-    async fn edit(&self, call: &Call, edits: Vec<InstanceEditV1>) -> NacosResult<Answer> {
-        let (service, endpoint) = target(call)?;
-        let change = InstanceChangeV1::Edit(endpoint.key(&service), edits);
-        if self.naming.write(&call.scope, &service.catalog, change).await? {
-            return Ok(Answer::ok());
-        }
-        self.refuse_if_foreign(call, &service, &endpoint).await?;
-        let missing = NacosError::invalid(format!("no such instance of the service {service}"));
-        Err(missing.with_code(NacosError::INSTANCE_NOT_FOUND))
+        let change = InstanceChangeV1::Edit(row.key.clone(), edits);
+        self.naming.write(&call.scope, &service.catalog, change).await?;
+        Ok(Answer::ok())
     }
 
     /// Adds to the operator's metadata of several instances, or removes keys from it.
@@ -254,7 +267,8 @@ impl HttpApi {
     pub(super) async fn get_instance(&self, call: &Call) -> NacosResult<Answer> {
         let (service, endpoint) = target(call)?;
         let reply = self.naming.service(&call.scope.sender, &service.catalog).await?;
-        let found = distinct(&reply).into_iter().find(|instance| endpoint.is_of(instance));
+        let found =
+            distinct(&reply.instances).into_iter().find(|instance| endpoint.is_of(instance));
         let (found, service) = (found.ok_or_else(no_instance)?, service.to_string());
         if call.version == Version::V3 {
             let mut json = Json::default();
@@ -273,7 +287,7 @@ impl HttpApi {
             answer.text("clusterName", cluster);
             answer.name("weight").raw(&format!("{weight:?}"));
             answer.bool("healthy", found.is_healthy());
-            answer.text("instanceId", &format!("{ip}#{port}#{cluster}#{service}"));
+            answer.text("instanceId", &instance_id(found, &metadata, &service));
             write_pairs(answer.name("metadata"), &metadata);
         })))
     }
@@ -282,7 +296,7 @@ impl HttpApi {
     pub(super) async fn catalog_instances(&self, call: &Call) -> NacosResult<Answer> {
         let query = ServiceQuery::parse(call.fields())?;
         let reply = self.naming.service(&call.scope.sender, &query.service.catalog).await?;
-        let mut all = distinct(&reply);
+        let mut all = distinct(&reply.instances);
         all.retain(|instance| query.selects(instance));
         let (page, service) = (call.fields().page(&all)?, query.service.to_string());
         Ok(Answer::Encoded(object(|answer| {
@@ -290,6 +304,27 @@ impl HttpApi {
             answer.name("list").array(page, |json, it| write_host(json, it, &service, false));
         })))
     }
+}
+
+/// Returns the cluster and the details of each instance of Nacos with this address and port. Fails
+/// if only another protocol has one.
+fn own_rows<'a>(
+    reply: &'a InstanceReply,
+    endpoint: &Endpoint,
+) -> NacosResult<Vec<(&'a str, &'a InstanceDetailsV1)>> {
+    let all = || reply.instances.iter().filter(|instance| endpoint.is_of(instance));
+    let own: Vec<_> = all()
+        .filter_map(|it| Some((cluster_of(it), it.details_of(ClientKindV1::Nacos)?)))
+        .collect();
+    if own.is_empty() && all().next().is_some() {
+        return Err(NacosError::denied("this instance was not registered through Nacos's API"));
+    }
+    Ok(own)
+}
+
+fn not_registered(service: &ServiceName) -> NacosError {
+    let error = NacosError::invalid(format!("no such instance of the service {service}"));
+    error.with_code(NacosError::INSTANCE_NOT_FOUND)
 }
 
 fn target(call: &Call) -> NacosResult<(ServiceName, Endpoint)> {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use model::Name;
 use model::catalog::protection::Threshold;
 use model::instance::names::{DEFAULT_GROUP, group_and_name};
-use model::instance::{InstanceChangeV1, InstanceRead, InstanceReply};
+use model::instance::{InstanceChangeV1, InstanceReply};
 use model::row::ServiceSettingsV1;
 use serde_json::{Map, Value, json};
 
@@ -26,15 +26,6 @@ fn no_service(service: &ServiceName) -> NacosError {
 }
 
 impl HttpApi {
-    /// Reads a service from the leader, and so without following it.
-    async fn current_service(&self, call: &Call, name: &Name) -> NacosResult<InstanceReply> {
-        let read = InstanceRead::Service(Name::clone(name));
-        match self.access.ask(&call.scope.sender, read.into()).await? {
-            Some(body) => Ok(InstanceReply::of(&body)?.clone()),
-            None => Ok(InstanceReply::default()),
-        }
-    }
-
     /// Stores the settings of a new service, or of one that exists.
     pub(super) async fn put_service(&self, call: &Call, is_new: bool) -> NacosResult<Answer> {
         let (fields, service) = (call.fields(), ServiceName::parse(call.fields())?);
@@ -54,7 +45,8 @@ impl HttpApi {
             record: object(|record| write_pairs(record.name("metadata"), &metadata)).into(),
             ..ServiceSettingsV1::default()
         };
-        let is_known = exists(&self.current_service(call, &service.catalog).await?);
+        let is_known =
+            exists(&self.naming.current_service(&call.scope.sender, &service.catalog).await?);
         if is_known && is_new {
             let error = NacosError::invalid(format!("specified service {service} already exists!"));
             return Err(error.with_code(NacosError::SERVICE_EXISTS));
@@ -69,7 +61,13 @@ impl HttpApi {
 
     pub(super) async fn delete_service(&self, call: &Call) -> NacosResult<Answer> {
         let service = ServiceName::parse(call.fields())?;
-        if !self.current_service(call, &service.catalog).await?.instances.is_empty() {
+        if !self
+            .naming
+            .current_service(&call.scope.sender, &service.catalog)
+            .await?
+            .instances
+            .is_empty()
+        {
             let error =
                 NacosError::invalid(format!("Service {service} is not empty, can't be delete."));
             return Err(error.with_code(NacosError::SERVICE_NOT_EMPTY));
@@ -136,8 +134,8 @@ impl HttpApi {
         });
         let mut services = Vec::new();
         for name in call.fields().page(&names)? {
-            let reply = self.current_service(call, name).await?;
-            let (instances, (group, name)) = (distinct(&reply), group_and_name(name));
+            let reply = self.naming.current_service(&call.scope.sender, name).await?;
+            let (instances, (group, name)) = (distinct(&reply.instances), group_and_name(name));
             let clusters: BTreeSet<&str> = instances.iter().map(|it| cluster_of(it)).collect();
             let healthy = instances.iter().filter(|instance| instance.is_healthy()).count();
             services.push(json!({"name": name, "groupName": group, "clusterCount": clusters.len(),

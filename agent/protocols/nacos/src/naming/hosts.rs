@@ -4,9 +4,11 @@ use cluster::traffic::{Candidate, RouteChoice, Routing};
 use model::Name;
 use model::api::json::Json;
 use model::catalog::protection::{Protection, Threshold};
+use model::instance::names::lease_id;
 use model::instance::{CatalogInstance, InstanceReply};
 use model::row::{ClientKindV1, NameMap, ServiceSettingsV1, Status};
 use model::rpc::Instance;
+use serde_json::Value;
 
 use super::instance::{CLUSTER_TAG, DEFAULT_CLUSTER, HeartbeatTimes};
 use super::mirror::MirrorNotes;
@@ -19,6 +21,9 @@ pub(crate) const CACHE_MS: u64 = 10_000;
 
 /// Maximum size of the list of clusters in a query, in bytes.
 const CLUSTERS_BYTES_MAX: usize = 1_024;
+
+/// Key in the metadata of an instance that selects the form of its id.
+const ID_GENERATOR_KEY: &str = "preserved.instance.id.generator";
 
 /// Selects instances of a service.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,7 +47,8 @@ impl ServiceQuery {
 
     pub(crate) fn selects(&self, instance: &CatalogInstance) -> bool {
         let own = cluster_of(instance);
-        self.clusters.is_empty() || self.clusters.split(',').any(|name| name.trim() == own)
+        is_in_service(instance, &self.service.catalog)
+            && (self.clusters.is_empty() || self.clusters.split(',').any(|name| name.trim() == own))
     }
 }
 
@@ -72,8 +78,8 @@ impl HostList {
         query: &ServiceQuery,
         route: Option<(&Routing, &RouteChoice)>,
     ) -> Self {
-        let mut listed = distinct(reply);
-        listed.retain(|instance| !instance.is_taken_out() && query.selects(instance));
+        let mut listed = distinct(reply.instances.iter().filter(|it| query.selects(it)));
+        listed.retain(|instance| !instance.is_taken_out());
         let is_protected = is_protected(&listed, reply.settings.as_deref());
         let is_healthy = |instance: &CatalogInstance| is_protected || instance.is_healthy();
         let hosts: Vec<(&CatalogInstance, Option<f64>)> = match route {
@@ -140,6 +146,39 @@ impl HostList {
     }
 }
 
+/// Whether an instance belongs to this spelling of its service. The catalog ignores case, and so do
+/// the other protocols, but Nacos does not.
+pub(crate) fn is_in_service(instance: &CatalogInstance, name: &Name) -> bool {
+    match instance.details_of(ClientKindV1::Nacos) {
+        Some(details) => details.service == *name,
+        None => instance.service() == name || MirrorNotes::of(instance).is_none(),
+    }
+}
+
+/// Returns a field of the record of an instance of Nacos.
+fn recorded(instance: &CatalogInstance, field: &str) -> Option<Value> {
+    let details = instance.details_of(ClientKindV1::Nacos).filter(|it| !it.record.is_empty())?;
+    serde_json::from_slice::<Value>(&details.record).ok()?.get_mut(field).map(Value::take)
+}
+
+/// Returns the id that clients see for an instance of the service `group@@name`.
+pub(crate) fn instance_id(instance: &CatalogInstance, metadata: &NameMap, service: &str) -> String {
+    let cluster = cluster_of(instance);
+    match recorded(instance, "instanceId") {
+        Some(Value::String(id)) => id,
+        // A hash is the same on all agents, which would each need a number for real snowflake ids.
+        _ if id_generator(metadata) == "snowflake" => {
+            let row = &instance.rows.service;
+            format!("{}#{cluster}#{service}", lease_id(&row.node, &row.id) >> 1)
+        }
+        _ => format!("{}#{}#{cluster}#{service}", instance.address(), instance.port()),
+    }
+}
+
+fn id_generator(metadata: &NameMap) -> &str {
+    metadata.get(ID_GENERATOR_KEY).map_or("simple", |name| name)
+}
+
 /// Returns the cluster of any instance.
 pub(crate) fn cluster_of(instance: &CatalogInstance) -> &str {
     let tagged = instance.rows.service.tags.iter().find_map(|tag| tag.strip_prefix(CLUSTER_TAG));
@@ -149,22 +188,35 @@ pub(crate) fn cluster_of(instance: &CatalogInstance) -> &str {
 /// Returns the weight of any instance, and its metadata.
 pub(crate) fn weight_and_metadata(instance: &CatalogInstance) -> (f64, NameMap) {
     let mirrored = MirrorNotes::of(instance).and_then(|notes| notes.weight_and_metadata());
-    mirrored.unwrap_or_else(|| (instance.weight(), instance.metadata()))
+    mirrored.unwrap_or_else(|| {
+        let weight = instance.weight();
+        let higher =
+            (weight >= f64::from(u16::MAX)).then(|| recorded(instance, "weight")?.as_f64());
+        (higher.flatten().unwrap_or(weight), instance.metadata())
+    })
 }
 
-/// Returns the instances of a service by address, port and cluster. If several protocols have
-/// registered the same one, that of Nacos counts, or else one that takes requests.
-pub(crate) fn distinct(reply: &InstanceReply) -> Vec<&CatalogInstance> {
+/// Returns instances by address, port and cluster. If several protocols have registered the same
+/// one, that of Nacos counts, or else one that takes requests. Those of Nacos all count if their
+/// metadata differs.
+pub(crate) fn distinct<'a>(
+    instances: impl IntoIterator<Item = &'a CatalogInstance>,
+) -> Vec<&'a CatalogInstance> {
     fn place(instance: &CatalogInstance) -> (&Name, u16, &str) {
         (instance.address(), instance.port(), cluster_of(instance))
     }
-    let rank = |instance: &CatalogInstance| {
-        let is_foreign = instance.details_of(ClientKindV1::Nacos).is_none();
-        (is_foreign, instance.is_taken_out(), !instance.is_healthy())
+    fn variant(instance: &CatalogInstance) -> Option<Vec<(&Name, &Name)>> {
+        Some(instance.details_of(ClientKindV1::Nacos)?.metadata.iter().collect())
+    }
+    let rank = |it: &'a CatalogInstance| {
+        let variant = variant(it);
+        (variant.is_none(), variant, it.is_taken_out(), !it.is_healthy())
     };
-    let mut all: Vec<_> = reply.instances.iter().filter(|it| it.is_application()).collect();
+    let mut all: Vec<_> = instances.into_iter().filter(|it| it.is_application()).collect();
     all.sort_by(|a, b| place(a).cmp(&place(b)).then_with(|| rank(a).cmp(&rank(b))));
-    all.dedup_by(|a, b| place(a) == place(b));
+    all.dedup_by(|next, kept| {
+        place(next) == place(kept) && variant(next).is_none_or(|own| Some(own) == variant(kept))
+    });
     all
 }
 
@@ -205,7 +257,7 @@ fn write_weighted_host(
     let (weight, metadata) = weight_and_metadata(instance);
     let times = HeartbeatTimes::of(&metadata);
     json.object(|host| {
-        host.text("instanceId", &format!("{ip}#{port}#{cluster}#{service}"));
+        host.text("instanceId", &instance_id(instance, &metadata, service));
         host.text("ip", ip);
         host.number("port", port);
         host.name("weight").raw(&format!("{:?}", routed_weight.unwrap_or(weight)));
@@ -218,7 +270,7 @@ fn write_weighted_host(
         host.number("instanceHeartBeatInterval", times.interval);
         host.number("instanceHeartBeatTimeOut", times.timeout);
         host.number("ipDeleteTimeout", times.removal);
-        host.text("instanceIdGenerator", "simple");
+        host.text("instanceIdGenerator", id_generator(&metadata));
     });
 }
 

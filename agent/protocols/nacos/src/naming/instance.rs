@@ -3,12 +3,15 @@
 //! An instance is identified by its service, address and port. Its cluster is a tag, because some
 //! clients name another cluster in heartbeats and removals than in their registration.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use model::Name;
-use model::instance::names::{lease_id, node_name};
+use model::instance::names::{lease_id, nacos_alias, nacos_key};
 use model::instance::{
     CatalogInstance, InstanceChangeV1, InstanceLeaseV1, InstanceRegistrationV1, NewInstanceV1,
 };
 use model::row::{InstanceKeyV1, InstanceStatusV1, InstanceWeightV1, NameMap};
+use serde_json::{Map, Value};
 
 use crate::error::{NacosError, NacosResult};
 use crate::fields::Fields;
@@ -20,7 +23,10 @@ pub(crate) const DEFAULT_CLUSTER: &str = "DEFAULT";
 /// The tag of an instance in another cluster is this text followed by the cluster's name.
 pub(super) const CLUSTER_TAG: &str = "cluster=";
 
-/// The highest weight of Nacos.
+/// Maximum size of the id that a client gives its instance, in bytes.
+const ID_BYTES_MAX: usize = 1_024;
+
+/// The highest weight in Nacos's HTTP API. Over gRPC, there is none.
 const WEIGHT_MAX: f64 = 10_000.0;
 
 /// Address and port of an instance.
@@ -41,16 +47,29 @@ impl Endpoint {
         Ok(Self { ip: ip.into(), port })
     }
 
-    /// Returns the key of the instance. Its id differs from those of Eureka, because a program that
-    /// moves between the two registers with both.
+    /// Returns the usual key of the instance.
     pub(crate) fn key(&self, service: &ServiceName) -> InstanceKeyV1 {
-        let id = format!("nacos:{}:{}:{}", self.ip, self.port, service.catalog);
-        InstanceKeyV1 { node: node_name(&self.ip), id: id.into() }
+        nacos_key(&service.catalog, &self.ip, self.port)
     }
 
-    /// Returns the id of the lease that the heartbeats of the instance renew.
+    /// Returns the id of the lease that the heartbeats of the instance renew. Each spelling of the
+    /// service has its own.
     pub(crate) fn lease_id(&self, service: &ServiceName) -> u64 {
+        let name = &service.catalog;
+        match name.chars().any(char::is_uppercase) {
+            true => lease_id(name, &format!("{}:{} {name}", self.ip, self.port)),
+            false => self.caseless_lease_id(service),
+        }
+    }
+
+    /// Returns the id that agents of release 0.2.0 give this lease.
+    pub(crate) fn caseless_lease_id(&self, service: &ServiceName) -> u64 {
         lease_id(&service.catalog, &format!("{}:{}", self.ip, self.port))
+    }
+
+    /// Whether a lease is from [`with_heartbeats`], and so not that of a connection.
+    pub(crate) fn has_heartbeat_lease(&self, service: &ServiceName, id: u64) -> bool {
+        [self.lease_id(service) | 1, self.caseless_lease_id(service) | 1].contains(&(id | 1))
     }
 
     pub(crate) fn is_of(&self, instance: &CatalogInstance) -> bool {
@@ -104,9 +123,46 @@ pub(crate) fn parse(fields: Fields<'_>, service: &ServiceName) -> NacosResult<Ne
         (_, Some(false)) => InstanceStatusV1::Down,
         _ => InstanceStatusV1::Up,
     };
-    instance.weight = weight(fields)?.unwrap_or(InstanceWeightV1::ONE);
     instance.metadata = fields.metadata()?;
+    // The record has what the other fields cannot hold.
+    let mut record = Map::new();
+    instance.weight = match (fields, fields.number::<f64>("weight")?) {
+        (Fields::Json(_), Some(number)) if number > WEIGHT_MAX && number.is_finite() => {
+            record.insert("weight".to_owned(), number.into());
+            InstanceWeightV1::new(number).unwrap_or(InstanceWeightV1::MAX)
+        }
+        _ => weight(fields)?.unwrap_or(InstanceWeightV1::ONE),
+    };
+    if let (Fields::Json(_), Some(id)) = (fields, fields.text("instanceId")) {
+        if id.len() > ID_BYTES_MAX {
+            return Err(NacosError::illegal("instanceId", "at most 1024 bytes long"));
+        }
+        record.insert("instanceId".to_owned(), id.into());
+    }
+    if !record.is_empty() {
+        instance.record = Value::Object(record).to_string().into();
+    }
     Ok(instance)
+}
+
+/// Reads the instances of a batch. Those with the same address and port get keys of their own if
+/// they differ in cluster or metadata. Otherwise, the last one counts.
+pub(crate) fn parse_batch(
+    given: &[Value],
+    service: &ServiceName,
+) -> NacosResult<Vec<NewInstanceV1>> {
+    let (mut instances, mut seen) = (Vec::new(), BTreeMap::<_, BTreeSet<_>>::new());
+    for one in given.iter().rev() {
+        let mut instance = parse(Fields::Json(one), service)?;
+        let variants = seen.entry(instance.key.id.to_lowercase()).or_default();
+        if variants.insert((instance.tags.clone(), Vec::from_iter(instance.metadata.clone()))) {
+            if variants.len() > 1 {
+                instance.key = nacos_alias(&instance.key, variants.len() as u64);
+            }
+            instances.push(instance);
+        }
+    }
+    Ok(instances)
 }
 
 pub(crate) fn enabled(fields: Fields<'_>) -> NacosResult<Option<bool>> {

@@ -5,10 +5,12 @@
 //! | `instance` | turns the instances of requests into registrations (no I/O) |
 //! | `hosts` | selects and encodes the instances that a client gets (no I/O) |
 //! | `mirror` | instances that are mirrored from a Nacos server (no I/O) |
+//! | `held` | keeps the instances of open connections in the catalog |
 //! | `feed` | follows a service once for all its subscribers |
 //! | `removals` | decides which removals subscribers learn of only after a moment (no I/O) |
 
 pub(crate) mod feed;
+pub(crate) mod held;
 pub(crate) mod hosts;
 pub(crate) mod instance;
 pub(crate) mod mirror;
@@ -23,15 +25,18 @@ use cluster::traffic::{RouteChoice, RoutingVersion, RoutingWatch};
 use cluster::view::ViewAnswer;
 use model::Name;
 use model::acl::Access;
-use model::instance::names::group_and_name;
+use model::instance::names::{group_and_name, nacos_second_key};
 use model::instance::{InstanceChangeV1, InstanceRead, InstanceReply};
 use model::row::ClientKindV1;
 use model::rpc::RpcError;
 
 use self::feed::{ClientLabels, FeedReceiver, ServiceFeeds, ServiceSnapshot};
-use self::hosts::{HostList, ServiceQuery};
-use crate::access::{ClusterAccess, RequestScope, if_namespace_exists};
+use self::held::HeldServices;
+use self::hosts::{HostList, ServiceQuery, is_in_service};
+use self::instance::Endpoint;
+use crate::access::{ClusterAccess, FRESH_HOLD, RequestScope, if_namespace_exists};
 use crate::error::NacosResult;
+use crate::names::ServiceName;
 
 /// Maximum size of the encoded lists that are kept, in bytes. Beyond it, all are dropped.
 const LISTS_BYTES_MAX: usize = 64 << 20;
@@ -51,6 +56,7 @@ type ListSource = (Weak<ViewAnswer>, RoutingVersion);
 pub(crate) struct Naming {
     access: Arc<ClusterAccess>,
     feeds: Arc<ServiceFeeds>,
+    pub(crate) held: Arc<HeldServices>,
     lists: Mutex<EncodedLists>,
 }
 
@@ -64,8 +70,8 @@ struct EncodedLists {
 
 impl Naming {
     pub(crate) fn new(access: &Arc<ClusterAccess>) -> Arc<Self> {
-        let feeds = ServiceFeeds::new(access);
-        Arc::new(Self { access: Arc::clone(access), feeds, lists: Mutex::default() })
+        let (feeds, held) = (ServiceFeeds::new(access), HeldServices::new(access));
+        Arc::new(Self { access: Arc::clone(access), feeds, held, lists: Mutex::default() })
     }
 
     /// Makes a change in a service. Returns false if its object does not exist.
@@ -100,6 +106,56 @@ impl Naming {
         self.access.note_write(sender, &target.service);
         self.access.note_write(sender, ALL_NAMES);
         Ok(found)
+    }
+
+    /// Removes a persistent instance or one with heartbeats, but never that of a connection. Without
+    /// `is_ephemeral`, prefers the second kind. Returns whether Nacos has any instance there.
+    pub(crate) async fn deregister(
+        &self,
+        scope: &RequestScope,
+        service: &ServiceName,
+        endpoint: &Endpoint,
+        is_ephemeral: Option<bool>,
+    ) -> NacosResult<bool> {
+        let (sender, name, usual) = (&scope.sender, &service.catalog, endpoint.key(service));
+        let keys =
+            vec![nacos_second_key(&usual, true), nacos_second_key(&usual, false), usual.clone()];
+        let reply = match self.read_at_leader(sender, InstanceRead::Selected(keys)).await {
+            Some(reply) => reply,
+            // During an outage, an instance can also be removed from a service that was never read.
+            None => {
+                let known = tokio::time::timeout(FRESH_HOLD, self.service(sender, name)).await;
+                known.ok().and_then(Result::ok).unwrap_or_default()
+            }
+        };
+        let found = reply.instances.iter().filter(|it| endpoint.is_of(it));
+        let found: Vec<_> = found.filter_map(|it| it.details_of(ClientKindV1::Nacos)).collect();
+        let removable = found.iter().filter(|row| {
+            row.service == *name
+                && is_ephemeral.is_none_or(|wanted| wanted == row.lease.is_some())
+                && row.lease.is_none_or(|id| endpoint.has_heartbeat_lease(service, id))
+        });
+        let key = match removable.max_by_key(|row| row.lease.is_some()) {
+            Some(row) => row.key.clone(),
+            None if found.is_empty() => usual,
+            None => {
+                return self
+                    .access
+                    .require_service(sender, Access::Write, name)
+                    .await
+                    .map(|()| true);
+            }
+        };
+        self.write(scope, name, InstanceChangeV1::Deregister(key)).await
+    }
+
+    /// Returns `None` if no leader answers in time.
+    async fn read_at_leader(&self, sender: &Sender, read: InstanceRead) -> Option<InstanceReply> {
+        if !self.access.has_leader() {
+            return None;
+        }
+        let answer = tokio::time::timeout(FRESH_HOLD, self.access.ask(sender, read.into())).await;
+        InstanceReply::of(&answer.ok()?.ok()??).ok().cloned()
     }
 
     /// Returns the time for the record of a list that is read after this call. It is earlier than
@@ -150,7 +206,19 @@ impl Naming {
         self.access.require_service(sender, Access::Read, name).await?;
         let read = InstanceRead::Service(Name::clone(name));
         match self.access.read(sender, name, read.into()).await? {
-            Some(answer) => Ok(InstanceReply::of(&answer.reply.body)?.clone()),
+            Some(answer) => Ok(with_spelling(InstanceReply::of(&answer.reply.body)?, name)),
+            None => Ok(InstanceReply::default()),
+        }
+    }
+
+    /// Like [`Naming::service`], but reads from the leader, and so without following the service.
+    pub(crate) async fn current_service(
+        &self,
+        sender: &Sender,
+        name: &Name,
+    ) -> NacosResult<InstanceReply> {
+        match self.access.ask(sender, InstanceRead::Service(Name::clone(name)).into()).await? {
+            Some(body) => Ok(with_spelling(InstanceReply::of(&body)?, name)),
             None => Ok(InstanceReply::default()),
         }
     }
@@ -210,6 +278,12 @@ impl Naming {
         kept.bytes = kept.bytes + size(&list) - old.map_or(0, |(_, old)| size(&old));
         Ok(list)
     }
+}
+
+fn with_spelling(reply: &InstanceReply, name: &Name) -> InstanceReply {
+    let mut reply = reply.clone();
+    reply.instances.retain(|instance| is_in_service(instance, name));
+    reply
 }
 
 fn list_key(sender: &Sender, query: &ServiceQuery) -> ListKey {

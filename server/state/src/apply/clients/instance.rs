@@ -7,8 +7,8 @@ use model::instance::{
     InstanceChangeV1, InstanceCommandV1, InstanceEditV1, InstanceRegistrationV1, NewInstanceV1,
 };
 use model::row::{
-    ClientKindV1, ClientLeaseV1, InstanceDetailsV1, InstanceKeyV1, KeptOverrideV1, LeaseKeyV1,
-    NodeV1, ServiceSettingsV1, ServiceV1,
+    ClientKindV1, ClientLeaseV1, InstanceDetailsV1, InstanceKeyV1, InstanceOverrideV1,
+    KeptOverrideV1, LeaseKeyV1, NodeV1, ServiceSettingsV1, ServiceV1,
 };
 use model::{AclId, Name};
 
@@ -49,6 +49,9 @@ impl ApplyContext<'_> {
                 }
                 (InstanceChangeV1::Edit(key, edits), _) => {
                     self.edit_instance(&fold_key(key), edits, wall_ms);
+                }
+                (InstanceChangeV1::PrepareOverride(key, edits), _) => {
+                    self.prepare_override(fold_key(key), edits, wall_ms);
                 }
                 (InstanceChangeV1::PutSettings(row), _) => {
                     self.set_settings(&row.name, Some(row), wall_ms);
@@ -193,13 +196,28 @@ impl ApplyContext<'_> {
         self.raise(Table::InstanceDetails);
         self.changed(Some(Arc::clone(&old)), None, None);
         if let Some(set) = old.overrides.as_ref().filter(|_| old.kind == ClientKindV1::Nacos) {
-            let until_ms = self.now_ms.saturating_add(KEPT_OVERRIDE_MS);
-            let kept = Arc::new(KeptOverrideV1 { key, overrides: (**set).clone(), until_ms });
-            let before = self.space.clients_mut().kept_overrides.put(Arc::clone(&kept));
-            self.raise(Table::KeptOverrides);
-            self.changed(before, Some(kept), None);
+            self.keep_override(key, (**set).clone());
         }
         self.left_details.push(old);
+    }
+
+    /// Edits the override of an instance that need not exist. `key` is in lower case.
+    fn prepare_override(&mut self, key: InstanceKeyV1, edits: &[InstanceEditV1], wall_ms: u64) {
+        if self.space.clients.details.get(&key).is_some() {
+            return self.edit_instance(&key, edits, wall_ms);
+        }
+        match plan::prepared(self.space, &key, edits) {
+            Some(set) if set != InstanceOverrideV1::default() => self.keep_override(key, set),
+            _ => _ = self.take_kept_override(&key),
+        }
+    }
+
+    fn keep_override(&mut self, key: InstanceKeyV1, overrides: InstanceOverrideV1) {
+        let until_ms = self.now_ms.saturating_add(KEPT_OVERRIDE_MS);
+        let kept = Arc::new(KeptOverrideV1 { key, overrides, until_ms });
+        let before = self.space.clients_mut().kept_overrides.put(Arc::clone(&kept));
+        self.raise(Table::KeptOverrides);
+        self.changed(before, Some(kept), None);
     }
 
     fn take_kept_override(&mut self, key: &InstanceKeyV1) -> Option<Arc<KeptOverrideV1>> {

@@ -64,6 +64,14 @@ pub(crate) fn judge(
                 Some(Some(_)) => ChangeVerdict::Needed,
             })
         }
+        (InstanceChangeV1::PrepareOverride(key, edits), _) => own_details(space, kind, key)
+            .and_then(|found| {
+                let fits = match found {
+                    Some(old) => edited(old, edits).is_some(),
+                    None => prepared(space, &fold_key(key), edits).is_some(),
+                };
+                fits.then_some(ChangeVerdict::Needed).ok_or(ChangeVerdict::TooLarge)
+            }),
         (InstanceChangeV1::PutSettings(new), _) => {
             let is_stored = space.clients.settings.get(&fold(&new.name)).is_some_and(|old| {
                 (&old.name, &old.protection_threshold, &old.record)
@@ -220,15 +228,7 @@ pub(super) fn edited(
             InstanceEditV1::Status(status) => row.status = *status,
             InstanceEditV1::AddMetadata(added) => row.metadata.extend(added.clone()),
             InstanceEditV1::RaiseVersion(version) => row.version = row.version.max(*version),
-            InstanceEditV1::OverrideStatus(status) => set.status = *status,
-            InstanceEditV1::OverrideWeight(weight) => set.weight = *weight,
-            InstanceEditV1::AddOverrideMetadata(added) => set.metadata.extend(added.clone()),
-            InstanceEditV1::RemoveOverrideMetadata(None) => set.metadata = NameMap::new(),
-            InstanceEditV1::RemoveOverrideMetadata(Some(keys)) => {
-                let keys: BTreeSet<&Name> = keys.iter().collect();
-                let pairs = std::mem::take(&mut set.metadata).into_iter();
-                set.metadata = pairs.filter(|(key, _)| !keys.contains(key)).collect();
-            }
+            _ => edit_override(&mut set, edit),
         }
     }
     if metadata_bytes(&row.metadata).max(metadata_bytes(&set.metadata)) > METADATA_BYTES_MAX {
@@ -236,6 +236,36 @@ pub(super) fn edited(
     }
     row.overrides = (*set != InstanceOverrideV1::default()).then_some(set);
     Some(row)
+}
+
+/// Returns the override of a missing instance after these edits. `None` if the metadata would be too
+/// large. `key` is in lower case.
+pub(super) fn prepared(
+    space: &Space,
+    key: &InstanceKeyV1,
+    edits: &[InstanceEditV1],
+) -> Option<InstanceOverrideV1> {
+    let kept = space.clients.kept_overrides.get(key);
+    let mut set = kept.map(|kept| kept.overrides.clone()).unwrap_or_default();
+    edits.iter().for_each(|edit| edit_override(&mut set, edit));
+    (metadata_bytes(&set.metadata) <= METADATA_BYTES_MAX).then_some(set)
+}
+
+fn edit_override(set: &mut InstanceOverrideV1, edit: &InstanceEditV1) {
+    match edit {
+        InstanceEditV1::Status(_)
+        | InstanceEditV1::AddMetadata(_)
+        | InstanceEditV1::RaiseVersion(_) => {}
+        InstanceEditV1::OverrideStatus(status) => set.status = *status,
+        InstanceEditV1::OverrideWeight(weight) => set.weight = *weight,
+        InstanceEditV1::AddOverrideMetadata(added) => set.metadata.extend(added.clone()),
+        InstanceEditV1::RemoveOverrideMetadata(None) => set.metadata = NameMap::new(),
+        InstanceEditV1::RemoveOverrideMetadata(Some(keys)) => {
+            let keys: BTreeSet<&Name> = keys.iter().collect();
+            let pairs = std::mem::take(&mut set.metadata).into_iter();
+            set.metadata = pairs.filter(|(key, _)| !keys.contains(key)).collect();
+        }
+    }
 }
 
 /// Returns the fields of a service that a registration sets apart from its details.

@@ -26,6 +26,10 @@ impl KeptOverrides {
         self.rows.is_empty()
     }
 
+    pub(crate) fn get(&self, key: &InstanceKeyV1) -> Option<&Arc<KeptOverrideV1>> {
+        self.rows.get(key)
+    }
+
     /// The instances whose rows no longer count at this cluster time.
     pub(crate) fn expired(&self, now_ms: u64) -> impl Iterator<Item = &InstanceKeyV1> {
         self.by_end.iter().take_while(move |(until_ms, _)| *until_ms <= now_ms).map(|(_, key)| key)
