@@ -54,6 +54,7 @@ mod trust;
 mod wan_address;
 mod wan_pool;
 
+pub use checks::InstanceProbes;
 pub use config::Config;
 pub use file_shares::FileShares;
 pub use run::{Agent, AgentDependencies, StartError, start};

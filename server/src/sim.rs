@@ -130,6 +130,7 @@ async fn start_here(
         consensus: Arc::clone(&raft) as _,
         raft: raft.handler(),
         gossip,
+        prober: None,
         transport,
         clock,
         rng,

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use model::backend::Backend;
 use model::command::STATE_VERSION;
 use model::gossip::members::{Member, Membership};
+use model::instance::checker::InstanceProber;
 use model::{Name, NodeId};
 use net::{Handler, Identity, Limits, Pool, Role};
 use rt::{Clock, Rng, Tasks};
@@ -57,6 +58,7 @@ const REFUSES_TO_SERVE: bool = true;
 pub async fn start(
     config: Config,
     gossip: Arc<dyn Membership>,
+    prober: Option<Arc<dyn InstanceProber>>,
     clock: Clock,
     rng: Rng,
     boot_id: NodeId,
@@ -111,6 +113,7 @@ pub async fn start(
         consensus: raft,
         raft: handler,
         gossip,
+        prober,
         transport: Arc::new(pool),
         clock,
         rng,
@@ -129,6 +132,7 @@ pub(crate) struct ServerComponents {
     pub(crate) consensus: Arc<dyn Consensus>,
     pub(crate) raft: Arc<dyn Handler>,
     pub(crate) gossip: Arc<dyn Membership>,
+    pub(crate) prober: Option<Arc<dyn InstanceProber>>,
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) clock: Clock,
     pub(crate) rng: Rng,
@@ -170,8 +174,9 @@ pub(crate) fn assemble(
     boot_id: NodeId,
     tasks: &Tasks,
 ) -> (LocalBackend, Arc<dyn Handler>) {
-    let ServerComponents { config, consensus, raft, gossip, transport, clock, rng } = components;
-    let duties = Arc::new(LeaderState::default());
+    let ServerComponents { config, consensus, raft, gossip, prober, transport, clock, rng } =
+        components;
+    let duties = Arc::new(LeaderState { prober, ..LeaderState::default() });
     let peers = Arc::new(NetPeers::new(transport));
     let (known, asked) = (Arc::clone(&gossip), peers.clone());
     let datacenters: Arc<dyn Datacenters> =

@@ -186,6 +186,7 @@ async fn start(
         Some(server) => server::start(
             server::Config { tls: settings.rpc_tls, ..server },
             Arc::clone(&gossip) as Arc<dyn Membership>,
+            Some(Arc::new(agent::InstanceProbes::default())),
             clock.clone(),
             rng.clone(),
             boot_id,

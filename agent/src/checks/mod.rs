@@ -12,6 +12,7 @@
 //! | `command`, `docker`, `os_service` | probes that run a program |
 //! | `dial`, `stream` | name lookups and connections, with or without TLS |
 //! | `alias` | watches the targets of alias checks |
+//! | `instances` | lends the probes to the leader, for Nacos's persistent instances |
 //! | `runner` | schedules and runs all checks of the node |
 
 mod alias;
@@ -25,6 +26,7 @@ mod first_runs;
 mod grpc;
 mod http;
 mod http2;
+mod instances;
 mod interruptions;
 mod os_service;
 mod queues;
@@ -37,6 +39,7 @@ mod udp;
 
 pub(crate) use command::{start_aside, wait_for_exit};
 pub(crate) use docker::{DockerClient, DockerError, DockerStream};
+pub use instances::InstanceProbes;
 pub(crate) use runner::run;
 
 use model::row::Status;

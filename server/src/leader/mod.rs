@@ -11,6 +11,7 @@
 //! |---|---|
 //! | `timers`, `expiry` | TTLs of sessions and catalog leases: logic and its task |
 //! | `client_leases/` | TTLs of the leases of etcd, Nacos, Eureka and ZooKeeper |
+//! | `instance_checks` | health checks of Nacos's persistent instances |
 //! | `znodes/` | deletes containers and expired znodes; shows Dubbo and Curator in the catalog |
 //! | `catalog`, `absence`, `failed_node`, `reconcile` | registers gossip's members in the catalog |
 //! | `servers`, `membership` | adds gossip's servers to Raft: logic and its task |
@@ -35,6 +36,7 @@ mod coordinates;
 mod copy_rounds;
 mod expiry;
 mod failed_node;
+mod instance_checks;
 mod lock_queue;
 mod membership;
 mod reconcile;
@@ -53,6 +55,7 @@ use std::time::Duration;
 use model::command::{Command, Outcome, Rejection};
 use model::gossip::event::Event;
 use model::gossip::members::Membership;
+use model::instance::checker::InstanceProber;
 use model::rpc::RpcError;
 use model::{LeaseId, LogIndex, Name, SessionId};
 use rt::{Clock, Rng, Tasks};
@@ -110,6 +113,8 @@ pub(crate) struct LeaderState {
     pub(crate) config_changes: ChangeTurns,
     /// The clients that watch files of the configuration centre.
     pub(crate) subscribers: SubscriberReports,
+    /// Checks persistent instances. `None` in simulations, which have no sockets.
+    pub(crate) prober: Option<Arc<dyn InstanceProber>>,
 }
 
 /// Everything that the leader's tasks depend on.
@@ -257,6 +262,7 @@ async fn start_epoch_tasks(context: LeaderContext, tasks: Tasks) {
     expiry::begin(&context);
     tasks.spawn_until_stop("session expiry", expiry::run(context.clone()));
     tasks.spawn_until_stop("client leases", client_leases::run(context.clone()));
+    tasks.spawn_until_stop("instance checks", instance_checks::run(context.clone()));
     tasks.spawn_until_stop("znode reaper", znodes::reap(context.clone()));
     tasks.spawn_until_stop("znode services", znodes::mirror(context.clone()));
     tasks.spawn_until_stop("lock queue", lock_queue::run(context.clone()));

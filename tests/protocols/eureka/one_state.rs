@@ -70,6 +70,8 @@ fn all_protocols_agree_about_an_instance() {
     wait_for_statuses(&client, "");
 
     let nacos = PortClient::of(&agent, 8848);
+    let unchecked = "clusterName=DEFAULT&healthChecker=%7B%22type%22:%22NONE%22%7D";
+    nacos.ok("PUT", &format!("/nacos/v1/ns/cluster?serviceName=orders&{unchecked}"), "");
     let query = "serviceName=orders&ip=10.0.0.1&port=80&ephemeral=false";
     nacos.ok("POST", &format!("/nacos/v1/ns/instance?{query}"), "");
     all_show(&agent, "UP");

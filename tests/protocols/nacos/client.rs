@@ -239,6 +239,15 @@ impl HttpClient {
         })
     }
 
+    /// Sets the health checker of a service's default cluster. `query` names the service.
+    #[track_caller]
+    pub(super) fn set_checker(&self, query: &str, checker: Value) {
+        let checker = escaped(&checker.to_string());
+        self.text(&format!(
+            "PUT /v1/ns/cluster?{query}&clusterName=DEFAULT&healthChecker={checker}"
+        ));
+    }
+
     /// Waits until a request has this body.
     #[track_caller]
     pub(super) fn wait_for_text(&self, line: &str, wanted: &str) {

@@ -96,13 +96,14 @@ fn the_threshold_of_a_service_protects_lists_and_dns() {
     let create =
         format!("POST /v1/ns/service?{WEB}&protectThreshold=0.2&metadata=a=1&selector={none}");
     assert_eq!((http.text(&create), http.send(&create).status), ("ok".to_owned(), 400));
-    for ip in ["10.0.0.1", "10.0.0.2"] {
+    http.set_checker(WEB, json!({"type": "NONE"}));
+    for ip in ["127.0.0.1", "127.0.0.2"] {
         http.text(&format!("POST /v1/ns/instance?{WEB}&ip={ip}&port=80&ephemeral=false"));
     }
-    http.text(&format!("PUT /v1/ns/health/instance?{FIRST}&healthy=false"));
-    http.wait_for_hosts(WEB, "10.0.0.1! 10.0.0.2");
+    http.text(&format!("PUT /v1/ns/health/instance?{WEB}&ip=127.0.0.1&port=80&healthy=false"));
+    http.wait_for_hosts(WEB, "127.0.0.1! 127.0.0.2");
     let healthy = format!("{WEB}&healthyOnly=true");
-    http.wait_for_hosts(&healthy, "10.0.0.2");
+    http.wait_for_hosts(&healthy, "127.0.0.2");
     let service = http.json(&format!("GET /v1/ns/service?{WEB}"));
     assert_eq!(
         (&service["protectThreshold"], &service["metadata"]),
@@ -111,7 +112,7 @@ fn the_threshold_of_a_service_protects_lists_and_dns() {
 
     http.text(&format!("PUT /v1/ns/service?{WEB}&protectThreshold=0.6"));
     assert_eq!(
-        http.wait_for_hosts(&healthy, "10.0.0.1 10.0.0.2")["reachProtectionThreshold"],
+        http.wait_for_hosts(&healthy, "127.0.0.1 127.0.0.2")["reachProtectionThreshold"],
         true
     );
     assert_eq!(addresses(&agent.ip, "web.service.consul").1.len(), 2);

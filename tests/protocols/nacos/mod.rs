@@ -1,6 +1,7 @@
 //! The adapter for Nacos. The requests are those of the Java client, which cannot run here.
 
 mod access;
+mod checks;
 mod client;
 mod config;
 mod failures;

@@ -40,11 +40,12 @@ fn instances_belong_to_their_connection_and_reach_subscribers() {
     consumer.wait_for_hosts("");
 
     provider.register("web", "10.0.0.5");
-    let stays = json!({"type": "registerInstance", "instance": instance("10.0.0.6")});
+    HttpClient::of(&agent).set_checker("serviceName=web", json!({"type": "NONE"}));
+    let stays = json!({"type": "registerInstance", "instance": instance("127.0.0.6")});
     provider.ok("PersistentInstanceRequest", "InstanceResponse", naming("web", stays.clone()));
-    consumer.wait_for_hosts("10.0.0.5 10.0.0.6");
+    consumer.wait_for_hosts("10.0.0.5 127.0.0.6");
     provider.connection.client.disconnect();
-    assert_eq!(consumer.wait_for_hosts("10.0.0.6")["hosts"][0]["ephemeral"], false);
+    assert_eq!(consumer.wait_for_hosts("127.0.0.6")["hosts"][0]["ephemeral"], false);
     let request = naming("web", with(stays, json!({"type": "deregisterInstance"})));
     consumer.ok("PersistentInstanceRequest", "InstanceResponse", request);
     consumer.wait_for_hosts("");

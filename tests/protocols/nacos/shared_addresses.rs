@@ -55,6 +55,7 @@ fn an_instance_stays_while_any_connection_holds_it() {
 fn an_ephemeral_instance_does_not_replace_a_persistent_one() {
     let agent = DevAgent::start(PORT);
     let (client, http) = (JavaClient::of(&agent), HttpClient::of(&agent));
+    http.set_checker("serviceName=web", json!({"type": "NONE"}));
     let path = format!("/v1/ns/instance?serviceName=web&{PLACE}");
     http.text(&format!("POST {path}&ephemeral=false"));
     let stored = wait_for_rows(&agent, "web", 1);

@@ -14,9 +14,11 @@
 //! | `request` | reads and their replies |
 //! | `view` | address, weight, metadata and health of any instance, the same for all protocols |
 //! | [`aliases`] | further names and metadata under which Spring's callers find an instance |
+//! | [`checker`] | the health checkers of Nacos's persistent instances |
 //! | [`names`] | names of nodes and services, ids of instances and leases |
 
 pub mod aliases;
+pub mod checker;
 mod command;
 pub mod names;
 mod request;

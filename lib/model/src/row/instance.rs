@@ -102,7 +102,7 @@ pub struct ServiceSettingsV1 {
     /// A number from 0 to 1 as text, or empty. Instances with details get it in their metadata,
     /// where DNS finds it (see [`crate::catalog::protection`]).
     pub protection_threshold: Name,
-    /// Everything else that Nacos must return. Only its adapter understands these bytes.
+    /// Everything else: a [`ServiceRecord`](crate::instance::checker::ServiceRecord).
     pub record: Bytes,
     /// Index of the log entry that created the row; zero in commands.
     pub create_index: LogIndex,

@@ -68,6 +68,11 @@ impl<'a> ClientReader<'a> {
         self.0.clients.details.iter()
     }
 
+    /// Returns the details of the instances that stay until they are deregistered.
+    pub fn persistent_details(self) -> impl Iterator<Item = &'a Arc<InstanceDetailsV1>> {
+        self.0.clients.details.without_lease()
+    }
+
     /// Returns the details of an instance.
     pub fn details(self, key: &InstanceKeyV1) -> Option<&'a Arc<InstanceDetailsV1>> {
         self.0.clients.details.get(&fold_key(key))

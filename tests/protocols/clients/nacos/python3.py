@@ -49,7 +49,7 @@ async def naming():
         lists.put_nowait(sorted(instance.port for instance in instances))
 
     def instance(port, **more):
-        return RegisterInstanceParam(service_name="web", ip="192.0.2.1", port=port, **more)
+        return RegisterInstanceParam(service_name="web", ip="127.0.0.1", port=port, **more)
 
     await consumer.subscribe(SubscribeServiceParam(service_name="web", subscribe_callback=on_change))
     assert await provider.register_instance(instance(1, metadata={"a.b": "c"}, weight=0.5))
@@ -57,12 +57,13 @@ async def naming():
     batch = BatchRegisterInstanceParam(service_name="web", instances=[instance(2), instance(3)])
     assert await provider.batch_register_instances(batch)
     await wait_for(lists, [2, 3])
-    assert await provider.register_instance(instance(4, ephemeral=False))
-    await wait_for(lists, [2, 3, 4])
+    # A persistent instance is checked, so it gets the port of the agent.
+    assert await provider.register_instance(instance(8848, ephemeral=False))
+    await wait_for(lists, [2, 3, 8848])
     assert (await consumer.list_services(ListServiceParam(namespace_id="python3"))).services == ["web"]
     await provider.shutdown()
-    await wait_for(lists, [4])
-    gone = DeregisterInstanceParam(service_name="web", ip="192.0.2.1", port=4, ephemeral=False)
+    await wait_for(lists, [8848])
+    gone = DeregisterInstanceParam(service_name="web", ip="127.0.0.1", port=8848, ephemeral=False)
     assert await consumer.deregister_instance(gone)
     await wait_for(lists, [])
     await consumer.shutdown()

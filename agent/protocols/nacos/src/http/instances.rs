@@ -7,6 +7,7 @@ use futures_util::future::try_join_all;
 use model::acl::Access;
 use model::api::json::Json;
 use model::client_lease::RenewalResult;
+use model::instance::checker::ServiceRecord;
 use model::instance::{
     CHANGES_MAX, CatalogInstance, InstanceChangeV1, InstanceEditV1, InstanceReply,
 };
@@ -197,9 +198,15 @@ impl HttpApi {
         let (service, endpoint) = target(call)?;
         let reply = self.naming.current_service(&call.scope.sender, &service.catalog).await?;
         let found = own_rows(&reply, &endpoint)?.into_iter().min_by_key(|(_, row)| row.lease);
-        let (_, row) = found.ok_or_else(|| not_registered(&service))?;
+        let (cluster, row) = found.ok_or_else(|| not_registered(&service))?;
         if row.lease.is_some() {
             return Err(NacosError::invalid("only a persistent instance's health can be set"));
+        }
+        if ServiceRecord::of(reply.settings.as_deref()).checker(cluster, row).is_some() {
+            return Err(NacosError::invalid(format!(
+                "health check is still working, service: {service}, cluster: {cluster}; give the \
+                 cluster the health checker NONE first"
+            )));
         }
         let mut edits = vec![InstanceEditV1::Status(status)];
         // The new status replaces the one with which the client has switched the instance off.

@@ -133,7 +133,7 @@ impl HttpApi {
             ("GET", "ns/service") => self.get_service(call).await,
             ("GET", "ns/service/list") => self.list_services(call).await,
             ("GET", "ns/catalog/services") => self.catalog_services(call).await,
-            ("PUT", "ns/cluster") => services::put_cluster(call),
+            ("PUT", "ns/cluster") => self.put_cluster(call).await,
             ("POST", "cs/configs" | "cs/config") => self.publish(call).await,
             ("DELETE", "cs/configs" | "cs/config") => self.remove(call).await,
             ("GET", "cs/config/list") => self.search(call).await,

@@ -1,20 +1,25 @@
 //! The settings and the names of services.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use model::Name;
 use model::catalog::protection::Threshold;
+use model::instance::checker::{ClusterSettings, HealthChecker, ServiceRecord};
 use model::instance::names::{DEFAULT_GROUP, group_and_name};
 use model::instance::{InstanceChangeV1, InstanceReply};
-use model::row::ServiceSettingsV1;
+use model::row::{ClientKindV1, ServiceSettingsV1};
 use serde_json::{Map, Value, json};
 
 use super::HttpApi;
 use super::call::{Answer, Call, Version};
 use crate::error::{NacosError, NacosResult};
-use crate::fields::{Fields, object, parse_json, write_pairs};
+use crate::fields::{Fields, object, parse_json};
 use crate::names::ServiceName;
 use crate::naming::hosts::{cluster_of, distinct};
+use crate::naming::instance::check_cluster_name;
+
+/// Maximum size of a health checker as JSON, in bytes.
+const CHECKER_BYTES_MAX: usize = 4_096;
 
 fn exists(reply: &InstanceReply) -> bool {
     reply.settings.is_some() || !reply.instances.is_empty()
@@ -38,15 +43,18 @@ impl HttpApi {
                 "not match any type of selector! Muster has only none",
             ));
         }
-        let metadata = fields.metadata()?;
+        let reply = self.naming.current_service(&call.scope.sender, &service.catalog).await?;
+        let record = ServiceRecord {
+            metadata: metadata(fields)?,
+            ..ServiceRecord::of(reply.settings.as_deref())
+        };
         let settings = ServiceSettingsV1 {
             name: Name::clone(&service.catalog),
             protection_threshold: threshold.trim().into(),
-            record: object(|record| write_pairs(record.name("metadata"), &metadata)).into(),
+            record: record.encode(),
             ..ServiceSettingsV1::default()
         };
-        let is_known =
-            exists(&self.naming.current_service(&call.scope.sender, &service.catalog).await?);
+        let is_known = exists(&reply);
         if is_known && is_new {
             let error = NacosError::invalid(format!("specified service {service} already exists!"));
             return Err(error.with_code(NacosError::SERVICE_EXISTS));
@@ -55,6 +63,32 @@ impl HttpApi {
             return Err(no_service(&service));
         }
         let change = InstanceChangeV1::PutSettings(settings);
+        self.naming.write(&call.scope, &service.catalog, change).await?;
+        Ok(Answer::ok())
+    }
+
+    /// Stores the settings of a cluster. Its service need not exist yet.
+    pub(super) async fn put_cluster(&self, call: &Call) -> NacosResult<Answer> {
+        let (fields, service) = (call.fields(), ServiceName::parse(call.fields())?);
+        let (name, usual) = (fields.required("clusterName")?, ClusterSettings::default());
+        check_cluster_name(&name)?;
+        let cluster = ClusterSettings {
+            health_checker: health_checker(&fields.required("healthChecker")?)?,
+            healthy_check_port: fields.number("checkPort")?.unwrap_or(usual.healthy_check_port),
+            use_instance_port_for_check: fields.flag(&["useInstancePort4Check"])? != Some(false),
+            metadata: metadata(fields)?,
+        };
+        let old = self.naming.current_service(&call.scope.sender, &service.catalog).await?.settings;
+        let mut record = ServiceRecord::of(old.as_deref());
+        record.clusters.insert(name.into_owned(), cluster);
+        let change = InstanceChangeV1::PutSettings(ServiceSettingsV1 {
+            name: Name::clone(&service.catalog),
+            protection_threshold: old
+                .map(|old| old.protection_threshold.clone())
+                .unwrap_or_default(),
+            record: record.encode(),
+            ..ServiceSettingsV1::default()
+        });
         self.naming.write(&call.scope, &service.catalog, change).await?;
         Ok(Answer::ok())
     }
@@ -87,20 +121,33 @@ impl HttpApi {
         }
         let settings = reply.settings.as_deref();
         let threshold = settings.and_then(|it| it.protection_threshold.parse::<f64>().ok());
-        let record = settings.and_then(|it| serde_json::from_slice::<Value>(&it.record).ok());
+        let mut record = ServiceRecord::of(settings);
         let tenant = if call.scope.tenant.is_empty() { "public" } else { &*call.scope.tenant };
         let mut answer = json!({
             "groupName": service.group,
             "protectThreshold": threshold.unwrap_or_default(),
-            "metadata": record.map_or_else(|| json!({}), |record| record["metadata"].clone()),
+            "metadata": record.metadata,
             "selector": {"type": "none"},
         });
-        let names: BTreeSet<&str> = reply.instances.iter().map(cluster_of).collect();
+        // A cluster without settings shows TCP as in Nacos, unless all its instances are exempt.
+        let mut unset = BTreeMap::<&str, bool>::new();
+        for instance in &reply.instances {
+            let (name, row) = (cluster_of(instance), instance.details_of(ClientKindV1::Nacos));
+            *unset.entry(name).or_default() |=
+                row.is_some_and(|row| row.lease.is_some() || record.checker(name, row).is_some());
+        }
+        for (name, is_checked) in unset {
+            let health_checker = if is_checked { HealthChecker::Tcp } else { HealthChecker::None };
+            record
+                .clusters
+                .entry(name.to_owned())
+                .or_insert(ClusterSettings { health_checker, ..ClusterSettings::default() });
+        }
         let is_v1 = call.version == Version::V1;
-        let clusters = names.into_iter().map(|name| {
-            let mut cluster = json!({"healthChecker": {"type": "NONE"}, "metadata": {}});
-            cluster[if is_v1 { "name" } else { "clusterName" }] = name.into();
-            (name.to_owned(), cluster)
+        let clusters = record.clusters.into_iter().map(|(name, settings)| {
+            let mut cluster = json!(settings);
+            cluster[if is_v1 { "name" } else { "clusterName" }] = name.as_str().into();
+            (name, cluster)
         });
         if is_v1 {
             answer["namespaceId"] = tenant.into();
@@ -145,14 +192,27 @@ impl HttpApi {
     }
 }
 
-/// Accepts only the settings that every cluster has: no health checks by the server.
-pub(super) fn put_cluster(call: &Call) -> NacosResult<Answer> {
-    ServiceName::parse(call.fields())?;
-    call.fields().required("healthChecker")?;
-    if is_none(call.fields(), "healthChecker")? && call.fields().metadata()?.is_empty() {
-        return Ok(Answer::ok());
+fn metadata(fields: Fields<'_>) -> NacosResult<BTreeMap<String, String>> {
+    Ok(fields.metadata()?.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect())
+}
+
+/// Reads a health checker. The user and password for MySQL are not needed, and so are not stored.
+fn health_checker(text: &str) -> NacosResult<HealthChecker> {
+    if text.len() > CHECKER_BYTES_MAX {
+        return Err(NacosError::illegal("healthChecker", "at most 4096 bytes long"));
     }
-    Err(NacosError::invalid("in Muster, clusters have the health checker NONE and no metadata"))
+    let given = parse_json(text.as_bytes())?;
+    let field = |name: &str| given[name].as_str().unwrap_or_default().to_owned();
+    match field("type").to_ascii_uppercase().as_str() {
+        "NONE" | "" => Ok(HealthChecker::None),
+        "TCP" => Ok(HealthChecker::Tcp),
+        "HTTP" => Ok(HealthChecker::Http { path: field("path"), headers: field("headers") }),
+        "MYSQL" if field("cmd").contains("read_only") => Err(NacosError::invalid(
+            "Muster's check of MySQL runs no SQL, so it cannot tell a primary from a replica",
+        )),
+        "MYSQL" => Ok(HealthChecker::Mysql),
+        _ => Err(NacosError::illegal("healthChecker", "of the type TCP, HTTP, MYSQL or NONE")),
+    }
 }
 
 /// Whether a parameter is missing, or is a JSON object with the type `none`.

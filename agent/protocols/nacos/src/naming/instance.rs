@@ -6,6 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::Name;
+use model::instance::checker::CHECKED_RECORD;
+pub(crate) use model::instance::checker::{CLUSTER_TAG, DEFAULT_CLUSTER};
 use model::instance::names::{lease_id, nacos_alias, nacos_key};
 use model::instance::{
     CatalogInstance, InstanceChangeV1, InstanceLeaseV1, InstanceRegistrationV1, NewInstanceV1,
@@ -16,12 +18,6 @@ use serde_json::{Map, Value};
 use crate::error::{NacosError, NacosResult};
 use crate::fields::Fields;
 use crate::names::{SHORT_NAME_BYTES_MAX, ServiceName, is_word};
-
-/// The cluster of an instance that names none.
-pub(crate) const DEFAULT_CLUSTER: &str = "DEFAULT";
-
-/// The tag of an instance in another cluster is this text followed by the cluster's name.
-pub(super) const CLUSTER_TAG: &str = "cluster=";
 
 /// Maximum size of the id that a client gives its instance, in bytes.
 const ID_BYTES_MAX: usize = 1_024;
@@ -112,10 +108,7 @@ pub(crate) fn parse(fields: Fields<'_>, service: &ServiceName) -> NacosResult<Ne
     let mut instance = NewInstanceV1::new(endpoint.key(service).id, endpoint.ip, endpoint.port);
     let cluster = fields.any(&["clusterName", "cluster"]);
     if let Some(cluster) = cluster.as_deref().filter(|cluster| *cluster != DEFAULT_CLUSTER) {
-        if !is_word(cluster, SHORT_NAME_BYTES_MAX) || cluster.contains(',') {
-            let wanted = "1 to 128 bytes without spaces and commas";
-            return Err(NacosError::illegal("clusterName", wanted));
-        }
+        check_cluster_name(cluster)?;
         instance.tags = vec![format!("{CLUSTER_TAG}{cluster}").into()];
     }
     instance.status = match (enabled(fields)?, fields.flag(&["healthy"])?) {
@@ -139,7 +132,8 @@ pub(crate) fn parse(fields: Fields<'_>, service: &ServiceName) -> NacosResult<Ne
         }
         record.insert("instanceId".to_owned(), id.into());
     }
-    if !record.is_empty() {
+    // See `CHECKED_RECORD`.
+    if !record.is_empty() || fields.flag(&["ephemeral"])? == Some(false) {
         instance.record = Value::Object(record).to_string().into();
     }
     Ok(instance)
@@ -165,6 +159,13 @@ pub(crate) fn parse_batch(
     Ok(instances)
 }
 
+pub(crate) fn check_cluster_name(name: &str) -> NacosResult<()> {
+    if !is_word(name, SHORT_NAME_BYTES_MAX) || name.contains(',') {
+        return Err(NacosError::illegal("clusterName", "1 to 128 bytes without spaces and commas"));
+    }
+    Ok(())
+}
+
 pub(crate) fn enabled(fields: Fields<'_>) -> NacosResult<Option<bool>> {
     fields.flag(&["enabled", "enable"])
 }
@@ -181,8 +182,11 @@ pub(crate) fn weight(fields: Fields<'_>) -> NacosResult<Option<InstanceWeightV1>
 pub(crate) fn registration(
     service: &ServiceName,
     lease: Option<InstanceLeaseV1>,
-    instances: Vec<NewInstanceV1>,
+    mut instances: Vec<NewInstanceV1>,
 ) -> InstanceChangeV1 {
+    for instance in instances.iter_mut().filter(|it| lease.is_none() && it.record.is_empty()) {
+        instance.record = CHECKED_RECORD.into();
+    }
     let service = Name::clone(&service.catalog);
     InstanceChangeV1::Register(InstanceRegistrationV1 { service, lease, instances })
 }

@@ -24,6 +24,7 @@ type LeasedInstance = (LeaseKeyV1, Name, InstanceKeyV1);
 pub(crate) struct InstanceDetails {
     rows: OrdMap<InstanceKeyV1, Arc<InstanceDetailsV1>>,
     by_lease: OrdSet<LeasedInstance>,
+    without_lease: OrdSet<InstanceKeyV1>,
 }
 
 fn leased(key: &InstanceKeyV1, row: &InstanceDetailsV1) -> Option<LeasedInstance> {
@@ -41,6 +42,10 @@ impl InstanceDetails {
 
     pub(crate) fn get(&self, key: &InstanceKeyV1) -> Option<&Arc<InstanceDetailsV1>> {
         self.rows.get(key)
+    }
+
+    pub(crate) fn without_lease(&self) -> impl Iterator<Item = &Arc<InstanceDetailsV1>> {
+        self.without_lease.iter().filter_map(|key| self.rows.get(key))
     }
 
     /// The instances of a lease, ordered by service, node and id.
@@ -62,6 +67,10 @@ impl InstanceDetails {
     pub(crate) fn put(&mut self, row: Arc<InstanceDetailsV1>) -> Option<Arc<InstanceDetailsV1>> {
         let key = fold_key(&row.key);
         let new = leased(&key, &row);
+        match new {
+            Some(_) => self.without_lease.remove(&key),
+            None => self.without_lease.insert(key.clone()),
+        };
         let before = self.rows.insert(key.clone(), row);
         reindex_key(&mut self.by_lease, before.as_ref().and_then(|old| leased(&key, old)), new);
         before
@@ -69,6 +78,7 @@ impl InstanceDetails {
 
     pub(crate) fn remove(&mut self, key: &InstanceKeyV1) -> Option<Arc<InstanceDetailsV1>> {
         let row = self.rows.remove(key)?;
+        self.without_lease.remove(key);
         reindex_key(&mut self.by_lease, leased(key, &row), None);
         Some(row)
     }
@@ -129,7 +139,10 @@ impl Record for Arc<InstanceDetailsV1> {
         let details = &space.clients.details;
         let by_lease: OrdSet<LeasedInstance> =
             details.rows.iter().filter_map(|(key, row)| leased(key, row)).collect();
-        if by_lease != details.by_lease {
+        let without_lease = details.rows.iter().filter(|(_, row)| row.lease.is_none());
+        if by_lease != details.by_lease
+            || without_lease.map(|(key, _)| key).ne(&details.without_lease)
+        {
             return Err("the index of details does not follow from their rows".into());
         }
         for (key, row) in &details.rows {

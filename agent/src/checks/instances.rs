@@ -1,0 +1,88 @@
+//! Lends the probes to the leader, which checks Nacos's persistent instances with them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::Name;
+use model::backend::BoxFuture;
+use model::instance::checker::{HealthChecker, InstanceProber};
+use model::row::Status;
+use tokio::sync::Semaphore;
+
+use super::database::Databases;
+use super::dial::Dialer;
+use super::stream::Tls;
+use super::{http, tcp};
+use crate::definition::Database;
+use crate::file_shares::FileShares;
+
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Maximum size of the output of a probe, in bytes.
+const OUTPUT_BYTES: usize = 256;
+
+/// The probes for the health checkers of Nacos.
+#[derive(Debug)]
+pub struct InstanceProbes {
+    dialer: Arc<Dialer>,
+    http: http::Client,
+    databases: Databases,
+    /// Limits the running probes to a small part of the files that are reserved for the server.
+    running: Semaphore,
+}
+
+impl Default for InstanceProbes {
+    fn default() -> Self {
+        let dialer = Arc::<Dialer>::default();
+        Self {
+            http: http::Client::new(Arc::clone(&dialer), Arc::default()),
+            databases: Databases::new(Arc::clone(&dialer)),
+            dialer,
+            running: Semaphore::new(FileShares::of_process().checks / 4),
+        }
+    }
+}
+
+impl InstanceProber for InstanceProbes {
+    fn probe<'a>(
+        &'a self,
+        checker: &'a HealthChecker,
+        host: &'a str,
+        port: u16,
+    ) -> BoxFuture<'a, Result<(), String>> {
+        let address = match host.contains(':') && !host.starts_with('[') {
+            true => format!("[{host}]:{port}"),
+            false => format!("{host}:{port}"),
+        };
+        Box::pin(async move {
+            let (_permit, tls) = (self.running.acquire().await, self.http.tls());
+            let result = match checker {
+                HealthChecker::None => return Ok(()),
+                HealthChecker::Tcp => {
+                    tcp::probe(&self.dialer, tls, &address, None, TIMEOUT, OUTPUT_BYTES).await
+                }
+                HealthChecker::Mysql => {
+                    let (id, kind) = (Name::default(), Database::MySql);
+                    self.databases.probe(&id, kind, &address, tls, TIMEOUT, OUTPUT_BYTES).await
+                }
+                HealthChecker::Http { path, headers } => {
+                    let template = http::RequestTemplate {
+                        url: &format!("http://{address}/{}", path.trim_start_matches('/')),
+                        method: "GET",
+                        headers: &header_pairs(headers),
+                        body: "",
+                        disable_redirects: true,
+                        tls: Tls::default(),
+                    };
+                    self.http.probe(&template, TIMEOUT, OUTPUT_BYTES).await
+                }
+            };
+            if result.status == Status::Passing { Ok(()) } else { Err(result.output) }
+        })
+    }
+}
+
+fn header_pairs(text: &str) -> Vec<(String, String)> {
+    let pairs = text.split('|').filter_map(|header| header.split_once(':'));
+    pairs.map(|(name, value)| (name.trim().to_owned(), value.trim().to_owned())).collect()
+}
