@@ -150,6 +150,7 @@ impl Catalog {
             }
             Op::AddressOwner { address } => Body::AddressOwner(self.owner_of(*address)),
             Op::AllInstances { .. } => Body::Instances(self.instances.clone().into()),
+            Op::ClientInstances(_) => Body::ClientInstances(Box::default()),
             Op::Nodes { .. } => Body::Nodes(self.nodes.clone()),
             Op::NodeServices { node } => {
                 let found = self.nodes.iter().find(|have| {

@@ -238,3 +238,28 @@ fn traffic_rules_follow_the_labels_of_each_connection() {
     assert_eq!(agent.http("DELETE", "/v1/traffic/rules/web", "").status, 200);
     assert_eq!(tester.wait_for_hosts("10.0.0.1 10.0.0.2")["hosts"][0]["weight"], 1.0);
 }
+
+#[test]
+fn names_with_dots_or_colons_are_in_dns_with_hyphens() {
+    let agent = DevAgent::start(PORT);
+    let client = JavaClient::of(&agent);
+    let resolves = |label: &str, wanted: &str| {
+        eventually(label, || {
+            let (code, found) = addresses(&agent.ip, &format!("{label}.service.consul"));
+            let found = if found.is_empty() { code } else { found.join(" ") };
+            if found == wanted { Ok(()) } else { Err(found) }
+        });
+    };
+    let of_consul = json!({"Node": "x", "Address": "10.0.0.9", "Service": {"Service": "a.b"}});
+    agent.put("/v1/catalog/register", of_consul.to_string());
+    client.register("G@@a.b", "10.0.0.9");
+    for label in ["a-b", "g--a-b", "a-pay"] {
+        resolves(label, "NXDOMAIN");
+    }
+    client.register("a.pay", "10.0.0.1");
+    resolves("a-pay", "10.0.0.1");
+    client.register("p:a.B::", "10.0.0.2");
+    resolves("p-a-b", "10.0.0.2");
+    client.register("a-pay", "10.0.0.3");
+    resolves("a-pay", "10.0.0.3");
+}

@@ -5,6 +5,7 @@
 //! been read yet, `row_cache` lists the missing rows.
 
 pub(super) mod address;
+mod hyphenated;
 pub(super) mod lookup;
 pub(super) mod node;
 pub(super) mod order;

@@ -11,7 +11,7 @@ use super::address::{Address, fits, select};
 use super::lookup::LookupScope;
 use super::resolver::Resolver;
 use super::routed::routed;
-use super::{node, zone};
+use super::{hyphenated, node, zone};
 use crate::dns::message::query::kind;
 use crate::dns::message::record::{Data, DnsName, DnsResponse, Record, RecordGroup, wire_name};
 use crate::dns::message::render::SRV_FIT_MAX;
@@ -27,7 +27,7 @@ pub(crate) fn service(
     connect: bool,
     scope: &LookupScope,
 ) -> DnsResponse {
-    let instances = match resolver.instances(name, connect, scope) {
+    let instances = match hyphenated::instances(resolver, name, connect, scope) {
         Ok(instances) => instances,
         Err(response) => return response,
     };

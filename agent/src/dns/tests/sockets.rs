@@ -342,7 +342,7 @@ async fn many_new_questions_are_answered_with_few_reads() {
     let mut answered = 0;
     for round in 0..50 {
         for i in 0..40 {
-            let asked = question(&format!("s{round}-{i}.service.consul"), RecordType::A);
+            let asked = question(&format!("s{round}x{i}.service.consul"), RecordType::A);
             socket.send(&asked.to_vec().expect("a question")).await.expect("sent");
         }
         let mut buffer = vec![0; 65_535];

@@ -90,6 +90,19 @@ pub fn nacos_service<'a>(node: &str, id: &'a str) -> Option<&'a str> {
     Some(rest.strip_prefix(':')?.split_once(':')?.1)
 }
 
+/// Returns a name as a label for DNS of at most `room` bytes, with hyphens for all but letters and
+/// digits. A long name keeps its end, where Java has the class, and gets a checksum.
+pub fn dns_label(name: &str, room: usize) -> String {
+    let plain = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
+    let mut label: String = name.chars().map(plain).collect();
+    if label.len() > room {
+        let hash = format!("-{:08x}", lease_id("", name) >> 32);
+        let kept = room.saturating_sub(hash.len());
+        label = format!("{}{hash}", &label[label.len() - kept..]);
+    }
+    label.trim_matches('-').to_owned()
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;

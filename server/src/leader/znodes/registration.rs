@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use model::Name;
 use model::instance::aliases::derived_metadata;
-use model::instance::names::lease_id;
+use model::instance::names::{dns_label, lease_id};
 use model::instance::{InstanceChangeV1, InstanceRegistrationV1, NewInstanceV1};
 use model::row::{InstanceStatusV1, InstanceWeightV1};
 use serde_json::Value;
@@ -59,15 +59,7 @@ pub(crate) fn registration(
 
 /// Returns a name that is one label in DNS. A long name keeps its end, where Java has the class.
 fn service_name(prefix: &str, folder: &str) -> Option<Name> {
-    let plain = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
-    let mut name: String = folder.chars().map(plain).collect();
-    let room = LABEL_BYTES_MAX.saturating_sub(prefix.len());
-    if name.len() > room {
-        let hash = format!("-{:08x}", lease_id("", folder) >> 32);
-        let kept = room.saturating_sub(hash.len());
-        name = format!("{}{hash}", &name[name.len() - kept..]);
-    }
-    let name = name.trim_matches('-');
+    let name = dns_label(folder, LABEL_BYTES_MAX.saturating_sub(prefix.len()));
     // The servers register themselves under this name.
     Some(Name::from(format!("{prefix}{name}"))).filter(|all| !name.is_empty() && &**all != "consul")
 }

@@ -1,0 +1,46 @@
+//! Finds the services of Nacos whose names are no labels, such as `com.acme.pay`, by their names
+//! with hyphens.
+
+use model::instance::names::{DEFAULT_GROUP, dns_label, group_and_name, nacos_service};
+use model::instance::{InstanceRead, InstanceReply};
+use model::rpc::Instance;
+
+use super::lookup::LookupScope;
+use super::resolver::{Instances, Resolver};
+use crate::dns::message::record::DnsResponse;
+
+/// Maximum size of a label in bytes (RFC 1035 §2.3.4).
+const LABEL_BYTES_MAX: usize = 63;
+
+/// Reads the instances of the service with this label. A service of that very name comes first, also
+/// if none of its instances is healthy.
+pub(super) fn instances(
+    resolver: &mut Resolver<'_>,
+    label: &str,
+    connect: bool,
+    scope: &LookupScope,
+) -> Result<Instances, DnsResponse> {
+    let exact = resolver.instances(label, connect, scope)?;
+    if connect || !label.contains('-') || exact.all().next().is_some() {
+        return Ok(exact);
+    }
+    // Servers of the first release do not know this read.
+    let Ok(answer) = resolver.rows(InstanceRead::ServiceNames.into(), scope) else {
+        return Ok(exact);
+    };
+    let names = InstanceReply::of(&answer.reply.body).into_iter().flat_map(|reply| &reply.names);
+    for name in names.filter(|name| has_label(name, label)) {
+        let found = resolver.instances(name, false, scope)?;
+        let is_of_nacos = |it: &Instance| nacos_service(&it.service.node, &it.service.id).is_some();
+        if found.all().any(|(instance, _)| is_of_nacos(instance)) {
+            return Ok(found);
+        }
+    }
+    Ok(exact)
+}
+
+fn has_label(name: &str, label: &str) -> bool {
+    name.contains(['.', ':'])
+        && group_and_name(name).0 == DEFAULT_GROUP
+        && dns_label(name, LABEL_BYTES_MAX) == label
+}
