@@ -26,6 +26,7 @@
 //! | `trust` | verifies the certificates of the servers that checks and watches connect to |
 //! | [`telemetry`] | metrics and profiles of the process |
 //! | `token_backend` | asks the servers about tokens before the agent has a certificate |
+//! | `exact_weights` | the weights that routing uses for instances of other protocols |
 //! | `wan_address` | replaces the addresses in answers about other datacenters |
 //! | `file_shares` | divides the open files among the parts of the agent |
 
@@ -35,6 +36,7 @@ mod containers;
 pub mod definition;
 pub mod dns;
 pub mod events;
+mod exact_weights;
 #[cfg(test)]
 mod fake;
 mod file_shares;

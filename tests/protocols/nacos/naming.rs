@@ -263,3 +263,30 @@ fn names_with_dots_or_colons_are_in_dns_with_hyphens() {
     client.register("a-pay", "10.0.0.3");
     resolves("a-pay", "10.0.0.3");
 }
+
+#[test]
+fn traffic_rules_use_fractions_of_weights_and_leave_out_the_weight_0() {
+    let agent = DevAgent::start(PORT);
+    let client = JavaClient::of(&agent);
+    let batch = [("10.0.0.1", 1.0), ("10.0.0.2", 0.0), ("10.0.0.3", 0.25)]
+        .map(|(ip, weight)| with(instance(ip), json!({"weight": weight})));
+    let request = naming("web", json!({"type": "batchRegisterInstance", "instances": batch}));
+    client.ok("BatchInstanceRequest", "BatchInstanceResponse", request);
+    agent.put("/v1/traffic/rules/web", r#"{"Breaker": {}}"#);
+    let explained = agent.json("/v1/traffic/explain/web");
+    assert_eq!([0, 1, 2].map(|at| explained["Instances"][at]["Share"].clone()), [0.8, 0.0, 0.2]);
+    let wait_for = |wanted: &[&str]| {
+        eventually("DNS and routed reads follow the weights", || {
+            let (_, mut found) = addresses(&agent.ip, "web.service.consul");
+            found.sort();
+            let routed = agent.json("/v1/health/service/web?routed");
+            let agree = found == wanted && routed.as_array().map(Vec::len) == Some(wanted.len());
+            if agree { Ok(()) } else { Err(format!("{found:?} {routed}")) }
+        });
+    };
+    wait_for(&["10.0.0.1", "10.0.0.3"]);
+    let drained =
+        json!({"Node": "external-10-0-0-1", "ServiceID": "nacos:10.0.0.1:80:web", "Weight": 0});
+    agent.put("/v1/catalog/override", drained.to_string());
+    wait_for(&["10.0.0.3"]);
+}

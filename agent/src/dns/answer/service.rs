@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use cluster::traffic::Candidate;
 use model::row::{NodeV1, Status};
 use model::rpc::Instance;
 
@@ -15,6 +14,7 @@ use super::{hyphenated, node, zone};
 use crate::dns::message::query::kind;
 use crate::dns::message::record::{Data, DnsName, DnsResponse, Record, RecordGroup, wire_name};
 use crate::dns::message::render::SRV_FIT_MAX;
+use crate::exact_weights::ExactWeights;
 
 /// Maximum number of addresses of one host name for a client without EDNS (Consul's limit).
 const CHASED_MAX: usize = 5;
@@ -49,8 +49,10 @@ pub(crate) fn service(
     let namespace = scope.namespace().map(str::to_owned);
     let context = AnswerContext { ttl, datacenter, namespace, wan, ordered: false };
     let Some(routing) = &instances.routing else { return answer(resolver, &found, &context) };
+    let details = ExactWeights::read(found).and_then(|op| resolver.rows(op, scope).ok());
+    let weights = details.map(|answer| ExactWeights::of(&answer.reply.body)).unwrap_or_default();
     let tagged = instances.all().filter(|(instance, _)| has_tag(instance));
-    let candidates = tagged.map(|(instance, is_usable)| Candidate::new(instance, is_usable));
+    let candidates = tagged.map(|(instance, is_usable)| weights.candidate(instance, is_usable));
     let list = routing.route(&routing.choose(&[]), candidates);
     if list.included().next().is_none() {
         return resolver.no_records();

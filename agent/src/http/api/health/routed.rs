@@ -31,7 +31,7 @@ pub(super) async fn service(
     let (dc, threshold) = (shown_dc(&call, &options), call.context.protection_threshold());
     let pick = call.params.has("pick").then(|| call.params.text("pick"));
     let encode = || {
-        let candidates = selection.candidates(&read.rows, dc, threshold).into_iter();
+        let candidates = selection.candidates(&read, dc, threshold).into_iter();
         let list = |routing: &Routing| routing.route(&choice, candidates.clone());
         let shown: Vec<Instance> = match (pick.as_deref(), routing) {
             (None, None) => {
@@ -52,8 +52,9 @@ pub(super) async fn service(
         let shown: Vec<&Instance> = shown.iter().collect();
         EncodedAnswer::new(api::catalog::health_entries(&shown, dc, &call.namespace), is_protected)
     };
-    let mut answer: ApiResponse = if pick.is_none() && selection.is_whole() && options.dc.is_empty()
-    {
+    // A kept answer is found by its rows, which lack the exact weights.
+    let is_plain = pick.is_none() && selection.is_whole() && read.weights.is_empty();
+    let mut answer: ApiResponse = if is_plain && options.dc.is_empty() {
         let question = HealthQuery {
             namespace: Name::clone(&call.namespace),
             service: Name::clone(&selection.service),

@@ -23,7 +23,7 @@ pub(super) async fn explain(call: Call) -> Result<ApiResponse, ApiError> {
     let choice = routing.choose(&selection.labels);
     let route = choice.route.and_then(|at| routing.rules().routes.get(at));
     let (dc, threshold) = (shown_dc(&call, &options), call.context.protection_threshold());
-    let list = routing.route(&choice, selection.candidates(&read.rows, dc, threshold).into_iter());
+    let list = routing.route(&choice, selection.candidates(&read, dc, threshold).into_iter());
     let entry = |(candidate, placement): &(Candidate<'_>, Placement)| {
         let (node, service) = (&candidate.rows.node, &candidate.rows.service);
         let is_protected = !selection.is_healthy(candidate.rows);

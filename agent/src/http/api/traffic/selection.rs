@@ -1,6 +1,7 @@
 //! The parameters of routed health reads and their explanations, and their wait for a change.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use cluster::traffic::{Candidate, LABELS_MAX, RoutingWatch, TrafficScope, parse_label};
 use model::catalog::protection::{Protection, Threshold};
@@ -10,11 +11,15 @@ use model::text::case;
 use model::text::filter::{Filter, HEALTH, HealthRecord};
 use model::{LogIndex, Name};
 
+use crate::exact_weights::ExactWeights;
 use crate::http::api::discovery::{elsewhere, filter, flag, instances, near, node_meta, tags};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::reads::cached::CacheStatus;
 use crate::http::request::options::Options;
+
+/// Longest wait for weights that are as new as the instances.
+const WEIGHTS_WAIT: Duration = Duration::from_millis(200);
 
 pub(super) fn scope(options: &Options) -> TrafficScope {
     let [dc, namespace, token] = [&options.dc, &options.namespace, &options.token].map(Name::clone);
@@ -47,6 +52,7 @@ pub(crate) struct InstanceSelection {
 /// All instances of a service with its routing.
 pub(crate) struct RoutedRead {
     pub(crate) rows: Arc<[Instance]>,
+    pub(crate) weights: ExactWeights,
     pub(crate) watch: RoutingWatch,
     /// Its index also changes with the routing.
     pub(crate) meta: Meta,
@@ -99,20 +105,25 @@ impl InstanceSelection {
                 newer = call.ask_cached(&own, op) => (reply, source) = newer?,
             }
         }
+        let rows = instances(reply.body)?;
+        let weights =
+            Box::pin(read_weights(call, own, &rows, reply.meta.index)).await.unwrap_or_default();
         let meta = Meta { index: index(&reply.meta, &watch), ..reply.meta };
-        Ok(RoutedRead { rows: instances(reply.body)?, watch, meta, source })
+        Ok(RoutedRead { rows, weights, watch, meta, source })
     }
 
     /// Returns the selected instances. Whether they are protected depends on all instances.
     pub(crate) fn candidates<'a>(
         &self,
-        rows: &'a [Instance],
+        RoutedRead { rows, weights, .. }: &'a RoutedRead,
         dc: &str,
         threshold: Threshold,
     ) -> Vec<Candidate<'a>> {
         let protection = Protection::decide(rows, threshold, |row| self.is_healthy(row));
         let selected = rows.iter().filter(|row| self.selects(row, dc));
-        selected.map(|it| Candidate::new(it, protection.admits(it, self.is_healthy(it)))).collect()
+        selected
+            .map(|it| weights.candidate(it, protection.admits(it, self.is_healthy(it))))
+            .collect()
     }
 
     pub(crate) fn is_healthy(&self, row: &Instance) -> bool {
@@ -130,4 +141,26 @@ impl InstanceSelection {
             && self.node_meta.iter().all(has_pair)
             && self.filter.as_ref().is_none_or(|filter| filter.matches(&HealthRecord(row, dc)))
     }
+}
+
+/// Reads the exact weights of instances that were read at `index`. If that fails, the rounded ones
+/// are better than no answer.
+async fn read_weights(
+    call: &Call,
+    mut options: Options,
+    rows: &[Instance],
+    index: LogIndex,
+) -> Option<ExactWeights> {
+    let op = ExactWeights::read(rows)?;
+    options.min_index = LogIndex::ZERO;
+    let (mut reply, _) = call.ask_cached(&options, op.clone()).await.ok()?;
+    if reply.meta.index < index && reply.meta.known_leader {
+        options.min_index = reply.meta.index;
+        if let Ok(Ok((newer, _))) =
+            tokio::time::timeout(WEIGHTS_WAIT, call.ask_cached(&options, op)).await
+        {
+            reply = newer;
+        }
+    }
+    Some(ExactWeights::of(&reply.body))
 }
