@@ -498,6 +498,8 @@ static KEYS: &[Key] = &[
     key("use_streaming_backend", Bool, Moot),
     key("rpc.enable_streaming", Bool, Moot),
     key("xds", Object, Later),
+    // Consul's test kit for Go sets this to the version that the program has printed.
+    key("version", Text, Moot),
 ];
 
 #[cfg(test)]
