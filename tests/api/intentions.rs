@@ -52,7 +52,7 @@ fn intentions_and_their_config_entries_show_the_same() {
         ("web", "db", true, "Matched L4 intention: default/web => default/db (ID: "),
         ("admin", "db", false, "Matched L4 intention: default/* => default/db (Precedence: 8, "),
         ("web", "api", false, "Matched L7 intention: "),
-        ("web", "other", true, "ACLs disabled, access is allowed by default"),
+        ("web", "other", true, "Default behavior configured by ACLs"),
     ] {
         let checked = dev.json(&format!("{ALL}/check?source={source}&destination={target}"));
         let decided = dev.http("POST", AUTHORIZE, connection(source, target)).json();

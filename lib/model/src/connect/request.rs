@@ -118,8 +118,7 @@ impl DefaultPolicy {
     /// Consul's words for the reason.
     pub fn reason(self) -> &'static str {
         match self {
-            Self::Open => "ACLs disabled, access is allowed by default",
-            Self::Acl(_) => "Default behavior configured by ACLs",
+            Self::Open | Self::Acl(_) => "Default behavior configured by ACLs",
             Self::Setting(_) => "Default intention policy",
         }
     }
