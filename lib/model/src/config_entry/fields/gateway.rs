@@ -2,11 +2,20 @@
 
 use super::super::schema::Type::{Any, Bool, Int, List, Map, Nanoseconds, Natural, Object, Text};
 use super::super::schema::{Field, always, field, ignored, optional};
-use super::{HEADERS, KIND, META, NAME, PASSIVE_HEALTH_CHECK, TEXTS};
+use super::{
+    HEADERS, JWT_REQUIREMENT, KIND, META, NAME, PASSIVE_HEALTH_CHECK, TEXTS, UPSTREAM_LIMITS,
+};
 
 /// A server from which a gateway gets its certificates.
 const SDS: Field =
     optional("SDS", Object(&[field("ClusterName", Text), field("CertResource", Text)]));
+
+const SERVICE_TLS: Field = optional("TLS", Object(&[SDS]));
+const LIMITS: Field = optional("Limits", Object(UPSTREAM_LIMITS));
+const JWT: Field = optional("JWT", Object(JWT_REQUIREMENT));
+
+/// Whether a gateway asks another service to authorize requests.
+const EXTERNAL_AUTHORIZATION: Field = optional("ExtAuthz", Object(&[always("Enabled", Bool)]));
 
 const GATEWAY_TLS: &[Field] = &[
     always("Enabled", Bool),
@@ -19,7 +28,7 @@ const GATEWAY_TLS: &[Field] = &[
 const INGRESS_SERVICE: &[Field] = &[
     always("Name", Text),
     always("Hosts", TEXTS),
-    optional("TLS", Object(&[SDS])),
+    SERVICE_TLS,
     optional("RequestHeaders", Object(HEADERS)),
     optional("ResponseHeaders", Object(HEADERS)),
     field("MaxConnections", Natural),
@@ -45,9 +54,9 @@ pub(in super::super) const INGRESS_GATEWAY: &[Field] = &[
     optional(
         "Defaults",
         Object(&[
-            field("MaxConnections", Natural),
-            field("MaxPendingRequests", Natural),
-            field("MaxConcurrentRequests", Natural),
+            always("MaxConnections", Natural),
+            always("MaxPendingRequests", Natural),
+            always("MaxConcurrentRequests", Natural),
             optional("PassiveHealthCheck", Object(PASSIVE_HEALTH_CHECK)),
         ]),
     ),
@@ -81,6 +90,7 @@ const STATUS: Field = ignored("Status");
 pub(in super::super) const API_GATEWAY: &[Field] = &[
     KIND,
     NAME,
+    optional("TLS", Object(GATEWAY_TLS)),
     always(
         "Listeners",
         List(&Object(&[
@@ -92,15 +102,19 @@ pub(in super::super) const API_GATEWAY: &[Field] = &[
                 "TLS",
                 Object(&[
                     always("Certificates", List(&Object(REFERENCE))),
+                    SDS,
                     field("MaxVersion", Text).or("TLSMaxVersion"),
                     field("MinVersion", Text).or("TLSMinVersion"),
                     field("CipherSuites", TEXTS),
                 ]),
             ),
-            optional("Override", Object(&[])),
-            optional("Default", Object(&[])),
+            optional("Override", Object(&[JWT])),
+            optional("Default", Object(&[JWT])),
+            optional("MaxRequestHeadersKB", Natural),
         ])),
     ),
+    optional("Defaults", Object(UPSTREAM_LIMITS)),
+    EXTERNAL_AUTHORIZATION,
     STATUS,
     META,
 ];
@@ -113,6 +127,23 @@ const HEADER_FILTERS: Field = always(
     "Headers",
     List(&Object(&[always("Add", Map(&Text)), always("Remove", TEXTS), always("Set", Map(&Text))])),
 );
+
+/// The parts of a request or response that a gateway sends to an external processor.
+const PROCESSED_PARTS: &[Field] = &[
+    field("HeadersMode", Text),
+    field("BodyMode", Text),
+    field("TrailersMode", Text),
+    field("MaxBodyBytes", Int),
+];
+
+const PROCESSING: &[Field] =
+    &[optional("Request", Object(PROCESSED_PARTS)), optional("Response", Object(PROCESSED_PARTS))];
+
+const EXTERNAL_PROCESSOR: &[Field] = &[
+    field("StatPrefix", Text),
+    field("Mode", Text),
+    optional("Overrides", Object(&[optional("Processing", Object(PROCESSING))])),
+];
 
 const FILTERS: &[Field] = &[
     HEADER_FILTERS,
@@ -130,10 +161,14 @@ const FILTERS: &[Field] = &[
         "TimeoutFilter",
         Object(&[always("RequestTimeout", Nanoseconds), always("IdleTimeout", Nanoseconds)]),
     ),
+    JWT,
+    field("ExtProc", List(&Object(EXTERNAL_PROCESSOR))),
+    EXTERNAL_AUTHORIZATION,
 ];
 
-/// A condition for a header or a query parameter.
-const NAMED_MATCH: &[Field] = &[always("Match", Text), always("Name", Text), always("Value", Text)];
+const HEADER_MATCH: &[Field] =
+    &[always("Match", Text), always("Name", Text), always("Value", Text), field("Invert", Bool)];
+const QUERY_MATCH: &[Field] = &[always("Match", Text), always("Name", Text), always("Value", Text)];
 
 const ROUTE_RULE: &[Field] = &[
     always("Filters", Object(FILTERS)),
@@ -141,10 +176,10 @@ const ROUTE_RULE: &[Field] = &[
     always(
         "Matches",
         List(&Object(&[
-            always("Headers", List(&Object(NAMED_MATCH))),
+            always("Headers", List(&Object(HEADER_MATCH))),
             always("Method", Text),
             always("Path", Object(&[always("Match", Text), always("Value", Text)])),
-            always("Query", List(&Object(NAMED_MATCH))),
+            always("Query", List(&Object(QUERY_MATCH))),
         ])),
     ),
     always(
@@ -154,6 +189,8 @@ const ROUTE_RULE: &[Field] = &[
             always("Weight", Int),
             always("Filters", Object(FILTERS)),
             always("ResponseFilters", Object(&[HEADER_FILTERS])),
+            SERVICE_TLS,
+            LIMITS,
         ])),
     ),
 ];
@@ -172,7 +209,7 @@ pub(in super::super) const TCP_ROUTE: &[Field] = &[
     KIND,
     NAME,
     always("Parents", List(&Object(REFERENCE))),
-    always("Services", List(&Object(&[always("Name", Text)]))),
+    always("Services", List(&Object(&[always("Name", Text), SERVICE_TLS, LIMITS]))),
     STATUS,
     META,
 ];

@@ -1,4 +1,5 @@
-//! The fields of each kind of config entries, as in Consul 1.21. Responses have them in this order.
+//! The fields of each kind of config entries, as in version 1.34 of Consul's Go client. Responses
+//! have them in this order.
 //!
 //! | module | kinds |
 //! |---|---|
@@ -19,7 +20,7 @@ pub(super) use self::gateway::{
 };
 pub(super) use self::mesh::{EXPORTED_SERVICES, JWT_PROVIDER, MESH, SERVICE_INTENTIONS};
 pub(super) use self::service::{PROXY_DEFAULTS, SERVICE_DEFAULTS};
-use super::schema::Type::{Bool, List, Map, Natural, Object, Text};
+use super::schema::Type::{Bool, Int, List, Map, Natural, Object, Text};
 use super::schema::{Field, always, field, optional};
 
 const KIND: Field = always("Kind", Text);
@@ -40,8 +41,19 @@ const PASSIVE_HEALTH_CHECK: &[Field] = &[
     field("Interval", super::schema::Type::Nanoseconds),
     field("MaxFailures", Natural),
     optional("EnforcingConsecutive5xx", Natural),
+    optional("EnforcingConsecutiveGatewayFailure", Natural),
+    optional("Consecutive5xx", Natural),
+    optional("ConsecutiveGatewayFailure", Natural),
     optional("MaxEjectionPercent", Natural),
     optional("BaseEjectionTime", super::schema::Type::Nanoseconds),
+];
+
+/// Limits for the connections and requests to a service.
+const UPSTREAM_LIMITS: &[Field] = &[
+    optional("MaxConnections", Int),
+    optional("MaxPendingRequests", Int),
+    optional("MaxConcurrentRequests", Int),
+    optional("PassiveHealthCheck", Object(PASSIVE_HEALTH_CHECK)),
 ];
 
 /// Conditions for a header of a request.

@@ -1,10 +1,10 @@
 //! Fields of `service-defaults` and `proxy-defaults`.
 
-use super::super::schema::Type::{Any, Bool, Int, List, Map, Object, Text};
+use super::super::schema::Type::{Any, Bool, Int, List, Map, Natural, Object, Text};
 use super::super::schema::{Field, always, field, optional};
 use super::{
     FAILOVER_POLICY, KIND, MESH_GATEWAY, META, NAME, PASSIVE_HEALTH_CHECK, PRIORITIZE_BY_LOCALITY,
-    TEXTS,
+    TEXTS, UPSTREAM_LIMITS,
 };
 
 const TRANSPARENT_PROXY: &[Field] =
@@ -39,14 +39,7 @@ const UPSTREAM: &[Field] = &[
     field("EnvoyClusterJSON", Text),
     field("Protocol", Text),
     field("ConnectTimeoutMs", Int),
-    optional(
-        "Limits",
-        Object(&[
-            optional("MaxConnections", Int),
-            optional("MaxPendingRequests", Int),
-            optional("MaxConcurrentRequests", Int),
-        ]),
-    ),
+    optional("Limits", Object(UPSTREAM_LIMITS)),
     optional("PassiveHealthCheck", Object(PASSIVE_HEALTH_CHECK)),
     always("MeshGateway", Object(MESH_GATEWAY)),
     field("BalanceOutboundConnections", Text),
@@ -93,6 +86,7 @@ pub(in super::super) const SERVICE_DEFAULTS: &[Field] = &[
     field("BalanceInboundConnections", Text),
     optional("RateLimits", Object(RATE_LIMITS)),
     field("EnvoyExtensions", ENVOY_EXTENSIONS),
+    optional("MaxRequestHeadersKB", Natural),
     META,
 ];
 

@@ -218,6 +218,31 @@ fn normal_form_does_not_change_when_it_is_read_again() {
 }
 
 #[test]
+fn fields_of_the_current_go_client_are_stored() {
+    let kept = |kind: &str, mut payload: Value| -> Value {
+        (payload["Kind"], payload["Name"]) = (kind.into(), "web".into());
+        serde_json::from_str(&stored(&payload)).expect("JSON")
+    };
+    let defaults = kept("service-defaults", json!({"MaxRequestHeadersKB": 96}));
+    assert_eq!(defaults["MaxRequestHeadersKB"], 96);
+    let ingress = kept("ingress-gateway", json!({"Defaults": {"MaxConnections": 1}}));
+    assert_eq!(ingress["Defaults"]["MaxConcurrentRequests"], 0);
+
+    let limits = json!({"MaxConnections": 0, "PassiveHealthCheck": {"Consecutive5xx": 3}});
+    let gateway = json!({"TLS": {"Enabled": false}, "Defaults": limits,
+        "Listeners": [{"Name": "l", "Port": 80, "Protocol": "http", "MaxRequestHeadersKB": 96}]});
+    assert_eq!(kept("api-gateway", gateway)["Defaults"], limits);
+
+    let filters = json!({"Headers": null, "JWT": {"Providers": [{"Name": "okta"}]},
+        "ExtProc": [{"Overrides": {"Processing": {"Request": {"MaxBodyBytes": 9}}}}],
+        "ExtAuthz": {"Enabled": false}});
+    let rule = json!({"Filters": filters, "Services": [{"Name": "web", "Limits": limits}]});
+    let route = kept("http-route", json!({"Rules": [rule]}));
+    assert_eq!(route["Rules"][0]["Filters"], filters);
+    assert_eq!(route["Rules"][0]["Services"][0]["Limits"], limits);
+}
+
+#[test]
 fn clients_receive_the_entry_with_its_indexes() {
     let payload = json!({"Kind": "service-defaults", "Name": "web", "Protocol": "http"});
     let entry = ConfigEntry::decode(&payload).expect("valid").checked().expect("valid");
