@@ -47,6 +47,7 @@ interface NodeService {
   TaggedAddresses?: Record<string, { Address: string; Port: number }>;
   Meta: Record<string, string> | null;
   Port?: number;
+  Ports?: { Name: string; Port: number; Default: boolean }[];
   SocketPath?: string;
   Weights: Weights;
   EnableTagOverride: boolean;
@@ -126,6 +127,7 @@ interface ServiceDefinition {
   Tags: string[];
   Address: string;
   Port?: number;
+  Ports?: { Name: string; Port: number; Default: boolean }[];
   SocketPath?: string;
   TaggedAddresses?: Record<string, { Address: string; Port: number }>;
   Meta: Record<string, string> | null;

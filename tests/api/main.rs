@@ -26,6 +26,7 @@ mod limits;
 mod metrics;
 mod namespaces;
 mod permissions;
+mod ports;
 mod query;
 mod reference;
 mod restart;

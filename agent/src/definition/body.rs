@@ -18,7 +18,7 @@ impl ServiceDefinition {
 
     fn fields(&self) -> Body {
         let service = &self.service;
-        let tagged = service.tagged_addresses.iter().map(|(key, address)| {
+        let tagged = service.addresses().map(|(key, address)| {
             (key.to_string(), json!({"Address": &*address.address, "Port": address.port}))
         });
         let meta =
@@ -31,6 +31,10 @@ impl ServiceDefinition {
         body.list("Tags", service.tags.iter().map(|tag| json!(&**tag)).collect());
         body.text("Address", &service.address);
         body.put("Port", service.port);
+        let ports = service.ports().map(
+            |named| json!({"Name": named.name, "Port": named.port, "Default": named.is_default}),
+        );
+        body.list("Ports", ports.collect());
         body.text("SocketPath", &service.socket_path);
         body.object("TaggedAddresses", tagged.collect());
         body.object("Meta", meta.collect());

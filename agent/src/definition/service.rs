@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use model::Name;
 use model::api::input::{self, InputError};
 use model::api::{metadata, sizes};
+use model::catalog::ports::{self, NamedPort};
 use model::row::{LocalityV1, NameMap, ServiceAddressV1, ServiceV1, WeightsV1};
 use model::text::duration::quote;
 use serde_json::Value;
@@ -24,6 +25,7 @@ const SERVICE: &[Field] = &[
     Field("TaggedAddresses", &["tagged_addresses"], &["tagged_addresses"]),
     Field("Meta", &["meta"], &[]),
     Field("Port", &["port"], &[]),
+    Field("Ports", &["ports"], &[]),
     Field("SocketPath", &["socket_path"], &[]),
     Field("Check", &["check"], &[]),
     Field("Checks", &["checks"], &[]),
@@ -35,6 +37,11 @@ const SERVICE: &[Field] = &[
     Field("Connect", &["connect"], &[]),
 ];
 const ADDRESS: &[Field] = &[Field("Address", &["address"], &[]), Field("Port", &["port"], &[])];
+const PORT: &[Field] = &[
+    Field("Name", &["name"], &[]),
+    Field("Port", &["port"], &[]),
+    Field("Default", &["default"], &[]),
+];
 const WEIGHTS: &[Field] =
     &[Field("Passing", &["passing"], &[]), Field("Warning", &["warning"], &[])];
 const LOCALITY: &[Field] = &[Field("Region", &["region"], &[]), Field("Zone", &["zone"], &[])];
@@ -157,6 +164,7 @@ impl RawService {
             sidecar: None,
             checks: read_checks(&fields, dialect)?,
         };
+        service.read_ports(&fields, dialect)?;
         warnings.extend(doubts(&fields)?);
         warnings.append(&mut connect.warnings);
         for check in &mut service.checks {
@@ -166,6 +174,24 @@ impl RawService {
             service.sidecar = Some(Box::new(Self::read(given, dialect, true, warnings)?));
         }
         Ok(service)
+    }
+
+    fn read_ports(
+        &mut self,
+        fields: &DefinitionFields<'_>,
+        dialect: Dialect,
+    ) -> Result<(), FieldError> {
+        let mut given = Vec::new();
+        for value in fields.list("Ports")? {
+            let port = DefinitionFields::read(value, PORT, dialect, "ServicePort")?;
+            given.push((port.word("Name")?, port.port("Port")?, port.flag("Default")?));
+        }
+        let named: Vec<_> = given
+            .iter()
+            .map(|(name, port, default)| NamedPort { name, port: *port, is_default: *default })
+            .collect();
+        ports::store(&named, &mut self.port, &mut self.tagged_addresses)
+            .map_err(|text| fields.fault("Ports", text))
     }
 
     /// Validates and completes the service, in Consul's order.

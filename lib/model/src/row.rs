@@ -185,7 +185,7 @@ pub struct ServiceV1 {
     pub port: u16,
     /// Path of a Unix socket; empty if none.
     pub socket_path: Name,
-    /// Further addresses by tag.
+    /// Further addresses by tag, and named ports: see [`Self::addresses`] and [`Self::ports`].
     pub tagged_addresses: SortedMap<ServiceAddressV1>,
     /// Metadata. If the client never gave any, this is `None`, and health responses contain `null`.
     pub meta: Option<NameMap>,

@@ -75,6 +75,10 @@ fn node_of(listed: &Value) -> CatalogNode {
     let services = list(listed, "Services").iter().filter(|service| service["ID"] != "consul");
     let services = services.map(|listed| {
         let mut service = without(listed, &[]);
+        // Next to `Ports`, Muster always shows the default port, and Consul does not.
+        if let Some(default) = list(listed, "Ports").iter().find(|port| port["Default"] == true) {
+            service["Port"] = default["Port"].clone();
+        }
         // Each cluster assigns virtual addresses itself.
         service["TaggedAddresses"] =
             select(&listed["TaggedAddresses"], |name| !name.starts_with("consul-virtual"));

@@ -31,6 +31,7 @@ pub(super) const VARIANTS: &[(u16, &str, &str)] = &[
         r#"{"Node": "db2", "ID": "77777777-7777-7777-7777-777777777777", "Address": "$ip",
             "TaggedAddresses": {"wan": "$ip"}, "NodeMeta": {"a": "b"}, "Locality": {"Region": "r"},
             "Service": {"Service": "db", "Tags": ["v1"], "Port": 1, "Meta": {"a": "b"},
+                "Ports": [{"Name": "sql", "Port": 1, "Default": true}],
                 "TaggedAddresses": {"wan": {"Address": "$ip", "Port": 2}}, "Locality": {"Zone": "z"}},
             "Checks": [{"CheckID": "up", "ServiceID": "db", "Status": "passing",
                 "Definition": {"TCP": "$ip:1", "Interval": "1h"}}]}"#,

@@ -75,8 +75,11 @@ pub(super) fn find_targets<'a>(
         let (node, service) = (&*instance.node, &*instance.service);
         let of_node = node.tagged_addresses.iter().flatten().map(|(_, address)| address);
         let of_node = of_node.chain([&node.address]).filter(|_| service.address.is_empty());
-        let plain = of_node.chain([&service.address]).map(|address| (&**address, service.port));
-        let tagged = service.tagged_addresses.iter().map(|(_, tagged)| {
+        let plain = of_node.chain([&service.address]).flat_map(|address| {
+            let ports = service.ports().map(|named| named.port).chain([service.port]);
+            ports.map(move |port| (&**address, port))
+        });
+        let tagged = service.addresses().map(|(_, tagged)| {
             (&*tagged.address, if tagged.port == 0 { service.port } else { tagged.port })
         });
         for target in plain.chain(tagged).filter(|target| wanted.contains(target)) {

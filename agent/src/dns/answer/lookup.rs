@@ -13,8 +13,14 @@ use crate::dns::message::query::kind;
 pub(crate) enum Lookup {
     /// A node, by its name, its id, or a prefix of its id.
     Node { node: String, scope: LookupScope },
-    /// Instances of a service.
-    Service { service: String, tag: Option<String>, connect: bool, scope: LookupScope },
+    /// Instances of a service. `port` is the name of one of their ports.
+    Service {
+        service: String,
+        tag: Option<String>,
+        port: Option<String>,
+        connect: bool,
+        scope: LookupScope,
+    },
     /// Ingress gateways of a service. There are none, because service mesh is not supported.
     Ingress,
     /// Virtual address of a service. There is none, because service mesh is not supported.
@@ -62,7 +68,7 @@ pub(crate) fn parse(labels: &[&str], question_kind: u16) -> Option<Lookup> {
     let mut found = None;
     for (at, label) in labels.iter().enumerate().rev() {
         match *label {
-            _ if names_namespace(labels, at) => continue,
+            _ if is_value(labels, at) => continue,
             label if is_keyword(label) => {
                 found = Some((label, labels.get(..at)?, labels.get(at + 1..)?));
             }
@@ -79,6 +85,7 @@ pub(crate) fn parse(labels: &[&str], question_kind: u16) -> Option<Lookup> {
     let connect = |service: &str, scope| Lookup::Service {
         service: service.to_owned(),
         tag: None,
+        port: port_name(suffixes),
         connect: true,
         scope,
     };
@@ -87,7 +94,7 @@ pub(crate) fn parse(labels: &[&str], question_kind: u16) -> Option<Lookup> {
         "service" => {
             let scope = scope(suffixes)?;
             let (service, tag) = service_parts(earlier, last);
-            Some(Lookup::Service { service, tag, connect: false, scope })
+            Some(Lookup::Service { service, tag, port: port_name(suffixes), connect: false, scope })
         }
         "connect" => Some(connect(last, scope(suffixes)?)),
         "ingress" => scope(suffixes).map(|_| Lookup::Ingress),
@@ -109,10 +116,11 @@ fn is_keyword(label: &str) -> bool {
     matches!(label, "service" | "connect" | "virtual" | "ingress" | "node" | "query" | "addr")
 }
 
-/// Whether the label at this position is the name of a namespace, which may be a keyword too. In
+/// Whether the label at this position names a namespace or a port, and so may equal a keyword. In
 /// `web.service.ns`, `service` is none, because `ns` can also be the name of a datacenter.
-fn names_namespace(labels: &[&str], at: usize) -> bool {
-    labels.get(at + 1) == Some(&"ns") && labels.iter().take(at).any(|label| is_keyword(label))
+fn is_value(labels: &[&str], at: usize) -> bool {
+    matches!(labels.get(at + 1), Some(&("ns" | "port")))
+        && labels.iter().take(at).any(|label| is_keyword(label))
 }
 
 /// Recognises the labels of a name that has no records for this type of question, but that other
@@ -121,7 +129,9 @@ pub(crate) fn parent_scope(labels: &[&str], question_kind: u16) -> Option<Lookup
     let underscores = labels.iter().take_while(|label| label.starts_with('_')).count();
     match (underscores, labels.get(underscores..)?) {
         (0, [keyword, suffixes @ ..]) if is_keyword(keyword) => scope(suffixes),
-        (0, ["dc" | "ns" | "ap", pairs @ ..]) if pairs.len().is_multiple_of(2) => scope(pairs),
+        (0, ["dc" | "ns" | "ap" | "port", pairs @ ..]) if pairs.len().is_multiple_of(2) => {
+            scope(pairs)
+        }
         (1, ["service" | "query", suffixes @ ..]) => scope(suffixes),
         (_, rest) if rest.iter().any(|label| is_keyword(label)) => None,
         (0 | 1, suffixes) => scope(suffixes),
@@ -165,7 +175,7 @@ fn scope(suffixes: &[&str]) -> Option<LookupScope> {
     };
     match *suffixes {
         [only] => set(&mut datacenter, only)?,
-        [first, last] if !matches!(last, "dc" | "ns" | "ap" | "peer") => {
+        [first, last] if !matches!(last, "dc" | "ns" | "ap" | "peer" | "port") => {
             set(&mut namespace, first)?;
             set(&mut datacenter, last)?;
         }
@@ -175,7 +185,7 @@ fn scope(suffixes: &[&str]) -> Option<LookupScope> {
                     [value, "dc"] => set(&mut datacenter, value)?,
                     [value, "ns"] => set(&mut namespace, value)?,
                     [_, "peer"] => is_peer = true,
-                    ["default", "ap"] => {}
+                    ["default", "ap"] | [_, "port"] => {}
                     _ => return None,
                 }
             }
@@ -188,6 +198,14 @@ fn scope(suffixes: &[&str]) -> Option<LookupScope> {
         Some(name) => check_name(&name).ok().map(|()| LookupScope::Namespace { name, datacenter }),
         None => Some(LookupScope::Datacenter(datacenter)),
     }
+}
+
+/// Returns the name in the pair `<name>.port` among the labels after the keyword.
+fn port_name(suffixes: &[&str]) -> Option<String> {
+    suffixes.chunks(2).find_map(|pair| match *pair {
+        [name, "port"] => Some(name.to_owned()),
+        _ => None,
+    })
 }
 
 /// Parses 8 hexadecimal digits as an IPv4 address, and 32 as an IPv6 address.
@@ -222,6 +240,7 @@ mod tests {
         Some(Lookup::Service {
             service: service.to_owned(),
             tag: tag.map(str::to_owned),
+            port: None,
             connect: false,
             scope: LookupScope::Datacenter(datacenter.map(str::to_owned)),
         })

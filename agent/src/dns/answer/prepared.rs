@@ -39,6 +39,7 @@ pub(crate) fn prepared(
         ttl: outcome.ttl().map_or_else(|| settings.service_ttl(&outcome.service), seconds),
         datacenter: outcome.datacenter.to_lowercase(),
         namespace: None,
+        port: None,
         wan: resolver.uses_wan(&outcome.datacenter),
         ordered: true,
     };

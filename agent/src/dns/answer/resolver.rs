@@ -150,8 +150,8 @@ impl Resolver<'_> {
         let response = match local_labels().find_map(|labels| parse(&labels, question_kind)) {
             None | Some(Lookup::Ingress) => self.no_such_name(),
             Some(Lookup::Node { node, scope }) => node::node(self, &node, &scope),
-            Some(Lookup::Service { service, tag, connect, scope }) => {
-                service::service(self, &service, tag.as_deref(), connect, &scope)
+            Some(Lookup::Service { service, tag, port, connect, scope }) => {
+                service::service(self, &service, tag.as_deref(), port.as_deref(), connect, &scope)
             }
             Some(Lookup::Query { name, datacenter }) => prepared::prepared(self, &name, datacenter),
             Some(Lookup::Virtual) => DnsResponse::empty(),

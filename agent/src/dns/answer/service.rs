@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use model::catalog::ports::NamedPort;
 use model::row::{NodeV1, Status};
 use model::rpc::Instance;
 
@@ -24,6 +25,7 @@ pub(crate) fn service(
     resolver: &mut Resolver<'_>,
     name: &str,
     tag: Option<&str>,
+    port: Option<&str>,
     connect: bool,
     scope: &LookupScope,
 ) -> DnsResponse {
@@ -31,11 +33,12 @@ pub(crate) fn service(
         Ok(instances) => instances,
         Err(response) => return response,
     };
-    let has_tag = |instance: &&Instance| {
+    let is_wanted = |instance: &&Instance| {
         let tags = &instance.service.tags;
         tag.is_none_or(|tag| tags.iter().any(|have| have.to_lowercase() == tag))
+            && port.is_none_or(|name| named_port(instance, name).is_some())
     };
-    let found: Vec<&Instance> = instances.usable().filter(has_tag).collect();
+    let found: Vec<&Instance> = instances.usable().filter(is_wanted).collect();
     if found.is_empty() {
         // The name of the tag `v1.primary` lies below that of the tag `primary`.
         let end = tag.map(|tag| format!(".{tag}"));
@@ -47,11 +50,12 @@ pub(crate) fn service(
     let wan = resolver.uses_wan(&datacenter);
     let ttl = resolver.settings.service_ttl(name);
     let namespace = scope.namespace().map(str::to_owned);
-    let context = AnswerContext { ttl, datacenter, namespace, wan, ordered: false };
+    let port = port.map(str::to_owned);
+    let context = AnswerContext { ttl, datacenter, namespace, port, wan, ordered: false };
     let Some(routing) = &instances.routing else { return answer(resolver, &found, &context) };
     let details = ExactWeights::read(found).and_then(|op| resolver.rows(op, scope).ok());
     let weights = details.map(|answer| ExactWeights::of(&answer.reply.body)).unwrap_or_default();
-    let tagged = instances.all().filter(|(instance, _)| has_tag(instance));
+    let tagged = instances.all().filter(|(instance, _)| is_wanted(instance));
     let candidates = tagged.map(|(instance, is_usable)| weights.candidate(instance, is_usable));
     let list = routing.route(&routing.choose(&[]), candidates);
     if list.included().next().is_none() {
@@ -105,6 +109,8 @@ pub(crate) struct AnswerContext {
     pub(crate) datacenter: String,
     /// Name of the instances' namespace; `None` for `default`.
     pub(crate) namespace: Option<String>,
+    /// Name of the port for SRV records; `None` for the default port.
+    pub(crate) port: Option<String>,
     /// Whether to use the addresses for the WAN; see [`select`].
     pub(crate) wan: bool,
     /// Whether the instances are in the order in which the client should use them.
@@ -127,9 +133,19 @@ fn service_address(instance: &Instance, wan: bool, question_kind: u16) -> &str {
     select(&service.address, tag, wan, question_kind)
 }
 
-fn service_port(instance: &Instance, wan: bool) -> u16 {
+fn named_port<'a>(instance: &'a Instance, name: &str) -> Option<NamedPort<'a>> {
+    instance.service.ports().find(|named| named.name.eq_ignore_ascii_case(name))
+}
+
+/// Returns the port for an SRV record. The port of the address `wan` replaces only the default one.
+fn service_port(instance: &Instance, context: &AnswerContext) -> u16 {
+    let named = context.port.as_deref().and_then(|name| named_port(instance, name));
+    if let Some(named) = named.filter(|named| !named.is_default) {
+        return named.port;
+    }
     let service = &instance.service;
-    let tagged = service.tagged_addresses.get("wan").filter(|tagged| wan && tagged.port != 0);
+    let tagged =
+        service.tagged_addresses.get("wan").filter(|tagged| context.wan && tagged.port != 0);
     tagged.map_or(service.port, |tagged| tagged.port)
 }
 
@@ -307,7 +323,7 @@ fn srv(
     let mut targets = BTreeMap::new();
     for instance in instances {
         let address = service_address(instance, context.wan, resolver.kind);
-        let port = service_port(instance, context.wan);
+        let port = service_port(instance, context);
         if values.add((&*instance.node.name, address, port)) {
             groups.add(srv_group(resolver, instance, context, metadata, &mut targets));
         }
@@ -353,7 +369,7 @@ fn srv_group(
     }
     let next = targets.len() as u32;
     let number = *targets.entry(resolver.lower_name(&target)).or_insert(next);
-    let port = service_port(instance, context.wan);
+    let port = service_port(instance, context);
     let data = Data::Srv { weight: weight(instance), port, target };
     let record = Record { owner: DnsName::question(), ttl: context.ttl, data };
     Some(RecordGroup::srv(record, additional, number))

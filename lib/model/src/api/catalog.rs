@@ -75,12 +75,23 @@ fn weights(json: &mut Json, weights: WeightsV1) {
 
 fn tagged_addresses(json: &mut Json, service: &ServiceV1) {
     json.object(|fields| {
-        for (tag, address) in &service.tagged_addresses {
+        for (tag, address) in service.addresses() {
             fields.key(tag).object(|fields| {
                 fields.text("Address", &address.address);
                 fields.number("Port", address.port);
             });
         }
+    });
+}
+
+/// Writes the named ports of a service.
+pub fn ports(json: &mut Json, service: &ServiceV1) {
+    json.array(service.ports(), |json, named| {
+        json.object(|fields| {
+            fields.text("Name", named.name);
+            fields.number("Port", named.port);
+            fields.bool("Default", named.is_default);
+        });
     });
 }
 
@@ -145,7 +156,7 @@ pub(crate) fn service_with(json: &mut Json, service: &ServiceV1, empty_list: Emp
     json.raw(r#","Tags":"#);
     tags(json, &service.tags, empty_list);
     text(json, r#","Address":"#, &service.address);
-    if !service.tagged_addresses.is_empty() {
+    if service.addresses().next().is_some() {
         json.raw(r#","TaggedAddresses":"#);
         tagged_addresses(json, service);
     }
@@ -154,6 +165,10 @@ pub(crate) fn service_with(json: &mut Json, service: &ServiceV1, empty_list: Emp
     if service.port != 0 {
         json.raw(r#","Port":"#);
         json.number(service.port);
+    }
+    if service.ports().next().is_some() {
+        json.raw(r#","Ports":"#);
+        ports(json, service);
     }
     if !service.socket_path.is_empty() {
         text(json, r#","SocketPath":"#, &service.socket_path);
@@ -202,7 +217,7 @@ pub fn service_node(json: &mut Json, instance: &Instance, dc: &str) {
         fields.text("ServiceName", &service.name);
         fields.name("ServiceTags").texts(&service.tags);
         fields.text("ServiceAddress", &service.address);
-        if !service.tagged_addresses.is_empty() {
+        if service.addresses().next().is_some() {
             tagged_addresses(fields.name("ServiceTaggedAddresses"), service);
         }
         weights(fields.name("ServiceWeights"), service.weights);
@@ -211,6 +226,9 @@ pub fn service_node(json: &mut Json, instance: &Instance, dc: &str) {
             None => fields.name("ServiceMeta").raw("{}"),
         }
         fields.number("ServicePort", service.port);
+        if service.ports().next().is_some() {
+            ports(fields.name("ServicePorts"), service);
+        }
         fields.text("ServiceSocketPath", &service.socket_path);
         fields.bool("ServiceEnableTagOverride", service.enable_tag_override);
         fields.name("ServiceProxy").raw(service.proxy_json.as_deref().unwrap_or(NO_PROXY));

@@ -51,6 +51,9 @@ pub enum InputError {
     /// A text is not a duration.
     #[error("{0}")]
     Duration(#[from] DurationError),
+    /// The named ports of a service break a rule.
+    #[error("{0}")]
+    Ports(String),
 }
 
 /// Parses the first JSON value of a body. Anything after it is ignored.

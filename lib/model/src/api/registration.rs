@@ -3,6 +3,7 @@
 use super::input::{InputError, JsonValue, Object};
 use super::metadata::{self, ReservedKeys};
 use super::{definition, proxy};
+use crate::catalog::ports::{self, NamedPort};
 use crate::id::{LogIndex, Name};
 use crate::row::{
     CheckV1, LocalityV1, NameMap, NodeV1, ServiceAddressV1, ServiceV1, Status, WeightsV1,
@@ -196,6 +197,10 @@ pub(crate) fn read_service<V: JsonValue>(value: &V, node: &str) -> Result<Servic
         address.finish()?;
         tagged_addresses.push((tag.into(), read));
     }
+    let mut port = u16_field(&mut object, "Port")?;
+    let named = object.list(&["Ports"])?.unwrap_or_default().iter().map(read_port);
+    let named = named.collect::<Result<Vec<_>, _>>()?;
+    ports::store(&named, &mut port, &mut tagged_addresses).map_err(InputError::Ports)?;
     let connect_native = match object.take(&["Connect"]) {
         None => false,
         Some(value) => Object::new(value, "ServiceConnect")?.bool(&["Native"])?,
@@ -207,7 +212,7 @@ pub(crate) fn read_service<V: JsonValue>(value: &V, node: &str) -> Result<Servic
         kind: object.text(&["Kind"])?.into(),
         tags: texts(object.texts(&["Tags"])?),
         address: object.text(&["Address"])?.into(),
-        port: u16_field(&mut object, "Port")?,
+        port,
         socket_path: object.text(&["SocketPath"])?.into(),
         tagged_addresses: tagged_addresses.into_iter().collect(),
         meta: names(object.text_map(&["Meta"])?),
@@ -223,6 +228,17 @@ pub(crate) fn read_service<V: JsonValue>(value: &V, node: &str) -> Result<Servic
     allow_namespace(&mut object)?;
     object.finish()?;
     Ok(service)
+}
+
+fn read_port<V: JsonValue>(value: &V) -> Result<NamedPort<'_>, InputError> {
+    let mut object = Object::new(value, "ServicePort")?;
+    let port = NamedPort {
+        name: object.text(&["Name"])?,
+        port: u16_field(&mut object, "Port")?,
+        is_default: object.bool(&["Default"])?,
+    };
+    object.finish()?;
+    Ok(port)
 }
 
 fn texts(list: Option<Vec<&str>>) -> Vec<Name> {

@@ -3,11 +3,13 @@
 //! | module | contents |
 //! |---|---|
 //! | [`compare`] | finds out whether a registration changes a row of the catalog |
+//! | [`ports`] | the named ports of an instance |
 //! | [`protection`] | decides whether answers contain instances that are not healthy |
 //! | [`overview`] | nodes with everything on them, and numbers of healthy objects |
 //! | [`serf_health`] | the check that shows the state of a node in gossip |
 
 pub mod compare;
 pub mod overview;
+pub mod ports;
 pub mod protection;
 pub mod serf_health;

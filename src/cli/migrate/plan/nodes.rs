@@ -182,7 +182,11 @@ fn empty_mirror_of(node: &CatalogNode, name: &str) -> CatalogNode {
 fn mirror_of(node: &CatalogNode, direction: Direction) -> CatalogNode {
     let mut mirror = empty_mirror_of(node, &mirror_name(node.name(), direction));
     for (id, service) in &node.services {
-        mirror.services.insert(id.clone(), only(service, SERVICE_FIELDS));
+        let mut mirrored = only(service, SERVICE_FIELDS);
+        if let (Direction::ToMuster, Some(ports)) = (direction, service.get("Ports")) {
+            mirrored["Ports"] = ports.clone();
+        }
+        mirror.services.insert(id.clone(), mirrored);
     }
     for (id, check) in &node.checks {
         let id = if id == SERF_HEALTH { MIRRORED_SERF_HEALTH } else { id.as_str() };

@@ -1,5 +1,5 @@
-//! Content hash of a service. Clients can wait until this hash changes. Tests of the official Go
-//! client expect a certain value for one service.
+//! Content hash of a service. Clients can wait until this hash changes. For a service without a
+//! proxy or named ports, it has the same value as in Consul 1.21.
 //!
 //! The hash is 64-bit FNV-1 over the fields of Consul's Go structure, computed like in version 1 of
 //! the Go library `hashstructure`.

@@ -1,5 +1,6 @@
 //! JSON of this node's services and checks.
 
+use model::api::catalog;
 use model::api::json::{Json, ObjectWriter};
 use model::row::{CheckV1, NameMap, ServiceV1};
 use serde_json::Value;
@@ -14,11 +15,14 @@ pub(super) fn service(json: &mut Json, row: &ServiceV1, datacenter: &str, hash: 
         fields.name("Tags").texts(&row.tags);
         map(fields, "Meta", row.meta.as_ref());
         fields.number("Port", row.port);
+        if row.ports().next().is_some() {
+            catalog::ports(fields.name("Ports"), row);
+        }
         fields.text("Address", &row.address);
         fields.text_unless_empty("SocketPath", &row.socket_path);
-        if !row.tagged_addresses.is_empty() {
+        if row.addresses().next().is_some() {
             fields.name("TaggedAddresses").object(|addresses| {
-                for (key, address) in &row.tagged_addresses {
+                for (key, address) in row.addresses() {
                     addresses.key(key).object(|fields| {
                         fields.text("Address", &address.address);
                         fields.number("Port", address.port);

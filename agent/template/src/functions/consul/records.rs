@@ -100,8 +100,8 @@ fn service_addresses(service: &ServiceV1) -> Value {
         )
     };
     let mut map = Map::with_zero(record(Value::EMPTY, 0));
-    map.is_nil = service.tagged_addresses.is_empty();
-    for (tag, ServiceAddressV1 { address, port }) in &service.tagged_addresses {
+    map.is_nil = service.addresses().next().is_none();
+    for (tag, ServiceAddressV1 { address, port }) in service.addresses() {
         map.insert(MapKey::text(&**tag), record(text(address), *port));
     }
     map.into()

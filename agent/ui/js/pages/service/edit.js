@@ -28,8 +28,8 @@ export async function editInstance(page, instance, watch) {
       }
       // Read the other settings from the agent, because the catalog can be out of date.
       const known = await page.get('/v1/agent/service/', { name: Service.ID });
-      const { ID, Service: Name, Kind, Address, Port, SocketPath, TaggedAddresses, EnableTagOverride, Proxy, Connect } = known;
-      const body = { ID, Name, Kind, Address, Port, SocketPath, TaggedAddresses, EnableTagOverride, Proxy, Connect, ...labels };
+      const { ID, Service: Name, Kind, Address, Port, Ports, SocketPath, TaggedAddresses, EnableTagOverride, Proxy, Connect } = known;
+      const body = { ID, Name, Kind, Address, Port, Ports, SocketPath, TaggedAddresses, EnableTagOverride, Proxy, Connect, ...labels };
       return page.put('/v1/agent/service/register', { body });
     },
   });

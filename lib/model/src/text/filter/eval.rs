@@ -6,6 +6,7 @@ use super::FilterError;
 use super::parse::{Operator, ParsedExpression, parse};
 use super::record::{Address, Record, Value};
 use super::schema::{FieldType, Schema};
+use crate::catalog::ports::NamedPort;
 use crate::text::regexp::{Matcher, RegexBudget};
 use crate::text::strconv::{parse_bool, parse_int};
 
@@ -235,7 +236,9 @@ fn holds(test: &Test, negative: bool, value: &Value<'_>) -> bool {
         (Test::NotEmpty, Value::Map(map)) => map.is_some_and(|map| !map.is_empty()),
         (Test::NotEmpty, Value::Lists(map)) => !map.is_empty(),
         (Test::NotEmpty, Value::Tags(tags)) => !tags.is_empty(),
-        (Test::NotEmpty, Value::Addresses(map)) => !map.is_empty(),
+        (Test::NotEmpty, Value::Addresses(map)) => {
+            map.iter().any(|(tag, tagged)| NamedPort::decode(tag, tagged).is_none())
+        }
         (Test::NotEmpty, Value::Records(list)) => !list.is_empty(),
         (Test::NotEmpty, Value::Json(json)) => {
             json.as_array().is_some_and(|list| !list.is_empty())

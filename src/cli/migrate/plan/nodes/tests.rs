@@ -43,6 +43,19 @@ fn planned(from: &[Value], to: &[Value], direction: Direction) -> String {
 }
 
 #[test]
+fn mirrors_have_the_default_port_and_in_muster_also_the_named_ones() {
+    let ports =
+        json!([{"Name": "admin", "Port": 90}, {"Name": "http", "Port": 80, "Default": true}]);
+    let mut node = agent("a", "passing");
+    node["Services"] = json!([{"ID": "web", "Service": "web", "Ports": ports}]);
+    let node = one(node);
+    for (direction, wanted) in [(ToMuster, ports), (ToConsul, Value::Null)] {
+        let web = &mirror_of(&node, direction).services["web"];
+        assert_eq!((&web["Port"], &web["Ports"]), (&json!(80), &wanted));
+    }
+}
+
+#[test]
 fn mirrors_follow_their_originals_and_leave_real_nodes_alone() {
     let (a, x) = (|| vec![agent("a", "passing")], || vec![external("x", "passing")]);
     let server = json!({"Node": "s", "Services": [{"ID": "consul", "Service": "consul"}]});
