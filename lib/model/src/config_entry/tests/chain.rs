@@ -112,6 +112,30 @@ fn router_gets_a_last_route_and_nested_splitters_become_one() {
 }
 
 #[test]
+fn different_overrides_give_different_customization_hashes() {
+    let hash = |overrides: &Value| {
+        let chain = compiled(&[], overrides).expect("a chain");
+        chain["CustomizationHash"].as_str().unwrap_or_default().to_owned()
+    };
+    let overrides = [
+        json!({}),
+        json!({"OverrideProtocol": "http"}),
+        json!({"OverrideProtocol": "grpc"}),
+        json!({"OverrideConnectTimeout": "22s"}),
+        json!({"OverrideConnectTimeout": "23s"}),
+        json!({"OverrideMeshGateway": {"Mode": "local"}}),
+        json!({"OverrideMeshGateway": {"Mode": "remote"}}),
+        json!({"OverrideProtocol": "grpc", "OverrideConnectTimeout": "22s"}),
+    ];
+    assert_eq!(hash(&overrides[0]), "");
+    for one in &overrides {
+        for other in &overrides {
+            assert_eq!(hash(one) == hash(other), one == other, "{one} and {other}");
+        }
+    }
+}
+
+#[test]
 fn circles_and_huge_chains_are_errors() {
     let redirect =
         |from, to| json!({"Kind": "service-resolver", "Name": from, "Redirect": {"Service": to}});
