@@ -191,6 +191,43 @@ fn a_tree_is_exported_and_imported_as_json() {
     assert!(broken.starts_with("Error base 64 decoding value for key k: "), "{broken}");
 }
 
+#[test]
+fn an_export_has_the_exact_keys() {
+    use base64::Engine as _;
+    let (_dir, dev) = dev();
+    let keys: [&[u8]; 8] = [
+        b"/",
+        b"/\xff",
+        b"/lead/k",
+        b"lead/k",
+        b"b/\xff\xfe",
+        b"b/\xfe\xff",
+        b"b/\0\xe2\x80",
+        "b/\u{fffd}\u{fffd}".as_bytes(),
+    ];
+    let send = |verb: &str, key: &[u8]| {
+        let key = base64::engine::general_purpose::STANDARD.encode(key);
+        let txn = serde_json::json!([{"KV": {"Verb": verb, "KeyBase64": key, "Value": key}}]);
+        dev.put("/v1/txn", txn.to_string()).contains(&key)
+    };
+    for key in keys {
+        send("set", key);
+    }
+    // An export reads more than 128 keys one by one.
+    for others in [0, 128] {
+        for n in 0..others {
+            dev.put(&format!("/v1/kv/other/{n}"), "");
+        }
+        let exported = done(&dev, "export", &[]);
+        done(&dev, "delete", &["-recurse"]);
+        let said = refused(&dev, "import", &[&exported.replace("\"b/", "\"c/")]);
+        assert!(said.contains("key_base64 does not match the key c/"), "{said}");
+        assert_eq!(done(&dev, "import", &[&exported]).lines().count(), keys.len() + others);
+        assert!(keys.iter().all(|key| send("get", key)));
+        assert_eq!(dev.get("/v1/kv/b/%FF%FE?raw").body, b"b/\xff\xfe");
+    }
+}
+
 /// Keys with segments that are empty, `.` or `..`, together with the keys that result from
 /// normalising such paths.
 const ODD: [&str; 9] = [".", "..", "/lead", "a/../x", "a//b", "a//c/", "a/b", "lead", "x"];
@@ -223,7 +260,7 @@ fn keys_that_differ_only_in_slashes_are_not_confused() {
     // another key.
     dev.put("/v1/kv/%2Flead", "x");
     assert_eq!(keys(&dev), list(&|key| format!("{key}\n")));
-    let said = refused(&dev, "import", &[&done(&dev, "export", &[])]);
+    let said = refused(&dev, "import", &["-prefix=copy", &done(&dev, "export", &[])]);
     assert!(said.contains("/lead and lead are both in the list"), "{said}");
 
     // Commands remove one leading slash from a key in their arguments.

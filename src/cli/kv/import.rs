@@ -27,7 +27,7 @@ const TRIAL_BYTES: usize = 16 << 10;
 
 /// A key to import.
 pub(crate) struct KeyWrite {
-    pub(crate) key: String,
+    pub(crate) key: Vec<u8>,
     pub(crate) flags: u64,
     pub(crate) value: Vec<u8>,
 }
@@ -44,16 +44,23 @@ impl KeyWrite {
         self.send(agent, WriteMode::Real)
     }
 
+    /// Returns the key for messages.
+    pub(crate) fn name(&self) -> String {
+        key_name(&self.key)
+    }
+
     /// Returns whether every agent accepts the key in a URL.
     fn fits_url(&self) -> bool {
-        self.key.chars().all(is_printable) && path(&self.key).len() <= PATH_BYTES_MAX
+        str::from_utf8(&self.key)
+            .is_ok_and(|key| key.chars().all(is_printable) && path(key).len() <= PATH_BYTES_MAX)
     }
 
     /// Sends the key in the URL. If the agent does not accept it there, uses a transaction, which
     /// allows any key, but only a smaller value.
     fn send(&self, agent: &Agent, mode: WriteMode) -> Result<(), String> {
-        let path = path(&self.key);
-        if path.len() <= PATH_BYTES_MAX {
+        if let Ok(path) = str::from_utf8(&self.key).map(path)
+            && path.len() <= PATH_BYTES_MAX
+        {
             let (flags, index) = (self.flags.to_string(), IMPOSSIBLE_INDEX.to_string());
             let mut query = vec![("flags", flags.as_str())];
             query.extend((mode == WriteMode::Trial).then_some(("cas", index.as_str())));
@@ -89,7 +96,7 @@ impl<'a> ImportTrial<'a> {
         if !write.fits_url() {
             return self.try_write(&write);
         }
-        self.keys.push(write.key.clone());
+        self.keys.push(write.name());
         if self.largest.as_ref().is_none_or(|largest| largest.value.len() < write.value.len()) {
             self.largest = Some(write);
         }
@@ -107,13 +114,13 @@ impl<'a> ImportTrial<'a> {
     }
 
     fn try_write(&self, write: &KeyWrite) -> CommandResult {
-        write.send(self.agent, WriteMode::Trial).map_err(|error| refused(&write.key, &error))
+        write.send(self.agent, WriteMode::Trial).map_err(|error| refused(&write.name(), &error))
     }
 
     fn try_permissions(&mut self) -> CommandResult {
         let keys = std::mem::take(&mut self.keys);
         let Some(first) = keys.first() else { return Ok(()) };
-        let operations = keys.iter().map(|key| operation(key, 0, b"", WriteMode::Trial));
+        let operations = keys.iter().map(|key| operation(key.as_bytes(), 0, b"", WriteMode::Trial));
         let answer = transaction(self.agent, operations.collect(), WriteMode::Trial)
             .map_err(|error| refused(first, &error))?;
         // An agent that allows only tiny transactions can still accept each key by itself.
@@ -125,17 +132,26 @@ impl<'a> ImportTrial<'a> {
     }
 }
 
+/// Returns a key as text. A key that is not UTF-8 gets escapes such as `\xff`.
+pub(super) fn key_name(key: &[u8]) -> String {
+    str::from_utf8(key).map_or_else(|_| key.escape_ascii().to_string(), str::to_owned)
+}
+
 fn refused(key: &str, error: &str) -> Failure {
     consul_error(format!("Failed writing data for key {key}: {error}; nothing was imported"))
 }
 
-fn operation(key: &str, flags: u64, value: &[u8], mode: WriteMode) -> Value {
+fn operation(key: &[u8], flags: u64, value: &[u8], mode: WriteMode) -> Value {
     let (verb, index) = match mode {
         WriteMode::Real => ("set", 0),
         WriteMode::Trial => ("cas", IMPOSSIBLE_INDEX),
     };
     let value = STANDARD.encode(value);
-    json!({"KV": {"Verb": verb, "Key": key, "Flags": flags, "Value": value, "Index": index}})
+    let (field, key) = match str::from_utf8(key) {
+        Ok(text) => ("Key", text.to_owned()),
+        Err(_) => ("KeyBase64", STANDARD.encode(key)),
+    };
+    json!({"KV": {"Verb": verb, field: key, "Flags": flags, "Value": value, "Index": index}})
 }
 
 /// Sends a transaction. A trial ends with an invalid operation. The server then reports which
@@ -145,7 +161,7 @@ fn transaction(
     mut operations: Vec<Value>,
     mode: WriteMode,
 ) -> Result<AgentResponse, String> {
-    operations.extend((mode == WriteMode::Trial).then(|| operation("", 0, b"", mode)));
+    operations.extend((mode == WriteMode::Trial).then(|| operation(b"", 0, b"", mode)));
     let body = Value::Array(operations).to_string().into_bytes();
     agent.call(Method::PUT, "/v1/txn", &[], Some(body))
 }

@@ -85,6 +85,9 @@ With -recurse and no prefix, it deletes all keys. On a terminal, it asks first."
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Entry {
     pub(super) key: String,
+    /// The bytes of a key that is not text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) key_base64: Option<String>,
     pub(super) value: Option<String>,
     pub(super) flags: u64,
     pub(super) lock_index: u64,

@@ -13,7 +13,8 @@ use serde::ser::{SerializeSeq as _, Serializer as _};
 use serde::{Serialize, de};
 use serde_json::Value;
 
-use super::import::{ImportTrial, KeyWrite};
+use super::import::{ImportTrial, KeyWrite, key_name};
+use super::tree::NOT_TEXT;
 use super::{Entry, at_most_one, consul_error, decode_base64, key, tree, verbatim};
 use crate::cli::client::Agent;
 use crate::cli::console::flags::{Flag, Kind, ParsedArgs, flag};
@@ -50,12 +51,19 @@ pub(crate) const COMMANDS: [Command; 2] = [
     },
 ];
 
-/// An exported key. The value is in base64.
-#[derive(Debug, PartialEq, Eq, Serialize)]
+/// An exported key. The value is in base64. The last two fields are not in Consul's format, and
+/// are only written for keys that need them.
+#[derive(Debug, Default, PartialEq, Eq, Serialize)]
 struct ExportedKey {
     key: String,
     flags: u64,
     value: String,
+    /// Whether the leading slash is part of the key. Otherwise, an import removes it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    keep_slash: bool,
+    /// The bytes of a key that is not text.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    key_base64: String,
 }
 
 fn export(given: &ParsedArgs) -> CommandResult {
@@ -74,7 +82,7 @@ fn export(given: &ParsedArgs) -> CommandResult {
     let mut list = json.serialize_seq(None).map_err(|error| failed(&error))?;
     tree::read(&agent, prefix, keys, |entry| {
         progress.add(1);
-        list.serialize_element(&ExportedKey::from(entry)).map_err(|error| failed(&error))
+        list.serialize_element(&ExportedKey::new(entry)?).map_err(|error| failed(&error))
     })?;
     list.end().map_err(|error| failed(&error))?;
     text.write_all(b"\n").and_then(|()| text.flush()).map_err(|error| failed(&error))
@@ -96,9 +104,46 @@ impl Write for Printer<'_> {
     }
 }
 
-impl From<Entry> for ExportedKey {
-    fn from(entry: Entry) -> Self {
-        Self { key: entry.key, flags: entry.flags, value: entry.value.unwrap_or_default() }
+impl ExportedKey {
+    fn new(entry: Entry) -> Result<Self, Failure> {
+        let Entry { key, key_base64, flags, value, .. } = entry;
+        if key.contains(NOT_TEXT) && key_base64.is_none() {
+            return Err(Failure::Message(format!(
+                "cannot export the key {key}: this agent cannot return keys that are not UTF-8; \
+                 upgrade it"
+            )));
+        }
+        let (value, key_base64) = (value.unwrap_or_default(), key_base64.unwrap_or_default());
+        Ok(Self { keep_slash: key.starts_with('/'), key, flags, value, key_base64 })
+    }
+
+    /// Returns the bytes of the key. Fails if a user has renamed it in only one of the two fields.
+    fn key_bytes(&self) -> Result<Vec<u8>, Failure> {
+        if self.key_base64.is_empty() {
+            return Ok(self.key.clone().into_bytes());
+        }
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).replace(NOT_TEXT, "");
+        match decode_base64(&self.key_base64) {
+            Ok(bytes) if text(&bytes) == text(self.key.as_bytes()) => Ok(bytes),
+            _ => Err(not_understood(&format!("key_base64 does not match the key {}", self.key))),
+        }
+    }
+
+    /// Whether an import removes a slash from the key, as `kv get` does from its argument. Below a
+    /// prefix it always does, because one slash joins both.
+    fn loses_slash(&self, prefix: &str) -> bool {
+        self.key.starts_with('/') && !(self.keep_slash && prefix.is_empty())
+    }
+
+    /// Returns the write for this key below a prefix, which has no slashes at its ends.
+    fn to_write(&self, prefix: &str) -> Result<KeyWrite, Failure> {
+        let value = decode_base64(&self.value).map_err(|error| {
+            verbatim(format!("Error base 64 decoding value for key {}: {error}", self.key))
+        })?;
+        let mut key = prefix.as_bytes().to_vec();
+        key.extend((!prefix.is_empty()).then_some(b'/'));
+        key.extend(self.key_bytes()?.into_iter().skip(self.loses_slash(prefix).into()));
+        Ok(KeyWrite { key, flags: self.flags, value })
     }
 }
 
@@ -246,10 +291,13 @@ fn entry(value: &Value) -> Result<ExportedKey, String> {
         let mut fields = Object::new(value, "Entry")?;
         let key = fields.text(&["key"])?.to_owned();
         let flags = fields.u64(&["flags"])?;
-        Ok(ExportedKey { key, flags, value: fields.base64(&["value"])?.to_owned() })
+        let value = fields.base64(&["value"])?.to_owned();
+        let keep_slash = fields.bool(&["keep_slash"])?;
+        let key_base64 = fields.base64(&["key_base64", "KeyBase64"])?.to_owned();
+        Ok(ExportedKey { key, flags, value, keep_slash, key_base64 })
     };
     let entry = read().map_err(|error| error.to_string())?;
-    if matches!(entry.key.as_str(), "" | "/") {
+    if entry.key.is_empty() || (entry.key == "/" && !entry.keep_slash) {
         return Err("it has no key".to_owned());
     }
     Ok(entry)
@@ -265,11 +313,7 @@ fn import(given: &ParsedArgs) -> CommandResult {
     if data.is_empty() {
         return Err(consul_error("Empty DATA argument"));
     }
-    let prefix = given.get("prefix").unwrap_or("");
-    let to_write = |ExportedKey { key, flags, value }| match decode_base64(&value) {
-        Ok(value) => Ok(KeyWrite { key: below(prefix, &key), flags, value }),
-        Err(error) => Err(verbatim(format!("Error base 64 decoding value for key {key}: {error}"))),
-    };
+    let prefix = given.get("prefix").unwrap_or("").trim_matches('/');
     let mut source = ImportText::open(data)?;
     let agent = Agent::new(given)?;
     // Check all entries before writing the first, so that none of them can end the import half way.
@@ -277,14 +321,14 @@ fn import(given: &ParsedArgs) -> CommandResult {
         (0, KeyCollisionFinder::default(), ImportTrial::new(&agent));
     source.each(|entry| {
         total += 1;
-        names.add(&entry.key)?;
-        trial.add(to_write(entry)?)
+        names.add(&entry.key_bytes()?, entry.loses_slash(prefix))?;
+        trial.add(entry.to_write(prefix)?)
     })?;
     trial.finish()?;
     let (mut written, progress) = (0_u64, Progress::count("importing", total));
     source.each(|entry| {
-        let write = to_write(entry)?;
-        let key = &write.key;
+        let write = entry.to_write(prefix)?;
+        let key = write.name();
         write.write(&agent).map_err(|error| {
             consul_error(format!(
                 "Failed writing data for key {key}: {error}; {written} of {total} keys were \
@@ -302,33 +346,24 @@ fn import(given: &ParsedArgs) -> CommandResult {
 /// leading slash from keys.
 #[derive(Default)]
 struct KeyCollisionFinder {
-    plain: BTreeSet<String>,
+    plain: BTreeSet<Vec<u8>>,
     /// Keys that had a leading slash, stored without the slash.
-    slashed: BTreeSet<String>,
+    slashed: BTreeSet<Vec<u8>>,
 }
 
 impl KeyCollisionFinder {
-    fn add(&mut self, key: &str) -> CommandResult {
-        let (key, own, other) = match key.strip_prefix('/') {
+    fn add(&mut self, key: &[u8], loses_slash: bool) -> CommandResult {
+        let (key, own, other) = match key.strip_prefix(b"/").filter(|_| loses_slash) {
             Some(key) => (key, &mut self.slashed, &self.plain),
             None => (key, &mut self.plain, &self.slashed),
         };
         if other.contains(key) {
+            let key = key_name(key);
             let why = format!("/{key} and {key} are both in the list, but would be the same key");
             return Err(not_understood(&why));
         }
         own.insert(key.to_owned());
         Ok(())
-    }
-}
-
-/// Returns the key to write. One leading slash is removed, as from the arguments of `kv get`. If
-/// the slash remained, no command would find the key.
-fn below(prefix: &str, key: &str) -> String {
-    let key = key.strip_prefix('/').unwrap_or(key);
-    match prefix.trim_matches('/') {
-        "" => key.to_owned(),
-        prefix => format!("{prefix}/{key}"),
     }
 }
 
@@ -353,6 +388,7 @@ mod tests {
             key: key.to_owned(),
             flags,
             value: value.to_owned(),
+            ..ExportedKey::default()
         };
         let wanted = vec![entry("/a", 7, "eA=="), entry("b", 0, ""), entry("c", 0, "")];
         assert_eq!(entries(answered).expect("valid"), wanted);
@@ -380,15 +416,16 @@ mod tests {
     fn imported_keys_lose_a_leading_slash_and_stay_apart() {
         for (prefix, key, wanted) in [
             ("", "/app/limit", "app/limit"),
-            ("/", "a//", "a//"),
-            ("/copy/", "a", "copy/a"),
+            ("", "a//", "a//"),
+            ("copy", "a", "copy/a"),
             ("copy", "/a", "copy/a"),
         ] {
-            assert_eq!(below(prefix, key), wanted);
+            let entry = ExportedKey { key: key.to_owned(), ..ExportedKey::default() };
+            assert_eq!(entry.to_write(prefix).expect("valid").name(), wanted);
         }
         let add = |keys: [&str; 2]| {
             let mut names = KeyCollisionFinder::default();
-            keys.into_iter().try_for_each(|key| names.add(key)).is_ok()
+            keys.into_iter().try_for_each(|key| names.add(key.as_bytes(), true)).is_ok()
         };
         assert!(add(["a", "a"]) && add(["/a", "b"]));
         assert!(!add(["a", "/a"]) && !add(["/a", "a"]));

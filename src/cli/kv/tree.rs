@@ -28,7 +28,7 @@ const VALUES_AHEAD: usize = 16;
 const NAME_MAX: usize = 16 << 10;
 
 /// In JSON, this character replaces the bytes of a key that are not UTF-8.
-const NOT_TEXT: char = '\u{fffd}';
+pub(super) const NOT_TEXT: char = '\u{fffd}';
 
 /// Returns the sorted names of the keys with a prefix.
 pub(crate) fn keys(agent: &Agent, prefix: &str) -> Result<Vec<String>, Failure> {
@@ -94,7 +94,7 @@ async fn entries(
     recurse: bool,
     bytes_max: usize,
 ) -> Result<Vec<Entry>, Failure> {
-    let query: &[(&str, &str)] = if recurse { &[("recurse", "")] } else { &[] };
+    let query: &[(&str, &str)] = if recurse { &[("recurse", ""), ("exact-keys", "")] } else { &[] };
     let answer = agent.get_now(&path(key), query, bytes_max).await.map_err(not_answered)?;
     match answer.status {
         StatusCode::OK => Ok(parse(&answer.body)?),

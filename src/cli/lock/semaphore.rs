@@ -205,6 +205,7 @@ mod tests {
     fn entry(key: &str, session: Option<&str>, value: Option<&str>) -> Entry {
         let encode = |text| base64::engine::general_purpose::STANDARD.encode(text);
         Entry {
+            key_base64: None,
             key: key.to_owned(),
             value: value.map(encode),
             flags: FLAGS,

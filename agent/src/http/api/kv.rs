@@ -93,7 +93,9 @@ async fn list(
     let reply = call.ask(options, read_at(past, Op::KvList { prefix: call.rest.clone() })).await?;
     let answer = call.encoded(reply.body, |body| match body {
         Body::KvEntries(rows) if rows.is_empty() => Ok(ApiResponse::missing()),
-        Body::KvEntries(rows) => Ok(entries(rows, Name::clone(&call.namespace))),
+        Body::KvEntries(rows) => {
+            Ok(entries(rows, Name::clone(&call.namespace), call.params.has("exact-keys")))
+        }
         _ => Err(unexpected_reply()),
     })?;
     Ok(answer.meta(&reply.meta))
@@ -103,12 +105,12 @@ async fn list(
 /// completely before it is sent, it would be in memory twice.
 const PARTS_FROM: usize = 4 << 20;
 
-fn entries(rows: Vec<Arc<KvV1>>, namespace: Name) -> ApiResponse {
+fn entries(rows: Vec<Arc<KvV1>>, namespace: Name, exact_keys: bool) -> ApiResponse {
     // Estimated JSON size of a row in bytes: the key, the value in base64, and 160 for the rest.
     let size = |row: &Arc<KvV1>| row.key.len() + row.value.len() / 3 * 4 + 160;
     let all = rows.iter().map(size).sum();
     if all < PARTS_FROM {
-        return ApiResponse::json(api::kv::entries(&rows, &namespace));
+        return ApiResponse::json(api::kv::entries_with(&rows, &namespace, exact_keys));
     }
     let mut at = 0;
     let parts = std::iter::from_fn(move || {
@@ -119,8 +121,8 @@ fn entries(rows: Vec<Arc<KvV1>>, namespace: Name) -> ApiResponse {
             more
         });
         let end = at + few.count();
-        let mut part =
-            api::kv::entries(rows.get(at..end).filter(|few| !few.is_empty())?, &namespace);
+        let few = rows.get(at..end).filter(|few| !few.is_empty())?;
+        let mut part = api::kv::entries_with(few, &namespace, exact_keys);
         // Each part is encoded as a JSON array. To join the parts to one array, the opening bracket
         // of all but the first becomes a comma, and the closing bracket of all but the last is
         // removed.

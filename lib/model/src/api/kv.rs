@@ -17,9 +17,16 @@ const LOCK_DELAY_NS: i64 = 15_000_000_000;
 
 /// Writes a key with its value.
 pub fn entry(json: &mut Json, row: &KvV1) {
+    entry_with(json, row, false);
+}
+
+fn entry_with(json: &mut Json, row: &KvV1, exact_key: bool) {
     json.object(|fields| {
         fields.number("LockIndex", row.lock_index);
         fields.name("Key").bytes_as_text(&row.key);
+        if exact_key && String::from_utf8_lossy(&row.key).contains(char::REPLACEMENT_CHARACTER) {
+            fields.name("KeyBase64").base64_or_null(&row.key);
+        }
         fields.number("Flags", row.flags);
         fields.name("Value").base64_or_null(&row.value);
         if let Some(session) = row.session {
@@ -33,10 +40,16 @@ pub fn entry(json: &mut Json, row: &KvV1) {
 
 /// Encodes a list of keys with their values, into a buffer that is large enough from the start.
 pub fn entries(rows: &[Arc<KvV1>], namespace: &Name) -> Vec<u8> {
+    entries_with(rows, namespace, false)
+}
+
+/// Like [`entries`]. With `exact_keys`, a key whose text contains U+FFFD is also written in base64,
+/// because this character replaces all bytes that are not UTF-8.
+pub fn entries_with(rows: &[Arc<KvV1>], namespace: &Name, exact_keys: bool) -> Vec<u8> {
     // The field names, punctuation and numbers of an entry take less than 160 bytes.
     let size = rows.iter().map(|row| row.key.len() + row.value.len() * 4 / 3 + 160).sum::<usize>();
     let mut json = Json::with_capacity(size + 2).in_namespace(namespace);
-    json.array(rows, |json, row| entry(json, row));
+    json.array(rows, |json, row| entry_with(json, row, exact_keys));
     json.into_bytes()
 }
 

@@ -172,6 +172,9 @@ fn key<V: JsonValue>(value: &V, texts: &mut TextBuffer) -> Result<TxnOp, InputEr
         index: LogIndex(object.u64(&["Index"])?),
         session: texts.name(object.text(&["Session"])?),
     };
+    if op.key.is_empty() {
+        op.key = texts.base64(object.base64(&["KeyBase64"])?)?;
+    }
     // `namespace::of_body` reads the value.
     object.text(&["Namespace"])?;
     object.ignore(&["Partition"]);
