@@ -3,6 +3,7 @@
 //! acknowledged.
 
 use std::collections::BTreeSet;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -135,6 +136,41 @@ fn writes_are_refused_and_reads_continue_while_the_disk_is_nearly_full() {
         let answer = http(&server.address(), "PUT", "/v1/kv/k", b"after")?;
         if answer.status == 200 { Ok(()) } else { Err(answer.text()) }
     });
+    server.kill();
+}
+
+#[test]
+fn a_server_whose_log_fills_the_disk_frees_the_space() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let Some(disk) = Disk::small(dir.path(), 96) else { return };
+    let network = Network::new();
+    let file = settings(dir.path(), r#"{"limits": {"disk_reserve": 70000000}}"#);
+    let data = format!("-data-dir={}", disk.path.join("data").display());
+    let args = ["-server", "-bootstrap", &file, &data];
+    let mut server = Muster::member(dir.path(), &network, 1, "s1", &args);
+    server.wait_for_leader();
+    let mut acknowledged = BTreeSet::new();
+    let log = disk.path.join("data/raft/raft.redb");
+    // Each round writes into the reserve, but leaves most of it free, however fast it is.
+    for round in 0..2 {
+        for _ in 0..140 {
+            let answer = server.http("PUT", "/v1/kv/large", vec![b'x'; 200_000]);
+            assert!(answer.status == 200 || answer.text().contains("disk space exhausted"));
+        }
+        eventually("the file of the log has shrunk", || {
+            let bytes = std::fs::metadata(&log).expect("the log").blocks() * 512;
+            if bytes < 30_000_000 { Ok(()) } else { Err(format!("{bytes} bytes")) }
+        });
+        let key = format!("w/{round}");
+        eventually("writes are taken again", || {
+            let answer = server.http("PUT", &format!("/v1/kv/{key}"), "x");
+            if answer.status == 200 { Ok(()) } else { Err(answer.text()) }
+        });
+        acknowledged.insert(key);
+        server.kill();
+        server.start();
+        nothing_lost(&server, &acknowledged);
+    }
     server.kill();
 }
 

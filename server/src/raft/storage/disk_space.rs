@@ -8,6 +8,7 @@ use std::time::Duration;
 use model::command::DataGrowth;
 use model::rpc::RpcError;
 use rt::Tasks;
+use tokio::sync::Notify;
 
 use crate::consensus::DiskStats;
 use crate::raft::encoding::DiskV1;
@@ -33,6 +34,7 @@ struct DiskSpaceState {
     /// The level of free disk space that a majority of the voters has, as a number that stands for
     /// a [`SpaceLevel`]. It is only up to date while this server leads.
     quorum: AtomicU8,
+    found_low: Notify,
 }
 
 /// A level of free disk space.
@@ -94,6 +96,9 @@ impl DiskSpace {
         let enough = if was { reserve.saturating_add(reserve / SLACK) } else { *reserve };
         let is = free < enough;
         low.store(is, Ordering::Relaxed);
+        if is {
+            self.0.found_low.notify_one();
+        }
         let path = data_dir.display();
         if is && !was {
             tracing::error!(
@@ -104,6 +109,16 @@ impl DiskSpace {
         } else if was && !is {
             tracing::info!(%path, free, "the disk has free space again: accepting writes");
         }
+    }
+
+    /// Waits for a check that finds disk space low. Only one task may call this.
+    pub(super) async fn found_low(&self) {
+        self.0.found_low.notified().await;
+    }
+
+    /// Returns the free bytes while disk space is low, and otherwise `None`.
+    pub(super) fn free_if_low(&self) -> Option<u64> {
+        self.stats().filter(|disk| disk.low).map(|disk| disk.free)
     }
 
     /// Rejects commands that add data while disk space is low.

@@ -8,9 +8,10 @@ use openraft::errors::Fatal;
 use rt::{Clock, Tasks, Tunable};
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::log::LogHandle;
-use super::machine::PublishedState;
-use super::policy::{SnapshotInputs, is_too_long, purge_upto};
+use super::disk_space::DiskSpace;
+use super::log::{LogHandle, ThreadMode};
+use super::machine::{PublishedState, off_runtime};
+use super::policy::{DiskUse, SnapshotInputs, can_compact, is_too_long, purge_upto};
 use super::snapshot::{SnapshotStore, StoredSnapshot};
 use crate::raft::fault::OnFault;
 use crate::raft::metrics::{Metrics, RaftMetrics, RoleMetrics};
@@ -30,6 +31,10 @@ const SNAPSHOT_AGAIN: Duration = Duration::from_secs(60);
 /// write.
 const CHECK_EVERY: Duration = Duration::from_millis(50);
 
+/// After the size of the state was measured, the next measurement waits this many times as long as
+/// it took. So a disk that stays nearly full costs little processor time.
+const MEASURE_PAUSE_FACTOR: u32 = 20;
+
 /// Starts the background tasks.
 pub(in crate::raft) fn start(
     inbound: &Inbound,
@@ -48,6 +53,10 @@ pub(in crate::raft) fn start(
         lag_bytes_max: config.lag_bytes_max.clone(),
         lag,
         purge_requested: 0,
+        disk_space: inbound.disk_space.clone(),
+        stepping: inbound.stepping,
+        compacted: 0,
+        next_measurement: Instant::now(),
     };
     tasks.spawn_until_stop("raft snapshots", async move {
         // This ends only if openraft's core has stopped. `report_failure` reports that.
@@ -75,6 +84,12 @@ struct Maintenance {
     /// Index up to which openraft was asked to purge the log. openraft waits until it is sending
     /// none of these entries to a follower.
     purge_requested: u64,
+    disk_space: DiskSpace,
+    stepping: ThreadMode,
+    /// Index up to which the log was purged when its file was last compacted.
+    compacted: u64,
+    /// Earliest time at which the size of the state is measured again.
+    next_measurement: Instant,
 }
 
 /// openraft's core has stopped.
@@ -100,7 +115,11 @@ impl Maintenance {
             if facts.is_due() {
                 self.take_snapshot(&mut metrics, snapshot).await?;
             } else {
-                applied.changed().await.map_err(|_| CoreStopped)?;
+                tokio::select! {
+                    biased;
+                    () = self.disk_space.found_low() => self.free_space(&mut metrics).await?,
+                    changed = applied.changed() => changed.map_err(|_| CoreStopped)?,
+                }
                 // A timer costs more than a check, so only use one if writes follow each other
                 // quickly.
                 if Instant::now() < next_check {
@@ -108,6 +127,43 @@ impl Maintenance {
                 }
             }
         }
+    }
+
+    /// Gives disk space back while it is low. One call takes a snapshot, after which the log is
+    /// purged, and the next call compacts the log's file.
+    async fn free_space(&mut self, metrics: &mut Metrics) -> Result<(), CoreStopped> {
+        let Some(free) = self.disk_space.free_if_low() else { return Ok(()) };
+        let purged = index(self.log.bounds().last_purged_log_id);
+        if purged < self.purge_requested {
+            self.lag.leave_behind(self.purge_requested);
+        }
+        if purged > self.compacted && can_compact(self.log.bytes_after(purged), free) {
+            self.compacted = purged;
+            tracing::info!(free, "disk space is low: shrinking the file of the Raft log");
+            return self.log.compact().await.map_err(|_| CoreStopped);
+        }
+        let (snapshot, started) = (metrics.look_new(taken), Instant::now());
+        if index(self.published.applied()) <= snapshot || started < self.next_measurement {
+            return Ok(());
+        }
+        let is_useful = self.is_snapshot_useful(snapshot, free).await;
+        self.next_measurement = Instant::now() + started.elapsed() * MEASURE_PAUSE_FACTOR;
+        if is_useful { self.take_snapshot(metrics, snapshot).await } else { Ok(()) }
+    }
+
+    /// Returns whether another snapshot would fit on the disk and free space. Encodes the state to
+    /// find its size, because a snapshot that does not fit would end the server.
+    async fn is_snapshot_useful(&self, snapshot: u64, free: u64) -> bool {
+        let (state, snapshots) = (self.published.state(), self.snapshots.clone());
+        let new_log = self.log.bytes_after(snapshot);
+        let measure = move || {
+            let newest_snapshot = snapshots.current().as_ref().map_or(0, StoredSnapshot::bytes);
+            let older_snapshot = snapshots.bytes_on_disk().saturating_sub(newest_snapshot);
+            let disk = DiskUse { free, new_log, newest_snapshot, older_snapshot };
+            let mut sizes = state::snapshot::dump(&state).map(|block| block.len() as u64);
+            sizes.try_fold(disk.useful_snapshot_bytes(), u64::checked_sub).is_some()
+        };
+        off_runtime(self.stepping, "raft-measure", measure).await.unwrap_or(false)
     }
 
     /// Purges the entries that the snapshot covers, except for those that followers may need.
@@ -126,7 +182,9 @@ impl Maintenance {
         }
         let done = purged.max(self.purge_requested);
         let keeping = |bytes_max| self.log.index_keeping(bytes_max);
-        let Some(upto) = purge_upto(snapshot, done, self.trailing.get(), keeping) else {
+        let trailing =
+            if self.disk_space.free_if_low().is_some() { 0 } else { self.trailing.get() };
+        let Some(upto) = purge_upto(snapshot, done, trailing, keeping) else {
             return Ok(());
         };
         let needed = self.lag.oldest_snapshot(Clock::system().now()).filter(|_| !is_too_long());

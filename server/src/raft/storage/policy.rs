@@ -42,6 +42,36 @@ impl SnapshotInputs {
     }
 }
 
+/// Fewer bytes than this are not worth a snapshot, and not enough to work with.
+const SPARE_BYTES: u64 = 1 << 20;
+
+/// The use of a disk whose space is low, in bytes.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct DiskUse {
+    pub(super) free: u64,
+    /// The part of the log that no snapshot covers.
+    pub(super) new_log: u64,
+    pub(super) newest_snapshot: u64,
+    /// The snapshot that the next one would replace.
+    pub(super) older_snapshot: u64,
+}
+
+impl DiskUse {
+    /// Returns the size up to which another snapshot fits on the disk and frees space. It frees
+    /// space at once if it is clearly smaller than what it replaces. If most of the data was
+    /// deleted, it takes two snapshots to replace the large one.
+    pub(super) fn useful_snapshot_bytes(self) -> u64 {
+        let replaced = (self.new_log / 2 + self.older_snapshot).max(self.newest_snapshot / 2);
+        replaced.min(self.free / 2).saturating_sub(SPARE_BYTES)
+    }
+}
+
+/// Returns whether there is enough free space to compact the file of a log with this many bytes.
+/// Records may be moved to holes in the file, and each takes up to twice its size.
+pub(super) fn can_compact(log_bytes: u64, free: u64) -> bool {
+    log_bytes.saturating_mul(2) < free.saturating_sub(SPARE_BYTES)
+}
+
 /// Returns the last index that can be purged from the log, or `None` if nothing can be purged.
 ///
 /// `snapshot` is the last index that the newest snapshot covers, `purged` is the last purged index,
@@ -143,6 +173,24 @@ mod tests {
             assert!(!is_too_long(after_transfer, LAG_BYTES_MAX, snapshot_bytes));
             let twice = LAG_BYTES_MAX + 2 * snapshot_bytes;
             assert!(is_too_long(twice + 1, LAG_BYTES_MAX, snapshot_bytes));
+        }
+    }
+
+    #[test]
+    fn with_little_space_a_snapshot_must_fit_and_free_space() {
+        for (mebibytes, is_useful, case) in [
+            ([1, 100, 100, 0, 0], true, "one key was overwritten"),
+            ([30, 100, 30, 0, 0], false, "all data in the log is in use"),
+            ([30, 100, 0, 30, 30], false, "nothing has changed"),
+            ([30, 100, 20, 30, 30], true, "it replaces an equal one and the log"),
+            ([30, 40, 20, 30, 30], false, "it hardly fits"),
+            ([1, 100, 0, 30, 0], true, "the data was deleted"),
+            ([1, 100, 0, 1, 30], true, "the older snapshot has the deleted data"),
+        ] {
+            let [state, free, new_log, newest_snapshot, older_snapshot] =
+                mebibytes.map(|count: u64| count << 20);
+            let disk = DiskUse { free, new_log, newest_snapshot, older_snapshot };
+            assert_eq!(state <= disk.useful_snapshot_bytes(), is_useful, "{case}");
         }
     }
 

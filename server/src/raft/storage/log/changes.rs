@@ -40,7 +40,10 @@ impl ChangesV1 {
                 }
                 Work::Truncate { from } => changes.cut_off(*from),
                 Work::Vote { vote, .. } => changes.vote = Some(VoteV1::from(vote)),
-                Work::PermitVote { .. } | Work::Sync { .. } | Work::Close { .. } => {}
+                Work::PermitVote { .. }
+                | Work::Sync { .. }
+                | Work::Compact { .. }
+                | Work::Close { .. } => {}
             }
         }
         changes.purged = riders.purged.as_ref().map(LogIdV1::from);

@@ -26,7 +26,7 @@ use std::io;
 use std::ops::{Bound, Range, RangeBounds};
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
 
 use futures_util::{Stream, StreamExt as _, stream};
 use model::NodeId;
@@ -103,7 +103,8 @@ pub(crate) struct LogStore {
 /// State shared by the store, its readers and its writer.
 struct Shared {
     tail: Mutex<Tail>,
-    db: Database,
+    /// Only a compaction takes the lock for writing.
+    db: RwLock<Database>,
     /// Path of the log, for error messages.
     place: String,
     stepping: ThreadMode,
@@ -116,6 +117,10 @@ struct Shared {
 }
 
 impl Shared {
+    fn db(&self) -> RwLockReadGuard<'_, Database> {
+        self.db.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn tail(&self) -> MutexGuard<'_, Tail> {
         rt::lock(&self.tail)
     }
@@ -151,6 +156,7 @@ impl LogStore {
         let purged_below = found.purged.map_or(0, |purged| purged.index + 1);
         let (tail, delays) = (Mutex::new(Tail::new(found)), Delays::default());
         let (appended, committed) = (ValueSender::default(), Arc::default());
+        let db = RwLock::new(db);
         let shared = Arc::new(Shared { tail, db, place, stepping, delays, appended, committed });
         let no_thread = |cause| StartError::io("start the writer of", shared.place.as_ref(), cause);
         let transfers = match stepping {
@@ -266,6 +272,11 @@ impl LogHandle {
     /// Waits until all appends and truncations queued so far are on disk.
     pub(crate) async fn sync(&self) -> io::Result<()> {
         self.ask(|done| Work::Sync { done }).await
+    }
+
+    /// Returns the space of purged entries to the file system. Appends wait in the meantime.
+    pub(crate) async fn compact(&self) -> io::Result<()> {
+        self.ask(|done| Work::Compact { done }).await
     }
 
     /// Writes all changes that are only in memory, and stops the writer.
@@ -485,7 +496,7 @@ struct ReadEntries {
 
 /// Reads entries from disk until the next one would exceed the limit.
 fn read_range(shared: &Shared, range: Range<u64>, bytes_max: usize) -> io::Result<ReadEntries> {
-    let Shared { db, place, .. } = shared;
+    let (db, place) = (shared.db(), &shared.place);
     let failed = |cause: redb::Error| io::Error::other(format!("{place}: {cause}"));
     let read = db.begin_read().map_err(|e| failed(e.into()))?;
     let log = read.open_table(file::LOG).map_err(|e| failed(e.into()))?;

@@ -5,12 +5,12 @@
 //! halves are full.
 
 use std::io;
-use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, sync_channel};
+use std::sync::{Arc, PoisonError};
 use std::thread::JoinHandle;
 
 use bytes::Bytes;
-use redb::{Database, ReadableTable as _, Table};
+use redb::{Database, ReadableDatabase as _, ReadableTable as _, Table};
 
 use super::changes::ChangesV1;
 use super::file::{LOG, META, meta};
@@ -41,7 +41,7 @@ pub(super) struct Transfer {
 impl Transfer {
     fn run(self, shared: &Shared) -> Result<(), WriteFailure> {
         let started = rt::Clock::system().now();
-        take_over(&shared.db, &self.changes, self.sequence, self.purged_below)?;
+        take_over(&shared.db(), &self.changes, self.sequence, self.purged_below)?;
         shared.tail().done(self.ticket);
         metrics::histogram!("muster.raft.log.settle_seconds").record(started.elapsed());
         Ok(())
@@ -145,6 +145,26 @@ pub(super) fn take_over(
     }
     transaction.commit()?;
     Ok(())
+}
+
+/// Deletes all records below index `purged_below`, and shrinks the file. redb must have taken over
+/// all commits, of which `sequence` is the last.
+pub(super) fn compact(
+    shared: &Shared,
+    sequence: u64,
+    purged_below: u64,
+) -> Result<(), redb::Error> {
+    let mut db = shared.db.write().unwrap_or_else(PoisonError::into_inner);
+    while first_index(&db)?.is_some_and(|first| first < purged_below) {
+        take_over(&db, &ChangesV1::default(), sequence, purged_below)?;
+    }
+    db.compact()?;
+    Ok(())
+}
+
+fn first_index(db: &Database) -> Result<Option<u64>, redb::Error> {
+    let log = db.begin_read()?.open_table(LOG)?;
+    Ok(log.first()?.map(|(index, _)| index.value()))
 }
 
 /// Adds new records after the last record in redb. Uses a cursor, which is 1.3 times as fast as

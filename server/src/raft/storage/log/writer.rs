@@ -17,7 +17,7 @@ use super::disk::CommitDelay;
 use super::file::{FILE, JOURNAL, META, WITNESS, meta};
 use super::journal::Journal;
 use super::tail::DeferredWrites;
-use super::transfer::{Transfer, Transfers};
+use super::transfer::{Transfer, Transfers, compact};
 use super::witness::{self, Witness};
 use super::{Shared, record};
 use crate::delays::DelayCause;
@@ -51,6 +51,8 @@ pub(super) enum Work {
     PermitVote { permission: VotePermissionV1, done: oneshot::Sender<io::Result<()>> },
     /// Responds once all jobs queued before this one are on disk.
     Sync { done: oneshot::Sender<io::Result<()>> },
+    /// Shrinks the file of redb to the entries that are not purged, and responds.
+    Compact { done: oneshot::Sender<io::Result<()>> },
     /// Writes the pending changes, responds and stops the writer.
     Close { done: oneshot::Sender<io::Result<()>> },
 }
@@ -147,8 +149,12 @@ impl Writer {
             writer.commit(&jobs)?;
             for job in &jobs {
                 if let Work::PermitVote { permission, .. } = &job.work {
-                    permit_vote(&writer.shared.db, *permission)?;
+                    permit_vote(&writer.shared.db(), *permission)?;
                 }
+            }
+            if jobs.iter().any(|job| matches!(job.work, Work::Compact { .. })) {
+                writer.settle()?;
+                compact(&writer.shared, writer.sequence, writer.purged_below)?;
             }
             // Before the log is closed, move all commits to redb, so that the closed log is
             // complete without its journal.
@@ -170,6 +176,7 @@ impl Writer {
                 Work::Vote { done, .. }
                 | Work::PermitVote { done, .. }
                 | Work::Sync { done }
+                | Work::Compact { done }
                 | Work::Close { done } => {
                     let _ = done.send(answer());
                 }

@@ -169,6 +169,14 @@ impl SnapshotStore {
         self.newest().clone()
     }
 
+    /// Returns the size in bytes of all readable snapshots on disk. Blocks the calling thread.
+    pub(crate) fn bytes_on_disk(&self) -> u64 {
+        let Location::Directory(files, snapshots) = &self.location else { return 0 };
+        let names = files.list(snapshots).unwrap_or_default();
+        let paths = names.into_iter().map(|name| snapshots.join(name).join(FILE));
+        paths.filter_map(|path| StoredSnapshot::file(files, path).ok()).map(|it| it.bytes).sum()
+    }
+
     /// Writes the state as a snapshot. Call this on a thread of its own, because it reads and sorts
     /// the whole state.
     pub(crate) fn dump(

@@ -268,7 +268,7 @@ async fn commits_continue_while_redb_takes_over_older_ones() {
     let (mut store, handle) =
         LogStore::open(disk, OWNER, ThreadMode::Threads, OnFault::fatal(), &tasks).expect("opens");
     // redb cannot store anything else while this transaction is open.
-    let transaction = store.shared.db.begin_write().expect("begins");
+    let transaction = store.shared.db().begin_write().expect("begins");
     // Each half of the journal has space for seven of these entries.
     for index in 0..14 {
         let append = store.blocking_append([entry(1, index, 1_000)]);
