@@ -61,11 +61,11 @@ pub trait Consensus: Send + Sync + 'static {
 
     /// On the leader, confirms leadership with a new heartbeat round, which concurrent reads share.
     /// Then waits until this server has applied the log up to the read index, and returns that
-    /// index.
+    /// index. It is a position in the log, and not meant for clients.
     fn read_index(&self) -> BoxFuture<'static, Result<LogIndex, RpcError>>;
 
-    /// Waits until this server has applied the log up to this index, for example a read index from
-    /// the leader.
+    /// Waits until this server has applied the log up to this position, for example a read index
+    /// from the leader. [`State::log_position`] converts an index that a client has seen.
     fn applied(&self, index: LogIndex) -> BoxFuture<'static, Result<(), RpcError>>;
 
     /// Returns whether this server has caught up after its start. This means that it has applied

@@ -77,7 +77,7 @@ fn measure(gauges: &Gauges, consensus: &dyn Consensus, gossip: &dyn Membership, 
     let is_leader = consensus.leadership().get().is_leader;
     gauges.is_leader.set(if is_leader { 1.0 } else { 0.0 });
     let state = consensus.state();
-    gauges.applied_index.set(state.applied().0 as f64);
+    gauges.applied_index.set(state.log_position(state.applied()).0 as f64);
     let stats = consensus.stats();
     let last = stats.iter().find(|(name, _)| name == "last_log_index");
     if let Some(index) = last.and_then(|(_, index)| index.parse::<u64>().ok()) {

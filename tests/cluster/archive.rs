@@ -92,6 +92,43 @@ fn services_of_a_new_machine_replace_those_that_the_archive_has_under_its_name()
     passing(&server, &["consul", "here"]);
 }
 
+#[test]
+fn a_new_cluster_keeps_the_indexes_of_the_archive_and_continues_above_them() {
+    let mut cluster = Cluster::start();
+    let network = Network::new();
+    let lost = Muster::dev(cluster.dir.path(), &network.ip(1), &[]);
+    lost.wait_for_leader();
+    for n in 0..200 {
+        lost.put(&format!("/v1/kv/a/{}", n / 20), n.to_string());
+    }
+    let (keys, archive) = (lost.json("/v1/kv/a/?recurse"), save(&lost, ""));
+    for n in 0..50 {
+        lost.put("/v1/kv/later", n.to_string());
+    }
+    let mut seen = lost.get("/v1/kv/later").index();
+
+    restore(&cluster.servers[0], &archive);
+    let leader = cluster.leader();
+    cluster.servers[leader].kill();
+    cluster.servers[leader].start();
+    for server in &cluster.servers {
+        let index = eventually("a write and a consistent read", || {
+            http(&server.address(), "PUT", "/v1/kv/later", server.ip.as_bytes())?;
+            let read = http(&server.address(), "GET", "/v1/kv/later?raw&consistent", b"")?;
+            if read.text() == server.ip { Ok(read.index()) } else { Err(read.text()) }
+        });
+        assert!(index > seen, "{index} after {seen}");
+        seen = index;
+    }
+    for server in &cluster.servers {
+        eventually("equal replicas", || match server.get("/v1/kv/later?stale").index() {
+            index if index == seen => Ok(()),
+            index => Err(index.to_string()),
+        });
+        assert_eq!(server.json("/v1/kv/a/?recurse&stale"), keys);
+    }
+}
+
 const DATABASE: &str = r#"{"Node": "ext", "Address": "10.9.9.9",
     "Service": {"Service": "db", "Port": 5432}}"#;
 

@@ -179,6 +179,8 @@ impl RestoreCommitV1 {
     /// Lowest version of the replicated state's format at which a restore keeps live nodes and
     /// catalog leases.
     pub const KEEPS_LIVE_NODES: u32 = 8;
+    /// Lowest version at which a restore keeps indexes that are higher than the cluster's own.
+    pub const KEEPS_INDEXES: u32 = 10;
 }
 
 /// Highest version of the replicated state's format that this release supports.

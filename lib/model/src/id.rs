@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 pub type Name = Arc<str>;
 
 /// Index of an entry in the Raft log. Clients see such an index as `CreateIndex`, `ModifyIndex` or
-/// `X-Consul-Index`.
+/// `X-Consul-Index`. After a restore into a new cluster, the state adds an offset to Raft's number.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]

@@ -20,6 +20,14 @@ pub const STAGE_BYTES_MAX: u64 = 16 << 30;
 /// has probably failed. Measured in cluster time, the timestamps of the log entries.
 pub const STAGE_MS_MAX: u64 = 10 * 60 * 1_000;
 
+/// Distance between the last index of another cluster's archive and the index of its restore.
+/// Clients may have seen the indexes that this cluster used after it saved the archive, so these
+/// are skipped too. Never change this number: servers of different releases would diverge.
+const INDEX_GAP: u64 = 1_000_000_000;
+
+/// Highest index of an archive. It leaves room below 2^53, up to which JavaScript counts exactly.
+const ARCHIVE_INDEX_MAX: u64 = 1 << 52;
+
 /// Length of the size field before each block, in bytes.
 const LENGTH_BYTES: usize = 4;
 
@@ -90,9 +98,8 @@ impl StagedRestore {
         now_ms.saturating_sub(self.last_ms) >= STAGE_MS_MAX
     }
 
-    /// Builds the state from the pieces. If a row has a higher index than `index`, its index is
-    /// lowered to `index`, so that all later log entries have higher indexes.
-    fn state(&self, commit: &RestoreCommitV1, index: LogIndex) -> Result<State, Rejection> {
+    /// Builds the state from the pieces.
+    fn state(&self, commit: &RestoreCommitV1, mut loader: Loader) -> Result<State, Rejection> {
         if self.bytes != commit.length {
             let (found, wanted) = (self.bytes, commit.length);
             return Err(refused(format!("{found} bytes of the restore came, not {wanted}")));
@@ -101,7 +108,6 @@ impl StagedRestore {
             return Err(refused("the pieces of the restore do not have its checksum"));
         }
         let mut blocks = BlockSplitter { pieces: self.pieces.iter(), piece: &[] };
-        let mut loader = Loader::capped(index);
         while let Some(block) = blocks.next()? {
             loader.push(&block).map_err(|cause| refused(cause.to_string()))?;
         }
@@ -186,7 +192,14 @@ impl State {
             return Err(refused("this restore is not under way: begin it anew"));
         };
         self.stage = None;
-        let restored = stage.state(commit, index)?;
+        // Later entries need higher indexes than all restored rows.
+        let (restored, index) = if self.version >= RestoreCommitV1::KEEPS_INDEXES {
+            let restored = stage.state(commit, Loader::new())?;
+            self.continue_above(restored.applied)?;
+            (restored, self.applied)
+        } else {
+            (stage.state(commit, Loader::capped(index))?, index)
+        };
         let (then_ms, now_ms) = (restored.cluster_time_ms, self.cluster_time_ms);
         let before = std::mem::take(&mut self.spaces);
         self.spaces = restored.spaces;
@@ -232,6 +245,21 @@ impl State {
         if restored.acl_bootstrap > LogIndex::ZERO {
             self.acl_bootstrap = restored.acl_bootstrap.min(index);
         }
+        Ok(())
+    }
+
+    /// Raises the index of the current entry and of all later ones above the index of an archive.
+    /// Changes nothing for an archive of this cluster, whose index is always lower.
+    fn continue_above(&mut self, archived: LogIndex) -> Result<(), Rejection> {
+        if archived < self.applied {
+            return Ok(());
+        }
+        if archived.0 > ARCHIVE_INDEX_MAX {
+            return Err(refused("the index of the archive is too high"));
+        }
+        let index = archived.0 + INDEX_GAP;
+        self.index_offset += index - self.applied.0;
+        self.applied = LogIndex(index);
         Ok(())
     }
 

@@ -45,6 +45,8 @@ pub struct Sizes {
 #[derive(Debug, Clone, Default)]
 pub struct State {
     pub(crate) applied: LogIndex,
+    /// See [`State::index_offset`].
+    pub(crate) index_offset: u64,
     pub(crate) cluster_time_ms: u64,
     pub(crate) epoch: u64,
     pub(crate) hash: u64,
@@ -96,6 +98,18 @@ impl State {
     /// Index of the last entry applied.
     pub fn applied(&self) -> LogIndex {
         self.applied
+    }
+
+    /// Amount by which the index of a new entry exceeds its position in the Raft log. It is 0
+    /// until an archive with higher indexes is restored. Rows and clients see only indexes, and
+    /// Raft only positions.
+    pub fn index_offset(&self) -> u64 {
+        self.index_offset
+    }
+
+    /// Returns the position in the Raft log at which this state reaches an index.
+    pub fn log_position(&self, index: LogIndex) -> LogIndex {
+        LogIndex(index.0.saturating_sub(self.index_offset))
     }
 
     /// Cluster time in milliseconds: the highest timestamp in any applied entry.

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use etcd::messages::{
     CampaignRequest, CampaignResponse, HeaderResponse, LeaderRequest, LeaderResponse, LeaseId,
-    ProclaimRequest, UnlockRequest,
+    ProclaimRequest, RangeRequest, UnlockRequest,
 };
 
-use super::client::{EtcdClient, PORT, bytes, patiently, refused};
+use super::client::{EtcdClient, PORT, bytes, get, patiently, refused};
 use crate::harness::DevAgent;
 use crate::support::now;
 
@@ -53,6 +53,31 @@ async fn a_lock_goes_to_its_waiters_in_order() {
     queue(&etcd, &mut third, "l/", 2).await;
     etcd.0.call::<HeaderResponse>(unlock, &UnlockRequest { key }).await.expect("released");
     patiently("the lock", third).await.expect("the lock");
+}
+
+#[tokio::test]
+async fn a_lock_keeps_its_holder_after_a_restore_into_a_new_cluster() {
+    let (lost, new) = (DevAgent::start(PORT), DevAgent::start(PORT));
+    let (before, after) = (EtcdClient::of(&lost).await, EtcdClient::of(&new).await);
+    for _ in 0..100 {
+        before.put("k", "v").await.expect("written");
+    }
+    let holder = before.grant(600).await.expect("a lease");
+    let waiter = before.grant(600).await.expect("a lease");
+    let key = before.lock("l", holder).await.expect("the lock");
+    let mut waiting = pin!(before.lock("l", waiter));
+    queue(&before, &mut waiting, "l/", 2).await;
+    new.put("/v1/snapshot", lost.get("/v1/snapshot").body);
+
+    let seen = before.put("k", "lost").await.expect("written");
+    assert!(after.put("k", "new").await.expect("written") > seen);
+    refused(after.range(&RangeRequest { revision: seen, ..get("k") }).await, 11, "compacted");
+    assert_eq!(after.lock("l", holder).await.as_ref(), Ok(&key));
+    let mut waiting = pin!(after.lock("l", waiter));
+    assert!(tokio::time::timeout(Duration::from_millis(300), &mut waiting).await.is_err());
+    let unlock = "/v3lockpb.Lock/Unlock";
+    after.0.call::<HeaderResponse>(unlock, &UnlockRequest { key }).await.expect("released");
+    patiently("the lock", waiting).await.expect("the lock");
 }
 
 #[tokio::test]

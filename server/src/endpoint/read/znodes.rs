@@ -31,7 +31,9 @@ impl Endpoint {
         if planted(Bug::NotBeforeIgnored) {
             return Ok(());
         }
-        let applied = tokio::time::timeout(APPLY_WAIT, self.parts.consensus.applied(index)).await;
+        let position = self.parts.consensus.state().log_position(index);
+        let applied =
+            tokio::time::timeout(APPLY_WAIT, self.parts.consensus.applied(position)).await;
         if !matches!(applied, Ok(Ok(()))) {
             self.catch_up().await?;
         }

@@ -159,6 +159,7 @@ impl Endpoint {
             self.propose_changes(&WriteScope { retry: None, ..*frame }, Vec::new()).await?;
         }
         let index = copy.applied();
+        let next = copy.log_position(LogIndex(index.0 + 1));
         let envelope = EnvelopeV1 {
             namespace: Name::clone(frame.namespace),
             retry: None,
@@ -169,7 +170,7 @@ impl Endpoint {
             command,
         };
         // A change of an app can concern thousands of files.
-        let applying = move || state::apply(&mut copy, &[(LogIndex(index.0 + 1), envelope)]).pop();
+        let applying = move || state::apply(&mut copy, &[(next, envelope)]).pop();
         let applied = on_other_thread(applying).await?;
         Ok((index, super::body_of(applied.map_or(Outcome::Done, |(outcome, _)| outcome))?))
     }

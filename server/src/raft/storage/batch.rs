@@ -36,7 +36,8 @@ struct WaitingEntry {
 ///
 /// The commands of a batch share the work of copying the changed parts of the tables. A transaction
 /// copies them anyway, so that it can be undone. It therefore ends a batch, and its writer need not
-/// wait for the following entries.
+/// wait for the following entries. A restore ends a batch too, because it can change the offset
+/// of the indexes.
 pub(super) fn divide(entries: Vec<EntryResponder<TypeConfig>>) -> Vec<Batch> {
     let (mut batches, mut batch) = (Vec::new(), Batch::default());
     batch.commands.reserve(entries.len());
@@ -47,7 +48,10 @@ pub(super) fn divide(entries: Vec<EntryResponder<TypeConfig>>) -> Vec<Batch> {
             EntryPayload::Normal(payload) => Some(decode(index, &payload.0)),
             EntryPayload::Blank | EntryPayload::Membership(_) => None,
         };
-        let is_last = matches!(envelope, Some(EnvelopeV1 { command: Command::TxnV1(_), .. }));
+        let is_last = matches!(
+            envelope,
+            Some(EnvelopeV1 { command: Command::TxnV1(_) | Command::RestoreCommitV1(_), .. })
+        );
         batch.entries.push(WaitingEntry { id, is_command: envelope.is_some(), responder });
         batch.commands.extend(envelope.map(|envelope| (index, envelope)));
         if is_last {
@@ -64,7 +68,7 @@ impl Batch {
     /// Applies the entries, publishes the state, responds to the writers and wakes blocking queries.
     pub(super) fn finish(self, state: &mut State, published: &PublishedState) {
         let Some(last) = self.entries.last().map(|last| last.id) else { return };
-        let epoch = state.epoch();
+        let (epoch, offset) = (state.epoch(), state.index_offset());
         let results =
             rt::fatal_on_panic("state machine", || self.apply(state, published, last.index));
         assert_eq!(results.len(), self.commands.len(), "one outcome for each command");
@@ -84,7 +88,8 @@ impl Batch {
         for WaitingEntry { id, is_command, responder } in self.entries {
             let outcome = if is_command { outcomes.next() } else { None };
             if let Some(responder) = responder {
-                responder.send((LogIndex(id.index), outcome.unwrap_or(Outcome::Done)));
+                let offset = if id == last { state.index_offset() } else { offset };
+                responder.send((LogIndex(id.index + offset), outcome.unwrap_or(Outcome::Done)));
             }
         }
         if announced {

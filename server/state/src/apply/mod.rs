@@ -42,16 +42,18 @@ use crate::intern::Interner;
 use crate::retries::{KeptOutcome, RetryDecision};
 use crate::state::{Space, State};
 
-/// Applies entries in order. Returns the outcome and the changes of each.
+/// Applies entries in order, each given with its position in the Raft log. Returns the outcome and
+/// the changes of each.
 ///
 /// # Panics
 /// If the index of an entry is not above the previous index. In that case, the log was delivered
 /// incorrectly, and continuing would damage the state further.
 pub fn apply(state: &mut State, batch: &[(LogIndex, EnvelopeV1)]) -> Vec<(Outcome, Changes)> {
-    batch.iter().map(|(index, envelope)| apply_one(state, *index, envelope)).collect()
+    batch.iter().map(|(position, envelope)| apply_one(state, *position, envelope)).collect()
 }
 
-fn apply_one(state: &mut State, index: LogIndex, envelope: &EnvelopeV1) -> (Outcome, Changes) {
+fn apply_one(state: &mut State, position: LogIndex, envelope: &EnvelopeV1) -> (Outcome, Changes) {
+    let index = LogIndex(position.0.saturating_add(state.index_offset));
     assert!(
         index > state.applied,
         "log entry {index} was given after {} had been applied",

@@ -39,6 +39,7 @@ pub fn dump(state: &State) -> impl Iterator<Item = Vec<u8>> + Send + 'static {
     });
     let stage: Vec<ItemV1> = stage.collect();
     let items = std::iter::once(ItemV1::Head(head))
+        .chain((state.index_offset > 0).then_some(ItemV1::IndexOffset(state.index_offset)))
         .chain(state.retries.rows().into_iter().map(origin))
         .chain(version)
         .chain(autopilot)

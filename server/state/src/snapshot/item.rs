@@ -95,6 +95,7 @@ pub(crate) enum ItemV1 {
     Row(Row),
     AclBootstrap(LogIndex),
     FileExtinction(LogIndex),
+    IndexOffset(u64),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -143,7 +144,7 @@ impl ItemV1 {
     pub(crate) fn rank(&self) -> u8 {
         match self {
             ItemV1::Head(_) => 0,
-            ItemV1::Origin(_) => 1,
+            ItemV1::IndexOffset(_) | ItemV1::Origin(_) => 1,
             ItemV1::Namespace(_) => 2,
             ItemV1::Indexes(_) => 3,
             ItemV1::ServiceIndex(..) => 4,
@@ -217,6 +218,7 @@ impl ItemV1 {
             ItemV1::ServiceIndex(..)
             | ItemV1::ConnectIndex(..)
             | ItemV1::NodeIndex(..)
+            | ItemV1::IndexOffset(_)
             | ItemV1::AclBootstrap(_) => Some("Index"),
             item => item.record().map(Record::type_name),
         }

@@ -167,6 +167,12 @@ impl Loader {
                 self.state.epoch = head.epoch;
                 self.state.hash = head.hash;
             }
+            ItemV1::IndexOffset(offset) => {
+                if offset > self.state.applied.0 {
+                    return Err("an index is above the last entry applied");
+                }
+                self.state.index_offset = offset;
+            }
             ItemV1::Origin(origin) => self.origin(origin)?,
             ItemV1::Namespace(mut name) => {
                 self.close_space()?;

@@ -145,6 +145,58 @@ fn the_tables_are_swapped_in_one_entry_and_no_index_goes_back() {
     }
 }
 
+fn with_version(version: u32, index: u64) -> Machine {
+    let mut machine = Machine::at(index);
+    machine.run(Command::StateVersionV1(version));
+    machine
+}
+
+#[test]
+fn indexes_are_kept_and_continue_above_those_of_the_archive() {
+    let mut from = archive();
+    // The second archive is from a cluster that was itself restored.
+    for _ in 0..2 {
+        let mut machine = with_version(RestoreCommitV1::KEEPS_INDEXES, 0);
+        assert_eq!(restore(&mut machine, &from), Outcome::Done);
+        assert_eq!(
+            (machine.row("kept"), machine.row("held")),
+            (from.row("kept"), from.row("held"))
+        );
+        let index = from.state.applied().0 + 1_000_000_000;
+        assert!(reads().iter().all(|op| machine.index_of(op) == index));
+        assert_eq!(machine.state.log_position(LogIndex(index)).0, machine.index);
+
+        let mut loader = Loader::new();
+        dump(&machine.state).for_each(|block| loader.push(&block).expect("valid"));
+        let mut replica = Machine { state: loader.finish().expect("whole"), ..machine.clone() };
+        for machine in [&mut machine, &mut replica] {
+            machine.set("kept", &index.to_string());
+            assert_eq!(machine.row("kept").expect("there").modify_index.0, index + 1);
+        }
+        assert!(dump(&replica.state).eq(dump(&machine.state)));
+
+        from = machine.clone();
+        assert_eq!(restore(&mut machine, &from), Outcome::Done);
+        assert_eq!(machine.state.index_offset(), from.state.index_offset(), "its own archive");
+    }
+}
+
+#[test]
+fn indexes_are_lowered_while_a_server_of_an_older_release_may_apply_the_log() {
+    let mut machine = with_version(RestoreCommitV1::KEEPS_INDEXES - 1, 0);
+    assert_eq!(restore(&mut machine, &archive()), Outcome::Done);
+    assert_eq!(machine.row("kept").expect("there").create_index.0, machine.index);
+    assert_eq!(machine.state.index_offset(), 0);
+}
+
+#[test]
+fn an_archive_that_leaves_no_indexes_is_refused() {
+    let mut machine = with_version(RestoreCommitV1::KEEPS_INDEXES, 0);
+    let outcome = restore(&mut machine, &with_version(1, u64::MAX - 1));
+    assert_eq!(rejected(outcome), "the index of the archive is too high");
+    assert_eq!(machine.state.applied().0, machine.index);
+}
+
 #[test]
 fn live_nodes_keep_their_services() {
     let on = |node: &str, id: &str| ServiceV1 { node: node.into(), ..service(id, id, &[]) };
