@@ -17,6 +17,7 @@ mod eureka;
 mod harness;
 mod listeners;
 mod nacos;
+mod outages;
 mod service_permissions;
 mod shared_files;
 mod spring;

@@ -15,6 +15,7 @@
 //! | [`leases`] | renews client leases and registers instances, in batches |
 //! | [`traffic`] | applies traffic rules: routing, circuit breakers and rate limits |
 //! | [`acl`] | what the token of a request may do, and the tokens of the agent itself |
+//! | `link` | ends the wait for a server early if none can be reached |
 //! | `rpc_limits` | limits the requests that clients cause at the servers |
 //! | `recent_writes` | the configuration files that clients have just changed |
 //! | [`record`] | encodes the records in the agent's files |
@@ -29,6 +30,7 @@ pub mod feed;
 mod handles;
 pub mod last_known;
 pub mod leases;
+mod link;
 pub mod merge;
 mod recent_writes;
 pub mod record;
@@ -38,6 +40,7 @@ pub mod traffic;
 pub mod view;
 
 pub use handles::Cluster;
+pub use link::unless_unreachable;
 pub use recent_writes::RecentWrites;
 pub use rpc_limits::{LimitedBackend, RpcLimits};
 pub use settings::{AclSettings, ClusterSettings, LastKnownSettings, ShareLimits};

@@ -64,7 +64,10 @@ async function look(changed) {
 /** @returns {Promise<Outage['kind'] | undefined>} */
 async function kindOfOutage() {
   try {
-    return (await get('/v1/status/leader')).data === '' ? 'leaderless' : undefined;
+    if ((await get('/v1/status/leader')).data !== '') return undefined;
+    // Only a server can answer this.
+    await get('/v1/status/peers');
+    return 'leaderless';
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
     // Other errors, such as a lost connection to the agent, say nothing about the servers.

@@ -15,6 +15,7 @@ use rt::{Clock, SharedRequest, SharedRequests, Tasks};
 use super::cache::{ENTRIES_MAX, SECRET_BYTES_MAX, TokenCache, TokenState};
 use super::login::{LoginClient, Logins};
 use super::{AclError, Caller, LoginError, TokenStore, WriterTokens};
+use crate::link::unless_unreachable;
 use crate::settings::{AclSettings, ClusterSettings};
 
 /// How long a request about a token may wait for a server, in milliseconds.
@@ -257,7 +258,12 @@ impl Authorizer {
             hold_ms: HOLD_MS,
             ..Request::new(Op::AclRead(AclRead::Identity))
         };
-        match self.backend.ask(request).await?.body {
+        let asking = self.backend.ask(request);
+        let reply = match self.server {
+            true => asking.await,
+            false => unless_unreachable(&*self.backend, asking).await,
+        };
+        match reply?.body {
             Body::Acl(reply) => match *reply {
                 AclReply::Identity(identity) => Ok(identity),
                 _ => Err(RpcError::unexpected_reply()),

@@ -1,12 +1,15 @@
 //! `/v1/status`: addresses of the leader and of the Raft peers. It works without a leader, because
 //! health probes and starting clients use it.
 
+use cluster::unless_unreachable;
+use cluster::view::is_outage;
 use model::api::json::Json;
 use model::rpc::{Body, Consistency, Op};
 
 use crate::http::call::{Call, unexpected_reply};
 use crate::http::context::Permission;
 use crate::http::error::ApiError;
+use crate::http::request::options::Options;
 use crate::http::response::ApiResponse;
 use crate::http::route::Route;
 
@@ -18,16 +21,23 @@ pub(crate) fn routes() -> Vec<Route> {
 }
 
 async fn leader(call: Call) -> Result<ApiResponse, ApiError> {
-    let Body::Address(address) = ask(&call, Op::StatusLeader).await? else {
-        return Err(unexpected_reply());
-    };
+    let options = stale_options(&call)?;
+    let asking = call.ask_servers(&options, Op::StatusLeader);
     let mut json = Json::default();
-    json.text(&address);
+    match unless_unreachable(&*call.context.backend, asking).await.map(|reply| reply.body) {
+        Ok(Body::Address(address)) => json.text(&address),
+        Ok(_) => return Err(unexpected_reply()),
+        // Health pages of applications ask this. An error would take them all out of use.
+        Err(error) if options.dc.is_empty() && is_outage(&error) && !error.is_limited() => {
+            json.text("")
+        }
+        Err(error) => return Err(error.into()),
+    };
     Ok(ApiResponse::json(json.into_bytes()))
 }
 
 async fn peers(call: Call) -> Result<ApiResponse, ApiError> {
-    let Body::Names(names) = ask(&call, Op::StatusPeers).await? else {
+    let Body::Names(names) = call.ask(&stale_options(&call)?, Op::StatusPeers).await?.body else {
         return Err(unexpected_reply());
     };
     let mut json = Json::default();
@@ -39,8 +49,6 @@ async fn peers(call: Call) -> Result<ApiResponse, ApiError> {
     Ok(ApiResponse::json(json.into_bytes()))
 }
 
-async fn ask(call: &Call, op: Op) -> Result<Body, ApiError> {
-    let mut options = call.write_options()?;
-    options.consistency = Consistency::Stale;
-    Ok(call.ask(&options, op).await?.body)
+fn stale_options(call: &Call) -> Result<Options, ApiError> {
+    Ok(Options { consistency: Consistency::Stale, ..call.write_options()? })
 }

@@ -1,0 +1,30 @@
+//! Ends the wait for a server early if none can be reached.
+
+use std::time::Duration;
+
+use model::backend::Backend;
+use model::rpc::RpcError;
+
+/// Time without a connection to any server after which requests stop waiting, in milliseconds.
+const OUTAGE_AFTER_MS: u64 = 1_000;
+
+/// Time between two looks at the connections while a request waits.
+const LOOK: Duration = Duration::from_millis(50);
+
+/// Waits for a request whose caller has an answer of its own for an outage. Fails as soon as the
+/// agent has had no server for a second, also if the request began before.
+pub async fn unless_unreachable<T>(
+    backend: &dyn Backend,
+    asking: impl Future<Output = Result<T, RpcError>>,
+) -> Result<T, RpcError> {
+    let mut asking = std::pin::pin!(asking);
+    loop {
+        if let Ok(answer) = tokio::time::timeout(LOOK, &mut asking).await {
+            return answer;
+        }
+        let link = backend.link();
+        if !link.connected && link.since_ms >= OUTAGE_AFTER_MS {
+            return Err(RpcError::NoServers);
+        }
+    }
+}
