@@ -100,6 +100,13 @@ pub enum AnswerWithOrigin<T> {
     LastKnown(Reply),
 }
 
+impl AnswerWithOrigin<Reply> {
+    pub(crate) fn into_reply(self) -> Reply {
+        let (Self::Servers(reply) | Self::LastKnown(reply)) = self;
+        reply
+    }
+}
+
 /// The conditions that a last known answer must meet for a read.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ReadBounds {
@@ -309,6 +316,12 @@ impl LastKnown {
             }
             Err(error) => Err(error),
         }
+    }
+
+    /// Returns the last known answer for a read that cannot wait for a slow server.
+    pub(crate) async fn recent(&self, read: &ReadKey) -> Option<Reply> {
+        let reply = Box::pin(self.find(read, self.age_max(ReadBounds::default()))).await?;
+        Some(self.counted::<Reply>(reply).into_reply())
     }
 
     fn counted<T>(&self, reply: Reply) -> AnswerWithOrigin<T> {

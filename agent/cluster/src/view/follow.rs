@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::backend::BoxFuture;
 use model::id::LogIndex;
 use model::rpc::{Consistency, Op, Reply, Request, RpcError};
 
@@ -64,13 +65,15 @@ pub(super) async fn follow(guard: &EntryGuard, hold: Duration) {
 
 async fn follow_servers(guard: &EntryGuard, hold: Duration) {
     let EntryGuard { table, entry } = guard;
-    let hold = entry.has_overlay().then(|| table.hold_in_outage()).flatten().unwrap_or(hold);
+    // Box this large future, so that its memory is freed when it ends. The task runs much longer.
+    let asking: BoxFuture<'_, _> = match table.peers_for(&entry.question) {
+        Some(_) => Box::pin(table.ask_briefly(&entry.question, hold)),
+        None => Box::pin(table.ask(&entry.question, hold)),
+    };
     let first = tokio::select! {
         biased;
         () = entry.ended() => return,
-        // Box this large future, so that its memory is freed when it ends. The task runs much
-        // longer.
-        first = Box::pin(table.ask(&entry.question, hold)) => first,
+        first = asking => first,
     };
     let mut index = match first {
         Ok(AnswerWithOrigin::Servers(reply)) => keep(guard, LogIndex::ZERO, reply).0,

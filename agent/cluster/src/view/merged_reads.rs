@@ -81,7 +81,12 @@ impl View {
             after => self.hold_after(stale(&question), hold, after, wait).await,
         };
         if self.table.has_leader() {
-            match self.table.ask(&question, hold).await {
+            let answer = tokio::select! {
+                biased;
+                answer = self.table.ask(&question, hold) => answer,
+                () = self.table.until_outage() => Err(RpcError::NoLeader),
+            };
+            match answer {
                 Ok(AnswerWithOrigin::Servers(reply)) => {
                     return Ok(match self.table.get(&stale(&question)) {
                         Some(entry) => entry.merged_with(&self.table, reply),
@@ -148,9 +153,17 @@ impl View {
             if self.table.has_leader() { question.consistency } else { Consistency::Stale };
         let execute = ViewQuery { consistency, ..question.clone() };
         let explain = explanation(&execution.query, token, namespace);
-        let (known, explained) =
-            tokio::join!(self.known_reply(&execute, hold), self.known_reply(&explain, hold));
-        let explained = explained.ok();
+        let explaining = async {
+            // A token without `query:read` has no stored definition, and must not wait for one.
+            let is_optional =
+                self.table.may_be_stored(&execute) && !self.table.may_be_stored(&explain);
+            tokio::select! {
+                biased;
+                explained = self.ask_query(&explain, hold) => explained.ok(),
+                () = self.until_silent(), if is_optional => None,
+            }
+        };
+        let (known, explained) = tokio::join!(self.ask_query(&execute, hold), explaining);
         let definition = match explained.as_ref().map(|reply| &reply.body) {
             Some(Body::PreparedQueries(rows)) => rows.first().map(|row| &**row),
             _ => None,
@@ -213,13 +226,6 @@ impl View {
             }
         }
         Ok(counted(self.table.merged_answer(Some(&known), merged, known.meta.index)))
-    }
-
-    /// Returns the answer of a server, or else the last known one.
-    async fn known_reply(&self, question: &ViewQuery, hold: Duration) -> Result<Reply, RpcError> {
-        let (AnswerWithOrigin::Servers(reply) | AnswerWithOrigin::LastKnown(reply)) =
-            self.table.ask(question, self.table.hold_in_outage().unwrap_or(hold)).await?;
-        Ok(reply)
     }
 }
 

@@ -29,6 +29,7 @@ mod follow;
 mod merged_reads;
 mod overlay;
 mod permissions;
+mod queries;
 mod size;
 mod subscription;
 mod table;
@@ -49,7 +50,7 @@ use tokio::sync::watch;
 use entry::CacheEntry;
 use table::EntryTable;
 
-use crate::last_known::{AnswerWithOrigin, LastKnown, OutagePolicy};
+use crate::last_known::{LastKnown, OutagePolicy};
 
 pub use entry::EntryHandle;
 pub use follow::is_outage;
@@ -225,8 +226,13 @@ impl View {
         if self.outage() && !self.table.may_be_stored(&question) {
             return Err(ViewError::Outage);
         }
-        let (AnswerWithOrigin::Servers(reply) | AnswerWithOrigin::LastKnown(reply)) =
-            self.table.ask(&question, hold).await?;
+        let is_query = matches!(question.op, Op::PreparedQueryExecute(_));
+        let reply =
+            if is_query && question.dc.is_empty() && question.consistency == Consistency::Stale {
+                Box::pin(self.ask_query(&question, hold)).await?
+            } else {
+                self.table.ask(&question, hold).await?.into_reply()
+            };
         if question.dc.is_empty() && reply.meta.known_leader {
             self.keep_definition(&question.op, &question.token, &question.namespace);
         }

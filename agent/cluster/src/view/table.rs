@@ -9,6 +9,7 @@ use model::Name;
 use model::backend::Backend;
 use model::rpc::{Consistency, Reply, RpcError, RpcResult};
 use rt::{Clock, Rng};
+use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use super::entry::CacheEntry;
@@ -31,6 +32,9 @@ pub(super) const PATIENCE: Duration = Duration::from_millis(150);
 /// needs this information to calculate the age of its answer.
 const LINK_LOOK_MS: u64 = 100;
 
+/// Maximum number of prepared queries that run only to renew their last known results.
+const LATE_QUERIES_MAX: usize = 64;
+
 /// Value of `leaderless_ms` while a leader is known.
 const LED: u64 = u64::MAX;
 
@@ -48,6 +52,8 @@ pub(super) struct EntryTable {
     pub(super) overlays: AtomicUsize,
     /// A time, and the prepared queries whose definitions were read since, with token and namespace.
     pub(super) definitions: Mutex<(u64, BTreeSet<[Name; 3]>)>,
+    /// Limits the prepared queries that still run although their clients have an answer.
+    pub(super) late_queries: Arc<Semaphore>,
     entries: Mutex<Entries>,
     start: Instant,
     /// When the backend was last asked about the leader, in milliseconds since `start`.
@@ -93,6 +99,7 @@ impl EntryTable {
             peers: OnceLock::new(),
             overlays: AtomicUsize::new(0),
             definitions: Mutex::default(),
+            late_queries: Arc::new(Semaphore::new(LATE_QUERIES_MAX)),
             entries: Mutex::default(),
             start,
             looked_ms: AtomicU64::new(0),
@@ -162,8 +169,32 @@ impl EntryTable {
         !self.is_outage_mode() && self.backend.link().leader_known
     }
 
+    /// Returns when peers answer in place of the leader; never if the agent does not use them.
+    pub(super) async fn until_outage(&self) {
+        match self.peers.get() {
+            Some(source) => source.until(|mode| mode == Mode::Outage).await,
+            None => std::future::pending().await,
+        }
+    }
+
+    /// Like [`EntryTable::ask`], for a read that peers can answer too. In an outage, any server may
+    /// answer, and is awaited only briefly. This also holds if the outage begins during the read.
+    pub(super) async fn ask_briefly(
+        &self,
+        question: &ViewQuery,
+        hold: Duration,
+    ) -> Result<AnswerWithOrigin<Reply>, RpcError> {
+        tokio::select! {
+            biased;
+            () = self.until_outage() => {}
+            answer = self.ask(question, hold) => return answer,
+        }
+        let stale = ViewQuery { consistency: Consistency::Stale, ..question.clone() };
+        self.ask(&stale, self.hold_in_outage().unwrap_or(hold)).await
+    }
+
     /// Returns how long a read looks for a server while peers answer in place of the leader.
-    pub(super) fn hold_in_outage(&self) -> Option<Duration> {
+    fn hold_in_outage(&self) -> Option<Duration> {
         let hold_ms = || if self.backend.link().connected { 500 } else { 10 };
         self.is_outage_mode().then(|| Duration::from_millis(hold_ms()))
     }

@@ -5,6 +5,7 @@ use std::future::Future;
 use std::time::Duration;
 
 use cluster::last_known::{AnswerWithOrigin, LastKnown, ReadBounds, ReadKey};
+use cluster::merge::{Mode, PeerSource};
 use cluster::view::{EntryHandle, ViewAnswer, ViewQuery, is_outage};
 use http::header::{self, HeaderName, HeaderValue};
 use model::LogIndex;
@@ -108,7 +109,10 @@ impl Call {
             let asking = self.ask_servers(options, op.clone());
             // While there is a leader, do not pay for a timer.
             let answer = match without_leader.is_zero() {
-                true => Some(asking.await),
+                true => match self.outage_source(options, op) {
+                    Some(source) => Box::pin(before_outage(source, asking)).await,
+                    None => Some(asking.await),
+                },
                 false => Box::pin(self.before_election_ends(asking)).await,
             };
             match answer {
@@ -131,6 +135,16 @@ impl Call {
             _ => CacheStatus::Servers,
         };
         (answer, status)
+    }
+
+    /// Returns what tells a read that an outage has begun. Reads that peers can answer watch for that
+    /// themselves, and blocking reads are in no hurry.
+    fn outage_source(&self, options: &Options, op: &Op) -> Option<&PeerSource> {
+        let view = &self.context.view;
+        let is_needed = options.dc.is_empty()
+            && options.min_index == LogIndex::ZERO
+            && view.peers_for(op, &options.namespace).is_none();
+        view.peers().filter(|_| is_needed).map(|source| &**source)
     }
 
     /// Waits for `asking`, but no longer than an election takes.
@@ -278,5 +292,19 @@ impl Call {
         reply.meta.known_leader &= !is_last_known;
         reply.meta.last_contact_ms = rt::millis(age);
         (reply, self.outage_status(age, answer.is_from_peers))
+    }
+}
+
+/// Waits for `asking`, but no longer than until the next outage begins.
+async fn before_outage<T>(source: &PeerSource, asking: impl Future<Output = T>) -> Option<T> {
+    let next_outage = async {
+        // The mode follows the return of a leader a moment later.
+        source.until(|mode| mode != Mode::Outage).await;
+        source.until(|mode| mode == Mode::Outage).await;
+    };
+    tokio::select! {
+        biased;
+        answer = asking => Some(answer),
+        () = next_outage => None,
     }
 }
