@@ -334,6 +334,7 @@ static KEYS: &[Key] = &[
     key("discovery.cache_max_bytes", Int, Built),
     key("appconfig.cache_max_answers", Int, Built),
     key("appconfig.cache_max_bytes", Int, Built),
+    key("appconfig.cache_key_prefixes", Texts, Built),
     key("appconfig.cache_secrets", Bool, Built),
     key("appconfig.master_key_file", Text, Built),
     key("http_config.trusted_proxies", Texts, Built),

@@ -137,6 +137,9 @@ pub struct Config {
     pub last_known_good_max_age: Duration,
     /// How much of that data a client agent stores.
     pub last_known: LastKnownSettings,
+    /// Prefixes of the keys that can be read during an outage. Unless the list is empty, bound
+    /// prefixes count too.
+    pub cache_key_prefixes: Vec<String>,
     /// Whether agents tell each other about instances while no server can be reached.
     pub use_peers: bool,
     /// Whether the new instances of other agents need no evidence that they were allowed.

@@ -43,6 +43,7 @@ pub(crate) fn config() -> Config {
         join: Join { addresses: Vec::new(), interval: Duration::from_secs(30), attempts_max: 0 },
         rejoin_after_leave: false,
         reconnect_timeout: Duration::from_secs(72 * 3600),
+        cache_key_prefixes: Vec::new(),
         last_known: crate::config::LastKnownSettings::default(),
         use_peers: false,
         trust_peers: false,

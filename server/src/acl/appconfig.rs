@@ -78,6 +78,7 @@ impl AppPermissions<'_> {
             AppRead::Apps { .. }
             | AppRead::List { .. }
             | AppRead::Binding { .. }
+            | AppRead::BoundPrefixes
             | AppRead::Layers { .. } => Ok(()),
         }
     }
@@ -154,6 +155,11 @@ impl AppPermissions<'_> {
                     let files = row.releases.iter().filter(|(file, _)| self.reads(file));
                     tag.files = files.count() as u64;
                 }
+            }
+            (AppReply::BoundPrefixes(prefixes), _) => {
+                prefixes.retain(|prefix| {
+                    self.subject.reads_some_below(Resource::Key, prefix.as_bytes())
+                });
             }
             (AppReply::Binding(policy), AppRead::Binding { key }) => {
                 let path = policy.as_ref().and_then(|policy| {

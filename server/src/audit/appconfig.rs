@@ -45,7 +45,9 @@ fn describe_read(read: &AppRead) -> Description {
         | AppRead::Withheld { app, .. }
         | AppRead::Policy { app } => ("appconfig.read", vec![object("app", &**app)]),
         AppRead::Binding { key } => ("appconfig.read", vec![object("key", key)]),
-        AppRead::Apps { .. } | AppRead::DataKeys => ("appconfig.read", Vec::new()),
+        AppRead::Apps { .. } | AppRead::DataKeys | AppRead::BoundPrefixes => {
+            ("appconfig.read", Vec::new())
+        }
     }
 }
 

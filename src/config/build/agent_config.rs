@@ -79,6 +79,10 @@ pub(super) fn read(
         },
         non_voter: role.non_voter,
         join: join(tree, "", &machine.interfaces, warnings)?,
+        cache_key_prefixes: match tree.value("appconfig.cache_key_prefixes") {
+            Some(_) => tree.texts("appconfig.cache_key_prefixes"),
+            None => vec!["config/".to_owned()],
+        },
         rejoin_after_leave: tree.is_on("rejoin_after_leave"),
         reconnect_timeout: limits.reconnect_timeout,
         enable_script_checks: scripts.from_anywhere,

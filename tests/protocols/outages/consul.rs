@@ -68,3 +68,38 @@ fn prepared_queries_in_dns_do_not_wait_for_silent_servers() {
     assert_eq!(resolved(), "127.0.0.1");
     assert!(began.elapsed() < Duration::from_millis(2_500), "{:?}", began.elapsed());
 }
+
+#[test]
+fn keys_with_configuration_outlast_the_servers_but_locks_do_not() {
+    let mut agents = ServerAndClient::start(ACL);
+    let root = admin(&agents.server);
+    root.put("policy/shop", r#"{"Prefix": "bound/"}"#);
+    for key in ["config/app/a", "bound/a", "other/a"] {
+        put(&root, &format!("/v1/kv/{key}"), "1");
+    }
+    until("true", || text(&root, "/v1/health/node/s1").contains("passing").to_string());
+    let session = root.put("/v1/session/create", "{}")["ID"].take();
+    put(&root, &format!("/v1/kv/config/job/a?acquire={}", session.as_str().expect("an id")), "1");
+    let secret = token(&agents.server, r#"key_prefix "" { policy = "read" }"#);
+    let app = AppClient::of(&agents.client).with("X-Consul-Token", &secret);
+    let read = |key: &str| text(&app, &format!("/v1/kv/{key}"));
+    let kept =
+        ["config/app/?recurse", "config/app/?keys", "config/app,live/?recurse", "bound/a?raw"];
+    let refused = ["other/a", "config/app/a?consistent", "config/job/a", "config/?recurse"];
+    assert!(refused.map(read).iter().all(|body| body.contains("Value")));
+    let before = kept.map(read);
+    assert_eq!(before[2..], ["404", "1"]);
+    let file = agents.dir.path().join("c2/last-known.redb");
+    until("true", || {
+        let stored = std::fs::read(&file).unwrap_or_default();
+        stored.windows(7).any(|part| part == b"bound/a").to_string()
+    });
+
+    agents.server.kill();
+    assert_eq!(kept.map(read), before);
+    restart(&mut agents.client);
+    assert_eq!(kept.map(read), before);
+    assert_eq!(app.get("/v1/kv/bound/a").header("X-Muster-Source"), "last-known-good");
+    assert_eq!(refused.map(read), ["500"; 4]);
+    assert_eq!(text(&AppClient::of(&agents.client), "/v1/kv/config/app/?recurse"), "500");
+}

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::harness::admin;
 use crate::support::appconfig::AppClient;
-use crate::support::{Muster, eventually};
+use crate::support::{Muster, PATIENCE, eventually, http};
 
 const WEB: &str = "/v1/health/service/web?passing";
 
@@ -53,4 +53,12 @@ fn found(api: &AppClient, path: &str) -> String {
 #[track_caller]
 fn until_mode(agent: &Muster, mode: &str) {
     until(mode, || admin(agent).get("/v1/agent/members").header("X-Muster-Discovery").into());
+}
+
+/// Stops an agent with SIGTERM, starts it, and waits until it responds.
+fn restart(agent: &mut Muster) {
+    agent.signal(libc::SIGTERM);
+    agent.wait(PATIENCE);
+    agent.start();
+    eventually("a response", || http(&agent.address(), "GET", "/", b""));
 }

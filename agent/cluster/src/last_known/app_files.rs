@@ -29,7 +29,9 @@ pub(super) fn content_read(op: &Op) -> Option<&AppRead> {
         read,
         AppRead::File(_) | AppRead::Files { .. } | AppRead::Layers { .. } | AppRead::Release(..)
     );
-    (has_contents || matches!(read, AppRead::Tag { .. } | AppRead::Withheld { .. })).then_some(read)
+    (has_contents
+        || matches!(read, AppRead::Tag { .. } | AppRead::Withheld { .. } | AppRead::BoundPrefixes))
+    .then_some(read)
 }
 
 /// Returns the reads whose answers may contain the answer to `read`. So a file that was sent in a

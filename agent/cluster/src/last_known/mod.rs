@@ -1,7 +1,7 @@
 //! If no server can be reached, the agent still answers requests for services and nodes, and
 //! executes prepared queries. For this, it uses the last answers that it got from the servers. The
-//! same holds for configuration files, and for keys that are read through the view, as templates
-//! do. Clients' reads of keys do not pass the view, and are not stored.
+//! same holds for configuration files, for the keys of templates, and for the keys that hold the
+//! configuration of applications.
 //!
 //! Each answer of a server is passed to `LastKnown::checked`. A background task writes new
 //! answers to disk, so that they survive a restart. A read that may be answered in this way passes
@@ -427,7 +427,9 @@ impl LastKnown {
     pub(crate) fn may_have(&self, read: &ReadKey) -> bool {
         let (keys, now_ms) = (read.with_wider(self.acl), self.clock.wall_ms());
         !*self.loaded.borrow()
-            || keys.iter().any(|key| self.answers(read.share()).get(key, now_ms).is_some())
+            || keys
+                .iter()
+                .any(|key| self.answers(read.share()).find(key, now_ms, read.keeps_empty).is_some())
     }
 
     /// Returns the last known answer, unless it is older than `age_max`. Returns `None` if the
@@ -450,7 +452,7 @@ impl LastKnown {
         let (share, now_ms) = (read.share(), self.clock.wall_ms());
         let mut stored = Vec::new();
         for key in read.with_wider(self.acl) {
-            let found = self.answers(share).get(&key, now_ms);
+            let found = self.answers(share).find(&key, now_ms, read.keeps_empty);
             stored.extend(found.map(|(info, body)| (key, info, body)));
         }
         stored.sort_by_key(|(_, info, _)| Reverse(info.confirmed_ms));

@@ -26,6 +26,9 @@ pub struct ReadKey {
     pub(super) token: Name,
     /// Whether the read is for our datacenter.
     pub(super) is_local: bool,
+    /// Whether an answer without rows stays as long as any other. Applications read many optional
+    /// keys when they start, and an error for one of them costs the whole configuration.
+    pub(super) keeps_empty: bool,
     /// For a configuration file: the read with its datacenter and namespace.
     file: Option<Arc<(AppRead, String, String)>>,
 }
@@ -44,6 +47,8 @@ impl ReadKey {
         (bytes.len() <= KEY_BYTES_MAX).then(|| Self {
             bytes: [share.prefix(), &bytes].concat().into(),
             token: Name::clone(token),
+            keeps_empty: matches!(op, Op::KvGet { .. } | Op::KvList { .. } | Op::KvKeys { .. })
+                || content_read(op) == Some(&AppRead::BoundPrefixes),
             is_local: dc.is_empty(),
             file: content_read(op)
                 .map(|read| Arc::new((read.clone(), dc.into(), namespace.into()))),

@@ -214,11 +214,21 @@ impl StoredAnswers {
     /// Returns an answer, and its rows if they are in memory. `None` if there is no answer, if it
     /// is too old, or if its token has expired. Answers without rows become too old earlier.
     pub(super) fn get(&self, key: &[u8], now_ms: u64) -> Option<(AnswerInfo, Option<Arc<Body>>)> {
+        self.find(key, now_ms, false)
+    }
+
+    /// Like [`StoredAnswers::get`]. With `keeps_empty`, answers without rows last as long as others.
+    pub(super) fn find(
+        &self,
+        key: &[u8],
+        now_ms: u64,
+        keeps_empty: bool,
+    ) -> Option<(AnswerInfo, Option<Arc<Body>>)> {
         let answer = self.answers.get(key)?;
         let valid = answer.info.expires_ms == 0 || now_ms < answer.info.expires_ms;
         let young = !self.is_too_old(answer, now_ms);
         let unconfirmed_ms = self.contact_ms.saturating_sub(answer.info.confirmed_ms);
-        let outdated = answer.info.rows == 0 && unconfirmed_ms > EMPTY_AGE_MAX_MS;
+        let outdated = !keeps_empty && answer.info.rows == 0 && unconfirmed_ms > EMPTY_AGE_MAX_MS;
         (valid && young && !outdated).then(|| (answer.info, answer.body.clone()))
     }
 

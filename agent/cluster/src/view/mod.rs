@@ -18,12 +18,13 @@
 //! While the servers cannot be reached ([`View::outage`]), cached answers are still returned, with
 //! their age ([`EntryHandle::age`]). None of them is dropped for lack of use. A question without a
 //! cached answer gets the last answer that the agent has on disk ([`LastKnown`]), or fails at once.
-//! [`OutagePolicy`] can change this. Reads of keys are stored on disk if and only if they pass the
+//! [`OutagePolicy`] can change this. Reads of keys are stored on disk if they pass the
 //! view, so use it only for keys that must survive an outage, such as those of templates.
 //!
 //! Answers about services and nodes are then also merged with what other agents say (`overlay`,
 //! `merged_reads`).
 
+mod bound_keys;
 mod entry;
 mod follow;
 mod merged_reads;

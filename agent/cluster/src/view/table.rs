@@ -52,6 +52,8 @@ pub(super) struct EntryTable {
     pub(super) overlays: AtomicUsize,
     /// A time, and the prepared queries whose definitions were read since, with token and namespace.
     pub(super) definitions: Mutex<(u64, BTreeSet<[Name; 3]>)>,
+    /// The time before which the servers are not asked for bound prefixes, because they are too old.
+    pub(super) bindings_retry_ms: AtomicU64,
     /// Limits the prepared queries that still run although their clients have an answer.
     pub(super) late_queries: Arc<Semaphore>,
     entries: Mutex<Entries>,
@@ -99,6 +101,7 @@ impl EntryTable {
             peers: OnceLock::new(),
             overlays: AtomicUsize::new(0),
             definitions: Mutex::default(),
+            bindings_retry_ms: AtomicU64::new(0),
             late_queries: Arc::new(Semaphore::new(LATE_QUERIES_MAX)),
             entries: Mutex::default(),
             start,

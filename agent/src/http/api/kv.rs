@@ -29,7 +29,7 @@ fn missing_key<T>() -> Result<T, ApiError> {
     Err(ApiError::BadRequest("Missing key name".into()))
 }
 
-async fn get(mut call: Call) -> Result<ApiResponse, ApiError> {
+async fn get(call: Call) -> Result<ApiResponse, ApiError> {
     let mut options = call.options()?;
     let past = at_index(&call)?;
     if past.is_some() {
@@ -45,8 +45,7 @@ async fn get(mut call: Call) -> Result<ApiResponse, ApiError> {
     if call.rest.is_empty() {
         return missing_key();
     }
-    let op = read_at(past, Op::KvGet { key: std::mem::take(&mut call.rest) });
-    let reply = call.ask(&options, op).await?;
+    let (reply, source) = call.read_keys(&options, |key| read_at(past, Op::KvGet { key })).await?;
     let answer = call.encoded(reply.body, |body| match body {
         Body::KvEntry(None) => Ok(ApiResponse::missing()),
         Body::KvEntry(Some(row)) if call.params.has("raw") => Ok(raw(row.value.clone())),
@@ -55,7 +54,7 @@ async fn get(mut call: Call) -> Result<ApiResponse, ApiError> {
         }
         _ => Err(unexpected_reply()),
     })?;
-    Ok(answer.meta(&reply.meta))
+    Ok(source.add_headers(answer.meta(&reply.meta)))
 }
 
 /// Parses the index at which a read wants the keys.
@@ -90,7 +89,8 @@ async fn list(
     options: &Options,
     past: Option<LogIndex>,
 ) -> Result<ApiResponse, ApiError> {
-    let reply = call.ask(options, read_at(past, Op::KvList { prefix: call.rest.clone() })).await?;
+    let (reply, source) =
+        call.read_keys(options, |prefix| read_at(past, Op::KvList { prefix })).await?;
     let answer = call.encoded(reply.body, |body| match body {
         Body::KvEntries(rows) if rows.is_empty() => Ok(ApiResponse::missing()),
         Body::KvEntries(rows) => {
@@ -98,7 +98,7 @@ async fn list(
         }
         _ => Err(unexpected_reply()),
     })?;
-    Ok(answer.meta(&reply.meta))
+    Ok(source.add_headers(answer.meta(&reply.meta)))
 }
 
 /// Minimum size in bytes of a list that is encoded while it is sent. If such a list were encoded
@@ -146,14 +146,14 @@ async fn keys(
     // Consul also accepts the misspelled name `seperator`, and clients send it.
     let given = |name| call.params.bytes(name);
     let separator = given("separator").or_else(|| given("seperator")).unwrap_or(b"");
-    let op = Op::KvKeys { prefix: call.rest.clone(), separator: Bytes::copy_from_slice(separator) };
-    let reply = call.ask(options, read_at(past, op)).await?;
+    let op = |prefix| Op::KvKeys { prefix, separator: Bytes::copy_from_slice(separator) };
+    let (reply, source) = call.read_keys(options, |prefix| read_at(past, op(prefix))).await?;
     let answer = call.encoded(reply.body, |body| match body {
         Body::Keys(list) if list.is_empty() && !call.rest.is_empty() => Ok(ApiResponse::missing()),
         Body::Keys(list) => Ok(ApiResponse::json(api::kv::keys(&list))),
         _ => Err(unexpected_reply()),
     })?;
-    Ok(answer.meta(&reply.meta))
+    Ok(source.add_headers(answer.meta(&reply.meta)))
 }
 
 async fn put(call: Call) -> Result<ApiResponse, ApiError> {

@@ -54,6 +54,8 @@ pub enum AppReply {
     /// The [`file_name_hash`](super::file_name_hash) of each withheld file, in ascending order. So an
     /// agent can test the names that it needs, but gets no list of names.
     Withheld(Option<Vec<u64>>),
+    /// Bound prefixes, in order.
+    BoundPrefixes(Vec<Name>),
 }
 
 impl From<AppReply> for Body {
@@ -88,6 +90,7 @@ impl AppReply {
             | Self::Tag(_)
             | Self::Policy(_)
             | Self::Binding(_)
+            | Self::BoundPrefixes(_)
             | Self::DataKeys(_)
             | Self::Written { .. }
             | Self::Subscribers(_)

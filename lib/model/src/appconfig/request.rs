@@ -109,6 +109,8 @@ pub enum AppRead {
     /// read. The state answers as for `Files` or `Tag`, and the server reduces that to hashes. With
     /// older servers, agents cannot learn which files are missing from an answer.
     Withheld { app: Name, tag: Option<Name> },
+    /// The bound prefixes below which the token may read keys. There is no fallback for older servers.
+    BoundPrefixes,
 }
 
 /// Selects a release of a file.

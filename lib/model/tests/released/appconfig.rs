@@ -216,6 +216,7 @@ pub(super) fn ops() -> Vec<(&'static str, Op)> {
         ("appconfig tag", AppRead::Tag { app: app(), name: "t1".into() }.into()),
         ("appconfig policy", AppRead::Policy { app: app() }.into()),
         ("appconfig binding", AppRead::Binding { key: "k/a".into() }.into()),
+        ("appconfig bound prefixes", AppRead::BoundPrefixes.into()),
         ("appconfig data keys", AppRead::DataKeys.into()),
         (
             "appconfig layers",
@@ -351,6 +352,7 @@ pub(super) fn bodies() -> Vec<(&'static str, Body)> {
         ("appconfig tag", AppReply::Tag(Some(tag.into())).into()),
         ("appconfig policy", AppReply::Policy(policy()).into()),
         ("appconfig binding", AppReply::Binding(Some(policy())).into()),
+        ("appconfig bound prefixes", AppReply::BoundPrefixes(vec!["k/".into()]).into()),
         ("appconfig data keys", AppReply::DataKeys(keys).into()),
         (
             "appconfig written",

@@ -74,6 +74,9 @@ pub(super) fn read(space: &Space, read: &AppRead) -> QueryResult {
             AppReply::Policy(tables.policy(app).cloned().unwrap_or_else(default))
         }
         AppRead::Binding { key } => AppReply::Binding(tables.binding_of(key).cloned()),
+        AppRead::BoundPrefixes => AppReply::BoundPrefixes(
+            tables.bindings().map(|policy| Name::clone(&policy.key_prefix)).collect(),
+        ),
         AppRead::DataKeys => AppReply::DataKeys(lists::data_keys(tables)),
         AppRead::Withheld { app, tag } => return self::read(space, &listing(app, tag.as_ref())),
     };
@@ -123,7 +126,7 @@ pub(super) fn watched(read: &AppRead) -> Vec<WatchedData> {
         }
         AppRead::Tags { app } | AppRead::Tag { app, .. } => vec![of_app(AppTags, app)],
         AppRead::Policy { app } => vec![of_app(AppPolicies, app)],
-        AppRead::Binding { .. } => vec![WatchedData::Table(AppPolicies)],
+        AppRead::Binding { .. } | AppRead::BoundPrefixes => vec![WatchedData::Table(AppPolicies)],
         AppRead::DataKeys => [AppDataKeys, AppReleases, AppDrafts].map(WatchedData::Table).into(),
         AppRead::Withheld { app, tag } => watched(&listing(app, tag.as_ref())),
     }
