@@ -433,6 +433,7 @@ pub(crate) fn is_namespaced(op: &Op) -> bool {
             | Op::HealthState { .. }
             | Op::CatalogHealth
             | Op::ServerStatus
+            | Op::AclRead(AclRead::Grants(_))
             | Op::Usage
             | Op::Register(_)
             | Op::Deregister { .. }

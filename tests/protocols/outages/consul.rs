@@ -89,11 +89,7 @@ fn keys_with_configuration_outlast_the_servers_but_locks_do_not() {
     assert!(refused.map(read).iter().all(|body| body.contains("Value")));
     let before = kept.map(read);
     assert_eq!(before[2..], ["404", "1"]);
-    let file = agents.dir.path().join("c2/last-known.redb");
-    until("true", || {
-        let stored = std::fs::read(&file).unwrap_or_default();
-        stored.windows(7).any(|part| part == b"bound/a").to_string()
-    });
+    until_stored(&agents, "c2/last-known.redb", "bound/a");
 
     agents.server.kill();
     assert_eq!(kept.map(read), before);

@@ -1,14 +1,19 @@
 //! Outages of the servers together with a second circumstance, as clients of all protocols see them.
 
 mod consul;
+mod permissions;
 
 use serde_json::json;
 
-use crate::harness::admin;
+use crate::harness::{ServerAndClient, admin};
 use crate::support::appconfig::AppClient;
 use crate::support::{Muster, PATIENCE, eventually, http};
 
 const WEB: &str = "/v1/health/service/web?passing";
+
+/// Parameter for an instance of Nacos that needs no heartbeats during a test.
+const LASTING: &str =
+    "metadata=preserved.heart.beat.timeout=600000,preserved.ip.delete.timeout=600000";
 
 /// Waits until `look` returns `wanted`.
 #[track_caller]
@@ -61,4 +66,15 @@ fn restart(agent: &mut Muster) {
     agent.wait(PATIENCE);
     agent.start();
     eventually("a response", || http(&agent.address(), "GET", "/", b""));
+}
+
+/// Whether a file of an agent contains a text.
+fn is_stored(agents: &ServerAndClient, file: &str, text: &str) -> bool {
+    let stored = std::fs::read(agents.dir.path().join(file)).unwrap_or_default();
+    String::from_utf8_lossy(&stored).contains(text)
+}
+
+#[track_caller]
+fn until_stored(agents: &ServerAndClient, file: &str, text: &str) {
+    eventually(file, || is_stored(agents, file, text).then_some(()).ok_or(format!("no {text}")));
 }
