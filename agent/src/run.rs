@@ -83,6 +83,7 @@ pub struct Agent {
     reloadable: watch::Sender<Arc<ReloadableSettings>>,
     dns: watch::Sender<Arc<DnsSettings>>,
     protection_threshold: watch::Sender<Threshold>,
+    template_pause: watch::Sender<bool>,
     tokens: Arc<TokenStore>,
     gossip: Arc<Gossip>,
     /// Sends the requests of clients to the servers.
@@ -194,7 +195,15 @@ pub async fn start(
     let (reloadable, reloadable_settings) = watch::channel(Arc::new(config.reloadable.clone()));
     let leaves =
         Leaves::new(Arc::clone(&for_clients), Arc::clone(&view), clock.clone(), rng.clone(), tasks);
+    let is_returning = gossip.has_left_before() && !local.services().is_empty();
+    let (template_pause, is_paused) = watch::channel(is_returning);
+    if is_returning {
+        let (local, backend) = (Arc::clone(&local), Arc::clone(&backend));
+        let ending = templates::pause::end_when_listed(template_pause.clone(), local, backend);
+        tasks.spawn_until_stop("template pause", ending);
+    }
     let template_sources = TemplateSources {
+        is_paused,
         leaves: Arc::clone(&leaves),
         config: Arc::clone(&config),
         settings: reloadable.subscribe(),
@@ -254,6 +263,7 @@ pub async fn start(
         reloadable,
         dns,
         protection_threshold,
+        template_pause,
         tokens,
         gossip,
         servers,
@@ -352,6 +362,7 @@ impl Agent {
     /// then removes the node from the catalog.
     pub fn retire(&self) {
         self.local.retire();
+        self.template_pause.send_replace(true);
     }
 
     /// Prepares for a restart of this process, during which the services of this node continue to

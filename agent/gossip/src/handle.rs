@@ -19,6 +19,7 @@ use crate::discovery::JoinEntrySource;
 use crate::events::DeliveredEvent;
 use crate::io::messages::{Inbox, MemberMessage};
 use crate::join;
+use crate::join::former::FormerMembers;
 use crate::keyring::ring::{Change, Ring};
 use crate::pool::Pool;
 use crate::timing::Timing;
@@ -52,6 +53,7 @@ pub struct Gossip {
     /// Address at which other members are told to reach this node.
     pub(crate) advertised: IpAddr,
     pub(crate) peers: Vec<SocketAddr>,
+    pub(crate) former: FormerMembers,
     pub(crate) rng: Rng,
 }
 
@@ -213,6 +215,11 @@ impl Gossip {
         &self.peers
     }
 
+    /// Whether the previous run of this node has left the cluster on purpose.
+    pub fn has_left_before(&self) -> bool {
+        self.former.addresses.is_some()
+    }
+
     /// Subscribes to the events that arrive from now on.
     pub fn events(&self) -> broadcast::Receiver<DeliveredEvent> {
         self.events.subscribe()
@@ -266,6 +273,7 @@ impl Gossip {
             address: self.address,
             advertised: self.advertised,
             peers: Vec::new(),
+            former: FormerMembers::default(),
             rng: self.rng.clone(),
         }
     }

@@ -1,6 +1,7 @@
 //! Joins the cluster, and joins it again after members were lost. This implements the setting
 //! `retry_join`.
 
+pub(crate) mod former;
 mod servers;
 
 use std::convert::Infallible;
@@ -66,7 +67,8 @@ pub async fn run(
     clock: Clock,
     rng: Rng,
 ) -> Result<(), JoinExhausted> {
-    if search(&gossip, &settings, &clock, &rng).await? == SearchOutcome::OnlyOurselves {
+    let former = gossip.former.with_entries(&settings.addresses).await;
+    if search(&gossip, &settings, &former, &clock, &rng).await? == SearchOutcome::OnlyOurselves {
         tracing::info!("no other node to join: all join addresses belong to this node");
     }
     Ok(())
@@ -81,9 +83,11 @@ enum SearchOutcome {
     OnlyOurselves,
 }
 
+/// `former` are tried only if no other address answers.
 async fn search(
     gossip: &Gossip,
     settings: &Join,
+    former: &[SocketAddr],
     clock: &Clock,
     rng: &Rng,
 ) -> Result<SearchOutcome, JoinExhausted> {
@@ -95,7 +99,12 @@ async fn search(
     let mut backoff = Backoff::new(settings.interval);
     let (mut failed, mut taken) = (0_u32, 0_u32);
     loop {
-        let attempt = attempt(gossip, &settings.addresses, &peers, JoinEntrySource::Settings).await;
+        let mut attempt =
+            attempt(gossip, &settings.addresses, &peers, JoinEntrySource::Settings).await;
+        if attempt.members + attempt.ourselves == 0 && !attempt.taken && peers.is_empty() {
+            attempt.members =
+                self::attempt(gossip, &[], former, JoinEntrySource::Settings).await.members;
+        }
         let others = gossip.members().alive().count() > 1;
         // In two cases, it is enough that this node knows any other live member: if a configured
         // address is our own, or if no addresses are configured. In the second case, only peers of
@@ -198,7 +207,7 @@ async fn keep_members(
         tokio::select! {
             biased;
             _ = until(gossip, most, |live, most| !is_thin(live, most)) => {}
-            _ = search(gossip, &settings, clock, rng) => {}
+            _ = search(gossip, &settings, &[], clock, rng) => {}
         }
         // No address led to the members that are still missing, so stop expecting these members.
         most = gossip.members().alive().count();

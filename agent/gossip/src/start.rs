@@ -20,6 +20,7 @@ use crate::io::driver::{CLOCK_START, Driver, DriverParts, load_peers};
 use crate::io::keyfile;
 use crate::io::peers::{self, Peers};
 use crate::io::recorder::with_pool_label;
+use crate::join::former::FormerMembers;
 use crate::keyring::ring::Ring;
 use crate::pool::Pool;
 use crate::wire::identity::reachable;
@@ -62,8 +63,11 @@ pub async fn start(
         return Err(GossipError::Advertise { address, flag });
     }
     let peers_path = config.data_dir.as_deref().map(|dir| config.pool.peers_path(dir));
-    let StartState { generation, known, coordinate, unwritten } =
+    let StartState { generation, known, former, coordinate, unwritten } =
         begin_run(&config, peers_path.as_ref(), &clock).await?;
+    let path = peers_path.as_ref().filter(|_| config.pool == Pool::Lan);
+    let former =
+        FormerMembers { addresses: former, path: path.map(|path| path.with_extension("join")) };
     config.security.keys = begin_keys(&config).await?;
 
     let link = Arc::new(SharedState::default());
@@ -124,6 +128,7 @@ pub async fn start(
         address,
         advertised,
         peers: known,
+        former,
         rng,
     }))
 }
@@ -166,6 +171,8 @@ struct StartState {
     generation: u64,
     /// Addresses of the members that the previous run knew.
     known: Vec<SocketAddr>,
+    /// See [`FormerMembers::addresses`].
+    former: Option<Vec<SocketAddr>>,
     /// This node's network coordinate in the previous run.
     coordinate: Option<CoordinateV1>,
     /// Peers that could not be written because the disk was full. They are written later.
@@ -182,11 +189,18 @@ async fn begin_run(
 ) -> Result<StartState, GossipError> {
     let Some(path) = path else {
         let generation = clock.wall_ms().max(1);
-        return Ok(StartState { generation, known: Vec::new(), coordinate: None, unwritten: None });
+        return Ok(StartState {
+            generation,
+            known: Vec::new(),
+            former: None,
+            coordinate: None,
+            unwritten: None,
+        });
     };
     let last = load_peers(path.clone()).await?;
     // Do not rely on the clock alone, because it may have been set back since the last run.
     let generation = clock.wall_ms().max(last.generation.saturating_add(UNWRITTEN_MAX));
+    let former = last.left.then(|| last.members.clone());
     let known = if last.left && !config.rejoin_after_leave { Vec::new() } else { last.members };
     let coordinate = last.coordinate;
     let this = Peers { version: 0, generation, left: false, members: known.clone(), coordinate };
@@ -206,7 +220,7 @@ async fn begin_run(
         }
         Err(error) => return Err(error),
     };
-    Ok(StartState { generation, known, coordinate, unwritten })
+    Ok(StartState { generation, known, former, coordinate, unwritten })
 }
 
 /// Returns the gossip keys with which this node starts. Reads the keyring file on a blocking

@@ -44,6 +44,8 @@ pub(crate) struct TemplateSources {
     pub(crate) leaves: Arc<Leaves>,
     pub(crate) authorizer: Arc<Authorizer>,
     pub(crate) clock: Clock,
+    /// True while the catalog lacks this node only because its agent stops or starts.
+    pub(crate) is_paused: watch::Receiver<bool>,
 }
 
 /// Starts the task. It begins again with each reload of the settings, and with each new token.
@@ -105,6 +107,7 @@ impl Driver {
     async fn run(mut self) {
         loop {
             let deadline = self.templates.iter().filter_map(RunningTemplate::deadline).min();
+            let deadline = deadline.filter(|_| !*self.sources.is_paused.borrow());
             let now = self.sources.clock.now();
             let is_due = deadline.is_some_and(|deadline| deadline <= now);
             let timer = self.sources.clock.sleep_until(deadline.unwrap_or(now));
@@ -112,6 +115,7 @@ impl Driver {
                 biased;
                 Ok(()) = self.sources.settings.changed() => self.load(),
                 Ok(()) = self.sources.tokens.changed() => self.load(),
+                Ok(()) = self.sources.is_paused.changed() => {}
                 () = std::future::ready(()), if is_due => self.round().await,
                 () = self.wake.notified() => {}
                 () = timer, if deadline.is_some() => {}
@@ -121,7 +125,7 @@ impl Driver {
 
     /// Replaces all templates by those of the current settings. They are due at once.
     fn load(&mut self) {
-        let TemplateSources { config, settings, tokens, view, leaves, authorizer, clock } =
+        let TemplateSources { config, settings, tokens, view, leaves, authorizer, clock, .. } =
             &mut self.sources;
         let settings = Arc::clone(&settings.borrow_and_update());
         let default_token = tokens.borrow_and_update().default.clone();

@@ -13,6 +13,7 @@
 //! | `local_reads`, `srv` | reads of files and of DNS |
 //! | `install` | checks a new file and puts it in place; runs commands |
 //! | `destination` | replaces a file atomically, and remembers that its reload is still to run |
+//! | `pause` | keeps the files while this node leaves the catalog and returns to it |
 //! | `status` | the state of each template, for the API |
 
 mod destination;
@@ -20,6 +21,7 @@ mod driver;
 mod follow;
 mod install;
 mod local_reads;
+pub(crate) mod pause;
 mod schedule;
 mod srv;
 mod status;

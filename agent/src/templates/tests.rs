@@ -95,6 +95,7 @@ impl Fixture {
         let sources = TemplateSources {
             authorizer: Authorizer::new(&config.cluster(), tokens, backend, clock, &self.tasks),
             config,
+            is_paused: tokio::sync::watch::channel(false).1,
             settings: self.settings.subscribe(),
             tokens: self.tokens.subscribe(),
             leaves: crate::leaves::Leaves::new(

@@ -2,6 +2,7 @@
 
 mod consul;
 mod permissions;
+mod restarts;
 
 use serde_json::json;
 

@@ -1,0 +1,36 @@
+//! An agent that leaves takes its services out of the catalog, although they may run on. Its templates
+//! pause until they are back, so that a restart of the agent changes no file and runs no command.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::backend::Backend;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+
+use crate::local::LocalRegistry;
+
+/// Longest pause after the start. Without servers, the peers answer by then.
+const PAUSE_MAX: Duration = Duration::from_secs(5);
+
+/// Time between two looks for a leader, and time for a write to reach the other servers.
+const LOOK: Duration = Duration::from_millis(100);
+
+/// Ends the pause once the catalog has this node's services again.
+pub(crate) async fn end_when_listed(
+    is_paused: watch::Sender<bool>,
+    local: Arc<LocalRegistry>,
+    backend: Arc<dyn Backend>,
+) {
+    let listed = async {
+        while !backend.link().leader_known {
+            sleep(LOOK).await;
+        }
+        local.sync_now().await;
+        sleep(LOOK).await;
+    };
+    _ = timeout(PAUSE_MAX, listed).await;
+    // This waits forever if the agent is leaving again.
+    local.resumed().await;
+    is_paused.send_replace(false);
+}
