@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
+use model::rpc::Body;
 use template::{Answer, Answers, Read};
 use tokio::time::Instant;
 
@@ -11,6 +12,10 @@ use crate::config::TemplateWait;
 /// Pause before a failed step is tried again. It doubles with each failure, up to [`RETRY_MAX`].
 const RETRY_MIN: Duration = Duration::from_secs(1);
 const RETRY_MAX: Duration = Duration::from_secs(300);
+
+/// How long a rendering waits after a service has lost its last instance. Dubbo's providers all
+/// deregister and register again when a rule changes, which Nacos hides for this time.
+const EMPTY_SERVICE_WAIT: Duration = Duration::from_millis(500);
 
 #[derive(Debug)]
 pub(super) struct Schedule {
@@ -23,6 +28,9 @@ pub(super) struct Schedule {
     /// Time of a rendering that needs no change.
     planned: Option<Instant>,
     retry_pause: Duration,
+    /// Until when new instances are awaited, for the services that have lost their last one since the
+    /// last rendering.
+    emptied: Option<(Instant, HashSet<Read>)>,
 }
 
 impl Schedule {
@@ -36,6 +44,7 @@ impl Schedule {
             changes: None,
             planned: Some(now),
             retry_pause: RETRY_MIN,
+            emptied: None,
         }
     }
 
@@ -43,12 +52,14 @@ impl Schedule {
     pub(super) fn deadline(&self) -> Option<Instant> {
         let collected =
             self.changes.map(|(first, last)| (last + self.wait.min).min(first + self.wait.max));
+        let earliest = self.emptied.as_ref().filter(|(_, reads)| !reads.is_empty());
+        let collected = collected.max(earliest.map(|(end, _)| *end));
         collected.into_iter().chain(self.planned).min().filter(|_| self.unanswered.is_empty())
     }
 
     /// Returns the answers for a rendering, which covers all changes so far.
     pub(super) fn begin_rendering(&mut self) -> Answers {
-        (self.changes, self.planned) = (None, None);
+        (self.changes, self.planned, self.emptied) = (None, None, None);
         self.answers.clone()
     }
 
@@ -73,6 +84,16 @@ impl Schedule {
             // An outage does not replace what is known.
             && !matches!(answer, Answer::Unavailable(_))
         {
+            if let Answer::Rows(rows) = &answer
+                && let Body::Instances(instances) = &**rows
+                && instances.is_empty()
+            {
+                let (_, reads) =
+                    self.emptied.get_or_insert((now + EMPTY_SERVICE_WAIT, HashSet::new()));
+                reads.insert(read.clone());
+            } else if let Some((_, reads)) = &mut self.emptied {
+                reads.remove(read);
+            }
             *known = answer;
             self.changes = Some((self.changes.map_or(now, |(first, _)| first), now));
         }
@@ -154,6 +175,16 @@ mod tests {
         assert_eq!(schedule.deadline(), None);
         assert_eq!(schedule.begin_rendering(), Answers::from([(read("a"), content(0))]));
         assert!(schedule.on_answer(&read("a"), Answer::Failed("denied".into()), start));
+    }
+
+    #[test]
+    fn service_that_loses_its_last_instance_gets_time_for_a_new_one() {
+        let start = Instant::now();
+        let mut schedule = rendered(start);
+        schedule.on_answer(&read("a"), Answer::of_rows(Body::Instances([].into()), false), start);
+        assert_eq!(schedule.deadline(), Some(start + EMPTY_SERVICE_WAIT));
+        assert!(schedule.on_answer(&read("a"), content(1), start));
+        assert_eq!(schedule.deadline(), Some(start + TemplateWait::default().min));
     }
 
     #[test]
