@@ -1,6 +1,10 @@
 # Configuration of the Muster agent. The agent reads all .hcl and .json files in this directory.
 # Check a change with "muster validate /etc/muster.d", then run "systemctl restart muster".
 
+# The services of this machine stay in use while the agent restarts. "muster leave" takes them out.
+leave_on_terminate      = false
+skip_leave_on_interrupt = true
+
 # One server for this machine alone. Other machines cannot reach it.
 server           = true
 bootstrap_expect = 1
@@ -10,10 +14,9 @@ data_dir         = "/var/lib/muster/standalone"
 # To join a cluster as a client, replace the four settings above by the settings below. bind_addr is
 # the address of this machine, and retry_join contains the addresses of the servers.
 #
-# data_dir                = "/var/lib/muster/cluster"
-# bind_addr               = "10.0.1.7"
-# retry_join              = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
-# skip_leave_on_interrupt = true
+# data_dir   = "/var/lib/muster/cluster"
+# bind_addr  = "10.0.1.7"
+# retry_join = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
 
 # To create a cluster of three servers, replace the four settings on each server by the settings
 # below. bind_addr is the address of the server itself.

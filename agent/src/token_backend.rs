@@ -36,6 +36,10 @@ impl Backend for TokenBackend {
             return self.regular.ask(request);
         }
         let (pool, mut servers) = (self.pool.clone(), self.servers());
+        if servers.is_empty() {
+            // Just after the start, this waits until gossip has found a server.
+            return self.regular.ask(request);
+        }
         self.rng.shuffle(&mut servers);
         request.hold_ms /= servers.len().max(1) as u64;
         let (body, limit) =

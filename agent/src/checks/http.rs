@@ -13,6 +13,11 @@
 mod connection;
 mod request;
 pub(super) mod response;
+/// Whether a probe has failed although the service has responded.
+pub(super) fn is_error_page(result: &ProbeResult) -> bool {
+    result.status == Status::Critical && result.output.starts_with("HTTP ")
+}
+
 #[cfg(test)]
 mod tests;
 

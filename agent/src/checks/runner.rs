@@ -36,6 +36,12 @@ const START_GAP: Duration = Duration::from_micros(500);
 /// the catalog. The time begins when the last check should have started.
 const FIRST_RESULTS_WAIT: Duration = Duration::from_secs(1);
 
+/// Time after the start in which an error page does not end the restored healthy status of an HTTP
+/// check. Health pages often ask this agent, and report that it was gone.
+const START_GRACE: Duration = Duration::from_secs(3);
+/// Pause before such a check runs again.
+const GRACE_PAUSE: Duration = Duration::from_millis(500);
+
 /// A check that this module runs.
 struct ActiveCheck {
     definition: Arc<CheckDefinition>,
@@ -44,6 +50,8 @@ struct ActiveCheck {
     class: QueueClass,
     status: Status,
     first_runs: FirstRuns,
+    /// End of [`START_GRACE`]; `None` if it does not apply, or once a result has counted.
+    grace_end: Option<Instant>,
     /// Time that the last probe took.
     took: Duration,
 }
@@ -254,7 +262,12 @@ impl Runner {
             let first_runs = if at_once { FirstRuns::new() } else { FirstRuns::none() };
             let output_bytes_max = self.local.output_limit(&definition);
             let class = QueueClass { uses, hung: false };
+            let has_grace = restored
+                && has_status
+                && status != Status::Critical
+                && matches!(definition.probe, Probe::Http { .. });
             let job = ActiveCheck {
+                grace_end: has_grace.then(|| now + START_GRACE),
                 definition,
                 threshold,
                 output_bytes_max,
@@ -323,6 +336,11 @@ impl Runner {
         };
         tracing::debug!(check = %id, status = result.status.as_str(), "health check has run");
         metrics::counter!("checks.run", "status" => result.status.as_str()).increment(1);
+        if job.grace_end.is_some_and(|end| self.clock.now() < end) && http::is_error_page(result) {
+            self.schedule.plan(id, *generation, self.clock.now() + GRACE_PAUSE);
+            return;
+        }
+        job.grace_end = None;
         if let Some(status) = job.threshold.on_result(result) {
             job.status = status;
             self.local.check_result(id, *generation, status, &result.output);

@@ -37,6 +37,10 @@ const WAITING_MAX: usize = 1_024;
 /// answers, the status is corrected at once.
 const ALIAS_VALID: Duration = Duration::from_secs(72 * 3600);
 
+/// Shortest time for which a healthy status is valid after a stop for a restart. The leader waits as
+/// long for the agent.
+const RESTART_VALID: Duration = Duration::from_secs(10);
+
 /// This node's services and checks. The agent is the authority for its node; the catalog is a copy.
 #[derive(Debug)]
 pub struct LocalRegistry {
@@ -336,7 +340,15 @@ impl LocalRegistry {
         let kept = state.checks.iter().filter(|(_, entry)| {
             entry.row.status != Status::Critical && !(entry.restored && entry.ttl.is_some())
         });
-        store.put(kept.filter_map(|(id, _)| self.status_record(&state, id)).collect());
+        let mut edits: Vec<Edit> =
+            kept.filter_map(|(id, _)| self.status_record(&state, id)).collect();
+        let restart_end_ms = self.clock.wall_ms() + rt::millis(RESTART_VALID);
+        for edit in &mut edits {
+            if let Edit::PutStatus(_, record) = edit {
+                record.expires_wall_ms = record.expires_wall_ms.max(restart_end_ms);
+            }
+        }
+        store.put(edits);
     }
 
     /// Applies changed configuration files. Checks that are still defined keep their state. If this

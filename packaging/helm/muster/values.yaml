@@ -28,6 +28,9 @@ server:
 # 8500.
 client:
   enabled: false
+  # Directory of the machine in which each release keeps the registrations, so that they outlast an
+  # update. With "", they end with the pod, which then needs no hostPath and no container as root.
+  dataHostPath: /var/lib/muster-clients
   resources:
     requests: {cpu: 50m, memory: 64Mi}
     limits: {memory: 512Mi}

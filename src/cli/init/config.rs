@@ -85,7 +85,8 @@ pub(super) fn client(cluster: &NewCluster) -> String {
 # has exactly one private IPv4 address and reaches the servers with it.
 # bind_addr = "10.0.1.7"
 
-# Stay in the cluster during "systemctl restart muster".
+# The services of this machine stay in use while the agent restarts. "muster leave" takes them out.
+leave_on_terminate      = false
 skip_leave_on_interrupt = true
 
 tls {{

@@ -1,6 +1,10 @@
 //! Agents that are stopped with SIGTERM and started again.
 
+use std::io::{Read as _, Write as _};
+use std::net::TcpListener;
+
 use super::*;
+use crate::support::thread;
 
 #[test]
 fn agent_that_has_left_keeps_its_templates_and_returns_without_servers() {
@@ -27,4 +31,32 @@ fn agent_that_has_left_keeps_its_templates_and_returns_without_servers() {
     register(&admin(&owner), 3);
     until("127.0.0.1 127.0.0.2 127.0.0.3", || found(&admin(&agents.client), WEB));
     until("[][web1][web1web2][web1web2web3]", written);
+}
+
+#[test]
+fn restart_with_the_settings_of_the_package_changes_no_answer() {
+    let packaged = include_str!("../../../packaging/muster.hcl").lines();
+    let settings: Vec<&str> = packaged.filter(|line| line.contains("leave_on_")).collect();
+    let mut agents = ServerAndClient::start(&settings.join("\n"));
+    let page = TcpListener::bind((agents.client.ip.as_str(), 0)).expect("a port");
+    let url = format!("http://{}/", page.local_addr().expect("an address"));
+    // The health page reports once that the agent was gone.
+    let serving = thread(move || {
+        for status in [200, 503, 200] {
+            let (mut stream, _) = page.accept().expect("a probe");
+            assert!(stream.read(&mut [0; 4_096]).expect("a request") > 0);
+            let response =
+                format!("HTTP/1.1 {status} X\r\nConnection: close\r\nContent-Length: 0\r\n\r\n");
+            stream.write_all(response.as_bytes()).expect("sent");
+        }
+    });
+    let service =
+        json!({"Name": "web", "Address": "127.0.0.1", "Check": {"HTTP": url, "Interval": "1000h"}});
+    agents.client.put("/v1/agent/service/register", service.to_string());
+    until("127.0.0.1", || found(&admin(&agents.server), WEB));
+    let checks = || agents.server.json("/v1/health/checks/web");
+    let before = checks();
+    restart(&mut agents.client);
+    until("true", || serving.is_finished().to_string());
+    assert_eq!(checks(), before);
 }

@@ -36,6 +36,9 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end }}
 {{- $config := dict "datacenter" (include "muster.text" .Values.datacenter) "data_dir" "/var/lib/muster" "retry_join" $servers }}
 {{- $_ := set $config "retry_interval" "5s" }}
+{{- if and .Values.client.enabled .Values.client.dataHostPath }}
+{{- $_ := set $config "leave_on_terminate" false }}
+{{- end }}
 {{- $_ := set $config "addresses" (dict "http" (ternary "127.0.0.1" "0.0.0.0" .Values.tls.enabled) "https" "0.0.0.0" "dns" "0.0.0.0") }}
 {{- if .Values.tls.enabled }}
 {{- $_ := set $config "ports" (dict "https" 8501) }}

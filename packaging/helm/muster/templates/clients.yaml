@@ -28,6 +28,23 @@ spec:
       {{- with .Values.client.tolerations }}
       tolerations: {{ include "muster.textMaps" . }}
       {{- end }}
+      {{- if .Values.client.dataHostPath }}
+      # Kubernetes creates the directory for root, and does not apply fsGroup to it.
+      initContainers:
+        - name: own-data
+          image: {{ include "muster.image" . | quote }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          command: [install, -d, -o, "10001", -g, "10001", -m, "700", /var/lib/muster]
+          securityContext:
+            runAsNonRoot: false
+            runAsUser: 0
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL], add: [CHOWN, FOWNER, DAC_OVERRIDE]}
+          resources: {{- toYaml .Values.client.resources | nindent 12 }}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/muster}
+      {{- end }}
       containers:
         - name: muster
           image: {{ include "muster.image" . | quote }}
@@ -60,9 +77,14 @@ spec:
             - {name: data, mountPath: /var/lib/muster}
             {{- include "muster.configMounts" . | nindent 12 }}
       volumes:
-        # This data survives a restart of the agent, but not the removal of its pod.
         - name: data
+          {{- if .Values.client.dataHostPath }}
+          hostPath:
+            path: {{ printf "%s/%s/%s" .Values.client.dataHostPath .Release.Namespace (include "muster.name" .) | quote }}
+            type: DirectoryOrCreate
+          {{- else }}
           emptyDir: {}
+          {{- end }}
         - name: config
           configMap: {name: {{ include "muster.name" . }}}
         {{- with .Values.configSecretName }}
