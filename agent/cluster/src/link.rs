@@ -8,6 +8,10 @@ use model::rpc::RpcError;
 /// Time without a connection to any server after which requests stop waiting, in milliseconds.
 const OUTAGE_AFTER_MS: u64 = 1_000;
 
+/// How long a read of discovery waits for servers that are connected but silent, if the agent has an
+/// answer of its own. Gossip can need twice as long to find that they have all failed.
+pub const SILENCE_MAX: Duration = Duration::from_secs(4);
+
 /// Time between two looks at the connections while a request waits.
 const LOOK: Duration = Duration::from_millis(50);
 

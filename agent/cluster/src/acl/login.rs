@@ -16,6 +16,7 @@ use rt::{AttemptLimit, Clock, SharedRequests};
 
 use super::LoginError;
 use super::login_cache::{AcceptedLogin, CredentialId, LoginCache, digest};
+use crate::link::unless_unreachable;
 use crate::settings::{AclSettings, ClusterSettings};
 
 /// How long a login may wait for a server, in milliseconds.
@@ -188,7 +189,12 @@ impl Logins {
         if !self.server && !link.connected && link.since_ms >= OUTAGE_AFTER_MS {
             return Err(RpcError::NoServers.into());
         }
-        let body = match self.backend.ask(request).await {
+        let asking = self.backend.ask(request);
+        let answer = match self.server {
+            true => asking.await,
+            false => unless_unreachable(&*self.backend, asking).await,
+        };
+        let body = match answer {
             Err(RpcError::Forbidden(text)) if text == LOGIN_REFUSED => {
                 return Err(LoginError::Refused);
             }

@@ -73,6 +73,11 @@ impl ReadKey {
         Self::new(&read.into(), dc, namespace, &self.token, acl).map(|key| key.bytes)
     }
 
+    /// Whether the read is about the services or nodes of our datacenter.
+    pub fn is_local_discovery(&self) -> bool {
+        self.is_local && self.share() == Share::Discovery
+    }
+
     pub(super) fn share(&self) -> Share {
         Share::of_key(&self.bytes)
     }

@@ -14,6 +14,7 @@ use model::{LogIndex, Name, QueryId};
 use super::table::PATIENCE;
 use super::{ASK_HOLD, View, ViewAnswer, ViewError, ViewQuery, is_outage};
 use crate::last_known::AnswerWithOrigin;
+use crate::link::SILENCE_MAX;
 use crate::merge::{Mode, PeerSource, QueryRerun, definition_for, is_mergeable};
 
 /// Time after which the definition of a prepared query that is still in use is read again.
@@ -85,6 +86,7 @@ impl View {
                 biased;
                 answer = self.table.ask(&question, hold) => answer,
                 () = self.table.until_outage() => Err(RpcError::NoLeader),
+                () = tokio::time::sleep(SILENCE_MAX), if held.is_ok() => Err(RpcError::NoLeader),
             };
             match answer {
                 Ok(AnswerWithOrigin::Servers(reply)) => {

@@ -1,8 +1,8 @@
 //! `/v1/status`: addresses of the leader and of the Raft peers. It works without a leader, because
 //! health probes and starting clients use it.
 
-use cluster::unless_unreachable;
 use cluster::view::is_outage;
+use cluster::{SILENCE_MAX, unless_unreachable};
 use model::api::json::Json;
 use model::rpc::{Body, Consistency, Op};
 
@@ -21,7 +21,10 @@ pub(crate) fn routes() -> Vec<Route> {
 }
 
 async fn leader(call: Call) -> Result<ApiResponse, ApiError> {
-    let options = stale_options(&call)?;
+    let mut options = stale_options(&call)?;
+    if options.dc.is_empty() {
+        options.hold = options.hold.min(SILENCE_MAX);
+    }
     let asking = call.ask_servers(&options, Op::StatusLeader);
     let mut json = Json::default();
     match unless_unreachable(&*call.context.backend, asking).await.map(|reply| reply.body) {
