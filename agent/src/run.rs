@@ -8,7 +8,7 @@ use std::sync::Arc;
 use cluster::acl::{Authorizer, TokenStore};
 use cluster::appconfig::FileFollower;
 use cluster::feed::ChangeFeed;
-use cluster::last_known::{LastKnown, OutagePolicy};
+use cluster::last_known::{LastKnown, OutagePolicy, start_rechecks};
 use cluster::leases::{InstanceRegistrar, InstanceWriter, LeaseKeeper};
 use cluster::merge::PeerSource;
 use cluster::traffic::Traffic;
@@ -171,6 +171,9 @@ pub async fn start(
     if let Some(peers) = peers {
         let (datacenter, authorizer) = (config.datacenter.as_str().into(), Arc::clone(&authorizer));
         view.use_peers(PeerSource::start(peers, datacenter, authorizer, threshold.clone(), tasks));
+    }
+    if let Some(last_known) = view.last_known() {
+        start_rechecks(last_known, &config.cluster(), tasks).await;
     }
     let traffic = Traffic::new(&config.cluster(), &view, Arc::clone(&backend), &clock, &rng, tasks);
     traffic.set_node_labels(&config.reloadable.node_meta);

@@ -127,6 +127,11 @@ pub trait Consensus: Send + Sync + 'static {
     /// server has applied it. A rejected archive changes nothing.
     fn restore(&self, archive: ByteStream) -> BoxFuture<'static, Result<LogIndex, RpcError>>;
 
+    /// Like [`Consensus::is_disk_low`], for registrations, which may use more of the disks.
+    fn refuses_registrations(&self) -> bool {
+        false
+    }
+
     /// Returns whether this server refuses data of clients as a leader, because disks are nearly
     /// full.
     fn is_disk_low(&self) -> bool {

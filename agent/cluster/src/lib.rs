@@ -40,7 +40,7 @@ pub mod traffic;
 pub mod view;
 
 pub use handles::Cluster;
-pub use link::{SILENCE_MAX, unless_unreachable};
+pub use link::{SILENCE_MAX, recheck, unless_unreachable};
 pub use recent_writes::RecentWrites;
 pub use rpc_limits::{LimitedBackend, RpcLimits};
 pub use settings::{AclSettings, ClusterSettings, LastKnownSettings, ShareLimits};

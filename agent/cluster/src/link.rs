@@ -1,9 +1,10 @@
-//! Ends the wait for a server early if none can be reached.
+//! Finds out whether the servers can help: ends the wait for them early, and asks for their state.
 
 use std::time::Duration;
 
+use model::acl::{AclRead, AclReply, RecheckReply, RecheckRequest};
 use model::backend::Backend;
-use model::rpc::RpcError;
+use model::rpc::{Body, Op, Request, RpcError};
 
 /// Time without a connection to any server after which requests stop waiting, in milliseconds.
 const OUTAGE_AFTER_MS: u64 = 1_000;
@@ -31,4 +32,18 @@ pub async fn unless_unreachable<T>(
             return Err(RpcError::NoServers);
         }
     }
+}
+
+/// Sends a [`RecheckRequest`] to the leader.
+pub async fn recheck(
+    backend: &dyn Backend,
+    known: RecheckRequest,
+) -> Result<RecheckReply, RpcError> {
+    let reply = backend.ask(Request::new(Op::AclRead(AclRead::Recheck(known.into())))).await?;
+    if let Body::Acl(reply) = reply.body
+        && let AclReply::Recheck(reply) = *reply
+    {
+        return Ok(reply);
+    }
+    Err(RpcError::unexpected_reply())
 }

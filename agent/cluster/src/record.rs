@@ -1,12 +1,25 @@
 //! Encodes the records in the agent's files. A record begins with a CRC-32 (little endian) of all
 //! bytes that follow. These bytes are the value, encoded by [`wire`].
 
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Read as _, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
 use model::wire::{self, Kind};
+use rt::Tasks;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tokio::sync::Notify;
 
 /// Maximum size of a record that is read: far above any definition that HTTP accepts.
 pub const RECORD_BYTES_MAX: usize = 16 << 20;
+
+/// Shortest time between two writes of a file, and the pause after one that failed.
+const SAVE_PAUSE: Duration = Duration::from_secs(1);
+const RETRY_PAUSE: Duration = Duration::from_secs(60);
 
 /// Encodes a record with its checksum.
 pub fn encode<T: Serialize>(record: &T) -> Vec<u8> {
@@ -24,4 +37,68 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
         return Err(format!("checksum {found:x}, expected {expected:x}"));
     }
     wire::decode(Kind::AgentRecord, body, RECORD_BYTES_MAX).map_err(|e| e.to_string())
+}
+
+/// Reads a file with one record. `None` if there is none, or if it is damaged.
+pub async fn load<T: DeserializeOwned + Send + 'static>(path: PathBuf) -> Option<T> {
+    let read = move || {
+        let mut bytes = Vec::new();
+        File::open(&path).ok()?.take(RECORD_BYTES_MAX as u64).read_to_end(&mut bytes).ok()?;
+        let damaged = |error: &String| {
+            tracing::warn!(path = %path.display(), %error, "ignoring a damaged file");
+        };
+        decode(&bytes).inspect_err(damaged).ok()
+    };
+    tokio::task::spawn_blocking(read).await.ok()?
+}
+
+/// Replaces a file by an encoded record that only this user can read. If that fails, logs a warning
+/// and returns false.
+pub async fn save(path: PathBuf, record: Vec<u8>) -> bool {
+    let write = move || {
+        let failed = |error: &io::Error| {
+            tracing::warn!(path = %path.display(), %error,
+                "cannot write a file that this agent needs after a restart without servers");
+        };
+        replace(&path, &record).inspect_err(failed).is_ok()
+    };
+    tokio::task::spawn_blocking(write).await.unwrap_or(false)
+}
+
+/// Starts a task that writes a file after each notification, also after one just before the stop.
+pub fn keep_saved(
+    path: PathBuf,
+    changed: &Arc<Notify>,
+    tasks: &Tasks,
+    record: impl Fn() -> Vec<u8> + Send + Sync + 'static,
+) {
+    let (changed, stop) = (Arc::clone(changed), tasks.token());
+    tasks.spawn("record file", async move {
+        loop {
+            tokio::select! {
+                biased;
+                () = changed.notified() => {}
+                () = stop.cancelled() => return,
+            }
+            let is_saved = save(path.clone(), record()).await;
+            if !is_saved && !stop.is_cancelled() {
+                changed.notify_one();
+            }
+            _ = tokio::time::timeout(
+                if is_saved { SAVE_PAUSE } else { RETRY_PAUSE },
+                stop.cancelled(),
+            )
+            .await;
+        }
+    });
+}
+
+fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    // A draft that an interrupted write has left would keep its permissions.
+    let draft = path.with_extension("tmp");
+    let _ = fs::remove_file(&draft);
+    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&draft)?;
+    file.write_all(bytes)?;
+    file.sync_all()?;
+    fs::rename(&draft, path)
 }

@@ -122,6 +122,14 @@ impl PeerReport {
         merged.into_values().collect()
     }
 
+    /// Whether a member has an instance for which it lacks evidence.
+    pub fn has_unproven(&self) -> bool {
+        let present = self.nodes.values().filter(|report| report.presence != Presence::Gone);
+        present.filter_map(NodeReport::spoken).any(|(claims, _)| {
+            claims.content.services.iter().any(|local| !claims.is_proven(&local.service))
+        })
+    }
+
     /// Like [`PeerReport::merge`], for rows that come without their details.
     pub fn merge_rows(&self, known: &[Instance]) -> Vec<Instance> {
         let wrap = |rows: &Instance| CatalogInstance { rows: rows.clone(), details: None };

@@ -1,11 +1,8 @@
 //! Gets grants from the servers for the tokens that can register services on this agent, and keeps
 //! them on disk. The format of the file is described in the README of the crate `peers`.
 
-use std::fs::{self, File, OpenOptions};
 use std::future::pending;
-use std::io::{self, Read as _, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -69,7 +66,9 @@ pub(super) async fn run(
             if store.stored != saved {
                 saved = store.stored.clone();
                 peers.set_credentials(saved.credentials());
-                save(path.clone(), &saved).await;
+                if let Some(path) = &path {
+                    record::save(path.clone(), record::encode(&saved)).await;
+                }
             }
         }
         tokio::time::sleep(ROUND_GAP).await;
@@ -115,39 +114,6 @@ async fn ask(
     }
 }
 
-/// Reads the file. `None` if there is none, or if it is damaged.
 async fn load(path: Option<PathBuf>) -> Option<StoredGrants> {
-    let path = path?;
-    let read = move || {
-        let mut bytes = Vec::new();
-        File::open(&path)
-            .ok()?
-            .take(record::RECORD_BYTES_MAX as u64)
-            .read_to_end(&mut bytes)
-            .ok()?;
-        let damaged = |error: &String| {
-            tracing::warn!(path = %path.display(), %error, "ignoring a damaged file of grants");
-        };
-        record::decode::<StoredGrants>(&bytes).inspect_err(damaged).ok()
-    };
-    tokio::task::spawn_blocking(read).await.ok()?
-}
-
-async fn save(path: Option<PathBuf>, grants: &StoredGrants) {
-    let Some(path) = path else { return };
-    let bytes = record::encode(grants);
-    let written = tokio::task::spawn_blocking(move || replace(&path, &bytes)).await;
-    if let Ok(Err(error)) = written {
-        tracing::warn!(%error, "cannot save the grants of this agent; a restart loses them");
-    }
-}
-
-fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    // A draft that an interrupted write has left would keep its permissions.
-    let draft = path.with_extension("tmp");
-    let _ = fs::remove_file(&draft);
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&draft)?;
-    file.write_all(bytes)?;
-    file.sync_all()?;
-    fs::rename(&draft, path)
+    record::load(path?).await
 }

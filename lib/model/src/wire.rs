@@ -128,6 +128,17 @@ pub fn decode<T: DeserializeOwned>(kind: Kind, bytes: &[u8], limit: usize) -> Re
     if bytes.len() > limit {
         return Err(WireError::TooLong { found: bytes.len(), limit });
     }
+    match decode_start(kind, bytes)? {
+        (value, []) => Ok(value),
+        _ => Err(WireError::Malformed("bytes left over")),
+    }
+}
+
+/// Like [`decode`], but returns the bytes that follow the value. The caller limits the size.
+pub fn decode_start<T: DeserializeOwned>(
+    kind: Kind,
+    bytes: &[u8],
+) -> Result<(T, &[u8]), WireError> {
     let Some((head, body)) = bytes.split_at_checked(HEAD_BYTES) else {
         return Err(WireError::Malformed("shorter than its kind and version"));
     };
@@ -135,8 +146,7 @@ pub fn decode<T: DeserializeOwned>(kind: Kind, bytes: &[u8], limit: usize) -> Re
         return Err(WireError::Foreign { kind: head[0], version: head[1], wanted: kind as u8 });
     }
     match postcard::take_from_bytes(body) {
-        Ok((value, [])) => Ok(value),
-        Ok(_) => Err(WireError::Malformed("bytes left over")),
+        Ok(decoded) => Ok(decoded),
         Err(postcard::Error::DeserializeUnexpectedEnd) => Err(WireError::Malformed("cut short")),
         Err(_) => Err(WireError::Malformed("not a value of this kind")),
     }

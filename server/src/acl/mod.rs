@@ -15,6 +15,7 @@
 //! | `names` | valid names of roles, policies and auth methods |
 //! | `filter` | removes from responses what the token may not read |
 //! | `read`, `write` | reads and changes of tokens, policies, roles, auth methods and binding rules |
+//! | `recheck` | tells an agent which of the tokens and namespaces that it knows have changed |
 //! | `grants` | certifies for an agent which services a token may register |
 //! | `login` | exchanges credentials of other systems for tokens |
 //! | `password` | hashes and checks passwords, and limits wrong ones |
@@ -37,6 +38,7 @@ mod need;
 mod password;
 mod ranges;
 mod read;
+mod recheck;
 pub(crate) mod remote;
 mod resolver;
 mod service_names;
@@ -61,6 +63,7 @@ pub(crate) use self::login::{LoginClient, OidcLogins, verify};
 pub(crate) use self::need::RequiredPermission;
 pub(crate) use self::password::{Passwords, login_refused};
 pub(crate) use self::read::{check_id, is_expired, look, owner_of_read, present, signing_token};
+pub(crate) use self::recheck::recheck;
 pub(crate) use self::resolver::{Resolver, TokenHolder};
 pub(crate) use self::service_names::ServiceNames;
 pub(crate) use self::subject::Subject;

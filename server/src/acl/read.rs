@@ -83,6 +83,7 @@ pub(crate) fn owner_of_read(read: &AclRead, config: &Config) -> Result<OwningDat
         | AclRead::Roles { .. }
         | AclRead::Identity
         | AclRead::Grants(_)
+        | AclRead::Recheck(_)
         | AclRead::Replication => Ok(OwningDatacenter::Here),
     }
 }
@@ -178,6 +179,7 @@ pub(crate) fn present(
         | AclReply::Identity(_)
         | AclReply::Replication(_)
         | AclReply::Grants(_)
+        | AclReply::Recheck(_)
         | AclReply::Deleted(_)
         | AclReply::LoginUrl(_) => {}
     }

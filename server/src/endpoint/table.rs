@@ -142,9 +142,9 @@ pub(crate) fn rule(op: &Op) -> Rule {
         | Op::ConnectRoots => Rule::read(),
         // Agents ask for the permissions of their clients' tokens. Without a response, they would
         // use old permissions or the default policy.
-        Op::AclRead(AclRead::Identity) | Op::AutopilotConfiguration | Op::Usage => {
-            Rule::read().exempt()
-        }
+        Op::AclRead(AclRead::Identity | AclRead::Recheck(_))
+        | Op::AutopilotConfiguration
+        | Op::Usage => Rule::read().exempt(),
         Op::AclRead(_) => Rule::read(),
         Op::Connect(op) if op.is_write() => Rule::write(),
         Op::Connect(op) if op.signs() => Rule { target: Target::Here, ..Rule::read() },
@@ -382,7 +382,7 @@ pub(crate) fn need(op: &Op) -> RequiredPermission<'_> {
         Op::AclRead(AclRead::OwnToken { .. } | AclRead::Replication | AclRead::OidcMethods) => {
             RequiredPermission::Nothing
         }
-        Op::AclRead(AclRead::Login { .. }) => RequiredPermission::Nothing,
+        Op::AclRead(AclRead::Login { .. } | AclRead::Recheck(_)) => RequiredPermission::Nothing,
         // The reply contains the secret of a client's token, which only an agent may learn.
         Op::AclRead(AclRead::SigningToken { node, .. }) => {
             RequiredPermission::WriteOnNode(Resource::Node, node)

@@ -217,6 +217,10 @@ impl Consensus for Raft {
         Box::pin(Arc::clone(&self.0).restore(archive))
     }
 
+    fn refuses_registrations(&self) -> bool {
+        self.0.inbound.disk_space.admit(DataGrowth::Catalog).is_err()
+    }
+
     fn is_disk_low(&self) -> bool {
         self.0.inbound.disk_space.admit(DataGrowth::ClientData).is_err()
     }

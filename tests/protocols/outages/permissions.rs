@@ -1,7 +1,11 @@
 //! Outages with access control.
 
 use super::*;
-use crate::harness::{ACL, PortClient, ROOT, ServerAndClient};
+use crate::harness::{ACL, PortClient, ROOT, token};
+use crate::support::dns::addresses;
+
+const WRITER: &str = r#"service "web" { policy = "write" } node_prefix "" { policy = "read" }"#;
+const PERMISSIONS: &str = "c2/last-known-permissions";
 
 #[test]
 fn peers_believe_instances_in_other_namespaces() {
@@ -28,4 +32,87 @@ fn peers_believe_instances_in_other_namespaces() {
     change("POST", 2);
     change("DELETE", 1);
     until("127.0.0.2", listed);
+}
+
+#[test]
+fn tokens_and_passwords_work_after_a_restart_without_servers() {
+    let mut agents = ServerAndClient::start(&format!("{ACL} ports {{ eureka = 8761 }}"));
+    let dns = token(
+        &agents.server,
+        r#"service_prefix "w" { policy = "read" } node_prefix "c" { policy = "read" }"#,
+    );
+    let mut reader =
+        agents.another_client(3, &ACL.replace("agent =", &format!("dns = {dns:?}\nagent =")));
+    let secret = token(&agents.server, WRITER);
+    let app = AppClient::of(&agents.client).with("X-Consul-Token", &secret);
+    register(&app, 1);
+    let user = json!({"Name": "alice", "Password": "open sesame", "Policies": [{"Name": "global-management"}]});
+    admin(&agents.server).put("/v1/acl/user", user.to_string());
+    let eureka = PortClient::of(&agents.client, 8761);
+    let status =
+        |password| eureka.with_password("alice", password).get("/eureka/apps").status.to_string();
+    assert_eq!(status("open sesame"), "200");
+    until_stored(&agents, PERMISSIONS, "alice");
+    until_stored(&agents, "c2/peer-grants", "web");
+    until_stored(&agents, "c3/peer-grants", "default");
+    until_stored(&agents, "c3/last-known-permissions", r#"service_prefix "w""#);
+    assert!(
+        !is_stored(&agents, PERMISSIONS, &secret) && !is_stored(&agents, PERMISSIONS, "sesame")
+    );
+
+    agents.server.kill();
+    restart(&mut agents.client);
+    put(&app, "/v1/agent/check/pass/service:web1", "");
+    reader.wait_for_members(PATIENCE, 1, &["c2", "c3"]);
+    restart(&mut reader);
+    register(&app, 2);
+    put(&app, "/v1/agent/service/deregister/web1", "");
+    assert_eq!(app.send("PUT", "/v1/agent/service/register", r#"{"Name": "db"}"#).status, 403);
+    until("127.0.0.2", || addresses(&reader.ip, "web.service.consul").1.join(" "));
+    assert_eq!(status("a wrong one"), "503");
+    until("200", || status("open sesame"));
+}
+
+#[test]
+fn outage_does_not_bring_back_deleted_tokens_and_namespaces() {
+    let mut agents = ServerAndClient::start(ACL);
+    let (root, local) = (admin(&agents.server), admin(&agents.client));
+    let paths =
+        ["/v1/kv/config/a?raw&ns=renewed", "/v1/kv/config/a?raw&ns=kept", "/v1/kv/config/last?raw"];
+    root.put("/v1/namespace", r#"{"Name": "renewed"}"#);
+    root.put("/v1/namespace", r#"{"Name": "kept"}"#);
+    paths.iter().for_each(|path| put(&root, path, "1"));
+    let secret = token(&agents.server, r#"key_prefix "conf" { policy = "read" }"#);
+    let app = AppClient::of(&agents.client).with("X-Consul-Token", &secret);
+    let read_all = || [text(&local, paths[0]), text(&local, paths[1]), text(&app, paths[2])];
+    assert_eq!(read_all(), ["1"; 3]);
+    until_stored(&agents, "c2/last-known.redb", "config/last");
+    until_stored(&agents, PERMISSIONS, r#""conf""#);
+    let accessor = app.ok("GET", "/v1/acl/token/self", "")["AccessorID"].take();
+    root.ok("DELETE", &format!("/v1/acl/token/{}", accessor.as_str().expect("an id")), "");
+    assert_eq!(root.send("DELETE", "/v1/namespace/renewed", "").status, 200);
+    root.put("/v1/namespace", r#"{"Name": "renewed"}"#);
+    restart(&mut agents.client);
+    until("false", || is_stored(&agents, PERMISSIONS, r#""conf""#).to_string());
+
+    agents.server.kill();
+    until_mode(&agents.client, "peers");
+    assert_eq!(read_all(), ["500", "1", "500"]);
+}
+
+#[test]
+fn deployment_without_evidence_keeps_the_last_known_instances() {
+    let settings = format!("{ACL} connect {{ enabled = false }}");
+    let mut agents = ServerAndClient::start(&settings);
+    let reader = agents.another_client(3, &settings);
+    let (own, read) = (admin(&agents.client), admin(&reader));
+    register(&own, 1);
+    until("127.0.0.1", || found(&read, WEB));
+    agents.server.kill();
+    let source = || read.get(WEB).header("X-Muster-Source").to_owned();
+    until("peers", source);
+    register(&own, 2);
+    put(&own, "/v1/agent/service/deregister/web1", "");
+    until("last-known-good", source);
+    assert_eq!(found(&read, WEB), "127.0.0.1");
 }

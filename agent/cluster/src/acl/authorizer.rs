@@ -1,10 +1,11 @@
 //! Asks the servers what tokens may do. While no server responds, `acl.down_policy` decides.
 
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use futures_util::FutureExt as _;
 use model::acl::{
     Access, AclIdentity, AclRead, AclReply, DownPolicy, PasswordLogin, Resource, SignedText,
+    TokenVerdict, secret_hash,
 };
 use model::backend::Backend;
 use model::row::SecretV1;
@@ -14,8 +15,11 @@ use rt::{Clock, SharedRequest, SharedRequests, Tasks};
 
 use super::cache::{ENTRIES_MAX, SECRET_BYTES_MAX, TokenCache, TokenState};
 use super::login::{LoginClient, Logins};
-use super::{AclError, Caller, LoginError, TokenStore, WriterTokens};
+use super::login_cache::CredentialId;
+use super::sealed::LoginName;
+use super::{AclError, Caller, LoginError, SecretHash, TokenArchive, TokenStore, WriterTokens};
 use crate::link::unless_unreachable;
+use crate::record;
 use crate::settings::{AclSettings, ClusterSettings};
 
 /// How long a request about a token may wait for a server, in milliseconds.
@@ -47,6 +51,8 @@ pub struct Authorizer {
     recovery: Arc<Caller>,
     logins: Arc<Logins>,
     writers: WriterTokens,
+    /// Empty if the agent stores nothing for an outage.
+    pub(crate) archive: OnceLock<Arc<TokenArchive>>,
 }
 
 impl Authorizer {
@@ -69,6 +75,7 @@ impl Authorizer {
             cache: Mutex::new(TokenCache::new(config.acl.token_ttl)),
             requests: SharedRequests::new(ENTRIES_MAX),
             unlimited: Arc::new(Caller::unlimited()),
+            archive: OnceLock::new(),
             writers: WriterTokens::default(),
             recovery: Arc::new(Caller::recovery(&config.node_name)),
         })
@@ -119,7 +126,19 @@ impl Authorizer {
         }
         let secret = Name::from(password);
         let login = PasswordLogin { name: name.into(), password: SecretV1(Name::clone(&secret)) };
-        match self.logins.with_password(login, client).await {
+        let user = LoginName::User(Name::clone(&login.name));
+        match self.logins.with_password(login.clone(), client).await {
+            Ok(token) => Ok(self.store_login(user, secret, token)),
+            Err(LoginError::Refused) => {
+                if let Some(archive) = self.archive.get() {
+                    archive.on_refusal(&user, password);
+                }
+                Err(LoginError::Refused)
+            }
+            Err(LoginError::Rpc(error)) if is_outage(&error) && !error.is_limited() => {
+                let token = self.stored_logins(user, secret).await.pop().ok_or(error)?;
+                Ok(self.logins.restore(CredentialId::of_password(&login), token))
+            }
             // Servers of older releases have no users.
             Err(LoginError::Rpc(error)) if error.is_foreign() => {
                 match self.resolve(&secret).await {
@@ -138,7 +157,7 @@ impl Authorizer {
     /// The agent remembers secrets as [`Authorizer::log_in`] remembers passwords, and checks further
     /// signatures itself. Its own token needs `node:write` for its node.
     pub async fn verify_signature(
-        &self,
+        self: &Arc<Self>,
         signed: SignedText,
         client: LoginClient,
     ) -> Result<Name, LoginError> {
@@ -146,7 +165,91 @@ impl Authorizer {
             return Ok(Name::default());
         }
         let agent_token = Name::clone(&self.tokens.current().for_agent().0);
-        self.logins.with_signature(signed, agent_token, client).await
+        let key = LoginName::AccessKey(Name::clone(&signed.key_name));
+        match self.logins.with_signature(signed.clone(), Name::clone(&agent_token), client).await {
+            Ok(token) => Ok(self.store_login(key, agent_token, token)),
+            Err(LoginError::Rpc(error)) if is_outage(&error) && !error.is_limited() => {
+                let mut tokens = self.stored_logins(key, agent_token).await.into_iter();
+                let token = tokens.find(|token| tls::has_signed(token, &signed)).ok_or(error)?;
+                let id = CredentialId::SigningKey(signed.key_name, Name::clone(&token));
+                Ok(self.logins.restore(id, token))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Stores a new login in the background, and returns its token.
+    fn store_login(self: &Arc<Self>, name: LoginName, passphrase: Name, token: Name) -> Name {
+        if let Some(archive) = self.archive.get()
+            && !passphrase.is_empty()
+            && passphrase != token
+            && archive.on_login(&name, &passphrase, &token)
+        {
+            let (this, archive, token) =
+                (Arc::clone(self), Arc::clone(archive), Name::clone(&token));
+            self.tasks.spawn_until_stop("acl-login", async move {
+                this.store_unless_known(&token).await;
+                archive.seal(name, passphrase, token).await;
+            });
+        }
+        token
+    }
+
+    async fn stored_logins(&self, name: LoginName, passphrase: Name) -> Vec<Name> {
+        let Some(archive) = self.archive.get() else { return Vec::new() };
+        Box::pin(archive.open(name, passphrase)).await
+    }
+
+    /// Stores the permissions of a token before a request needs them.
+    pub(crate) async fn store_unless_known(&self, secret: &Name) {
+        let Some(archive) = self.archive.get() else { return };
+        if archive.with(|stored| stored.on_use(secret, self.clock.wall_ms()).is_none()) {
+            self.store(secret, &self.identity(secret, Consistency::Default).await);
+        }
+    }
+
+    /// Follows the leader's verdict on a stored token.
+    pub(crate) async fn on_verdict(&self, hash: SecretHash, verdict: TokenVerdict) {
+        let Some(archive) = self.archive.get() else { return };
+        let (secret, now_ms) = (archive.with(|stored| stored.secret(hash)), self.clock.wall_ms());
+        match &verdict {
+            TokenVerdict::Unchanged => archive.with(|stored| stored.update(hash, None, now_ms)),
+            TokenVerdict::Changed(new) => {
+                archive.with(|stored| stored.update(hash, Some(new), now_ms))
+            }
+            TokenVerdict::Gone => archive.with(|stored| stored.remove(hash)),
+            TokenVerdict::Undecided => {}
+        }
+        if let Some(secret) = secret.filter(|_| verdict != TokenVerdict::Unchanged) {
+            if verdict != TokenVerdict::Undecided {
+                rt::lock(&self.cache).remove(&secret);
+            }
+            _ = self.ask(&secret).await;
+        }
+    }
+
+    fn store(&self, secret: &Name, answer: &Result<AclIdentity, RpcError>) {
+        let Some(archive) = self.archive.get().filter(|_| secret.len() <= SECRET_BYTES_MAX) else {
+            return;
+        };
+        archive.with(|stored| match answer {
+            Ok(identity) => stored.put(secret, identity, self.clock.wall_ms()),
+            Err(RpcError::AclNotFound) => stored.remove(secret_hash(secret)),
+            Err(_) => {}
+        });
+    }
+
+    /// Returns what the servers last said about a token, also before the agent's restart.
+    fn last_known(&self, secret: &Name) -> Option<TokenState> {
+        if let Some(state) = rt::lock(&self.cache).extend(secret, self.clock.now()) {
+            return Some(state);
+        }
+        let (archive, now_ms) = (self.archive.get()?, self.clock.wall_ms());
+        let identity =
+            archive.with(|stored| record::decode(stored.on_use(secret, now_ms)?).ok())?;
+        let state = self.compiled(secret, identity).ok()?;
+        rt::lock(&self.cache).put(secret, state.clone(), self.clock.now());
+        Some(state)
     }
 
     /// Returns the time at which a token expires, in Unix milliseconds; 0 if it never does. Returns
@@ -234,6 +337,7 @@ impl Authorizer {
                 answer => answer,
             };
         }
+        self.store(secret, &answer);
         let state = match answer {
             Ok(identity) => self.compiled(secret, identity)?,
             Err(RpcError::AclNotFound) => TokenState::Unknown,
@@ -299,7 +403,7 @@ impl Authorizer {
     fn while_undecided(&self, secret: &Name, error: RpcError) -> ResolvedToken {
         let extends =
             matches!(self.settings.down_policy, DownPolicy::ExtendCache | DownPolicy::AsyncCache);
-        let known = extends.then(|| rt::lock(&self.cache).extend(secret, self.clock.now()));
+        let known = extends.then(|| self.last_known(secret));
         match known.flatten() {
             Some(state) => state.caller(self.clock.wall_ms()),
             None => Err(error.into()),
@@ -311,9 +415,7 @@ impl Authorizer {
         let known = match self.settings.down_policy {
             DownPolicy::Allow => return Ok(Arc::new(Caller::unchecked(true))),
             DownPolicy::Deny => return Ok(Arc::new(Caller::unchecked(false))),
-            DownPolicy::ExtendCache | DownPolicy::AsyncCache => {
-                rt::lock(&self.cache).extend(secret, self.clock.now())
-            }
+            DownPolicy::ExtendCache | DownPolicy::AsyncCache => self.last_known(secret),
         };
         match known {
             Some(state) => state.caller(self.clock.wall_ms()),

@@ -80,6 +80,11 @@ impl Caller {
         Arc::new(Self { authority: self.authority.in_namespace(namespace), token: self.token })
     }
 
+    /// Whether a server has said what the token may do.
+    pub(crate) fn is_checked(&self) -> bool {
+        self.token != TokenName::Unchecked
+    }
+
     /// Returns the permissions of the caller.
     #[inline]
     pub fn authority(&self) -> &Authority {

@@ -184,6 +184,11 @@ impl Logins {
         }
     }
 
+    /// Accepts credentials that the servers have accepted before the agent's restart.
+    pub(super) fn restore(&self, id: CredentialId, token: Name) -> Name {
+        self.remember(id, CheckedToken::Confirmed(token, RETRY))
+    }
+
     async fn ask(&self, request: Request) -> Result<Name, LoginError> {
         let link = self.backend.link();
         if !self.server && !link.connected && link.since_ms >= OUTAGE_AFTER_MS {

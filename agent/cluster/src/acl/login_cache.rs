@@ -1,4 +1,4 @@
-//! The passwords and signing keys that servers have accepted (no I/O). They are kept only in memory.
+//! The passwords and signing keys that servers have accepted (no I/O).
 
 use std::collections::BTreeMap;
 

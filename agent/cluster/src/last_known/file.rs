@@ -1,6 +1,7 @@
 //! The file with the stored answers, `last-known.redb`. The README describes its format.
 
 use std::io::ErrorKind;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
@@ -106,7 +107,10 @@ impl AnswerFile {
     fn connect(&self) -> Result<Arc<Database>, redb::Error> {
         let mut builder = Database::builder();
         builder.set_cache_size(CACHE_BYTES).set_check_integrity_on_open(true);
-        Ok(Arc::new(builder.create(&self.path)?))
+        let database = builder.create(&self.path)?;
+        // Some file systems have no permissions.
+        _ = std::fs::set_permissions(&self.path, std::fs::Permissions::from_mode(0o600));
+        Ok(Arc::new(database))
     }
 
     /// Writes all changes in one transaction. After a failure, the next call opens the file again.

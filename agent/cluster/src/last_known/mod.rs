@@ -18,6 +18,7 @@
 //! | `share` | separates configuration from discovery, each with its own limits (no I/O) |
 //! | `stored_answers` | decides which answers are stored, written and deleted (no I/O) |
 //! | `file` | the file `last-known.redb` |
+//! | `recheck` | saves permissions, and removes the data of deleted tokens and namespaces |
 //! | `writer` | the task that writes the file |
 
 mod app_files;
@@ -25,6 +26,7 @@ mod contact;
 mod file;
 mod premature;
 mod read_key;
+mod recheck;
 mod row_names;
 mod share;
 mod stored_answers;
@@ -33,6 +35,7 @@ mod tests;
 mod writer;
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -56,6 +59,7 @@ use self::contact::ServerContact;
 use self::file::AnswerFile;
 use self::premature::is_premature;
 pub use self::read_key::ReadKey;
+pub use self::recheck::start_rechecks;
 pub(crate) use self::row_names::names_hash;
 use self::share::Share;
 pub(crate) use self::share::is_configuration;
@@ -141,6 +145,8 @@ pub struct LastKnown {
     /// The answers of each [`Share`].
     shares: [Mutex<StoredAnswers>; 2],
     file: Arc<AnswerFile>,
+    /// The namespaces of the answers, each with the index of its creation once that is known.
+    namespaces: Mutex<BTreeMap<Name, LogIndex>>,
     /// Whether the answers of earlier runs have been read from disk.
     loaded: watch::Sender<bool>,
     /// Wakes the writer.
@@ -171,6 +177,7 @@ impl OutagePolicy {
         if denied || config.last_known_good_max_age.is_zero() {
             // Do not leave the answers of an earlier run on disk.
             tasks.spawn("last-known", async move {
+                let _ = tokio::fs::remove_file(path.with_file_name(recheck::FILE)).await;
                 let _ = tokio::fs::remove_file(path).await;
             });
             return unused;
@@ -190,6 +197,7 @@ impl OutagePolicy {
             calm: AtomicBool::new(false),
             shares: Share::ALL.map(empty).map(Mutex::new),
             file: Arc::new(AnswerFile::new(path)),
+            namespaces: Mutex::default(),
             loaded: watch::Sender::new(false),
             unsaved: Notify::new(),
         });

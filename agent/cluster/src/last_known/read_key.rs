@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use model::acl::secret_hash;
 use model::appconfig::AppRead;
 use model::rpc::Op;
 use model::wire::{self, Kind};
 use model::{DEFAULT_NAMESPACE, Name};
-use sha2::{Digest as _, Sha256};
 
 use super::app_files::{content_read, wider_reads};
 use super::share::Share;
@@ -38,7 +38,7 @@ impl ReadKey {
     /// datacenter. Without access control (`acl`), the token makes no difference.
     pub(super) fn new(op: &Op, dc: &str, namespace: &str, token: &Name, acl: bool) -> Option<Self> {
         let share = Share::of(op)?;
-        let hash: [u8; 32] = if acl { Sha256::digest(token.as_bytes()).into() } else { [0; 32] };
+        let hash: [u8; 32] = if acl { secret_hash(token) } else { [0; 32] };
         let mut bytes = wire::encode(Kind::AgentRecord, &(hash, dc, op));
         // The keys for `default` are those that releases without namespaces have stored.
         if namespace != DEFAULT_NAMESPACE {
@@ -88,6 +88,19 @@ impl ReadKey {
         let start = self.share().prefix().len();
         self.bytes.get(start..start + TOKEN_PART).unwrap_or(&self.bytes)
     }
+}
+
+/// Returns the bytes with which all keys of a token begin in a share.
+pub(super) fn token_prefix(share: Share, hash: &[u8; 32]) -> Vec<u8> {
+    [share.prefix(), &wire::encode(Kind::AgentRecord, hash)].concat()
+}
+
+/// Returns the namespace in a key, unless it is `default` or belongs to another datacenter.
+pub(super) fn namespace_of(key: &[u8]) -> Option<&str> {
+    let read = key.get(Share::of_key(key).prefix().len()..)?;
+    let ((_, dc, _), rest) =
+        wire::decode_start::<([u8; 32], String, Op)>(Kind::AgentRecord, read).ok()?;
+    str::from_utf8(rest).ok().filter(|name| dc.is_empty() && !name.is_empty())
 }
 
 #[cfg(test)]

@@ -358,9 +358,19 @@ impl StoredAnswers {
 
     /// Removes all answers whose keys begin with `part`.
     pub(super) fn remove_all(&mut self, part: &[u8]) {
+        self.remove_if(part, &|_, _| true);
+    }
+
+    /// Like [`StoredAnswers::remove_all`], for those that meet a condition.
+    pub(super) fn remove_if(
+        &mut self,
+        part: &[u8],
+        is_outdated: &dyn Fn(&[u8], &AnswerInfo) -> bool,
+    ) {
         let from = (Bound::Included(part), Bound::Unbounded);
-        let keys = self.answers.range::<[u8], _>(from).map(|(key, _)| Arc::clone(key));
-        let keys: Vec<_> = keys.take_while(|key| key.starts_with(part)).collect();
+        let all = self.answers.range::<[u8], _>(from).take_while(|(key, _)| key.starts_with(part));
+        let outdated = all.filter(|(key, answer)| is_outdated(key, &answer.info));
+        let keys: Vec<_> = outdated.map(|(key, _)| Arc::clone(key)).collect();
         keys.iter().for_each(|key| self.remove(key));
     }
 

@@ -12,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::app_files::{secret_bytes, without_secrets};
 use super::file::FileChanges;
+use super::read_key::namespace_of;
 use super::share::Share;
 use super::{LastKnown, ReadKey};
 use crate::record::{self, RECORD_BYTES_MAX};
@@ -92,6 +93,7 @@ impl LastKnown {
         let file = Arc::clone(&self.file);
         match tokio::task::spawn_blocking(move || file.open()).await {
             Ok(Ok(found)) => {
+                found.iter().for_each(|(key, _)| self.note_namespace(key));
                 for share in Share::ALL {
                     let own = found.iter().filter(|(key, _)| Share::of_key(key) == share);
                     self.answers(share).load(own.cloned().collect(), self.clock.wall_ms());
@@ -103,6 +105,13 @@ impl LastKnown {
             Err(_) => {}
         }
         self.loaded.send_replace(true);
+    }
+
+    /// Has the namespace of an answer checked from now on. The answer's token must be known by then.
+    fn note_namespace(&self, key: &[u8]) {
+        if let Some(name) = namespace_of(key) {
+            rt::lock(&self.namespaces).entry(name.into()).or_default();
+        }
     }
 
     fn has_unsaved(&self) -> bool {
@@ -156,6 +165,7 @@ impl LastKnown {
                 }
             }
         }
+        unsaved.iter().for_each(|answer| self.note_namespace(&answer.read.bytes));
         let this = Arc::clone(self);
         let writing = tokio::task::spawn_blocking(move || this.write(share, &unsaved, with_infos));
         writing.await.ok().flatten()

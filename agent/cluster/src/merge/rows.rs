@@ -229,6 +229,13 @@ impl<'a> RowMerger<'a> {
             }
             new.service() == old.service() || self.reads(Resource::Service, new.service())
         });
+        // Not knowing is never an empty list: the removed instances may have successors that this
+        // agent cannot show.
+        let is_blind = self.is_filtered && !self.caller.is_some_and(Caller::is_checked);
+        if merged.is_empty() && (is_blind || self.report.has_unproven()) {
+            self.report.is_complete = false;
+            return known.to_vec();
+        }
         merged
     }
 

@@ -21,6 +21,7 @@ mod down_policy;
 mod grant;
 mod item;
 mod layer;
+mod recheck;
 mod request;
 mod rules;
 mod shared;
@@ -39,6 +40,9 @@ pub use builtin::{
 };
 pub use down_policy::DownPolicy;
 pub use grant::{Grant, GrantReply, GrantRequest, GrantTerms, NamePattern, PublicKey};
+pub use recheck::{
+    KnownToken, RECHECK_ITEMS_MAX, RecheckReply, RecheckRequest, TokenVerdict, secret_hash,
+};
 pub use request::{
     AclIdentity, AclLink, AclNames, AclPolicyInput, AclRead, AclReplication, AclReply,
     AclRoleInput, AclTokenInput, AclWrite, BindingRuleInput, ExpandedToken, OidcCallback,

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::grant::{GrantReply, GrantRequest};
+use super::recheck::{RecheckReply, RecheckRequest};
 use super::user::{AclUser, AclUserInput, PasswordLogin, SignedText};
 use crate::id::{AclId, Name};
 use crate::row::{
@@ -68,6 +69,9 @@ pub enum AclRead {
     /// Certifies which services the token of the request may register. There is no fallback for older
     /// servers.
     Grants(Box<GrantRequest>),
+    /// Checks what an agent keeps for an outage. With older servers, it asks for the `Identity` of each
+    /// token whose secret it has.
+    Recheck(Box<RecheckRequest>),
 }
 
 /// Selects tokens. At most one field may be set; the others are empty.
@@ -278,6 +282,8 @@ pub enum AclReply {
     Users(Vec<AclUser>, AclNames),
     /// For `Grants`: the grants, and the keys that verify them.
     Grants(GrantReply),
+    /// For `Recheck`.
+    Recheck(RecheckReply),
 }
 
 /// Names of policies and roles by id. Links whose id is missing here point to nothing, and clients

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use model::acl::{
-    AclNames, AclRead, AclReply, AclUser, AclUserInput, AclWrite, Grant, GrantReply, GrantRequest,
-    GrantTerms, NamePattern, PasswordLogin, SignedText,
+    AclIdentity, AclNames, AclRead, AclReply, AclUser, AclUserInput, AclWrite, Grant, GrantReply,
+    GrantRequest, GrantTerms, KnownToken, NamePattern, PasswordLogin, RecheckReply, RecheckRequest,
+    SignedText, TokenVerdict,
 };
 use model::command::{
     AclCommandV1, AclKeyV1, AclPutModeV1, AclRowV1, Command, KvCommandV1, KvPutV1,
@@ -61,6 +62,7 @@ pub(super) fn ops() -> Vec<(&'static str, Op)> {
             "acl grants",
             Op::AclRead(AclRead::Grants(GrantRequest { node: NODE, agent_key: [5; 32] }.into())),
         ),
+        ("acl recheck", recheck()),
         ("acl user create", write(AclWrite::UserCreate(input()))),
         ("acl user update", write(AclWrite::UserUpdate(input()))),
         ("acl user delete", write(AclWrite::UserDelete { name: "u".into() })),
@@ -95,6 +97,7 @@ pub(super) fn bodies() -> Vec<(&'static str, Body)> {
     let grants = GrantReply { server_keys: vec![[6; 32]], grants };
     vec![
         ("acl grants", Body::Acl(Box::new(AclReply::Grants(grants)))),
+        ("acl recheck", rechecked()),
         ("acl users", Body::Acl(Box::new(AclReply::Users(users, AclNames::default())))),
         ("etcd auth status", EtcdAuthReply::Status(status).into()),
         ("etcd own permissions", EtcdAuthReply::OwnPermissions(Some(own)).into()),
@@ -140,4 +143,28 @@ pub(super) fn commands() -> Vec<(&'static str, Command)> {
         ("acquire or wait", Command::KvV1(KvCommandV1::AcquireOrWait(put, SESSION))),
         ("pass lock", Command::KvV1(KvCommandV1::PassLock("k".into()))),
     ]
+}
+
+fn recheck() -> Op {
+    let token =
+        KnownToken { accessor: model::AclId([1; 16]), secret_hash: [2; 32], fingerprint: [3; 32] };
+    let request = RecheckRequest { tokens: vec![token], namespaces: ["n".into()].into() };
+    Op::AclRead(AclRead::Recheck(request.into()))
+}
+
+fn rechecked() -> Body {
+    let identity = AclIdentity {
+        accessor: model::AclId([1; 16]),
+        policies: Vec::new(),
+        default_allow: true,
+        expires_ms: 9,
+        local: false,
+    };
+    let changed = TokenVerdict::Changed(identity);
+    Body::Acl(Box::new(AclReply::Recheck(RecheckReply {
+        cluster_id: Some("c".into()),
+        refuses_registrations: true,
+        tokens: vec![TokenVerdict::Unchanged, changed, TokenVerdict::Gone, TokenVerdict::Undecided],
+        namespaces: vec![None, Some(model::LogIndex(7))],
+    })))
 }

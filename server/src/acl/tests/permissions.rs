@@ -253,7 +253,8 @@ fn expected_of_read(read: &AclRead) -> (Needs, Option<Op>) {
                 model::acl::GrantRequest { node: model::NodeId([1; 16]), agent_key: [2; 32] };
             (Needs::Token, AclRead::Grants(Box::new(request)))
         }
-        AclRead::Grants(_) => (Needs::Token, AclRead::Replication),
+        AclRead::Grants(_) => (Needs::Token, AclRead::Recheck(Box::default())),
+        AclRead::Recheck(_) => (Needs::Nothing, AclRead::Replication),
         AclRead::Replication => {
             (Needs::Nothing, AclRead::Token { accessor: text(), expanded: true })
         }

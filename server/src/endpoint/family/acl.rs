@@ -145,10 +145,15 @@ impl Endpoint {
         let Op::AclRead(read) = &request.op else {
             return Err(rejected("this operation does not read tables"));
         };
-        if !config.acl.enabled {
+        if !config.acl.enabled && !matches!(read, AclRead::Recheck(_)) {
             return Err(rejected(acl::DISABLED));
         }
         let reply = match read {
+            AclRead::Recheck(known) => {
+                self.confirm(confirm).await?;
+                let checking = acl::recheck(known, &self.resolver, &*self.parts.consensus, config);
+                AclReply::Recheck(Box::pin(checking).await?)
+            }
             AclRead::Identity => {
                 self.confirm(confirm).await?;
                 let subject = self.authorize(request).await?;

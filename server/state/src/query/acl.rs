@@ -50,6 +50,7 @@ pub(super) fn tables_of(read: &AclRead) -> &'static [Table] {
         | AclRead::Replication
         | AclRead::Login { .. }
         | AclRead::Grants(_)
+        | AclRead::Recheck(_)
         | AclRead::SigningToken { .. } => &[],
     }
 }
@@ -99,6 +100,7 @@ pub(super) fn read(space: &Space, read: &AclRead) -> Option<QueryResult> {
         | AclRead::OwnToken { .. }
         | AclRead::Identity
         | AclRead::Grants(_)
+        | AclRead::Recheck(_)
         | AclRead::Replication => return None,
     };
     let missing = !is_list(read) && is_empty(&reply);
@@ -131,6 +133,7 @@ fn is_empty(reply: &AclReply) -> bool {
         | AclReply::Identity(_)
         | AclReply::Replication(_)
         | AclReply::Grants(_)
+        | AclReply::Recheck(_)
         | AclReply::Deleted(_)
         | AclReply::LoginUrl(_) => false,
     }

@@ -1,0 +1,98 @@
+//! Shares the stored permissions between the authorizer and the task that checks and saves them.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use model::Name;
+use model::acl::secret_hash;
+use tokio::sync::{Notify, Semaphore};
+
+use super::cache::ENTRIES_MAX;
+use super::login_cache::digest;
+use super::sealed::{LoginName, SealedSecret};
+use super::stored::{SecretHash, StoredTokens};
+
+/// The permissions and logins that a client agent keeps for a restart during an outage.
+pub(crate) struct TokenArchive {
+    tokens: Mutex<StoredTokens>,
+    /// Notified when the file lacks a change.
+    pub(crate) unsaved: Arc<Notify>,
+    /// The tokens of the logins that were stored since the start, by a hash of the credentials.
+    logins: Mutex<BTreeMap<[u8; 32], Vec<SecretHash>>>,
+    /// Lets one key be derived at a time, because that is slow on purpose.
+    turn: Arc<Semaphore>,
+}
+
+impl TokenArchive {
+    pub(crate) fn new(tokens: StoredTokens) -> Self {
+        Self {
+            tokens: tokens.into(),
+            unsaved: Arc::default(),
+            logins: Mutex::default(),
+            turn: Semaphore::new(1).into(),
+        }
+    }
+
+    pub(crate) fn with<T>(&self, act: impl FnOnce(&mut StoredTokens) -> T) -> T {
+        let mut tokens = rt::lock(&self.tokens);
+        let result = act(&mut tokens);
+        if std::mem::take(&mut tokens.is_unsaved) {
+            self.unsaved.notify_one();
+        }
+        result
+    }
+
+    /// Records a successful login. Returns whether it is the first with these credentials.
+    pub(super) fn on_login(&self, name: &LoginName, passphrase: &str, token: &str) -> bool {
+        let (id, hash) = (login_id(name, passphrase), secret_hash(token));
+        let mut logins = rt::lock(&self.logins);
+        if logins.get(&id).is_some_and(|tokens| tokens.contains(&hash)) {
+            return false;
+        }
+        if logins.values().map(Vec::len).sum::<usize>() >= ENTRIES_MAX {
+            logins.clear();
+        }
+        logins.entry(id).or_default().push(hash);
+        true
+    }
+
+    /// Stores a login. Its token must be stored already.
+    pub(super) async fn seal(&self, name: LoginName, passphrase: Name, token: Name) {
+        let (hash, own) = (secret_hash(&token), name.clone());
+        let sealed = self.derive(move || SealedSecret::new(&own, &passphrase, &token)).await;
+        self.with(|tokens| tokens.set_login(hash, name, sealed));
+    }
+
+    /// Removes a login that the servers no longer accept, unless it was stored before the start.
+    pub(super) fn on_refusal(&self, name: &LoginName, passphrase: &str) {
+        let mut logins = rt::lock(&self.logins);
+        for hash in logins.remove(&login_id(name, passphrase)).unwrap_or_default() {
+            // A login with the new password has replaced the stored one.
+            if !logins.values().any(|tokens| tokens.contains(&hash)) {
+                self.with(|tokens| tokens.set_login(hash, name.clone(), None));
+            }
+        }
+    }
+
+    /// Returns the secrets of the tokens that a login has yielded.
+    pub(super) async fn open(&self, name: LoginName, passphrase: Name) -> Vec<Name> {
+        let sealed = self.with(|tokens| tokens.logins(&name));
+        self.derive(move || {
+            sealed.into_iter().filter_map(|it| it.open(&name, &passphrase)).collect()
+        })
+        .await
+    }
+
+    async fn derive<T: Default + Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        let turn = Arc::clone(&self.turn).acquire_owned().await;
+        tokio::task::spawn_blocking(move || (work(), turn).0).await.unwrap_or_default()
+    }
+}
+
+fn login_id(name: &LoginName, passphrase: &str) -> [u8; 32] {
+    let (LoginName::User(name) | LoginName::AccessKey(name)) = name;
+    digest(&[name.as_bytes(), passphrase.as_bytes()])
+}

@@ -1,0 +1,73 @@
+//! Tells an agent which of the tokens and namespaces that it knows have changed.
+
+use std::collections::BTreeMap;
+
+use model::acl::{
+    ANONYMOUS_ACCESSOR, KnownToken, RECHECK_ITEMS_MAX, RecheckReply, RecheckRequest, TokenVerdict,
+    secret_hash,
+};
+use model::rpc::{Body, Op, RpcError};
+use model::{DEFAULT_NAMESPACE, LogIndex, Name, wire};
+
+use super::resolver::Resolver;
+use super::{primary_datacenter, rejected};
+use crate::config::Config;
+use crate::consensus::Consensus;
+
+/// Size in bytes from which a reply takes no further permissions. The next request gets them.
+const CHANGED_BYTES_MAX: usize = 1 << 20;
+
+pub(crate) async fn recheck(
+    request: &RecheckRequest,
+    resolver: &Resolver,
+    consensus: &dyn Consensus,
+    config: &Config,
+) -> Result<RecheckReply, RpcError> {
+    if request.tokens.len().max(request.namespaces.len()) > RECHECK_ITEMS_MAX {
+        return Err(rejected("too many tokens or namespaces"));
+    }
+    let state = consensus.state();
+    let mut subjects = BTreeMap::from([(ANONYMOUS_ACCESSOR, resolver.resolve("").await?)]);
+    let (tables, mut tokens, mut bytes) = (state.acl(), Vec::new(), 0);
+    for known in &request.tokens {
+        let subject = match tables.token(known.accessor) {
+            _ if known.accessor == ANONYMOUS_ACCESSOR => Ok(subjects[&ANONYMOUS_ACCESSOR].clone()),
+            Some(token) if secret_hash(&token.secret.0) == known.secret_hash => {
+                resolver.resolve(&token.secret.0).await
+            }
+            _ if primary_datacenter(config).is_some() => Err(RpcError::NotReady),
+            _ => Err(RpcError::AclNotFound),
+        };
+        tokens.push(match subject.as_ref().map(|subject| subject.identity()) {
+            Ok(Some(now)) if KnownToken::new(known.secret_hash, now) == *known => {
+                TokenVerdict::Unchanged
+            }
+            Ok(Some(now)) if bytes < CHANGED_BYTES_MAX => {
+                bytes += wire::encoded_length(now);
+                TokenVerdict::Changed(now.clone())
+            }
+            Err(RpcError::AclNotFound) => TokenVerdict::Gone,
+            Ok(_) | Err(_) => TokenVerdict::Undecided,
+        });
+        subjects.extend(subject.map(|subject| (known.accessor, subject)));
+    }
+    let mut created = BTreeMap::new();
+    if !request.namespaces.is_empty()
+        && let Some(found) = state::query(&state, DEFAULT_NAMESPACE, &Op::Namespaces { name: None })
+        && let Body::Namespaces(rows) = found.body
+    {
+        created.extend(rows.iter().map(|row| (Name::clone(&row.name), row.create_index)));
+    }
+    let unseen = tokens.contains(&TokenVerdict::Undecided).then_some(LogIndex::ZERO);
+    let creation = |name: &Name| {
+        let seen =
+            created.get(name).filter(|_| subjects.values().any(|it| it.sees_namespace(name)));
+        seen.copied().or(unseen)
+    };
+    Ok(RecheckReply {
+        cluster_id: state.connect().map(|authority| Name::clone(&authority.cluster_id)),
+        refuses_registrations: consensus.refuses_registrations(),
+        namespaces: request.namespaces.iter().map(creation).collect(),
+        tokens,
+    })
+}
