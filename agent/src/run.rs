@@ -5,7 +5,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use cluster::acl::{Authorizer, TokenStore};
+use cluster::acl::{Authorizer, RestoreGuard, TokenStore};
 use cluster::appconfig::FileFollower;
 use cluster::feed::ChangeFeed;
 use cluster::last_known::{LastKnown, OutagePolicy, start_rechecks};
@@ -139,11 +139,15 @@ pub async fn start(
     let containers = Containers::start(&config, &local, &clock, tasks);
     let limits = config.reloadable.rpc_limits;
     let servers = LimitedBackend::new(Arc::clone(&backend), limits, clock.clone());
-    let for_clients = Arc::clone(&servers) as Arc<dyn Backend>;
+    let mut for_clients = Arc::clone(&servers) as Arc<dyn Backend>;
     let mut for_tokens = Arc::clone(&for_clients);
     if let Some(pool) = certificate_pool {
         let (gossip, rng) = (Arc::clone(&gossip) as _, rng.clone());
         for_tokens = Arc::new(TokenBackend { regular: for_tokens, pool, gossip, rng });
+    }
+    let guard = RestoreGuard::default();
+    if config.acl.enabled && !config.server {
+        (for_clients, for_tokens) = (guard.around(for_clients), guard.around(for_tokens));
     }
     let authorizer =
         Authorizer::new(&config.cluster(), Arc::clone(&tokens), for_tokens, clock.clone(), tasks);
@@ -173,7 +177,8 @@ pub async fn start(
         view.use_peers(PeerSource::start(peers, datacenter, authorizer, threshold.clone(), tasks));
     }
     if let Some(last_known) = view.last_known() {
-        start_rechecks(last_known, &config.cluster(), tasks).await;
+        start_rechecks(last_known, view.peers().cloned(), &config.cluster(), tasks).await;
+        guard.protect(&authorizer);
     }
     let traffic = Traffic::new(&config.cluster(), &view, Arc::clone(&backend), &clock, &rng, tasks);
     traffic.set_node_labels(&config.reloadable.node_meta);

@@ -207,6 +207,16 @@ impl PeerCore {
         self.modes.extend_return(self.ctx.now);
     }
 
+    /// Begins [`Mode::Returning`] again, because the servers have lost their catalog.
+    pub fn restart_return(&mut self) {
+        self.modes.restart_return(self.ctx.now);
+        if std::mem::replace(&mut self.ctx.mode, self.modes.mode) == Mode::Normal {
+            self.is_outage_new = true;
+            self.directory.review(self.ctx.now);
+            self.reader.review(self.ctx.now);
+        }
+    }
+
     /// Handles a message of another agent. Parts that cannot be decoded are skipped.
     pub fn on_message(&mut self, from: NodeId, message: &[u8]) {
         let ctx = &mut self.ctx;

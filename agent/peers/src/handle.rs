@@ -107,6 +107,11 @@ impl Peers {
         self.locked(|state| state.core.extend_return());
     }
 
+    /// Reports that the servers wait for a restore. Peers then correct the answers for another 90 s.
+    pub fn catalog_is_missing(&self) {
+        self.change(|state| state.core.restart_return());
+    }
+
     /// Returns the size of this agent's part in the protocol.
     pub fn stats(&self) -> PeerStats {
         rt::lock(&self.state).core.stats()

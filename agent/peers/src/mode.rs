@@ -94,6 +94,14 @@ impl ModeTracker {
         }
     }
 
+    /// Begins [`Mode::Returning`] again, also from the normal mode.
+    pub(crate) fn restart_return(&mut self, now: Duration) {
+        self.needs_return = true;
+        if self.mode != Mode::Outage {
+            (self.mode, self.since, self.return_end) = (Mode::Returning, now, now + RETURN_TIME);
+        }
+    }
+
     /// Changes the mode if it is time. Returns whether it has changed.
     pub(crate) fn on_time(&mut self, now: Duration) -> bool {
         let is_lost = |since: Duration| now >= since + self.patience || now < self.alarm_end;

@@ -3,6 +3,7 @@
 mod consul;
 mod permissions;
 mod restarts;
+mod servers;
 
 use serde_json::json;
 
@@ -10,6 +11,7 @@ use crate::harness::{ServerAndClient, admin};
 use crate::support::appconfig::AppClient;
 use crate::support::{Muster, PATIENCE, eventually, http};
 
+const WRITER: &str = r#"service "web" { policy = "write" } node_prefix "" { policy = "read" }"#;
 const WEB: &str = "/v1/health/service/web?passing";
 
 /// Parameter for an instance of Nacos that needs no heartbeats during a test.

@@ -4,7 +4,6 @@ use super::*;
 use crate::harness::{ACL, PortClient, ROOT, token};
 use crate::support::dns::addresses;
 
-const WRITER: &str = r#"service "web" { policy = "write" } node_prefix "" { policy = "read" }"#;
 const PERMISSIONS: &str = "c2/last-known-permissions";
 
 #[test]

@@ -9,6 +9,7 @@
 //! | `login` | turns passwords and signatures of clients into tokens |
 //! | `login_cache` | the passwords and signing keys that servers have accepted (no I/O) |
 //! | `stored`, `archive` | the permissions that survive a restart (no I/O), and the handle that shares them |
+//! | `origin`, `restore_guard` | notices that empty servers have replaced the cluster (no I/O); keeps its tokens valid |
 //! | `sealed` | encrypts the tokens of logins for the disk |
 //! | `error` | why a token was refused, or could not be checked |
 //! | `tokens` | the tokens of the agent itself: configured, or set over HTTP |
@@ -23,6 +24,8 @@ mod error;
 mod file;
 mod login;
 mod login_cache;
+mod origin;
+mod restore_guard;
 mod sealed;
 mod stored;
 #[cfg(test)]
@@ -35,6 +38,8 @@ pub use authorizer::Authorizer;
 pub use caller::Caller;
 pub use error::{AclError, LoginError};
 pub use login::LoginClient;
+pub(crate) use origin::DataOrigin;
+pub use restore_guard::RestoreGuard;
 pub(crate) use stored::{SecretHash, StoredTokens};
 pub use tokens::{TokenError, TokenKind, TokenStore};
 pub use writers::WriterTokens;

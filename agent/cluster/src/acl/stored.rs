@@ -6,6 +6,7 @@ use model::Name;
 use model::acl::{AclIdentity, KnownToken, RECHECK_ITEMS_MAX, secret_hash};
 use serde::{Deserialize, Serialize};
 
+use super::DataOrigin;
 use super::sealed::{LoginName, SealedSecret};
 use crate::record;
 
@@ -21,6 +22,7 @@ pub(crate) type SecretHash = [u8; 32];
 /// The tokens that clients of this agent have used. All times are Unix milliseconds.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct StoredTokens {
+    pub(crate) origin: DataOrigin,
     tokens: BTreeMap<SecretHash, StoredToken>,
     /// Tokens whose last known answers from before a time must be removed.
     outdated: BTreeMap<SecretHash, u64>,
@@ -67,7 +69,9 @@ impl StoredTokens {
             self.tokens.insert(hash, new);
             self.is_unsaved = true;
         }
-        self.update(hash, Some(identity), now_ms);
+        if !self.is_from_lost_cluster(secret) {
+            self.update(hash, Some(identity), now_ms);
+        }
         self.on_use(secret, now_ms);
     }
 
@@ -100,6 +104,13 @@ impl StoredTokens {
     /// Returns the secret of a token, if a client has presented it since the start.
     pub(super) fn secret(&self, hash: SecretHash) -> Option<Name> {
         self.tokens.get(&hash)?.secret.clone()
+    }
+
+    /// Whether a token is from a cluster that has not answered again since the agent has lost it.
+    pub(super) fn is_from_lost_cluster(&self, secret: &str) -> bool {
+        self.origin.lost_ms.is_some_and(|lost_ms| {
+            self.tokens.get(&secret_hash(secret)).is_some_and(|token| token.added_ms <= lost_ms)
+        })
     }
 
     pub(crate) fn known(&self) -> Vec<KnownToken> {

@@ -217,6 +217,7 @@ impl LastKnown {
     /// is better, returns an error instead, so that the caller uses the last known answer.
     pub fn checked(&self, read: &ReadKey, answer: RpcResult) -> RpcResult {
         match &answer {
+            _ if self.awaits_restore(read, &answer) => return Err(RpcError::NotReady),
             Ok(reply) if self.is_worse(read, reply) => return Err(RpcError::NotReady),
             Ok(reply) => self.store(read, reply),
             Err(RpcError::AclNotFound) => {
@@ -233,6 +234,20 @@ impl LastKnown {
             Err(_) => {}
         }
         answer
+    }
+
+    /// Whether the servers lack what this agent knows from a cluster that they may have replaced.
+    fn awaits_restore(&self, read: &ReadKey, answer: &RpcResult) -> bool {
+        let is_missing = match answer {
+            Ok(reply) => rows(&reply.body) == Some(0),
+            Err(error) => is_refusal(error),
+        };
+        let archive = self.authorizer.archive.get().filter(|_| is_missing && read.is_local);
+        let Some(lost_ms) = archive.and_then(|it| it.with(|stored| stored.origin.lost_ms)) else {
+            return false;
+        };
+        let known = self.answers(read.share()).get(&read.bytes, self.clock.wall_ms());
+        known.is_some_and(|(it, _)| it.confirmed_ms <= lost_ms && (it.rows > 0 || answer.is_err()))
     }
 
     /// Whether a server has answered although it knows less than this agent. This happens in two

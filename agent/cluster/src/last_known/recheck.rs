@@ -13,7 +13,8 @@ use tokio::time::sleep;
 use super::LastKnown;
 use super::read_key::{namespace_of, token_prefix};
 use super::share::Share;
-use crate::acl::{StoredTokens, TokenArchive};
+use crate::acl::{DataOrigin, StoredTokens, TokenArchive};
+use crate::merge::PeerSource;
 use crate::settings::ClusterSettings;
 use crate::{link, record};
 
@@ -23,23 +24,33 @@ pub(super) const FILE: &str = "last-known-permissions";
 /// Shortest time between two checks.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 
+/// Time between two checks while the servers wait for a restore.
+const RESTORE_LOOK: Duration = Duration::from_secs(5);
+
 /// Time between two looks for a leader.
 const LOOK: Duration = Duration::from_millis(50);
 
 struct Rechecker {
     last_known: Arc<LastKnown>,
     archive: Arc<TokenArchive>,
+    source: Option<Arc<PeerSource>>,
     interval: Duration,
     age_max_ms: u64,
 }
 
 /// Reads the stored permissions, and starts to check and to save them. Call this before the agent
 /// answers requests.
-pub async fn start_rechecks(last_known: &Arc<LastKnown>, config: &ClusterSettings, tasks: &Tasks) {
+pub async fn start_rechecks(
+    last_known: &Arc<LastKnown>,
+    source: Option<Arc<PeerSource>>,
+    config: &ClusterSettings,
+    tasks: &Tasks,
+) {
     let Some(path) = config.data_dir.as_ref().map(|folder| folder.join(FILE)) else { return };
     let mut stored: StoredTokens = record::load(path.clone()).await.unwrap_or_default();
     let age_max_ms = rt::millis(config.last_known_good_max_age);
     stored.expire(last_known.clock.wall_ms(), age_max_ms);
+    stored.origin.on_servers_lost(last_known.clock.wall_ms());
     let archive = Arc::new(TokenArchive::new(stored));
     _ = last_known.authorizer.archive.set(Arc::clone(&archive));
     let saved = Arc::clone(&archive);
@@ -47,7 +58,8 @@ pub async fn start_rechecks(last_known: &Arc<LastKnown>, config: &ClusterSetting
         saved.with(|it| record::encode(&*it))
     });
     let interval = (config.acl.token_ttl / 3 * 2).max(PAUSE_MIN);
-    let rechecker = Rechecker { last_known: Arc::clone(last_known), archive, interval, age_max_ms };
+    let rechecker =
+        Rechecker { last_known: Arc::clone(last_known), archive, source, interval, age_max_ms };
     tasks.spawn_until_stop("recheck", rechecker.run());
 }
 
@@ -58,6 +70,9 @@ impl Rechecker {
         loop {
             self.remove_outdated();
             while !backend.link().leader_known {
+                if !backend.link().connected {
+                    self.change_origin(DataOrigin::on_servers_lost);
+                }
                 sleep(LOOK).await;
             }
             let round = async {
@@ -80,8 +95,13 @@ impl Rechecker {
         let namespaces = rt::lock(namespaces).keys().take(RECHECK_ITEMS_MAX).cloned().collect();
         let known = RecheckRequest { namespaces, tokens: self.archive.with(|it| it.known()) };
         let (verdicts, creations) = match link::recheck(&**backend, known.clone()).await {
+            Ok(reply) if self.is_other_cluster(reply.cluster_id.clone()) => {
+                return Ok(RESTORE_LOOK);
+            }
             Ok(reply) => (reply.tokens, reply.namespaces),
             Err(error) if error.is_foreign() => {
+                // Older servers do not say which cluster they are.
+                self.change_origin(|origin, _| *origin = DataOrigin::default());
                 (vec![TokenVerdict::Undecided; known.tokens.len()], Vec::new())
             }
             Err(error) => return Err(error),
@@ -99,6 +119,40 @@ impl Rechecker {
             }
         }
         Ok(self.interval)
+    }
+
+    /// Follows the id that the leader reports. Returns whether the agent waits for a restore.
+    fn is_other_cluster(&self, cluster_id: Option<Name>) -> bool {
+        let (was_replaced, old_before, is_replaced) = self.change_origin(|origin, now_ms| {
+            (origin.is_replaced(), origin.on_leader(cluster_id, now_ms), origin.is_replaced())
+        });
+        if is_replaced && !was_replaced {
+            tracing::warn!(
+                "the servers are a new cluster: keeping the last known data that they lack until \
+                 a snapshot is restored, for at most an hour"
+            );
+        }
+        if let Some(source) = self.source.as_ref().filter(|_| is_replaced) {
+            source.peers.catalog_is_missing();
+        }
+        if let Some(before_ms) = old_before {
+            for share in Share::ALL {
+                self.last_known
+                    .answers(share)
+                    .remove_if(&[], &|_, it| it.confirmed_ms <= before_ms);
+            }
+            self.last_known.unsaved.notify_one();
+        }
+        is_replaced
+    }
+
+    fn change_origin<T>(&self, change: impl FnOnce(&mut DataOrigin, u64) -> T) -> T {
+        self.archive.with(|stored| {
+            let before = stored.origin.clone();
+            let result = change(&mut stored.origin, self.last_known.clock.wall_ms());
+            stored.is_unsaved |= stored.origin != before;
+            result
+        })
     }
 
     /// Removes the answers from before the creation of a namespace, or all if it is gone.

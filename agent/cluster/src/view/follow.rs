@@ -137,6 +137,10 @@ async fn follow_servers(guard: &EntryGuard, hold: Duration) {
                         "cannot update cached catalog data; retrying");
                 }
                 entry.set_broken(confirmed_ms);
+                // The servers may return with lower indexes.
+                if !error.is_limited() {
+                    index = LogIndex::ZERO;
+                }
                 pause = longer(pause);
             }
             // The servers refuse to answer, so the cached answer must not be used either.

@@ -233,7 +233,13 @@ impl ClientInner {
         // Answer to a stale read from a server without a leader. Its data may be old, so the answer
         // is returned only if no other server gives a better one.
         let mut old: Option<Reply> = None;
+        // The index of a blocking read, while that asks without it. Servers that return after all were
+        // lost may have older data or none, and would not reach this index for a long time.
+        let mut doubted = None;
         loop {
+            if last.is_some() && waits_for_rows(&request) && !self.link_now().connected {
+                doubted = Some(std::mem::replace(&mut request.min_index, LogIndex::ZERO));
+            }
             let wait =
                 if last.is_some() { time.end } else { time.end.min(start + FIRST_SERVER_WAIT) };
             // If there is no server to ask, prefer the error of an earlier attempt. It is more
@@ -246,6 +252,13 @@ impl ClientInner {
                 request.retry = Some(retry.stamp());
             }
             let error = match self.try_at(address, &mut request, &time, tries, &failed).await {
+                // A server without a leader may only lag.
+                Ok(Reply { meta, .. })
+                    if doubted.is_some_and(|index| meta.index == index || !meta.known_leader) =>
+                {
+                    request.min_index = doubted.take().unwrap_or(LogIndex::ZERO);
+                    continue;
+                }
                 Ok(reply)
                     if reply.meta.known_leader
                         || !self.is_stale_read(&request)
@@ -509,6 +522,20 @@ impl ClientInner {
             sleep(pause.min(time.end - now)).await;
         }
     }
+}
+
+/// Whether a request is a blocking read that returns the same rows without its index.
+fn waits_for_rows(request: &Request) -> bool {
+    request.min_index > LogIndex::ZERO
+        && (request.op.properties().is_discovery
+            || matches!(
+                request.op,
+                Op::KvGet { .. }
+                    | Op::KvList { .. }
+                    | Op::KvKeys { .. }
+                    | Op::AppConfig(_)
+                    | Op::Connect(_)
+            ))
 }
 
 /// Time limits of a request. A blocking read may first wait for a change until `wait_end`.

@@ -1,0 +1,81 @@
+//! Servers that wait for a restore know no token. For the tokens from before, that is an outage.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+
+use model::Name;
+use model::acl::AclRead;
+use model::backend::{Backend, BoxFuture, ByteStream, Link};
+use model::rpc::{Op, Reply, Request, RpcError, RpcResult};
+
+use super::{Authorizer, TokenArchive};
+
+const UNKNOWN: &str =
+    "the servers do not know this token, and may wait for the restore of a snapshot";
+
+/// Turns such refusals into temporary errors, for all users of a backend.
+#[derive(Clone, Default)]
+pub struct RestoreGuard(Arc<OnceLock<Arc<TokenArchive>>>);
+
+struct GuardedBackend {
+    servers: Arc<dyn Backend>,
+    guard: RestoreGuard,
+}
+
+impl RestoreGuard {
+    /// Returns a backend to which the guard applies.
+    pub fn around(&self, servers: Arc<dyn Backend>) -> Arc<dyn Backend> {
+        Arc::new(GuardedBackend { servers, guard: self.clone() })
+    }
+
+    /// Begins to protect the tokens that an authorizer stores.
+    pub fn protect(&self, authorizer: &Authorizer) {
+        if let Some(archive) = authorizer.archive.get() {
+            _ = self.0.set(Arc::clone(archive));
+        }
+    }
+}
+
+impl Backend for GuardedBackend {
+    fn ask(&self, request: Request) -> BoxFuture<'static, RpcResult> {
+        let Some(archive) = self.guard.0.get().cloned() else { return self.servers.ask(request) };
+        let token = Name::clone(&request.token);
+        let is_login = matches!(request.op, Op::AclRead(AclRead::Login { .. }));
+        // Each cluster has an anonymous token, but not with the same policies.
+        let is_anonymous = token.is_empty() && request.op == Op::AclRead(AclRead::Identity);
+        let asking = self.servers.ask(request);
+        Box::pin(async move {
+            let answer = asking.await;
+            let is_doubtful = match &answer {
+                Err(RpcError::AclNotFound) => true,
+                // Before the first token exists, the error has a longer text.
+                Err(RpcError::Forbidden(text)) => is_login || text.ends_with("ACL not found"),
+                _ => is_anonymous,
+            };
+            if is_doubtful && archive.with(|stored| stored.is_from_lost_cluster(&token)) {
+                return Err(RpcError::Broken(UNKNOWN.to_owned()));
+            }
+            answer
+        })
+    }
+
+    fn stream(
+        &self,
+        request: Request,
+        body: ByteStream,
+    ) -> BoxFuture<'static, Result<(Reply, ByteStream), RpcError>> {
+        self.servers.stream(request, body)
+    }
+
+    fn link(&self) -> Link {
+        self.servers.link()
+    }
+
+    fn leave(&self) -> BoxFuture<'static, Result<(), RpcError>> {
+        self.servers.leave()
+    }
+
+    fn stats(&self) -> BTreeMap<String, BTreeMap<String, String>> {
+        self.servers.stats()
+    }
+}

@@ -1,0 +1,65 @@
+//! Servers that answer, but cannot help.
+
+use super::*;
+use crate::harness::{ACL, PortClient, token, wait_until_ready};
+use crate::support::dns::addresses;
+
+/// Replaces the server by an empty one, once the client agent has stored the id of the cluster.
+fn empty_server(agents: &mut ServerAndClient) {
+    let roots = agents.server.json("/v1/connect/ca/roots");
+    let id = roots["TrustDomain"].as_str().expect("a name").trim_end_matches(".consul");
+    until_stored(agents, "c2/last-known-permissions", id);
+    agents.server.kill();
+    until_mode(&agents.client, "peers");
+    std::fs::remove_dir_all(agents.dir.path().join("s1")).expect("removed");
+    agents.server.start();
+    wait_until_ready(&agents.server);
+    until_stored(agents, "c2.log", "the servers are a new cluster");
+}
+
+#[test]
+fn empty_servers_delete_nothing_and_their_changes_count_at_once() {
+    let mut agents = ServerAndClient::start("ports { nacos = 8848 }");
+    let root = admin(&agents.server);
+    (0..100).for_each(|n| put(&root, "/v1/kv/config/a", &n.to_string()));
+    let publish = |name: &str, address: &str| {
+        let external = json!({"Node": name, "Address": address, "Service": {"Service": name}});
+        put(&root, "/v1/catalog/register", &external.to_string());
+        put(&root, &format!("file/shop/{name}"), address);
+    };
+    let (nacos, ip) = (PortClient::of(&agents.client, 8848), agents.client.ip.clone());
+    let read = |name: &str| {
+        let file = nacos.get(&format!("/nacos/v1/cs/configs?group=shop&dataId={name}")).text();
+        format!("{file} {}", addresses(&ip, &format!("{name}.service.consul")).1.join(" "))
+    };
+    for name in ["kept", "changed"] {
+        publish(name, "127.0.0.1");
+        until("127.0.0.1 127.0.0.1", || read(name));
+    }
+    let local = admin(&agents.client);
+    assert_eq!(text(&local, "/v1/kv/config/a?raw"), "99");
+    empty_server(&mut agents);
+    publish("changed", "127.0.0.2");
+    until("127.0.0.2 127.0.0.2", || read("changed"));
+    assert_eq!(read("kept"), "127.0.0.1 127.0.0.1");
+    assert_eq!(text(&local, "/v1/kv/config/a?raw"), "99");
+}
+
+#[test]
+fn tokens_outlast_empty_servers_until_the_restore() {
+    let mut agents = ServerAndClient::start(
+        &ACL.replace("enabled = true", r#"enabled = true, token_ttl = "1ms""#),
+    );
+    let root = admin(&agents.server);
+    let snapshot = root.get("/v1/snapshot").body;
+    let secret = token(&agents.server, WRITER);
+    let app = AppClient::of(&agents.client).with("X-Consul-Token", &secret);
+    register(&app, 1);
+    until("127.0.0.1", || found(&app, WEB));
+    empty_server(&mut agents);
+    assert_eq!(found(&app, WEB), "127.0.0.1");
+    put(&app, "/v1/agent/check/pass/service:web1", "");
+    // The snapshot is older than the token.
+    assert_eq!(root.send("PUT", "/v1/snapshot", snapshot).status, 200);
+    until("403", || found(&app, WEB));
+}
