@@ -217,6 +217,11 @@ impl PeerCore {
         }
     }
 
+    /// Has the connection tested as after an alarm, because the leader has refused a registration.
+    pub fn on_refusal(&mut self) {
+        self.wants_probe |= self.modes.on_alarm(self.ctx.now);
+    }
+
     /// Handles a message of another agent. Parts that cannot be decoded are skipped.
     pub fn on_message(&mut self, from: NodeId, message: &[u8]) {
         let ctx = &mut self.ctx;

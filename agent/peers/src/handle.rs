@@ -112,6 +112,12 @@ impl Peers {
         self.change(|state| state.core.restart_return());
     }
 
+    /// Reports that the leader refuses registrations for lack of disk space, which is an outage.
+    pub fn catalog_is_full(&self) {
+        self.locked(|state| state.core.on_refusal());
+        self.work.notify_one();
+    }
+
     /// Returns the size of this agent's part in the protocol.
     pub fn stats(&self) -> PeerStats {
         rt::lock(&self.state).core.stats()

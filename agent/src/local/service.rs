@@ -52,6 +52,8 @@ pub struct LocalRegistry {
     pub(super) push_wanted: Notify,
     pub(super) full_wanted: Notify,
     pub(super) leader_changed: Notify,
+    /// Notified when the leader refuses a change for lack of disk space.
+    pub(crate) catalog_full: Notify,
     checks_touched: Notify,
     waiting: mpsc::Sender<oneshot::Sender<()>>,
     clock: Clock,
@@ -100,6 +102,7 @@ pub(crate) async fn load(
         push_wanted: Notify::new(),
         full_wanted: Notify::new(),
         leader_changed: Notify::new(),
+        catalog_full: Notify::new(),
         checks_touched: Notify::new(),
         waiting,
         clock,

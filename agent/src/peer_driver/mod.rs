@@ -16,9 +16,10 @@ use std::time::Duration;
 
 use cluster::acl::Authorizer;
 use gossip::{Gossip, MemberMessage};
-use model::backend::{Backend, BoxFuture};
+use model::acl::RecheckRequest;
+use model::backend::{Backend, BoxFuture, Link};
 use model::gossip::members::Membership as _;
-use model::rpc::{Consistency, Op, Request, RpcResult};
+use model::rpc::{Consistency, Op, Request};
 use peers::{PeerSettings, Peers, Roster};
 use rt::{Clock, Rng, Tasks};
 use tokio::sync::{mpsc, watch};
@@ -31,6 +32,12 @@ const ROUND_GAP: Duration = Duration::from_millis(20);
 
 /// How often the connection to the servers is checked while no leader is known.
 const LOOK: Duration = Duration::from_millis(200);
+
+/// How often the leader is asked whether it still refuses registrations.
+const FULL_LOOK: Duration = Duration::from_secs(2);
+
+/// Time limit of each request that tests the servers.
+const PROBE_TIME: Duration = Duration::from_secs(1);
 
 /// Maximum number of messages that are handled in one round.
 const ROUND_MESSAGES: usize = 1_024;
@@ -58,7 +65,9 @@ struct Driver {
     /// Whether the core has the current services of this node.
     is_offer_given: bool,
     /// The running request that tests the connection to the servers.
-    probe: Option<BoxFuture<'static, RpcResult>>,
+    probe: Option<BoxFuture<'static, Option<bool>>>,
+    /// Whether the leader refuses registrations. The core then acts as if there were no leader.
+    is_catalog_full: bool,
 }
 
 /// Starts the protocol, unless the settings turn it off.
@@ -83,6 +92,7 @@ pub(crate) fn start(config: &Config, sources: PeerSources, tasks: &Tasks) -> Opt
         members_given: None,
         is_offer_given: false,
         probe: None,
+        is_catalog_full: false,
         sources,
     };
     tasks.spawn_until_stop("peers", driver.run());
@@ -118,7 +128,7 @@ impl Driver {
         }
         let link = backend.link();
         let (messages, wants_probe, deadline) = self.peers.drive(|core| {
-            core.on_link(link);
+            core.on_link(Link { leader_known: link.leader_known && !self.is_catalog_full, ..link });
             if core.is_active() && self.members_given != Some(members.sequence) {
                 self.members_given = Some(members.sequence);
                 core.set_roster(Arc::new(Roster::new(members, &failures)));
@@ -141,10 +151,9 @@ impl Driver {
             metrics::counter!("muster.peers.sent_bytes").increment(bytes as u64);
             gossip.send_messages(messages);
         }
-        if wants_probe && link.leader_known && self.probe.is_none() {
-            let (consistency, hold_ms) = (Consistency::Stale, 1_000);
-            let request = Request { consistency, hold_ms, ..Request::new(Op::StatusLeader) };
-            self.probe = Some(backend.ask(request));
+        if (wants_probe || self.is_catalog_full) && link.leader_known && self.probe.is_none() {
+            let pause = if self.is_catalog_full { FULL_LOOK } else { Duration::ZERO };
+            self.probe = Some(Box::pin(probe(Arc::clone(backend), pause)));
         }
         (link.leader_known, deadline)
     }
@@ -163,17 +172,17 @@ impl Driver {
         };
         let is_active = self.members_given.is_some();
         let mut local_changes = self.local_changes.clone();
-        let probe = &mut self.probe;
+        let (probe, is_full) = (&mut self.probe, &mut self.is_catalog_full);
         let probed = async move {
             let Some(request) = probe.as_mut() else { return pending().await };
-            // The backend learns from the answer whether there is a leader.
-            let _ = request.await;
+            *is_full = request.await.unwrap_or(*is_full);
             *probe = None;
         };
         tokio::select! {
             Some(message) = self.inbox.recv() => self.received.push(message),
             () = time => {}
             () = probed => {}
+            () = local.catalog_full.notified() => self.peers.catalog_is_full(),
             () = self.peers.wants_turn() => {}
             () = backend.leader_lost(), if has_leader => {}
             _ = gossip.changed(self.members_given.unwrap_or(0)), if is_active => {}
@@ -185,5 +194,19 @@ impl Driver {
         {
             self.received.push(message);
         }
+    }
+}
+
+/// Tests the servers after a pause. Returns whether the leader refuses registrations, if it answers.
+async fn probe(backend: Arc<dyn Backend>, pause: Duration) -> Option<bool> {
+    tokio::time::sleep(pause).await;
+    let (consistency, hold_ms) = (Consistency::Stale, rt::millis(PROBE_TIME));
+    // The backend learns from the answer whether there is a leader.
+    let status = backend.ask(Request { consistency, hold_ms, ..Request::new(Op::StatusLeader) });
+    status.await.ok().filter(|reply| reply.meta.known_leader)?;
+    let asking = cluster::recheck(&*backend, RecheckRequest::default());
+    match tokio::time::timeout(PROBE_TIME, asking).await.ok()? {
+        Ok(reply) => Some(reply.refuses_registrations),
+        Err(error) => error.is_foreign().then_some(false),
     }
 }

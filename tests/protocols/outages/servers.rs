@@ -2,6 +2,8 @@
 
 use super::*;
 use crate::harness::{ACL, PortClient, token, wait_until_ready};
+use crate::support::Network;
+use crate::support::disk::Disk;
 use crate::support::dns::addresses;
 
 /// Replaces the server by an empty one, once the client agent has stored the id of the cluster.
@@ -62,4 +64,32 @@ fn tokens_outlast_empty_servers_until_the_restore() {
     // The snapshot is older than the token.
     assert_eq!(root.send("PUT", "/v1/snapshot", snapshot).status, 200);
     until("403", || found(&app, WEB));
+}
+
+#[test]
+fn deployment_is_followed_while_the_leader_has_no_disk_space() {
+    let (dir, network) = (tempfile::tempdir().expect("a directory"), Network::new());
+    let Some(disk) = Disk::small(dir.path(), 48) else { return };
+    let data = format!("-data-dir={}", disk.path.join("data").display());
+    let start = |n: u8, args: &[&str]| {
+        let agent = Muster::member(dir.path(), &network, n, &format!("n{n}"), args);
+        wait_until_ready(&agent);
+        agent
+    };
+    let server =
+        start(1, &["-server", "-bootstrap", "-hcl=limits { disk_reserve = 16000000 }", &data]);
+    let [owner, reader] = [2, 3].map(|n| start(n, &["-hcl=ports { nacos = 8848 }"]));
+    register(&admin(&owner), 1);
+    until("127.0.0.1", || found(&admin(&reader), WEB));
+    let filler = disk.fill_but(6_000_000);
+    until("500", || server.http("PUT", "/v1/kv/a", "1").status.to_string());
+    register(&admin(&owner), 2);
+    owner.put("/v1/agent/service/deregister/web1", "");
+    let path = format!("/nacos/v1/ns/instance?serviceName=web&ip=127.0.0.3&port=80&{LASTING}");
+    PortClient::of(&owner, 8848).ok("POST", &path, "");
+    until("127.0.0.3 127.0.0.2", || found(&admin(&reader), WEB));
+    std::fs::remove_file(filler).expect("removed");
+    until("true", || {
+        found(&admin(&server), &format!("{WEB}&consistent")).contains("127.0.0.3").to_string()
+    });
 }

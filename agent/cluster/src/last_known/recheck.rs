@@ -98,7 +98,12 @@ impl Rechecker {
             Ok(reply) if self.is_other_cluster(reply.cluster_id.clone()) => {
                 return Ok(RESTORE_LOOK);
             }
-            Ok(reply) => (reply.tokens, reply.namespaces),
+            Ok(reply) => {
+                if let Some(source) = self.source.as_ref().filter(|_| reply.refuses_registrations) {
+                    source.peers.catalog_is_full();
+                }
+                (reply.tokens, reply.namespaces)
+            }
             Err(error) if error.is_foreign() => {
                 // Older servers do not say which cluster they are.
                 self.change_origin(|origin, _| *origin = DataOrigin::default());

@@ -22,6 +22,9 @@ use crate::view::is_outage;
 /// Time between two looks at the leader and at the heartbeats, while there are accepted changes.
 const LOOK: Duration = Duration::from_millis(200);
 
+/// How long a change waits for the outage to begin, after a refusal for lack of disk space.
+const OUTAGE_WAIT: Duration = Duration::from_secs(2);
+
 /// Changes instances through the leader, or provisionally on this agent.
 pub struct InstanceRegistrar {
     writer: Arc<InstanceWriter>,
@@ -65,10 +68,18 @@ impl InstanceRegistrar {
                 source.note_writer(&scope.token, &scope.namespace);
             }
             if !this.must_accept(source, &scope, &target) {
+                let writing = async {
+                    let result = this.writer.write(&scope, client, change.clone()).await;
+                    if result.as_ref().is_err_and(RpcError::is_disk_full) {
+                        source.peers.catalog_is_full();
+                        sleep(OUTAGE_WAIT).await;
+                    }
+                    result
+                };
                 // Repeating a change has no further effect, so it may also reach a server.
                 tokio::select! {
                     biased;
-                    result = this.writer.write(&scope, client, change.clone()) => return result,
+                    result = writing => return result,
                     () = source.until(|mode| mode == Mode::Outage) => {}
                 }
             }
@@ -156,7 +167,7 @@ impl InstanceRegistrar {
         loop {
             sleep(LOOK).await;
             let mut writes = Vec::new();
-            if keeper.backend.link().leader_known {
+            if keeper.backend.link().leader_known && source.mode() != Mode::Outage {
                 let unwritten = rt::lock(&self.state).0.unwritten();
                 for it in unwritten {
                     writes.push((self.writer.write(&it.scope, None, it.change.clone()), it));
@@ -164,6 +175,10 @@ impl InstanceRegistrar {
             }
             for (writing, sent) in writes {
                 let error = writing.await.err();
+                if error.as_ref().is_some_and(RpcError::is_disk_full) {
+                    source.peers.catalog_is_full();
+                    continue;
+                }
                 if error.as_ref().is_some_and(is_outage) {
                     continue;
                 }

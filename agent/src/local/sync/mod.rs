@@ -45,6 +45,10 @@ const LOOK: Duration = Duration::from_secs(1);
 /// succeeded.
 const LOOK_AT_START: Duration = Duration::from_millis(100);
 
+/// Pause after the first refusal for lack of disk space. The leader still takes removals, so the other
+/// agents must first learn of the new instances from their peers.
+const ALARM_TIME: Duration = Duration::from_secs(2);
+
 /// The anti-entropy task of this node, which keeps the catalog equal to the local state.
 pub(crate) struct Syncer {
     local: Arc<LocalRegistry>,
@@ -63,6 +67,8 @@ pub(crate) struct Syncer {
     pushed: u64,
     members: Arc<Members>,
     link_up: bool,
+    /// Whether the leader has refused the last push for lack of disk space.
+    is_catalog_full: bool,
 }
 
 impl Syncer {
@@ -90,6 +96,7 @@ impl Syncer {
             pushed: u64::MAX,
             members,
             link_up: false,
+            is_catalog_full: false,
             gossip,
         }
     }
@@ -163,7 +170,16 @@ impl Syncer {
             return;
         }
         self.pushed = version;
-        match self.push().await {
+        let pushed = self.push().await;
+        let is_refused = pushed.as_ref().is_err_and(RpcError::is_disk_full);
+        let was_refused = std::mem::replace(&mut self.is_catalog_full, is_refused);
+        if is_refused {
+            self.local.catalog_full.notify_one();
+            if !was_refused {
+                tokio::time::sleep(ALARM_TIME).await;
+            }
+        }
+        match pushed {
             Ok(permitted) => {
                 self.schedule.on_pushed();
                 if !permitted {
