@@ -93,3 +93,27 @@ fn deployment_is_followed_while_the_leader_has_no_disk_space() {
         found(&admin(&server), &format!("{WEB}&consistent")).contains("127.0.0.3").to_string()
     });
 }
+
+#[test]
+fn services_of_another_datacenter_outlast_its_servers() {
+    let agents = ServerAndClient::start("log_level = \"info\"");
+    let join = format!("-retry-join-wan={}", agents.server.ip);
+    let args = ["-server", "-bootstrap", "-datacenter=dc2", &join];
+    let mut far = Muster::member(agents.dir.path(), &Network::new(), 1, "far", &args);
+    wait_until_ready(&far);
+    register(&admin(&far), 1);
+    let api = admin(&agents.client);
+    let query = json!({"Name": "q", "Service": {"Service": "web", "Failover": {"NearestN": 1}}});
+    api.ok("POST", "/v1/query", query.to_string());
+    let path = format!("{WEB}&dc=dc2");
+    until("127.0.0.1", || found(&api, &path));
+    let resolved = || {
+        ["web.service.dc2.consul", "q.query.consul"]
+            .map(|name| addresses(&agents.client.ip, name).1.join(" "))
+    };
+    assert_eq!(resolved(), ["127.0.0.1"; 2]);
+    far.kill();
+    until("true", || api.get("/v1/kv/a?dc=dc2").text().contains("Remote DC").to_string());
+    assert_eq!(found(&api, &path), "127.0.0.1");
+    assert_eq!(resolved(), ["127.0.0.1"; 2]);
+}

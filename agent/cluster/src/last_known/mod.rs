@@ -219,6 +219,7 @@ impl LastKnown {
         match &answer {
             _ if self.awaits_restore(read, &answer) => return Err(RpcError::NotReady),
             Ok(reply) if self.is_worse(read, reply) => return Err(RpcError::NotReady),
+            Ok(reply) if self.has_lost_failover(read, reply) => return Err(RpcError::NotReady),
             Ok(reply) => self.store(read, reply),
             Err(RpcError::AclNotFound) => {
                 for share in Share::ALL {
@@ -248,6 +249,16 @@ impl LastKnown {
         };
         let known = self.answers(read.share()).get(&read.bytes, self.clock.wall_ms());
         known.is_some_and(|(it, _)| it.confirmed_ms <= lost_ms && (it.rows > 0 || answer.is_err()))
+    }
+
+    /// Whether a prepared query has found nothing because the datacenter of its last result is silent.
+    /// An empty result names the last datacenter that has responded.
+    fn has_lost_failover(&self, read: &ReadKey, reply: &Reply) -> bool {
+        let empty = failover(&reply.body).filter(|_| rows(&reply.body) == Some(0));
+        let Some((tried, last)) = empty else { return false };
+        let known = self.answers(read.share()).get(&read.bytes, self.clock.wall_ms());
+        let known = known.filter(|(it, _)| it.rows > 0).and_then(|(it, _)| it.failover);
+        known.is_some_and(|(place, datacenter)| place == tried && datacenter != last)
     }
 
     /// Whether a server has answered although it knows less than this agent. This happens in two
@@ -297,6 +308,7 @@ impl LastKnown {
             index: reply.meta.index,
             confirmed_ms: replaced.map_or(now_ms, |replaced| replaced.confirmed_ms.max(now_ms)),
             names_hash,
+            failover: failover(&reply.body),
             has_secrets: !self.cache_secrets && app_files::secret_bytes(&reply.body).is_some(),
             filtered: reply.meta.filtered,
             rows: u32::try_from(rows).unwrap_or(u32::MAX),
@@ -531,6 +543,12 @@ impl LastKnown {
         self.answers(Share::of_key(key)).remember(key, &body);
         Some(body)
     }
+}
+
+/// See [`AnswerInfo::failover`].
+fn failover(body: &Body) -> Option<(u32, u32)> {
+    let Body::PreparedQueryOutcome(found) = body else { return None };
+    (found.failovers > 0).then(|| (found.failovers, crc32fast::hash(found.datacenter.as_bytes())))
 }
 
 /// Whether an error says that the data does not exist, or that the token may not read it.

@@ -54,6 +54,9 @@ pub(super) struct AnswerInfo {
     /// Whether the rows have secrets that are not written, so that they must stay in memory.
     #[serde(skip)]
     pub(super) has_secrets: bool,
+    /// For the result of a prepared query: the number of failovers, and a hash of its datacenter.
+    #[serde(skip)]
+    pub(super) failover: Option<(u32, u32)>,
 }
 
 #[derive(Debug)]

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::backend::BoxFuture;
+use model::command::Rejection;
 use model::id::LogIndex;
 use model::rpc::{Consistency, Op, Reply, Request, RpcError};
 
@@ -51,6 +52,9 @@ pub(super) const SIZE_PAUSE_MAX: Duration = Duration::from_secs(5);
 /// each time, up to [`RETRY_PAUSE_MAX`].
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(5);
+
+/// Consul's error text if no server of another datacenter can be reached.
+const REMOTE_OUTAGE: &str = "Remote DC has no server currently reachable";
 
 /// Updates the entry. Returns when the entry has ended, when it has been idle for too long, or when
 /// the servers refuse to answer.
@@ -243,7 +247,10 @@ fn longer(pause: Duration) -> Duration {
 /// Returns true if the servers could not answer, and false if they refused the request. A rate
 /// limit does not count as a refusal, because it says nothing about the data.
 pub fn is_outage(error: &RpcError) -> bool {
-    error.may_retry() || error.is_limited() || matches!(error, RpcError::NoServers)
+    error.may_retry()
+        || error.is_limited()
+        || matches!(error, RpcError::NoServers)
+        || matches!(error, RpcError::Rejected(Rejection::Other(text)) if text == REMOTE_OUTAGE)
 }
 
 /// Names the data that a read asks for, for the log.

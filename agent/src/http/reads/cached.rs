@@ -109,6 +109,9 @@ impl Call {
             let asking = self.ask_servers(options, op.clone());
             // While there is a leader, do not pay for a timer.
             let answer = match without_leader.is_zero() {
+                true if !options.dc.is_empty() && options.min_index == LogIndex::ZERO => {
+                    Box::pin(self.ask_remote(options, op, asking)).await
+                }
                 true => match self.outage_source(options, op) {
                     Some(source) => Box::pin(before_outage(source, asking)).await,
                     None => Some(asking.await),
@@ -135,6 +138,26 @@ impl Call {
             _ => CacheStatus::Servers,
         };
         (answer, status)
+    }
+
+    /// Waits for `asking`, unless a server of the other datacenter says that it has no leader.
+    async fn ask_remote(
+        &self,
+        options: &Options,
+        op: &Op,
+        asking: BoxFuture<'_, RpcResult>,
+    ) -> Option<RpcResult> {
+        let is_leaderless = async {
+            tokio::time::sleep(ELECTION_TIME).await;
+            let stale =
+                Options { consistency: Consistency::Stale, max_stale: None, ..options.clone() };
+            self.ask_servers(&stale, op.clone()).await.is_ok_and(|reply| !reply.meta.known_leader)
+        };
+        tokio::select! {
+            biased;
+            answer = asking => Some(answer),
+            true = is_leaderless => None,
+        }
     }
 
     /// Returns what tells a read that an outage has begun. Reads that peers can answer watch for that
