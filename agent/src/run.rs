@@ -245,6 +245,9 @@ pub async fn start(
         ),
         leases,
     };
+    if let Some(data_dir) = &config.data_dir {
+        cluster.instances.restore(data_dir).await;
+    }
     let context = ApiContext {
         config: Arc::clone(&config),
         reloadable: reloadable_settings,

@@ -4,6 +4,7 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpListener;
 
 use super::*;
+use crate::harness::PortClient;
 use crate::support::thread;
 
 #[test]
@@ -59,4 +60,23 @@ fn restart_with_the_settings_of_the_package_changes_no_answer() {
     restart(&mut agents.client);
     until("true", || serving.is_finished().to_string());
     assert_eq!(checks(), before);
+}
+
+#[test]
+fn instances_that_were_replaced_without_servers_stay_replaced() {
+    let mut agents = ServerAndClient::start("ports { nacos = 8848 }");
+    let (nacos, api) = (PortClient::of(&agents.client, 8848), admin(&agents.client));
+    let change = |method, n: u8| {
+        let query = format!("serviceName=web&ip=127.0.0.{n}&port=80&{LASTING}");
+        nacos.ok(method, &format!("/nacos/v1/ns/instance?{query}"), "");
+    };
+    change("POST", 1);
+    until("127.0.0.1", || found(&api, WEB));
+    agents.server.kill();
+    change("POST", 2);
+    change("DELETE", 1);
+    restart(&mut agents.client);
+    until("127.0.0.2", || found(&api, WEB));
+    agents.server.start();
+    until("127.0.0.2", || found(&api, &format!("{WEB}&consistent")));
 }

@@ -30,7 +30,7 @@ pub use self::registrar::InstanceRegistrar;
 pub use self::writer::InstanceWriter;
 
 /// The properties that requests must have in common to be sent together.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub struct ClientScope {
     /// The protocol of the clients.
     pub kind: ClientKindV1,

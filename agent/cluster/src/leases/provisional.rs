@@ -13,6 +13,7 @@ use model::rpc::{Instance, RpcError};
 use model::text::case;
 use model::{LogIndex, Name, wire};
 use peers::{ClientOffer, RemovedInstance};
+use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::ClientScope;
@@ -51,6 +52,8 @@ pub(super) enum ChangeKey {
 struct AcceptedChange {
     /// Orders the changes.
     number: u64,
+    /// When the client has made the change, in Unix milliseconds.
+    accepted_ms: u64,
     scope: ClientScope,
     change: InstanceChangeV1,
     bytes: usize,
@@ -70,6 +73,16 @@ pub(super) struct UnwrittenChange {
     pub(super) number: u64,
     pub(super) scope: ClientScope,
     pub(super) change: InstanceChangeV1,
+}
+
+/// A change in the form for the disk.
+#[derive(Serialize, Deserialize)]
+pub(super) struct SavedChange {
+    pub(super) scope: ClientScope,
+    pub(super) change: InstanceChangeV1,
+    pub(super) service: Name,
+    pub(super) replaced: Vec<InstanceKeyV1>,
+    pub(super) accepted_ms: u64,
 }
 
 /// The accepted changes, by service.
@@ -149,6 +162,7 @@ impl ProvisionalChanges {
         self.last_number += 1;
         let accepted = AcceptedChange {
             number: self.last_number,
+            accepted_ms: wall_ms,
             scope: scope.clone(),
             change,
             bytes,
@@ -196,6 +210,17 @@ impl ProvisionalChanges {
         }
         found.sort_unstable_by_key(|unwritten| unwritten.number);
         found
+    }
+
+    /// Like [`ProvisionalChanges::unwritten`], with all that is needed to accept them again.
+    pub(super) fn to_save(&self) -> Vec<SavedChange> {
+        let saved = |UnwrittenChange { service, key, scope, change, .. }: UnwrittenChange| {
+            let AcceptedChange { removed, accepted_ms, .. } = &self.services[&service][&key];
+            let service = removed.first().map_or(service.1, |it| Name::clone(&it.service));
+            let replaced = removed.iter().map(|it| it.key.clone()).collect();
+            SavedChange { scope, change, service, replaced, accepted_ms: *accepted_ms }
+        };
+        self.unwritten().into_iter().map(saved).collect()
     }
 
     /// Records the leader's answer to a change. A refused one is forgotten by the next

@@ -2,6 +2,7 @@
 //! them when the servers are back.
 
 use std::net::IpAddr;
+use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -12,11 +13,13 @@ use model::command::Rejection;
 use model::instance::InstanceChangeV1;
 use model::row::LeaseKeyV1;
 use model::rpc::RpcError;
+use tokio::sync::Notify;
 use tokio::time::sleep;
 
-use super::provisional::{ChangeKey, ChangeTarget, ProvisionalChanges, service_key};
+use super::provisional::{ChangeKey, ChangeTarget, ProvisionalChanges, SavedChange, service_key};
 use super::{ClientScope, InstanceWriter};
 use crate::merge::{Mode, PeerSource};
+use crate::record;
 use crate::view::is_outage;
 
 /// Time between two looks at the leader and at the heartbeats, while there are accepted changes.
@@ -25,6 +28,12 @@ const LOOK: Duration = Duration::from_millis(200);
 /// How long a change waits for the outage to begin, after a refusal for lack of disk space.
 const OUTAGE_WAIT: Duration = Duration::from_secs(2);
 
+/// Name of the file in the data directory. It has one record: a list of [`SavedChange`].
+const FILE: &str = "provisional-instances";
+
+/// Age from which a saved change is dropped at the start, in milliseconds.
+const SAVED_AGE_MAX_MS: u64 = 72 * 3_600_000;
+
 /// Changes instances through the leader, or provisionally on this agent.
 pub struct InstanceRegistrar {
     writer: Arc<InstanceWriter>,
@@ -32,12 +41,33 @@ pub struct InstanceRegistrar {
     source: Option<Arc<PeerSource>>,
     /// The changes, and whether the task that writes them runs.
     state: Mutex<(ProvisionalChanges, bool)>,
+    /// Notified when the file of the changes must be written.
+    unsaved: Arc<Notify>,
 }
 
 impl InstanceRegistrar {
     /// Creates a registrar. It has a task only while it has provisional changes.
     pub fn new(writer: Arc<InstanceWriter>, source: Option<Arc<PeerSource>>) -> Arc<Self> {
-        Arc::new(Self { writer, source, state: Mutex::default() })
+        Arc::new(Self { writer, source, state: Mutex::default(), unsaved: Arc::default() })
+    }
+
+    /// Accepts the changes again that the last run could not write, and saves new ones from now on.
+    pub async fn restore(self: &Arc<Self>, data_dir: &Path) {
+        let Some(source) = &self.source else { return };
+        let (keeper, path) = (&self.writer.keeper, data_dir.join(FILE));
+        let saved: Vec<SavedChange> = record::load(path.clone()).await.unwrap_or_default();
+        for SavedChange { scope, change, service, replaced, accepted_ms } in saved {
+            // The connection has ended, so its instances last only until the end of their lease.
+            let target = ChangeTarget { service, replaced, is_held: false };
+            if keeper.clock.wall_ms().saturating_sub(accepted_ms) < SAVED_AGE_MAX_MS {
+                _ = self.accept(source, &scope, change, &target, accepted_ms);
+            }
+        }
+        let this = Arc::clone(self);
+        record::keep_saved(path, &self.unsaved, &keeper.tasks, move || {
+            let changes = rt::lock(&this.state).0.to_save();
+            record::encode(&changes)
+        });
     }
 
     /// Whether registrations are provisional now.
@@ -87,7 +117,8 @@ impl InstanceRegistrar {
             let caller = caller?.ok_or(RpcError::NoLeader)?;
             let allowed = caller.require(Resource::Service, Access::Write, Some(&target.service));
             allowed.map_err(|refusal| RpcError::Forbidden(refusal.to_string()))?;
-            this.accept(source, &scope, change, &target).map(|()| true)
+            this.accept(source, &scope, change, &target, this.writer.keeper.clock.wall_ms())
+                .map(|()| true)
         })
     }
 
@@ -148,10 +179,12 @@ impl InstanceRegistrar {
         scope: &ClientScope,
         change: InstanceChangeV1,
         target: &ChangeTarget,
+        wall_ms: u64,
     ) -> Result<(), RpcError> {
         let keeper = &self.writer.keeper;
         let (changes, is_running) = &mut *rt::lock(&self.state);
-        changes.accept(scope, change, target, (keeper.clock.now(), keeper.clock.wall_ms()))?;
+        changes.accept(scope, change, target, (keeper.clock.now(), wall_ms))?;
+        self.unsaved.notify_one();
         keeper.has_unwritten.store(true, Ordering::Relaxed);
         offer(source, changes);
         if !std::mem::replace(is_running, true) {
@@ -164,6 +197,7 @@ impl InstanceRegistrar {
     /// Writes the accepted changes whenever there is a leader, until none is left.
     async fn write_accepted(self: Arc<Self>, source: Arc<PeerSource>) {
         let keeper = &self.writer.keeper;
+        let mut was_unwritten = None;
         loop {
             sleep(LOOK).await;
             let mut writes = Vec::new();
@@ -173,6 +207,7 @@ impl InstanceRegistrar {
                     writes.push((self.writer.write(&it.scope, None, it.change.clone()), it));
                 }
             }
+            let has_written = !writes.is_empty();
             for (writing, sent) in writes {
                 let error = writing.await.err();
                 if error.as_ref().is_some_and(RpcError::is_disk_full) {
@@ -192,6 +227,9 @@ impl InstanceRegistrar {
             changes.expire(keeper.clock.now());
             offer(&source, changes);
             let unwritten = changes.unwritten_count();
+            if was_unwritten.replace(unwritten) != Some(unwritten) || has_written {
+                self.unsaved.notify_one();
+            }
             metrics::gauge!("muster.peers.provisional").set(unwritten as f64);
             keeper.has_unwritten.store(unwritten > 0, Ordering::Relaxed);
             if changes.is_empty() {
