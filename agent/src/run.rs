@@ -203,6 +203,9 @@ pub async fn start(
     let (reloadable, reloadable_settings) = watch::channel(Arc::new(config.reloadable.clone()));
     let leaves =
         Leaves::new(Arc::clone(&for_clients), Arc::clone(&view), clock.clone(), rng.clone(), tasks);
+    if let Some(data_dir) = &config.data_dir {
+        leaves.restore(data_dir).await;
+    }
     let is_returning = gossip.has_left_before() && !local.services().is_empty();
     let (template_pause, is_paused) = watch::channel(is_returning);
     if is_returning {

@@ -1,17 +1,19 @@
 //! The certificates of services (leaves). The agent creates each key, has a server sign it, and
-//! keeps both in memory for all clients with the same service and token.
+//! keeps both for all clients with the same service and token.
 //!
 //! A task for each leaf replaces it after 60 to 90 % of its life, and after a rotation of the root.
 //! While no server signs, clients get the last leaf until it expires.
 
+mod store;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::path::Path;
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use cluster::view::{ASK_HOLD, Subscription, View, ViewQuery};
+use cluster::view::{ASK_HOLD, Subscription, View, ViewQuery, is_outage};
 use model::backend::Backend;
 use model::connect::{ConnectOp, ConnectReply, LeafCertificate};
 use model::rpc::{Request, RpcError};
@@ -20,6 +22,8 @@ use rt::{Clock, Rng, Tasks, millis};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
+
+use self::store::LeafStore;
 
 /// Maximum number of leaves. A further one replaces the one that was not used for the longest time.
 const LEAVES_MAX: usize = 4_096;
@@ -42,6 +46,8 @@ pub struct Leaves {
     rng: Rng,
     tasks: Tasks,
     entries: Mutex<BTreeMap<LeafKey, LeafEntry>>,
+    /// Empty if the agent stores nothing for an outage.
+    store: OnceLock<LeafStore>,
 }
 
 struct LeafEntry {
@@ -75,7 +81,15 @@ impl Leaves {
         tasks: &Tasks,
     ) -> Arc<Self> {
         let (tasks, entries) = (tasks.clone(), Mutex::default());
-        Arc::new(Self { backend, view, clock, rng, tasks, entries })
+        Arc::new(Self { backend, view, clock, rng, tasks, entries, store: OnceLock::new() })
+    }
+
+    /// Keeps the leaves on disk, if the agent does so with the answers of the servers.
+    pub(crate) async fn restore(&self, data_dir: &Path) {
+        match self.view.last_known() {
+            Some(_) => drop(self.store.set(LeafStore::open(data_dir, &self.tasks).await)),
+            None => drop(tokio::fs::remove_file(data_dir.join(store::FILE)).await),
+        }
     }
 
     /// Returns a valid leaf. If its index is not above `after`, waits up to `wait` for the next.
@@ -133,7 +147,7 @@ impl Leaves {
     async fn keep(&self, key: &LeafKey, state: &watch::Sender<LeafState>) {
         let (mut index, mut pause, mut issued_at) = (LogIndex::ZERO, RETRY_MIN, self.clock.now());
         loop {
-            match self.request(key).await {
+            match self.new_or_stored(key, index == LogIndex::ZERO).await {
                 Ok(IssuedLeaf { mut leaf, root_id }) => {
                     let life_ms = leaf.not_after_ms.saturating_sub(leaf.not_before_ms);
                     let due_ms =
@@ -187,6 +201,18 @@ impl Leaves {
             entries.remove(key);
         }
         ends
+    }
+
+    /// Returns a new leaf. If no server signs the first one, returns that of the agent's last run.
+    async fn new_or_stored(&self, key: &LeafKey, is_first: bool) -> Result<IssuedLeaf, RpcError> {
+        let issued = self.request(key).await;
+        let Some(store) = self.store.get() else { return issued };
+        match issued {
+            Err(error) if is_first && is_outage(&error) => {
+                store.get(key, self.clock.wall_ms()).ok_or(error)
+            }
+            issued => issued.inspect(|leaf| store.put(&key.1, leaf, self.clock.wall_ms())),
+        }
     }
 
     /// Creates a key, and has a server sign it.

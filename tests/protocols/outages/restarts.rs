@@ -80,3 +80,14 @@ fn instances_that_were_replaced_without_servers_stay_replaced() {
     agents.server.start();
     until("127.0.0.2", || found(&api, &format!("{WEB}&consistent")));
 }
+
+#[test]
+fn certificate_of_a_service_outlasts_a_restart_without_servers() {
+    let mut agents = ServerAndClient::start(crate::harness::ACL);
+    let (api, path) = (admin(&agents.client), "/v1/agent/connect/ca/leaf/web");
+    let before = api.ok("GET", path, "");
+    agents.server.kill();
+    restart(&mut agents.client);
+    assert_eq!(api.ok("GET", path, ""), before);
+    assert_eq!(agents.client.get(path).status, 403);
+}
