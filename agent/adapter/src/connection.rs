@@ -48,6 +48,8 @@ pub struct Connection {
     pub peer: SocketAddr,
     /// Common name in the client's certificate, if it has shown one that was verified.
     pub common_name: Option<String>,
+    /// The whole subject of that certificate, in the form of RFC 2253.
+    pub subject: Option<String>,
     closing: CancellationToken,
     pub(crate) closed: CancellationToken,
     last_poll: Mutex<Option<RepeatedPoll>>,
@@ -62,13 +64,14 @@ struct RepeatedPoll {
 }
 
 impl Connection {
-    /// Creates the record of a new connection.
-    pub fn new(context: &AdapterContext, peer: SocketAddr, common_name: Option<String>) -> Self {
+    /// Creates the record of a new connection. `certificate` is the client's, in DER format.
+    pub fn new(context: &AdapterContext, peer: SocketAddr, certificate: Option<&[u8]>) -> Self {
         static NEXT_ID: AtomicU64 = AtomicU64::new(1);
         Self {
             id: NEXT_ID.fetch_add(1, Ordering::Relaxed),
             peer: SocketAddr::new(peer.ip().to_canonical(), peer.port()),
-            common_name,
+            common_name: certificate.and_then(tls::common_name),
+            subject: certificate.and_then(tls::subject_name),
             closing: context.tasks.token().child_token(),
             closed: CancellationToken::new(),
             last_poll: Mutex::default(),

@@ -87,7 +87,7 @@ impl BoundListener {
             open: metrics::gauge!("muster.protocol.connections", "protocol" => protocol.name()),
             context: Arc::clone(&context),
             peer: SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), 0),
-            common_name: None,
+            certificate: None,
         };
         for socket in self.sockets {
             let (tls, server, tasks) = (tls.clone(), server.clone(), context.tasks.clone());
@@ -105,7 +105,7 @@ struct AdapterServer {
     open: metrics::Gauge,
     context: Arc<AdapterContext>,
     peer: SocketAddr,
-    common_name: Option<String>,
+    certificate: Option<Vec<u8>>,
 }
 
 impl ConnectionServer for AdapterServer {
@@ -118,14 +118,15 @@ impl ConnectionServer for AdapterServer {
     }
 
     fn set_certificate(&mut self, der: &[u8]) {
-        self.common_name = tls::common_name(der);
+        self.certificate = Some(der.to_vec());
     }
 
     async fn serve<S>(self, stream: S, _client: Option<IpAddr>, _permit: ConnectionPermit)
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        let connection = Arc::new(Connection::new(&self.context, self.peer, self.common_name));
+        let connection =
+            Arc::new(Connection::new(&self.context, self.peer, self.certificate.as_deref()));
         self.open.increment(1.0);
         self.handler.serve(Box::new(stream), Arc::clone(&connection)).await;
         self.open.decrement(1.0);

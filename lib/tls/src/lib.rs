@@ -11,6 +11,7 @@
 //! | [`Lifetime`] (`expiry`) | when certificates expire |
 //! | [`CertificateIssuer`] (`issuer`) | signs certificates with an authority from files |
 //! | `names` | reads and checks the names in certificates |
+//! | [`subject_name`] (`subject`) | writes the subject of a certificate as text |
 //! | [`authority`] | the cluster's own authority, for services and agents |
 //! | `auto_encrypt` | certificates that servers issue to agents |
 //! | [`RpcTls`] (`rpc`) | which RPC connections use TLS, and which certificates they need |
@@ -31,6 +32,7 @@ mod provider;
 mod rpc;
 mod settings;
 mod signed_text;
+mod subject;
 mod trusted;
 mod verifier;
 
@@ -44,5 +46,6 @@ pub use provider::{is_obsolete_suite, provider};
 pub use rpc::{RpcTls, RpcTlsSource, ServerNames, current};
 pub use settings::{Settings, Version};
 pub use signed_text::has_signed;
+pub use subject::subject_name;
 pub use trusted::TrustedCertificates;
 pub use verifier::PeerVerifier;
