@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use aws_lc_rs::hmac;
 use model::etcd_auth::{
-    EtcdAuthErrorV1, EtcdAuthOp, EtcdAuthRead, EtcdCaller, EtcdPermissions, EtcdProof, EtcdToken,
+    EtcdAuthEditV1, EtcdAuthErrorV1, EtcdAuthOp, EtcdAuthRead, EtcdCaller, EtcdPermissions,
+    EtcdProof, EtcdToken,
 };
 use model::history::{HistoryCommandV1, HistoryOp};
 use model::row::{EtcdUserV1, LeaseKeyV1, SecretV1};
@@ -28,7 +29,10 @@ pub(crate) fn authorize(
 ) -> Result<Subject, RpcError> {
     let (op, namespace) = (&request.op, &request.namespace);
     let tables = state.etcd_auth(namespace);
-    if !tables.status().enabled || matches!(need, RequiredPermission::Nothing) {
+    if !tables.status().enabled
+        || matches!(need, RequiredPermission::Nothing)
+        || is_recovery(op, &subject, caller)
+    {
         return need.check(&subject, state, namespace).map(|()| subject);
     }
     let user = user_of(caller, tables)?;
@@ -40,6 +44,15 @@ pub(crate) fn authorize(
         return Err(etcd_refusal());
     }
     need.check(&subject, state, namespace).map(|()| subject)
+}
+
+/// Whether a client turns logins off with an ACL token that has `acl:write`. The token of the listener
+/// does not count. `root` cannot do this if that token may not write all keys.
+fn is_recovery(op: &Op, subject: &Subject, caller: EtcdCaller<'_>) -> bool {
+    matches!(op, Op::EtcdAuth(op) if matches!(**op, EtcdAuthOp::Edit(EtcdAuthEditV1::Disable)))
+        && caller.proof == EtcdProof::Token("")
+        && subject.identity().is_some()
+        && subject.manages()
 }
 
 /// Returns the user that a client has shown to be.

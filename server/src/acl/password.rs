@@ -118,6 +118,24 @@ impl Passwords {
         Ok(())
     }
 
+    /// Whether a new password is the one that has this hash. Unlike a login, a mismatch counts as no
+    /// failure.
+    pub(crate) async fn is_unchanged(
+        &self,
+        password: &SecretV1,
+        hash: &SecretV1,
+    ) -> Result<bool, RpcError> {
+        if hash.0.is_empty() || password.0.len() > PASSWORD_BYTES_MAX {
+            return Ok(password.0.is_empty());
+        }
+        let (password, hash, thread) = (password.clone(), hash.clone(), self.thread().await?);
+        let is_same = tokio::task::spawn_blocking(move || {
+            let _thread = thread;
+            has_hash(&password, &hash)
+        });
+        Ok(is_same.await.unwrap_or(false))
+    }
+
     async fn thread(&self) -> Result<OwnedSemaphorePermit, RpcError> {
         let _waiting = self.waiting.try_acquire().map_err(|_| RpcError::Busy)?;
         Arc::clone(&self.threads).acquire_owned().await.map_err(|_| RpcError::Leaving)

@@ -58,11 +58,12 @@ fn enable(gateway: &PortClient, password_of_bob: &str) {
     }
 }
 
-/// Asserts that a watcher is cancelled without a further event.
-async fn ends_with(mut watch: Watch, reason: &str) {
-    let last = watch.next().await.expect("a response");
-    let has_reason = last.canceled && last.cancel_reason.contains(reason);
-    assert!(has_reason && last.events.is_empty(), "{last:?}");
+/// Asserts that a stream ends without a further event, in the way after which clients watch again, and
+/// that the next watcher with the same token is refused.
+async fn ends_with(mut watch: Watch, client: &EtcdClient, reason: &str) {
+    refused(watch.next().await, 14, reason);
+    let (_, next) = Watch::open(client, "app/a", 0).await;
+    assert!(next.created && next.canceled && next.cancel_reason.contains(reason), "{next:?}");
 }
 
 #[tokio::test]
@@ -82,12 +83,13 @@ async fn a_login_works_everywhere_until_its_password_or_permission_ends() {
     refused(anonymous.get("app/a").await, 3, "user name is empty");
     refused(bob.put("other", "1").await, 7, DENIED);
     let (mut watch, _) = Watch::open(&bob, "app/a", 0).await;
+    call(&gateway, "user/changepw", &json!({"name": "bob", "password": "first"}));
     let revision = bob.put("app/a", "1").await.expect("allowed");
     assert_eq!(watch.revisions(1).await, [revision]);
 
     call(&gateway, "user/changepw", &json!({"name": "bob", "password": "second"}));
     root.put("app/a", "2").await.expect("allowed");
-    ends_with(watch, INVALID).await;
+    ends_with(watch, &bob, INVALID).await;
     refused(bob.get("app/a").await, 16, INVALID);
 
     let bob = anonymous.with("token", &log_in(&agents.client, "bob", "second"));
@@ -96,7 +98,7 @@ async fn a_login_works_everywhere_until_its_password_or_permission_ends() {
     let (key, end) = range("app/");
     call(&gateway, "role/revoke", &json!({"role": "app", "key": key, "range_end": end}));
     root.put("app/a", "3").await.expect("allowed");
-    ends_with(watch, DENIED).await;
+    ends_with(watch, &bob, DENIED).await;
     refused(bob.get("app/a").await, 7, DENIED);
 }
 
@@ -129,6 +131,15 @@ async fn a_user_gets_only_what_both_its_roles_and_its_acl_token_allow() {
     // The listener has no token, so even `root` may do nothing.
     let root = anonymous.with("token", &log_in(&dev, "root", "root"));
     refused(root.get("app/bob/a").await, 7, DENIED);
+
+    // The way back is a token with `acl:write`.
+    let writer = token(&dev, r#"key_prefix "" { policy = "write" }"#);
+    assert_eq!(
+        gateway.with("Authorization", &writer).send("POST", "/v3/auth/disable", "").status,
+        401
+    );
+    call(&gateway.with("Authorization", ROOT), "disable", &json!({}));
+    anonymous.with("token", &writer).put("other", "1").await.expect("allowed");
 }
 
 #[tokio::test]

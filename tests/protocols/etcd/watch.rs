@@ -2,8 +2,8 @@
 
 use etcd::messages::watch_request::RequestUnion;
 use etcd::messages::{
-    CompactionRequest, EmptyRequest, HeaderResponse, WatchCreateRequest, WatchRequest,
-    WatchResponse,
+    CompactionRequest, EmptyRequest, HeaderResponse, WatchCancelRequest, WatchCreateRequest,
+    WatchRequest, WatchResponse,
 };
 
 use super::client::{EtcdClient, PORT, bytes, patiently, refused};
@@ -114,4 +114,15 @@ async fn a_watcher_that_does_not_read_delays_no_other_and_loses_nothing() {
         written.push(revision);
     }
     assert_eq!(stalled.revisions(written.len()).await, written);
+}
+
+#[tokio::test]
+async fn a_stream_ends_when_it_can_get_no_further_watcher() {
+    let agent = crate::harness::DevAgent::start(PORT);
+    let client = EtcdClient::of(&agent).await;
+    let (mut watch, created) = Watch::open(&client, "a", 0).await;
+    watch.send(RequestUnion::CancelRequest(WatchCancelRequest { watch_id: created.watch_id }));
+    watch.0.finish().expect("sent");
+    assert!(watch.next().await.expect("a response").canceled);
+    assert_eq!(patiently("the end", watch.1.next_bytes()).await, Ok(None));
 }

@@ -174,7 +174,7 @@ async fn a_token_ends_with_its_password() {
     let renamed = EtcdToken { user: "root".into(), ..EtcdToken::decode(&token).expect("valid") };
     let answer = ask(&stage, &presenting(&renamed.encode(), ""), txn(list("app/"))).await;
     assert_eq!(answer, Err(RpcError::AclNotFound));
-    body(&stage, "", set_password("bob", "pw", false)).await;
+    body(&stage, "", set_password("bob", "another", false)).await;
     let answer = ask(&stage, &presenting(&token, ""), txn(list("app/"))).await;
     assert_eq!(answer, Err(RpcError::AclNotFound));
 }

@@ -60,11 +60,25 @@ impl Endpoint {
             EtcdAuthOp::SetPassword { user, password, is_new } => {
                 check_size("name", user.len(), USER_NAME_BYTES_MAX)?;
                 let rng = &self.parts.rng;
+                let stored =
+                    self.parts.consensus.state().etcd_auth(frame.namespace).user(user).cloned();
+                let (password_hash, token_key) = match stored.filter(|_| !is_new) {
+                    // Provisioning tools set the same password on each run, which must end no login.
+                    Some(row)
+                        if self.passwords.is_unchanged(password, &row.password_hash).await? =>
+                    {
+                        (row.password_hash.clone(), row.token_key.clone())
+                    }
+                    _ => (
+                        self.passwords.hash(password, rng).await?,
+                        SecretV1(AclId(rng.bytes16()).to_string().into()),
+                    ),
+                };
                 EtcdAuthCommandV1::SetPassword {
                     user: Name::clone(user),
                     is_new: *is_new,
-                    password_hash: self.passwords.hash(password, rng).await?,
-                    token_key: SecretV1(AclId(rng.bytes16()).to_string().into()),
+                    password_hash,
+                    token_key,
                 }
             }
             EtcdAuthOp::Edit(edit) => {

@@ -34,7 +34,9 @@ pub(crate) fn identify(member: &LocalMember, credentials: &Credentials<'_>) -> E
 fn caller_token(credentials: &Credentials<'_>, listener_token: &str) -> EtcdResult<Name> {
     let token = credentials.token.map(|text| text.strip_prefix("Bearer ").unwrap_or(text));
     let token = token.filter(|text| !text.is_empty());
-    if token.or(credentials.common_name).is_some_and(|text| text.len() > PROOF_BYTES_MAX) {
+    // With a zero byte, the servers would take the listener's token for the client's own.
+    let is_invalid = |text: &str| text.len() > PROOF_BYTES_MAX || text.contains('\0');
+    if token.or(credentials.common_name).is_some_and(is_invalid) {
         return Err(EtcdError::INVALID_TOKEN);
     }
     let issued = token.and_then(EtcdToken::decode);
@@ -83,6 +85,8 @@ mod tests {
             let found = found.expect("short enough");
             assert!(EtcdCaller::decode(&found) == Some(EtcdCaller { secret, proof }), "{token:?}");
         }
+        let credentials = Credentials { token: None, common_name: Some("a\0") };
+        assert_eq!(caller_token(&credentials, ""), Err(EtcdError::INVALID_TOKEN));
         let long = "x".repeat(PROOF_BYTES_MAX + 1);
         let credentials = Credentials { token: Some(&long), common_name: None };
         assert_eq!(caller_token(&credentials, ""), Err(EtcdError::INVALID_TOKEN));

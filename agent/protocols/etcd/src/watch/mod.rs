@@ -22,8 +22,8 @@ use self::stream::WatchStream;
 use crate::call::{Call, Messages};
 use crate::messages::WatchRequest;
 
-/// Serves one stream. It stays open after the client has ended its side.
+/// Serves one stream. After the client has ended its side, it stays open while it has watchers.
 pub(crate) fn watch(call: Call, requests: Messages<WatchRequest>) -> Messages<EncodedResponse> {
     let mut stream = WatchStream::new(call, requests);
-    futures_util::stream::poll_fn(move |context| stream.poll_response(context).map(Some)).boxed()
+    futures_util::stream::poll_fn(move |context| stream.poll_response(context)).boxed()
 }

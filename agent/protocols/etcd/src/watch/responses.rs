@@ -60,20 +60,12 @@ impl EncodedResponse {
         Self { created: true, canceled: true, cancel_reason, ..response }
     }
 
-    /// Creates the last response of a watcher that has failed.
-    pub(super) fn failure(call: &Call, watch_id: i64, error: RpcError) -> Self {
-        let header = call.recent_header();
-        match first_available(&error) {
-            // As in etcd, the header has no revision, because clients would continue after it.
-            Some(revision) => {
-                let header = header.map(|header| ResponseHeader { revision: 0, ..header });
-                let compact_revision = messages::revision(revision);
-                Self { canceled: true, compact_revision, ..Self::new(header, watch_id) }
-            }
-            None => {
-                Self { canceled: true, cancel_reason: reason(error), ..Self::new(header, watch_id) }
-            }
-        }
+    /// Creates the last response of a watcher whose changes before `first` are lost.
+    pub(super) fn compacted(call: &Call, watch_id: i64, first: LogIndex) -> Self {
+        // As in etcd, the header has no revision, because clients would continue after it.
+        let header = call.recent_header().map(|header| ResponseHeader { revision: 0, ..header });
+        let compact_revision = messages::revision(first);
+        Self { canceled: true, compact_revision, ..Self::new(header, watch_id) }
     }
 }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use adapter::grpc::Code;
 use bytes::Bytes;
 use cluster::feed::{ChangeSubscription, FeedClient, FeedScope};
 use cluster::view::is_outage;
@@ -107,15 +108,19 @@ impl WatchStream {
     pub(super) fn poll_response(
         &mut self,
         context: &mut Context<'_>,
-    ) -> Poll<EtcdResult<EncodedResponse>> {
+    ) -> Poll<Option<EtcdResult<EncodedResponse>>> {
         for _ in 0..STEPS_MAX {
             if let Some(response) = self.responses.pop_front() {
-                return Poll::Ready(Ok(response));
+                return Poll::Ready(Some(Ok(response)));
+            }
+            // jetcd never resets its streams, so they would fill its connection.
+            if self.requests.is_none() && self.watchers.is_empty() {
+                return Poll::Ready(None);
             }
             let had_request = self.poll_request(context)?;
             let woken = self.ready.take(context.waker());
             match woken {
-                Some(id) => self.poll_watcher(id),
+                Some(id) => self.poll_watcher(id)?,
                 None => self.answer_progress(),
             }
             self.poll_notify_timer(context);
@@ -208,15 +213,17 @@ impl WatchStream {
                     self.notify_timer = Some(Box::pin(sleep(NOTIFY_INTERVAL)));
                 }
             }
-            // Clients expect a compacted watcher to be created first.
-            Err(error) if first_available(&error).is_some() => {
-                let id = self.choose_id(request);
-                self.responses.push_back(created(self.call.recent_header(), id));
-                self.responses.push_back(EncodedResponse::failure(&self.call, id, error));
-            }
             // Clients open the stream again, until the servers have been upgraded.
             Err(error) if error.is_foreign() => return Err(error.into()),
-            Err(error) => self.refuse(reason(error)),
+            Err(error) => match first_available(&error) {
+                // Clients expect a compacted watcher to be created first.
+                Some(first) => {
+                    let id = self.choose_id(request);
+                    self.responses.push_back(created(self.call.recent_header(), id));
+                    self.responses.push_back(EncodedResponse::compacted(&self.call, id, first));
+                }
+                None => self.refuse(reason(error)),
+            },
         }
         Ok(())
     }
@@ -243,8 +250,8 @@ impl WatchStream {
         }
     }
 
-    fn poll_watcher(&mut self, id: i64) {
-        let Some(watcher) = self.watchers.get_mut(&id) else { return };
+    fn poll_watcher(&mut self, id: i64) -> EtcdResult<()> {
+        let Some(watcher) = self.watchers.get_mut(&id) else { return Ok(()) };
         let waker = watcher.waker.for_poll();
         match watcher.subscription.poll_update(&mut Context::from_waker(&waker)) {
             Poll::Pending => {}
@@ -256,15 +263,19 @@ impl WatchStream {
                     self.responses.extend(responses);
                 }
             }
+            Poll::Ready(Err(RpcError::Leaving)) => return Err(EtcdError::STOPPED),
             Poll::Ready(Err(error)) => {
                 self.watchers.remove(&id);
-                // This error means that the agent stops. The stream then ends with an error of its
-                // own, after which the client continues elsewhere.
-                if error != RpcError::Leaving {
-                    self.responses.push_back(EncodedResponse::failure(&self.call, id, error));
-                }
+                let Some(first) = first_available(&error) else {
+                    // Go's client hides why a running watcher is cancelled. After this error, it logs in
+                    // again and creates its watchers again, and reports those that are refused.
+                    let text = format!("muster: watch again: {}", EtcdError::from(error));
+                    return Err(EtcdError::new(Code::Unavailable, text));
+                };
+                self.responses.push_back(EncodedResponse::compacted(&self.call, id, first));
             }
         }
+        Ok(())
     }
 
     /// Reads the current revision. Kubernetes compares the response with that of a linearizable read.

@@ -117,7 +117,8 @@ async fn watchers_are_numbered_refused_and_cancelled_as_in_etcd() {
     client.history.put("a");
     assert_eq!(client.lines().await, ["1@4 +a:4"]);
     client.history.change(|state| state.unreadable = Some("a"));
-    assert_eq!(client.lines().await, [format!("1@4 canceled {denied}")]);
+    let error = client.responses.next().await.expect("no end").expect_err("no permission");
+    assert_eq!(error.text, "muster: watch again: etcdserver: permission denied");
 }
 
 #[tokio::test(start_paused = true)]
