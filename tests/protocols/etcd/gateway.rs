@@ -65,7 +65,10 @@ fn each_message_of_a_stream_is_one_chunk() {
 fn probes_report_version_and_health() {
     let dev = DevAgent::start(PORT);
     let web = PortClient::of(&dev, 2379);
-    assert_eq!(web.get("/version").json(), json!({"etcdserver": "3.5.21", "etcdcluster": "3.5.0"}));
+    assert_eq!(
+        web.get("/version").json(),
+        json!({"etcdserver": "3.7.4", "etcdcluster": "3.7.0", "storage": "3.7.0"})
+    );
     assert_eq!(web.get("/health").json(), json!({"health": "true", "reason": ""}));
     assert_eq!(web.get("/livez").text(), "ok\n");
     let verbose = web.get("/readyz?verbose&exclude=serializable_read");

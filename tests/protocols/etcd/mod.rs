@@ -5,6 +5,7 @@ mod client;
 mod failures;
 mod gateway;
 mod keys;
+mod large;
 mod locks;
 mod users;
 mod watch;

@@ -52,6 +52,11 @@ impl EtcdError {
         Self { code, text: Cow::Borrowed(text) }
     }
 
+    /// Whether a request has read more than a response can hold. It then had no effect.
+    pub(crate) fn is_result_too_large(&self) -> bool {
+        *self == Self::from(RangeRejectionV1::ResultTooLarge)
+    }
+
     pub(crate) fn new(code: Code, text: String) -> Self {
         Self { code, text: Cow::Owned(text) }
     }

@@ -41,6 +41,7 @@ use adapter::{
     Adapter, AdapterContext, AdapterSettings, ConnectionHandler, ListenerSettings, Setting,
     SettingKind, http,
 };
+use model::range::TOTAL_STEPS_MAX;
 use model::rpc::ClientProtocol;
 
 use self::members::ADVERTISE_HOST;
@@ -51,6 +52,7 @@ const REQUEST_BYTES_MAX: (&str, u64) = ("max_request_bytes", 3 << 19);
 
 const SETTINGS: &[Setting] = &[
     Setting::new(REQUEST_BYTES_MAX.0, SettingKind::Number(1 << 10, 8 << 20)),
+    Setting::new(kv::TXN_OPS_MAX, SettingKind::Number(1, TOTAL_STEPS_MAX as u64)),
     Setting::new(ADVERTISE_HOST, SettingKind::Text),
 ];
 

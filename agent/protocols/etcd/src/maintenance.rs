@@ -19,10 +19,10 @@ use crate::messages::{
 };
 use crate::{auth, kv};
 
-/// The release of etcd that clients are told. Kubernetes sends requests for the progress of watches
-/// only from 3.5.13 on. Some clients parse the three numbers, so there is no suffix.
-pub(crate) const SERVER_VERSION: &str = "3.5.21";
-pub(crate) const CLUSTER_VERSION: &str = "3.5.0";
+/// The release of etcd that clients are told. Go's client can refuse all but its own minor release
+/// and the one before. Some clients parse the three numbers, so there is no suffix.
+pub(crate) const SERVER_VERSION: &str = "3.7.4";
+pub(crate) const CLUSTER_VERSION: &str = "3.7.0";
 
 /// Number of keys that are read at once for a hash. It is halved while the result is too large.
 const HASH_PAGE_KEYS: u64 = 16_384;

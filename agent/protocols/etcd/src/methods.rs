@@ -27,6 +27,7 @@ static METHODS: LazyLock<Vec<Method>> = LazyLock::new(|| {
         M::unary("/etcdserverpb.KV/Txn", "kv/txn", kv::txn),
         M::unary("/etcdserverpb.KV/DeleteRange", "kv/deleterange", kv::delete_range),
         M::unary("/etcdserverpb.KV/Compact", "kv/compaction", kv::compact),
+        M::stream("/etcdserverpb.KV/RangeStream", "", kv::range_stream),
         M::stream("/etcdserverpb.Watch/Watch", "watch", watch::watch),
         M::stream("/etcdserverpb.Lease/LeaseKeepAlive", "lease/keepalive", lease::keep_alive),
         M::unary("/etcdserverpb.Lease/LeaseGrant", "lease/grant", lease::grant),

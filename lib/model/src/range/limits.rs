@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use super::{ComparedFieldV1, KeyRangeV1, RangeEndV1, RangeRejectionV1, RangeStepV1, RangeTxnV1};
 
-/// Maximum number of comparisons, and of steps in each branch. As in etcd, a nested transaction may
-/// have what the longest list of its parent leaves over.
+/// Default for the maximum number of comparisons, and of steps in each branch. As in etcd, a nested
+/// transaction may have what the longest list of its parent leaves over.
 pub const STEPS_MAX: usize = 128;
 /// Maximum number of comparisons and steps in all branches together.
 pub const TOTAL_STEPS_MAX: usize = 16_384;
@@ -41,10 +41,10 @@ struct WrittenKeys<'a> {
 impl RangeTxnV1 {
     /// Checks the limits, and that no key is empty or written twice. Servers do this for each
     /// request. An agent should do it first, because a request that is nested too deeply cannot be
-    /// decoded.
-    pub fn validate(&self) -> Result<(), RangeRejectionV1> {
+    /// decoded. For `steps_max`, see [`STEPS_MAX`].
+    pub fn validate(&self, steps_max: usize) -> Result<(), RangeRejectionV1> {
         let mut size = TxnSize::default();
-        size.add_txn(self, STEPS_MAX, 0)?;
+        size.add_txn(self, steps_max, 0)?;
         if size.bytes > REQUEST_BYTES_MAX {
             return Err(RangeRejectionV1::RequestTooLarge);
         }
@@ -192,7 +192,11 @@ mod tests {
         for (number, (steps, wanted)) in cases.into_iter().enumerate() {
             let first = RangeTxnV1 { success: steps.clone(), ..RangeTxnV1::default() };
             let second = RangeTxnV1 { failure: steps, ..RangeTxnV1::default() };
-            assert_eq!([first.validate(), second.validate()], [wanted; 2], "case {number}");
+            assert_eq!(
+                [first.validate(STEPS_MAX), second.validate(STEPS_MAX)],
+                [wanted; 2],
+                "case {number}"
+            );
         }
     }
 
@@ -202,7 +206,7 @@ mod tests {
             let txn = RangeTxnV1::of((0..depth).fold(put("k"), |step, _| nest(vec![step], vec![])));
             let decoded =
                 decode::<RangeTxnV1>(Kind::Request, &encode(Kind::Request, &txn), 1 << 20);
-            assert_eq!((txn.validate().is_ok(), decoded.is_ok()), (is_valid, is_valid));
+            assert_eq!((txn.validate(STEPS_MAX).is_ok(), decoded.is_ok()), (is_valid, is_valid));
         }
     }
 }

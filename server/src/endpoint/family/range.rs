@@ -20,7 +20,7 @@ const SKIP_INTERVAL: Duration = Duration::from_secs(1);
 /// Checks the limits of an operation, before anything else works on it.
 pub(in crate::endpoint) fn check_limits(op: &Op) -> Result<(), RpcError> {
     match op.unordered() {
-        Op::RangeTxn(txn) => Ok(txn.validate()?),
+        Op::RangeTxn(txn) => Ok(txn.validate(model::range::TOTAL_STEPS_MAX)?),
         Op::Znode(op) => super::znodes::check_limits(op),
         Op::History(op) => match &**op {
             HistoryOp::Changes(read) => Ok(check_ranges(read)?),

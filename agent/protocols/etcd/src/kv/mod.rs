@@ -2,9 +2,11 @@
 //!
 //! | module | contents |
 //! |---|---|
+//! | `range_stream` | sends a range in parts |
 //! | `requests` | turns requests into the steps of a transaction |
 //! | `responses` | turns the results of steps into responses |
 
+mod range_stream;
 mod requests;
 mod responses;
 
@@ -13,9 +15,10 @@ use std::sync::atomic::Ordering;
 use adapter::ErrorKind;
 use model::LogIndex;
 use model::history::{HistoryCommandV1, HistoryOp, TopicV1};
-use model::range::{RangeRejectionV1, RangeStepV1, RangeTxnOutcomeV1, RangeTxnV1};
+use model::range::{RangeRejectionV1, RangeStepV1, RangeTxnOutcomeV1, RangeTxnV1, STEPS_MAX};
 use model::rpc::{Body, Consistency, Op, Request, RpcError};
 
+pub(crate) use self::range_stream::range_stream;
 use crate::call::Call;
 use crate::error::{EtcdError, EtcdResult};
 use crate::messages::response_op::Response;
@@ -23,6 +26,9 @@ use crate::messages::{
     CompactionRequest, DeleteRangeRequest, DeleteRangeResponse, HeaderResponse, PutRequest,
     PutResponse, RangeRequest, RangeResponse, TxnRequest, TxnResponse,
 };
+
+/// Name of the setting that limits the operations of a transaction.
+pub(crate) const TXN_OPS_MAX: &str = "max_txn_ops";
 
 pub(crate) async fn range(call: Call, request: RangeRequest) -> EtcdResult<RangeResponse> {
     let consistency = consistency(request.serializable);
@@ -52,7 +58,8 @@ pub(crate) async fn delete_range(
 pub(crate) async fn txn(call: Call, request: TxnRequest) -> EtcdResult<TxnResponse> {
     let consistency = consistency(requests::is_serializable(&request));
     let txn = requests::txn(request)?;
-    txn.validate()?;
+    let steps_max = call.member.context.settings.number(TXN_OPS_MAX);
+    txn.validate(steps_max.map_or(STEPS_MAX, |most| most as usize))?;
     let outcome = run(&call, txn, consistency).await?;
     Ok(TxnResponse { header: call.header(outcome.revision), ..responses::txn(outcome) })
 }

@@ -11,6 +11,19 @@ use model::row::KvV1;
 
 pub use self::generated::*;
 
+/// A part of the response of `RangeStream`. The gateway lacks that method, so it needs no descriptor.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct RangeStreamResponse {
+    /// The next keys. Only the last part has the other fields.
+    #[prost(message, optional, tag = "1")]
+    pub range_response: Option<RangeResponse>,
+}
+
+impl prost::Name for RangeStreamResponse {
+    const NAME: &'static str = "RangeStreamResponse";
+    const PACKAGE: &'static str = "etcd";
+}
+
 /// Returns a log index as a revision.
 pub fn revision(index: LogIndex) -> i64 {
     i64::try_from(index.0).unwrap_or(i64::MAX)

@@ -74,9 +74,9 @@ mod tests {
     }
 
     #[test]
-    fn every_method_has_descriptors() {
+    fn every_method_of_the_gateway_has_descriptors() {
         for method in crate::methods::all() {
-            if !matches!(method.handler, Handler::Refused(_)) {
+            if !matches!(method.handler, Handler::Refused(_)) && !method.gateway_path.is_empty() {
                 let (request, response) = method.types;
                 assert_eq!(decode(request, b"{}", 1), Ok(vec![Bytes::new()]));
                 assert_eq!(descriptor(response).name(), response);

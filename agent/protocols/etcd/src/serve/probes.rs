@@ -27,7 +27,11 @@ pub(super) async fn serve(member: &LocalMember, request: HttpRequest) -> HttpRes
             http::text(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed\n")
         }
         ("version", "") => {
-            let versions = json!({"etcdserver": SERVER_VERSION, "etcdcluster": CLUSTER_VERSION});
+            let versions = json!({
+                "etcdserver": SERVER_VERSION,
+                "etcdcluster": CLUSTER_VERSION,
+                "storage": CLUSTER_VERSION,
+            });
             http::json(StatusCode::OK, &versions)
         }
         ("health", "") => {

@@ -139,7 +139,7 @@ fn action() -> BoxedStrategy<Action> {
 fn act(machine: &mut Machine, model: &mut NaiveKeys, action: Action) {
     let (index, status) = (LogIndex(machine.index + 1), machine.status());
     match action {
-        Action::Txn(txn) if txn.validate().is_err() => {}
+        Action::Txn(txn) if txn.validate(model::range::STEPS_MAX).is_err() => {}
         Action::Txn(txn) => {
             let mut next = model.clone();
             let wanted = next.txn((index, &*model, status.oldest), &txn).map(|mut outcome| {
