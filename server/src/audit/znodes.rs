@@ -27,16 +27,18 @@ pub(super) fn describe(op: &ZnodeOp) -> Description {
             ("znode.import", paths.take(OBJECTS_MAX).collect())
         }
         ZnodeOp::Read(batch) => {
-            let paths = batch.reads.iter().filter_map(|read| match read {
+            let paths = batch.reads.iter().flat_map(|read| match read {
                 ZnodeRead::Exists(path)
+                | ZnodeRead::Stat(path)
                 | ZnodeRead::Data(path)
                 | ZnodeRead::Children(path)
                 | ZnodeRead::Acl(path)
                 | ZnodeRead::Descendants(path)
-                | ZnodeRead::Browse { path, .. } => Some(object("znode", &**path)),
-                ZnodeRead::Ephemerals(..) | ZnodeRead::Totals | ZnodeRead::Export(_) => None,
+                | ZnodeRead::Browse { path, .. } => vec![path],
+                ZnodeRead::Together(parts) => parts.iter().map(|(path, _)| path).collect(),
+                ZnodeRead::Ephemerals(..) | ZnodeRead::Totals | ZnodeRead::Export(_) => Vec::new(),
             });
-            ("znode.read", paths.take(OBJECTS_MAX).collect())
+            ("znode.read", paths.take(OBJECTS_MAX).map(|path| object("znode", &**path)).collect())
         }
     }
 }

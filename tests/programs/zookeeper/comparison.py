@@ -1,7 +1,7 @@
 """Sends the same random requests to a real ZooKeeper and to Muster, and compares replies and events.
 
 Three sessions take turns, and each sends several requests in one piece. On Muster's side they move between
-the servers and a client agent. Times are ignored. The zxids in stats may differ, but must be in the same order.
+the servers and a client agent. Times are ignored. Zxids may differ, but must be in the same order.
 """
 
 import bisect
@@ -41,8 +41,8 @@ class Comparison:
     def __init__(self, zookeeper, muster, seed):
         self.seed, self.requests = seed, RandomRequests(seed, f"/seed{seed}")
         self.sides = [Side(zookeeper), Side(muster)]
-        # Pairs of ZooKeeper's zxid and Muster's, in order.
-        self.zxids = []
+        # Pairs of ZooKeeper's zxid and Muster's, in order. Missed events have -1.
+        self.zxids = [(-1, -1)]
         self.counts = Counter()
         self.log_in(WITH_LOGIN)
         self.exchange(0, [("create", self.requests.root, b"", OPEN, 0)])
@@ -115,7 +115,9 @@ class Comparison:
             self.remember_numbered(request, wanted)
         described = f"{context}: {shorten(requests)}\n  ZooKeeper: {shorten(both[0])}\n  Muster:    {shorten(both[1])}"
         wanted, found = (order(item for item in received if isinstance(item, Event)) for received in both)
-        assert wanted == found, f"the events differ: {described}"
+        assert [event[:3] for event in wanted] == [event[:3] for event in found], f"the events differ: {described}"
+        for theirs, ours in zip(wanted, found):
+            assert self.is_in_order((theirs.zxid, ours.zxid)), f"the zxid of {ours} is out of order: {described}"
         # An event may overtake more replies than in ZooKeeper, but no fewer.
         places = ([at for at, item in enumerate(received) if isinstance(item, Event)] for received in both)
         assert all(ours <= theirs for theirs, ours in zip(*places)), f"an event is late: {described}"

@@ -1,6 +1,7 @@
 """Copies the tree of a real ZooKeeper with ACLs and TLS."""
 
 import os
+import ssl
 import subprocess
 
 from support import NETWORK, PATIENCE, eventually
@@ -15,11 +16,14 @@ LOGIN = ("auth", 0, "digest", b"u:p")
 
 class ZooKeeperMigrationScenarios:
     def __init__(self, machine):
-        self.folder, self.servers = machine.folder, MusterServers(machine)
+        self.folder = machine.folder
         self.muster("tls", "ca", "create")
         self.muster("tls", "cert", "create", "-server", f"-additional-ipaddress={IP}")
         [self.authority] = self.folder.glob("*-agent-ca.pem")
         [self.certificate], [self.key] = self.folder.glob("*-server-*-0.pem"), self.folder.glob("*-server-*-0-key.pem")
+        files = f'ca_file = "{self.authority}", cert_file = "{self.certificate}", key_file = "{self.key}"'
+        listener = "-hcl=zookeeper { listeners = [{ port = 2281, tls = true }] }"
+        self.servers = MusterServers(machine, listener, f"-hcl=tls {{ https {{ {files}, verify_incoming = true }} }}")
         # Java reads keys only in the form of PKCS #8.
         key = subprocess.run(["openssl", "pkey", "-in", self.key], check=True, capture_output=True, text=True).stdout
         (self.folder / "store.pem").write_text(key + self.certificate.read_text())
@@ -64,6 +68,24 @@ class ZooKeeperMigrationScenarios:
                     assert wanted == found, f"{request}: {wanted[1]} and {found[1]}"
             assert copy.call("getData", "/shop", False)[0] is None
             assert copy.call("create", "/shop/queue/n-", b"", OPEN, SEQUENTIAL) == ["/shop/queue/n-0000000007"]
+
+    def test_certificate_has_the_same_identity_as_in_zookeeper(self) -> None:
+        subject = r"/DC=org/C=DE/O= Shop, \+é; #1=<2> /OU=a+UID=b/CN=kafka/emailAddress=k@shop.test"
+        [authority_key] = self.folder.glob("*-agent-ca-key.pem")
+        command = ["openssl", "req", "-x509", "-utf8", "-subj", subject, "-key", self.key, "-out", self.folder / "own.pem"]
+        command += ["-CA", self.authority, "-CAkey", authority_key, "-addext", "basicConstraints=CA:FALSE"]
+        subprocess.run(command, check=True, capture_output=True)
+        tls = ssl.create_default_context(cafile=self.authority)
+        tls.verify_flags &= ~ssl.VERIFY_X509_STRICT
+        tls.load_cert_chain(self.folder / "own.pem", self.key)
+        with Session(f"{IP}:2281", tls) as source, Session(f"{self.servers.ips[0]}:2281", tls) as copy:
+            wanted, found = source.call("whoAmI"), copy.call("whoAmI")
+            assert wanted == found, f"{wanted} and {found}"
+            source.call("create", "/kafka", b"own", [(31, "auth", "")], 0)
+            flags = [f"-from-ca-file={self.authority}", "-from-client-cert=own.pem", f"-from-client-key={self.key}"]
+            self.migrate(0, "2 written", f"-from=zookeeper://{IP}:2281/kafka", *flags)
+            copy.call("sync", "/")
+            assert copy.call("getACL", "/kafka")[0] == source.call("getACL", "/kafka")[0]
 
     def migrate(self, code, text, *arguments):
         done = self.muster("migrate", f"-http-addr={self.servers.ips[0]}:8500", *arguments)

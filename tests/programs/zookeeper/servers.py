@@ -6,10 +6,8 @@ from support import NETWORK, Program, Servers
 
 from .wire import NODE_EXISTS, OPEN, Session, four_letters
 
-# Debian's ZooKeeper needs two parts of Netty for TLS, but does not name them.
-JARS = ["zookeeper", "slf4j-simple", "guava", "netty-codec", "netty-resolver"]
-JARS += [f"curator-{name}" for name in ("client", "framework", "recipes", "x-discovery")]
-CLASS_PATH = ":".join(f"/usr/share/java/{name}.jar" for name in JARS)
+JARS = ["guava", *(f"curator-{name}" for name in ("client", "framework", "recipes", "x-discovery"))]
+CLASS_PATH = ":".join([f"{os.environ['MUSTER_TEST_ZOOKEEPER']}/*", *(f"/usr/share/java/{name}.jar" for name in JARS)])
 
 
 def java(*arguments, classes="."):

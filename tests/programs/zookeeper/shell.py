@@ -92,6 +92,6 @@ class ZooKeeperShellScenarios:
             timeout=PATIENCE, cwd=self.servers.machine.folder,
         )
         # Without a terminal, the prompts and the output share lines.
-        lines = iter(re.sub(r"\[zk: .*?\] ", "", done.stdout).splitlines())
+        lines = iter(re.sub(r"\[zk: .*?\] | zxid: -?\d+", "", done.stdout).splitlines())
         for command, wanted in steps:
             assert wanted is None or wanted in lines, f"{command} did not print {wanted!r}:\n{done.stdout}"

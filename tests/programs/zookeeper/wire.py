@@ -1,6 +1,7 @@
 """A small client of ZooKeeper's protocol that hides nothing: it shows each reply and event as it arrives."""
 
 import socket
+import ssl
 import struct
 from collections import namedtuple
 from io import BytesIO
@@ -9,7 +10,7 @@ NO_NODE, NO_AUTH, NODE_EXISTS = -101, -102, -110
 OPEN = [(31, "world", "anyone")]
 
 Stat = namedtuple("Stat", "czxid mzxid ctime mtime version cversion aversion owner length children pzxid")
-Event = namedtuple("Event", "type state path")
+Event = namedtuple("Event", "type state path zxid")
 # `result` is the list of the fields of the body, or the code of an error.
 Reply = namedtuple("Reply", "zxid result")
 
@@ -104,7 +105,8 @@ def four_letters(address, word):
 class Session:
     """A session, which is closed at the end of a `with` block."""
 
-    def __init__(self, address):
+    def __init__(self, address: str, tls: ssl.SSLContext | None = None) -> None:
+        self.tls = tls
         self.id, self.password, self.zxid, self.xid, self.socket = 0, bytes(16), 0, 0, None
         self.connect(address)
 
@@ -113,6 +115,8 @@ class Session:
         if self.socket:
             self.disconnect()
         self.socket = dial(address)
+        if self.tls:
+            self.socket = self.tls.wrap_socket(self.socket, server_hostname="localhost")
         self.source = self.socket.makefile("rb")
         self.send([encode("iqiqb?", [0, self.zxid, 40_000, self.id, self.password, False])])
         _, timeout, self.id, self.password = decode("iiqb", self.receive())
@@ -139,7 +143,7 @@ class Session:
         received = []
         for xid, (name, *_) in numbered:
             while (head := decode("iqi", packet := self.receive()))[0] == -1:
-                received.append(Event(*decode("iis", packet)))
+                received.append(Event(*decode("iis", packet), head[1]))
             assert head[0] == xid, f"{name} has the number {xid}, but the reply has {head[0]}"
             received.append(Reply(head[1], head[2] or decode(OPERATIONS[name][2], packet)))
             assert not packet.read(), f"the reply to {name} is too long"

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use zookeeper_core::codec::{Acl, Create, Request, Response};
 
 use crate::certificates::Authority;
@@ -66,6 +66,62 @@ fn the_token_is_the_outer_limit_and_the_acls_of_znodes_restrict_further() {
     assert!(!log.contains(&shop), "{log}");
 }
 
+/// Connects to the port 2281, with a certificate for `name` if there is one.
+fn connect_with_tls(
+    agent: &DevAgent,
+    authority: &Authority,
+    name: Option<&str>,
+) -> ZookeeperClient {
+    let mut roots = rustls::RootCertStore::empty();
+    roots.add(CertificateDer::from_pem_file(&authority.file).expect("read")).expect("added");
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+    let config = rustls::ClientConfig::builder_with_provider(provider);
+    let config = config.with_safe_default_protocol_versions().expect("versions");
+    let config = config.with_root_certificates(roots);
+    let config = Arc::new(match name.map(|name| authority.issue(name)) {
+        Some(own) => {
+            let certificate = CertificateDer::from_pem_file(&own.certificate).expect("read");
+            let key = PrivateKeyDer::from_pem_file(&own.key).expect("read");
+            config.with_client_auth_cert(vec![certificate], key).expect("they fit")
+        }
+        None => config.with_no_client_auth(),
+    });
+    let tls = rustls::ClientConnection::new(config, "localhost".try_into().expect("a name"));
+    let stream = rustls::StreamOwned::new(tls.expect("a client"), socket(agent, 2281));
+    ZookeeperClient::over(Box::new(stream), &new_session()).expect("a session")
+}
+
+#[test]
+fn a_certificate_is_an_identity_and_others_do_not_even_get_the_stat() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let authority = Authority::new(dir.path(), "ca");
+    let issued = authority.issue("localhost");
+    let agent = DevAgent::start(&format!(
+        r#"zookeeper {{ listeners = [{{ port = 2281, tls = true }}] }}
+        tls {{ https {{ ca_file = {:?}, cert_file = {:?}, key_file = {:?}, verify_incoming = true }} }}"#,
+        authority.file, issued.certificate, issued.key
+    ));
+    let [mut kafka, mut other] =
+        ["kafka", "other"].map(|name| connect_with_tls(&agent, &authority, Some(name)));
+    let exists = || Request::Exists { path: "/a".into(), watch: false };
+    kafka.ok(&[create_private("/a"), auth("x509", ""), exists()]);
+    assert_eq!(
+        other.codes(&[auth("digest", "x509::CN=kafka"), exists(), set("/a", "")]),
+        [0, -102, -102]
+    );
+    // The znodes below one that is unreadable can still be watched.
+    other.ok(&[Request::AddWatch { path: "/a".into(), is_recursive: true }]);
+    kafka.ok(&[create("/a/b", 0)]);
+    assert_eq!(other.next_event(), "1/a/b");
+
+    let reader = Acl::new(1, "x509", "CN=other");
+    let acl = vec![Acl::new(31, "auth", ""), reader.clone()];
+    kafka.ok(&[Request::SetAcl { path: "/a".into(), acl, version: -1 }]);
+    let acl = other.call(Request::GetAcl { path: "/a".into() });
+    let Ok(Response::Acl(acl, _)) = acl else { panic!("{acl:?}") };
+    assert_eq!(acl, [Acl::new(31, "x509", "CN=kafka"), reader]);
+}
+
 #[test]
 fn a_listener_can_require_tls_and_serve_another_namespace() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -77,15 +133,7 @@ fn a_listener_can_require_tls_and_serve_another_namespace() {
         issued.certificate, issued.key
     ));
     admin(&agent).put("/v1/namespace/dev", "{}");
-    let mut roots = rustls::RootCertStore::empty();
-    roots.add(CertificateDer::from_pem_file(&authority.file).expect("read")).expect("added");
-    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    let config = rustls::ClientConfig::builder_with_provider(provider);
-    let config = config.with_safe_default_protocol_versions().expect("versions");
-    let config = Arc::new(config.with_root_certificates(roots).with_no_client_auth());
-    let tls = rustls::ClientConnection::new(config, "localhost".try_into().expect("a name"));
-    let stream = rustls::StreamOwned::new(tls.expect("a client"), socket(&agent, 2281));
-    let mut secure = ZookeeperClient::over(Box::new(stream), &new_session()).expect("a session");
+    let mut secure = connect_with_tls(&agent, &authority, None);
 
     let large = "x".repeat(1_000_000);
     secure.ok(&[create("/a", 1), set("/a", &large), get("/a", true), set("/a", "")]);

@@ -4,7 +4,7 @@ use std::io::Read as _;
 use std::time::Duration;
 
 use rt::Clock;
-use zookeeper_core::codec::{ConnectRequest, Create, Reply, Request, Response, op};
+use zookeeper_core::codec::{ConnectRequest, Create, Reply, Request, Response, WatchEvent, op};
 
 use crate::harness::{DevAgent, ServerAndClient};
 use crate::support::eventually;
@@ -59,7 +59,7 @@ fn a_session_reads_and_writes_znodes_in_the_order_of_its_requests() {
         let text = word(&agent, "stat");
         if text.contains("Mode: standalone\nNode count: 9\n") { Ok(text) } else { Err(text) }
     });
-    assert!(server.starts_with("Zookeeper version: 3.8.4-") && server.contains("Clients:\n /127."));
+    assert!(server.starts_with("Zookeeper version: 3.9.6-") && server.contains("Clients:\n /127."));
     let id = format!("{:#x}", client.session.session_id);
     for (asked, part) in [
         ("ruok", "imok"),
@@ -146,4 +146,41 @@ fn concurrent_writes_of_many_sessions_are_each_applied_once_and_keep_to_rate_lim
         let found = clients[0].call(children("/a", false));
         assert!(matches!(found, Ok(Response::Names(names)) if names.len() == SESSIONS * WRITES));
     }
+}
+
+#[test]
+fn a_create_in_a_multi_returns_its_stat_and_its_event_has_the_same_zxid() {
+    let agent = DevAgent::start(PORT);
+    let (mut watcher, mut writer) = (ZookeeperClient::of(&agent), ZookeeperClient::of(&agent));
+    watcher.ok(&[children("/", true)]);
+    let with_stat = Request::Create(Create { op: op::CREATE2, ..Create::new("/a", b"", 0) });
+    let result = writer.call(Request::Multi(vec![with_stat, create("/b", 0)]));
+    let Ok(Response::Multi(parts)) = result else { panic!("{result:?}") };
+    let [Ok((op::CREATE2, Response::Created(_, stat))), Ok((op::CREATE, _))] = &parts[..] else {
+        panic!("{parts:?}")
+    };
+    let event = WatchEvent::decode(&watcher.frame().expect("a frame")).expect("an event");
+    assert_eq!(event.zxid, stat.czxid);
+}
+
+#[test]
+fn a_large_multi_read_sees_one_state() {
+    let agents = ServerAndClient::start(PORT);
+    let [mut reader, mut writer] = [(); 2].map(|()| ZookeeperClient::of(&agents.client));
+    let data = "x".repeat(2_000);
+    reader.ok(&[create("/a", 0), set("/a", &data)]);
+    std::thread::scope(|scope| {
+        let reading = scope.spawn(|| {
+            for _ in 0..5 {
+                let result = reader.call(Request::MultiRead(vec![get("/a", false); 3_000]));
+                let Ok(Response::Multi(parts)) = result else { panic!("{result:?}") };
+                assert!(
+                    parts.len() == 3_000 && parts.iter().all(|it| it.is_ok() && *it == parts[0])
+                );
+            }
+        });
+        while !reading.is_finished() {
+            writer.ok(&[set("/a", &data)]);
+        }
+    });
 }

@@ -52,6 +52,10 @@ impl<'a> Driver<'a> {
         let (context, address) = (&port.context, client.connection.peer.ip());
         let now = context.clock.now();
         let mut session = Session::new(port.limits, address, context.rng.bytes16(), now);
+        let subject = client.connection.subject.as_deref();
+        if let Some(subject) = subject {
+            session.on_certificate(subject);
+        }
         session.on_input(first, now);
         Self {
             port,
@@ -59,7 +63,7 @@ impl<'a> Driver<'a> {
             stream,
             timer: Box::pin(context.clock.sleep_until(session.deadline())),
             session,
-            login: Login::new(context.sender(None, Some(address))),
+            login: Login::new(context.sender(None, Some(address)), subject.is_some()),
             reply: None,
             renewal: None,
             authentication: None,

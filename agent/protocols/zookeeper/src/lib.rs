@@ -1,4 +1,4 @@
-//! Lets the clients of ZooKeeper 3.8 use Muster.
+//! Lets the clients of ZooKeeper 3.9 use Muster.
 //!
 //! [`zookeeper_core`] has the codec and decides everything about the order of replies and events. This
 //! crate does the I/O.

@@ -25,12 +25,13 @@ const PLAIN_MAX: usize = 4_096;
 pub(crate) struct Login {
     pub(crate) sender: Sender,
     is_super: bool,
+    has_certificate: bool,
 }
 
 impl Login {
     /// Creates the login of a client that has sent no credentials.
-    pub(crate) fn new(sender: Sender) -> Self {
-        Self { sender, is_super: false }
+    pub(crate) fn new(sender: Sender, has_certificate: bool) -> Self {
+        Self { sender, is_super: false, has_certificate }
     }
 }
 
@@ -56,6 +57,7 @@ impl Logins {
         let found = match (scheme, &digest) {
             (_, Some(digest)) if digest.len() > ID_BYTES_MAX => Err(LoginError::Refused),
             ("ip", _) => Ok(None),
+            ("x509", _) if before.has_certificate => Ok(None),
             ("digest" | "muster", _) if !context.agent.acl_enabled => Ok(None),
             (_, Some(digest)) => self.try_digest(context, &before, digest, &text).await,
             ("muster", _) => log_in(context, &before, &text).await.map(Some),
@@ -108,9 +110,11 @@ async fn log_in(
     let (name, password) = credentials.split_once(':').unwrap_or(("token", credentials));
     let sender = context.log_in(name, password, before.sender.address).await?;
     match context.agent.cluster.authorizer.resolve(&sender.token).await {
-        Ok(caller) => {
-            Ok(Login { is_super: caller.allows(Resource::Acl, Access::Write, ""), sender })
-        }
+        Ok(caller) => Ok(Login {
+            is_super: caller.allows(Resource::Acl, Access::Write, ""),
+            sender,
+            ..*before
+        }),
         Err(AclError::Rpc(error)) if error != RpcError::AclNotFound => Err(error.into()),
         Err(_) => Err(LoginError::Refused),
     }

@@ -16,7 +16,7 @@ use crate::clients::{Client, ClientReport};
 use crate::port::Port;
 
 /// The release that clients are told. They choose their requests by it.
-const VERSION: &str = concat!("3.8.4-muster-", env!("CARGO_PKG_VERSION"));
+const VERSION: &str = concat!("3.9.6-muster-", env!("CARGO_PKG_VERSION"));
 
 const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests\n";
 

@@ -61,12 +61,29 @@ pub enum GranteeV1 {
 pub struct ZnodeCallerV1 {
     /// Address of the client.
     pub address: Option<IpAddr>,
-    /// `user:base64(SHA-1(user:password))` for each password that the client has sent; at most
-    /// [`DIGESTS_MAX`], each of at most [`ID_BYTES_MAX`].
+    /// `user:base64(SHA-1(user:password))` for each password that the client has sent, and an
+    /// [`identity`] for each other login; at most [`DIGESTS_MAX`], each of at most [`ID_BYTES_MAX`].
     pub digests: Vec<Name>,
     /// Whether the ACLs of znodes do not apply. Servers ignore this unless ACLs are enabled and the
     /// token has `acl:write`. Set it only for a token that the client itself has sent.
     pub is_super: bool,
+}
+
+/// Returns the stored form of an id in the scheme `x509` or `sasl`.
+///
+/// It takes the place of a digest, so servers and agents of all releases enforce it. No digest has
+/// this form, because the only colon of a digest is followed by its hash.
+pub fn identity(scheme: &str, id: &str) -> Name {
+    format!("{scheme}::{id}").into()
+}
+
+/// Returns the scheme and the id of a digest or an [`identity`].
+pub fn split_identity(stored: &str) -> (&'static str, &str) {
+    match stored.split_once("::") {
+        Some(("x509", id)) => ("x509", id),
+        Some(("sasl", id)) => ("sasl", id),
+        _ => ("digest", stored),
+    }
 }
 
 static OPEN: [AclEntryV1; 1] =
@@ -74,7 +91,7 @@ static OPEN: [AclEntryV1; 1] =
 
 impl ZnodeAclV1 {
     /// Creates an ACL from a client's permissions, schemes and ids. Replaces the scheme `auth` by the
-    /// caller's digests, and drops repeated entries.
+    /// caller's logins, and drops repeated entries.
     pub fn parse(
         entries: &[(i32, &str, &str)],
         caller: &ZnodeCallerV1,
@@ -126,7 +143,9 @@ impl ZnodeAclV1 {
     pub fn without_hashes(&self) -> Self {
         let mut entries = self.entries().to_vec();
         for entry in &mut entries {
-            if let GranteeV1::Digest(id) = &mut entry.grantee {
+            if let GranteeV1::Digest(id) = &mut entry.grantee
+                && split_identity(id).0 == "digest"
+            {
                 *id = format!("{}:x", id.split(':').next().unwrap_or_default()).into();
             }
         }
@@ -135,12 +154,12 @@ impl ZnodeAclV1 {
 
     /// Returns the size that counts towards limits, in bytes. The formula can never change.
     pub fn bytes(&self) -> usize {
-        self.0.iter().flat_map(|list| list.iter()).map(|it| 16 + it.grantee.id().len()).sum()
+        self.0.iter().flat_map(|list| list.iter()).map(|it| 16 + it.grantee.stored_id().len()).sum()
     }
 
     pub(super) fn is_within_limits(&self) -> bool {
         (1..=ACL_ENTRIES_MAX).contains(&self.entries().len())
-            && self.entries().iter().all(|entry| entry.grantee.id().len() <= ID_BYTES_MAX)
+            && self.entries().iter().all(|entry| entry.grantee.stored_id().len() <= ID_BYTES_MAX)
     }
 }
 
@@ -152,6 +171,8 @@ impl GranteeV1 {
             "digest" if id.trim_end_matches(':').matches(':').count() == 1 => {
                 Some(Self::Digest(id.into()))
             }
+            "x509" if id.contains('=') => Some(Self::Digest(identity(scheme, id))),
+            "sasl" if !id.is_empty() => Some(Self::Digest(identity(scheme, id))),
             "ip" => {
                 let (address, bits) = id.split_once('/').map_or((id, None), |(a, b)| (a, Some(b)));
                 let address: IpAddr = address.parse().ok()?;
@@ -167,13 +188,17 @@ impl GranteeV1 {
     pub fn scheme(&self) -> &'static str {
         match self {
             Self::World => "world",
-            Self::Digest(_) => "digest",
+            Self::Digest(stored) => split_identity(stored).0,
             Self::Ip { .. } => "ip",
         }
     }
 
     /// Returns the id as clients see it.
     pub fn id(&self) -> &str {
+        split_identity(self.stored_id()).1
+    }
+
+    fn stored_id(&self) -> &str {
         match self {
             Self::World => "anyone",
             Self::Digest(text) | Self::Ip { text, .. } => text,
@@ -228,7 +253,10 @@ mod tests {
             ("digest", "a:b:c"),
             ("ip", "10.0.0.0/33"),
             ("ip", "host"),
-            ("sasl", "user"),
+            ("sasl", ""),
+            ("x509", "name"),
+            ("digest", "sasl::user"),
+            ("ensemble", "name"),
         ] {
             assert_eq!(parse(&[(ALL, scheme, id)]), Err(ZnodeErrorV1::InvalidAcl), "{scheme}:{id}");
         }

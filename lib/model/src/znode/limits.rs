@@ -14,6 +14,10 @@ pub const REQUEST_BYTES_MAX: usize = 6 << 20;
 /// Size in bytes after which a reply to reads gets no further answer.
 pub const REPLY_BYTES: usize = 4 << 20;
 
+/// Maximum size of the answers to a [`ZnodeRead::Together`](super::ZnodeRead::Together), in bytes.
+/// Its further reads fail.
+pub const TOGETHER_BYTES_MAX: usize = 64 << 20;
+
 /// Maximum number of writes or reads in one operation.
 pub const BATCH_MAX: usize = 1_024;
 
@@ -23,7 +27,7 @@ pub const STEPS_MAX: usize = 65_536;
 /// Maximum number of entries in an ACL.
 pub const ACL_ENTRIES_MAX: usize = 128;
 
-/// Maximum number of `digest` identities of a connection.
+/// Maximum number of logins of a connection.
 pub const DIGESTS_MAX: usize = 32;
 
 /// Maximum size of an id in an ACL or of a connection, in bytes.

@@ -32,7 +32,9 @@ mod event;
 mod limits;
 mod request;
 
-pub use acl::{AclEntryV1, GranteeV1, ZnodeAclV1, ZnodeCallerV1, permission};
+pub use acl::{
+    AclEntryV1, GranteeV1, ZnodeAclV1, ZnodeCallerV1, identity, permission, split_identity,
+};
 pub use command::{
     SessionLossV1, SessionTicketV1, StepFailureV1, WriteOutcomeV1, ZnodeCommandV1, ZnodeCreateV1,
     ZnodeErrorV1, ZnodeOutcomeV1, ZnodeResultV1, ZnodeStepV1, password_hash,
@@ -41,7 +43,7 @@ pub use event::{ZnodeEventKindV1, ZnodeEventV1};
 pub use limits::{
     ACL_ENTRIES_MAX, BATCH_MAX, DATA_BYTES_MAX, DIGESTS_MAX, ID_BYTES_MAX, PAGE_CHILDREN_MAX,
     PATH_BYTES_MAX, REPLY_BYTES, REQUEST_BYTES_MAX, SESSION_TIMEOUT_MS, SESSIONS_MAX, STEPS_MAX,
-    TTL_MS, is_valid_path, parent_of,
+    TOGETHER_BYTES_MAX, TTL_MS, is_valid_path, parent_of,
 };
 pub use request::{
     ZnodeAnswer, ZnodeOp, ZnodePage, ZnodeRead, ZnodeReads, ZnodeReply, ZnodeTotals, ZnodeWrites,

@@ -110,6 +110,13 @@ pub enum ZnodeRead {
     /// Lists whole znodes, from the one after this path on, or from the root if it is empty. Needs
     /// `acl:write`. Returns [`ZnodeAnswer::Znodes`].
     Export(Name),
+    /// Like `Exists`, if the ACL of the znode lets the caller read it. Fallback for older servers:
+    /// `Exists`.
+    Stat(Name),
+    /// Reads the children of each path with `true`, and the data of each other one. Returns an answer
+    /// for each of at most [`STEPS_MAX`](super::STEPS_MAX) paths, all in one reply. It must be the
+    /// only read of its operation. Fallback for older servers: `Children` and `Data`.
+    Together(Vec<(Name, bool)>),
 }
 
 /// Content of [`Body::Znode`].

@@ -81,6 +81,8 @@ pub(super) fn ops() -> Vec<(&'static str, Op)> {
     ];
     let reads = ZnodeReads { caller: caller(), not_before: LogIndex(4), reads };
     let export = ZnodeReads { reads: vec![ZnodeRead::Export(path())], ..ZnodeReads::default() };
+    let only =
+        |read| Op::from(ZnodeOp::Read(ZnodeReads { reads: vec![read], ..ZnodeReads::default() }));
     vec![
         ("znode session open", ZnodeOp::Open { timeout_ms, password_hash }.into()),
         ("znode session attach", ZnodeOp::Attach { id: 300, timeout_ms, password_hash }.into()),
@@ -89,6 +91,8 @@ pub(super) fn ops() -> Vec<(&'static str, Op)> {
         ("znode writes combined", ZnodeOp::Combined(vec![writes]).into()),
         ("znode reads", ZnodeOp::Read(reads).into()),
         ("znode export", ZnodeOp::Read(export).into()),
+        ("znode stat", only(ZnodeRead::Stat(path()))),
+        ("znode reads together", only(ZnodeRead::Together(vec![(path(), true)]))),
         ("znode import", ZnodeOp::Import(whole()).into()),
     ]
 }

@@ -8,8 +8,8 @@ use model::range::{READ_BYTES_MAX, RangeRejectionV1};
 use model::row::ZnodeV1;
 use model::rpc::{Op, RpcError};
 use model::znode::{
-    PAGE_CHILDREN_MAX, REPLY_BYTES, ZnodeAnswer, ZnodeCallerV1, ZnodeErrorV1, ZnodePage, ZnodeRead,
-    ZnodeReads, ZnodeReply, is_valid_path, permission,
+    PAGE_CHILDREN_MAX, REPLY_BYTES, STEPS_MAX, TOGETHER_BYTES_MAX, ZnodeAnswer, ZnodeCallerV1,
+    ZnodeErrorV1, ZnodePage, ZnodeRead, ZnodeReads, ZnodeReply, is_valid_path, permission,
 };
 use model::{LogIndex, Name, wire};
 use state::{QueryResult, State, ZnodeRow, ZnodeTree};
@@ -56,7 +56,7 @@ pub(super) fn is_for_sessions(op: &Op) -> bool {
     }
 }
 
-/// Answers reads until the reply is full.
+/// Answers the reads of one operation.
 pub(super) fn look(
     subject: &Subject,
     state: &State,
@@ -67,16 +67,10 @@ pub(super) fn look(
     let verified = reads.caller.is_super.then(|| token.verified(&reads.caller));
     let caller = verified.as_ref().unwrap_or(&reads.caller);
     let reader = ZnodeReader { tree: state.znodes(namespace), token, caller };
-    let (mut answers, mut bytes) = (Vec::with_capacity(reads.reads.len()), 0);
-    for read in &reads.reads {
-        if bytes >= REPLY_BYTES {
-            break;
-        }
-        let answer = reader.answer(read);
-        let size = wire::encoded_length(&answer);
-        answers.push(if size > READ_BYTES_MAX { Err(ZnodeErrorV1::QuotaExceeded) } else { answer });
-        bytes += size;
-    }
+    let answers = match &reads.reads[..] {
+        [ZnodeRead::Together(parts)] if parts.len() <= STEPS_MAX => reader.answer_all(parts),
+        reads => reader.answer_first(reads),
+    };
     let body = ZnodeReply::Answers(answers).into();
     QueryResult { index: state.znode_revision(namespace), body, missing: false }
 }
@@ -89,9 +83,48 @@ struct ZnodeReader<'a> {
 }
 
 impl<'a> ZnodeReader<'a> {
+    /// Answers reads until the reply is full.
+    fn answer_first(&self, reads: &[ZnodeRead]) -> Vec<Result<ZnodeAnswer, ZnodeErrorV1>> {
+        let (mut answers, mut bytes) = (Vec::with_capacity(reads.len()), 0);
+        for read in reads {
+            if bytes >= REPLY_BYTES {
+                break;
+            }
+            let answer = self.answer(read);
+            let size = wire::encoded_length(&answer);
+            answers.push(if size > READ_BYTES_MAX {
+                Err(ZnodeErrorV1::QuotaExceeded)
+            } else {
+                answer
+            });
+            bytes += size;
+        }
+        answers
+    }
+
+    /// Answers [`ZnodeRead::Together`].
+    fn answer_all(&self, parts: &[(Name, bool)]) -> Vec<Result<ZnodeAnswer, ZnodeErrorV1>> {
+        let (mut answers, mut bytes) = (Vec::with_capacity(parts.len()), 0);
+        for (path, lists_children) in parts {
+            let read = if *lists_children { ZnodeRead::Children } else { ZnodeRead::Data };
+            let answer = self.answer(&read(Name::clone(path)));
+            bytes += wire::encoded_length(&answer);
+            if bytes > TOGETHER_BYTES_MAX {
+                break;
+            }
+            answers.push(answer);
+        }
+        answers.resize(parts.len(), Err(ZnodeErrorV1::QuotaExceeded));
+        answers
+    }
+
     fn answer(&self, read: &ZnodeRead) -> Result<ZnodeAnswer, ZnodeErrorV1> {
         Ok(match read {
             ZnodeRead::Exists(path) => ZnodeAnswer::Stat(self.find(path)?.stat()),
+            ZnodeRead::Stat(path) => {
+                ZnodeAnswer::Stat(self.permitted(path, permission::READ)?.stat())
+            }
+            ZnodeRead::Together(_) => return Err(ZnodeErrorV1::BadArguments),
             ZnodeRead::Data(path) | ZnodeRead::Acl(path) if !self.token.reads(path) => {
                 return Err(ZnodeErrorV1::NoAuth);
             }

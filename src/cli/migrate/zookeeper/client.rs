@@ -28,7 +28,7 @@ const BATCH_BYTES: usize = 32 << 10;
 
 const NO_LOGIN: &str = "ZooKeeper does not let this user read it with its ACL; name its owner or the \
                         superuser: -from=zookeeper://user:password@host";
-const OTHER_SCHEME: &str = "Muster knows only the ACL schemes world, digest and ip";
+const OTHER_SCHEME: &str = "Muster knows only the ACL schemes world, digest, ip, x509 and sasl";
 
 trait Stream: Read + Write {}
 impl<T: Read + Write> Stream for T {}

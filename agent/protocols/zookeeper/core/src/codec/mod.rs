@@ -1,4 +1,4 @@
-//! The messages of ZooKeeper 3.8, for servers and for clients.
+//! The messages of ZooKeeper 3.9, for servers and for clients.
 //!
 //! Each `encode` appends a whole frame with its length. Each `decode` takes a frame without its
 //! length, as [`split_frame`] returns it, and ignores further bytes at its end.

@@ -73,6 +73,8 @@ pub struct WatchEvent {
     pub kind: i32,
     /// Path of the znode.
     pub path: Name,
+    /// The zxid of the change; -1 if the client has missed it between two connections.
+    pub zxid: i64,
 }
 
 impl Reply {
@@ -180,15 +182,15 @@ impl WatchEvent {
     /// Appends the frame.
     pub fn encode(&self, out: &mut Vec<u8>) {
         let mut writer = Writer::new(out);
-        writer.int(Self::XID).long(-1).int(0).int(self.kind).int(CONNECTED).text(&self.path);
+        writer.int(Self::XID).long(self.zxid).int(0).int(self.kind).int(CONNECTED).text(&self.path);
     }
 
     /// Reads a frame.
     pub fn decode(frame: &[u8]) -> Result<Self, Malformed> {
         let mut from = Reader(frame);
-        let _header = (from.int()?, from.long()?, from.int()?);
+        let (_xid, zxid, _code) = (from.int()?, from.long()?, from.int()?);
         let (kind, _state) = (from.int()?, from.int()?);
-        Ok(Self { kind, path: from.text()? })
+        Ok(Self { kind, path: from.text()?, zxid })
     }
 }
 

@@ -107,7 +107,7 @@ pub struct Create {
 pub struct Acl {
     /// The bits of [`permission`].
     pub permissions: i32,
-    /// `world`, `digest`, `ip` or `auth`.
+    /// `world`, `digest`, `ip`, `x509`, `sasl` or `auth`.
     pub scheme: String,
     /// The connections that have these permissions, in the form of the scheme.
     pub id: String,

@@ -65,7 +65,7 @@ fn messages_have_the_bytes_of_zookeeper() {
         assert_eq!(Reply::decode(&bytes(received)[4..], request.op()), Ok(reply));
         assert_eq!(Request::decode(&bytes(sent)[4..]), Ok((xid, Ok(request))));
     }
-    let event = WatchEvent { kind: 3, path };
+    let event = WatchEvent { kind: 3, path, zxid: -1 };
     let received = "0000001e ffffffff ffffffffffffffff 00000000 00000003 00000003 00000002 2f61";
     assert_eq!(encoded(|out| event.encode(out)), bytes(received));
     assert_eq!(WatchEvent::decode(&bytes(received)[4..]), Ok(event));

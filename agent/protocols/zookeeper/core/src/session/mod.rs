@@ -117,6 +117,11 @@ impl Session {
         }
     }
 
+    /// Gives the connection the subject of its verified certificate as an id of the scheme `x509`.
+    pub fn on_certificate(&mut self, subject: &str) {
+        self.pipeline.on_certificate(subject);
+    }
+
     /// Whether the driver should read from the client.
     pub fn wants_input(&self) -> bool {
         !self.has_input_ended && self.end.is_none() && !self.pipeline.queue.is_full()
@@ -169,6 +174,13 @@ impl Session {
                 }
                 self.pipeline.on_refusal();
                 self.paused_until = Some(now + BUSY_PAUSE);
+                Ok(())
+            }
+            (Err(error), Phase::Open(..))
+                if error.is_foreign() && !self.pipeline.has_old_server =>
+            {
+                self.pipeline.has_old_server = true;
+                self.pipeline.on_refusal();
                 Ok(())
             }
             (Err(error), _) => Err(CloseReason::Unavailable(error)),

@@ -7,9 +7,9 @@ use std::task::Waker;
 
 use model::rpc::{Consistency, RpcError};
 use model::znode::{
-    BATCH_MAX, DIGESTS_MAX, ID_BYTES_MAX, SessionLossV1, SessionTicketV1, StepFailureV1,
-    ZnodeAnswer, ZnodeCallerV1, ZnodeCreateV1, ZnodeErrorV1, ZnodeOp, ZnodeReads, ZnodeReply,
-    ZnodeResultV1, ZnodeStepV1, ZnodeWrites,
+    BATCH_MAX, DIGESTS_MAX, ID_BYTES_MAX, STEPS_MAX, SessionLossV1, SessionTicketV1, StepFailureV1,
+    TOGETHER_BYTES_MAX, ZnodeAnswer, ZnodeCallerV1, ZnodeCreateV1, ZnodeErrorV1, ZnodeOp,
+    ZnodeRead, ZnodeReads, ZnodeReply, ZnodeResultV1, ZnodeStepV1, ZnodeWrites, identity,
 };
 use model::{LogIndex, Name};
 use tokio::time::Instant;
@@ -24,9 +24,6 @@ use crate::{Action, Authentication, CloseReason};
 
 /// Size in bytes up to which several requests share an operation.
 const BATCH_BYTES: usize = 1 << 20;
-
-/// Maximum size of the reply to a `multiRead`, in bytes. Further parts fail.
-const PARTS_BYTES_MAX: usize = 64 << 20;
 
 /// The servers' answer to one entry of the queue.
 enum Outcome {
@@ -46,6 +43,8 @@ pub(super) struct Pipeline {
     outcomes: VecDeque<(LogIndex, Outcome)>,
     caller: ZnodeCallerV1,
     next_write: u64,
+    /// Whether a server has not known a read. The connection then uses only those of release 0.2.0.
+    pub(super) has_old_server: bool,
     /// The highest revision that a server has reported to this connection.
     pub(super) seen: LogIndex,
     /// `None` until the first watch, so that other connections do not need the changes.
@@ -59,6 +58,12 @@ impl Pipeline {
     pub(super) fn new(address: IpAddr) -> Self {
         let caller = ZnodeCallerV1 { address: Some(address), ..ZnodeCallerV1::default() };
         Self { caller, ..Self::default() }
+    }
+
+    pub(super) fn on_certificate(&mut self, subject: &str) {
+        self.caller
+            .digests
+            .extend(Some(identity("x509", subject)).filter(|id| id.len() <= ID_BYTES_MAX));
     }
 
     pub(super) fn watch_count(&self) -> usize {
@@ -206,6 +211,12 @@ impl Pipeline {
             work if self.watches.is_none() && translate::watch(work).is_some() => {
                 Some(Action::JoinTable)
             }
+            Work::Part(_) if !self.has_old_server => {
+                let entries = self.queue.entries().iter().take(STEPS_MAX);
+                let parts: Vec<_> = entries.map_while(|it| translate::part(&it.work)).collect();
+                self.in_flight = parts.len();
+                Some(self.send_reads(vec![ZnodeRead::Together(parts)]))
+            }
             _ => self.begin_reads(session).or_else(|| self.begin_writes(session)),
         }
     }
@@ -213,7 +224,9 @@ impl Pipeline {
     fn begin_reads(&mut self, session: SessionTicketV1) -> Option<Action> {
         let (mut reads, mut bytes) = (Vec::new(), 0);
         for entry in self.queue.entries().iter().take(BATCH_MAX) {
-            let Some(read) = translate::read(&entry.work, session.id) else { break };
+            let Some(read) = translate::read(&entry.work, session.id, self.has_old_server) else {
+                break;
+            };
             bytes += entry.bytes;
             if bytes > BATCH_BYTES && !reads.is_empty() {
                 break;
@@ -226,10 +239,14 @@ impl Pipeline {
             reads.push(read);
         }
         self.in_flight = Some(reads.len()).filter(|count| *count > 0)?;
+        Some(self.send_reads(reads))
+    }
+
+    fn send_reads(&self, reads: Vec<ZnodeRead>) -> Action {
         let not_before =
             self.watches.as_ref().map_or(self.seen, Watches::not_before).max(self.seen);
         let reads = ZnodeReads { caller: self.caller.clone(), not_before, reads };
-        Some(Action::Send(ZnodeOp::Read(reads), Consistency::Stale))
+        Action::Send(ZnodeOp::Read(reads), Consistency::Stale)
     }
 
     fn begin_writes(&mut self, session: SessionTicketV1) -> Option<Action> {
@@ -269,7 +286,11 @@ impl Pipeline {
                 (translate::watch(&work), &mut self.watches)
         {
             if let Some(missed) = translate::missed_event(&work, result) {
-                output.event(&WatchEvent { kind: missed as i32, path: Name::clone(path) });
+                output.event(&WatchEvent {
+                    kind: missed as i32,
+                    path: Name::clone(path),
+                    zxid: -1,
+                });
             } else if translate::sets_watch(&work, result) {
                 watches.set(kind, path, true);
             }
@@ -304,7 +325,7 @@ impl Pipeline {
             Ok(ZnodeAnswer::Children(names, _)) => names.iter().map(|name| name.len() + 4).sum(),
             _ => 0,
         };
-        let has_room = self.parts_bytes <= PARTS_BYTES_MAX;
+        let has_room = self.parts_bytes <= TOGETHER_BYTES_MAX;
         let result = if has_room { result } else { Err(ZnodeErrorV1::QuotaExceeded) };
         self.parts.push(translate::read_response(part, result).map(|it| (part.op(), it)));
     }

@@ -5,6 +5,7 @@ use model::row::ZnodeKindV1;
 use model::znode::{
     STEPS_MAX, StepFailureV1, TTL_MS, ZnodeAclV1, ZnodeAnswer, ZnodeCallerV1, ZnodeCreateV1,
     ZnodeErrorV1, ZnodeEventKindV1, ZnodeRead, ZnodeResultV1, ZnodeStepV1, is_valid_path,
+    split_identity,
 };
 
 use super::queue::{FormerWatch, Work};
@@ -15,13 +16,14 @@ use crate::watch::WatchKind;
 pub(super) type ReadResult = Result<ZnodeAnswer, ZnodeErrorV1>;
 
 /// Returns the read that `work` needs, if it is one.
-pub(super) fn read(work: &Work, session: u64) -> Option<ZnodeRead> {
+pub(super) fn read(work: &Work, session: u64, has_old_server: bool) -> Option<ZnodeRead> {
     let request = match work {
         Work::Request(request) | Work::Part(request) => request,
         Work::Rewatch(_, path, _) => return Some(ZnodeRead::Exists(Name::clone(path))),
         Work::BeginParts | Work::EndParts | Work::Answer(_) => return None,
     };
     Some(match request {
+        Request::Exists { path, .. } if !has_old_server => ZnodeRead::Stat(Name::clone(path)),
         Request::Exists { path, .. } | Request::AddWatch { path, .. } => {
             ZnodeRead::Exists(Name::clone(path))
         }
@@ -32,6 +34,15 @@ pub(super) fn read(work: &Work, session: u64) -> Option<ZnodeRead> {
         Request::GetEphemerals { prefix } => ZnodeRead::Ephemerals(session, Name::clone(prefix)),
         _ => return None,
     })
+}
+
+/// Returns the entry of [`ZnodeRead::Together`] for a part of a `multiRead`.
+pub(super) fn part(work: &Work) -> Option<(Name, bool)> {
+    match work {
+        Work::Part(Request::GetData { path, .. }) => Some((Name::clone(path), false)),
+        Work::Part(Request::GetChildren { path, .. }) => Some((Name::clone(path), true)),
+        _ => None,
+    }
 }
 
 /// Returns the watch that `work` asks for.
@@ -176,9 +187,9 @@ pub(super) fn write_response(
     match (request, results) {
         (Request::Multi(parts), Ok(results)) => {
             let parts = parts.iter().zip(results).map(|(part, result)| {
-                // In a multi, the kind of a znode decides whether ZooKeeper 3.8 returns its stat.
+                // In a multi, ZooKeeper has one operation for all results with a stat.
                 let op = match part {
-                    Request::Create(Create { flags: 0..=3, .. }) => op::CREATE,
+                    Request::Create(Create { op: op::CREATE, flags: 0..=3, .. }) => op::CREATE,
                     Request::Create(_) => op::CREATE2,
                     part => part.op(),
                 };
@@ -211,7 +222,10 @@ fn step_response(op: i32, result: ZnodeResultV1) -> Response {
 /// Returns the answer to `whoAmI`, which has no hashes.
 pub(super) fn identities(caller: &ZnodeCallerV1) -> Response {
     let address = caller.address.map(|address| (Name::from("ip"), Name::from(address.to_string())));
-    let users = caller.digests.iter().map(|id| id.split(':').next().unwrap_or_default());
-    let users = users.map(|user| (Name::from("digest"), Name::from(user)));
+    let users = caller.digests.iter().map(|stored| match split_identity(stored) {
+        ("digest", id) => ("digest", id.split(':').next().unwrap_or_default()),
+        other => other,
+    });
+    let users = users.map(|(scheme, user)| (Name::from(scheme), Name::from(user)));
     Response::Identities(address.into_iter().chain(users).collect())
 }

@@ -212,7 +212,11 @@ impl Watches {
                     && event.acl.allows(caller, permission::READ)
                 {
                     let path = Name::clone(&event.path);
-                    output.event(&WatchEvent { kind: event.kind as i32, path });
+                    output.event(&WatchEvent {
+                        kind: event.kind as i32,
+                        path,
+                        zxid: index.0 as i64,
+                    });
                 }
             }
             if let Some((next, _)) = self.changes.front() {

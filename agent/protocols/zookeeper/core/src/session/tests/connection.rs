@@ -5,7 +5,7 @@ use std::time::Duration;
 use model::LogIndex;
 use model::client_lease::RenewalResult;
 use model::rpc::RpcError;
-use model::znode::{SessionLossV1, ZnodeOp, ZnodeReply, password_hash};
+use model::znode::{SessionLossV1, ZnodeOp, ZnodeRead, ZnodeReply, password_hash};
 
 use super::{Fixture, SESSION, delete, exists};
 use crate::codec::{ConnectRequest, ConnectResponse, Request};
@@ -152,4 +152,20 @@ fn a_connection_with_many_requests_is_not_read_any_further() {
     assert_eq!((it.session.wants_input(), it.reads().reads.len()), (false, 1_024));
     it.answer(10, &[0; 1_000]);
     assert_eq!((it.reads().reads.len(), it.session.wants_input()), (500, true));
+}
+
+#[test]
+fn a_multi_read_is_one_read_unless_the_server_is_too_old() {
+    let mut it = Fixture::open();
+    let part = Request::GetData { path: "/a".into(), watch: false };
+    it.send(&[Request::MultiRead(vec![part; 1_500])]);
+    assert_eq!(it.reads().reads, [ZnodeRead::Together(vec![("/a".into(), false); 1_500])]);
+    it.session.on_reply(Err(RpcError::Protocol("unknown".into())), it.now);
+    for count in [1_024, 476] {
+        assert_eq!(it.reads().reads, vec![ZnodeRead::Data("/a".into()); count]);
+        it.answer(10, &vec![0; count]);
+    }
+    assert_eq!(it.received(), "1@10");
+    it.send(&[exists("/a", false)]);
+    assert_eq!(it.reads().reads, [ZnodeRead::Exists("/a".into())]);
 }
