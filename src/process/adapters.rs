@@ -60,6 +60,7 @@ impl BoundAdapters {
         let services = AgentServices {
             cluster: agent.cluster().clone(),
             members,
+            memory: adapter::MemoryBudget::default(),
             node_name: config.node_name.as_str().into(),
             datacenter: config.datacenter.as_str().into(),
             advertise: config.advertise,

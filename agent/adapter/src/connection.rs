@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::AdapterContext;
+use crate::memory::MemoryAccount;
 
 /// Number of equal polls that are answered without a pause within [`REPEAT_PERIOD`].
 const REPEATS_MAX: u32 = 5;
@@ -50,6 +51,10 @@ pub struct Connection {
     pub common_name: Option<String>,
     /// The whole subject of that certificate, in the form of RFC 2253.
     pub subject: Option<String>,
+    /// The memory of its unfinished requests.
+    pub(crate) incoming: Arc<MemoryAccount>,
+    /// The memory of its unsent responses.
+    pub(crate) outgoing: Arc<MemoryAccount>,
     closing: CancellationToken,
     pub(crate) closed: CancellationToken,
     last_poll: Mutex<Option<RepeatedPoll>>,
@@ -67,11 +72,14 @@ impl Connection {
     /// Creates the record of a new connection. `certificate` is the client's, in DER format.
     pub fn new(context: &AdapterContext, peer: SocketAddr, certificate: Option<&[u8]>) -> Self {
         static NEXT_ID: AtomicU64 = AtomicU64::new(1);
+        let address = peer.ip().to_canonical();
         Self {
             id: NEXT_ID.fetch_add(1, Ordering::Relaxed),
-            peer: SocketAddr::new(peer.ip().to_canonical(), peer.port()),
+            peer: SocketAddr::new(address, peer.port()),
             common_name: certificate.and_then(tls::common_name),
             subject: certificate.and_then(tls::subject_name),
+            incoming: MemoryAccount::new(&context.agent.memory, address),
+            outgoing: MemoryAccount::new(&context.agent.memory, address),
             closing: context.tasks.token().child_token(),
             closed: CancellationToken::new(),
             last_poll: Mutex::default(),

@@ -15,7 +15,7 @@ use model::rpc::{ClientProtocol, Op, Request, RpcError, RpcResult};
 use model::text::network::Network;
 use rt::{Clock, Rng, Tasks};
 
-use crate::{AdapterSettings, ListenerSettings};
+use crate::{AdapterSettings, ListenerSettings, MemoryBudget};
 
 /// The parts and settings of the agent that all adapters share.
 #[derive(Clone)]
@@ -24,6 +24,8 @@ pub struct AgentServices {
     pub cluster: Cluster,
     /// The members of the datacenter.
     pub members: Arc<dyn Membership>,
+    /// The budget for unfinished requests and unsent responses.
+    pub memory: MemoryBudget,
     /// Name of this node.
     pub node_name: Name,
     /// Name of the datacenter.

@@ -18,6 +18,7 @@ impl AdapterContext {
         let agent = AgentServices {
             cluster: cluster::fake::cluster(backend, &tasks),
             members: FakeMembership::alone(),
+            memory: crate::MemoryBudget::default(),
             node_name: "n1".into(),
             datacenter: "dc1".into(),
             advertise: own,

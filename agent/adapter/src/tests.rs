@@ -35,6 +35,9 @@ struct Echo(Mutex<Option<mpsc::Sender<Result<Message, Status>>>>);
 impl HttpHandler for Echo {
     fn handle(self: Arc<Self>, mut request: HttpRequest) -> BoxFuture<'static, HttpResponse> {
         Box::pin(async move {
+            if request.path() == "/large" {
+                return grpc::unary(Ok(Message::encode(&Bytes::from(vec![0; 20 << 20]))));
+            }
             if !grpc::is_grpc(&request) {
                 return match request.read_body(BYTES_MAX).await {
                     Ok(body) => http::text(StatusCode::OK, body),
@@ -168,6 +171,79 @@ async fn stream_that_is_not_read_fills_its_queue_and_ends_with_its_call() {
     }
     drop((request, response));
     timeout(Duration::from_secs(1), sender.closed()).await.expect("the stream is dropped");
+}
+
+#[tokio::test(start_paused = true)]
+async fn unread_responses_have_a_budget_and_end_their_connection() {
+    let context = context();
+    let mut client = connect_http2(&context, Arc::default()).await;
+    let mut unread = Vec::new();
+    for number in 0..8 {
+        let (response, _) = client.send_request(call_head("/large"), true).expect("open");
+        let response = response.await.expect("headers");
+        assert_eq!(grpc_status(&response), (number == 7).then_some(&b"14"[..]));
+        unread.push(response);
+    }
+    let (same, other) =
+        (connection(&context), Connection::new(&context, ([127, 0, 0, 2], 1).into(), None));
+    sleep(Duration::from_secs(29)).await;
+    assert!(
+        !same.outgoing.admits(1 << 20)
+            && same.outgoing.admits(1 << 16)
+            && other.outgoing.admits(1 << 20)
+    );
+    sleep(Duration::from_secs(12)).await;
+    assert!(same.outgoing.admits(1 << 20) && client.ready().await.is_err());
+}
+
+fn grpc_status<B>(response: &::http::Response<B>) -> Option<&[u8]> {
+    response.headers().get("grpc-status").map(|code| code.as_bytes())
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_room_a_stream_goes_on_as_slowly_as_its_client_reads() {
+    let (context, echo) = (context(), Arc::new(Echo::default()));
+    let _all = connection(&context).outgoing.charge(1 << 30);
+    let mut client = connect_http2(&context, Arc::clone(&echo)).await;
+    let (response, _request) = client.send_request(call_head("/push"), false).expect("open");
+    let mut body = response.await.expect("headers").into_body();
+    let sender = rt::lock(&echo.0).take().expect("a stream");
+    for _ in 0..3 {
+        sender.try_send(Ok(Message::encode(&Bytes::from(vec![0; 1 << 20])))).expect("room");
+    }
+    drop(sender);
+    let mut bytes = 0;
+    while let Some(part) = body.data().await {
+        let length = part.expect("open").len();
+        bytes += length;
+        sleep(Duration::from_secs(1)).await;
+        body.flow_control().release_capacity(length).expect("open");
+    }
+    assert!(bytes > 3 << 20);
+}
+
+#[tokio::test(start_paused = true)]
+async fn unfinished_requests_have_a_budget() {
+    use futures_util::{FutureExt as _, StreamExt as _};
+    const MOST: usize = 4 << 20;
+    let context = context();
+    let start = || Bytes::from(framed(0, &vec![0; MOST])).split_to(2 << 20);
+    let request = |body| HttpRequest::new(&context, Request::new(body), connection(&context));
+    let unfinished = || {
+        request(Body::from_stream(
+            stream::iter([std::io::Result::Ok(start())]).chain(stream::pending()),
+        ))
+    };
+    let _others = connection(&context).incoming.charge(125 << 20);
+    let (mut form, mut call) = (unfinished(), MessageReader::new(&mut unfinished(), MOST));
+    let mut form = Box::pin(form.read_body(MOST));
+    assert!(form.as_mut().now_or_never().is_none() && call.next_message().now_or_never().is_none());
+
+    assert_eq!(request(start().into()).read_body(MOST).await, Err(http::BodyError::Busy));
+    let refused = grpc::read_message(&mut unfinished(), MOST).await;
+    assert_eq!(refused.map_err(|status| status.code), Err(Code::ResourceExhausted));
+    drop(form);
+    assert!(request(start().into()).read_body(MOST).await.is_ok());
 }
 
 proptest! {

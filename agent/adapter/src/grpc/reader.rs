@@ -1,5 +1,7 @@
 //! Reads the messages of a request. The texts of errors are those of Go's servers.
 
+use std::sync::Arc;
+
 use axum::body::Body;
 use bytes::{Buf as _, Bytes, BytesMut};
 use futures_util::FutureExt as _;
@@ -9,6 +11,7 @@ use tokio::time::timeout;
 use super::response::PREFIX_BYTES;
 use super::{Code, Status};
 use crate::http::{BODY_PAUSE_MAX, BODY_TIME_MAX, BodyError, HttpRequest, gunzip};
+use crate::memory::{EXHAUSTED, MemoryAccount, MemoryCharge};
 
 const TOO_SLOW: Status = Status::fixed(Code::DeadlineExceeded, "the request arrives too slowly");
 const INCOMPLETE: Status = Status::fixed(Code::Internal, "unexpected EOF");
@@ -33,6 +36,8 @@ pub struct MessageReader {
     is_gzip: bool,
     /// The beginning of a message that did not arrive in one part.
     partial: BytesMut,
+    charge: Option<MemoryCharge>,
+    account: Arc<MemoryAccount>,
     /// Received bytes that follow `partial`.
     received: Bytes,
 }
@@ -45,6 +50,8 @@ impl MessageReader {
             bytes_max,
             is_gzip: request.header("grpc-encoding") == Some("gzip"),
             partial: BytesMut::new(),
+            charge: None,
+            account: Arc::clone(&request.connection.incoming),
             received: Bytes::new(),
         }
     }
@@ -53,7 +60,11 @@ impl MessageReader {
     /// After an error, end the call with it. Cancelling this method loses nothing.
     pub async fn next_message(&mut self) -> Result<Option<Bytes>, Status> {
         loop {
-            if let Some(mut framed) = self.take_framed()? {
+            let framed = self.take_framed()?;
+            if !self.account.recharge(&mut self.charge, self.partial.len()) {
+                return Err(Status::fixed(Code::ResourceExhausted, EXHAUSTED));
+            }
+            if let Some(mut framed) = framed {
                 let flag = framed.get_u8();
                 framed.advance(PREFIX_BYTES - 1);
                 return self.decompressed(flag, framed).map(Some);

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{Stream, StreamExt as _};
 use http::{HeaderMap, StatusCode};
-use hyper::body::Frame;
+use hyper::body::{Frame, SizeHint};
 
 use super::Status;
 use super::status::STATUS;
@@ -43,7 +43,13 @@ impl Message {
 /// Creates the response to a unary call, or the error for any call.
 pub fn unary(result: Result<Message, Status>) -> HttpResponse {
     match result {
-        Ok(message) => streaming(stream::iter([Ok(message)])),
+        Ok(message) => {
+            let bytes = message.0.len() as u64;
+            grpc_response(Body::new(MessageBody {
+                messages: Some(stream::iter([Ok(message)]).boxed()),
+                bytes,
+            }))
+        }
         Err(status) => {
             let mut response = grpc_response(Body::empty());
             status.write(response.headers_mut());
@@ -59,7 +65,7 @@ pub fn unary(result: Result<Message, Status>) -> HttpResponse {
 pub fn streaming(
     messages: impl Stream<Item = Result<Message, Status>> + Send + 'static,
 ) -> HttpResponse {
-    grpc_response(Body::new(MessageBody(Some(messages.boxed()))))
+    grpc_response(Body::new(MessageBody { messages: Some(messages.boxed()), bytes: 0 }))
 }
 
 fn grpc_response(body: Body) -> HttpResponse {
@@ -71,24 +77,37 @@ pub(crate) fn is_server_error(response: &HttpResponse) -> bool {
     response.headers().get(STATUS).is_some_and(|code| matches!(code.as_bytes(), b"13" | b"14"))
 }
 
-/// The messages of a response, followed by the trailers. `None` after the trailers.
-struct MessageBody(Option<BoxStream<'static, Result<Message, Status>>>);
+/// The messages of a response, followed by the trailers.
+struct MessageBody {
+    /// `None` after the trailers.
+    messages: Option<BoxStream<'static, Result<Message, Status>>>,
+    /// Size of the message of a unary call, until it is taken.
+    bytes: u64,
+}
 
 impl hyper::body::Body for MessageBody {
     type Data = Bytes;
     type Error = Infallible;
 
+    fn size_hint(&self) -> SizeHint {
+        // With an upper bound, hyper would send the header Content-Length.
+        let mut hint = SizeHint::new();
+        hint.set_lower(self.bytes);
+        hint
+    }
+
     fn poll_frame(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        let Some(messages) = &mut self.0 else { return Poll::Ready(None) };
+        self.bytes = 0;
+        let Some(messages) = &mut self.messages else { return Poll::Ready(None) };
         let status = match ready!(messages.poll_next_unpin(cx)) {
             Some(Ok(message)) => return Poll::Ready(Some(Ok(Frame::data(message.0)))),
             Some(Err(status)) => status,
             None => Status::OK,
         };
-        self.0 = None;
+        self.messages = None;
         let mut trailers = HeaderMap::new();
         status.write(&mut trailers);
         Poll::Ready(Some(Ok(Frame::trailers(trailers))))

@@ -5,10 +5,12 @@
 //! |---|---|
 //! | `server` | serves a connection, with its limits and metrics |
 //! | `request` | a request: its path, headers, credentials and body |
+//! | `counted_body` | counts a response in the memory budget until it has been sent |
 //! | `params` | the parameters of a query string or a form |
 //! | `values` | measures JSON before it is parsed |
 //! | `response` | creates responses |
 
+mod counted_body;
 mod params;
 mod request;
 mod response;

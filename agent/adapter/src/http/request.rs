@@ -20,6 +20,7 @@ use percent_encoding::{percent_decode, percent_decode_str};
 use tokio::time::timeout;
 
 use super::Params;
+use crate::memory::{EXHAUSTED, MemoryAccount};
 use crate::{AdapterContext, Connection, Sender};
 
 /// Longest pause between two parts of a body, or of a gRPC message.
@@ -66,6 +67,9 @@ pub enum BodyError {
     /// A form has another character set.
     #[error("the form is not UTF-8")]
     NotUtf8,
+    /// The memory budget has no room for the body.
+    #[error("{}", EXHAUSTED)]
+    Busy,
 }
 
 impl BodyError {
@@ -73,6 +77,7 @@ impl BodyError {
     pub fn status(self) -> StatusCode {
         match self {
             Self::TooLarge(_) => StatusCode::PAYLOAD_TOO_LARGE,
+            Self::Busy => StatusCode::TOO_MANY_REQUESTS,
             Self::TooSlow => StatusCode::REQUEST_TIMEOUT,
             Self::Incomplete | Self::Encoding | Self::NotUtf8 => StatusCode::BAD_REQUEST,
         }
@@ -189,7 +194,8 @@ impl HttpRequest {
         if announced > bytes_max.saturating_add(drained) {
             return Err(BodyError::TooLarge(bytes_max));
         }
-        let bytes = timeout(BODY_TIME_MAX, collect(body, bytes_max)).await;
+        let bytes =
+            timeout(BODY_TIME_MAX, collect(body, bytes_max, &self.connection.incoming)).await;
         let bytes = bytes.map_err(|_| BodyError::TooSlow)??;
         let encoding = self.header("content-encoding").unwrap_or_default();
         // Some clients name their character set in this header, so ignore all other values.
@@ -200,18 +206,27 @@ impl HttpRequest {
     }
 }
 
-async fn collect(mut body: Body, bytes_max: usize) -> Result<Bytes, BodyError> {
-    let (mut all, mut length) = (Vec::new(), 0_usize);
+async fn collect(
+    mut body: Body,
+    bytes_max: usize,
+    account: &Arc<MemoryAccount>,
+) -> Result<Bytes, BodyError> {
+    let (mut all, mut length, mut charge) = (Ok(Vec::new()), 0_usize, None);
     while !body.is_end_stream() && length <= bytes_max.saturating_add(DRAIN_MAX) {
         let frame = timeout(BODY_PAUSE_MAX, body.frame()).await.map_err(|_| BodyError::TooSlow)?;
         let Some(frame) = frame else { break };
         let Ok(part) = frame.map_err(|_| BodyError::Incomplete)?.into_data() else { continue };
         length = length.saturating_add(part.len());
-        if length <= bytes_max {
-            all.extend_from_slice(&part);
+        if length > bytes_max {
+            (all, charge) = (Err(BodyError::TooLarge(bytes_max)), None);
+        } else if let Ok(bytes) = &mut all {
+            match account.recharge(&mut charge, length) {
+                true => bytes.extend_from_slice(&part),
+                false => all = Err(BodyError::Busy),
+            }
         }
     }
-    if length > bytes_max { Err(BodyError::TooLarge(bytes_max)) } else { Ok(all.into()) }
+    all.map(Bytes::from)
 }
 
 /// Decompresses at most `bytes_max` bytes.

@@ -24,7 +24,10 @@ use tokio::io::AsyncReadExt as _;
 use tokio::task::coop::unconstrained;
 use tokio::time::timeout;
 
+use super::counted_body::counted;
 use super::{HttpRequest, HttpResponse, StatusCode, header, text};
+use crate::grpc::{self, Code, Status};
+use crate::memory::EXHAUSTED;
 use crate::{AdapterContext, ClientStream, Connection, ConnectionHandler};
 
 /// The first bytes of an HTTP/2 connection (RFC 9113 §3.4).
@@ -122,6 +125,7 @@ impl HttpServer {
             && request.headers().contains_key(header::ORIGIN);
         let request =
             HttpRequest::new(&self.context, request.map(Body::new), Arc::clone(connection));
+        let (is_grpc, account) = (grpc::is_grpc(&request), Arc::clone(&connection.outgoing));
         let handled: BoxFuture<'static, HttpResponse> = if is_from_page {
             let why = "web pages may not use this port: the request has the header Origin\n";
             Box::pin(std::future::ready(text(StatusCode::FORBIDDEN, why)))
@@ -129,7 +133,14 @@ impl HttpServer {
             Arc::clone(&self.handler).handle(request)
         };
         handled.map(move |response| {
-            if response.status().is_server_error() || crate::grpc::is_server_error(&response) {
+            let (head, body) = response.into_parts();
+            // The request has been carried out, so the error must not say that it had no effect.
+            let response = match counted(body, &account, busy.is_none()) {
+                Some(body) => HttpResponse::from_parts(head, body),
+                None if is_grpc => grpc::unary(Err(Status::fixed(Code::Unavailable, EXHAUSTED))),
+                None => text(StatusCode::SERVICE_UNAVAILABLE, EXHAUSTED),
+            };
+            if response.status().is_server_error() || grpc::is_server_error(&response) {
                 this.failures.increment(1);
             }
             Ok(match busy {
@@ -191,6 +202,10 @@ impl HttpServer {
         tokio::select! {
             biased;
             ended = poll_fn(|cx| streams.poll_with(served.as_mut(), cx)) => return ended,
+            () = rt::only_when_woken(Box::pin(connection.outgoing.stalled())) => {
+                tracing::warn!(client = %connection.peer, "closing a connection whose client does not read");
+                return Ok(());
+            }
             () = rt::only_when_woken(Box::pin(connection.closing())) => {}
         }
         served.as_mut().graceful_shutdown();

@@ -41,6 +41,7 @@ async fn run(dispatcher: &Dispatcher, mut request: HttpRequest) -> EtcdResult<Ht
     let body = request.read_body(dispatcher.receive_bytes_max() * 3 / 2).await;
     let body = body.map_err(|error| match error {
         BodyError::TooLarge(_) => EtcdError::TOO_LARGE,
+        BodyError::Busy => EtcdError::new(Code::ResourceExhausted, error.to_string()),
         _ => EtcdError::new(Code::InvalidArgument, error.to_string()),
     })?;
     let (request_type, response_type) = method.types;
