@@ -1,6 +1,7 @@
 """Servers for ZooKeeper's clients: those of Muster, or a real ensemble."""
 
 import os
+from pathlib import Path
 
 from support import NETWORK, Program, Servers
 
@@ -17,6 +18,13 @@ def java(*arguments, classes="."):
     return ["java", *options, "-cp", f"{CLASS_PATH}:{classes}", *arguments]
 
 
+def jaas(folder: Path, section: str, settings: str) -> str:
+    """Writes the settings for DIGEST-MD5, and returns the option of Java that names their file."""
+    module = "org.apache.zookeeper.server.auth.DigestLoginModule"
+    (folder / "jaas.conf").write_text(f"{section} {{ {module} required {settings}; }};", encoding="utf-8")
+    return f"-Djava.security.auth.login.config={folder / 'jaas.conf'}"
+
+
 def start_zookeeper(machine, number, ip, settings=()):
     """Starts a real ZooKeeper with further lines of settings."""
     data = machine.folder / f"zookeeper{number}"
@@ -25,9 +33,11 @@ def start_zookeeper(machine, number, ip, settings=()):
     lines = [f"dataDir={data}", f"clientPortAddress={ip}", "clientPort=2181", "admin.enableServer=false"]
     lines += ["tickTime=2000", "initLimit=10", "syncLimit=5", "forceSync=no", "preAllocSize=1024"]
     lines += ["extendedTypesEnabled=true", "4lw.commands.whitelist=*", "maxClientCnxns=0", *settings]
+    lines += ["authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider"]
     (data / "zoo.cfg").write_text("\n".join(lines))
     main = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
-    return Program(machine, data.name, java("-Dznode.container.checkIntervalMs=5000", main, data / "zoo.cfg"))
+    users = jaas(data, "Server", 'user_Kafka="pé"')
+    return Program(machine, data.name, java(users, "-Dznode.container.checkIntervalMs=5000", main, data / "zoo.cfg"))
 
 
 def is_ready(endpoint):

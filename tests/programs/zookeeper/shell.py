@@ -5,13 +5,13 @@ import subprocess
 
 from support import PATIENCE, eventually
 
-from .servers import java, zookeeper_servers
+from .servers import jaas, java, zookeeper_servers
 from .wire import NO_NODE, Session
 
 
 class ZooKeeperShellScenarios:
     def __init__(self, machine):
-        self.servers = zookeeper_servers(machine)
+        self.servers = zookeeper_servers(machine, '-hcl=zookeeper { sasl_users = { Kafka = "pé" } }')
 
     def test_znodes_are_created_changed_and_deleted(self):
         self.expect(
@@ -49,6 +49,16 @@ class ZooKeeperShellScenarios:
             ("get /secret", "text"),
         )
 
+    def test_sasl_needs_the_right_password(self) -> None:
+        self.expect(
+            ("create /kafka text auth::cdrwa", "Created /kafka"),
+            ("getAcl /kafka", "'sasl,'Kafka"),
+            ("get /kafka", "text"),
+            password="pé",
+        )
+        self.expect(("get /kafka", "Insufficient permission : /kafka"))
+        self.expect(("get /kafka", "WatchedEvent state:AuthFailed type:None path:null"), password="wrong")
+
     def test_watches_print_their_events(self):
         event = "WatchedEvent state:SyncConnected type:{} path:{}".format
         self.expect(
@@ -82,11 +92,15 @@ class ZooKeeperShellScenarios:
     def test_reconfiguration_is_refused(self):
         self.expect(("reconfig -remove 3", "KeeperErrorCode = Reconfig is disabled"))
 
-    def expect(self, *steps, chroot=""):
+    def expect(self, *steps, chroot: str = "", password: str = "") -> None:
         """Types the commands into one zkCli. It must print the lines, in this order."""
         commands = "".join(f"{command}\nsync /\n" for command, _ in steps)
         server = self.servers.endpoints[-1] + chroot
-        shell = java("-Dorg.slf4j.simpleLogger.defaultLogLevel=off", "org.apache.zookeeper.ZooKeeperMain", "-server", server)
+        options = ["-Dorg.slf4j.simpleLogger.defaultLogLevel=off"]
+        if password:
+            login = jaas(self.servers.machine.folder, "Client", f'username="Kafka" password="{password}"')
+            options += [login, "-Dzookeeper.sasl.client=true"]
+        shell = java(*options, "org.apache.zookeeper.ZooKeeperMain", "-server", server)
         done = subprocess.run(
             shell, input=f"{commands}quit\n", text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
             timeout=PATIENCE, cwd=self.servers.machine.folder,

@@ -141,3 +141,20 @@ fn a_listener_can_require_tls_and_serve_another_namespace() {
     assert_eq!(ZookeeperClient::of(&agent).codes(&[get("/a", false)]), [-101]);
     assert!(ZookeeperClient::over(Box::new(socket(&agent, 2281)), &new_session()).is_none());
 }
+
+#[test]
+fn a_refused_sasl_login_gets_an_answer_and_the_log_says_why() {
+    let sasl = |token: &'static str| Request::Sasl { token: token.into() };
+    let users = r#"zookeeper { sasl_users = { kafka = "pw" } }"#;
+    for (settings, token, answer, reason) in [
+        ("", "", Ok(Response::Token(None)), "sasl_users has no users"),
+        (users, "ticket", Err(-115), "not Kerberos"),
+    ] {
+        let agent = DevAgent::start(&format!("ports {{ zookeeper = 2181 }}\n{settings}"));
+        assert_eq!(ZookeeperClient::of(&agent).call(sasl(token)), answer);
+        eventually("a warning", || {
+            let log = std::fs::read_to_string(&agent.log).expect("a log");
+            if log.contains(reason) { Ok(()) } else { Err(log) }
+        });
+    }
+}

@@ -38,7 +38,7 @@ fn a_session_reads_and_writes_znodes_in_the_order_of_its_requests() {
     let refused = [create("/a", 0), create("/b", 9), get("a", false), without_acl, with_ttl(0)];
     assert_eq!(client.codes(&refused), [-110, -8, -8, -114, -8]);
     assert!(matches!(client.call(with_ttl(600_000)), Ok(Response::Created(..))));
-    assert_eq!(client.codes(&[Request::Other(op::RECONFIG), Request::Other(102)]), [-123, -6]);
+    assert_eq!(client.codes(&[Request::Other(op::RECONFIG), Request::Other(99)]), [-123, -6]);
 
     let check = Request::Check { path: "/a".into(), version: 7 };
     let failed = client.call(Request::Multi(vec![create("/m", 0), check, set("/a", "")]));

@@ -20,8 +20,9 @@ use tokio::time::{Instant, Sleep};
 use zookeeper_core::{Action, Authentication, CloseReason, Session};
 
 use crate::clients::Client;
-use crate::logins::Login;
+use crate::logins::{Login, SASL_USERS};
 use crate::port::Port;
+use crate::sasl::{Challenge, SaslError};
 
 /// Number of bytes that are read at once.
 const READ_BYTES: usize = 32 << 10;
@@ -33,6 +34,8 @@ pub(crate) struct Driver<'a> {
     stream: &'a mut dyn ClientStream,
     session: Session,
     login: Login,
+    /// The challenge of SASL that the client has yet to answer.
+    challenge: Option<Challenge>,
     timer: Pin<Box<Sleep>>,
     reply: Option<BoxFuture<'a, RpcResult>>,
     renewal: Option<BoxFuture<'a, Result<Renewal, RpcError>>>,
@@ -64,6 +67,7 @@ impl<'a> Driver<'a> {
             timer: Box::pin(context.clock.sleep_until(session.deadline())),
             session,
             login: Login::new(context.sender(None, Some(address)), subject.is_some()),
+            challenge: None,
             reply: None,
             renewal: None,
             authentication: None,
@@ -105,6 +109,7 @@ impl<'a> Driver<'a> {
                         self.renewal = Some(leases.renew(&self.lease_scope(), id));
                     }
                     Some(Action::Authenticate(scheme, bytes)) => self.authenticate(scheme, bytes),
+                    Some(Action::Sasl(token)) => self.continue_sasl(&token, now),
                     Some(Action::JoinTable) => {
                         let token = &self.login.sender.token;
                         self.session.on_table(self.port.tables.get(&self.port.context, token));
@@ -191,6 +196,41 @@ impl<'a> Driver<'a> {
         self.authentication = Some(Box::pin(async move {
             port.logins.authenticate(&port.context, login, &scheme, &credentials).await
         }));
+    }
+
+    fn continue_sasl(&mut self, token: &[u8], now: Instant) {
+        let port = self.port;
+        let users = port.context.settings.text_map(SASL_USERS);
+        let verified = match self.challenge.take() {
+            Some(challenge) => challenge.verify(token, &users),
+            // With DIGEST-MD5, the server sends the first message.
+            None if !token.is_empty() => Err(SaslError::OtherMechanism),
+            None if users.is_empty() => Err(SaslError::NoUsers),
+            None => {
+                let text = self.challenge.insert(Challenge::new(port.context.rng.bytes16())).text();
+                return self
+                    .session
+                    .on_authentication(Authentication::Challenge(Some(text.into())), now);
+            }
+        };
+        match verified {
+            Ok(user) => {
+                let admitted = port.logins.admit(&port.context, self.login.clone(), user);
+                self.authentication = Some(Box::pin(admitted));
+            }
+            Err(reason) => {
+                if port.may_warn("sasl") {
+                    let client = self.client.connection.peer;
+                    tracing::warn!(%client, %reason, "SASL login of a ZooKeeper client refused");
+                }
+                let result = if users.is_empty() {
+                    Authentication::Challenge(None)
+                } else {
+                    Authentication::Refused
+                };
+                self.session.on_authentication(result, now);
+            }
+        }
     }
 
     /// Clients authenticate after they have got their session, so the listener's token owns it.

@@ -12,6 +12,7 @@
 //! | `port` | what the connections of a listener share |
 //! | `clients` | the list of these connections, and their statistics |
 //! | `logins` | turns credentials into identities and tokens |
+//! | `sasl` | the mechanism DIGEST-MD5 |
 //! | `tables` | follows the changes of znodes for each token with watches |
 
 mod clients;
@@ -19,6 +20,7 @@ mod combiner;
 mod driver;
 mod logins;
 mod port;
+mod sasl;
 mod server;
 mod tables;
 mod words;
@@ -31,6 +33,7 @@ use model::rpc::ClientProtocol;
 use model::znode::{DATA_BYTES_MAX, SESSION_TIMEOUT_MS};
 use zookeeper_core::SessionLimits;
 
+use self::logins::SASL_USERS;
 use self::port::Port;
 
 const PACKET_BYTES_MAX: &str = "max_packet_bytes";
@@ -46,6 +49,7 @@ const SETTINGS: &[Setting] = &[
     Setting::new(PACKET_BYTES_MAX, SettingKind::Number(1 << 10, DATA_BYTES_MAX as u64)),
     Setting::new(TIMEOUT_MIN, TIMEOUT),
     Setting::new(TIMEOUT_MAX, TIMEOUT),
+    Setting::new(SASL_USERS, SettingKind::TextMap),
 ];
 
 /// The adapter for the clients of ZooKeeper.
@@ -73,6 +77,13 @@ impl Adapter for ZookeeperAdapter {
     }
 
     fn check(&self, settings: &AdapterSettings) -> Result<(), String> {
+        if settings
+            .text_map(SASL_USERS)
+            .iter()
+            .any(|(name, password)| name.is_empty() || password.is_empty())
+        {
+            return Err(format!("zookeeper.{SASL_USERS} must not have an empty name or password"));
+        }
         let limits = limits(settings);
         match limits.timeout_min <= limits.timeout_max {
             true => Ok(()),

@@ -7,14 +7,20 @@ use std::time::Duration;
 use adapter::{AdapterContext, Sender};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use bytes::Bytes;
 use cluster::acl::{AclError, LoginError};
 use model::Name;
 use model::acl::{Access, Resource};
 use model::rpc::RpcError;
-use model::znode::ID_BYTES_MAX;
+use model::znode::{ID_BYTES_MAX, identity};
 use sha1::{Digest as _, Sha1};
 use tokio::time::Instant;
 use zookeeper_core::Authentication;
+
+use crate::sasl::SaslUser;
+
+/// Name of the setting with the names and passwords for SASL.
+pub(crate) const SASL_USERS: &str = "sasl_users";
 
 /// Time for which a digest is remembered that is no login of Muster, and the number of such digests.
 const PLAIN_TIME: Duration = Duration::from_secs(60);
@@ -63,16 +69,22 @@ impl Logins {
             ("muster", _) => log_in(context, &before, &text).await.map(Some),
             _ => Err(LoginError::Refused),
         };
-        match found {
-            Ok(found) => {
-                let has_new_token = found.as_ref().is_some_and(|it| it.sender != before.sender);
-                let login = found.unwrap_or(before);
-                let is_super = login.is_super;
-                (Authentication::Accepted { digest, has_new_token, is_super }, login)
-            }
-            Err(LoginError::Refused) => (Authentication::Refused, before),
-            Err(LoginError::Rpc(error)) => (Authentication::Unavailable(error), before),
-        }
+        outcome(found, before, digest, None)
+    }
+
+    /// Like [`Logins::authenticate`], for a user that SASL has verified.
+    pub(crate) async fn admit(
+        &self,
+        context: &AdapterContext,
+        before: Login,
+        user: SaslUser<'_>,
+    ) -> (Authentication, Login) {
+        let text = format!("{}:{}", user.name, user.password);
+        let found = match context.agent.acl_enabled {
+            true => self.try_digest(context, &before, &digest_id(&text), &text).await,
+            false => Ok(None),
+        };
+        outcome(found, before, Some(identity("sasl", user.name)), Some(user.proof.into()))
     }
 
     /// Returns the login for a digest, if it has one. ZooKeeper accepts all other digests too.
@@ -98,6 +110,24 @@ impl Logins {
             }
             result => result.map(Some),
         }
+    }
+}
+
+fn outcome(
+    found: Result<Option<Login>, LoginError>,
+    before: Login,
+    id: Option<Name>,
+    proof: Option<Bytes>,
+) -> (Authentication, Login) {
+    match found {
+        Ok(found) => {
+            let has_new_token = found.as_ref().is_some_and(|it| it.sender != before.sender);
+            let login = found.unwrap_or(before);
+            let is_super = login.is_super;
+            (Authentication::Accepted { id, proof, has_new_token, is_super }, login)
+        }
+        Err(LoginError::Refused) => (Authentication::Refused, before),
+        Err(LoginError::Rpc(error)) => (Authentication::Unavailable(error), before),
     }
 }
 

@@ -17,24 +17,30 @@ pub enum Action {
     /// Check a scheme and its credentials, and pass the result to
     /// [`Session::on_authentication`](crate::Session::on_authentication).
     Authenticate(Name, Bytes),
+    /// Answer the next message of SASL, and pass the result on in the same way.
+    Sasl(Bytes),
     /// Pass the table of the connection's token to [`Session::on_table`](crate::Session::on_table).
     JoinTable,
     /// Send the rest of the output, and close the connection.
     Close(CloseReason),
 }
 
-/// The result of [`Action::Authenticate`].
+/// The result of [`Action::Authenticate`] and [`Action::Sasl`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Authentication {
     /// The credentials are accepted.
     Accepted {
-        /// The id in the scheme `digest` that they stand for.
-        digest: Option<Name>,
+        /// The digest or [`identity`](model::znode::identity) that they stand for.
+        id: Option<Name>,
+        /// The last message of SASL, which shows that the server knows the password too.
+        proof: Option<Bytes>,
         /// Whether the connection has another token from now on.
         has_new_token: bool,
         /// Whether the ACLs of znodes do not apply to the connection's token.
         is_super: bool,
     },
+    /// The next message of SASL, or `None` if SASL is not offered.
+    Challenge(Option<Bytes>),
     /// The scheme is unknown, or the credentials are wrong. Clients do not try again.
     Refused,
     /// The credentials cannot be checked now.

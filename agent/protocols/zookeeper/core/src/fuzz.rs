@@ -64,7 +64,7 @@ fn serve(frame: &[u8]) -> Vec<u8> {
         session.on_sent(sent);
         match action {
             Some(Action::Send(op, _)) => session.on_reply(rpc_reply(1, answer(op)), now),
-            Some(Action::Authenticate(..)) => {
+            Some(Action::Authenticate(..) | Action::Sasl(_)) => {
                 session.on_authentication(Authentication::Refused, now);
             }
             Some(Action::JoinTable) => {

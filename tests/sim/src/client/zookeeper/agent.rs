@@ -80,7 +80,9 @@ impl Agent {
                     }
                     Action::Renew(id) => renewal = Some(self.renew(id)),
                     Action::JoinTable => session.on_table(self.table()),
-                    Action::Authenticate(..) => unreachable!("no simulated client logs in"),
+                    Action::Authenticate(..) | Action::Sasl(_) => {
+                        unreachable!("no simulated client logs in")
+                    }
                     Action::Close(reason) => end = Some(reason),
                 }
             }

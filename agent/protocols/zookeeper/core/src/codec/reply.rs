@@ -5,7 +5,7 @@ use model::Name;
 use model::row::ZnodeStatV1;
 
 use super::jute::{Malformed, Reader, Writer};
-use super::{Acl, op};
+use super::{Acl, code, op};
 
 /// The state of the connection in each event from a server: `SyncConnected`.
 const CONNECTED: i32 = 3;
@@ -42,6 +42,10 @@ pub enum Response {
     Children(Vec<Name>, Stat),
     /// `getAllChildrenNumber`; 0 for `addWatch`.
     Number(i32),
+    /// `sasl`.
+    Token(Option<Bytes>),
+    /// `sasl`, with the error `AuthFailed`. Unlike other errors it has a body, which Java's client reads.
+    SaslRefusal,
     /// `whoAmI`: schemes and users.
     Identities(Vec<(Name, Name)>),
     /// `multi` and `multiRead`: for each part its operation and its body, or the code of an error.
@@ -88,6 +92,7 @@ impl Reply {
         let mut writer = Writer::new(out);
         writer.int(self.xid).long(self.zxid);
         match &self.result {
+            Ok(refusal @ Response::SaslRefusal) => refusal.write(writer.int(code::AUTH_FAILED)),
             Ok(response) => response.write(writer.int(0)),
             Err(code) => writer.int(*code),
         };
@@ -110,6 +115,8 @@ impl Response {
     fn write<'w, 'o>(&self, out: &'w mut Writer<'o>) -> &'w mut Writer<'o> {
         match self {
             Self::Empty => out,
+            Self::Token(token) => out.buffer(token.as_deref()),
+            Self::SaslRefusal => out.buffer(None),
             Self::Path(path) => out.text(path),
             Self::Created(path, stat) => out.text(path).stat(stat),
             Self::Stat(stat) => out.stat(stat),
@@ -143,6 +150,7 @@ impl Response {
             op::GET_CHILDREN | op::GET_EPHEMERALS => Self::Names(from.names()?),
             op::GET_CHILDREN2 => Self::Children(from.names()?, from.stat()?),
             op::GET_ALL_CHILDREN_NUMBER | op::ADD_WATCH => Self::Number(from.int()?),
+            op::SASL => Self::Token(from.buffer()?),
             op::WHO_AM_I => Self::Identities(from.list(|from| Ok((from.text()?, from.text()?)))?),
             _ => Self::Empty,
         })

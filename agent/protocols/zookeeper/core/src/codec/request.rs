@@ -67,6 +67,9 @@ pub enum Request {
         scheme: Name,
         credentials: Bytes,
     },
+    Sasl {
+        token: Bytes,
+    },
     SetWatches(Box<WatchLists>),
     GetEphemerals {
         prefix: Name,
@@ -149,6 +152,7 @@ impl Request {
             Self::CheckWatches { .. } => op::CHECK_WATCHES,
             Self::RemoveWatches { .. } => op::REMOVE_WATCHES,
             Self::Auth { .. } => op::AUTH,
+            Self::Sasl { .. } => op::SASL,
             Self::SetWatches(lists) if lists.lasting.is_some() => op::SET_WATCHES2,
             Self::SetWatches(_) => op::SET_WATCHES,
             Self::GetEphemerals { .. } => op::GET_EPHEMERALS,
@@ -202,6 +206,7 @@ impl Request {
                 out.end_of_parts()
             }
             Self::Auth { scheme, credentials } => out.int(0).text(scheme).buffer(Some(credentials)),
+            Self::Sasl { token } => out.buffer(Some(token)),
             Self::SetWatches(lists) => {
                 out.long(lists.last_zxid).names(&lists.data).names(&lists.exist);
                 out.names(&lists.children);
@@ -273,6 +278,7 @@ impl Request {
                     _ => None,
                 },
             })),
+            op::SASL => Self::Sasl { token: from.buffer()?.unwrap_or_default() },
             op::GET_EPHEMERALS => Self::GetEphemerals { prefix: from.text()? },
             op::GET_ALL_CHILDREN_NUMBER => Self::GetAllChildrenNumber { path: from.text()? },
             op::ADD_WATCH => match (from.text()?, from.int()?) {

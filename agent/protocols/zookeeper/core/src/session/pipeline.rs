@@ -170,10 +170,16 @@ impl Pipeline {
         now: Instant,
     ) -> Result<(), CloseReason> {
         self.in_flight = 0;
+        let mut token = None;
         let end = match result {
-            Authentication::Accepted { digest, has_new_token, is_super } => {
+            Authentication::Challenge(challenge) => {
+                token = challenge;
+                None
+            }
+            Authentication::Accepted { id, proof, has_new_token, is_super } => {
+                token = proof;
                 let digests = &mut self.caller.digests;
-                digests.extend(digest.filter(|digest| !digests.contains(digest)));
+                digests.extend(id.filter(|id| !digests.contains(id)));
                 self.caller.is_super = is_super;
                 // The table of another token has other events, and is at another index.
                 let former = self.watches.take_if(|_| has_new_token);
@@ -187,9 +193,14 @@ impl Pipeline {
             Authentication::Refused => Some(CloseReason::AuthFailed),
             Authentication::Unavailable(error) => return Err(CloseReason::Unavailable(error)),
         };
-        if let Some(QueuedWork { xid, arrived, .. }) = self.queue.pop() {
+        if let Some(QueuedWork { xid, work, arrived, .. }) = self.queue.pop() {
             let is_refused = end == Some(CloseReason::AuthFailed);
-            let result = if is_refused { Err(code::AUTH_FAILED) } else { Ok(Response::Empty) };
+            let result = match work {
+                Work::Request(Request::Sasl { .. }) if is_refused => Ok(Response::SaslRefusal),
+                Work::Request(Request::Sasl { .. }) => Ok(Response::Token(token)),
+                _ if is_refused => Err(code::AUTH_FAILED),
+                _ => Ok(Response::Empty),
+            };
             output.reply(&Reply { xid, zxid: 0, result }, now - arrived);
         }
         end.map_or(Ok(()), Err)
@@ -208,6 +219,7 @@ impl Pipeline {
             Work::Request(Request::Auth { scheme, credentials }) => {
                 Some(Action::Authenticate(Name::clone(scheme), credentials.clone()))
             }
+            Work::Request(Request::Sasl { token }) => Some(Action::Sasl(token.clone())),
             work if self.watches.is_none() && translate::watch(work).is_some() => {
                 Some(Action::JoinTable)
             }

@@ -139,7 +139,8 @@ fn a_client_with_watches_reconnects_when_it_gets_another_token() {
     {
         it.send(&[Request::Auth { scheme: "muster".into(), credentials: "secret".into() }]);
         assert!(matches!(it.action(), Some(Action::Authenticate(..))));
-        let accepted = Authentication::Accepted { digest: None, has_new_token, is_super: false };
+        let accepted =
+            Authentication::Accepted { id: None, proof: None, has_new_token, is_super: false };
         it.session.on_authentication(accepted, it.now);
         assert_eq!(it.action(), end);
     }
