@@ -9,6 +9,7 @@ use zookeeper_core::codec::{Acl, Create, Request, Response};
 use crate::certificates::Authority;
 use crate::harness::{ACL, DevAgent, ROOT, ServerAndClient, admin, token};
 use crate::support::eventually;
+use crate::support::process::cli;
 use crate::zookeeper_client::{
     PORT, ZookeeperClient, create, get, new_session, set, socket, sync, word,
 };
@@ -157,4 +158,29 @@ fn a_refused_sasl_login_gets_an_answer_and_the_log_says_why() {
             if log.contains(reason) { Ok(()) } else { Err(log) }
         });
     }
+}
+
+#[test]
+fn a_session_ends_with_its_login_and_acls_show_no_secret() {
+    let agent = DevAgent::start(&format!("{ACL}\n{PORT}"));
+    let user = r#"{"Name": "ann", "Password": "pw", "Policies": [{"Name": "global-management"}]}"#;
+    admin(&agent).put("/v1/acl/user", user);
+    let [mut root, mut writing, mut idle] = [(); 3].map(|()| ZookeeperClient::of(&agent));
+    root.ok(&[auth("digest", ROOT), create_private("/a")]);
+    let acl = format!("{:?}", root.call(Request::GetAcl { path: "/a".into() }));
+    assert!(acl.contains("token:") && !acl.contains(ROOT), "{acl}");
+    writing.ok(&[auth("digest", "ann:pw"), create("/writing", 1)]);
+    idle.ok(&[auth("digest", "ann:pw"), create("/idle", 1)]);
+    root.ok(&[get("/writing", true), get("/idle", true)]);
+
+    let (address, token) = (format!("-http-addr={}", agent.address()), format!("-token={ROOT}"));
+    assert_eq!(cli(&["acl", "user", "delete", "-name=ann", &address, &token]).0, 0);
+    assert_eq!(writing.try_all(&[set("/writing", "")]), None);
+    assert_eq!(root.next_event(), "2/writing");
+    eventually("the end", || match idle.try_all(&[Request::Ping]) {
+        Some(_) => Err("connected".to_owned()),
+        None => Ok(()),
+    });
+    assert_eq!(root.next_event(), "2/idle");
+    assert_eq!(ZookeeperClient::resume(&agent, &idle.session).session.timeout_ms, 0);
 }

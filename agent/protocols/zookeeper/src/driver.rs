@@ -9,6 +9,7 @@ use std::task::{Context, Poll};
 
 use adapter::ClientStream;
 use bytes::Bytes;
+use cluster::acl::AclError;
 use cluster::leases::{ClientScope, Renewal};
 use model::Name;
 use model::backend::BoxFuture;
@@ -40,6 +41,8 @@ pub(crate) struct Driver<'a> {
     reply: Option<BoxFuture<'a, RpcResult>>,
     renewal: Option<BoxFuture<'a, Result<Renewal, RpcError>>>,
     authentication: Option<BoxFuture<'a, (Authentication, Login)>>,
+    /// Finds out whether the client's own token has ended.
+    token_check: Option<BoxFuture<'a, bool>>,
     /// Whether TLS may still have bytes to write.
     needs_flush: bool,
 }
@@ -71,6 +74,7 @@ impl<'a> Driver<'a> {
             reply: None,
             renewal: None,
             authentication: None,
+            token_check: None,
             needs_flush: false,
         }
     }
@@ -81,6 +85,21 @@ impl<'a> Driver<'a> {
         let traffic = self.session.take_traffic();
         self.port.clients.update(self.client, self.session.status(), &traffic);
         end
+    }
+
+    /// Returns the request that ends the session, if the connection ends because the client's own token
+    /// has. Otherwise the client would return, have its password taken for a mere digest, and keep its
+    /// locks.
+    pub(crate) fn revocation(&self, reason: &CloseReason) -> Option<Request> {
+        let (context, (session, _)) = (&self.port.context, self.session.status().session?);
+        (*reason == CloseReason::Unavailable(RpcError::AclNotFound) && self.has_own_token()).then(
+            || {
+                context.request(
+                    &context.sender(None, self.login.sender.address),
+                    ZnodeOp::Close(session).into(),
+                )
+            },
+        )
     }
 
     /// Gives up the requests in flight, and returns the last bytes for the client.
@@ -99,6 +118,9 @@ impl<'a> Driver<'a> {
             let waits_for_input = self.session.wants_input() && !self.read(context, now);
             loop {
                 self.collect_results(context, now);
+                if take_result(&mut self.token_check, context) == Some(true) {
+                    return Poll::Ready(CloseReason::Unavailable(RpcError::AclNotFound));
+                }
                 match self.session.next_action(now, context.waker()) {
                     Some(Action::Send(ZnodeOp::Write(writes), _)) => {
                         self.reply = Some(self.port.combiner.send(&self.login.sender, writes));
@@ -107,6 +129,7 @@ impl<'a> Driver<'a> {
                     Some(Action::Renew(id)) => {
                         let leases = &self.port.context.agent.cluster.leases;
                         self.renewal = Some(leases.renew(&self.lease_scope(), id));
+                        self.check_token();
                     }
                     Some(Action::Authenticate(scheme, bytes)) => self.authenticate(scheme, bytes),
                     Some(Action::Sasl(token)) => self.continue_sasl(&token, now),
@@ -171,7 +194,7 @@ impl<'a> Driver<'a> {
             self.session.on_reply(result, now);
         }
         if let Some((result, login)) = take_result(&mut self.authentication, context) {
-            self.login = login;
+            (self.login, self.token_check) = (login, None);
             self.session.on_authentication(result, now);
         }
     }
@@ -196,6 +219,21 @@ impl<'a> Driver<'a> {
         self.authentication = Some(Box::pin(async move {
             port.logins.authenticate(&port.context, login, &scheme, &credentials).await
         }));
+    }
+
+    fn has_own_token(&self) -> bool {
+        self.login.sender.token != self.port.context.listener.token
+    }
+
+    /// Starts a check of the client's own token. Pings alone would never use it.
+    fn check_token(&mut self) {
+        if self.has_own_token() && self.token_check.is_none() {
+            let (port, token) = (self.port, Name::clone(&self.login.sender.token));
+            self.token_check = Some(Box::pin(async move {
+                let resolved = port.context.agent.cluster.authorizer.resolve(&token).await;
+                matches!(resolved, Err(AclError::Rpc(RpcError::AclNotFound)))
+            }));
+        }
     }
 
     fn continue_sasl(&mut self, token: &[u8], now: Instant) {

@@ -69,6 +69,10 @@ impl Logins {
             ("muster", _) => log_in(context, &before, &text).await.map(Some),
             _ => Err(LoginError::Refused),
         };
+        // Without a name, the secret itself would become the name that ACLs show.
+        let is_bare_secret = matches!(found, Ok(Some(_))) && !text.contains(':');
+        let digest =
+            digest.map(|id| if is_bare_secret { digest_id(&format!("token:{text}")) } else { id });
         outcome(found, before, digest, None)
     }
 

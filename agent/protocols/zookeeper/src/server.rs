@@ -72,6 +72,10 @@ async fn serve_session(
         () = rt::only_when_woken(closing) => CloseReason::Moved,
         reason = poll_fn(|context| driver.poll(context)) => reason,
     };
+    if let Some(request) = driver.revocation(&reason) {
+        // The connection stays open meanwhile, so that the client cannot move its session first.
+        let _ = timeout(CLOSE_TIME_MAX, port.context.send(request)).await;
+    }
     port.clients.remove(&client);
     if !port.context.tasks.is_stopping() {
         report(port, connection, &reason);
