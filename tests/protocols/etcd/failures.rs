@@ -26,6 +26,13 @@ async fn a_lease_and_its_lock_survive_the_leader() {
     }
     let urls: BTreeSet<_> =
         cluster.servers.iter().map(|it| format!("http://{}:2379", it.ip)).collect();
+    // Each port serves the writes that it has confirmed.
+    for (number, etcd) in clients.iter().cycle().take(90).enumerate() {
+        let written = etcd.put("a", &number.to_string()).await.expect("written");
+        let found =
+            etcd.range(&RangeRequest { serializable: true, ..get("a") }).await.expect("read");
+        assert_eq!(found.kvs.first().map(|row| row.mod_revision), Some(written));
+    }
     let revision = clients[0].put("a", "1").await.expect("written");
     let mut views = BTreeSet::new();
     for etcd in &clients {

@@ -19,6 +19,13 @@ fn a_session_moves_with_its_znodes_and_watches_when_the_leader_dies() {
     let mut other = ZookeeperClient::of(&cluster.servers[second]);
     owner.ok(&[create("/a", 0), create("/b", 0), create("/a/lock", 1)]);
     other.ok(&[sync(), get("/a/lock", true)]);
+    // A follower's port serves the writes that it has confirmed to other sessions.
+    let mut neighbour = ZookeeperClient::of(&cluster.servers[second]);
+    let mut reader = ZookeeperClient::of(&cluster.servers[second]);
+    for path in (0..50).map(|number| format!("/{number}")) {
+        neighbour.ok(&[create(&path, 0)]);
+        reader.ok(&[get(&path, false)]);
+    }
 
     cluster.servers[leader].kill();
     // The write waits for the next leader. It may also lose its connection, and with it the watch.

@@ -86,9 +86,14 @@ impl LocalMember {
         })
     }
 
+    /// Returns the highest revision that this listener has seen.
+    pub(crate) fn revision(&self) -> LogIndex {
+        LogIndex(self.revision.load(Ordering::Relaxed))
+    }
+
     /// Returns a header with the highest revision that this listener has seen.
     pub(crate) fn recent_header(&self) -> Option<ResponseHeader> {
-        self.header(LogIndex(self.revision.load(Ordering::Relaxed)))
+        self.header(self.revision())
     }
 
     /// Asks a server for its status, and records what headers need of it.

@@ -5,17 +5,19 @@
 
 use std::mem::MaybeUninit;
 use std::pin::Pin;
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 
 use adapter::ClientStream;
 use bytes::Bytes;
 use cluster::acl::AclError;
 use cluster::leases::{ClientScope, Renewal};
-use model::Name;
 use model::backend::BoxFuture;
+use model::range::RangeRejectionV1;
 use model::row::ClientKindV1;
 use model::rpc::{Consistency, Request, RpcError, RpcResult};
 use model::znode::ZnodeOp;
+use model::{LogIndex, Name};
 use tokio::io::ReadBuf;
 use tokio::time::{Instant, Sleep};
 use zookeeper_core::{Action, Authentication, CloseReason, Session};
@@ -191,6 +193,7 @@ impl<'a> Driver<'a> {
             self.session.on_renewal(result.map(|renewal| renewal.result), now);
         }
         if let Some(result) = take_result(&mut self.reply, context) {
+            self.note_revision(&result);
             self.session.on_reply(result, now);
         }
         if let Some((result, login)) = take_result(&mut self.authentication, context) {
@@ -199,8 +202,28 @@ impl<'a> Driver<'a> {
         }
     }
 
-    fn send(&mut self, op: ZnodeOp, consistency: Consistency) {
+    fn note_revision(&self, result: &RpcResult) {
+        let revision = &self.port.revision;
+        match result {
+            Ok(reply) if reply.meta.index.0 > revision.load(Ordering::Relaxed) => {
+                revision.fetch_max(reply.meta.index.0, Ordering::Relaxed);
+            }
+            // The servers have been replaced by a new cluster.
+            Err(error)
+                if matches!(error.range_rejection(), Some(RangeRejectionV1::Future { .. })) =>
+            {
+                revision.store(0, Ordering::Relaxed)
+            }
+            _ => {}
+        }
+    }
+
+    fn send(&mut self, mut op: ZnodeOp, consistency: Consistency) {
         let port = self.port;
+        if let ZnodeOp::Read(reads) = &mut op {
+            reads.not_before =
+                reads.not_before.max(LogIndex(port.revision.load(Ordering::Relaxed)));
+        }
         let is_opening = matches!(op, ZnodeOp::Open { .. } | ZnodeOp::Attach { .. });
         let request =
             Request { consistency, ..port.context.request(&self.login.sender, op.into()) };

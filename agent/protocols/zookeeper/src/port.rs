@@ -1,6 +1,7 @@
 //! The state that the connections of a listener share.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -26,6 +27,9 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) struct Port {
     pub(crate) context: Arc<AdapterContext>,
     pub(crate) limits: SessionLimits,
+    /// The highest revision that a server has reported to any connection. Reads are not before it,
+    /// because a follower applies a write only after this port has confirmed it.
+    pub(crate) revision: AtomicU64,
     pub(crate) openings: Semaphore,
     pub(crate) clients: Clients,
     pub(crate) logins: Logins,
@@ -39,6 +43,7 @@ impl Port {
     pub(crate) fn new(limits: SessionLimits, context: Arc<AdapterContext>) -> Self {
         Self {
             limits,
+            revision: AtomicU64::new(0),
             openings: Semaphore::new(OPENINGS_MAX),
             clients: Clients::new(context.protocol.name()),
             logins: Logins::default(),

@@ -11,6 +11,7 @@ mod requests;
 mod responses;
 
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use adapter::ErrorKind;
 use model::LogIndex;
@@ -26,6 +27,9 @@ use crate::messages::{
     CompactionRequest, DeleteRangeRequest, DeleteRangeResponse, HeaderResponse, PutRequest,
     PutResponse, RangeRequest, RangeResponse, TxnRequest, TxnResponse,
 };
+
+/// Time for which a serializable read waits for the leader, if its server is behind.
+const CATCH_UP_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// Name of the setting that limits the operations of a transaction.
 pub(crate) const TXN_OPS_MAX: &str = "max_txn_ops";
@@ -86,6 +90,31 @@ pub(crate) async fn run(
     {
         Box::pin(prepare_history(call)).await?;
     }
+    if consistency != Consistency::Stale {
+        return send(call, txn, consistency).await;
+    }
+    // A follower applies a write only after this listener has confirmed it.
+    let confirmed = call.member.revision();
+    let result = send(call, txn.clone(), consistency).await;
+    let is_behind = match &result {
+        Ok(outcome) => outcome.revision < confirmed,
+        Err(error) => *error == EtcdError::FUTURE_REVISION,
+    };
+    if is_behind && call.member.has_leader() {
+        let current =
+            tokio::time::timeout(CATCH_UP_TIME_MAX, send(call, txn, Consistency::Consistent));
+        if let Ok(Ok(outcome)) = Box::pin(current).await {
+            return Ok(outcome);
+        }
+    }
+    result
+}
+
+async fn send(
+    call: &Call,
+    txn: RangeTxnV1,
+    consistency: Consistency,
+) -> EtcdResult<RangeTxnOutcomeV1> {
     let request = Request { consistency, ..call.request(Op::RangeTxn(Box::new(txn))) };
     match call.member.context.send(request).await?.body {
         Body::RangeTxn(outcome) => Ok(*outcome),
