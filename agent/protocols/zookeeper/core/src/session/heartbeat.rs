@@ -26,7 +26,7 @@ pub(super) struct Heartbeat {
     /// Whether the client has sent something that no renewal accounts for.
     is_needed: bool,
     next_renewal: Instant,
-    /// The end of the connection, unless a further renewal is confirmed.
+    /// The end of the connection while a renewal is pending.
     end: Instant,
 }
 
@@ -53,7 +53,11 @@ impl Heartbeat {
         self.timeout
     }
 
-    pub(super) fn on_heard(&mut self) {
+    pub(super) fn on_heard(&mut self, now: Instant) {
+        if !self.is_pending() {
+            // After a long pause, the renewal still needs its time.
+            self.end = self.end.max((now + self.timeout / 3).min(self.end()));
+        }
         self.is_needed = true;
     }
 
@@ -64,7 +68,7 @@ impl Heartbeat {
 
     /// Returns whether to start a renewal now, or fails if the connection must be closed.
     pub(super) fn begin_renewal(&mut self, now: Instant) -> Result<bool, CloseReason> {
-        if now >= self.end {
+        if now >= self.end() {
             return Err(if self.is_pending() {
                 CloseReason::Unconfirmed
             } else {
@@ -90,13 +94,18 @@ impl Heartbeat {
         (self.in_flight, self.is_needed, self.next_renewal) = (None, true, now + RETRY_PAUSE);
     }
 
-    /// Whether the client may get bytes. Events for a silent client have no renewal to wait for.
+    /// Whether the client may get bytes. Events need no renewal until its next ping is due.
     pub(super) fn may_send(&self, now: Instant) -> bool {
-        self.is_fresh(now) || (!self.is_pending() && now < self.end)
+        self.is_fresh(now) || (!self.is_pending() && now < self.confirmed + self.timeout / 3)
     }
 
     pub(super) fn deadline(&self) -> Instant {
-        self.due().map_or(self.end, |due| due.min(self.end))
+        self.due().map_or(self.end(), |due| due.min(self.end()))
+    }
+
+    /// A silent client keeps its connection for as long as its session is certain to last.
+    fn end(&self) -> Instant {
+        if self.is_pending() { self.end } else { self.confirmed + self.timeout }
     }
 
     fn due(&self) -> Option<Instant> {

@@ -130,7 +130,7 @@ impl Session {
     /// Takes the next bytes from the client.
     pub fn on_input(&mut self, bytes: &[u8], now: Instant) {
         if let Phase::Open(_, heartbeat) = &mut self.phase {
-            heartbeat.on_heard();
+            heartbeat.on_heard(now);
         }
         let mut input = std::mem::take(&mut self.input);
         let result = if input.is_empty() {

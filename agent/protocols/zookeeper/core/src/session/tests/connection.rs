@@ -140,8 +140,8 @@ fn a_late_confirmation_is_repeated_before_the_client_gets_an_answer() {
 #[test]
 fn a_silent_client_is_not_renewed() {
     let mut it = Fixture::open();
-    assert_eq!(it.session.deadline(), it.now + Duration::from_secs(8));
-    it.pass(8_000);
+    assert_eq!(it.session.deadline(), it.now + Duration::from_secs(12));
+    it.pass(12_000);
     assert_eq!(it.action(), Some(Action::Close(CloseReason::Silent)));
 }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::task::{Poll, Waker};
 
 use model::LogIndex;
+use model::client_lease::RenewalResult;
 use model::rpc::RpcError;
 use model::znode::ZnodeEventKindV1::{ChildrenChanged, Created, DataChanged, Deleted};
 use model::znode::{ZnodeAclV1, ZnodeCallerV1, ZnodeEventV1};
@@ -171,4 +172,22 @@ fn watches_beyond_the_limit_are_refused() {
     }
     it.send(&[exists(&format!("/{long}"), true)]);
     assert_eq!(it.received(), "68@10:-125");
+}
+
+#[test]
+fn after_a_long_pause_events_and_replies_wait_for_a_renewal() {
+    let mut it = watching(&[exists("/a", true)]);
+    let renew = |it: &mut Fixture| {
+        assert_eq!((it.action(), it.received()), (Some(Action::Renew(77)), String::new()));
+        it.session.on_renewal(Ok(RenewalResult::Renewed(12_000)), it.now);
+    };
+    it.pass(1_500);
+    renew(&mut it);
+    it.pass(5_000);
+    it.publish(11, Deleted, "/a");
+    assert_eq!(it.received(), "");
+    it.pass(6_000);
+    it.send(&[Request::Ping]);
+    renew(&mut it);
+    assert_eq!(it.received(), "2/a 2@10");
 }
