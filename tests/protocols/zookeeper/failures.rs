@@ -15,6 +15,10 @@ fn a_session_moves_with_its_znodes_and_watches_when_the_leader_dies() {
     cluster.servers.iter().for_each(wait_until_ready);
     let leader = cluster.leader();
     let (second, third) = ((leader + 1) % 3, (leader + 2) % 3);
+    eventually("two followers", || match word(&cluster.servers[leader], "mntr") {
+        text if text.contains("zk_synced_followers\t2\n") => Ok(()),
+        text => Err(text),
+    });
     let mut owner = ZookeeperClient::of(&cluster.servers[leader]);
     let mut other = ZookeeperClient::of(&cluster.servers[second]);
     owner.ok(&[create("/a", 0), create("/b", 0), create("/a/lock", 1)]);

@@ -35,7 +35,7 @@ pub(crate) async fn answer(port: &Port, word: &str) -> String {
         "crst" | "srst" => Some(Access::Write),
         _ => return format!("{word} is not executed because it is not in the whitelist.\n"),
     };
-    let Some(mode) = mode(port).await else {
+    let Some((mode, followers)) = mode(port).await else {
         return if word == "isro" { "null" } else { NOT_SERVING }.to_owned();
     };
     if let Some(access) = access {
@@ -64,7 +64,9 @@ pub(crate) async fn answer(port: &Port, word: &str) -> String {
             let (connections, watches) = (totals.connections_with_watches, totals.watches);
             format!("{connections} connections watching {paths} paths\nTotal watches:{watches}\n")
         }
-        _ => statistics(port, word, mode).await.unwrap_or_else(|| NOT_SERVING.to_owned()),
+        _ => {
+            statistics(port, word, mode, followers).await.unwrap_or_else(|| NOT_SERVING.to_owned())
+        }
     }
 }
 
@@ -80,7 +82,7 @@ fn settings(port: &Port) -> String {
 }
 
 /// Answers `srvr`, `stat` and `mntr`.
-async fn statistics(port: &Port, word: &str, mode: &str) -> Option<String> {
+async fn statistics(port: &Port, word: &str, mode: &str, followers: usize) -> Option<String> {
     let (revision, answers) = read(port, vec![ZnodeRead::Totals]).await?;
     // A token that may read no znode sees an empty tree.
     let tree = match answers.first() {
@@ -93,13 +95,17 @@ async fn statistics(port: &Port, word: &str, mode: &str) -> Option<String> {
     let (Traffic { received, sent, .. }, (min, average, max)) =
         (totals.traffic, latencies(&totals.traffic));
     if word == "mntr" {
+        let followers = match mode {
+            "leader" => format!("zk_synced_followers\t{followers}\n"),
+            _ => String::new(),
+        };
         return Some(format!(
             "zk_version\t{VERSION}\nzk_server_state\t{mode}\nzk_avg_latency\t{average:.4}\n\
              zk_max_latency\t{max}\nzk_min_latency\t{min}\nzk_packets_received\t{received}\n\
              zk_packets_sent\t{sent}\nzk_num_alive_connections\t{connections}\n\
              zk_outstanding_requests\t{queued}\nzk_znode_count\t{znodes}\n\
              zk_watch_count\t{watches}\nzk_ephemerals_count\t{ephemerals}\n\
-             zk_approximate_data_size\t{bytes}\nzk_global_sessions\t{sessions}\n"
+             zk_approximate_data_size\t{bytes}\nzk_global_sessions\t{sessions}\n{followers}"
         ));
     }
     let clients = match word {
@@ -165,17 +171,23 @@ async fn sessions(port: &Port) -> Option<String> {
     Some(format!("{text}ephemeral nodes dump:\nSessions with Ephemerals ({count}):\n{owners}"))
 }
 
-/// Returns the role of this agent, or `None` if there is no leader.
-async fn mode(port: &Port) -> Option<&'static str> {
+/// Returns the role of this agent and the number of other voters that are alive, or `None`
+/// if there is no leader.
+async fn mode(port: &Port) -> Option<(&'static str, usize)> {
     let Body::ServerStatus(status) = ask(port, Op::ServerStatus).await?.body else { return None };
     let (agent, leader) = (&port.context.agent, status.leader?);
-    let own = agent.members.members().by_name(&agent.node_name).map(|own| own.id);
-    Some(match status.servers.iter().find(|server| server.voter && Some(server.id) == own) {
+    let members = agent.members.members();
+    let own = members.by_name(&agent.node_name).map(|own| own.id);
+    let followers = status.servers.iter().filter(|server| {
+        server.voter && Some(server.id) != own && members.alive().any(|it| it.id == server.id)
+    });
+    let mode = match status.servers.iter().find(|server| server.voter && Some(server.id) == own) {
         Some(_) if status.servers.len() == 1 => "standalone",
         Some(server) if server.id == leader => "leader",
         Some(_) => "follower",
         None => "observer",
-    })
+    };
+    Some((mode, followers.count()))
 }
 
 /// Returns the revision, and the answers up to the first read that has failed.
