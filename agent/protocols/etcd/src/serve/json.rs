@@ -9,10 +9,10 @@ use adapter::grpc::Code;
 use bytes::Bytes;
 use prost::Message as _;
 use prost_reflect::{
-    DescriptorPool, DeserializeOptions, DynamicMessage, MessageDescriptor, SerializeOptions,
+    DescriptorPool, DeserializeOptions, DynamicMessage, Kind, MessageDescriptor, SerializeOptions,
 };
 use serde::de::IgnoredAny;
-use serde_json::{Deserializer, Serializer};
+use serde_json::{Deserializer, Serializer, Value};
 
 use crate::error::{EtcdError, EtcdResult};
 
@@ -31,7 +31,6 @@ fn descriptor(type_name: &str) -> MessageDescriptor {
 
 /// Encodes the JSON objects that follow each other in a body. An empty body is one empty message.
 pub(super) fn decode(type_name: &str, body: &[u8], count_max: usize) -> EtcdResult<Vec<Bytes>> {
-    const OPTIONS: DeserializeOptions = DeserializeOptions::new().deny_unknown_fields(false);
     let invalid = |text: String| EtcdError::new(Code::InvalidArgument, text);
     let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
     let mut values = Deserializer::from_slice(body).into_iter::<IgnoredAny>();
@@ -41,9 +40,7 @@ pub(super) fn decode(type_name: &str, body: &[u8], count_max: usize) -> EtcdResu
         if messages.len() == count_max {
             return Err(invalid(format!("the body has more JSON values than {count_max}")));
         }
-        let mut text = Deserializer::from_slice(&body[start..values.byte_offset()]);
-        let message =
-            DynamicMessage::deserialize_with_options(descriptor(type_name), &mut text, &OPTIONS);
+        let message = parse(&descriptor(type_name), &body[start..values.byte_offset()]);
         messages.push(message.map_err(|error| invalid(error.to_string()))?.encode_to_vec().into());
         start = values.byte_offset();
     }
@@ -51,6 +48,43 @@ pub(super) fn decode(type_name: &str, body: &[u8], count_max: usize) -> EtcdResu
         messages.push(Bytes::new());
     }
     Ok(messages)
+}
+
+fn parse(descriptor: &MessageDescriptor, text: &[u8]) -> serde_json::Result<DynamicMessage> {
+    const OPTIONS: DeserializeOptions = DeserializeOptions::new().deny_unknown_fields(false);
+    let parse = |text: &[u8]| {
+        DynamicMessage::deserialize_with_options(
+            descriptor.clone(),
+            &mut Deserializer::from_slice(text),
+            &OPTIONS,
+        )
+    };
+    match parse(text) {
+        Err(error) if error.to_string().starts_with("invalid base64") => {
+            let mut value = serde_json::from_slice(text)?;
+            join_lines(&Kind::Message(descriptor.clone()), &mut value);
+            parse(&serde_json::to_vec(&value)?)
+        }
+        result => result,
+    }
+}
+
+/// Removes the line breaks from all base64 in a value. The parser has limited its depth.
+fn join_lines(kind: &Kind, value: &mut Value) {
+    match (kind, value) {
+        (Kind::Bytes, Value::String(text)) => text.retain(|c| c != '\r' && c != '\n'),
+        (_, Value::Array(items)) => items.iter_mut().for_each(|item| join_lines(kind, item)),
+        (Kind::Message(message), Value::Object(members)) => {
+            for (name, value) in members {
+                if let Some(field) =
+                    message.get_field_by_name(name).or_else(|| message.get_field_by_json_name(name))
+                {
+                    join_lines(&field.kind(), value);
+                }
+            }
+        }
+        _ => {}
+    }
 }
 
 /// Appends an encoded message as JSON.
@@ -99,6 +133,21 @@ mod tests {
             assert_eq!(range(body).as_ref(), Ok(&wanted), "{body}");
         }
         assert_eq!(range(" "), Ok(RangeRequest::default()));
+    }
+
+    #[test]
+    fn line_breaks_are_ignored_only_in_base64() {
+        for (name, body) in [
+            (
+                "TxnRequest",
+                r#"{"success": [{"requestPut": {"key": "aw==~", "value": "YWFh~YQ==~"}}]}"#,
+            ),
+            ("RoleRevokePermissionRequest", r#"{"role": "a\nb", "key": "aw==~"}"#),
+        ] {
+            let with =
+                |gap: &str| decode(name, body.replace('~', gap).as_bytes(), 1).expect("valid");
+            assert_eq!(with(r"\r\n"), with(""));
+        }
     }
 
     #[test]
