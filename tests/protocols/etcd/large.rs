@@ -2,7 +2,8 @@
 
 use etcd::messages::request_op::Request;
 use etcd::messages::{
-    RangeRequest, RangeResponse, RangeStreamResponse, RequestOp, TxnRequest, TxnResponse,
+    DeleteRangeRequest, DeleteRangeResponse, RangeRequest, RangeResponse, RangeStreamResponse,
+    RequestOp, TxnRequest, TxnResponse,
 };
 use prost::Message as _;
 
@@ -68,4 +69,21 @@ async fn a_setting_allows_larger_transactions() {
     let etcd = EtcdClient::of(&dev).await;
     refused(put_many(&etcd, 2_001).await, 3, "too many operations");
     assert_eq!(put_many(&etcd, 2_000).await.map(|done| done.responses.len()), Ok(2_000));
+}
+
+#[tokio::test]
+async fn a_deletion_returns_more_previous_values_than_a_transaction_can() {
+    let dev = DevAgent::start(PORT);
+    let (etcd, value) = (EtcdClient::of(&dev).await, "v".repeat(1_500_000));
+    for number in 0..23 {
+        etcd.put(&format!("k{number}"), &value).await.expect("written");
+    }
+    let request = DeleteRangeRequest { key: bytes("k"), range_end: bytes("l"), prev_kv: true };
+    let done: DeleteRangeResponse =
+        etcd.0.call("/etcdserverpb.KV/DeleteRange", &request).await.expect("deleted");
+    assert_eq!(
+        (done.deleted, done.prev_kvs.iter().filter(|row| row.value == value).count()),
+        (23, 23)
+    );
+    assert_eq!(etcd.range(&all_keys()).await.map(|found| found.count), Ok(0));
 }

@@ -2,10 +2,12 @@
 //!
 //! | module | contents |
 //! |---|---|
+//! | `large_deletion` | returns more previous values than a write can |
 //! | `range_stream` | sends a range in parts |
 //! | `requests` | turns requests into the steps of a transaction |
 //! | `responses` | turns the results of steps into responses |
 
+mod large_deletion;
 mod range_stream;
 mod requests;
 mod responses;
@@ -53,9 +55,13 @@ pub(crate) async fn delete_range(
     call: Call,
     request: DeleteRangeRequest,
 ) -> EtcdResult<DeleteRangeResponse> {
-    match run_step(&call, requests::delete(request)?, Consistency::Consistent).await? {
-        Response::ResponseDeleteRange(response) => Ok(response),
-        _ => Err(EtcdError::UNEXPECTED_REPLY),
+    match run_step(&call, requests::delete(request.clone())?, Consistency::Consistent).await {
+        Ok(Response::ResponseDeleteRange(response)) => Ok(response),
+        Err(error) if error.is_result_too_large() => {
+            Box::pin(large_deletion::run(&call, request)).await?.ok_or(error)
+        }
+        Err(error) => Err(error),
+        Ok(_) => Err(EtcdError::UNEXPECTED_REPLY),
     }
 }
 
