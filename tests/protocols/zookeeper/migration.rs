@@ -68,3 +68,27 @@ fn persistent_znodes_are_copied_with_their_acls_versions_and_sequence_numbers() 
     new.ok(&[create("/leader", 1)]);
     migrate(1, "cannot copy znode \"/leader\": a session has an ephemeral znode", "u:p@", &[]);
 }
+
+#[test]
+fn a_subtree_is_copied_below_an_unreadable_znode_that_muster_has() {
+    let (source, target) = (DevAgent::start(PORT), DevAgent::start(PORT));
+    let [mut outer, mut inner] = [(); 2].map(|()| ZookeeperClient::of(&source));
+    let protect = |path: &str| Request::SetAcl {
+        path: path.into(),
+        acl: vec![Acl::new(31, "auth", "")],
+        version: -1,
+    };
+    outer.ok(&[auth("digest", "u:p"), create("/u", 0), create("/u/v", 0), protect("/u")]);
+    inner.ok(&[auth("digest", "v:p"), protect("/u/v"), create("/u/v/a", 0)]);
+    for (user, path, code, wanted) in [
+        ("v", "/u/v", 1, "cannot copy znode \"/u\""),
+        ("u", "", 1, "cannot copy znode \"/u/v\""),
+        ("v", "/u/v", 0, "2 written"),
+    ] {
+        let from = format!("-from=zookeeper://{user}:p@{}{path}", source.ip);
+        let (found, out, errors) =
+            cli(&["migrate", &from, &format!("-http-addr={}", target.address())]);
+        assert!(found == code && format!("{out}{errors}").contains(wanted), "{out}{errors}");
+    }
+    ZookeeperClient::of(&target).ok(&[get("/u/v/a", false)]);
+}

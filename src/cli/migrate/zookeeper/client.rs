@@ -8,14 +8,13 @@ use std::time::Duration;
 
 use model::Name;
 use model::row::{ZnodeStatV1, ZnodeV1};
-use model::znode::{ZnodeAclV1, ZnodeCallerV1, ZnodeErrorV1};
+use model::znode::{ZnodeAclV1, ZnodeCallerV1, ZnodeErrorV1, parent_of};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 use zookeeper_core::codec::{Acl, ConnectRequest, ConnectResponse, Reply, Request, Response, Stat};
 
-use super::{Znodes, describe, is_reserved};
+use super::{Znodes, is_reserved, is_within};
 use crate::cli::client::https;
-use crate::cli::migrate::inventory::Omission;
 
 const CONNECT_MAX: Duration = Duration::from_secs(10);
 /// Timeout of the session, and of each read and write.
@@ -44,8 +43,8 @@ pub(super) struct ZooKeeperClient {
 pub(super) struct SourceTree {
     pub(super) persistent: Znodes,
     pub(super) ephemeral: Vec<Name>,
-    /// Znodes that are left out together with their descendants.
-    pub(super) omissions: Vec<Omission>,
+    /// The znodes that cannot be copied, each with the reason.
+    pub(super) unreadable: Vec<(Name, &'static str)>,
 }
 
 impl ZooKeeperClient {
@@ -116,7 +115,11 @@ impl ZooKeeperClient {
 
     /// Reads the znode `top`, its descendants and its ancestors, and closes the session.
     pub(super) fn read_tree(mut self, top: &str) -> Result<SourceTree, String> {
-        let (mut tree, mut waiting) = (SourceTree::default(), VecDeque::from([Name::from("/")]));
+        // The children of an ancestor may be unreadable, so the way to `top` does not depend on them.
+        let first = Some(if top.is_empty() { "/" } else { top });
+        let way = std::iter::successors(first, |&path| (path != "/").then(|| parent_of(path)));
+        let mut waiting: VecDeque<_> = way.filter(|it| !is_reserved(it)).map(Name::from).collect();
+        let mut tree = SourceTree::default();
         while !waiting.is_empty() {
             let (mut bytes, mut paths) = (0, Vec::new());
             while let Some(path) = waiting.pop_front_if(|_| bytes < BATCH_BYTES) {
@@ -136,8 +139,7 @@ impl ZooKeeperClient {
                 let children = tree.add(&path, std::array::from_fn(|_| replies.next()));
                 let parent = path.trim_end_matches('/');
                 let children = children.iter().map(|name| Name::from(format!("{parent}/{name}")));
-                waiting
-                    .extend(children.filter(|it| super::is_related(it, top) && !is_reserved(it)));
+                waiting.extend(children.filter(|it| is_within(&path, top) && !is_reserved(it)));
             }
         }
         // If this fails, the session expires by itself.
@@ -204,7 +206,7 @@ impl SourceTree {
             _ if is_forbidden => NO_LOGIN,
             _ => "ZooKeeper has answered with an error",
         };
-        self.omissions.push(Omission::error(format!("{} and those below it", describe(path)), why));
+        self.unreadable.push((Name::clone(path), why));
         Vec::new()
     }
 }

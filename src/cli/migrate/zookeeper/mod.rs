@@ -48,13 +48,33 @@ fn run(given: &ParsedArgs, address: &SourceAddress, mode: Mode) -> CommandResult
         let tls = tls.transpose()?;
         ZooKeeperClient::connect(host, tls.as_deref(), address.login.as_ref())?.read_tree(&top)
     };
-    let SourceTree { persistent, ephemeral, mut omissions } =
+    let SourceTree { mut persistent, ephemeral, unreadable } =
         read().map_err(|error| about_source(NAME, &error))?;
-    if !top.is_empty() && !persistent.contains_key(&*top) && omissions.is_empty() {
+    if !top.is_empty()
+        && !persistent.contains_key(&*top)
+        && unreadable.iter().all(|(path, _)| **path != *top)
+    {
         return Err(format!("{NAME} has no persistent {} to copy", describe(&top)).into());
     }
     let mut target = read_muster(&muster)?;
     target.retain(|path, _| is_related(path, &top) && !is_reserved(path));
+    let mut omissions = Vec::new();
+    for (path, why) in unreadable {
+        let is_ancestor = !is_within(&path, &top);
+        if is_ancestor && target.remove(&path).is_some() {
+            if mode != Mode::Compare {
+                omissions.push(Omission::note(
+                    describe(&path),
+                    "it is unreadable, and Muster already has it",
+                ));
+            }
+            continue;
+        }
+        if is_ancestor {
+            persistent.retain(|below, _| !is_within(below, &path));
+        }
+        omissions.push(Omission::error(format!("{} and those below it", describe(&path)), why));
+    }
     let changes: Vec<(&ZnodeV1, Difference)> = (persistent.values())
         .filter_map(|znode| Some((znode, difference(znode, target.get(&znode.path))?)))
         .collect();
