@@ -214,9 +214,9 @@ async fn without_room_a_stream_goes_on_as_slowly_as_its_client_reads() {
     drop(sender);
     let mut bytes = 0;
     while let Some(part) = body.data().await {
-        let length = part.expect("open").len();
+        let length = part.unwrap_or_else(|error| panic!("after {bytes} bytes: {error}")).len();
         bytes += length;
-        sleep(Duration::from_secs(1)).await;
+        sleep(Duration::from_micros(50) * length as u32).await;
         body.flow_control().release_capacity(length).expect("open");
     }
     assert!(bytes > 3 << 20);
