@@ -84,7 +84,7 @@ class RandomRequests:
         return self.random.choice([*by_path, ("multiRead", reads), ("whoAmI",)])
 
     def next(self, has_persistent_watches):
-        """ZooKeeper 3.8 has one mode for all of a session's watches on a path, so sessions do not mix modes."""
+        """Returns a request for a session that has either persistent watches or one-time ones."""
 
         def read():
             return self.read(not has_persistent_watches)
@@ -92,8 +92,7 @@ class RandomRequests:
         def watches():
             path = self.path()
             if not has_persistent_watches:
-                # No `checkWatches`: ZooKeeper 3.8.0 also finds the watches of other sessions.
-                return ("removeWatches", path, self.random.randint(1, 3))
+                return (self.random.choice(["checkWatches", "removeWatches"]), path, self.random.randint(1, 3))
             return ("addWatch", path, path.count("/") % 2) if self.chance(0.6) else ("removeWatches", path, 3)
 
         kinds = [self.create, self.delete, self.set_data, self.set_acl, self.multi, read, self.rare_read, watches]

@@ -34,6 +34,7 @@ def start_zookeeper(machine, number, ip, settings=()):
     lines += ["tickTime=2000", "initLimit=10", "syncLimit=5", "forceSync=no", "preAllocSize=1024"]
     lines += ["extendedTypesEnabled=true", "4lw.commands.whitelist=*", "maxClientCnxns=0", *settings]
     lines += ["authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider"]
+    lines += ["fips-mode=false"]
     (data / "zoo.cfg").write_text("\n".join(lines))
     main = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
     users = jaas(data, "Server", 'user_Kafka="pé"')

@@ -99,7 +99,7 @@ class ZooKeeperShellScenarios:
         options = ["-Dorg.slf4j.simpleLogger.defaultLogLevel=off"]
         if password:
             login = jaas(self.servers.machine.folder, "Client", f'username="Kafka" password="{password}"')
-            options += [login, "-Dzookeeper.sasl.client=true"]
+            options += [login, "-Dzookeeper.sasl.client=true", "-Dzookeeper.fips-mode=false"]
         shell = java(*options, "org.apache.zookeeper.ZooKeeperMain", "-server", server)
         done = subprocess.run(
             shell, input=f"{commands}quit\n", text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,

@@ -30,6 +30,7 @@ OPERATIONS = {
     "check": (13, "si", ""),
     "multi": (14, "M", "M"),
     "create2": (15, "sbAi", "sT"),
+    "checkWatches": (17, "si", ""),
     "removeWatches": (18, "si", ""),
     "createContainer": (19, "sbAi", "sT"),
     "createTTL": (21, "sbAiq", "sT"),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use zookeeper_core::codec::{Acl, Create, Request, Response};
+use zookeeper_core::codec::{Acl, Create, Request, Response, WatchLists};
 
 use crate::certificates::Authority;
 use crate::harness::{ACL, DevAgent, ROOT, ServerAndClient, admin, token};
@@ -110,6 +110,15 @@ fn a_certificate_is_an_identity_and_others_do_not_even_get_the_stat() {
         other.codes(&[auth("digest", "x509::CN=kafka"), exists(), set("/a", "")]),
         [0, -102, -102]
     );
+    let (last_zxid, paths) = (other.session.last_zxid, || vec!["/a".into()]);
+    for lists in [
+        WatchLists { data: paths(), exist: paths(), ..WatchLists::default() },
+        WatchLists { last_zxid, children: paths(), ..WatchLists::default() },
+    ] {
+        other.ok(&[Request::SetWatches(Box::new(lists))]);
+    }
+    other.ok(&[Request::CheckWatches { path: "/a".into(), kind: 1 }]);
+    assert!(other.events().is_empty());
     // The znodes below one that is unreadable can still be watched.
     other.ok(&[Request::AddWatch { path: "/a".into(), is_recursive: true }]);
     kafka.ok(&[create("/a/b", 0)]);

@@ -46,7 +46,7 @@ class Kazoo(unittest.TestCase):
 
     def test_znodes(self):
         zk = self.one
-        self.assertEqual(zk.server_version()[:2], (3, 8))
+        self.assertEqual(zk.server_version()[:2], (3, 9))
         path, stat = zk.create("/a/b-", b"1", ephemeral=True, sequence=True, makepath=True, include_data=True)
         self.assertEqual((path, stat.owner_session_id), ("/a/b-0000000000", zk.client_id[0]))
         self.assertEqual(zk.set(path, None, version=0).version, 1)

@@ -14,7 +14,7 @@ use model::znode::{
 use model::{LogIndex, Name};
 use tokio::time::Instant;
 
-use super::queue::{QueuedWork, RequestQueue, Work};
+use super::queue::{FormerWatch, QueuedWork, RequestQueue, Work};
 use super::translate::{self, ReadResult};
 use crate::codec::{Reply, Request, Response, WatchEvent, code, op};
 use crate::output::Output;
@@ -298,11 +298,16 @@ impl Pipeline {
                 (translate::watch(&work), &mut self.watches)
         {
             if let Some(missed) = translate::missed_event(&work, result) {
-                output.event(&WatchEvent {
-                    kind: missed as i32,
-                    path: Name::clone(path),
-                    zxid: -1,
-                });
+                if !matches!(work, Work::Rewatch(FormerWatch::Unreadable(_), ..)) {
+                    output.event(&WatchEvent {
+                        kind: missed as i32,
+                        path: Name::clone(path),
+                        zxid: -1,
+                    });
+                }
+            } else if let Some(work) = translate::second_read(&work, result) {
+                let entry = QueuedWork { xid, work, bytes: path.len(), arrived };
+                self.queue.insert(self.outcomes.len(), entry);
             } else if translate::sets_watch(&work, result) {
                 watches.set(kind, path, true);
             }

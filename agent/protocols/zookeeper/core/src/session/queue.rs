@@ -34,6 +34,8 @@ pub(super) enum FormerWatch {
     /// A watch for the data of a znode that did not exist.
     Creation,
     Other(WatchKind),
+    /// A one-time watch for a znode that the client may not read. It gets no missed event.
+    Unreadable(WatchKind),
 }
 
 /// An entry of the queue.
@@ -104,9 +106,17 @@ impl RequestQueue {
                 }
                 push(Work::EndParts, 0);
             }
+            Ok(Request::Multi(parts)) if parts.iter().any(has_unknown_kind) => {
+                push(Work::Answer(Err(code::MARSHALLING_ERROR)), 0);
+            }
             Ok(request) => push(Work::Request(request), bytes),
             Err(Malformed) => push(Work::Answer(Err(code::MARSHALLING_ERROR)), 0),
         }
+    }
+
+    pub(super) fn insert(&mut self, position: usize, entry: QueuedWork) {
+        self.bytes += entry.bytes;
+        self.entries.insert(position, entry);
     }
 
     pub(super) fn pop(&mut self) -> Option<QueuedWork> {
@@ -117,4 +127,9 @@ impl RequestQueue {
         }
         Some(first)
     }
+}
+
+/// Whether a request creates a znode of no known kind. ZooKeeper cannot decode a `multi` with one.
+fn has_unknown_kind(request: &Request) -> bool {
+    matches!(request, Request::Create(new) if !(0..=6).contains(&new.flags))
 }

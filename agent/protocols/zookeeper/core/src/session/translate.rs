@@ -19,6 +19,11 @@ pub(super) type ReadResult = Result<ZnodeAnswer, ZnodeErrorV1>;
 pub(super) fn read(work: &Work, session: u64, has_old_server: bool) -> Option<ZnodeRead> {
     let request = match work {
         Work::Request(request) | Work::Part(request) => request,
+        Work::Rewatch(
+            FormerWatch::Creation | FormerWatch::Other(WatchKind::Data | WatchKind::Children),
+            path,
+            _,
+        ) if !has_old_server => return Some(ZnodeRead::Stat(Name::clone(path))),
         Work::Rewatch(_, path, _) => return Some(ZnodeRead::Exists(Name::clone(path))),
         Work::BeginParts | Work::EndParts | Work::Answer(_) => return None,
     };
@@ -58,7 +63,9 @@ pub(super) fn watch(work: &Work) -> Option<(WatchKind, &Name)> {
         Work::Request(Request::AddWatch { path, is_recursive }) => {
             (if *is_recursive { WatchKind::Recursive } else { WatchKind::Persistent }, path)
         }
-        Work::Rewatch(FormerWatch::Other(kind), path, _) => (*kind, path),
+        Work::Rewatch(FormerWatch::Other(kind) | FormerWatch::Unreadable(kind), path, _) => {
+            (*kind, path)
+        }
         _ => return None,
     })
 }
@@ -67,6 +74,10 @@ pub(super) fn watch(work: &Work) -> Option<(WatchKind, &Name)> {
 pub(super) fn missed_event(work: &Work, result: &ReadResult) -> Option<ZnodeEventKindV1> {
     let Work::Rewatch(former, _, last_zxid) = work else { return None };
     let seen = u64::try_from(*last_zxid).unwrap_or(0);
+    let former = match *former {
+        FormerWatch::Unreadable(kind) => FormerWatch::Other(kind),
+        former => former,
+    };
     match (former, result) {
         (FormerWatch::Creation, Ok(_)) => Some(ZnodeEventKindV1::Created),
         (FormerWatch::Other(WatchKind::Data | WatchKind::Children), Err(ZnodeErrorV1::NoNode)) => {
@@ -77,6 +88,17 @@ pub(super) fn missed_event(work: &Work, result: &ReadResult) -> Option<ZnodeEven
         }
         (FormerWatch::Other(WatchKind::Children), Ok(ZnodeAnswer::Stat(stat))) => {
             (stat.children_index.0 > seen).then_some(ZnodeEventKindV1::ChildrenChanged)
+        }
+        _ => None,
+    }
+}
+
+/// Returns a further read for a former watch whose znode is unreadable. If the znode has not changed,
+/// the watch stays, because the client may yet get the permission.
+pub(super) fn second_read(work: &Work, result: &ReadResult) -> Option<Work> {
+    match (work, result) {
+        (Work::Rewatch(FormerWatch::Other(kind), path, zxid), Err(ZnodeErrorV1::NoAuth)) => {
+            Some(Work::Rewatch(FormerWatch::Unreadable(*kind), Name::clone(path), *zxid))
         }
         _ => None,
     }
