@@ -102,12 +102,12 @@ impl AuditLine {
         self.fields.user = Some(format!("etcd:{name}").into());
     }
 
-    /// Hides the names of tokens for which `is_secret` is true. People confuse the two ids of a
-    /// token, and send its secret in place of its accessor id.
+    /// Hides the names of objects for which `is_secret` is true. People send the secret of a token in
+    /// place of its accessor id, or swap it with the name of a user or an access key.
     pub(crate) fn hide_secrets(&mut self, is_secret: impl Fn(&str) -> bool) {
         for object in &mut self.fields.objects {
-            if object.strip_prefix("token:").is_some_and(&is_secret) {
-                *object = format!("token:{HIDDEN}");
+            if let Some((kind, _)) = object.split_once(':').filter(|(_, name)| is_secret(name)) {
+                *object = format!("{kind}:{HIDDEN}");
             }
         }
     }

@@ -62,7 +62,7 @@ impl Endpoint {
                 line.name_etcd_user(&user.name);
             }
         }
-        if matches!(request.op, Op::AclRead(_) | Op::AclWrite(_)) {
+        if matches!(request.op, Op::AclRead(_) | Op::AclWrite(_) | Op::EtcdAuth(_)) {
             let tables = self.parts.consensus.state().acl();
             line.hide_secrets(|id| tables.token_by_secret(id).is_some());
         }
