@@ -1,5 +1,6 @@
 //! Handles requests from the network.
 
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -8,8 +9,9 @@ use futures_util::{StreamExt as _, stream};
 use model::acl::AclRead;
 use model::backend::{BoxFuture, ByteStream};
 use model::command::Rejection;
+use model::etcd_auth::EtcdAuthOp;
 use model::rpc::{Op, Request, RpcError, RpcResult};
-use model::{LogIndex, NodeId};
+use model::{DEFAULT_NAMESPACE, LogIndex, NodeId};
 use net::{
     Channel, Handler, MessageVersion, NetError, Peer, ReceivedRequest, Role, decode_request,
     encode_answer, method,
@@ -55,11 +57,11 @@ impl RpcHandler {
 }
 
 impl Shared {
-    /// Answers a request. `id` is the id of the peer that opened the connection.
+    /// Answers a request. `id` and `address` are those of the peer that opened the connection.
     async fn ask(
         &self,
         sender: Sender,
-        id: NodeId,
+        (id, address): (NodeId, IpAddr),
         channel: Channel,
         body: Bytes,
     ) -> Result<Bytes, NetError> {
@@ -86,6 +88,7 @@ impl Shared {
                 } else if let Some(error) = self.refusal(&request, caller, id) {
                     Err(error)
                 } else {
+                    self.locate_login(&mut request, id, address);
                     self.endpoint.ask(&mut request, caller, || None).await
                 };
                 (answer, version)
@@ -111,6 +114,21 @@ impl Shared {
         let holder = self.endpoint.parts.consensus.state().node(&request.namespace, name)?.id?;
         let error = || RpcError::Rejected(Rejection::name_passed_on(name, id, holder));
         (holder != id).then(error)
+    }
+
+    /// Gives a login from an agent's own machine the address of that agent. Wrong passwords are
+    /// limited by address, and the loopback address is the same on all machines.
+    fn locate_login(&self, request: &mut Request, agent: NodeId, connected_from: IpAddr) {
+        let is_login = match &request.op {
+            Op::EtcdAuth(op) => matches!(**op, EtcdAuthOp::Authenticate(_)),
+            op => matches!(op, Op::AclRead(AclRead::Login { .. })),
+        };
+        if is_login && request.client.is_none_or(|client| client.to_canonical().is_loopback()) {
+            // Several agents can connect through one gateway.
+            let node = self.endpoint.parts.consensus.state().node_by_id(DEFAULT_NAMESPACE, agent);
+            request.client =
+                node.and_then(|node| node.address.parse().ok()).or(Some(connected_from));
+        }
     }
 
     /// Handles a request with a body. Returns the reply and its body as messages.
@@ -253,7 +271,8 @@ impl Handler for RpcHandler {
         let (sender, id) = (shared.sender(peer), peer.node_id);
         match (method, peer.role) {
             (method::ASK, _) => {
-                Box::pin(async move { shared.ask(sender, id, channel, body).await })
+                let origin = (id, peer.address.ip());
+                Box::pin(async move { shared.ask(sender, origin, channel, body).await })
             }
             _ if channel == Channel::Certificate => {
                 let unknown = NetError::unknown_method(channel, method);

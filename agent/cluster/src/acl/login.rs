@@ -2,7 +2,8 @@
 //! remembers those that were accepted.
 //!
 //! The agent also limits wrong attempts. Otherwise its cache would confirm guesses faster than the
-//! servers allow.
+//! servers allow. The limit is only for passwords that people choose. The secret of a token cannot be
+//! guessed, and many programs share an address and a name, so it is never refused for their failures.
 
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
@@ -79,11 +80,19 @@ impl Logins {
             return Err(LoginError::Refused);
         }
         let (id, name) = (CredentialId::of_password(&login), Name::clone(&login.name));
-        let known = rt::lock(&self.cache).get(&id);
+        let mut known = rt::lock(&self.cache).get(&id);
         let secret = Name::clone(&login.password.0);
+        let mut attempt = Some((client.address, name));
+        let now = self.clock.now();
+        if attempt.take_if(|attempt| !rt::lock(&self.attempts).allows(attempt, now)).is_some() {
+            // A user's password can look like a secret. Then the limit of the servers applies.
+            known = known.filter(|known| known.token == secret);
+            if known.is_none() && secret.parse::<AclId>().is_err() {
+                return Err(RpcError::Busy.into());
+            }
+        }
         let read = AclRead::Login { login: Box::new(login), accepts_secret: true };
-        let checked =
-            self.check(Name::clone(&name), id.clone(), known, request(read, client)).await;
+        let checked = self.check(attempt.clone(), id.clone(), known, request(read, client)).await;
         let token = match checked {
             // Without servers, a secret gets what it would get as the token of a request.
             Err(LoginError::Rpc(error))
@@ -91,7 +100,7 @@ impl Logins {
                     && !error.is_limited()
                     && secret.parse::<AclId>().is_ok() =>
             {
-                rt::lock(&self.attempts).succeed(&(client.address, name), self.clock.now());
+                self.forgive(attempt.as_ref());
                 return Ok(secret);
             }
             checked => checked?,
@@ -124,37 +133,32 @@ impl Logins {
         );
         let read = AclRead::SigningToken { node: Name::clone(&self.node), signed: signed.into() };
         let request = Request { token: agent_token, ..request(read, client) };
-        let token = self.check(Name::clone(&name), shared, known, request).await?;
+        let token = self.check(None, shared, known, request).await?;
         Ok(self.remember(CredentialId::SigningKey(name, Name::clone(token.secret())), token))
     }
 
     /// Decides about credentials with what is `known` about them, or else with `request`. Callers
-    /// with the same `shared` send one request together.
+    /// with the same `shared` send one request together. A failure counts against `attempt`.
     async fn check(
         self: &Arc<Self>,
-        name: Name,
+        attempt: Option<AttemptKey>,
         shared: CredentialId,
         known: Option<AcceptedLogin>,
         request: Request,
     ) -> Result<CheckedToken, LoginError> {
-        let (attempt, now) = ((request.client, name), self.clock.now());
-        if !rt::lock(&self.attempts).allows(&attempt, now) {
-            return Err(RpcError::Busy.into());
-        }
+        let now = self.clock.now();
         if let Some(known) = known.as_ref().filter(|known| now < known.fresh_until) {
             return Ok(CheckedToken::Cached(Name::clone(&known.token)));
         }
-        let is_guess = known.is_none();
+        let guess = attempt.filter(|_| known.is_none());
         let running = self.requests.join(shared, || {
-            if is_guess {
-                rt::lock(&self.attempts).begin(&attempt, now);
+            if let Some(guess) = &guess {
+                rt::lock(&self.attempts).begin(guess, now);
             }
             let this = Arc::clone(self);
             Box::pin(async move {
                 let token = this.ask(request).await?;
-                if is_guess {
-                    rt::lock(&this.attempts).succeed(&attempt, this.clock.now());
-                }
+                this.forgive(guess.as_ref());
                 Ok(token)
             })
         });
@@ -169,6 +173,12 @@ impl Logins {
                 Err(LoginError::Refused)
             }
             (Err(error), _) => Err(error),
+        }
+    }
+
+    fn forgive(&self, attempt: Option<&AttemptKey>) {
+        if let Some(attempt) = attempt {
+            rt::lock(&self.attempts).succeed(attempt, self.clock.now());
         }
     }
 

@@ -9,12 +9,14 @@ use super::*;
 
 const SECRET: &str = "5f3a1c9e-0b7d-4c52-9a61-2d8e4f7b6a10";
 
-/// Returns an agent whose servers accept the password `right`, and signatures with [`SECRET`].
+/// Returns an agent whose servers accept the password `right`, and [`SECRET`] as password or key.
 fn agent(down_policy: DownPolicy) -> Fixture {
     fixture_of(false, down_policy, false, |request, up| {
         let is_right = match &request.op {
             _ if !up => return Err(RpcError::NoServers),
-            Op::AclRead(AclRead::Login { login, .. }) => &*login.password.0 == "right",
+            Op::AclRead(AclRead::Login { login, .. }) => {
+                ["right", SECRET].contains(&&*login.password.0)
+            }
             Op::AclRead(AclRead::SigningToken { signed, .. }) => tls::has_signed(SECRET, signed),
             op => panic!("{op:?}"),
         };
@@ -96,4 +98,17 @@ async fn the_cache_confirms_no_guess_beyond_the_limit() {
     assert_eq!(agent.log_in("right").await, Err(RpcError::Busy.into()));
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert!(agent.log_in("right").await.is_ok());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_valid_secret_is_not_refused_for_the_failures_of_others() {
+    let (agent, secret) = (agent(DownPolicy::ExtendCache), Ok(Name::from(SECRET)));
+    for _ in 0..50 {
+        assert!(agent.log_in("old").await.is_err() && agent.verify("old", "one").await.is_err());
+    }
+    assert_eq!(agent.log_in("old").await, Err(RpcError::Busy.into()));
+    for source in ["servers", "cache"] {
+        assert_eq!(agent.log_in(SECRET).await, secret, "from the {source}");
+        assert_eq!(agent.verify(SECRET, "one").await, secret, "from the {source}");
+    }
 }
