@@ -72,6 +72,27 @@ impl Passwords {
         hash.await.ok().flatten().ok_or_else(|| rejected("the password cannot be hashed"))
     }
 
+    /// Like [`Passwords::hash`], but returns the `stored` hash if it is that of the password.
+    pub(crate) async fn hash_unless_same(
+        &self,
+        password: &SecretV1,
+        stored: Option<SecretV1>,
+        rng: &Rng,
+    ) -> Result<SecretV1, RpcError> {
+        let is_valid = (1..=PASSWORD_BYTES_MAX).contains(&password.0.len());
+        if let Some(stored) = stored.filter(|_| is_valid) {
+            let (password, thread) = (password.clone(), self.thread().await?);
+            let same = tokio::task::spawn_blocking(move || {
+                let _thread = thread;
+                has_hash(&password, &stored).then_some(stored)
+            });
+            if let Ok(Some(stored)) = same.await {
+                return Ok(stored);
+            }
+        }
+        self.hash(password, rng).await
+    }
+
     /// Fails unless the password has this hash. For an unknown user, pass an empty hash: the refusal
     /// then takes as long as for a wrong password.
     pub(crate) async fn verify(

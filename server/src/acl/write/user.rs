@@ -48,7 +48,7 @@ pub(crate) fn create_user(
     Ok(put(name, rows, AclPutModeV1::Create))
 }
 
-/// Validates a change of a user. `password_hash` is empty if the password stays.
+/// Validates a change of a user. `password_hash` is empty or the stored one if the password stays.
 pub(crate) fn update_user(
     input: &AclUserInput,
     password_hash: SecretV1,
@@ -60,7 +60,7 @@ pub(crate) fn update_user(
     let mut token =
         token::changed_row(&AclTokenInput { accessor, ..input.token.clone() }, context)?;
     let mut rows = Vec::new();
-    if !password_hash.0.is_empty() {
+    if !password_hash.0.is_empty() && password_hash != user.password_hash {
         // This ends the logins with the old password.
         token.secret = SecretV1(new_secret(context.rng));
         rows.push(AclRowV1::User(Box::new(AclUserV1 { password_hash, ..(*user).clone() })));

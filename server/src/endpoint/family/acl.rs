@@ -261,8 +261,13 @@ impl Endpoint {
                 acl::log_in(&credentials, &self.write_context(request))?
             }
             AclWrite::UserCreate(input) | AclWrite::UserUpdate(input) => {
+                let stored =
+                    context.tables.user_named(&input.name).map(|it| it.password_hash.clone());
                 drop(context);
-                let hash = self.passwords.hash(&input.password, &self.parts.rng).await?;
+                let hash = self
+                    .passwords
+                    .hash_unless_same(&input.password, stored, &self.parts.rng)
+                    .await?;
                 match write {
                     AclWrite::UserCreate(_) => {
                         acl::create_user(input, hash, &self.write_context(request))?
