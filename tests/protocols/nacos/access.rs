@@ -8,7 +8,8 @@ use base64::prelude::BASE64_STANDARD;
 use serde_json::json;
 
 use super::client::{HttpClient, JavaClient, PORT, escaped, hosts, instance};
-use crate::harness::{ACL, DevAgent, ROOT, admin, token};
+use crate::harness::{ACL, DevAgent, ROOT, ServerAndClient, admin, token};
+use crate::support::eventually;
 use crate::support::process::cli;
 
 const RULES: &str = r#"
@@ -51,9 +52,11 @@ fn a_login_gives_the_permissions_of_the_user() {
     let wrong = http.send_form(login, "password=wrong");
     assert_eq!((wrong.status, wrong.text().as_str()), (403, "unknown user!"));
     let session = http.send_form(login, "password=correct+horse").json();
-    assert!(session["tokenTtl"].is_u64());
+    assert!(session["tokenTtl"].as_u64().is_some_and(|seconds| seconds <= 30));
     let access_token = session["accessToken"].as_str().expect("a token");
     client.set_header("accessToken", access_token);
+    // Setting the same password again ends no login.
+    admin(&agent).put("/v1/acl/user/ann", user.to_string());
     client.register("web", "10.0.0.1");
     assert_eq!(client.try_register("db", instance("10.0.0.1")), 403);
     assert_eq!(client.publish("other.yml", "a", json!({}))["errorCode"], 403);
@@ -104,6 +107,18 @@ fn signatures_are_made_with_the_secret_of_a_token() {
     client.set_header("Spas-Signature", &sign(&now.to_string()));
     assert_eq!(client.listen(&[("app.yml", "")])["changedConfigs"][0]["dataId"], "app.yml");
 
+    // Java's client 1.4 does not sign the tenant of a poll, and other clients do.
+    for version in ["1.4.8", "other"] {
+        let poll = |signed: &str| {
+            let http = HttpClient::of(&agent).with("Client-Version", version);
+            let http = http.with("Spas-AccessKey", accessor).with("Timestamp", &now.to_string());
+            let http = http.with("Spas-Signature", &sign(&format!("{signed}{now}")));
+            let form = "tenant=public&Listening-Configs=app.yml%02shop%02%02public%01";
+            http.send_form("POST /v1/cs/configs/listener", form).status
+        };
+        assert_eq!(["", "public+", "dev+"].map(poll), [200, 200, 403], "{version}");
+    }
+
     let register = |signed: &str, data: &str| {
         let signature = format!("ak={accessor}&data={data}&signature={}", escaped(&sign(signed)));
         let line = format!("POST /v1/ns/instance?serviceName=web&ip=10.0.0.1&port=80&{signature}");
@@ -132,4 +147,20 @@ fn a_search_leaves_out_the_secrets_that_the_token_may_not_read() {
         page["pageItems"].as_array().expect("a list").len()
     };
     assert_eq!((found(ROOT), found(&token(&agent, RULES))), (2, 1));
+}
+
+#[test]
+fn a_swapped_login_is_counted_for_its_agent_and_logged_without_the_secret() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let log = dir.path().join("audit.log");
+    let audit = format!(r#"audit {{ enabled = true, sink "file" {{ path = {log:?} }} }}"#);
+    let pair = ServerAndClient::start(&format!("{PORT}\n{ACL}\n{audit}"));
+    let (http, login) = (HttpClient::of(&pair.client), format!("username={ROOT}&password=any"));
+    let line = eventually("a login with the address of the agent", || {
+        assert_ne!(http.send_form("POST /v1/auth/login", &login).status, 200);
+        let text = std::fs::read_to_string(&log).unwrap_or_default();
+        let mut logins = text.lines().filter(|line| line.contains("acl.login"));
+        logins.find(|line| line.contains(&pair.client.ip)).map(str::to_owned).ok_or(text.clone())
+    });
+    assert!(line.contains("user:<hidden>") && !line.contains(ROOT), "{line}");
 }

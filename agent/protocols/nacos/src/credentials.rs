@@ -21,7 +21,8 @@ pub(crate) enum Credentials {
     None,
     Token(Name),
     Password(String, String),
-    Signature(SignedText),
+    /// A signature, and a second text that the client may have signed instead.
+    Signature(SignedText, Option<String>),
 }
 
 impl Credentials {
@@ -52,6 +53,7 @@ impl Credentials {
         }
         let of_naming = lookup("ak").zip(lookup("signature"));
         let of_config = lookup("Spas-AccessKey").zip(lookup("Spas-Signature"));
+        let mut other_text = None;
         let ((key_name, signature), text, time) = match (of_naming, of_config) {
             (Some(key), _) => {
                 let text = lookup("data").unwrap_or_default();
@@ -72,7 +74,16 @@ impl Credentials {
                     parts.push("undefined");
                 }
                 parts.push(time);
-                (key, parts.join("+"), time)
+                let mut text = parts.join("+");
+                // Java's client 1.x does not sign the tenant of a poll, and others do. A wrong
+                // first try costs a request to the servers, and only Java sends a bare version.
+                if parts.len() > 1 && fields.text("Listening-Configs").is_some() {
+                    let other = other_text.insert(time.to_owned());
+                    if version.starts_with(|c: char| c.is_ascii_digit()) {
+                        std::mem::swap(&mut text, other);
+                    }
+                }
+                (key, text, time)
             }
             (None, None) => return Ok(Self::None),
         };
@@ -81,7 +92,8 @@ impl Credentials {
             return Err(NacosError::denied("the time of the signature is off by over 15 minutes"));
         }
         let signature = BASE64_STANDARD.decode(signature.trim()).unwrap_or_default().into();
-        Ok(Self::Signature(SignedText { key_name: key_name.into(), text: text.into(), signature }))
+        let signed = SignedText { key_name: key_name.into(), text: text.into(), signature };
+        Ok(Self::Signature(signed, other_text))
     }
 
     /// Returns the client with these credentials, in the listener's namespace.
@@ -98,8 +110,14 @@ impl Credentials {
             Self::Password(name, password) => {
                 Some(Box::pin(authorizer.log_in(&name, &password, client)).await?)
             }
-            Self::Signature(signed) => {
-                match Box::pin(authorizer.verify_signature(signed, client)).await {
+            Self::Signature(signed, other_text) => {
+                let other =
+                    other_text.map(|text| SignedText { text: text.into(), ..signed.clone() });
+                let mut result = Box::pin(authorizer.verify_signature(signed, client)).await;
+                if let Some(other) = other.filter(|_| result.is_err()) {
+                    result = Box::pin(authorizer.verify_signature(other, client)).await.or(result);
+                }
+                match result {
                     Err(LoginError::Refused) => return Err(NacosError::denied("wrong signature")),
                     result => Some(result?),
                 }
@@ -128,6 +146,7 @@ mod tests {
             (config, "tenant=dev&group=G", "dev+G+1000000"),
             (config, "tenant=&group=G", "G+1000000"),
             (config, "tenant=dev", "dev+1000000"),
+            (config, "tenant=dev&Listening-Configs=a&Client-Version=1.4.8", "1000000"),
             (config, "", "1000000"),
             (config, "Client-Version=nodejs-diamond-client/2.6.3", "undefined+1000000"),
             (naming, "data=1000000@@G@@web&serviceName=web&groupName=G", "1000000@@G@@web"),
@@ -143,7 +162,7 @@ mod tests {
             let params = Params::parse(format!("{common}&{query}").as_bytes());
             let lookup = |name: &str| params.filled(name);
             let found = match Credentials::parse(&lookup, Fields::Form(&params), 1_000_000) {
-                Ok(Credentials::Signature(signed)) => signed.text,
+                Ok(Credentials::Signature(signed, _)) => signed.text,
                 Ok(_) => "not signed".into(),
                 Err(_) => "refused".into(),
             };

@@ -41,7 +41,8 @@ use crate::naming::Naming;
 const NACOS_VERSION: &str = "2.4.3";
 
 /// Time after which clients log in again, in seconds. The token itself does not expire then.
-const LOGIN_SECONDS: u64 = 18_000;
+/// Java's client 1.4 does not log in after a refusal, so it would keep a replaced token this long.
+const LOGIN_SECONDS: u64 = 30;
 
 /// Serves the HTTP requests of a listener.
 pub(crate) struct HttpApi {
