@@ -76,7 +76,7 @@ fn needs_encryption(
     file: &AppFileIdV1,
     edit: &mut FileEditV1<PlainText>,
 ) -> bool {
-    if !store.tables().write_target(file, edit).secret {
+    if !store.tables().write_target(file, edit).secret && !inherits_secrecy(store, file, edit) {
         return false;
     }
     if let FileEditV1::PublishDraft { revision, content, .. } = edit
@@ -85,4 +85,22 @@ fn needs_encryption(
         *content = Some(text);
     }
     edit.content().is_some()
+}
+
+/// Whether a change begins a variant of a secret file, and does not say that it is open. The leader
+/// alone decides this: in the state, encrypted content makes its file secret.
+fn inherits_secrecy(
+    store: &AppStore<'_>,
+    file: &AppFileIdV1,
+    edit: &FileEditV1<PlainText>,
+) -> bool {
+    let is_undecided = match edit {
+        // Adapters keep their own data in such drafts, and know to which variant it belongs.
+        FileEditV1::SaveDraft { .. } => !file.variant.contains('@'),
+        FileEditV1::Publish { attributes, .. } | FileEditV1::PublishDraft { attributes, .. } => {
+            attributes.secret.is_none()
+        }
+        _ => false,
+    };
+    is_undecided && store.tables().is_new_variant_of_secret(file)
 }

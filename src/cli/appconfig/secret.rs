@@ -97,6 +97,17 @@ fn mark_secret(given: &ParsedArgs) -> CommandResult {
     offer_removal(&api, &file)
 }
 
+/// Warns of the variants of a file that are not secret.
+fn name_open_variants(api: &Api, file: &FileName) -> CommandResult {
+    for other in api.list("files", &file.app)?.iter().filter(|other| other["Name"] == file.name) {
+        if other["Secret"] == false && other["Release"] != 0 && other["Deleted"] == false {
+            let variant = other["Variant"].as_str().unwrap_or_default();
+            out::error(format!("warning: with -variant={variant:?}, the file is not secret"));
+        }
+    }
+    Ok(())
+}
+
 /// Returns the numbers of the releases with unencrypted content, newest first.
 fn plain_releases(api: &Api, file: &FileName) -> Result<Vec<u64>, Failure> {
     let is_plain = |release: &Release| !release.secret && release.kind != "delete";
@@ -104,8 +115,10 @@ fn plain_releases(api: &Api, file: &FileName) -> Result<Vec<u64>, Failure> {
 }
 
 /// Removes the unencrypted releases of a secret file if the user wants that, or else says how.
+/// Also names its open variants.
 pub(super) fn offer_removal(api: &Api, file: &FileName) -> CommandResult {
     let plain = plain_releases(api, file)?.len();
+    name_open_variants(api, file)?;
     if plain == 0 {
         return Ok(());
     }

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use model::Name;
 use model::appconfig::FileEditV1;
 use model::row::{AppDataKeyV1, AppFileIdV1};
 
@@ -44,6 +45,17 @@ impl<'a> AppTables<'a> {
     /// Whether a file is secret, by its own flag or by the policy of its app.
     pub fn is_secret(self, id: &AppFileIdV1) -> bool {
         self.space.appconfig.is_secret(id)
+    }
+
+    /// Whether a file is missing or deleted, and another of its variants is secret.
+    pub fn is_new_variant_of_secret(self, id: &AppFileIdV1) -> bool {
+        let tables = &self.space.appconfig;
+        let Some(app) = tables.app(&id.app).filter(|_| tables.live_file(id).is_none()) else {
+            return false;
+        };
+        let first = AppFileIdV1::new(Name::clone(&id.app), Name::clone(&id.name));
+        let rows = app.files.range::<_, AppFileIdV1>(first..).map(|(_, file)| &file.row);
+        rows.take_while(|row| row.id.name == id.name).any(|row| row.secret && !row.deleted)
     }
 
     /// Returns all data keys, ordered by id. The last one is the active one.
