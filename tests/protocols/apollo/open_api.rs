@@ -1,7 +1,8 @@
 //! The open API, and what clients see of its changes.
 
 use super::*;
-use crate::harness::{DevAgent, admin};
+use crate::harness::{ACL, DevAgent, ROOT, admin, token};
+use crate::support::process::cli;
 use crate::support::thread;
 
 /// The namespace `application` of the app `shop`, below `/openapi/v1`.
@@ -220,4 +221,95 @@ fn a_branch_reaches_only_its_clients_until_it_is_merged() {
         }
     }
     assert_eq!(admin(&agent).ok("GET", "grey/shop/application.properties", ""), json!([]));
+}
+
+#[test]
+fn the_clients_of_a_branch_get_later_releases_and_rollbacks() {
+    let agent = DevAgent::start(PORTS);
+    let (api, client) = (OpenApi::with_app(&agent), apollo(&agent));
+    let set = |namespace: &str, keys: &[&str], value: &str| {
+        keys.iter().for_each(|key| api.set(namespace, key, value));
+    };
+    set(MAIN, &["k", "db", "pinned", "gone"], "old");
+    api.release(&format!("{MAIN}/releases"));
+    api.ok("POST", &format!("{MAIN}/branches"), Value::Null);
+    let (branch, items) =
+        (format!("{MAIN}/branches/default@branch"), MAIN.replace("default", "default@branch"));
+    let rule = json!({"clientAppId": "shop", "clientIpList": [], "clientLabelList": ["blue"]});
+    api.ok("PUT", &format!("{branch}/rules"), json!({"ruleItems": [rule]}));
+    api.set(&items, "k", "grey");
+    api.set(&items, "pinned", "old");
+    let first = api.release(&format!("{branch}/releases"))["configurations"].take();
+    set(&items, &["k", "db"], "unpublished");
+
+    set(MAIN, &["k", "db", "pinned"], "new");
+    api.ok("DELETE", &format!("{MAIN}/items/gone"), Value::Null);
+    let release = api.release(&format!("{MAIN}/releases"));
+    let grey = || values(&client, &format!("{CONFIG}?label=blue"));
+    assert_eq!(grey(), json!({"k": "grey", "db": "new", "pinned": "old"}));
+    api.ok("PUT", &format!("/envs/DEV/releases/{}/rollback", release["id"]), Value::Null);
+    assert_eq!(grey(), first);
+}
+
+#[test]
+fn an_item_keeps_its_type() {
+    let agent = DevAgent::start(PORTS);
+    let (api, items) = (OpenApi::with_app(&agent), format!("{MAIN}/items"));
+    let item =
+        |number: i32| json!({"key": "on", "value": "true", "type": number, "comment": "why"});
+    assert_eq!(api.status("POST", &items, item(4)), 400);
+    assert_eq!(api.ok("POST", &items, item(2))["type"], 2);
+    api.set(MAIN, "on", "false");
+    assert_eq!(api.release(&format!("{MAIN}/releases"))["configurations"], json!({"on": "false"}));
+    let found = api.get(&format!("{items}/on"));
+    assert!(found["type"] == 2 && found["comment"] == "why", "{found}");
+}
+
+/// Starts an agent with a master key. Also returns a client that may read all but secret files.
+fn agent_with_secrets() -> (DevAgent, PortClient) {
+    let dir = tempfile::tempdir().expect("a directory");
+    let key = dir.path().join("master-key");
+    assert_eq!(cli(&["appconfig", "key", "create", &key.to_string_lossy()]).0, 0);
+    let agent = DevAgent::start(&format!("{PORTS}{ACL}appconfig {{ master_key_file = {key:?} }}"));
+    let secret = token(&agent, r#"appconfig_prefix "" { policy = "read" }"#);
+    let reader = apollo(&agent).with("Authorization", &secret);
+    (agent, reader)
+}
+
+#[test]
+fn a_new_variant_of_a_secret_file_is_secret() {
+    let (agent, reader) = agent_with_secrets();
+    let (api, file) = (OpenApi(apollo(&agent).with("Authorization", ROOT)), "shop/db.properties");
+    let publish = |query: &str| admin(&agent).put(&format!("file/{file}?force&{query}"), "pw=1");
+    publish("");
+    publish("variant=early");
+    let (address, secret) = (format!("-http-addr={}", agent.address()), format!("-token={ROOT}"));
+    let (code, _, error) = cli(&["appconfig", "secret", &address, &secret, file]);
+    assert!(code == 0 && error.contains(r#"-variant="early", the file is not secret"#), "{error}");
+
+    api.ok("POST", "/envs/DEV/apps/shop/clusters", json!({"name": "eu", "appId": "shop"}));
+    let namespace = "/envs/DEV/apps/shop/clusters/eu/namespaces/db";
+    api.set(namespace, "pw", "2");
+    api.release(&format!("{namespace}/releases"));
+    for query in ["variant=us", "variant=open&secret=false", "variant=early"] {
+        publish(query);
+    }
+    let status = |cluster: &str| reader.get(&format!("/configs/shop/{cluster}/db")).status;
+    assert_eq!(["eu", "us", "open", "early"].map(status), [403, 403, 200, 200]);
+    let draft = format!("draft/{file}?variant=asia");
+    admin(&agent).put(&draft, "pw=3");
+    assert_eq!(admin(&agent).ok("GET", &format!("{draft}&meta"), "")["Secret"], true);
+}
+
+#[test]
+fn an_unusable_public_file_leaves_a_client_its_own_values() {
+    let (agent, reader) = agent_with_secrets();
+    for (name, content, status) in [("secret", "b=1", 403), ("force", r"b=\uZ", 422)] {
+        admin(&agent).put(&format!("file/shop/{name}.properties"), "a=1");
+        admin(&agent).put(&format!("file/base/{name}.properties?public&{name}"), content);
+        assert_eq!(values(&reader, &format!("shop/default/{name}")), json!({"a": "1"}));
+        let without_own = reader.get(&format!("/configs/web/default/{name}"));
+        assert_eq!(without_own.status, status);
+        assert!(without_own.text().contains(&format!("base/{name}.properties")));
+    }
 }

@@ -77,7 +77,12 @@ impl ConfigRequest<'_> {
         let announced = self.query.filled("messages").map_or(LogIndex::ZERO, newest_message);
         let answer = self.reader.files(self.sender, &asked, announced).await?;
         let client = self.reader.client(self.sender, &asked.app, self.query);
-        let layers = asked.layers(answer.files(), &client);
+        let mut layers = asked.layers(answer.files(), &client);
+        // The public file of another app must not cost the client its own values.
+        if layers.get(1).is_some_and(|it| matches!(it.release.content.body, ContentBody::Hidden(_)))
+        {
+            layers.truncate(1);
+        }
         let Some(first) = layers.first().copied() else {
             return Err(ApolloError::not_found(format!(
                 "Could not load configurations with appId: {app}, clusterName: {cluster}, \
@@ -133,7 +138,9 @@ impl ConfigRequest<'_> {
 
     async fn document(&self, layer: Layer<'_>) -> ApolloResult<Document> {
         let content = Box::pin(self.reader.content(self.sender, layer)).await?;
-        Document::parse(layer.release.info.format, &content)
+        Document::parse(layer.release.info.format, &content).map_err(|error| {
+            ApolloError::new(error.status, format!("{}: {}", layer.view.file.id, error.message))
+        })
     }
 
     /// Returns the values of all layers as JSON, or else as properties. Earlier layers win.
@@ -148,8 +155,14 @@ impl ConfigRequest<'_> {
             return Ok(values);
         }
         let mut all = Map::new();
-        for layer in layers.iter().rev() {
-            self.document(*layer).await?.add_to(&mut all);
+        for (place, layer) in layers.iter().enumerate().rev() {
+            match self.document(*layer).await {
+                Err(error) if place > 0 && error.status == StatusCode::UNPROCESSABLE_ENTITY => {
+                    let file = &layer.view.file.id;
+                    tracing::warn!(%file, "ignoring a malformed public file");
+                }
+                document => document?.add_to(&mut all),
+            }
         }
         let values =
             Bytes::from(if as_json { Value::Object(all).to_string() } else { lines(&all) });

@@ -8,7 +8,7 @@ use super::call::{Call, new_draft};
 use super::location::Location;
 use super::releases::{self, RULE, ReleaseNotes};
 use super::working_copy::{WorkingCopy, branch_text, document_of};
-use super::{apps, rules};
+use super::{apps, grey_release, rules};
 use crate::error::{ApolloError, ApolloResult};
 use crate::names;
 
@@ -25,7 +25,7 @@ pub(super) async fn create(call: &Call<'_>, main: &Location) -> ApolloResult<Val
     if call.draft(&branch.draft()).await?.is_some() {
         return Err(ApolloError::invalid("namespace already has branch"));
     }
-    let draft = new_draft(branch.draft(), AppFormatV1::Json, branch_text("", &json!([])));
+    let draft = new_draft(branch.draft(), AppFormatV1::Json, branch_text("", &json!([]), None));
     call.write(vec![draft], "").await?;
     apps::namespace(call, &branch).await
 }
@@ -69,7 +69,8 @@ fn rule_update(copy: &WorkingCopy) -> ApolloResult<RuleUpdateV1<PlainText>> {
 /// Publishes the current release with the items of the branch, for the clients that its rules name.
 pub(super) async fn publish(call: &Call<'_>, branch: &Location) -> ApolloResult<Value> {
     let ReleaseNotes { comment, adapter_data } = ReleaseNotes::of(call)?;
-    let copy = WorkingCopy::load(call, branch).await?;
+    let mut copy = WorkingCopy::load(call, branch).await?;
+    copy.published_keys = Some(copy.document.items.iter().map(|item| item.key.clone()).collect());
     let Some(file) = &copy.file else {
         return Err(ApolloError::invalid("publish the namespace before its branch"));
     };
@@ -81,6 +82,9 @@ pub(super) async fn publish(call: &Call<'_>, branch: &Location) -> ApolloResult<
     // Saving the draft fails if its rules have changed meanwhile, or if the branch was removed.
     let changes = vec![(branch.file.clone(), FileEditV1::SetRule(update)), copy.save(branch)];
     let (number, _) = call.write(changes, &comment).await?;
+    if call.file(&branch.file).await?.is_some_and(|view| view.file.current != copy.current()) {
+        grey_release::follow_namespace(call, &branch.file).await?;
+    }
     releases::describe_selected(call, branch, ReleaseSelector::Number(number)).await
 }
 

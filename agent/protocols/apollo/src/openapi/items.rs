@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::call::Call;
+use super::item_type;
 use super::location::Location;
 use super::working_copy::WorkingCopy;
 use crate::document::Item;
@@ -17,7 +18,12 @@ pub(super) fn describe(copy: &WorkingCopy, item: &Item) -> Value {
     let info = copy.file.as_ref().map(|view| &view.current.info);
     let of_release = info.map(|info| (&*info.author.user, info.time_ms));
     let (author, time_ms) = of_draft.or(of_release).unwrap_or_default();
-    audited(json!({"key": item.key, "value": item.value, "comment": item.comment}), author, time_ms)
+    audited(fields(item), author, time_ms)
+}
+
+fn fields(item: &Item) -> Value {
+    let (number, comment) = item_type::split(&item.comment);
+    json!({"key": item.key, "value": item.value, "type": number, "comment": comment})
 }
 
 /// Adds the fields that all objects of the open API have.
@@ -52,8 +58,7 @@ pub(super) async fn create(call: &Call<'_>, location: &Location) -> ApolloResult
     if copy.document.item(key).is_some() {
         return Err(ApolloError::invalid(format!("item already exists for itemKey:{key}")));
     }
-    let item = set(call, location, copy, key).await?;
-    let item = json!({"key": item.key, "value": item.value, "comment": item.comment});
+    let item = fields(&set(call, location, copy, key).await?);
     Ok(audited(item, call.text("dataChangeCreatedBy"), call.reader.context.clock.wall_ms()))
 }
 
@@ -77,7 +82,7 @@ pub(super) async fn remove(call: &Call<'_>, location: &Location, key: &str) -> A
     call.write(vec![copy.save(location)], "").await.map(|_| Value::Null)
 }
 
-/// Saves the item in the body. It keeps its comment if the body has none.
+/// Saves the item in the body. It keeps its comment and its type if the body has none.
 async fn set(
     call: &Call<'_>,
     location: &Location,
@@ -90,7 +95,13 @@ async fn set(
         _ => return Err(ApolloError::invalid("value must be a text")),
     };
     let old = copy.document.item(key).map(|old| old.comment.as_str());
-    let comment = call.body["comment"].as_str().or(old).unwrap_or_default().to_owned();
+    let (old_type, old_comment) = item_type::split(old.unwrap_or_default());
+    let number = match &call.body["type"] {
+        Value::Null => Some(old_type),
+        given => (0..item_type::MARKS.len()).find(|number| given == number),
+    };
+    let number = number.ok_or_else(|| ApolloError::invalid("type must be a number from 0 to 3"))?;
+    let comment = item_type::join(number, call.body["comment"].as_str().unwrap_or(old_comment));
     let item = Item { key: key.to_owned(), value, comment };
     copy.document = copy.document.changed(std::slice::from_ref(&item), &[])?;
     call.write(vec![copy.save(location)], "").await?;

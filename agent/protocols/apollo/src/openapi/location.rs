@@ -72,11 +72,12 @@ impl AppInventory {
     pub(super) fn location(&self, name: &str, cluster: &str) -> Location {
         let (app, variant) = (Name::clone(&self.app), names::variant(cluster));
         let files = self.rows.iter().filter(|row| &*row.id.name == name);
-        let is_public = files.filter_map(|row| row.file.as_ref()).any(|view| view.file.public);
+        let mut views = files.filter_map(|row| row.file.as_ref());
         Location {
             file: AppFileIdV1 { app, name: name.into(), variant },
             is_branch: false,
-            is_public,
+            is_public: views.clone().any(|view| view.file.public),
+            is_secret: views.any(|view| view.file.secret),
         }
     }
 }
@@ -89,6 +90,8 @@ pub(super) struct Location {
     pub(super) is_branch: bool,
     /// Whether the app has published the namespace as a public one, in any cluster.
     pub(super) is_public: bool,
+    /// Whether the namespace is secret in any cluster.
+    pub(super) is_secret: bool,
 }
 
 impl Location {

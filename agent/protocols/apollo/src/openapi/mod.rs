@@ -12,9 +12,11 @@
 //! |---|---|
 //! | `apps` | apps, clusters and namespaces |
 //! | `items` | the items of a namespace or a branch |
+//! | `item_type` | keeps the type of an item in its comment (no I/O) |
 //! | `releases` | publishing and rolling back |
 //! | `release_id` | the numbers by which requests name releases (no I/O) |
 //! | `branches` | grey releases |
+//! | `grey_release` | publishes a branch again after a release of its namespace |
 //! | `rules` | translates the rules of a branch (no I/O) |
 //! | `working_copy` | reads and saves the unpublished state of a namespace or a branch |
 //! | `location` | finds the file that a path names |
@@ -23,6 +25,8 @@
 mod apps;
 mod branches;
 mod call;
+mod grey_release;
+mod item_type;
 mod items;
 mod location;
 mod release_id;

@@ -17,7 +17,7 @@ use super::call::{Call, unexpected};
 use super::location::{AppInventory, Location};
 use super::release_id::ReleaseId;
 use super::working_copy::{WorkingCopy, document_of};
-use super::{apps, items};
+use super::{apps, grey_release, items};
 use crate::document::Item;
 use crate::error::{ApolloError, ApolloResult};
 use crate::names;
@@ -83,6 +83,7 @@ pub(super) async fn publish(
         }
     };
     let (number, _) = call.write(vec![(id.clone(), edit)], &comment).await?;
+    grey_release::follow_namespace(call, id).await?;
     describe_selected(call, location, ReleaseSelector::Number(number)).await
 }
 
@@ -157,6 +158,7 @@ pub(super) async fn roll_back(call: &Call<'_>, id: &str) -> ApolloResult<Value> 
     let comment = call.query.filled("operator").map(|operator| format!("rollback by {operator}"));
     let edit = FileEditV1::Rollback { to, cas: Some(history.current) };
     call.write(vec![(file.clone(), edit)], &comment.unwrap_or_default()).await?;
+    grey_release::follow_namespace(call, &file).await?;
     Ok(Value::Null)
 }
 

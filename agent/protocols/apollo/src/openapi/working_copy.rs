@@ -15,6 +15,8 @@ pub(super) struct WorkingCopy {
     pub(super) document: Document,
     /// The rules of a branch, in Apollo's form.
     pub(super) rules: Value,
+    /// The keys that a branch had when it was last published. Muster 0.2.0 has not stored them.
+    pub(super) published_keys: Option<Vec<String>>,
     /// The published file.
     pub(super) file: Option<FileView>,
     /// The stored draft.
@@ -33,7 +35,7 @@ impl WorkingCopy {
             Some(view) => document_of(&view.current),
             None => Document::parse(format, b""),
         };
-        let mut rules = Value::Null;
+        let (mut rules, mut published_keys) = (Value::Null, None);
         let document = match &draft {
             None if location.is_branch => return Err(no_branch()),
             None => current()?,
@@ -41,6 +43,7 @@ impl WorkingCopy {
                 let branch: Value =
                     serde_json::from_slice(&bytes_of(&draft.content)?).unwrap_or_default();
                 rules = branch["rules"].clone();
+                published_keys = serde_json::from_value(branch["published"].clone()).ok();
                 Document::parse(format, branch["text"].as_str().unwrap_or_default().as_bytes())?
             }
             Some(draft) => {
@@ -57,7 +60,7 @@ impl WorkingCopy {
                 }
             }
         };
-        Ok(Self { document, rules, file, draft })
+        Ok(Self { document, rules, published_keys, file, draft })
     }
 
     /// Returns the number of the current release; 0 if there is none.
@@ -68,13 +71,16 @@ impl WorkingCopy {
     /// Returns the change that stores this state. It fails if the draft has changed since `load`.
     pub(super) fn save(&self, location: &Location) -> FileChange {
         let (format, text, base) = match location.is_branch {
-            true => (AppFormatV1::Json, branch_text(&self.document.text, &self.rules), None),
+            true => {
+                let keys = self.published_keys.as_deref();
+                (AppFormatV1::Json, branch_text(&self.document.text, &self.rules, keys), None)
+            }
             false => (self.document.format, self.document.text.clone(), Some(self.current())),
         };
         let edit = FileEditV1::SaveDraft {
             content: PlainText(text.into()),
             format: Some(format),
-            secret: self.file.as_ref().is_some_and(|view| view.file.secret),
+            secret: self.file.as_ref().map_or(location.is_secret, |view| view.file.secret),
             base,
             cas: Some(self.draft.as_ref().map_or(0, |draft| draft.revision)),
         };
@@ -83,8 +89,8 @@ impl WorkingCopy {
 }
 
 /// Returns the content of a branch's draft.
-pub(super) fn branch_text(items: &str, rules: &Value) -> String {
-    json!({"text": items, "rules": rules}).to_string()
+pub(super) fn branch_text(items: &str, rules: &Value, published_keys: Option<&[String]>) -> String {
+    json!({"text": items, "rules": rules, "published": published_keys}).to_string()
 }
 
 fn current_number(file: Option<&FileView>) -> u64 {
