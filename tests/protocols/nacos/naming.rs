@@ -161,7 +161,7 @@ fn bad_calls_get_errors_and_change_nothing() {
     assert_eq!(client.try_register("web", Value::Null), 400);
     assert_eq!(client.try_register("a b", instance("10.0.0.1")), 400);
     assert_eq!(client.call("InstanceRequest", "InstanceResponse", json!([1]))["errorCode"], 400);
-    assert_eq!(client.call("LockOperationRequest", "ErrorResponse", json!({}))["errorCode"], 302);
+    assert_eq!(client.call("QueryMcpServerRequest", "ErrorResponse", json!({}))["errorCode"], 302);
     let garbage = client.connection.client.call_bytes("/Request/request", b"\xff\xff");
     let answer = client.runtime.block_on(garbage).expect("the status OK");
     assert!(String::from_utf8_lossy(&answer).contains(r#""errorCode":502"#));

@@ -23,6 +23,8 @@ impl NacosError {
     pub(crate) const SERVICE_EXISTS: u32 = 21_007;
     pub(crate) const SERVICE_NOT_FOUND: u32 = 21_008;
     pub(crate) const SERVICE_NOT_EMPTY: u32 = 21_009;
+    pub(crate) const TOO_MANY_PATTERNS: u32 = 50_310;
+    pub(crate) const TOO_MANY_MATCHES: u32 = 50_311;
 
     pub(crate) fn missing(name: &str) -> Self {
         Self::invalid(format!("Param '{name}' is required.")).with_code(10_000)

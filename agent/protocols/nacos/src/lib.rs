@@ -7,6 +7,8 @@
 //! | `http` | the routes of HTTP, long polls, and pushes over UDP |
 //! | `naming` | instances and services, for both transports |
 //! | `config` | configuration files, for both transports |
+//! | `fuzzy` | follows the names of files or services that match a pattern |
+//! | `locks` | locks, which are keys with a lease |
 //! | `access` | reads and writes in the namespace of a request |
 //! | `credentials` | access tokens, passwords and signatures |
 //! | `fields` | the parameters of a form or a JSON object |
@@ -18,8 +20,10 @@ mod config;
 mod credentials;
 mod error;
 mod fields;
+mod fuzzy;
 mod grpc;
 mod http;
+mod locks;
 mod names;
 mod naming;
 

@@ -26,7 +26,7 @@ const DETECTION_MAX: Duration = Duration::from_secs(10);
 
 /// The features that clients may use, beyond the requests of Nacos 2.0.
 const ABILITIES: &str =
-    r#"{"supportPersistentInstanceByGrpc":true,"fuzzyWatch":false,"lock":false,"mcp":false}"#;
+    r#"{"supportPersistentInstanceByGrpc":true,"fuzzyWatch":true,"lock":true,"mcp":false}"#;
 
 /// The pushes to one client. Dropping it ends the session and closes the connection.
 pub(super) struct PushStream {

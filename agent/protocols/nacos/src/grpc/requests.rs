@@ -19,6 +19,8 @@ use crate::config::{file_id, tag_rule};
 use crate::credentials::Credentials;
 use crate::error::{NacosError, NacosResult};
 use crate::fields::{Fields, object};
+use crate::fuzzy::WatchedKind;
+use crate::locks;
 use crate::names::ServiceName;
 use crate::naming::hosts::{HostList, RecordStyle, ServiceQuery};
 use crate::naming::instance::{self, Endpoint, registration};
@@ -36,6 +38,8 @@ pub(super) enum RequestKind {
     ConfigPublish,
     ConfigRemove,
     ConfigListen,
+    FuzzyWatch(WatchedKind),
+    Lock,
 }
 
 impl RequestKind {
@@ -53,6 +57,13 @@ impl RequestKind {
             "ConfigPublishRequest" => (Self::ConfigPublish, "ConfigPublishResponse"),
             "ConfigRemoveRequest" => (Self::ConfigRemove, "ConfigRemoveResponse"),
             "ConfigBatchListenRequest" => (Self::ConfigListen, "ConfigChangeBatchListenResponse"),
+            "ConfigFuzzyWatchRequest" => {
+                (Self::FuzzyWatch(WatchedKind::Files), "ConfigFuzzyWatchResponse")
+            }
+            "NamingFuzzyWatchRequest" => {
+                (Self::FuzzyWatch(WatchedKind::Services), "NamingFuzzyWatchResponse")
+            }
+            "LockOperationRequest" => (Self::Lock, "LockOperationResponse"),
             _ => return None,
         })
     }
@@ -62,6 +73,13 @@ impl RequestKind {
     pub(super) fn failure(self, error: &NacosError) -> (u16, &'static [u8]) {
         let code = match (self, error.status) {
             (Self::ConfigQuery, StatusCode::NOT_FOUND) => 300,
+            _ if matches!(
+                error.code,
+                NacosError::TOO_MANY_PATTERNS | NacosError::TOO_MANY_MATCHES
+            ) =>
+            {
+                error.code as u16
+            }
             (_, status) => status.as_u16(),
         };
         let fields = match self {
@@ -127,6 +145,14 @@ impl GrpcApi {
                 self.configs.remove(&scope.sender, &file, rule).await.map(|()| Vec::new())
             }
             RequestKind::ConfigListen => self.listen(request, &sender, session).await,
+            RequestKind::FuzzyWatch(kind) => {
+                Box::pin(self.fuzzy_watch(kind, request, &sender, session)).await?;
+                Ok(Vec::new())
+            }
+            RequestKind::Lock => {
+                let result = Box::pin(locks::operate(&self.access, &sender, &request.body)).await?;
+                Ok(object(|response| response.bool("result", result)))
+            }
         }
     }
 

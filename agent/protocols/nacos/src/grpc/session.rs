@@ -24,6 +24,7 @@ use crate::config::listeners::{FileListeners, ListenedFile};
 use crate::config::{Configs, TAG_LABEL};
 use crate::error::{NacosError, NacosResult};
 use crate::fields::pairs_of;
+use crate::fuzzy::NamePattern;
 use crate::naming::feed::{ClientLabels, FeedReceiver, ServiceSnapshot};
 use crate::naming::held::HeldRegistration;
 use crate::naming::hosts::{RecordStyle, ServiceQuery};
@@ -35,6 +36,9 @@ const LEASE_TTL: Duration = Duration::from_secs(45);
 
 /// Maximum number of subscriptions of a connection.
 const SUBSCRIPTIONS_MAX: usize = 10_000;
+
+/// Maximum number of fuzzy watches of a connection.
+const PATTERNS_MAX: usize = 64;
 
 /// Maximum number of namespaces in which a connection registers instances.
 const NAMESPACES_MAX: usize = 64;
@@ -69,6 +73,8 @@ struct SessionState {
     /// By namespace and id.
     leases: BTreeMap<(Name, u64), SessionLease>,
     files: FileListeners,
+    /// The fuzzy watches. Each yields what `sources` do.
+    patterns: BTreeMap<NamePattern, BoxStream<'static, Option<Message>>>,
     last_heard: Instant,
 }
 
@@ -96,6 +102,7 @@ impl Session {
             subscriptions: BTreeMap::new(),
             leases: BTreeMap::new(),
             files: FileListeners::new(configs),
+            patterns: BTreeMap::new(),
             last_heard: context.clock.now(),
         };
         let node = Name::clone(&context.agent.node_name);
@@ -246,12 +253,37 @@ impl Session {
         state.files.remove(files);
     }
 
+    /// Sets the source of the pushes for a pattern.
+    pub(super) fn fuzzy_watch(
+        &self,
+        pattern: NamePattern,
+        pushes: BoxStream<'static, Option<Message>>,
+    ) -> NacosResult<()> {
+        let mut state = rt::lock(&self.state);
+        if state.patterns.len() >= PATTERNS_MAX && !state.patterns.contains_key(&pattern) {
+            let text = format!("a connection can watch at most {PATTERNS_MAX} patterns");
+            return Err(NacosError::invalid(text).with_code(NacosError::TOO_MANY_PATTERNS));
+        }
+        state.patterns.insert(pattern, pushes);
+        state.wake();
+        Ok(())
+    }
+
+    pub(super) fn end_fuzzy_watch(&self, pattern: &NamePattern) {
+        rt::lock(&self.state).patterns.remove(pattern);
+    }
+
     /// Waits for the next push. Returns `None` if the session must end.
     pub(super) fn poll_push(&self, cx: &mut Context<'_>) -> Poll<Option<Message>> {
         let mut state = rt::lock(&self.state);
         state.waker = Some(cx.waker().clone());
         if let Poll::Ready(change) = state.files.poll_change(cx) {
             return Poll::Ready(change.ok().map(|changed| file_push(&changed)));
+        }
+        for pushes in state.patterns.values_mut() {
+            if let Poll::Ready(message) = pushes.poll_next_unpin(cx) {
+                return Poll::Ready(message.flatten());
+            }
         }
         match state.sources.poll_next_unpin(cx) {
             Poll::Ready(Some(message)) => Poll::Ready(message),
