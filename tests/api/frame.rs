@@ -54,6 +54,8 @@ fn every_route_has_its_methods_and_no_others() {
         ("GET", "traffic/rules traffic/explain/x traffic/breakers"),
         ("PUT", "traffic/report/x traffic/quota/x"),
         ("GET,PUT,DELETE", "traffic/rules/x"),
+        ("GET", "internal/nacos/instances/x"),
+        ("PUT", "internal/nacos/instances"),
         ("DELETE", "operator/raft/peer"),
         (
             "GET,PUT",

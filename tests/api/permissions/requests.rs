@@ -152,6 +152,8 @@ pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
     ("PUT /v1/catalog/lease/revoke/<id>", "$lease", ""),
     ("PUT /v1/catalog/override", "", OVERRIDE),
     ("GET /v1/catalog/instances/<service>", "orders", ""),
+    ("PUT /v1/internal/nacos/instances", "", NACOS_SETTINGS),
+    ("GET /v1/internal/nacos/instances/<service>", "orders", ""),
     ("GET /v1/client-leases", "", ""),
     ("GET /v1/operator/znodes", "", ""),
     (
@@ -324,6 +326,8 @@ pub(super) const EUREKA_INSTANCE: &str = r#"{"instance": {"instanceId": "h7:orde
     "leaseInfo": {"durationInSecs": 3600}}}"#;
 const OVERRIDE: &str = r#"{"Node": "external-10-0-0-7", "ServiceID": "h7:orders:80",
     "TakenOut": true, "Weight": 0.5}"#;
+const NACOS_SETTINGS: &str = r#"{"PutSettings": {"name": "orders", "protection_threshold": "",
+    "record": [], "create_index": 0, "modify_index": 0}}"#;
 const CONNECTION: &str =
     r#"{"Target": "db1", "ClientCertURI": "spiffe://a.consul/ns/default/dc/dc1/svc/web"}"#;
 /// A network coordinate of the node `db1`.

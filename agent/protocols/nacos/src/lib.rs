@@ -36,6 +36,7 @@ use model::rpc::ClientProtocol;
 
 use self::access::ClusterAccess;
 use self::config::Configs;
+pub use self::config::publish::file_attributes;
 use self::fields::Fields;
 use self::grpc::GrpcApi;
 use self::http::HttpApi;

@@ -16,6 +16,7 @@
 //! | `/v1/coordinate` | `coordinate` |
 //! | `/v1/discovery-chain` | `discovery_chain` |
 //! | `/v1/event` | `event` |
+//! | `/v1/internal/nacos` | `nacos_copies` |
 //! | `/v1/namespace` | `namespace` |
 //! | `/v1/peerings` | `peering` |
 //! | `/v1/query` | `query` |
@@ -41,6 +42,7 @@ mod keyring;
 mod kv;
 mod lease;
 mod lock;
+mod nacos_copies;
 mod namespace;
 mod operator;
 mod peering;
@@ -82,6 +84,7 @@ pub(super) fn routes(config: &Config) -> Vec<Route> {
         namespaced(kv::routes(config.kv_value_bytes_max)),
         namespaced(lease::routes()),
         lock::routes(),
+        namespaced(nacos_copies::routes()),
         in_any_namespace(namespace::routes()),
         operator::routes(),
         peering::routes(),

@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use model::instance::names::{DEFAULT_GROUP, grouped_name};
+use model::row::{AppFileIdV1, ServiceSettingsV1};
 use reqwest::{Method, StatusCode};
-use serde_json::Value;
+use serde_json::{Value, json};
 
+use super::persistent::{PersistentService, PersistentServices};
 use crate::cli::client::{Agent, AgentResponse, escape};
 use crate::cli::console::flags::ParsedArgs;
 use crate::cli::migrate::fields::{list, text};
@@ -23,7 +25,7 @@ const REQUEST_MAX: Duration = Duration::from_secs(60);
 /// Number of files on a page. Each can have megabytes.
 const PAGE_FILES: &str = "50";
 
-/// Number of services on a page.
+/// Number of services or instances on a page.
 const PAGE_SERVICES: &str = "500";
 
 /// A namespace of Nacos.
@@ -84,8 +86,23 @@ impl NacosClient {
         Ok(files)
     }
 
-    /// Returns the instances that the clients of a namespace get.
-    pub(super) fn instances(&mut self, id: &str) -> Result<SourceListing, String> {
+    /// Returns a file with its description and tags, which lists lack; `None` if it is gone.
+    pub(super) fn file(&mut self, id: &str, file: &AppFileIdV1) -> Result<Option<Value>, String> {
+        let query =
+            [("show", "all"), ("dataId", &*file.name), ("group", &*file.app), ("tenant", id)];
+        match self.find("/v1/cs/configs", &query)? {
+            Some(found) if !found["content"].is_string() => {
+                Err(format!("{NAME}: the answer for {file} has no content"))
+            }
+            found => Ok(found),
+        }
+    }
+
+    /// Returns the instances that the clients of a namespace get, and all persistent ones.
+    pub(super) fn instances(
+        &mut self,
+        id: &str,
+    ) -> Result<(SourceListing, PersistentServices), String> {
         let id = if id.is_empty() { "public" } else { id };
         let query = [
             ("namespaceId", id),
@@ -94,7 +111,7 @@ impl NacosClient {
             ("pageSize", PAGE_SERVICES),
         ];
         let path = "/v1/ns/catalog/services";
-        let mut listing = SourceListing::default();
+        let (mut listing, mut services) = (SourceListing::default(), PersistentServices::new());
         for service in
             self.all_pages(path, &query, "serviceList", "count", &["groupName", "name"])?
         {
@@ -102,7 +119,14 @@ impl NacosClient {
             let name = text(&service, "name");
             let full = format!("{group}@@{name}");
             let query = [("namespaceId", id), ("serviceName", &*full), ("groupName", group)];
-            for host in list(&self.json("/v1/ns/instance/list", &query, "hosts")?, "hosts") {
+            let answer = self.json("/v1/ns/instance/list", &query, "hosts")?;
+            let (hosts, mut persistent) = (list(&answer, "hosts"), PersistentService::default());
+            // Clients do not get disabled instances.
+            if hosts.iter().any(is_persistent) || service["ipCount"] != hosts.len() {
+                persistent = self.persistent(&query, group, name)?;
+            }
+            services.insert(grouped_name(group, name), persistent);
+            for host in hosts {
                 match instance(host, group, name) {
                     Ok(instance) => listing.instances.push(instance),
                     Err(why) => {
@@ -114,7 +138,38 @@ impl NacosClient {
             }
         }
         listing.instances.sort_by(|a, b| (&a.service, &a.id).cmp(&(&b.service, &b.id)));
-        Ok(listing)
+        Ok((listing, services))
+    }
+
+    /// Reads the persistent instances and the settings of the service that `query` names.
+    fn persistent(
+        &mut self,
+        query: &[(&str, &str)],
+        group: &str,
+        name: &str,
+    ) -> Result<PersistentService, String> {
+        // Only the console's route has the ports of checks, but not every server offers it.
+        let details = match self.find("/v1/ns/catalog/service", query)? {
+            Some(details) if details["clusters"].is_array() => details,
+            _ => self.json("/v1/ns/service", query, "clusters")?,
+        };
+        let mut service = PersistentService::default();
+        for cluster in list(&details, "clusters") {
+            let own = [("clusterName", text(cluster, "name")), ("pageSize", PAGE_SERVICES)];
+            let (path, query) = ("/v1/ns/catalog/instances", [query, &own].concat());
+            let hosts = self.all_pages(path, &query, "list", "count", &["ip", "port"])?;
+            for host in hosts.iter().filter(|host| is_persistent(host)) {
+                match ::nacos::read_mirrored(host, group, name) {
+                    Ok((instance, _)) => service.instances.push(instance),
+                    Err(why) => {
+                        let what = format!("a persistent instance of {group}@@{name}");
+                        service.omissions.push(Omission::error(what, why));
+                    }
+                }
+            }
+        }
+        service.settings = service.instances.first().map(|_| settings(&details, group, name));
+        Ok(service)
     }
 
     /// Reads all pages of a list. The fields `names` identify an item. Fails if items may be
@@ -134,12 +189,13 @@ impl NacosClient {
             let page = self.json(path, &[query, &[("pageNo", &*number)]].concat(), items)?;
             let (before, total) = (all.len(), page[count].as_u64());
             for item in list(&page, items) {
-                let key: Vec<String> =
-                    names.iter().map(|name| text(item, name).to_owned()).collect();
+                let key: Vec<String> = names.iter().map(|name| item[name].to_string()).collect();
                 all.insert(key, item.clone());
             }
             let is_unchanged = *expected.get_or_insert(total) == total;
-            if is_unchanged && total == Some(all.len() as u64) {
+            // A single page is complete even if two of its items have the same names.
+            let is_whole = before == 0 && total == Some(list(&page, items).len() as u64);
+            if is_whole || is_unchanged && total == Some(all.len() as u64) {
                 return Ok(all.into_values().collect());
             }
             if !is_unchanged || all.len() == before {
@@ -158,7 +214,21 @@ impl NacosClient {
         }
     }
 
+    /// Reads an object. Nacos reports a missing one with the status 404, or with an empty body.
+    fn find(&mut self, path: &str, query: &[(&str, &str)]) -> Result<Option<Value>, String> {
+        let response = self.send(path, query)?;
+        if response.status == StatusCode::NOT_FOUND {
+            return Ok(None);
+        }
+        let body = accepted(path, response)?.body;
+        Ok((!body.is_empty()).then(|| serde_json::from_slice(&body).unwrap_or_default()))
+    }
+
     fn get(&mut self, path: &str, query: &[(&str, &str)]) -> Result<AgentResponse, String> {
+        accepted(path, self.send(path, query)?)
+    }
+
+    fn send(&mut self, path: &str, query: &[(&str, &str)]) -> Result<AgentResponse, String> {
         let send = |agent: &Agent| {
             let response = agent.run(agent.send(Method::GET, path, query, None, REQUEST_MAX));
             response.map_err(|error| about_source(NAME, &error))
@@ -169,14 +239,18 @@ impl NacosClient {
             *self = Self::connect(&self.given, &self.address)?;
             response = send(&self.agent)?;
         }
-        let advice = match response.status.as_u16() {
-            200 => return Ok(response),
-            401 | 403 => "; name an administrator, as in nacos://USER@HOST with -from-token-file",
-            404 | 410 => "; check the address, and that version 1 of the API is turned on",
-            _ => "",
-        };
-        Err(format!("{NAME}: {path} has the status {}{advice}", response.status))
+        Ok(response)
     }
+}
+
+fn accepted(path: &str, response: AgentResponse) -> Result<AgentResponse, String> {
+    let advice = match response.status.as_u16() {
+        200 => return Ok(response),
+        401 | 403 => "; name an administrator, as in nacos://USER@HOST with -from-token-file",
+        404 | 410 => "; check the address, and that version 1 of the API is turned on",
+        _ => "",
+    };
+    Err(format!("{NAME}: {path} has the status {}{advice}", response.status))
 }
 
 /// Returns the URL below which the API is.
@@ -218,4 +292,30 @@ fn instance(host: &Value, group: &str, name: &str) -> Result<SourceInstance, Str
         metadata: instance.metadata,
         record,
     })
+}
+
+fn is_persistent(host: &Value) -> bool {
+    host["ephemeral"] == false
+}
+
+/// Turns the description of a service into the settings that the adapter would store.
+fn settings(details: &Value, group: &str, name: &str) -> ServiceSettingsV1 {
+    let service = details.get("service").unwrap_or(details);
+    let metadata = |of: &Value| of["metadata"].as_object().cloned().unwrap_or_default();
+    let mut record = json!({"metadata": metadata(service), "clusters": {}});
+    for cluster in list(details, "clusters") {
+        record["clusters"][text(cluster, "name")] = json!({
+            "healthChecker": cluster["healthChecker"],
+            "healthyCheckPort": cluster["defaultCheckPort"].as_u64().unwrap_or(80),
+            "useInstancePortForCheck": cluster["useIPPort4Check"] != false,
+            "metadata": metadata(cluster),
+        });
+    }
+    let threshold = service["protectThreshold"].as_f64().filter(|threshold| *threshold > 0.0);
+    ServiceSettingsV1 {
+        name: grouped_name(group, name),
+        protection_threshold: threshold.map(|it| it.to_string().into()).unwrap_or_default(),
+        record: record.to_string().into_bytes().into(),
+        ..ServiceSettingsV1::default()
+    }
 }

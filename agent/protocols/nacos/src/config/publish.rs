@@ -8,6 +8,7 @@ use model::appconfig::{
 use model::command::Rejection;
 use model::row::{AppConditionV1, AppFileIdV1, AppFormatV1, AppNetworkV1};
 use model::rpc::{Op, RpcError};
+use serde_json::Value;
 
 use super::{BETA_RULE, Configs, TAG_LABEL, tag_rule};
 use crate::access::RequestScope;
@@ -104,10 +105,8 @@ impl Publication<'_> {
             return Err(NacosError::illegal("dataId", "made of letters, digits and _ - . :"));
         }
         let content = PlainText(self.content.to_owned().into());
-        let named = self.fields.text("type").unwrap_or_default();
-        let format = AppFormatV1::parse(&named);
-        let other = if named == "html" { "html" } else { "text" };
-        let adapter_data = Some(self.attributes(format.map_or(other, AppFormatV1::as_str)).into());
+        let format = AppFormatV1::parse(&self.fields.text("type").unwrap_or_default());
+        let adapter_data = Some(encode_attributes(self.fields).into());
         if let Some((id, priority, condition)) = self.rule()? {
             return Ok(FileEditV1::SetRule(RuleUpdateV1 {
                 id: Some(id),
@@ -128,18 +127,6 @@ impl Publication<'_> {
             adapter_data,
         };
         Ok(FileEditV1::Publish { content, attributes, import: false, force: true, cas: None })
-    }
-
-    /// Encodes what [`Attributes`](super::Attributes) reads.
-    fn attributes(&self, content_type: &str) -> Vec<u8> {
-        object(|data| {
-            data.name("nacos").object(|own| {
-                own.text("type", content_type);
-                for names in ATTRIBUTES {
-                    own.text_unless_empty(names[0], &self.fields.any(names).unwrap_or_default());
-                }
-            });
-        })
     }
 
     /// Returns id, priority and condition of the grey rule, if this is a beta or tag release.
@@ -164,4 +151,26 @@ impl Publication<'_> {
         }
         Ok(Some((id.into(), priority, condition)))
     }
+}
+
+/// Returns the adapter's data for a file that a Nacos server has described; `None` if the file has
+/// no attributes, such as an app name or tags.
+pub fn file_attributes(file: &Value) -> Option<String> {
+    let fields = Fields::Json(file);
+    let has_any = ATTRIBUTES.iter().any(|names| fields.any(names).is_some());
+    String::from_utf8(encode_attributes(fields)).ok().filter(|_| has_any)
+}
+
+/// Encodes what [`Attributes`](super::Attributes) reads.
+fn encode_attributes(fields: Fields<'_>) -> Vec<u8> {
+    let named = fields.text("type").unwrap_or_default();
+    let other = if named == "html" { "html" } else { "text" };
+    object(|data| {
+        data.name("nacos").object(|own| {
+            own.text("type", AppFormatV1::parse(&named).map_or(other, AppFormatV1::as_str));
+            for names in ATTRIBUTES {
+                own.text_unless_empty(names[0], &fields.any(names).unwrap_or_default());
+            }
+        });
+    })
 }

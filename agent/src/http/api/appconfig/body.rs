@@ -172,6 +172,7 @@ struct BatchFileBody {
     format: Option<Name>,
     description: Option<Name>,
     secret: Option<bool>,
+    adapter_data: Option<String>,
 }
 
 impl BatchBody {
@@ -192,6 +193,7 @@ impl BatchBody {
                 format: request::format(entry.format.as_deref().unwrap_or_default())?,
                 description: entry.description,
                 secret: entry.secret,
+                adapter_data: entry.adapter_data.map(|text| text.into_bytes().into()),
                 ..AppAttributesV1::default()
             };
             let content = content(entry.content, entry.content_base64)?;

@@ -101,6 +101,10 @@ pub(super) fn release(fields: &mut ObjectWriter<'_>, release: &ReleaseView) {
     fields.text("Address", &info.author.address.map(|it| it.to_string()).unwrap_or_default());
     fields.text("Comment", &info.comment);
     fields.number("Index", info.create_index.0);
+    // The data can contain a key, so a token that gets no hash does not get it either.
+    if let Some(data) = info.adapter_data.as_ref().filter(|_| content.hash != [0; 32]) {
+        fields.name("AdapterData").bytes_as_text(data);
+    }
 }
 
 pub(super) fn draft(fields: &mut ObjectWriter<'_>, draft: &DraftView) {
