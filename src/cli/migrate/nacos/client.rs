@@ -158,6 +158,11 @@ impl NacosClient {
             let own = [("clusterName", text(cluster, "name")), ("pageSize", PAGE_SERVICES)];
             let (path, query) = ("/v1/ns/catalog/instances", [query, &own].concat());
             let hosts = self.all_pages(path, &query, "list", "count", &["ip", "port"])?;
+            if checker(cluster).is_none() {
+                let what = format!("a health checker of {group}@@{name}");
+                let why = "Muster does not have its type, so its instances are not checked";
+                service.omissions.push(Omission::note(what, why));
+            }
             for host in hosts.iter().filter(|host| is_persistent(host)) {
                 match ::nacos::read_mirrored(host, group, name) {
                     Ok((instance, _)) => service.instances.push(instance),
@@ -301,12 +306,16 @@ fn is_persistent(host: &Value) -> bool {
 /// Turns the description of a service into the settings that the adapter would store.
 fn settings(details: &Value, group: &str, name: &str) -> ServiceSettingsV1 {
     let service = details.get("service").unwrap_or(details);
-    let metadata = |of: &Value| of["metadata"].as_object().cloned().unwrap_or_default();
+    let metadata = |of: &Value| {
+        let mut pairs = of["metadata"].as_object().cloned().unwrap_or_default();
+        pairs.retain(|_, value| value.is_string());
+        pairs
+    };
     let mut record = json!({"metadata": metadata(service), "clusters": {}});
     for cluster in list(details, "clusters") {
         record["clusters"][text(cluster, "name")] = json!({
-            "healthChecker": cluster["healthChecker"],
-            "healthyCheckPort": cluster["defaultCheckPort"].as_u64().unwrap_or(80),
+            "healthChecker": checker(cluster).unwrap_or_else(|| json!({"type": "NONE"})),
+            "healthyCheckPort": cluster["defaultCheckPort"].as_u64().and_then(|port| u16::try_from(port).ok()).unwrap_or(80),
             "useInstancePortForCheck": cluster["useIPPort4Check"] != false,
             "metadata": metadata(cluster),
         });
@@ -317,5 +326,33 @@ fn settings(details: &Value, group: &str, name: &str) -> ServiceSettingsV1 {
         protection_threshold: threshold.map(|it| it.to_string().into()).unwrap_or_default(),
         record: record.to_string().into_bytes().into(),
         ..ServiceSettingsV1::default()
+    }
+}
+
+/// Returns the health checker of a cluster; `None` if its type comes from a plugin. The login of a
+/// checker for MySQL is left out, because all readers of the service can see its settings.
+fn checker(cluster: &Value) -> Option<Value> {
+    let given = &cluster["healthChecker"];
+    let kind = text(given, "type");
+    let checker =
+        json!({"type": kind, "path": text(given, "path"), "headers": text(given, "headers")});
+    ["NONE", "TCP", "HTTP", "MYSQL"].contains(&kind).then_some(checker)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn settings_have_no_password_and_no_unknown_checker() {
+        let details = json!({"clusters": [
+            {"name": "a", "healthChecker": {"type": "MYSQL", "pwd": "secret", "path": null}},
+            {"name": "b", "healthChecker": {"type": "PLUGIN"}},
+        ]});
+        let record: Value =
+            serde_json::from_slice(&settings(&details, "G", "db").record).expect("JSON");
+        let stored = |cluster: &str| record["clusters"][cluster]["healthChecker"].clone();
+        assert_eq!(stored("a"), json!({"type": "MYSQL", "path": "", "headers": ""}));
+        assert_eq!(stored("b"), json!({"type": "NONE"}));
     }
 }

@@ -31,7 +31,7 @@ pub(super) struct PersistentService {
     /// Its settings, with the health checkers of its clusters.
     pub(super) settings: Option<ServiceSettingsV1>,
     pub(super) instances: Vec<NewInstanceV1>,
-    /// The instances that Muster cannot store.
+    /// The instances and checkers that Muster cannot store.
     pub(super) omissions: Vec<Omission>,
 }
 
