@@ -79,16 +79,10 @@ impl Passwords {
         stored: Option<SecretV1>,
         rng: &Rng,
     ) -> Result<SecretV1, RpcError> {
-        let is_valid = (1..=PASSWORD_BYTES_MAX).contains(&password.0.len());
-        if let Some(stored) = stored.filter(|_| is_valid) {
-            let (password, thread) = (password.clone(), self.thread().await?);
-            let same = tokio::task::spawn_blocking(move || {
-                let _thread = thread;
-                has_hash(&password, &stored).then_some(stored)
-            });
-            if let Ok(Some(stored)) = same.await {
-                return Ok(stored);
-            }
+        if let Some(stored) = stored.filter(|_| !password.0.is_empty())
+            && self.is_unchanged(password, &stored).await?
+        {
+            return Ok(stored);
         }
         self.hash(password, rng).await
     }
