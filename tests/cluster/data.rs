@@ -110,6 +110,11 @@ fn check_newer(server: &Muster, release: &Path) {
     }
     check_znodes(server);
     check_mesh(server);
+    if release.ends_with("0.2.0-znodes") {
+        return;
+    }
+    // This cluster began with a restore, which has raised its indexes.
+    assert!(server.json("/v1/kv/first")[0]["CreateIndex"].as_u64() > Some(1_000_000_000));
 }
 
 /// Checks znodes of each kind, their session, and the instance that one of them describes.
