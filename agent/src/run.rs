@@ -375,6 +375,8 @@ impl Agent {
     /// Stops writing to the catalog. Called when this node leaves the cluster, because the leader
     /// then removes the node from the catalog.
     pub fn retire(&self) {
+        // A restart with SIGTERM leaves too, unless the settings prevent that.
+        self.local.keep_statuses();
         self.local.retire();
         self.template_pause.send_replace(true);
     }
