@@ -62,7 +62,7 @@ fn tokens_and_passwords_work_after_a_restart_without_servers() {
     agents.server.kill();
     restart(&mut agents.client);
     put(&app, "/v1/agent/check/pass/service:web1", "");
-    reader.wait_for_members(PATIENCE, 1, &["c2", "c3"]);
+    until("127.0.0.1", || found(&admin(&reader), WEB));
     restart(&mut reader);
     register(&app, 2);
     put(&app, "/v1/agent/service/deregister/web1", "");
