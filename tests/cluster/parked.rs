@@ -42,6 +42,8 @@ fn watchers_that_give_up_leave_nothing_behind_anywhere() {
     let client = cluster.client(9);
     client.wait_for_leader();
     client.put("/v1/kv/w/a", "1");
+    // With its first read of a key, a client agent begins to follow the bound prefixes.
+    let index = client.get("/v1/kv/w/a").index();
     let parked = || [0, 1, 2].map(|i| parked(&cluster.servers[i]));
     // The agents themselves may start to wait for changes a moment after their start.
     let before = eventually("nothing changes any more", || {
@@ -57,7 +59,6 @@ fn watchers_that_give_up_leave_nothing_behind_anywhere() {
     let connections = |agent: &Muster| metric(agent, "muster_http_connections");
     let (at_follower, at_client) = (connections(&cluster.servers[follower]), connections(&client));
 
-    let index = client.get("/v1/kv/w/a").index();
     for path in [
         format!("/v1/kv/w/a?index={index}&wait=10m"),
         format!("/v1/kv/w/?recurse&index={index}&wait=10m"),
