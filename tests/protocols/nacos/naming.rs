@@ -75,7 +75,7 @@ fn providers_that_register_again_at_once_never_leave_an_empty_list() {
         loop {
             let record = consumer.push("NotifySubscriberRequest")["serviceInfo"].take();
             // On a slow machine, the providers may really have been away for too long.
-            assert!(!hosts(&record).is_empty() || start.elapsed().as_millis() >= 500);
+            assert!(!hosts(&record).is_empty() || start.elapsed().as_secs() >= 2);
             if record["hosts"][1]["weight"] == weight {
                 break;
             }

@@ -14,8 +14,11 @@ use tokio::time::Instant;
 
 use super::hosts::ServiceQuery;
 
-/// Longest time for which a removed instance is still listed.
+/// Longest time for which a removed instance is still listed next to others.
 const HOLD: Duration = Duration::from_millis(500);
+/// The same while no other instance takes calls. These would fail without it too, and a provider on a
+/// busy machine can need more than [`HOLD`] to register again.
+const LAST_HOLD: Duration = Duration::from_secs(2);
 
 /// The removed instances of one query that are still listed.
 #[derive(Default)]
@@ -54,7 +57,9 @@ impl HeldRemovals {
         if left.len() * 2 >= peak {
             gone.retain(|one| is_routed && !left.iter().any(|other| is_routed_alike(one, other)));
         }
-        self.held.extend(gone.into_iter().map(|instance| (instance.clone(), now + HOLD)));
+        let latest = now + if left.is_empty() { LAST_HOLD } else { HOLD };
+        self.held.iter_mut().for_each(|(_, end)| *end = latest.min(*end));
+        self.held.extend(gone.into_iter().map(|instance| (instance.clone(), latest)));
     }
 
     /// Returns the current instances together with those that are still held.
@@ -105,7 +110,8 @@ mod tests {
         // The states of the catalog, 200 ms apart, and the ports that are listed for each.
         for (states, is_routed, wanted) in [
             ("1+,,1+", false, "1,1,1"),
-            ("1+,,,,", false, "1,1,1,1,"),
+            ("1+,,,,,,,,,,,", false, "1,1,1,1,1,1,1,1,1,1,1,"),
+            ("1+ 2+,,3+,3+,3+,3+", false, "12,12,312,312,312,3"),
             ("1+,,2+", false, "1,1,2"),
             ("1+,1-,", false, "1,1,"),
             ("1+ 2-,2-", false, "12,21"),
