@@ -32,9 +32,9 @@ def call(address, method, path, body=None, headers=None):
     return answer
 
 
-def eventually(what, look):
+def eventually(what, look, patience=PATIENCE):
     """Waits until `look` returns a true value, and returns it."""
-    end = time.monotonic() + PATIENCE
+    end = time.monotonic() + patience
     while True:
         try:
             last = look()
@@ -42,7 +42,7 @@ def eventually(what, look):
                 return last
         except (AssertionError, OSError) as error:
             last = error
-        assert time.monotonic() < end, f"not within {PATIENCE} s: {what}; last seen: {last}"
+        assert time.monotonic() < end, f"not within {patience} s: {what}; last seen: {last}"
         time.sleep(0.2)
 
 
