@@ -1,0 +1,114 @@
+"""A cluster from the files of `muster init`, so with access control, TLS and encrypted gossip."""
+
+import json
+import os
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+from support import NETWORK, PATIENCE, Machine, Program, call, eventually
+
+MUSTER = os.environ["MUSTER_BINARY"]
+
+
+class InitCluster:
+    """Three servers, and the client agents that scenarios add."""
+
+    def __init__(self, machine: Machine) -> None:
+        self.machine, self.folder = machine, machine.folder / "muster-cluster"
+        self.environment = {"PATH": os.environ["PATH"], "MUSTER_BINARY": MUSTER}
+        ips = [f"{NETWORK}.{number}" for number in (1, 2, 3)]
+        self.muster("init", *ips)
+        self.management = (self.folder / "admin/management.token").read_text().strip()
+        self.authority = self.folder / "admin/consul-agent-ca.pem"
+        self.servers = [InitAgent(self, f"server-{n}", f"server-{n}", ip) for n, ip in enumerate(ips, 1)]
+        self.clients: list[InitAgent] = []
+        self.muster("init", "-finish")
+        self.environment["MUSTER_HTTP_ADDR"] = f"https://{ips[0]}:8501"
+        self.environment["MUSTER_CACERT"] = str(self.authority)
+        self.environment["MUSTER_HTTP_TOKEN"] = self.management
+        self.wait_for_voters()
+
+    def add_client(self, name: str, settings: str) -> "InitAgent":
+        agent = InitAgent(self, name, "clients", f"{NETWORK}.{11 + len(self.clients)}", settings)
+        self.clients.append(agent)
+        agent.wait()
+        return agent
+
+    def run(self, *command: str | Path, stdin: str = "") -> str:
+        """Runs a command as the administrator, and returns its output."""
+        done = subprocess.run(
+            command, cwd=self.machine.folder, env=self.environment, input=stdin, capture_output=True, text=True
+        )
+        assert done.returncode == 0, f"{command}: {done.stderr}"
+        return done.stdout
+
+    def muster(self, *arguments: str, stdin: str = "") -> str:
+        return self.run(MUSTER, *arguments, stdin=stdin)
+
+    def create_token(self, policy: str, rules: str) -> dict[str, Any]:
+        """Creates a policy, and returns a new token that has it."""
+        self.muster("acl", "policy", "create", f"-name={policy}", f"-rules={rules}")
+        return json.loads(self.muster("acl", "token", "create", f"-policy-name={policy}", "-format=json"))
+
+    def leader(self) -> "InitAgent":
+        address = eventually("a leader", lambda: self.clients[0].get("/v1/status/leader"))
+        return next(server for server in self.servers if address.startswith(f"{server.ip}:"))
+
+    def wait_for_voters(self) -> None:
+        for server in self.servers:
+            server.wait()
+        health = "/v1/operator/autopilot/health"
+        eventually("three healthy voters", lambda: self.servers[0].get(health)["FailureTolerance"] == 1)
+
+    def kill(self, *agents: "InitAgent") -> None:
+        for agent in agents:
+            agent.kill()
+
+    def start(self, *agents: "InitAgent") -> None:
+        """Starts killed agents, and waits until the whole cluster works."""
+        for agent in agents:
+            agent.start()
+        self.wait_for_voters()
+        for agent in self.clients:
+            agent.wait()
+
+    @contextmanager
+    def without(self, *agents: "InitAgent") -> Iterator[None]:
+        """Kills agents, and starts them again at the end of the `with` block."""
+        self.kill(*agents)
+        try:
+            yield
+        finally:
+            self.start(*agents)
+
+
+class InitAgent(Program):
+    """An agent with the settings in a folder from `muster init`. Only their paths and addresses are replaced."""
+
+    def __init__(self, cluster: InitCluster, name: str, folder: str, ip: str, settings: str = "") -> None:
+        self.cluster, self.name, self.ip = cluster, name, ip
+        files, config = cluster.folder / folder, cluster.machine.folder / f"{name}.hcl"
+        config.write_text((files / "muster.hcl").read_text().replace("/etc/muster.d", str(files)))
+        flags = [f"-node={name}", f"-bind={ip}", f"-client={ip}", f"-data-dir={cluster.machine.folder / name}"]
+        flags += [f"-hcl={settings}"] if settings else []
+        super().__init__(cluster.machine, name, [MUSTER, "agent", f"-config-file={config}", *flags])
+
+    def get(self, path: str) -> Any:
+        return call(f"{self.ip}:8500", "GET", path, headers={"X-Consul-Token": self.cluster.management})
+
+    def wait(self) -> None:
+        eventually(f"{self.name} is healthy", self.is_healthy)
+
+    def is_healthy(self) -> bool:
+        checks = self.get(f"/v1/health/node/{self.name}?consistent")
+        return any(check["CheckID"] == "serfHealth" and check["Status"] == "passing" for check in checks)
+
+    def restart(self) -> None:
+        """Stops the agent with SIGTERM, and starts it again."""
+        self.process.terminate()
+        self.process.wait(PATIENCE)
+        self.start()
+        eventually(f"{self.name} answers", lambda: self.get("/v1/status/leader") is not None)

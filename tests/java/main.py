@@ -1,0 +1,21 @@
+"""Runs the scenarios with Java applications. `scripts/test-java` starts this with the names of groups."""
+
+import sys
+
+from example import ExampleScenarios
+from jetcd import JetcdScenarios
+from jvm import TARGET
+from kafka import KafkaScenarios
+from nacos import NacosScenarios
+from runner import run
+from shop import ShopScenarios
+
+GROUPS = {
+    "example": ExampleScenarios,
+    "shop": ShopScenarios,
+    "nacos": NacosScenarios,
+    "kafka": KafkaScenarios,
+    "jetcd": JetcdScenarios,
+}
+
+run([GROUPS[name] for name in sys.argv[1:]], TARGET / "test-java/run")
