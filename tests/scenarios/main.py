@@ -1,0 +1,91 @@
+"""Runs drawn scenarios side by side, and reports the answers that break a rule."""
+
+import argparse
+import json
+import os
+import subprocess
+import sys
+import tempfile
+import time
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import asdict
+from pathlib import Path
+
+from support import Machine
+
+from agents import Cluster
+from drawing import Scenario, cover_pairs, draw
+from judging import judge, summarize
+from network import create_bridge
+from running import Run
+
+# The kernel ends all processes of a PID namespace with its first one, so a scenario leaves nothing behind.
+UNSHARE = ["unshare", "--net", "--mount", "--pid", "--mount-proc", "--kill-child"]
+TIME_LIMIT = 600
+
+
+def seed_range(text: str) -> range:
+    first, _, last = text.partition("-")
+    return range(int(first), int(last or first) + 1)
+
+
+def run_inside(scenario: Scenario, folder: Path) -> bool:
+    if os.getpid() != 1:
+        sys.exit("--inside needs new namespaces")
+    create_bridge()
+    with Machine(folder) as machine:
+        os.chdir(folder)
+        run, origin = Run(Cluster(machine, scenario)), time.strftime("%X")
+        try:
+            history = run.play()
+        finally:
+            (folder / "history.json").write_text(json.dumps(asdict(run.history), default=sorted))
+    periods = ", ".join(f"{period.kind} {period.start:.0f}-{period.end:.0f} s" for period in history.periods)
+    print(f"  {len(history.answers)} answers since {origin}; {periods}")
+    violations = judge(scenario, history)
+    for line in summarize(violations):
+        print(f"  {line}")
+    return not violations
+
+
+def run_isolated(scenario: Scenario, folder: Path) -> bool:
+    command = [*UNSHARE, sys.executable, "-B", __file__, f"--inside={folder}", str(scenario.seed)]
+    try:
+        result = subprocess.run(command, capture_output=True, text=True, timeout=TIME_LIMIT)
+        passed, report = result.returncode == 0, result.stdout + result.stderr
+    except subprocess.TimeoutExpired:
+        passed, report = False, f"  not finished after {TIME_LIMIT} s\n"
+    print(f"{'ok' if passed else 'FAILED'} {scenario}\n{report}  logs: {folder}\n", end="", flush=True)
+    return passed
+
+
+def main() -> bool:
+    parser = argparse.ArgumentParser(prog="scripts/faults scenarios", description=__doc__)
+    parser.add_argument("seeds", nargs="*", type=seed_range, help="seeds or ranges, such as 7 20-30")
+    parser.add_argument("--pairs", action="store_true", help="add seeds that cover all pairs")
+    parser.add_argument("--list", action="store_true", help="only print the scenarios")
+    parser.add_argument("--jobs", type=int, default=3, help="scenarios at a time (default: 3)")
+    parser.add_argument("--inside", type=Path, help=argparse.SUPPRESS)
+    options = parser.parse_args()
+    scenarios = [draw(seed) for seeds in options.seeds for seed in seeds] + (cover_pairs() if options.pairs else [])
+    if not scenarios or options.jobs < 1:
+        parser.error("needs a seed or --pairs, and at least one job")
+    if options.list:
+        print(*scenarios, sep="\n")
+        return True
+    if options.inside:
+        return run_inside(scenarios[0], options.inside)
+    program = Path(os.environ.get("MUSTER_BINARY", "target/debug/muster")).resolve()
+    if not program.is_file():
+        parser.error(f"{program} does not exist: run `cargo build`, or set MUSTER_BINARY")
+    os.environ["MUSTER_BINARY"] = str(program)
+    home = Path(tempfile.mkdtemp(prefix="muster-scenarios-"))
+    folders = [home / f"{number}-seed-{scenario.seed}" for number, scenario in enumerate(scenarios, 1)]
+    with ThreadPoolExecutor(options.jobs) as pool:
+        results = list(pool.map(run_isolated, scenarios, folders))
+    print(f"{sum(results)} of {len(results)} scenarios passed")
+    return all(results)
+
+
+if __name__ == "__main__":
+    sys.exit(0 if main() else 1)
