@@ -42,7 +42,7 @@ impl SnapshotInputs {
     }
 }
 
-/// Fewer bytes than this are not worth a snapshot, and not enough to work with.
+/// Safety margin in bytes, for deciding whether a snapshot or a compaction fits and frees space.
 const SPARE_BYTES: u64 = 1 << 20;
 
 /// The use of a disk whose space is low, in bytes.
