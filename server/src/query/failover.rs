@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use model::Name;
 use model::query::{FailoverTarget, QueryOutcome, RemoteExecution, failover_targets};
-use model::rpc::{Body, Op, Reply, Request, RpcError};
+use model::rpc::{Body, Consistency, Op, Reply, Request, RpcError, RpcResult};
 use rt::Clock;
 use tokio::time::Instant;
 
@@ -14,6 +14,9 @@ use crate::datacenters::{Datacenters, OVERTIME, UNREACHABLE};
 /// to [`OVERTIME`] after the hold time. An attempt waits a little longer than that, so a server
 /// that does not respond is recorded as failed before the attempt ends.
 const ATTEMPT_GRACE: Duration = OVERTIME.saturating_add(Duration::from_millis(100));
+
+/// Longest wait for the leader of another datacenter. An election takes less time.
+const LEADER_TIME_MAX: Duration = Duration::from_millis(2_500);
 
 /// Tries other datacenters one after another until one has healthy instances, and stores that
 /// datacenter's result in `outcome`. Returns whether any datacenter left out instances that the
@@ -35,7 +38,6 @@ pub(super) async fn run(
     outcome: &mut QueryOutcome,
 ) -> Result<bool, RpcError> {
     let (mut filtered, mut is_unknown) = (false, false);
-    let unreachable = super::rejected(UNREACHABLE);
     let places = failover_targets(&remote.service.failover, &datacenters.nearest_first());
     for (tried, place) in places.iter().enumerate() {
         outcome.failovers = outcome.failovers.saturating_add(1);
@@ -43,14 +45,9 @@ pub(super) async fn run(
         let FailoverTarget::Datacenter(dc) = place else { continue };
         let left = end.saturating_duration_since(clock.now());
         let limit = left / u32::try_from(places.len() - tried).unwrap_or(u32::MAX);
-        let request = Request {
-            dc: Name::clone(dc),
-            hold_ms: rt::millis(limit - ATTEMPT_GRACE.min(limit / 2)),
-            op: Op::PreparedQueryRemote(Box::new(remote.clone())),
-            ..request.clone()
-        };
-        let asked = tokio::time::timeout(limit, datacenters.ask(dc, request)).await;
-        match asked.unwrap_or_else(|_| Err(RpcError::Broken("no reply in time".to_owned()))) {
+        let op = Op::PreparedQueryRemote(Box::new(remote.clone()));
+        match ask(datacenters, Request { dc: Name::clone(dc), op, ..request.clone() }, limit).await
+        {
             Ok(Reply { body: Body::PreparedQueryOutcome(found), meta }) => {
                 filtered |= meta.filtered;
                 let is_healthy = |instance| remote.service.is_healthy(instance);
@@ -64,14 +61,42 @@ pub(super) async fn run(
             }
             answer => {
                 let error = answer.err().unwrap_or_else(RpcError::unexpected_reply);
-                is_unknown |= error.may_retry() || error == unreachable;
+                is_unknown |= is_silent(&error);
                 let service = &remote.service.service;
                 tracing::warn!(%dc, %service, %error,
                     "prepared query: failover to a datacenter failed; trying the next one, if any");
             }
         }
     }
-    if is_unknown && outcome.instances.is_empty() { Err(unreachable) } else { Ok(filtered) }
+    if is_unknown && outcome.instances.is_empty() {
+        return Err(super::rejected(UNREACHABLE));
+    }
+    Ok(filtered)
+}
+
+/// Asks one datacenter within `limit`. If the request names no read mode and the leader there does
+/// not answer, any of its servers may answer from its own data, as in this datacenter.
+async fn ask(datacenters: &dyn Datacenters, request: Request, limit: Duration) -> RpcResult {
+    let attempt = async |consistency, limit: Duration| {
+        let hold_ms = rt::millis(limit - ATTEMPT_GRACE.min(limit / 2));
+        let asking =
+            datacenters.ask(&request.dc, Request { consistency, hold_ms, ..request.clone() });
+        let answer = tokio::time::timeout(limit, asking).await;
+        answer.unwrap_or_else(|_| Err(RpcError::Broken("no reply in time".to_owned())))
+    };
+    if request.consistency != Consistency::Default {
+        return attempt(request.consistency, limit).await;
+    }
+    let for_leader = LEADER_TIME_MAX.min(limit / 2);
+    match attempt(Consistency::Default, for_leader).await {
+        Err(error) if is_silent(&error) => attempt(Consistency::Stale, limit - for_leader).await,
+        answer => answer,
+    }
+}
+
+/// Whether the error leaves open which instances a datacenter has.
+fn is_silent(error: &RpcError) -> bool {
+    error.may_retry() || *error == super::rejected(UNREACHABLE)
 }
 
 #[cfg(test)]

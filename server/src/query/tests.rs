@@ -434,8 +434,8 @@ async fn a_datacenter_that_is_cut_off_counts_and_leaves_time_for_the_next() {
     let asked = rt::lock(&others.asked);
     let holds: Vec<u64> = asked.iter().map(|(_, request)| request.hold_ms).collect();
     // The hold time is 500 ms shorter than the time of the attempt, so that the response can still
-    // arrive.
-    assert_eq!(holds, [7_000 / 3 - 500, 7_000 - 500]);
+    // arrive. dc2 is asked twice: first its leader, then any server.
+    assert_eq!(holds, [7_000 / 6 - 500, 7_000 / 6 - 500, 2_500 - 500]);
 }
 
 /// The other datacenters. `dc2` accepts requests, but never responds.

@@ -36,7 +36,7 @@ fn datacenter_without_a_leader_fails_over_and_answers_others() {
     assert_eq!(found(&admin(&far), &format!("{WEB}&dc=dc1")), "127.0.0.1");
     admin(&far).ok("POST", "/v1/query", query.to_string());
     put(&admin(&far), "/v1/agent/check/fail/service:web2", "");
-    until("127.0.0.1", || found(&admin(&far), &format!("{QUERY}?stale")));
+    until("127.0.0.1", || found(&admin(&far), QUERY));
     assert!(began.elapsed().as_secs() < 30, "half of the hold time has passed");
 }
 

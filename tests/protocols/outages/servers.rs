@@ -219,6 +219,22 @@ fn services_of_another_datacenter_outlast_its_servers() {
 }
 
 #[test]
+fn read_of_another_datacenter_does_not_wait_long_for_frozen_servers() {
+    let agents = ServerAndClient::start(r#"performance { rpc_hold_timeout = "60s" }"#);
+    let join = format!("-retry-join-wan={}", agents.server.ip);
+    let args = ["-server", "-bootstrap", "-datacenter=dc2", &join];
+    let far = Muster::member(agents.dir.path(), &Network::new(), 1, "far", &args);
+    wait_until_ready(&far);
+    register(&admin(&far), 1);
+    let (api, path) = (admin(&agents.client), format!("{WEB}&dc=dc2"));
+    until("127.0.0.1", || found(&api, &path));
+    far.signal(libc::SIGSTOP);
+    let began = support::now();
+    assert_eq!(found(&api, &path), "127.0.0.1");
+    assert!(began.elapsed().as_secs() < 15, "{:?}", began.elapsed());
+}
+
+#[test]
 fn waiting_reads_notice_servers_with_an_older_copy_of_their_disks() {
     let mut agents = ServerAndClient::start("ports { nacos = 8848 }");
     let (root, api) = (admin(&agents.server), admin(&agents.client));
