@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use reqwest::{Method, StatusCode};
+use reqwest::Method;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
@@ -209,12 +209,6 @@ fn from_argument(argument: &str) -> Result<Vec<Value>, Failure> {
     }
 }
 
-#[derive(Deserialize)]
-struct Created {
-    #[serde(rename = "ID")]
-    id: String,
-}
-
 /// Ids and names of the existing queries, in lower case. They are read only once, even if the
 /// command writes many definitions.
 #[derive(Debug, Default)]
@@ -274,7 +268,7 @@ fn write(agent: &Agent, known: &mut KnownQueries, mut definition: Value) -> Resu
             agent.put(&client::path("/v1/query", &id), &[], body)?;
             id
         }
-        None => parse::<Created>(&agent.ok(Method::POST, "/v1/query", &[], body)?)?.id,
+        None => client::created_id(&agent.ok(Method::POST, "/v1/query", &[], body)?)?,
     };
     known.insert(&id, &name);
     Ok(id)
@@ -322,11 +316,8 @@ fn ask(
 ) -> Result<Vec<u8>, Failure> {
     let path = client::path("/v1/query", &format!("{query}/{operation}"));
     let answer = agent.call(Method::GET, &path, parameters, None)?;
-    match answer.status {
-        StatusCode::OK => Ok(answer.body),
-        StatusCode::NOT_FOUND => Err(format!("no prepared query matches \"{query}\"").into()),
-        _ => Err(answer.refusal().into()),
-    }
+    let body = answer.found()?.ok_or_else(|| format!("no prepared query matches \"{query}\""))?;
+    Ok(body.to_vec())
 }
 
 #[derive(Deserialize)]

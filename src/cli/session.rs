@@ -2,7 +2,7 @@
 //! such commands.
 
 use model::text::duration::GoDuration;
-use reqwest::{Method, StatusCode};
+use reqwest::Method;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
@@ -171,12 +171,7 @@ fn create(given: &ParsedArgs) -> CommandResult {
     if json {
         return indented(&answer);
     }
-    #[derive(Deserialize)]
-    struct Created {
-        #[serde(rename = "ID")]
-        id: String,
-    }
-    out::line(parse::<Created>(&answer)?.id);
+    out::line(client::created_id(&answer)?);
     Ok(())
 }
 
@@ -236,22 +231,19 @@ fn renew(given: &ParsedArgs) -> CommandResult {
     let json = wants_json(given)?;
     let path = client::path("/v1/session/renew", id);
     let answer = Agent::new(given)?.call(Method::PUT, &path, &[], Some(Vec::new()))?;
-    match answer.status {
-        StatusCode::OK if json => indented(&answer.body),
-        StatusCode::OK => {
-            let sessions: Vec<Session> = parse(&answer.body)?;
-            let ttl = sessions.into_iter().next().map(|session| session.ttl);
-            out::line(match ttl.filter(|ttl| !ttl.is_empty()) {
-                Some(ttl) => format!("Session renewed: {id} (TTL {ttl})"),
-                None => format!("Session renewed: {id} (it has no TTL)"),
-            });
-            Ok(())
-        }
-        StatusCode::NOT_FOUND => Err(consul_error(format!(
-            "No session exists with id: {id}; it has ended, create a new one"
-        ))),
-        _ => Err(answer.refusal().into()),
+    let Some(body) = answer.found()? else {
+        let text = format!("No session exists with id: {id}; it has ended, create a new one");
+        return Err(consul_error(text));
+    };
+    if json {
+        return indented(body);
     }
+    let ttl = parse::<Vec<Session>>(body)?.into_iter().next().map(|session| session.ttl);
+    out::line(match ttl.filter(|ttl| !ttl.is_empty()) {
+        Some(ttl) => format!("Session renewed: {id} (TTL {ttl})"),
+        None => format!("Session renewed: {id} (it has no TTL)"),
+    });
+    Ok(())
 }
 
 fn destroy(given: &ParsedArgs) -> CommandResult {

@@ -327,7 +327,7 @@ impl Watcher<'_> {
         query.push(("release", release));
         let path = client::path("/v1/appconfig/file", file);
         let response = self.api.agent.send(Method::GET, &path, &query, None, SILENCE_MAX).await?;
-        if response.status == StatusCode::OK { Ok(response.body) } else { Err(response.refusal()) }
+        Ok(response.accepted()?.body)
     }
 }
 

@@ -15,6 +15,7 @@ use model::text::encoding::decode;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::{Body, Client, Method, RequestBuilder, Response, StatusCode, header, redirect};
 use rustls::ClientConfig;
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::io::AsyncReadExt as _;
@@ -382,8 +383,7 @@ impl Agent {
         let request = self.request(method, path, &[]).body(Body::wrap_stream(parts));
         self.runtime.block_on(async {
             let response = request.send().await.map_err(|error| self.unreachable(&error))?;
-            let answer = self.whole(response, ANSWER_BYTES_MAX).await?;
-            if answer.status == StatusCode::OK { Ok(()) } else { Err(answer.refusal()) }
+            self.whole(response, ANSWER_BYTES_MAX).await?.accepted().map(drop)
         })
     }
 
@@ -423,11 +423,7 @@ impl Agent {
         query: &[(&str, &str)],
         body: Option<Vec<u8>>,
     ) -> Result<Vec<u8>, String> {
-        let answer = self.call(method, path, query, body)?;
-        if answer.status == StatusCode::OK {
-            return Ok(answer.body);
-        }
-        Err(answer.refusal())
+        Ok(self.call(method, path, query, body)?.accepted()?.body)
     }
 
     /// Sends a GET and parses the JSON response.
@@ -492,6 +488,25 @@ impl AgentResponse {
         self.headers.get(name)?.to_str().ok()
     }
 
+    /// Returns the response if its status is 200, and else the agent's error text.
+    pub fn accepted(self) -> Result<Self, String> {
+        if self.status == StatusCode::OK { Ok(self) } else { Err(self.refusal()) }
+    }
+
+    /// Returns the body if the status is 200, `None` if it is 404, and else the agent's error text.
+    pub fn found(&self) -> Result<Option<&[u8]>, String> {
+        match self.status {
+            StatusCode::OK => Ok(Some(self.body.as_slice())),
+            StatusCode::NOT_FOUND => Ok(None),
+            _ => Err(self.refusal()),
+        }
+    }
+
+    /// Parses the body as a list. The status 404 means that the list is empty.
+    pub fn list<T: DeserializeOwned>(&self) -> Result<Vec<T>, String> {
+        self.found()?.map_or(Ok(Vec::new()), parse)
+    }
+
     /// Returns the agent's error text in the wording of Consul's Go client.
     pub fn refusal(&self) -> String {
         // A list of errors has a line for each, but a command prints its error as one line.
@@ -508,6 +523,16 @@ impl AgentResponse {
 pub fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, String> {
     serde_json::from_slice(body)
         .map_err(|error| format!("cannot parse the agent's response: {error}"))
+}
+
+/// Returns the id from the response to a request that has created something.
+pub(crate) fn created_id(body: &[u8]) -> Result<String, String> {
+    #[derive(Deserialize)]
+    struct Created {
+        #[serde(rename = "ID")]
+        id: String,
+    }
+    Ok(parse::<Created>(body)?.id)
 }
 
 /// Returns the escaped URL path of a name below a folder such as `/v1/kv`.

@@ -1,7 +1,7 @@
 //! `intention create|check|list|match|get|delete`: which service may call which.
 
 use model::connect::{Intention, IntentionAction};
-use reqwest::{Method, StatusCode};
+use reqwest::Method;
 use serde_json::{Map, Value, json};
 
 use crate::acl::file_text;
@@ -155,11 +155,7 @@ fn of_file(file: &str) -> Result<Value, Failure> {
 
 fn existing(agent: &Agent, names: &[(&str, &str)]) -> Result<Option<Intention>, String> {
     let answer = agent.call(Method::GET, EXACT, names, None)?;
-    match answer.status {
-        StatusCode::OK => read(&parse(&answer.body)?).map(Some),
-        StatusCode::NOT_FOUND => Ok(None),
-        _ => Err(answer.refusal()),
-    }
+    answer.found()?.map(|body| read(&parse(body)?)).transpose()
 }
 
 fn check(given: &ParsedArgs) -> CommandResult {

@@ -3,9 +3,8 @@
 use model::gossip::event::{EventError, UserEvent};
 use model::{EventId, Name};
 use reqwest::Method;
-use serde::Deserialize;
 
-use crate::client::{self, Agent, parse};
+use crate::client::{self, Agent};
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::out;
 use crate::{Command, CommandResult, Failure};
@@ -40,12 +39,6 @@ miss one.
     run,
 };
 
-#[derive(Deserialize)]
-struct Fired {
-    #[serde(rename = "ID")]
-    id: String,
-}
-
 fn run(given: &ParsedArgs) -> CommandResult {
     let text = |flag: &str| given.get(flag).unwrap_or_default();
     let payload = match given.rest.as_slice() {
@@ -74,7 +67,6 @@ fn run(given: &ParsedArgs) -> CommandResult {
         .collect();
     let path = client::path("/v1/event/fire", text("name"));
     let answer = Agent::new(given)?.ok(Method::PUT, &path, &query, Some(payload))?;
-    let fired: Fired = parse(&answer)?;
-    out::line(format!("Event ID: {}", fired.id));
+    out::line(format!("Event ID: {}", client::created_id(&answer)?));
     Ok(())
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use model::text::regexp;
 use regex::Regex;
-use reqwest::{Method, StatusCode};
+use reqwest::Method;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -209,10 +209,7 @@ fn run(given: &ParsedArgs) -> CommandResult {
     if let Some(filter) = given.get("filter") {
         query.push(("filter", filter));
     }
-    let response = agent.call(Method::GET, MEMBERS, &query, None)?;
-    if response.status != StatusCode::OK {
-        return Err(response.refusal().into());
-    }
+    let response = agent.call(Method::GET, MEMBERS, &query, None)?.accepted()?;
     match response.header("X-Muster-Discovery") {
         Some("peers") => out::error(
             "warning: no server with a leader can be reached; agents tell each other about services",

@@ -2,7 +2,7 @@
 
 use model::gossip::coordinate::distance;
 use model::row::{CoordinateV1, NodeCoordinateV1};
-use reqwest::{Method, StatusCode};
+use reqwest::Method;
 use serde::Deserialize;
 
 use crate::client::identity::AgentIdentity;
@@ -98,14 +98,8 @@ fn unknown(name: &str) -> Failure {
 fn node(agent: &Agent, name: &str) -> Result<Vec<NodeCoordinateV1>, Failure> {
     let path = client::path("/v1/coordinate/node", name);
     let answer = agent.call(Method::GET, &path, &[], None)?;
-    match answer.status {
-        StatusCode::OK => {
-            let entries: Vec<CoordinateEntry> = parse(&answer.body)?;
-            Ok(entries.iter().map(NodeCoordinateV1::from).collect())
-        }
-        StatusCode::NOT_FOUND => Err(unknown(name)),
-        _ => Err(answer.refusal().into()),
-    }
+    let entries: Vec<CoordinateEntry> = parse(answer.found()?.ok_or_else(|| unknown(name))?)?;
+    Ok(entries.iter().map(NodeCoordinateV1::from).collect())
 }
 
 /// Returns the coordinate of a server, given as `node.datacenter`. The node name may contain dots.

@@ -5,7 +5,7 @@ use std::io::Write as _;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use reqwest::{Method, Response, StatusCode};
+use reqwest::{Method, Response};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
@@ -100,10 +100,7 @@ fn report(file: &str, saved: Result<(), String>) {
 /// Reads JSON from the agent, and indents it.
 async fn read(agent: &Agent, path: &str) -> Result<String, String> {
     let answer = agent.send(Method::GET, path, &[], None, REQUEST_MAX).await?;
-    if answer.status != StatusCode::OK {
-        return Err(answer.refusal());
-    }
-    let value: Value = parse(&answer.body)?;
+    let value: Value = parse(&answer.accepted()?.body)?;
     Ok(pretty_json(&value) + "\n")
 }
 

@@ -16,7 +16,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use model::gossip::event::UserEvent;
 use model::{EventId, Name};
-use reqwest::{Method, StatusCode};
+use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
@@ -229,12 +229,9 @@ impl SessionPlan {
 async fn perform(agent: &Agent, options: &Options, session: &str, folder: &str) -> CommandResult {
     let put = async |path: &str, query: &[(&str, &str)], body: Vec<u8>| {
         let answer = agent.send(Method::PUT, path, query, Some(body), REQUEST_MAX).await?;
-        match answer.status {
-            StatusCode::OK if answer.body.starts_with(b"false") => {
-                Err("another session holds the key".to_owned())
-            }
-            StatusCode::OK => Ok(()),
-            _ => Err(answer.refusal()),
+        match answer.accepted()?.body.starts_with(b"false") {
+            true => Err("another session holds the key".to_owned()),
+            false => Ok(()),
         }
     };
     let job = options.job.to_string().into_bytes();

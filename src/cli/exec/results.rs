@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use reqwest::{Method, StatusCode};
+use reqwest::Method;
 use tokio::time::Instant;
 
-use super::super::client::{Agent, parse};
+use super::super::client::Agent;
 use super::super::kv::path;
 use super::super::{CommandResult, Failure};
 use super::{Options, REQUEST_MAX, silence, verbatim};
@@ -126,11 +126,7 @@ async fn keys(
     let query = [("keys", ""), ("index", index.as_str()), ("wait", milliseconds.as_str())];
     let limit = REQUEST_MAX + wait * 2;
     let answer = agent.send(Method::GET, &path(&format!("{folder}/")), &query, None, limit).await?;
-    match answer.status {
-        StatusCode::OK => Ok((parse(&answer.body)?, answer.index)),
-        StatusCode::NOT_FOUND => Ok((Vec::new(), answer.index)),
-        _ => Err(answer.refusal()),
-    }
+    Ok((answer.list()?, answer.index))
 }
 
 async fn report(
@@ -145,9 +141,7 @@ async fn report(
         return Ok(());
     }
     let answer = agent.send(Method::GET, &path(key), &[("raw", "")], None, REQUEST_MAX).await?;
-    if answer.status != StatusCode::OK {
-        return Err(answer.refusal());
-    }
+    let answer = answer.accepted()?;
     let show = |line: String| out::line(format!("    {node}: {line}"));
     match kind {
         KeyKind::Exit => {

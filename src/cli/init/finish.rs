@@ -104,5 +104,5 @@ fn create(agent: &Agent, endpoint: &str, path: &str, object: &Value) -> Result<b
     }
     let body = Some(object.to_string().into_bytes());
     let answer = agent.run(agent.send(Method::PUT, endpoint, &[], body, REQUEST_MAX))?;
-    if answer.status == StatusCode::OK { Ok(true) } else { Err(answer.refusal()) }
+    answer.accepted().map(|_| true)
 }

@@ -75,8 +75,7 @@ impl KeyWrite {
             json!({"KeyBase64": key, "Value": value, "Flags": self.flags})
         });
         let body = json!({"Keys": Vec::from_iter(key)}).to_string().into_bytes();
-        let answer = agent.call(Method::PUT, "/v1/operator/keys", &[], Some(body))?;
-        if answer.status == StatusCode::OK { Ok(()) } else { Err(answer.refusal()) }
+        agent.put("/v1/operator/keys", &[], Some(body)).map(drop)
     }
 
     /// Sends the key in the URL. If the agent does not accept it there, uses a transaction, which

@@ -7,7 +7,7 @@ mod tree;
 
 use std::borrow::Cow;
 
-use reqwest::{Method, StatusCode};
+use reqwest::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -185,11 +185,10 @@ fn get(given: &ParsedArgs) -> CommandResult {
         });
     }
     let answer = agent.call(Method::GET, &path(key), &[], None).map_err(not_answered)?;
-    let entries: Vec<KvEntry> = match answer.status {
-        StatusCode::OK => parse(&answer.body)?,
-        StatusCode::NOT_FOUND => return Err(consul_error(format!("No key exists at: {key}"))),
-        _ => return Err(not_answered(answer.refusal())),
+    let Some(body) = answer.found().map_err(not_answered)? else {
+        return Err(consul_error(format!("No key exists at: {key}")));
     };
+    let entries: Vec<KvEntry> = parse(body)?;
     if json {
         out::value(&json!(entries.first()));
         return Ok(());
@@ -224,12 +223,7 @@ fn list_keys(given: &ParsedArgs, agent: &Agent, prefix: &str, json: bool) -> Com
     if !given.is("recurse") && !separator.is_empty() {
         query.push(("separator", separator));
     }
-    let answer = agent.call(Method::GET, &path(prefix), &query, None).map_err(not_answered)?;
-    let keys: Vec<String> = match answer.status {
-        StatusCode::OK => parse(&answer.body)?,
-        StatusCode::NOT_FOUND => Vec::new(),
-        _ => return Err(not_answered(answer.refusal())),
-    };
+    let keys: Vec<String> = tree::listed(agent.call(Method::GET, &path(prefix), &query, None))?;
     match json {
         true => out::value(&json!(keys)),
         false => out::lines(keys),

@@ -3,10 +3,11 @@
 
 use futures_util::stream::{self, StreamExt as _};
 use model::api::json::is_printable;
-use reqwest::{Method, StatusCode};
+use reqwest::Method;
+use serde::de::DeserializeOwned;
 
 use super::{KvEntry, not_answered, path};
-use crate::client::{ANSWER_BYTES_MAX, Agent, parse};
+use crate::client::{ANSWER_BYTES_MAX, Agent, AgentResponse, parse};
 use crate::{CommandResult, Failure};
 
 /// Maximum number of keys that are read with a single request, which returns all values as of the
@@ -32,13 +33,7 @@ pub(super) const NOT_TEXT: char = '\u{fffd}';
 
 /// Returns the sorted names of the keys with a prefix.
 pub(crate) fn keys(agent: &Agent, prefix: &str) -> Result<Vec<String>, Failure> {
-    let answer = agent.call(Method::GET, &path(prefix), &[("keys", "")], None);
-    let answer = answer.map_err(not_answered)?;
-    match answer.status {
-        StatusCode::OK => Ok(parse(&answer.body)?),
-        StatusCode::NOT_FOUND => Ok(Vec::new()),
-        _ => Err(not_answered(answer.refusal())),
-    }
+    listed(agent.call(Method::GET, &path(prefix), &[("keys", "")], None))
 }
 
 /// Passes the entries of `keys` to `each`, in the order of `keys`. The list must contain all keys
@@ -95,11 +90,16 @@ async fn entries(
     bytes_max: usize,
 ) -> Result<Vec<KvEntry>, Failure> {
     let query: &[(&str, &str)] = if recurse { &[("recurse", ""), ("exact-keys", "")] } else { &[] };
-    let answer = agent.get_now(&path(key), query, bytes_max).await.map_err(not_answered)?;
-    match answer.status {
-        StatusCode::OK => Ok(parse(&answer.body)?),
-        StatusCode::NOT_FOUND => Ok(Vec::new()),
-        _ => Err(not_answered(answer.refusal())),
+    listed(agent.get_now(&path(key), query, bytes_max).await)
+}
+
+/// Parses a list of keys or entries. The agent answers 404 instead of sending an empty list.
+pub(super) fn listed<T: DeserializeOwned>(
+    answer: Result<AgentResponse, String>,
+) -> Result<Vec<T>, Failure> {
+    match answer.map_err(not_answered)?.found().map_err(not_answered)? {
+        Some(body) => Ok(parse(body)?),
+        None => Ok(Vec::new()),
     }
 }
 

@@ -52,11 +52,7 @@ impl KvClient<'_> {
         read: ReadOptions,
     ) -> Result<(Vec<KvEntry>, u64), String> {
         let answer = self.get(&path(key), &[], read).await?;
-        match answer.status {
-            StatusCode::OK => Ok((parse(&answer.body)?, answer.index)),
-            StatusCode::NOT_FOUND => Ok((Vec::new(), answer.index)),
-            _ => Err(answer.refusal()),
-        }
+        Ok((answer.list()?, answer.index))
     }
 
     /// Returns the index to pass to the next blocking read, or `None` if the session does not wait
@@ -68,14 +64,9 @@ impl KvClient<'_> {
         read: ReadOptions,
     ) -> Result<Option<u64>, String> {
         let answer = self.get(&queue::path(key), &[("session", session)], read).await?;
-        match answer.status {
-            StatusCode::OK => {
-                let found: LockQueue = parse(&answer.body)?;
-                Ok((!found.waiters.is_empty()).then_some(answer.index))
-            }
-            StatusCode::NOT_FOUND => Err("the agent runs a release without it".to_owned()),
-            _ => Err(answer.refusal()),
-        }
+        let found: LockQueue =
+            parse(answer.found()?.ok_or("the agent runs a release without it")?)?;
+        Ok((!found.waiters.is_empty()).then_some(answer.index))
     }
 
     async fn get(
@@ -132,11 +123,7 @@ impl KvClient<'_> {
     where
         F: Future<Output = Result<AgentResponse, String>>,
     {
-        let answer = self.send_with_retries(request).await?;
-        match answer.status {
-            StatusCode::OK => Ok(answer.body.starts_with(b"true")),
-            _ => Err(answer.refusal()),
-        }
+        Ok(self.send_with_retries(request).await?.accepted()?.body.starts_with(b"true"))
     }
 
     /// Sends a request until the status is not 500, or the retries are used up.

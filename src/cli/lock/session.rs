@@ -5,11 +5,10 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use reqwest::{Method, StatusCode};
-use serde::Deserialize;
 use serde_json::json;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::super::client::{Agent, parse};
+use super::super::client::{Agent, created_id};
 use super::REQUEST_MAX;
 
 /// TTL of the session. Servers end a session after at most twice its TTL, as Consul does. So the
@@ -23,12 +22,6 @@ const RETRY: Duration = Duration::from_secs(1);
 pub(crate) enum SessionEndBehavior {
     Release,
     Delete,
-}
-
-#[derive(Deserialize)]
-struct Created {
-    #[serde(rename = "ID")]
-    id: String,
 }
 
 /// A session that this process has created.
@@ -59,11 +52,8 @@ impl<'a> LockSession<'a> {
         let sent = Instant::now();
         let body = Some(body.to_string().into_bytes());
         let answer = agent.send(Method::PUT, "/v1/session/create", &[], body, REQUEST_MAX).await?;
-        if answer.status != StatusCode::OK {
-            return Err(answer.refusal());
-        }
-        let created: Created = parse(&answer.body)?;
-        Ok(Self { agent, id: created.id, safe_until: Cell::new(sent + TTL) })
+        let id = created_id(&answer.accepted()?.body)?;
+        Ok(Self { agent, id, safe_until: Cell::new(sent + TTL) })
     }
 
     /// Renews the session until the session has ended, or may have ended because renewals failed.
@@ -101,6 +91,6 @@ impl<'a> LockSession<'a> {
         let path = format!("/v1/session/destroy/{}", self.id);
         let answer =
             self.agent.send(Method::PUT, &path, &[], Some(Vec::new()), REQUEST_MAX).await?;
-        if answer.status == StatusCode::OK { Ok(()) } else { Err(answer.refusal()) }
+        answer.accepted().map(drop)
     }
 }

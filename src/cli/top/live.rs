@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use reqwest::{Method, StatusCode};
+use reqwest::Method;
 use rustix::process::Signal;
 use tokio::time::{Instant, interval, sleep};
 
@@ -82,8 +82,7 @@ async fn read(
         query.extend([("index", index.as_str()), ("wait", wait.as_str())]);
         limit += WAIT + WAIT / 16;
     }
-    let answer = agent.send(Method::GET, source.path(), &query, None, limit).await?;
-    if answer.status == StatusCode::OK { Ok(answer) } else { Err(answer.refusal()) }
+    agent.send(Method::GET, source.path(), &query, None, limit).await?.accepted()
 }
 
 /// Reads a source again and again. After an error, older data is kept.

@@ -184,11 +184,7 @@ fn report(last: &mut String, error: String) {
 async fn revoke(agent: &Agent, lease: &Lease) -> CommandResult {
     let path = format!("/v1/catalog/lease/revoke/{}", lease.id);
     let revoked = agent.send(Method::PUT, &path, &[], Some(Vec::new()), REQUEST_MAX).await;
-    let error = match revoked {
-        Ok(answer) if answer.status == StatusCode::OK => return Ok(()),
-        Ok(answer) => answer.refusal(),
-        Err(error) => error,
-    };
+    let Err(error) = revoked.and_then(|answer| answer.accepted()) else { return Ok(()) };
     Err(format!("cannot revoke lease {}, which ends within {}: {error}", lease.id, lease.ttl)
         .into())
 }

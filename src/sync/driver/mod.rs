@@ -15,7 +15,7 @@ use cli::console::flags::{Flag, Kind, ParsedArgs, flag};
 use cli::console::{out, signals};
 use cli::{CommandResult, Failure};
 use model::instance::names::dns_label;
-use reqwest::{Method, StatusCode};
+use reqwest::Method;
 use rt::{Backoff, Clock, Rate, Rng, TokenBucket};
 use serde_json::Value;
 use tokio::time::sleep;
@@ -284,9 +284,5 @@ async fn request(
 ) -> Result<Option<Value>, String> {
     let body = body.map(|body| body.to_string().into_bytes());
     let response = muster.send(method, path, query, body, REQUEST_MAX).await?;
-    match response.status {
-        StatusCode::OK => Ok(Some(serde_json::from_slice(&response.body).unwrap_or_default())),
-        StatusCode::NOT_FOUND => Ok(None),
-        _ => Err(response.refusal()),
-    }
+    Ok(response.found()?.map(|body| serde_json::from_slice(body).unwrap_or_default()))
 }

@@ -9,7 +9,7 @@ use cli::client::{self, Agent, AgentResponse, parse};
 use cli::console::out::take_lines;
 use futures_util::{StreamExt as _, stream};
 use model::Name;
-use reqwest::{Method, Response, StatusCode};
+use reqwest::{Method, Response};
 use rt::Clock;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -263,11 +263,7 @@ async fn add_details(agent: &Agent, service: &str, seen: &mut Observation) -> Re
         return Ok(());
     }
     let response = send(agent, &client::path("/v1/catalog/instances", service), &[]).await?;
-    let rows: Vec<DetailsRow> = match response.status {
-        StatusCode::OK => parse(&response.body)?,
-        StatusCode::NOT_FOUND => Vec::new(),
-        _ => return Err(response.refusal()),
-    };
+    let rows: Vec<DetailsRow> = response.list()?;
     let mut rows: BTreeMap<Name, DetailsRow> =
         rows.into_iter().map(|row| (row.id(), row)).collect();
     for instance in instances {
@@ -293,6 +289,5 @@ pub(super) async fn get(
     path: &str,
     query: &[(&str, &str)],
 ) -> Result<AgentResponse, String> {
-    let response = send(agent, path, query).await?;
-    if response.status == StatusCode::OK { Ok(response) } else { Err(response.refusal()) }
+    send(agent, path, query).await?.accepted()
 }
