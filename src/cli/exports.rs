@@ -182,12 +182,12 @@ fn exported(given: &ParsedArgs) -> CommandResult {
         out::line("No exported services found");
         return Ok(());
     }
-    let mut rows = vec![vec!["Service".to_owned(), "Consumer".to_owned()]];
+    let mut rows = Vec::new();
     for ExportedService { service, consumers } in &list {
         let peers = consumers.peers.iter();
         rows.extend(peers.map(|peer| vec![service.clone(), format!("Peer: {peer}")]));
     }
-    out::lines(out::table(&rows));
+    out::print_table(&["Service", "Consumer"], rows);
     Ok(())
 }
 

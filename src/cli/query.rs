@@ -150,7 +150,7 @@ fn list(given: &ParsedArgs) -> CommandResult {
     if all.is_empty() {
         return Ok(());
     }
-    let head = ["ID", "Name", "Type", "Service"].map(str::to_owned).to_vec();
+    let head = ["ID", "Name", "Type", "Service"];
     let rows = all.iter().map(|definition| {
         let kind = match text(&definition["Template"], "Type") {
             "" => "query",
@@ -163,7 +163,7 @@ fn list(given: &ParsedArgs) -> CommandResult {
             text(&definition["Service"], "Service").to_owned(),
         ]
     });
-    out::lines(out::table(&std::iter::once(head).chain(rows).collect::<Vec<_>>()));
+    out::print_table(&head, rows.collect());
     Ok(())
 }
 
@@ -374,12 +374,12 @@ fn execute(given: &ParsedArgs) -> CommandResult {
         };
         return Err(format!("found no healthy instance of \"{}\"{others}", outcome.service).into());
     }
-    let head = ["Node", "Service ID", "Address", "Port", "DC"].map(str::to_owned).to_vec();
+    let head = ["Node", "Service ID", "Address", "Port", "DC"];
     let rows = outcome.nodes.into_iter().map(|Instance { node, service }| {
         let address = if service.address.is_empty() { node.address } else { service.address };
         vec![node.node, service.id, address, service.port.to_string(), outcome.datacenter.clone()]
     });
-    out::lines(out::table(&std::iter::once(head).chain(rows).collect::<Vec<_>>()));
+    out::print_table(&head, rows.collect());
     Ok(())
 }
 

@@ -185,13 +185,13 @@ fn list(given: &ParsedArgs, path: &str) -> CommandResult {
     if sessions.is_empty() {
         return Ok(());
     }
-    let head = ["ID", "Name", "Node", "TTL", "Behavior", "LockDelay"].map(str::to_owned).to_vec();
+    let head = ["ID", "Name", "Node", "TTL", "Behavior", "LockDelay"];
     let rows = sessions.into_iter().map(|session| {
         let delay = GoDuration(session.lock_delay).to_string();
         let (name, ttl) = (or_hyphen(session.name), or_hyphen(session.ttl));
         vec![session.id, name, session.node, ttl, session.behavior, delay]
     });
-    out::lines(out::table(&std::iter::once(head).chain(rows).collect::<Vec<_>>()));
+    out::print_table(&head, rows.collect());
     Ok(())
 }
 
@@ -282,8 +282,6 @@ pub(super) fn or_hyphen(text: String) -> String {
 
 /// Prints the agent's JSON, always indented.
 pub(super) fn indented(answer: &[u8]) -> CommandResult {
-    let value: Value = parse(answer)?;
-    let text = serde_json::to_vec(&value).map_err(|error| error.to_string())?;
-    out::json(model::api::json::indented(&text));
+    out::value(&parse(answer)?);
     Ok(())
 }

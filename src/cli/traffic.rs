@@ -95,7 +95,10 @@ fn list(given: &ParsedArgs) -> CommandResult {
         vec![text(&rules["Service"]), names("Routes"), levels, names("Limits"), breaker]
     };
     let all: Vec<Value> = parse(&answer)?;
-    table(&["Service", "Routes", "Nearby", "Limits", "Breaker"], all.iter().map(row).collect());
+    out::print_table(
+        &["Service", "Routes", "Nearby", "Limits", "Breaker"],
+        all.iter().map(row).collect(),
+    );
     Ok(())
 }
 
@@ -192,14 +195,12 @@ fn explain(given: &ParsedArgs) -> CommandResult {
     };
     match items(&found["Instances"]) {
         [] => out::line("There are no instances."),
-        all => table(&["Node", "ID", "Address", "Share", "Reason"], all.iter().map(row).collect()),
+        all => out::print_table(
+            &["Node", "ID", "Address", "Share", "Reason"],
+            all.iter().map(row).collect(),
+        ),
     }
     Ok(())
-}
-
-fn table(titles: &[&str], mut rows: Vec<Vec<String>>) {
-    rows.insert(0, titles.iter().map(|title| (*title).to_owned()).collect());
-    out::lines(out::table(&rows));
 }
 
 fn items(list: &Value) -> &[Value] {

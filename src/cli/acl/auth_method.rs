@@ -6,8 +6,8 @@ use serde_json::{Map, Value, json};
 
 use super::super::client::{self, Agent, parse};
 use super::{
-    Command, CommandResult, Failure, OUTPUT, OutputFormat, body, no_arguments, out, required,
-    set_texts, show, text_argument,
+    Command, CommandResult, Failure, OUTPUT, OutputFormat, body, no_arguments, out, print_list,
+    required, set_texts, show, text_argument,
 };
 use crate::config_file;
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
@@ -93,9 +93,7 @@ Binding rules say what the tokens may do.
         flags: || OUTPUT.to_vec(),
         client: true,
         run: |given| {
-            let output = OutputFormat::new(given)?;
-            let answer = Agent::new(given)?.ok(Method::GET, "/v1/acl/auth-methods", &[], None)?;
-            output.print_all(&answer, "", |method: &AuthMethod, meta| {
+            print_list(given, "/v1/acl/auth-methods", &[], "", |method: &AuthMethod, meta| {
                 show::listed(&method.name, &fields(method, false, meta))
             })
         },

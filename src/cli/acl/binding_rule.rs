@@ -1,14 +1,13 @@
 //! `acl binding-rule create|read|update|delete|list`.
 
-use reqwest::Method;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::super::client::{Agent, parse};
 use super::object::BINDING_RULE;
 use super::{
-    Command, CommandResult, Failure, OUTPUT, OutputFormat, body, no_arguments, pair, required,
-    set_texts, show,
+    Command, CommandResult, Failure, OUTPUT, OutputFormat, body, no_arguments, pair, print_list,
+    required, set_texts, show,
 };
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 
@@ -87,11 +86,8 @@ pub(super) const COMMANDS: [Command; 5] = [
         flags: || [&[METHOD], &OUTPUT[..]].concat(),
         client: true,
         run: |given| {
-            let output = OutputFormat::new(given)?;
             let query = given.get("method").map(|method| ("authmethod", method));
-            let query: Vec<_> = query.into_iter().collect();
-            let answer = Agent::new(given)?.ok(Method::GET, BINDING_RULE.all, &query, None)?;
-            output.print_all(&answer, "", |rule: &BindingRule, meta| {
+            print_list(given, BINDING_RULE.all, query.as_slice(), "", |rule: &BindingRule, meta| {
                 show::listed(&rule.id, &text(rule, false, meta))
             })
         },

@@ -10,7 +10,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::super::client::{Agent, parse};
-use super::super::session::{indented, wants_json};
+use super::super::session::wants_json;
 use super::object::TOKEN;
 use super::show::{FieldLines, Permissions, Policy, Token};
 use super::{Command, CommandResult, FORMAT, Failure, out};
@@ -123,7 +123,7 @@ fn explain(given: &ParsedArgs) -> CommandResult {
         };
     let answer = Explanation::find(&question, &token, &datacenter)?;
     if json {
-        indented(answer.to_json().to_string().as_bytes())?;
+        out::value(&answer.to_json());
     } else {
         out::lines(answer.to_text(&given.rest, &token.default_policy).lines());
     }

@@ -31,10 +31,11 @@ mod token;
 mod user;
 
 use model::text::encoding;
+use reqwest::Method;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
-use super::client::parse;
+use super::client::{Agent, parse};
 use super::console::flags::{Flag, Kind, ParsedArgs, flag};
 use super::console::out;
 use super::kv::value_argument;
@@ -85,19 +86,22 @@ impl OutputFormat {
         out::lines(show(&parse(answer)?, self.meta).lines());
         Ok(())
     }
+}
 
-    /// Like [`OutputFormat::print`], for a list. `between` separates the objects.
-    fn print_all<T: DeserializeOwned>(
-        self,
-        answer: &[u8],
-        between: &str,
-        show: impl Fn(&T, bool) -> String,
-    ) -> CommandResult {
-        self.print(answer, |all: &Vec<T>, meta| {
-            let all: Vec<String> = all.iter().map(|one| show(one, meta)).collect();
-            all.join(between)
-        })
-    }
+/// Reads and prints a list of objects. As text, they are separated by `between`.
+fn print_list<T: DeserializeOwned>(
+    given: &ParsedArgs,
+    path: &str,
+    query: &[(&str, &str)],
+    between: &str,
+    show: fn(&T, bool) -> String,
+) -> CommandResult {
+    let output = OutputFormat::new(given)?;
+    let answer = Agent::new(given)?.ok(Method::GET, path, query, None)?;
+    output.print(&answer, |all: &Vec<T>, meta| {
+        let all: Vec<String> = all.iter().map(|one| show(one, meta)).collect();
+        all.join(between)
+    })
 }
 
 /// Returns the text that an argument stands for: the content of a file for `@file`, the standard

@@ -1,14 +1,13 @@
 //! `acl policy create|read|update|delete|list`.
 
 use model::acl::PolicyRules;
-use reqwest::Method;
 use serde_json::{Map, Value, json};
 
 use super::super::client::{Agent, parse};
 use super::object::POLICY;
 use super::{
-    Command, CommandResult, Failure, OUTPUT, OutputFormat, body, no_arguments, required, set_texts,
-    show, text_argument,
+    Command, CommandResult, Failure, OUTPUT, OutputFormat, body, no_arguments, print_list,
+    required, set_texts, show, text_argument,
 };
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::out;
@@ -73,7 +72,7 @@ Select the policy by -id, and give -name to rename it. Without -id, -name select
         arguments: "",
         flags: || OUTPUT.to_vec(),
         client: true,
-        run: list,
+        run: |given| print_list(given, POLICY.all, &[], "", show::listed_policy),
     },
 ];
 
@@ -121,10 +120,4 @@ fn update(given: &ParsedArgs) -> CommandResult {
     let mut policy = POLICY.base(given, parse(&POLICY.chosen(&agent, given)?)?)?;
     set(&mut policy, given)?;
     print_written(output, &POLICY.write(&agent, policy)?)
-}
-
-fn list(given: &ParsedArgs) -> CommandResult {
-    let output = OutputFormat::new(given)?;
-    let answer = Agent::new(given)?.ok(Method::GET, POLICY.all, &[], None)?;
-    output.print_all(&answer, "", show::listed_policy)
 }

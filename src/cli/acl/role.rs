@@ -1,13 +1,13 @@
 //! `acl role create|read|update|delete|list`.
 
-use reqwest::Method;
 use serde_json::Map;
 
 use super::super::client::{Agent, parse};
 use super::object::ROLE;
 use super::permissions::{self, SHARED, TEMPLATES_OF_UPDATE};
 use super::{
-    Command, CommandResult, OUTPUT, OutputFormat, body, no_arguments, required, set_texts, show,
+    Command, CommandResult, OUTPUT, OutputFormat, body, no_arguments, print_list, required,
+    set_texts, show,
 };
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 
@@ -73,11 +73,7 @@ Select the role by -id, and give -name to rename it. Without -id, -name selects 
         arguments: "",
         flags: || OUTPUT.to_vec(),
         client: true,
-        run: |given| {
-            let output = OutputFormat::new(given)?;
-            let answer = Agent::new(given)?.ok(Method::GET, ROLE.all, &[], None)?;
-            output.print_all(&answer, "", show::listed_role)
-        },
+        run: |given| print_list(given, ROLE.all, &[], "", show::listed_role),
     },
 ];
 

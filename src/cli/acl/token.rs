@@ -7,7 +7,8 @@ use super::super::client::{Agent, parse};
 use super::object::TOKEN;
 use super::permissions::{self, OF_TOKENS, SHARED, TEMPLATES_OF_UPDATE};
 use super::{
-    Command, CommandResult, Failure, OUTPUT, OutputFormat, body, no_arguments, set_texts, show,
+    Command, CommandResult, Failure, OUTPUT, OutputFormat, body, no_arguments, print_list,
+    set_texts, show,
 };
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 
@@ -113,11 +114,7 @@ the flags that begin with -append.",
         arguments: "",
         flags: || OUTPUT.to_vec(),
         client: true,
-        run: |given| {
-            let output = OutputFormat::new(given)?;
-            let answer = Agent::new(given)?.ok(Method::GET, TOKEN.all, &[], None)?;
-            output.print_all(&answer, "\n", show::token)
-        },
+        run: |given| print_list(given, TOKEN.all, &[], "\n", show::token),
     },
 ];
 

@@ -1,14 +1,13 @@
 //! `acl user create|read|update|delete|list`.
 
-use reqwest::Method;
 use serde_json::{Map, Value};
 
 use super::super::client::{Agent, parse};
 use super::object::USER;
 use super::permissions::{self, OF_TOKENS, SHARED};
 use super::{
-    Command, CommandResult, OUTPUT, OutputFormat, body, no_arguments, password, required,
-    set_texts, show,
+    Command, CommandResult, OUTPUT, OutputFormat, body, no_arguments, password, print_list,
+    required, set_texts, show,
 };
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 
@@ -76,11 +75,7 @@ A new password gives the user's token a new secret, which ends all earlier login
         arguments: "",
         flags: || OUTPUT.to_vec(),
         client: true,
-        run: |given| {
-            let output = OutputFormat::new(given)?;
-            let answer = Agent::new(given)?.ok(Method::GET, USER.all, &[], None)?;
-            output.print_all(&answer, "\n", show::user)
-        },
+        run: |given| print_list(given, USER.all, &[], "\n", show::user),
     },
 ];
 

@@ -43,12 +43,12 @@ pub(super) fn list(
     if wants_json(given)? {
         out::value(&Value::Array(items));
     } else if !items.is_empty() {
-        let mut rows = vec![columns.iter().map(|title| (*title).to_owned()).collect::<Vec<_>>()];
+        let mut rows = Vec::new();
         for item in items.iter_mut().filter(|item| item.is_object()) {
             adapt(item);
             rows.push(columns.iter().map(|field| or_hyphen(text(&item[*field]))).collect());
         }
-        out::lines(out::table(&rows));
+        out::print_table(columns, rows);
     }
     Ok(())
 }

@@ -131,9 +131,7 @@ fn run(given: &ParsedArgs) -> CommandResult {
         out::value(&Value::from(entries));
     } else if !instances.is_empty() {
         let head = ["Node", "Service ID", "Address", "Health", "Tags", "Failing checks"];
-        let mut rows = vec![head.map(str::to_owned).to_vec()];
-        rows.extend(instances.iter().map(Instance::row));
-        out::lines(out::table(&rows));
+        out::print_table(&head, instances.iter().map(Instance::row).collect());
     }
     if instances.is_empty() {
         out::error(format!("no instance of \"{service}\" matches, or your token may not read it"));

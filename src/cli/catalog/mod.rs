@@ -91,11 +91,7 @@ fn nodes(given: &ParsedArgs) -> CommandResult {
     let meta = meta_pairs(given)?;
     let mut query: Vec<(&str, &str)> =
         meta.iter().map(|pair| ("node-meta", pair.as_str())).collect();
-    for name in ["near", "filter"] {
-        if let Some(value) = given.get(name) {
-            query.push((name, value));
-        }
-    }
+    query.extend(["near", "filter"].into_iter().filter_map(|name| Some((name, given.get(name)?))));
     let path = match given.get("service") {
         Some(service) => client::path("/v1/catalog/service", service),
         None => "/v1/catalog/nodes".to_owned(),
@@ -114,12 +110,11 @@ fn nodes(given: &ParsedArgs) -> CommandResult {
         return Ok(());
     }
     let detailed = given.is("detailed");
-    let mut header =
-        vec!["Node".to_owned(), "ID".to_owned(), "Address".to_owned(), "DC".to_owned()];
+    let mut header = vec!["Node", "ID", "Address", "DC"];
     if detailed {
-        header.extend(["TaggedAddresses".to_owned(), "Meta".to_owned()]);
+        header.extend(["TaggedAddresses", "Meta"]);
     }
-    let mut rows = vec![header];
+    let mut rows = Vec::new();
     for node in &nodes {
         let short = node.id.split('-').next().unwrap_or("");
         let id = if detailed { &node.id } else { short };
@@ -131,7 +126,7 @@ fn nodes(given: &ParsedArgs) -> CommandResult {
         }
         rows.push(row);
     }
-    out::lines(out::table(&rows));
+    out::print_table(&header, rows);
     Ok(())
 }
 
@@ -177,11 +172,8 @@ fn services(given: &ParsedArgs) -> CommandResult {
             let path = client::path("/v1/catalog/node", node);
             let answer: Option<NodeServices> = agent.get(&path, &query)?;
             let mut services = BTreeMap::<String, Vec<String>>::new();
-            for service in answer.and_then(|answer| answer.services).into_iter().flatten() {
-                services
-                    .entry(service.1.name)
-                    .or_default()
-                    .extend(service.1.tags.unwrap_or_default());
+            for (_, service) in answer.and_then(|answer| answer.services).into_iter().flatten() {
+                services.entry(service.name).or_default().extend(service.tags.unwrap_or_default());
             }
             services
         }
@@ -196,9 +188,7 @@ fn services(given: &ParsedArgs) -> CommandResult {
         return Ok(());
     }
     if !given.is("tags") {
-        for name in services.keys() {
-            out::line(name);
-        }
+        out::lines(services.keys());
         return Ok(());
     }
     let rows: Vec<Vec<String>> =

@@ -184,19 +184,18 @@ fn list(given: &ParsedArgs) -> CommandResult {
     if json {
         return indented(&answer);
     }
-    let head = ["ID", "Source", "Action", "Destination", "Precedence"];
-    let mut rows = vec![head.map(str::to_owned).to_vec()];
+    let mut rows = Vec::new();
     for found in parse::<Vec<Value>>(&answer)? {
         let found = read(&found)?;
         let precedence = found.precedence().to_string();
         let row = [&*found.id, &found.source, &action(&found), &found.destination, &precedence];
         rows.push(row.map(str::to_owned).to_vec());
     }
-    if rows.len() == 1 {
+    if rows.is_empty() {
         out::error("There are no intentions.");
         return Err(Failure::Code(2));
     }
-    out::lines(out::table(&rows));
+    out::print_table(&["ID", "Source", "Action", "Destination", "Precedence"], rows);
     Ok(())
 }
 

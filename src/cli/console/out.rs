@@ -120,6 +120,12 @@ fn joined(texts: impl IntoIterator<Item: AsRef<str>>) -> String {
     all
 }
 
+/// Prints a table whose first line has the titles of the columns.
+pub fn print_table(titles: &[&str], mut rows: Vec<Vec<String>>) {
+    rows.insert(0, titles.iter().map(|title| (*title).to_owned()).collect());
+    lines(table(&rows));
+}
+
 /// Returns the lines of a table. Columns are left-aligned and two spaces apart; trailing spaces are
 /// trimmed.
 pub fn table(rows: &[Vec<String>]) -> Vec<String> {

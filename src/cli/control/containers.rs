@@ -59,7 +59,7 @@ fn run(given: &ParsedArgs) -> CommandResult {
     if json {
         out::value(&body);
     } else if !found.containers.is_empty() {
-        out::lines(table(&found.containers));
+        print(&found.containers);
     } else if found.enabled && found.error.is_empty() {
         out::notice(["No container runs."]);
     }
@@ -73,8 +73,8 @@ fn run(given: &ParsedArgs) -> CommandResult {
 }
 
 /// Returns a table with one line for each service and each reason.
-fn table(containers: &[Container]) -> Vec<String> {
-    let mut rows = vec![["Container", "ID", "Status", "Details"].map(str::to_owned).to_vec()];
+fn print(containers: &[Container]) {
+    let mut rows = Vec::new();
     for container in containers {
         let services = container.services.iter().map(|service| {
             let address = std::net::SocketAddr::new(service.address, service.port);
@@ -86,5 +86,5 @@ fn table(containers: &[Container]) -> Vec<String> {
             rows.push(std::mem::take(&mut head).into_iter().chain([detail]).collect());
         }
     }
-    out::table(&rows)
+    out::print_table(&["Container", "ID", "Status", "Details"], rows);
 }

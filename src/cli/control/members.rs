@@ -185,9 +185,7 @@ fn debug(agent: &Agent, wanted: Option<&Regex>, json: bool) -> CommandResult {
         return Ok(());
     }
     let names = ["Node", "Address", "Status", "For", "Heard", "RTT", "Run", "Why"];
-    let mut rows = vec![names.map(str::to_owned).to_vec()];
-    rows.extend(seen.members.iter().map(InspectedMember::row));
-    out::lines(out::table(&rows));
+    out::print_table(&names, seen.members.iter().map(InspectedMember::row).collect());
     Ok(())
 }
 
@@ -242,19 +240,13 @@ fn run(given: &ParsedArgs) -> CommandResult {
         return Ok(());
     }
     let detailed = given.is("detailed");
-    let mut rows = vec![header(detailed)];
-    rows.extend(members.iter().map(|member| row(member, detailed)));
-    out::lines(out::table(&rows));
-    Ok(())
-}
-
-fn header(detailed: bool) -> Vec<String> {
     let names: &[&str] = if detailed {
         &["Node", "Address", "Status", "Tags"]
     } else {
         &["Node", "Address", "Status", "Type", "Build", "Protocol", "DC", "Partition", "Segment"]
     };
-    names.iter().map(|name| (*name).to_owned()).collect()
+    out::print_table(names, members.iter().map(|member| row(member, detailed)).collect());
+    Ok(())
 }
 
 fn row(member: &Member, detailed: bool) -> Vec<String> {
@@ -267,15 +259,8 @@ fn row(member: &Member, detailed: bool) -> Vec<String> {
     }
     let build = member.tag("build").split(':').next().unwrap_or("");
     let segment = if member.kind() == "server" { "<all>" } else { "<default>" };
-    for cell in [
-        member.kind(),
-        if build.is_empty() { "< 0.3" } else { build },
-        member.tag("vsn"),
-        member.tag("dc"),
-        "default",
-        segment,
-    ] {
-        row.push(cell.to_owned());
-    }
+    let build = if build.is_empty() { "< 0.3" } else { build };
+    let cells = [member.kind(), build, member.tag("vsn"), member.tag("dc"), "default", segment];
+    row.extend(cells.map(str::to_owned));
     row
 }

@@ -50,7 +50,7 @@ fn run(given: &ParsedArgs) -> CommandResult {
         sessions.iter().filter_map(|one| Some((one["ID"].as_str()?, one))).collect();
     let holder = queue.holder.into_iter().map(|id| ("holder".to_owned(), id));
     let waiters = queue.waiters.into_iter().zip(1_u32..).map(|(id, at)| (at.to_string(), id));
-    let mut rows = vec![["Place", "Session", "Node", "Name"].map(String::from).to_vec()];
+    let mut rows = Vec::new();
     for (place, id) in holder.chain(waiters) {
         let [node, name] = ["Node", "Name"].map(|field| {
             let text = sessions.get(id.as_str()).and_then(|session| session[field].as_str());
@@ -58,6 +58,6 @@ fn run(given: &ParsedArgs) -> CommandResult {
         });
         rows.push(vec![place, id, node, name]);
     }
-    out::lines(out::table(&rows));
+    out::print_table(&["Place", "Session", "Node", "Name"], rows);
     Ok(())
 }

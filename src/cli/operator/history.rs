@@ -87,12 +87,12 @@ fn set(given: &ParsedArgs) -> CommandResult {
 
 fn print(topics: Vec<TopicStatus>) {
     let head = ["Topic", "Mode", "MaxAge", "MaxBytes", "OldestIndex", "Index", "Changes", "Bytes"];
-    let mut rows = vec![Vec::from(head.map(str::to_owned))];
+    let mut rows = Vec::new();
     for status in topics {
         let numbers = [status.oldest_index, status.index, status.changes, status.bytes];
         let mut row = vec![status.topic, status.mode, status.max_age, size(status.max_bytes)];
         row.extend(numbers.map(|number| number.to_string()));
         rows.push(row);
     }
-    out::lines(out::table(&rows));
+    out::print_table(&head, rows);
 }

@@ -82,7 +82,7 @@ fn list_peers(given: &ParsedArgs) -> CommandResult {
         "Commit Index",
         "Trails Leader By",
     ];
-    let mut rows = vec![header.map(str::to_owned).to_vec()];
+    let mut rows = Vec::new();
     for server in &configuration.servers {
         let trails = match leader_index {
             _ if server.leader => "-".to_owned(),
@@ -103,7 +103,7 @@ fn list_peers(given: &ParsedArgs) -> CommandResult {
             trails,
         ]);
     }
-    out::lines(out::table(&rows));
+    out::print_table(&header, rows);
     Ok(())
 }
 

@@ -80,7 +80,7 @@ fn run(given: &ParsedArgs) -> CommandResult {
     agent.run(async {
         let facts = live::load(&agent, given.get("datacenter")).await?;
         if json {
-            print_json(&facts)?;
+            print_json(&facts);
         } else if given.is("once") || !terminal::is_usable() {
             print(&facts);
         } else {
@@ -109,14 +109,12 @@ fn print(facts: &ClusterFacts) {
     }
 }
 
-fn print_json(facts: &ClusterFacts) -> CommandResult {
+fn print_json(facts: &ClusterFacts) {
     let now = Instant::now();
     let mut all = Map::from_iter([("Summary".to_owned(), ClusterSummary::new(facts).json())]);
     for tab in Tab::ALL {
         all.insert(tab.title().to_owned(), tab.table(facts, now).json());
     }
     all.insert("Errors".to_owned(), problems(facts).into());
-    let text = serde_json::to_vec(&Value::Object(all)).map_err(|error| error.to_string())?;
-    out::json(model::api::json::indented(&text));
-    Ok(())
+    out::value(&Value::Object(all));
 }

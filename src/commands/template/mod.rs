@@ -36,7 +36,7 @@ fn status(given: &ParsedArgs) -> CommandResult {
             "The agent has no templates. The settings template and template_dirs define them.",
         );
     } else {
-        out::lines(describe(&templates));
+        print(&templates);
     }
     if templates.iter().all(|template| template["State"] == "current") {
         Ok(())
@@ -46,13 +46,9 @@ fn status(given: &ParsedArgs) -> CommandResult {
 }
 
 /// Returns a table of the templates, followed by their errors.
-fn describe(templates: &[Value]) -> Vec<String> {
+fn print(templates: &[Value]) {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let mut rows = vec![
-        ["Destination", "State", "Renderings", "Changes", "Last change"]
-            .map(str::to_owned)
-            .to_vec(),
-    ];
+    let mut rows = Vec::new();
     let mut errors = Vec::new();
     for template in templates {
         let origin = if template["LastKnown"] == true { " (last known data)" } else { "" };
@@ -75,5 +71,6 @@ fn describe(templates: &[Value]) -> Vec<String> {
             }
         }
     }
-    [out::table(&rows), errors].concat()
+    out::print_table(&["Destination", "State", "Renderings", "Changes", "Last change"], rows);
+    out::lines(errors);
 }

@@ -172,7 +172,7 @@ fn describe(instance: &Value) -> Value {
 
 fn print(syncs: &[Value]) {
     let titles = ["Name", "Kind", "Address", "Node", "State", "Last success"];
-    let mut rows = vec![titles.map(str::to_owned).to_vec()];
+    let mut rows = Vec::new();
     let mut details = vec![String::new()];
     for sync in syncs {
         let time = parse_rfc3339(text(sync, "LastSuccess")).and_then(|ms| u64::try_from(ms).ok());
@@ -190,5 +190,6 @@ fn print(syncs: &[Value]) {
         let lines = lines.filter_map(Value::as_str);
         details.extend(lines.map(|line| format!("{}: {line}", text(sync, "Name"))));
     }
-    out::lines(out::table(&rows).into_iter().chain(details));
+    out::print_table(&titles, rows);
+    out::lines(details);
 }
