@@ -17,6 +17,8 @@ pub(crate) const HELLO_MAX: usize = 4 * 1_024;
 /// Maximum size of the frame with member-table entries, in bytes.
 pub(crate) const STATE_MAX: usize = 8 * 1_024 * 1_024;
 const TEXT_MAX: usize = 1_024;
+/// Size of the smallest entry of a [`FullState`] in bytes.
+const ENTRY_MIN: usize = 42;
 
 /// First byte of a frame's body, which says what the frame contains.
 pub(crate) mod frame {
@@ -183,20 +185,35 @@ pub(crate) struct SyncEntry {
 }
 
 impl SyncEntry {
-    fn put(&self, out: &mut Vec<u8>) {
+    /// Encodes the fields with which an entry begins in both formats of a member table.
+    pub(super) fn put_head(&self, out: &mut Vec<u8>) {
         put_id(out, &self.id);
         out.put_u16(self.incarnation);
         out.put_u8(self.state as u8);
         out.put_u32(self.age);
+    }
+
+    /// Decodes the output of [`Self::put_head`] as an entry without intent and record.
+    pub(super) fn take_head(reader: &mut WireReader<'_>) -> Result<Self, Malformed> {
+        let (id, incarnation) = (reader.id()?, reader.u16()?);
+        let state = match reader.u8()? {
+            1 => MemberState::Alive,
+            2 => MemberState::Leaving,
+            3 => MemberState::Left,
+            4 => MemberState::Failed,
+            _ => return Err(Malformed),
+        };
+        Ok(Self { id, incarnation, state, age: reader.u32()?, intent: None, record: None })
+    }
+
+    fn put(&self, out: &mut Vec<u8>) {
+        self.put_head(out);
         put_block(out, &self.intent.as_ref().map(LeaveIntent::encode).unwrap_or_default());
         put_block(out, &self.record.as_ref().map(NodeRecord::encode).unwrap_or_default());
     }
 
     fn take(reader: &mut WireReader<'_>) -> Result<Self, Malformed> {
-        let id = reader.id()?;
-        let incarnation = reader.u16()?;
-        let state = state_from(reader.u8()?)?;
-        let age = reader.u32()?;
+        let head = Self::take_head(reader)?;
         let intent = match reader.block(LeaveIntent::LEN)? {
             [] => None,
             bytes => Some(LeaveIntent::decode(bytes)?),
@@ -205,25 +222,55 @@ impl SyncEntry {
             [] => None,
             bytes => Some(NodeRecord::decode(bytes)?),
         };
-        let ours = |node| node == id.node;
+        let ours = |node| node == head.id.node;
         if !intent.is_none_or(|intent| ours(intent.node))
             || !record.as_ref().is_none_or(|record| ours(record.node))
         {
             return Err(Malformed);
         }
-        Ok(Self { id, incarnation, state, age, intent, record })
+        Ok(Self { intent, record, ..head })
     }
 }
 
-/// Decodes a member's state.
-pub(crate) fn state_from(byte: u8) -> Result<MemberState, Malformed> {
-    Ok(match byte {
-        1 => MemberState::Alive,
-        2 => MemberState::Leaving,
-        3 => MemberState::Left,
-        4 => MemberState::Failed,
-        _ => return Err(Malformed),
-    })
+/// Encodes the number of entries, and then as many entries as fit into the frame.
+pub(super) fn put_entries(
+    out: &mut Vec<u8>,
+    entries: &[SyncEntry],
+    put: impl Fn(&mut Vec<u8>, &SyncEntry),
+) {
+    let count_at = out.len();
+    out.put_u32(0);
+    let mut count = 0_u32;
+    for entry in entries {
+        let before = out.len();
+        put(out, entry);
+        if out.len() > STATE_MAX {
+            out.truncate(before);
+            metrics::counter!("memberlist.pushpull.truncated").increment(1);
+            break;
+        }
+        count += 1;
+    }
+    out[count_at..count_at + 4].copy_from_slice(&count.to_be_bytes());
+}
+
+/// Decodes the entries that fill the rest of a frame. Each takes at least `entry_min` bytes.
+pub(super) fn take_entries(
+    mut reader: WireReader<'_>,
+    entry_min: usize,
+    take: impl Fn(&mut WireReader<'_>) -> Result<SyncEntry, Malformed>,
+) -> Result<Vec<SyncEntry>, Malformed> {
+    let count = usize::try_from(reader.u32()?).map_err(|_| Malformed)?;
+    // If the remaining bytes are too few for this many entries, return an error before allocating
+    // memory for them.
+    if count > MEMBERS_MAX || count > reader.len() / entry_min {
+        return Err(Malformed);
+    }
+    let mut entries = Vec::with_capacity(count);
+    for _ in 0..count {
+        entries.push(take(&mut reader)?);
+    }
+    if reader.is_empty() { Ok(entries) } else { Err(Malformed) }
 }
 
 /// A complete member table in the format of release 0.1.0. Newer releases answer with a
@@ -241,20 +288,7 @@ impl FullState {
         let mut out = Vec::with_capacity(16 + self.entries.len() * 256);
         out.put_u8(frame::STATE);
         out.put_u64(self.ltime);
-        let count_at = out.len();
-        out.put_u32(0);
-        let mut count = 0_u32;
-        for entry in &self.entries {
-            let before = out.len();
-            entry.put(&mut out);
-            if out.len() > STATE_MAX {
-                out.truncate(before);
-                metrics::counter!("memberlist.pushpull.truncated").increment(1);
-                break;
-            }
-            count += 1;
-        }
-        out[count_at..count_at + 4].copy_from_slice(&count.to_be_bytes());
+        put_entries(&mut out, &self.entries, |out, entry| entry.put(out));
         out
     }
 
@@ -264,19 +298,6 @@ impl FullState {
             return Err(Malformed);
         }
         let ltime = reader.u64()?;
-        let count = usize::try_from(reader.u32()?).map_err(|_| Malformed)?;
-        // An entry takes at least 42 bytes. If the remaining bytes are too few for this many
-        // entries, return an error before allocating memory for them.
-        if count > MEMBERS_MAX || count > reader.len() / 42 {
-            return Err(Malformed);
-        }
-        let mut entries = Vec::with_capacity(count);
-        for _ in 0..count {
-            entries.push(SyncEntry::take(&mut reader)?);
-        }
-        if !reader.is_empty() {
-            return Err(Malformed);
-        }
-        Ok(Self { ltime, entries })
+        Ok(Self { ltime, entries: take_entries(reader, ENTRY_MIN, SyncEntry::take)? })
     }
 }

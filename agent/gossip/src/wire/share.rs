@@ -6,10 +6,10 @@ use model::NodeId;
 use model::gossip::tags::Tags;
 
 use crate::wire::buckets::DifferingBuckets;
-use crate::wire::exchange::{STATE_MAX, SyncEntry, frame, state_from};
+use crate::wire::exchange::{SyncEntry, frame, put_entries, take_entries};
 use crate::wire::identity::Id;
 use crate::wire::record::{LeaveIntent, NAME_MAX, NodeRecord, put_tags, put_text, tags};
-use crate::wire::{MEMBERS_MAX, Malformed, WireReader, put_id};
+use crate::wire::{Malformed, WireReader};
 
 /// Maximum number of shared tag sets. A shared set is sent once, and the entries of all members
 /// with these tags refer to it. Any other member's tags are part of its own entry.
@@ -46,20 +46,7 @@ impl MemberTablePart {
         self.buckets.put(&mut out);
         out.put_u8(u8::try_from(sets.len()).unwrap_or(OWN_SET));
         sets.iter().for_each(|set| put_tags(&mut out, set));
-        let count_at = out.len();
-        out.put_u32(0);
-        let mut count = 0_u32;
-        for entry in &self.entries {
-            let before = out.len();
-            put(&mut out, entry, &sets);
-            if out.len() > STATE_MAX {
-                out.truncate(before);
-                metrics::counter!("memberlist.pushpull.truncated").increment(1);
-                break;
-            }
-            count += 1;
-        }
-        out[count_at..count_at + 4].copy_from_slice(&count.to_be_bytes());
+        put_entries(&mut out, &self.entries, |out, entry| put(out, entry, &sets));
         out
     }
 
@@ -89,19 +76,7 @@ impl MemberTablePart {
             return Err(Malformed);
         }
         let sets = (0..sets).map(|_| tags(&mut reader)).collect::<Result<Vec<_>, _>>()?;
-        let count = usize::try_from(reader.u32()?).map_err(|_| Malformed)?;
-        // If the remaining bytes are too few for this many entries, return an error before
-        // allocating memory for them.
-        if count > MEMBERS_MAX || count > reader.len() / ENTRY_MIN {
-            return Err(Malformed);
-        }
-        let mut entries = Vec::with_capacity(count);
-        for _ in 0..count {
-            entries.push(take(&mut reader, &sets)?);
-        }
-        if !reader.is_empty() {
-            return Err(Malformed);
-        }
+        let entries = take_entries(reader, ENTRY_MIN, |reader| take(reader, &sets))?;
         Ok(Self { ltime, buckets, entries })
     }
 }
@@ -111,10 +86,7 @@ fn find(sets: &[Tags], node: &NodeId, tags: &Tags) -> Option<usize> {
 }
 
 fn put(out: &mut Vec<u8>, entry: &SyncEntry, sets: &[Tags]) {
-    put_id(out, &entry.id);
-    out.put_u16(entry.incarnation);
-    out.put_u8(entry.state as u8);
-    out.put_u32(entry.age);
+    entry.put_head(out);
     let intent = if entry.intent.is_some() { has::INTENT } else { 0 };
     let record = if entry.record.is_some() { has::RECORD } else { 0 };
     out.put_u8(intent | record);
@@ -135,24 +107,20 @@ fn put(out: &mut Vec<u8>, entry: &SyncEntry, sets: &[Tags]) {
 }
 
 fn take(reader: &mut WireReader<'_>, sets: &[Tags]) -> Result<SyncEntry, Malformed> {
-    let id = reader.id()?;
-    let incarnation = reader.u16()?;
-    let state = state_from(reader.u8()?)?;
-    let age = reader.u32()?;
+    let mut entry = SyncEntry::take_head(reader)?;
     let flags = reader.u8()?;
     if flags & !(has::INTENT | has::RECORD) != 0 {
         return Err(Malformed);
     }
-    let mut entry = SyncEntry { id, incarnation, state, age, intent: None, record: None };
     if flags & has::INTENT != 0 {
         let intent = LeaveIntent::decode(reader.take(LeaveIntent::LEN)?)?;
-        if intent.node != id.node {
+        if intent.node != entry.id.node {
             return Err(Malformed);
         }
         entry.intent = Some(intent);
     }
     if flags & has::RECORD != 0 {
-        entry.record = Some(record(reader, &id, sets)?);
+        entry.record = Some(record(reader, &entry.id, sets)?);
     }
     Ok(entry)
 }
