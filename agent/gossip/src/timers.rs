@@ -1,8 +1,7 @@
-//! Keeps all timers of a pool in a single heap. Timers that are due at the same time fire in the
+//! Keeps all timers of a pool in a single queue. Timers that are due at the same time fire in the
 //! order that the SWIM library needs.
 
-use std::cmp::{Ordering, Reverse};
-use std::collections::BinaryHeap;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use model::NodeId;
@@ -42,45 +41,12 @@ pub(crate) enum TimerAction {
     Queries,
 }
 
-#[derive(Debug)]
-struct Timer {
-    at: Duration,
-    rank: u8,
-    sequence: u64,
-    due: TimerAction,
-}
-
-impl Timer {
-    fn key(&self) -> (Duration, u8, u64) {
-        (self.at, self.rank, self.sequence)
-    }
-}
-
-impl PartialEq for Timer {
-    fn eq(&self, other: &Self) -> bool {
-        self.key() == other.key()
-    }
-}
-
-impl Eq for Timer {}
-
-impl PartialOrd for Timer {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl Ord for Timer {
-    fn cmp(&self, other: &Self) -> Ordering {
-        self.key().cmp(&other.key())
-    }
-}
-
 /// The timers, ordered by due time. Of timers that are due at the same time, some kinds come first.
 /// The others fire in the order in which they were added.
 #[derive(Debug, Default)]
 pub(crate) struct Timers {
-    heap: BinaryHeap<Reverse<Timer>>,
+    /// The actions by due time, rank of their kind, and sequence number.
+    queue: BTreeMap<(Duration, u8, u64), TimerAction>,
     sequence: u64,
     /// The SWIM library's gossip timers that were due while there was nothing to send, each with
     /// its due time.
@@ -98,7 +64,7 @@ impl Timers {
             _ => 3,
         };
         self.sequence += 1;
-        self.heap.push(Reverse(Timer { at, rank, sequence: self.sequence, due }));
+        self.queue.insert((at, rank, self.sequence), due);
     }
 
     /// Sets the SWIM library's gossip timer aside until there is something to send. While nothing
@@ -119,7 +85,7 @@ impl Timers {
 
     /// When the next timer is due.
     pub(crate) fn next(&self) -> Option<Duration> {
-        self.heap.peek().map(|Reverse(timer)| timer.at)
+        self.queue.first_key_value().map(|((at, ..), _)| *at)
     }
 
     /// Removes a timer that is due, and returns it with its due time.
@@ -127,6 +93,6 @@ impl Timers {
         if self.next()? > now {
             return None;
         }
-        self.heap.pop().map(|Reverse(timer)| (timer.at, timer.due))
+        self.queue.pop_first().map(|((at, ..), due)| (at, due))
     }
 }
