@@ -13,6 +13,7 @@ use model::{Name, NodeId};
 use crate::io::keyfile;
 use crate::pool::PoolKind;
 use crate::timing::Timing;
+use crate::wire::record::NodeRecord;
 
 /// Configuration of a gossip pool.
 #[derive(Debug, Clone)]
@@ -99,6 +100,12 @@ impl GossipConfig {
     /// same value.
     pub(crate) fn scope(&self) -> &str {
         self.pool.scope(&self.datacenter)
+    }
+
+    /// Returns this node's record with the configured name and tags.
+    pub(crate) fn record(&self, version: u64) -> NodeRecord {
+        let (name, tags) = (Name::from(self.node_name.as_str()), self.tags.clone().into());
+        NodeRecord { node: self.node_id, version, name, tags }
     }
 }
 

@@ -12,9 +12,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::NodeId;
 use model::gossip::members::{Members, MembershipError};
 use model::gossip::tags::Tags;
-use model::{Name, NodeId};
 use rt::Rng;
 
 use crate::config::GossipConfig;
@@ -29,7 +29,7 @@ use crate::keyring::seal::DatagramCipher;
 use crate::members::broadcast::Broadcasts;
 use crate::members::codec::{self, SharedMemberTable, SwimCodec, kind};
 use crate::members::entry::MemberEntry;
-use crate::members::swim::{self, State, Swim, Timer, Update};
+use crate::members::swim::{State, Swim, Timer, Update};
 use crate::members::swim_output::{SwimNotification, SwimOutput};
 use crate::members::table::MemberTable;
 use crate::planted::{Bug, planted};
@@ -130,7 +130,7 @@ pub(crate) struct CoreContext {
     pub(crate) rng: Rng,
     pub(crate) lamport: LamportClock,
     pub(crate) table: Box<MemberTable>,
-    swim: Box<dyn Swim>,
+    swim: Swim,
     /// Contains `table` during each call of the SWIM library, because the library's codec needs the
     /// member table.
     lent: SharedMemberTable,
@@ -162,19 +162,14 @@ impl CoreContext {
         let own_slot = table.own_slot();
         let lent = Rc::new(RefCell::new(Box::new(MemberTable::new(own, Vec::new(), now))));
         let codec = SwimCodec::new(Rc::clone(&lent));
-        table.set_record(NodeRecord {
-            node: own.node,
-            version: generation,
-            name: Name::from(config.node_name.as_str()),
-            tags: config.tags.clone().into(),
-        });
+        table.set_record(config.record(generation));
         Self {
             now,
             arrived: now,
             label,
             lamport: LamportClock::default(),
             table,
-            swim: swim::swim(own_slot, &config.timing, rng.fork(), codec),
+            swim: Swim::new(own_slot, &config.timing, rng.fork(), codec),
             lent,
             told_down: BTreeMap::new(),
             broadcasts: Broadcasts::default(),
@@ -240,18 +235,15 @@ impl CoreContext {
     }
 
     /// Calls the SWIM library, and gives its codec the member table for the duration of the call.
-    fn lend_table<R>(&mut self, call: impl FnOnce(&mut dyn Swim) -> R) -> R {
+    fn lend_table<R>(&mut self, call: impl FnOnce(&mut Swim) -> R) -> R {
         std::mem::swap(&mut self.table, &mut *self.lent.borrow_mut());
-        let result = call(&mut *self.swim);
+        let result = call(&mut self.swim);
         std::mem::swap(&mut self.table, &mut *self.lent.borrow_mut());
         result
     }
 
     /// Calls the SWIM library, then handles what the call produced.
-    pub(crate) fn with_swim<R>(
-        &mut self,
-        call: impl FnOnce(&mut dyn Swim, &mut SwimOutput) -> R,
-    ) -> R {
+    pub(crate) fn with_swim<R>(&mut self, call: impl FnOnce(&mut Swim, &mut SwimOutput) -> R) -> R {
         self.call_swim(None, None, call)
     }
 
@@ -261,7 +253,7 @@ impl CoreContext {
         &mut self,
         why: Option<FailureReason>,
         mut extra: Option<MemberExtra>,
-        call: impl FnOnce(&mut dyn Swim, &mut SwimOutput) -> R,
+        call: impl FnOnce(&mut Swim, &mut SwimOutput) -> R,
     ) -> R {
         let mut output = SwimOutput::default();
         let result = self.lend_table(|swim| call(swim, &mut output));

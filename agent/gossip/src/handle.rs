@@ -43,6 +43,7 @@ const ANNOUNCE_TIME: Duration = Duration::from_millis(300);
 
 /// A running gossip pool. Its sockets are open from the start, but it answers no packets until
 /// [`Gossip::open`] is called.
+#[derive(Clone)]
 pub struct Gossip {
     pub(crate) link: Arc<SharedState>,
     pub(crate) commands: mpsc::Sender<DriverCommand>,
@@ -295,25 +296,6 @@ impl Gossip {
             answer.await.map_err(|_| MembershipError::Stopped)
         })
     }
-
-    /// Clones the handle for a future that outlives the borrow.
-    pub(crate) fn handle(&self) -> Gossip {
-        Gossip {
-            link: Arc::clone(&self.link),
-            commands: self.commands.clone(),
-            timing: self.timing.clone(),
-            remembered: self.remembered.clone(),
-            ring: self.ring.clone(),
-            members: self.members.clone(),
-            events: self.events.clone(),
-            pool: self.pool,
-            address: self.address,
-            advertised: self.advertised,
-            peers: Vec::new(),
-            former: FormerMembers::default(),
-            rng: self.rng.clone(),
-        }
-    }
 }
 
 /// Whether a member at the address `member` may be able to reach our address `advertised`. Loopback
@@ -347,7 +329,7 @@ impl Membership for Gossip {
     }
 
     fn join(&self, addresses: Vec<String>) -> BoxFuture<'static, Result<usize, MembershipError>> {
-        let gossip = self.handle();
+        let gossip = self.clone();
         Box::pin(async move {
             let attempt = join::attempt(&gossip, &addresses, &[], JoinEntrySource::Client).await;
             match attempt.failures.into_iter().next() {
@@ -398,7 +380,7 @@ impl Membership for Gossip {
         &self,
         op: KeyringOp,
     ) -> BoxFuture<'static, Result<Vec<KeyringDatacenter>, MembershipError>> {
-        let gossip = self.handle();
+        let gossip = self.clone();
         Box::pin(async move { gossip.ask_everywhere(op).await })
     }
 

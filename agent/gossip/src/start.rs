@@ -6,7 +6,6 @@ use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use model::Name;
 use model::gossip::keyring::GossipKey;
 use model::gossip::members::Members;
 use model::row::CoordinateV1;
@@ -24,7 +23,7 @@ use crate::join::former::FormerMembers;
 use crate::keyring::ring::KeyList;
 use crate::pool::PoolKind;
 use crate::wire::identity::reachable;
-use crate::wire::record::{NodeRecord, RECORD_MAX};
+use crate::wire::record::RECORD_MAX;
 
 /// Size of the socket's receive buffer in bytes. Datagrams wait there while the gossip thread is
 /// busy.
@@ -167,6 +166,7 @@ fn run(
 const UNWRITTEN_MAX: u64 = 1_024;
 
 /// The state with which a run of the node starts.
+#[derive(Default)]
 struct StartState {
     generation: u64,
     /// Addresses of the members that the previous run knew.
@@ -188,14 +188,7 @@ async fn begin_run(
     clock: &Clock,
 ) -> Result<StartState, GossipError> {
     let Some(path) = path else {
-        let generation = clock.wall_ms().max(1);
-        return Ok(StartState {
-            generation,
-            known: Vec::new(),
-            former: None,
-            coordinate: None,
-            unwritten: None,
-        });
+        return Ok(StartState { generation: clock.wall_ms().max(1), ..StartState::default() });
     };
     let last = load_peers(path.clone()).await?;
     // Do not rely on the clock alone, because it may have been set back since the last run.
@@ -233,13 +226,7 @@ async fn begin_keys(config: &GossipConfig) -> Result<Vec<GossipKey>, GossipError
 }
 
 fn check_record(config: &GossipConfig) -> Result<(), GossipError> {
-    let record = NodeRecord {
-        node: config.node_id,
-        version: 0,
-        name: Name::from(config.node_name.as_str()),
-        tags: config.tags.clone().into(),
-    };
-    match record.too_large() {
+    match config.record(0).too_large() {
         Some(found) => Err(GossipError::RecordTooLarge { found, limit: RECORD_MAX }),
         None => Ok(()),
     }

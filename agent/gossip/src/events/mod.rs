@@ -287,13 +287,11 @@ fn deliver(ctx: &mut CoreContext, stamp: EventStamp, event: GossipEvent) {
 
 /// Chooses up to `count` other live members at random.
 fn some_members(ctx: &CoreContext, count: usize) -> Vec<Id> {
-    let own = ctx.config.node_id;
-    let others = || ctx.table.iter().filter(|(node, entry)| entry.is_live() && **node != own);
-    let all = others().count();
+    let all = ctx.table.live_others().count();
     let mut chosen = BTreeSet::new();
     while chosen.len() < count.min(all) {
         chosen.insert(ctx.rng.below(all as u64));
     }
-    let some = (0_u64..).zip(others()).filter(|(i, _)| chosen.contains(i));
-    some.map(|(_, (_, entry))| entry.id()).collect()
+    let some = (0_u64..).zip(ctx.table.live_others()).filter(|(i, _)| chosen.contains(i));
+    some.map(|(_, entry)| entry.id()).collect()
 }

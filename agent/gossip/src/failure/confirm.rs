@@ -182,13 +182,11 @@ impl FailureDetector {
 
 /// Chooses up to `count` random live members. Never chooses this node itself.
 fn some_others(ctx: &CoreContext, count: usize, eligible: impl Fn(&NodeId) -> bool) -> Vec<Id> {
-    let live = |(node, entry): &(&NodeId, &MemberEntry)| {
-        entry.is_live() && **node != ctx.config.node_id && eligible(node)
-    };
+    let candidates = ctx.table.live_others().filter(|entry| eligible(&entry.id().node));
     // Use reservoir sampling. It needs a pass over the whole table, which is acceptable, because
     // this function is called only during a check.
     let mut chosen: Vec<Id> = Vec::with_capacity(count);
-    for (i, (_, entry)) in ctx.table.iter().filter(live).enumerate() {
+    for (i, entry) in candidates.enumerate() {
         if chosen.len() < count {
             chosen.push(entry.id());
         } else if let Ok(place) = usize::try_from(ctx.rng.below(i as u64 + 1))

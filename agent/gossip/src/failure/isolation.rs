@@ -52,11 +52,9 @@ impl FailureDetector {
             return;
         }
         self.tested = ctx.now;
-        let own = ctx.config.node_id;
-        let others = ctx.table.iter().filter(|(node, entry)| entry.is_live() && **node != own);
         // A member that was heard recently is most likely alive.
-        let latest = others.max_by_key(|(_, entry)| entry.peer.heard);
-        if let Some(id) = latest.map(|(_, entry)| entry.id()) {
+        let latest = ctx.table.live_others().max_by_key(|entry| entry.peer.heard);
+        if let Some(id) = latest.map(|entry| entry.id()) {
             checking::ask_for_life(ctx, id);
         }
     }
@@ -85,8 +83,7 @@ impl FailureDetector {
              the port open for UDP?"
         );
         let own = ctx.config.node_id;
-        let live = ctx.table.iter().filter(|(node, entry)| entry.is_live() && **node != own);
-        let gone = live.map(|(_, entry)| {
+        let gone = ctx.table.live_others().map(|entry| {
             let (id, incarnation) = entry.run();
             Update::new(id, incarnation, State::Down)
         });

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use crate::handle::{DriverCommand, Gossip, SharedState};
 use crate::io::channel::{HandshakeParams, PeerStream};
-use crate::io::stream::{IncomingPeer, IoStepFuture, StepResult};
+use crate::io::stream::{self, IncomingPeer, IoStepFuture, StepResult};
 use crate::keyring::relay::{self, RELAY_REPLY};
 use crate::keyring::ring::KeyringChange;
 use crate::pool::PoolKind;
@@ -78,7 +78,7 @@ pub(crate) struct ReceivingPool {
 /// Handles the request of another member, and sends the reply on the stream on which the request
 /// arrived. `limit` is the time limit for sending the reply.
 pub(crate) fn answer(
-    mut stream: PeerStream,
+    stream: PeerStream,
     from: IncomingPeer,
     change: Option<KeyringChange>,
     asked: ReceivingPool,
@@ -86,7 +86,7 @@ pub(crate) fn answer(
     limit: Duration,
 ) -> IoStepFuture {
     Box::pin(async move {
-        let _until_done = (from, permit);
+        let _until_done = permit;
         let ReceivingPool { link, pool, datacenter } = asked;
         let datacenters = match pool {
             PoolKind::Lan => match link.wan() {
@@ -102,12 +102,7 @@ pub(crate) fn answer(
                 vec![KeyringDatacenter { name: datacenter.into(), members }]
             }
         };
-        let reply = relay::reply(&datacenters);
-        let sent = timeout(limit, async {
-            stream.write_frame(&reply).await?;
-            stream.finish().await
-        });
-        if matches!(sent.await, Ok(Ok(()))) { StepResult::Done } else { StepResult::Broken }
+        stream::answer(stream, from, vec![relay::reply(&datacenters)], limit).await
     })
 }
 

@@ -148,14 +148,10 @@ impl KeyringReply {
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
         let mut reader = WireReader(bytes);
         let (ltime, kind, rest) = (reader.u64()?, reader.u8()?, reader.0);
+        let (prints, surplus) = rest.as_chunks::<{ KeyFingerprint::LEN }>();
         let keys = match kind {
-            0 if rest.len() % KeyFingerprint::LEN == 0
-                && rest.len() / KeyFingerprint::LEN <= KEYS_MAX =>
-            {
-                let prints = rest
-                    .chunks_exact(KeyFingerprint::LEN)
-                    .map(|print| print.try_into().map(KeyFingerprint));
-                Ok(prints.collect::<Result<_, _>>().map_err(|_| Malformed)?)
+            0 if surplus.is_empty() && prints.len() <= KEYS_MAX => {
+                Ok(prints.iter().copied().map(KeyFingerprint).collect())
             }
             1 if rest.len() <= Self::TEXT_MAX => {
                 // Remove control characters, because the text is printed in terminals.

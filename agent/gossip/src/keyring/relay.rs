@@ -126,12 +126,10 @@ fn take_members(reader: &mut WireReader<'_>) -> Result<Vec<KeyringMember>, Malfo
                 if count > KEYS_MAX {
                     return Err(Malformed);
                 }
-                let keys =
-                    reader.take(count * KeyFingerprint::LEN)?.chunks_exact(KeyFingerprint::LEN);
-                let prints =
-                    keys.map(|print| print.try_into().map(KeyFingerprint).map_err(|_| Malformed));
-                let prints = prints.collect::<Result<Vec<KeyFingerprint>, Malformed>>()?;
-                KeyringAnswer::Keys(prints.iter().map(|print| print.to_string().into()).collect())
+                let bytes = reader.take(count * KeyFingerprint::LEN)?;
+                let (prints, _) = bytes.as_chunks::<{ KeyFingerprint::LEN }>();
+                let texts = prints.iter().map(|print| KeyFingerprint(*print).to_string().into());
+                KeyringAnswer::Keys(texts.collect())
             }
             1 => KeyringAnswer::Refused(take_text(reader)?),
             2 => KeyringAnswer::Silent(take_text(reader)?),

@@ -63,13 +63,8 @@ impl SavedPeers {
         }
         let own = ctx.own();
         let version = ctx.table.get(&own.node).map_or(0, |entry| entry.version());
-        let mut members: Vec<SocketAddr> = ctx
-            .table
-            .iter()
-            .filter(|(node, entry)| entry.is_live() && **node != own.node)
-            .map(|(_, entry)| entry.id().addr)
-            .take(PEERS_MAX)
-            .collect();
+        let mut members: Vec<SocketAddr> =
+            ctx.table.live_others().map(|entry| entry.id().addr).take(PEERS_MAX).collect();
         let last = self.last.as_ref();
         if members.is_empty() && !left {
             // No other member is alive, and perhaps none has been since the start. Keep the

@@ -1,4 +1,4 @@
-//! The interface of the SWIM core for the rest of gossip: the trait [`Swim`], and the types for
+//! The interface of the SWIM core for the rest of gossip: the struct [`Swim`], and the types for
 //! updates, states, incarnations and timers.
 //!
 //! The library foca implements the SWIM core. Only three other modules depend on foca's traits:
@@ -25,121 +25,90 @@ const HELPERS: NonZeroUsize = NonZeroUsize::MIN.saturating_add(2);
 
 /// Probes members one after the other, and spreads updates about them (SWIM §3, §4). Each call adds
 /// actions to its [`SwimOutput`], which the caller must carry out.
-pub(crate) trait Swim {
-    /// Handles a packet from another node. Returns false if the packet is malformed or not
-    /// addressed to this node.
-    fn receive(&mut self, packet: &[u8], output: &mut SwimOutput) -> bool;
-
-    /// Handles a timer that is due.
-    fn fire(&mut self, timer: Timer<MemberSlot>, output: &mut SwimOutput);
-
-    /// Sends updates to a few random members now.
-    fn gossip(&mut self, output: &mut SwimOutput);
-
-    /// Sends a heartbeat to this member.
-    fn announce(&mut self, to: MemberSlot, output: &mut SwimOutput);
-
-    /// Applies updates that did not arrive in a packet. If `spread` is true, also queues the
-    /// updates for gossip.
-    fn apply(&mut self, updates: Vec<Update<MemberSlot>>, spread: bool, output: &mut SwimOutput);
-
-    /// Removes a member that is down.
-    fn forget(&mut self, member: MemberSlot, output: &mut SwimOutput);
-
-    /// Changes this node's own identity.
-    fn rename(&mut self, to: MemberSlot, output: &mut SwimOutput);
-
-    /// Declares this node down. From then on, the core answers no packets.
-    fn leave(&mut self, output: &mut SwimOutput);
-
-    /// Sets how many members each round of gossip reaches, and in how many packets each update is
-    /// sent.
-    fn tune(&mut self, fanout: usize, sendings: u32);
-
-    /// Number of other active members.
-    fn others(&self) -> usize;
-
-    /// Number of updates that are still queued.
-    fn backlog(&self) -> usize;
-}
-
-/// The SWIM core that the library foca provides, with its current configuration.
-struct FocaSwim {
+pub(crate) struct Swim {
     foca: Foca<MemberSlot, SwimCodec, StdRng, NoCustomBroadcast>,
     config: foca::Config,
     /// The last arguments of [`Swim::tune`].
     tuned: (usize, u32),
 }
 
-/// Creates a SWIM core that knows only this node.
-pub(crate) fn swim(
-    own: MemberSlot,
-    timing: &Timing,
-    rng: StdRng,
-    codec: SwimCodec,
-) -> Box<dyn Swim> {
-    let config = foca::Config {
-        probe_period: timing.probe_period,
-        probe_rtt: timing.probe_timeout,
-        num_indirect_probes: HELPERS,
-        max_transmissions: NonZeroU8::MIN.saturating_add(3),
-        // Has no effect, because `checking` decides when a suspected member is down.
-        suspect_to_down_after: Duration::from_secs(1),
-        // Disabled, because our own code removes members, joins and reconnects.
-        remove_down_after: None,
-        periodic_announce: None,
-        periodic_announce_to_down_members: None,
-        max_packet_size: NonZeroUsize::new(PACKET).unwrap_or(NonZeroUsize::MIN),
-        notify_down_members: true,
-        periodic_gossip: Some(PeriodicParams {
-            frequency: timing.gossip_period,
-            num_members: at_least_one(timing.gossip_fanout),
-        }),
-    };
-    let foca = Foca::new(own, config.clone(), rng, codec);
-    Box::new(FocaSwim { foca, config, tuned: (0, 0) })
-}
-
-fn at_least_one(number: usize) -> NonZeroUsize {
-    NonZeroUsize::new(number).unwrap_or(NonZeroUsize::MIN)
-}
-
 // Ignore the errors of the SWIM library here. An error only means that a call changed nothing,
 // because the member was unknown, the timer was outdated, or this node had left.
-impl Swim for FocaSwim {
-    fn receive(&mut self, packet: &[u8], output: &mut SwimOutput) -> bool {
+impl Swim {
+    /// Creates a SWIM core that knows only this node.
+    pub(crate) fn new(own: MemberSlot, timing: &Timing, rng: StdRng, codec: SwimCodec) -> Self {
+        let config = foca::Config {
+            probe_period: timing.probe_period,
+            probe_rtt: timing.probe_timeout,
+            num_indirect_probes: HELPERS,
+            max_transmissions: NonZeroU8::MIN.saturating_add(3),
+            // Has no effect, because `checking` decides when a suspected member is down.
+            suspect_to_down_after: Duration::from_secs(1),
+            // Disabled, because our own code removes members, joins and reconnects.
+            remove_down_after: None,
+            periodic_announce: None,
+            periodic_announce_to_down_members: None,
+            max_packet_size: NonZeroUsize::new(PACKET).unwrap_or(NonZeroUsize::MIN),
+            notify_down_members: true,
+            periodic_gossip: Some(PeriodicParams {
+                frequency: timing.gossip_period,
+                num_members: at_least_one(timing.gossip_fanout),
+            }),
+        };
+        let foca = Foca::new(own, config.clone(), rng, codec);
+        Self { foca, config, tuned: (0, 0) }
+    }
+
+    /// Handles a packet from another node. Returns false if the packet is malformed or not
+    /// addressed to this node.
+    pub(crate) fn receive(&mut self, packet: &[u8], output: &mut SwimOutput) -> bool {
         self.foca.handle_data(packet, output).is_ok()
     }
 
-    fn fire(&mut self, timer: Timer<MemberSlot>, output: &mut SwimOutput) {
+    /// Handles a timer that is due.
+    pub(crate) fn fire(&mut self, timer: Timer<MemberSlot>, output: &mut SwimOutput) {
         let _ = self.foca.handle_timer(timer, output);
     }
 
-    fn gossip(&mut self, output: &mut SwimOutput) {
+    /// Sends updates to a few random members now.
+    pub(crate) fn gossip(&mut self, output: &mut SwimOutput) {
         let _ = self.foca.gossip(output);
     }
 
-    fn announce(&mut self, to: MemberSlot, output: &mut SwimOutput) {
+    /// Sends a heartbeat to this member.
+    pub(crate) fn announce(&mut self, to: MemberSlot, output: &mut SwimOutput) {
         let _ = self.foca.announce(to, output);
     }
 
-    fn apply(&mut self, updates: Vec<Update<MemberSlot>>, spread: bool, output: &mut SwimOutput) {
+    /// Applies updates that did not arrive in a packet. If `spread` is true, also queues the
+    /// updates for gossip.
+    pub(crate) fn apply(
+        &mut self,
+        updates: Vec<Update<MemberSlot>>,
+        spread: bool,
+        output: &mut SwimOutput,
+    ) {
         let _ = self.foca.apply_many(updates.into_iter(), spread, output);
     }
 
-    fn forget(&mut self, member: MemberSlot, output: &mut SwimOutput) {
+    /// Removes a member that is down.
+    pub(crate) fn forget(&mut self, member: MemberSlot, output: &mut SwimOutput) {
         let _ = self.foca.handle_timer(Timer::RemoveDown(member), output);
     }
 
-    fn rename(&mut self, to: MemberSlot, output: &mut SwimOutput) {
+    /// Changes this node's own identity.
+    pub(crate) fn rename(&mut self, to: MemberSlot, output: &mut SwimOutput) {
         let _ = self.foca.change_identity(to, output);
     }
 
-    fn leave(&mut self, output: &mut SwimOutput) {
+    /// Declares this node down. From then on, the core answers no packets.
+    pub(crate) fn leave(&mut self, output: &mut SwimOutput) {
         let _ = self.foca.leave_cluster(output);
     }
 
-    fn tune(&mut self, fanout: usize, sendings: u32) {
+    /// Sets how many members each round of gossip reaches, and in how many packets each update is
+    /// sent.
+    pub(crate) fn tune(&mut self, fanout: usize, sendings: u32) {
         if std::mem::replace(&mut self.tuned, (fanout, sendings)) == (fanout, sendings) {
             return;
         }
@@ -151,11 +120,17 @@ impl Swim for FocaSwim {
         let _ = self.foca.set_config(self.config.clone());
     }
 
-    fn others(&self) -> usize {
+    /// Number of other active members.
+    pub(crate) fn others(&self) -> usize {
         self.foca.num_members()
     }
 
-    fn backlog(&self) -> usize {
+    /// Number of updates that are still queued.
+    pub(crate) fn backlog(&self) -> usize {
         self.foca.updates_backlog()
     }
+}
+
+fn at_least_one(number: usize) -> NonZeroUsize {
+    NonZeroUsize::new(number).unwrap_or(NonZeroUsize::MIN)
 }

@@ -134,6 +134,11 @@ impl MemberTable {
         self.entries.iter()
     }
 
+    /// Returns the live members without this node, ordered by id.
+    pub(crate) fn live_others(&self) -> impl Iterator<Item = &MemberEntry> {
+        self.entries.values().filter(|entry| entry.is_live() && entry.id().node != self.own.node)
+    }
+
     /// Returns the next live member after `node` in the order of ids. After the last id, the order
     /// continues with the first. Never returns `node` itself.
     pub(crate) fn live_after(&self, node: &NodeId) -> Option<&MemberEntry> {

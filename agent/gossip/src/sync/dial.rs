@@ -169,10 +169,8 @@ impl TableSync {
         let Some(first) = self.joined.take() else {
             return;
         };
-        let others = ctx.table.iter().filter(|(node, entry)| {
-            entry.is_live() && **node != first && **node != ctx.config.node_id
-        });
-        let others: Vec<NodeId> = others.map(|(node, _)| *node).collect();
+        let others = ctx.table.live_others().map(|entry| entry.id().node);
+        let others: Vec<NodeId> = others.filter(|node| *node != first).collect();
         let pick = ctx.rng.below(others.len().max(1) as u64) as usize;
         if let Some(other) = others.get(pick) {
             self.contact(ctx, other, SyncReason::Sync);
