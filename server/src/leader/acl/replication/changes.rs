@@ -17,131 +17,97 @@ const COMMAND_BYTES_MAX: usize = 256 << 10;
 const DELETED_MAX: usize = 4_096;
 
 /// An object that is copied.
-pub(super) trait ReplicatedObject: Clone + PartialEq {
+pub(super) trait ReplicatedObject {
     /// Name of this kind of objects in the log.
     const PLURAL: &str;
+    /// Creates the key that deletes the object with an id.
+    const KEY: fn(AclId) -> AclKeyV1;
 
     fn id(&self) -> AclId;
     /// Identifies the object in the log. Never a secret.
     fn label(&self) -> String;
     /// The text that no two objects of this kind can share: the name in lower case, or the secret
     /// of a token.
-    fn unique(&self) -> String;
-    /// Returns the create and modify index, which are different in each datacenter.
-    fn indexes(&mut self) -> [&mut LogIndex; 2];
-    fn into_row(self) -> AclRowV1;
-    fn key(id: AclId) -> AclKeyV1;
+    fn unique(&self) -> String {
+        self.label().to_lowercase()
+    }
+    /// Returns a copy without the create and modify index, which are different in each datacenter.
+    fn to_row(&self) -> AclRowV1;
 }
 
 impl ReplicatedObject for AclPolicyV1 {
     const PLURAL: &str = "policies";
-
-    fn label(&self) -> String {
-        self.name.to_string()
-    }
+    const KEY: fn(AclId) -> AclKeyV1 = AclKeyV1::Policy;
 
     fn id(&self) -> AclId {
         self.id
     }
 
-    fn unique(&self) -> String {
-        self.name.to_lowercase()
+    fn label(&self) -> String {
+        self.name.to_string()
     }
 
-    fn indexes(&mut self) -> [&mut LogIndex; 2] {
-        [&mut self.create_index, &mut self.modify_index]
-    }
-
-    fn into_row(self) -> AclRowV1 {
-        AclRowV1::Policy(Box::new(self))
-    }
-
-    fn key(id: AclId) -> AclKeyV1 {
-        AclKeyV1::Policy(id)
+    fn to_row(&self) -> AclRowV1 {
+        let (create_index, modify_index) = (LogIndex::ZERO, LogIndex::ZERO);
+        AclRowV1::Policy(Box::new(Self { create_index, modify_index, ..self.clone() }))
     }
 }
 
 impl ReplicatedObject for AclRoleV1 {
     const PLURAL: &str = "roles";
-
-    fn label(&self) -> String {
-        self.name.to_string()
-    }
+    const KEY: fn(AclId) -> AclKeyV1 = AclKeyV1::Role;
 
     fn id(&self) -> AclId {
         self.id
     }
 
-    fn unique(&self) -> String {
-        self.name.to_lowercase()
+    fn label(&self) -> String {
+        self.name.to_string()
     }
 
-    fn indexes(&mut self) -> [&mut LogIndex; 2] {
-        [&mut self.create_index, &mut self.modify_index]
-    }
-
-    fn into_row(self) -> AclRowV1 {
-        AclRowV1::Role(Box::new(self))
-    }
-
-    fn key(id: AclId) -> AclKeyV1 {
-        AclKeyV1::Role(id)
+    fn to_row(&self) -> AclRowV1 {
+        let (create_index, modify_index) = (LogIndex::ZERO, LogIndex::ZERO);
+        AclRowV1::Role(Box::new(Self { create_index, modify_index, ..self.clone() }))
     }
 }
 
 impl ReplicatedObject for AclTokenV1 {
     const PLURAL: &str = "tokens";
-
-    fn label(&self) -> String {
-        self.accessor.to_string()
-    }
+    const KEY: fn(AclId) -> AclKeyV1 = AclKeyV1::Token;
 
     fn id(&self) -> AclId {
         self.accessor
+    }
+
+    fn label(&self) -> String {
+        self.accessor.to_string()
     }
 
     fn unique(&self) -> String {
         self.secret.0.to_string()
     }
 
-    fn indexes(&mut self) -> [&mut LogIndex; 2] {
-        [&mut self.create_index, &mut self.modify_index]
-    }
-
-    fn into_row(self) -> AclRowV1 {
-        AclRowV1::Token(Box::new(self))
-    }
-
-    fn key(id: AclId) -> AclKeyV1 {
-        AclKeyV1::Token(id)
+    fn to_row(&self) -> AclRowV1 {
+        let (create_index, modify_index) = (LogIndex::ZERO, LogIndex::ZERO);
+        AclRowV1::Token(Box::new(Self { create_index, modify_index, ..self.clone() }))
     }
 }
 
 impl ReplicatedObject for AclUserV1 {
     const PLURAL: &str = "users";
-
-    fn label(&self) -> String {
-        self.name.to_string()
-    }
+    const KEY: fn(AclId) -> AclKeyV1 = AclKeyV1::User;
 
     fn id(&self) -> AclId {
         self.accessor
     }
 
-    fn unique(&self) -> String {
-        self.name.to_lowercase()
+    fn label(&self) -> String {
+        self.name.to_string()
     }
 
-    fn indexes(&mut self) -> [&mut LogIndex; 2] {
-        [&mut self.create_index, &mut self.modify_index]
-    }
-
-    fn into_row(self) -> AclRowV1 {
-        AclRowV1::User(Box::new(self))
-    }
-
-    fn key(id: AclId) -> AclKeyV1 {
-        AclKeyV1::User(id)
+    fn to_row(&self) -> AclRowV1 {
+        let (create_index, modify_index) = (LogIndex::ZERO, LogIndex::ZERO);
+        AclRowV1::User(Box::new(Self { create_index, modify_index, ..self.clone() }))
     }
 }
 
@@ -193,21 +159,13 @@ pub(super) fn changes<T: ReplicatedObject>(
     let gone: Vec<AclId> = surplus(ours, theirs).map(|row| row.id()).collect();
     let deletions = gone
         .chunks(DELETED_MAX)
-        .map(|ids| AclCommandV1::Delete(ids.iter().map(|id| T::key(*id)).collect()));
+        .map(|ids| AclCommandV1::Delete(ids.iter().copied().map(T::KEY).collect()));
 
-    let changed = theirs
-        .iter()
-        .map(|row| without_indexes(row))
-        .filter(|row| known.get(&row.id()).is_none_or(|known| without_indexes(known) != *row));
-    let changed: BTreeMap<AclId, T> = changed.map(|row| (row.id(), row)).collect();
+    let is_changed =
+        |row: &&Arc<T>| known.get(&row.id()).is_none_or(|our| our.to_row() != row.to_row());
+    let changed = theirs.iter().filter(is_changed).map(|row| (row.id(), row)).collect();
     // Delete first, because new objects can have the names of deleted ones.
     deletions.chain(puts(changed, ours)).collect()
-}
-
-fn without_indexes<T: ReplicatedObject>(row: &Arc<T>) -> T {
-    let mut row = T::clone(row);
-    row.indexes().into_iter().for_each(|index| *index = LogIndex::ZERO);
-    row
 }
 
 /// Distributes changed objects among commands of limited size.
@@ -216,7 +174,7 @@ fn without_indexes<T: ReplicatedObject>(row: &Arc<T>) -> T {
 /// command or in an earlier one. One command can even swap two names, because it replaces all of
 /// its objects at once.
 fn puts<T: ReplicatedObject>(
-    mut changed: BTreeMap<AclId, T>,
+    mut changed: BTreeMap<AclId, &Arc<T>>,
     ours: &[Arc<T>],
 ) -> Vec<AclCommandV1> {
     let holders: BTreeMap<String, AclId> =
@@ -227,7 +185,7 @@ fn puts<T: ReplicatedObject>(
         while let Some(row) = next {
             let holder = holders.get(&row.unique());
             next = holder.and_then(|id| changed.remove(id));
-            let row = row.into_row();
+            let row = row.to_row();
             bytes += model::wire::encoded_length(&row);
             rows.push(row);
         }
