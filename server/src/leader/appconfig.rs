@@ -1,16 +1,12 @@
 //! Cleans up after the configuration centre: removes the releases that are too old or too many,
 //! and with them the data keys that nothing else needs.
 
-use std::time::Duration;
-
 use model::Name;
 use model::appconfig::{AppChangeV1, AppCommandV1};
 use model::command::Command;
 
 use super::LeaderContext;
 
-/// Maximum time for proposing a command.
-const PROPOSE_MAX: Duration = Duration::from_secs(10);
 /// Maximum number of commands for one namespace in a round. Each removes a limited number of
 /// releases, so that no entry delays other writes for long.
 const COMMANDS_MAX: usize = 16;
@@ -27,8 +23,7 @@ pub(super) async fn clean_up(context: &LeaderContext) {
     for namespace in due {
         for _ in 0..COMMANDS_MAX {
             let trim = Command::AppConfigV1(Box::new(AppCommandV1::new(vec![AppChangeV1::Trim])));
-            let trimmed =
-                context.propose_in(Name::clone(&namespace), "retention", trim, PROPOSE_MAX);
+            let trimmed = context.propose_in(Name::clone(&namespace), "retention", trim);
             if let Err(error) = trimmed.await {
                 tracing::debug!(%namespace, %error, "cannot remove old releases; retrying later");
                 break;

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use model::command::{CatalogWriteV1, Command, DeregisterV1, RegisterV1};
 use model::gossip::members::{Member, MemberState, Members};
-use model::row::{NodeV1, SERF_HEALTH, ServiceV1, Status, WeightsV1};
+use model::row::{NodeV1, SERF_HEALTH, ServiceV1, Status};
 use model::txn::{CatalogVerbV1, TxnOpV1};
 use model::{CONSUL_VERSION, LogIndex, Name, NodeId};
 use state::State;
@@ -161,25 +161,23 @@ impl CatalogReconcile {
                 other.state == MemberState::Alive && other.name.eq_ignore_ascii_case(&member.name)
             })
         };
-        let us = self.us;
-        let mut dead = || match member.state {
-            MemberState::Failed => its()
-                .filter(|_| !lives_on())
-                .and_then(|node| self.of_failed(&member.id, node, state, now)),
-            // If the leader itself has left, the next leader deregisters its node.
-            MemberState::Left => {
-                its().filter(|_| !lives_on() && member.id != us).map(|node| gone(node, state))
-            }
-            // A leaving member needs no change yet. Gossip reports when the member has left.
-            MemberState::Alive | MemberState::Leaving => None,
-        };
         match member.state {
             MemberState::Alive => {
                 let mut plan = alive(member, node.as_deref(), state);
                 plan.extend(its().and_then(|node| failed_node::returned(node, state)));
                 plan
             }
-            _ => dead().into_iter().collect(),
+            MemberState::Failed => {
+                let node = its().filter(|_| !lives_on());
+                Vec::from_iter(node.and_then(|node| self.of_failed(&member.id, node, state, now)))
+            }
+            // If the leader itself has left, the next leader deregisters its node.
+            MemberState::Left => {
+                let node = its().filter(|_| !lives_on() && member.id != self.us);
+                Vec::from_iter(node.map(|node| gone(node, state)))
+            }
+            // A leaving member needs no change yet. Gossip reports when the member has left.
+            MemberState::Leaving => Vec::new(),
         }
     }
 
@@ -360,18 +358,8 @@ fn consul_service(member: &Member) -> Option<ServiceV1> {
         node: member.name.clone(),
         id: "consul".into(),
         name: "consul".into(),
-        kind: "".into(),
-        tags: Vec::new(),
-        address: "".into(),
         port,
-        socket_path: "".into(),
-        tagged_addresses: Default::default(),
         meta: Some(meta.into_iter().map(|(key, value)| (key.into(), value)).collect()),
-        weights: WeightsV1::default(),
-        enable_tag_override: false,
-        proxy_json: None,
-        connect_native: false,
-        locality: None,
         ..ServiceV1::default()
     })
 }

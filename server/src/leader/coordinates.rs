@@ -19,8 +19,6 @@ const EVERY: Duration = Duration::from_secs(5);
 /// Time between two log entries with coordinates while a client waits for its coordinate to be
 /// written.
 const SOON: Duration = Duration::from_millis(250);
-/// Maximum time for proposing a command.
-const PROPOSE_MAX: Duration = Duration::from_secs(10);
 /// Target size of a log entry in bytes, enough for about 4,000 nodes. Coordinates that do not fit
 /// follow in the next entry.
 const ENTRY_BYTES_MAX: usize = 512 << 10;
@@ -137,7 +135,7 @@ pub(super) async fn run(context: LeaderContext) {
             Some(_) => {
                 let rows = coordinates.lock().take(now);
                 let command = Command::CoordinatesV1(rows.clone());
-                if let Err(error) = context.propose("coordinates", command, PROPOSE_MAX).await {
+                if let Err(error) = context.propose("coordinates", command).await {
                     tracing::debug!(%error, "network coordinates not written; retrying later");
                     coordinates.lock().put_back(rows);
                 }

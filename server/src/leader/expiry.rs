@@ -16,8 +16,6 @@ use super::{LeaderContext, LeaderState, NAMESPACE};
 /// timer of a new session or lease may therefore start late, which only prolongs the life of the
 /// session or lease.
 const SYNC_GAP: Duration = Duration::from_secs(1);
-/// Maximum time for proposing a command.
-const PROPOSE_MAX: Duration = Duration::from_secs(10);
 
 /// Id of a session or catalog lease.
 trait ExpiringId: RenewableId + Display {
@@ -143,7 +141,7 @@ async fn end_due<Id: ExpiringId>(context: &LeaderContext) -> bool {
 
 async fn end_one<Id: ExpiringId>(context: &LeaderContext, id: Id) -> bool {
     let namespace = id.namespace(&context.consensus.state()).unwrap_or_else(|| NAMESPACE.into());
-    let ended = context.propose_in(namespace, Id::DUTY, id.end(), PROPOSE_MAX).await;
+    let ended = context.propose_in(namespace, Id::DUTY, id.end()).await;
     match &ended {
         Ok(_) => tracing::debug!(kind = Id::KIND, %id,
             "a session or catalog lease ended, because its TTL has expired"),

@@ -36,9 +36,6 @@ const RUNNING_MAX: usize = 256;
 /// Maximum number of instances in one command.
 const COMMAND_ROWS_MAX: usize = 256;
 
-/// Maximum time for proposing a command.
-const PROPOSE_MAX: Duration = Duration::from_secs(10);
-
 /// An instance and its check.
 #[derive(PartialEq)]
 struct CheckTarget {
@@ -181,8 +178,7 @@ async fn store(context: &LeaderContext, results: &[CheckResult]) {
     let command = InstanceCommandV1 { kind: Some(ClientKindV1::Nacos), owner: None, changes };
     let (namespace, command) =
         (Name::clone(&first.namespace), Command::InstancesV1(command.into()));
-    if let Err(error) = context.propose_in(namespace, "instance-checks", command, PROPOSE_MAX).await
-    {
+    if let Err(error) = context.propose_in(namespace, "instance-checks", command).await {
         tracing::warn!(%error, "cannot store the health of persistent instances; retrying");
     }
 }

@@ -11,8 +11,6 @@ use super::{LeaderContext, NAMESPACE};
 
 /// Minimum time between two searches for free locks.
 const ROUND_GAP: Duration = Duration::from_millis(50);
-/// Maximum time for proposing a command.
-const PROPOSE_MAX: Duration = Duration::from_secs(10);
 /// Maximum number of locks that one round passes on.
 const ROUND_MAX: usize = 1_024;
 
@@ -40,7 +38,7 @@ pub(super) async fn run(context: LeaderContext) {
         let next = locks.iter().map(|(_, left_ms)| due_at(*left_ms)).min();
         let due = locks.into_iter().filter(|(_, left_ms)| due_at(*left_ms) <= now);
         let passes = due.take(ROUND_MAX).map(|(key, _)| {
-            context.propose("lock-queue", Command::KvV1(KvCommandV1::PassLock(key)), PROPOSE_MAX)
+            context.propose("lock-queue", Command::KvV1(KvCommandV1::PassLock(key)))
         });
         let results = join_all(passes).await;
         if let Some(error) = results.into_iter().find_map(Result::err) {

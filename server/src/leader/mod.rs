@@ -52,11 +52,12 @@ mod tests;
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::backend::BoxFuture;
 use model::command::{Command, Outcome, Rejection};
 use model::gossip::event::GossipEvent;
 use model::gossip::members::Membership;
 use model::instance::checker::InstanceProber;
-use model::rpc::RpcError;
+use model::rpc::{Op, Request, RpcError, RpcResult};
 use model::{LeaseId, LogIndex, Name, SessionId};
 use rt::{Clock, Rng, Tasks};
 use tokio::time::{sleep, timeout};
@@ -82,6 +83,8 @@ const BARRIER_PAUSE: Duration = Duration::from_millis(50);
 const LEADER_LOOK: Duration = Duration::from_secs(1);
 /// Maximum time for the leader's tasks to stop. They can be cancelled at any await.
 const STOP_MAX: Duration = Duration::from_secs(1);
+/// Maximum time for proposing a command.
+const PROPOSE_MAX: Duration = Duration::from_secs(10);
 /// Maximum time for aborting an unfinished restore of an archive.
 const ABORT_MAX: Duration = Duration::from_secs(2);
 /// Namespace of the agents' nodes, and of everything else that the leader's tasks write unless they
@@ -243,7 +246,7 @@ async fn start_term_tasks(context: LeaderContext, tasks: Tasks) {
         // An earlier leader started this restore of an archive. Only that leader had the archive,
         // so the restore can never be completed.
         let abort = Command::RestoreAbortV1(left);
-        if let Err(error) = context.propose("restore", abort, ABORT_MAX).await {
+        if let Err(error) = applied_within(ABORT_MAX, context.propose("restore", abort)).await {
             tracing::debug!(%error,
                 "cannot abort the restore of an archive that a former leader left unfinished; the \
                  restore will expire");
@@ -289,9 +292,8 @@ impl LeaderContext {
         &self,
         duty: &'static str,
         command: Command,
-        limit: Duration,
     ) -> Result<LogIndex, RpcError> {
-        self.propose_in(NAMESPACE.into(), duty, command, limit).await
+        self.propose_in(NAMESPACE.into(), duty, command).await
     }
 
     /// Like [`LeaderContext::propose`], in any namespace.
@@ -300,7 +302,6 @@ impl LeaderContext {
         namespace: Name,
         duty: &'static str,
         command: Command,
-        limit: Duration,
     ) -> Result<LogIndex, RpcError> {
         let proposal = Proposal {
             namespace,
@@ -309,9 +310,7 @@ impl LeaderContext {
             reason: Name::default(),
             command,
         };
-        let proposed = timeout(limit, self.consensus.propose(proposal)).await;
-        let late = || RpcError::Broken("not applied in time".to_owned());
-        match proposed.unwrap_or_else(|_| Err(late()))? {
+        match applied_within(PROPOSE_MAX, self.consensus.propose(proposal)).await? {
             (
                 index,
                 Outcome::Done
@@ -328,4 +327,27 @@ impl LeaderContext {
             }
         }
     }
+
+    /// Asks the primary datacenter with the replication token. If `after` is not zero, a read first
+    /// waits for a change after this index, but at most for `wait`.
+    fn ask_primary(
+        &self,
+        primary: &Name,
+        op: Op,
+        after: LogIndex,
+        wait: Duration,
+    ) -> BoxFuture<'static, RpcResult> {
+        let token = self.config.acl.tokens.get().replication.0;
+        let request =
+            Request { token, min_index: after, wait_ms: rt::millis(wait), ..Request::new(op) };
+        self.datacenters.ask(primary, request)
+    }
+}
+
+async fn applied_within<T>(
+    limit: Duration,
+    proposing: impl Future<Output = Result<T, RpcError>>,
+) -> Result<T, RpcError> {
+    let proposed = timeout(limit, proposing).await;
+    proposed.unwrap_or_else(|_| Err(RpcError::Broken("not applied in time".to_owned())))
 }

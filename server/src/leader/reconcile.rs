@@ -24,8 +24,6 @@ const GATHER: Duration = Duration::from_millis(20);
 const FAILURES_MAX: Duration = Duration::from_millis(100);
 /// Maximum number of concurrent proposals.
 const PROPOSALS_MAX: usize = 64;
-/// Maximum time for proposing a command.
-const PROPOSE_MAX: Duration = Duration::from_secs(10);
 
 pub(super) async fn run(context: LeaderContext) {
     let config = &context.config;
@@ -87,7 +85,7 @@ pub(super) async fn run(context: LeaderContext) {
 async fn propose(context: &LeaderContext, command: Command) -> bool {
     let what = describe(&command);
     let is_conditional = matches!(command, Command::TxnV1(_) | Command::NodeWriteV1(_));
-    match context.propose("reconcile", command, PROPOSE_MAX).await {
+    match context.propose("reconcile", command).await {
         Ok(index) => {
             tracing::debug!(change = %what, %index, "catalog updated from gossip");
             true

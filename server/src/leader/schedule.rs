@@ -4,6 +4,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -156,11 +157,8 @@ async fn write(path: &Path, mut archive: ByteStream) -> Result<u64, String> {
 }
 
 fn open(path: &Path) -> io::Result<File> {
-    let mut options = File::options();
-    options.write(true).create(true).truncate(true);
     // Readable only by the owner: an archive contains all data of the cluster.
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    options.open(path)
+    File::options().write(true).create(true).truncate(true).mode(0o600).open(path)
 }
 
 fn prune(directory: &Path, retain: usize) -> io::Result<()> {

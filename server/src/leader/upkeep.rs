@@ -18,8 +18,6 @@ const ROUND: Duration = Duration::from_secs(30);
 /// cluster time. These checks span 90 s. By then, everything that the last log entry started has
 /// expired: lock-delays (at most 60 s) and the records for detecting retries (60 s).
 const QUIET_ROUNDS: u32 = 3;
-/// Maximum time for proposing a command.
-const PROPOSE_MAX: Duration = Duration::from_secs(10);
 
 /// Decides when old tombstones are removed. Does no I/O.
 #[derive(Debug, Default)]
@@ -98,14 +96,12 @@ async fn propose(
     duty: &'static str,
     command: Command,
 ) -> Option<LogIndex> {
-    context
-        .propose(duty, command, PROPOSE_MAX)
-        .await
-        .inspect_err(|error| {
-            tracing::debug!(task = duty, %error,
-                "a maintenance command of the leader failed; retrying later");
-        })
-        .ok()
+    let proposed = context.propose(duty, command).await;
+    if let Err(error) = &proposed {
+        tracing::debug!(task = duty, %error,
+            "a maintenance command of the leader failed; retrying later");
+    }
+    proposed.ok()
 }
 
 #[cfg(test)]

@@ -19,8 +19,6 @@ use tokio::time::{MissedTickBehavior, interval, sleep};
 use super::LeaderContext;
 use crate::acl::{empty_token, primary_datacenter};
 
-/// Maximum time for proposing a command.
-const PROPOSE_MAX: Duration = Duration::from_secs(10);
 /// Pause before another attempt to create the built-in objects.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// Pause after an error that will persist for a while, for example because a server still runs an
@@ -49,7 +47,7 @@ pub(super) async fn run(context: LeaderContext) {
         }
         let number = keys.len();
         let command = Command::AclV1(AclCommandV1::Delete(keys));
-        match context.propose("acl-expiry", command, PROPOSE_MAX).await {
+        match context.propose("acl-expiry", command).await {
             Ok(_) => tracing::debug!(number, "expired tokens deleted"),
             Err(error) => tracing::debug!(%error, "cannot delete expired tokens; retrying"),
         }
@@ -77,7 +75,7 @@ async fn create_builtin(context: &LeaderContext) {
             return;
         };
         drop(tables);
-        match context.propose("acl", Command::AclV1(command), PROPOSE_MAX).await {
+        match context.propose("acl", Command::AclV1(command)).await {
             Ok(_) => {}
             Err(RpcError::Rejected(reason)) => {
                 tracing::warn!(%reason,

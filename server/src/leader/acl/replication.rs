@@ -21,7 +21,7 @@ use model::acl::{AclRead, AclReplication, AclReply, TokenFilter};
 use model::backend::BoxFuture;
 use model::command::{AclCommandV1, Command};
 use model::row::{AclPolicyV1, AclRoleV1, AclTokenV1, AclUserV1};
-use model::rpc::{Body, Op, Request, RpcError, RpcResult};
+use model::rpc::{Body, Op, RpcError, RpcResult};
 use model::{LogIndex, Name};
 use rt::Backoff;
 
@@ -39,8 +39,6 @@ const ROUND_GAP: Duration = Duration::from_secs(1);
 pub(crate) const PAUSE_MIN: Duration = Duration::from_secs(1);
 /// Maximum pause after an error.
 const PAUSE_MAX: Duration = Duration::from_secs(60);
-/// Maximum time for proposing a command.
-const PROPOSE_MAX: Duration = Duration::from_secs(10);
 /// Maximum number of deleted objects that one line of the log names.
 const LOGGED_MAX: usize = 20;
 
@@ -197,16 +195,13 @@ impl List {
         if reply.meta.filtered {
             return Err(rejected("the replication token may not read all objects"));
         }
-        let rows = match reply.body {
-            Body::Acl(reply) => match *reply {
-                AclReply::Policies(rows) => Some(Rows::Policies(rows)),
-                AclReply::Roles(rows, _) => Some(Rows::Roles(rows)),
-                AclReply::Tokens(rows, _) => Some(Rows::Tokens(rows)),
-                _ => None,
-            },
-            _ => None,
+        let Body::Acl(found) = reply.body else { return Err(RpcError::unexpected_reply()) };
+        let rows = match *found {
+            AclReply::Policies(rows) => Rows::Policies(rows),
+            AclReply::Roles(rows, _) => Rows::Roles(rows),
+            AclReply::Tokens(rows, _) => Rows::Tokens(rows),
+            _ => return Err(RpcError::unexpected_reply()),
         };
-        let rows = rows.ok_or_else(RpcError::unexpected_reply)?;
         Ok(Self { rows, index: reply.meta.index })
     }
 }
@@ -266,13 +261,7 @@ impl Replication<'_> {
     /// Reads all objects of one kind. If `after` is not zero, first waits until one of them has
     /// changed after this index, but at most for [`WAIT`].
     fn read(&self, kind: ObjectKind, after: LogIndex) -> BoxFuture<'static, RpcResult> {
-        let request = Request {
-            token: self.context.config.acl.tokens.get().replication.0,
-            min_index: after,
-            wait_ms: rt::millis(WAIT),
-            ..Request::new(Op::AclRead(kind.read()))
-        };
-        self.context.datacenters.ask(&self.primary, request)
+        self.context.ask_primary(&self.primary, Op::AclRead(kind.read()), after, WAIT)
     }
 
     /// Waits for the next change of a kind of objects.
@@ -304,7 +293,7 @@ impl Replication<'_> {
             }
             for command in self.commands(&list.rows, self.copied(kind) == LogIndex::ZERO)? {
                 let command = Command::AclV1(command);
-                self.context.propose("acl-replication", command, PROPOSE_MAX).await?;
+                self.context.propose("acl-replication", command).await?;
             }
             let now_ms = self.context.clock.wall_ms();
             self.context.duties.replication.update(|status| {
@@ -322,9 +311,9 @@ impl Replication<'_> {
         if self.context.consensus.state().version() < AclCommandV1::USERS_STATE_VERSION {
             return Ok(());
         }
-        let token = self.context.config.acl.tokens.get().replication.0;
-        let request = Request { token, ..Request::new(Op::AclRead(AclRead::Users)) };
-        let body = match self.context.datacenters.ask(&self.primary, request).await {
+        let op = Op::AclRead(AclRead::Users);
+        let answer = self.context.ask_primary(&self.primary, op, LogIndex::ZERO, Duration::ZERO);
+        let body = match answer.await {
             // A primary datacenter with an older release has no users.
             Err(error) if error.is_foreign() => return Ok(()),
             answer => answer?.body,
@@ -343,7 +332,7 @@ impl Replication<'_> {
         let commands = logged_changes(&ours.users(), &theirs, false);
         drop(ours);
         for command in commands {
-            self.context.propose("acl-replication", Command::AclV1(command), PROPOSE_MAX).await?;
+            self.context.propose("acl-replication", Command::AclV1(command)).await?;
         }
         Ok(())
     }

@@ -22,7 +22,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use self::cleanup::{CleanupInputs, DeadServer};
 use self::health::{DemotionStep, HealthInputs, ObservedAt, ServerHealthTracker};
-use super::{LeaderContext, NAMESPACE, failed_node};
+use super::{LeaderContext, NAMESPACE, PROPOSE_MAX, failed_node};
 use crate::consensus::PeerStats;
 
 /// Interval at which autopilot looks for dead servers. It is 10 s, like the interval of Consul's
@@ -31,8 +31,6 @@ const CLEANUP_EVERY: Duration = Duration::from_secs(10);
 /// Time after which a failed server is considered dead. Gossip detects a crashed process within a
 /// second, and a server that is only restarting must not lose its vote.
 const DEAD_AFTER: Duration = Duration::from_secs(5);
-/// Maximum time for proposing a command.
-const PROPOSE_MAX: Duration = Duration::from_secs(10);
 /// Pause before another attempt to write autopilot's first configuration.
 const SEED_AGAIN: Duration = Duration::from_millis(200);
 /// Pause after an error that will persist for a while. For example, a server may still run a
@@ -66,7 +64,7 @@ pub(super) async fn seed(context: LeaderContext) {
     while context.consensus.state().autopilot().is_none() {
         let row = context.config.autopilot.clone();
         let command = Command::AutopilotV1(AutopilotCommandV1::Seed(row));
-        match context.propose("autopilot", command, PROPOSE_MAX).await {
+        match context.propose("autopilot", command).await {
             Ok(_) => {}
             Err(RpcError::Rejected(reason)) => {
                 tracing::warn!(%reason,

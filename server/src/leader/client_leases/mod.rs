@@ -18,9 +18,6 @@ use super::LeaderContext;
 /// Minimum time between two looks at the timers, in which further leases become due.
 const GAP: Duration = Duration::from_millis(25);
 
-/// Maximum time for proposing a command.
-const PROPOSE_MAX: Duration = Duration::from_secs(10);
-
 /// Runs the timers. Sleeps until the table changes while there are no leases.
 pub(super) async fn run(context: LeaderContext) {
     let keys = WatchKey::in_all_namespaces(Table::ClientLeases);
@@ -47,7 +44,7 @@ async fn expire(context: &LeaderContext, due: DueLeases) {
     metrics::counter!("muster.client_leases.expired").increment(due.count as u64);
     let proposals = due.commands.into_iter().map(|(namespace, command)| {
         let command = Command::ClientLeaseV1(Box::new(command));
-        context.propose_in(namespace, "client-lease-ttl", command, PROPOSE_MAX)
+        context.propose_in(namespace, "client-lease-ttl", command)
     });
     if let Some(error) = join_all(proposals).await.into_iter().find_map(Result::err) {
         tracing::warn!(%error, "cannot end client leases whose TTL has expired; retrying");

@@ -14,8 +14,6 @@ use crate::acl::{primary_datacenter, rejected};
 use crate::config_entry::check_references;
 use crate::leader::{LeaderContext, NAMESPACE};
 
-/// Maximum time for proposing a command.
-const PROPOSE_MAX: Duration = Duration::from_secs(10);
 /// Pause before another attempt to create the entries that could not be created.
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
 
@@ -74,7 +72,7 @@ async fn create(context: &LeaderContext, row: &ConfigEntryV1) -> Result<(), RpcE
     check_references(&state, NAMESPACE, entry.kind(), entry.name(), Some(&entry))?;
     drop(state);
     let command = ConfigEntryCommandV1::Put(Box::new(row.clone()), Some(LogIndex::ZERO));
-    context.propose("config-entries", Command::ConfigEntryV1(command), PROPOSE_MAX).await?;
+    context.propose("config-entries", Command::ConfigEntryV1(command)).await?;
     tracing::info!(kind = %row.kind, name = %row.name, "created a config entry from the settings");
     Ok(())
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use model::command::{Command, ConfigEntryCommandV1, ConfigEntryKeyV1};
 use model::config_entry::ConfigEntryRead;
 use model::row::ConfigEntryV1;
-use model::rpc::{Body, Op, Request, RpcError, RpcResult};
+use model::rpc::{Body, Op, RpcError, RpcResult};
 use model::{LogIndex, Name};
 
 use crate::acl::{primary_datacenter, rejected};
@@ -21,8 +21,6 @@ const WAIT: Duration = Duration::from_secs(60);
 /// Minimum time between two reads, unless a forwarded write waits for one. Changes in quick
 /// succession are copied together.
 const ROUND_GAP: Duration = Duration::from_secs(1);
-/// Maximum time for proposing a command.
-const PROPOSE_MAX: Duration = Duration::from_secs(10);
 /// Target size of a command in bytes.
 const COMMAND_BYTES_MAX: usize = 256 << 10;
 /// Maximum number of entries that one command deletes.
@@ -83,13 +81,7 @@ async fn follow(
 /// Reads all entries. If `after` is not zero, first waits until one of them has changed after this
 /// index, but at most for [`WAIT`].
 async fn read(context: &LeaderContext, primary: &Name, after: LogIndex) -> RpcResult {
-    let request = Request {
-        token: context.config.acl.tokens.get().replication.0,
-        min_index: after,
-        wait_ms: rt::millis(WAIT),
-        ..Request::new(Op::ConfigEntryRead(ConfigEntryRead::All))
-    };
-    context.datacenters.ask(primary, request).await
+    context.ask_primary(primary, Op::ConfigEntryRead(ConfigEntryRead::All), after, WAIT).await
 }
 
 /// Makes our entries equal to those in an answer of the primary datacenter. Returns its index.
@@ -112,7 +104,7 @@ async fn store(
             log_deletions("config entries", names.collect(), is_first);
         }
         let command = Command::ConfigEntryV1(command);
-        context.propose("config-replication", command, PROPOSE_MAX).await?;
+        context.propose("config-replication", command).await?;
     }
     Ok(reply.meta.index)
 }

@@ -152,7 +152,7 @@ async fn configured_entries_are_created_once() {
     let (context, consensus) = context(config, &Primary::default());
     let old = ConfigEntryCommandV1::Put(Box::new(protocol("b", "tcp")), None);
     let old = model::command::Command::ConfigEntryV1(old);
-    context.propose("test", old, Duration::from_secs(1)).await.expect("stored");
+    context.propose("test", old).await.expect("stored");
     let tasks = Tasks::new();
     tasks.spawn_until_stop("bootstrap", bootstrap::run(context));
     sleep(Duration::from_secs(5)).await;

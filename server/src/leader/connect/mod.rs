@@ -20,8 +20,6 @@ use super::{LeaderContext, NAMESPACE};
 use crate::acl::{primary_datacenter, rejected};
 use crate::config::ConnectCaSettings;
 
-/// Maximum time for proposing a command.
-const PROPOSE_MAX: Duration = Duration::from_secs(10);
 /// Pause before another attempt to create the authority.
 const AGAIN: Duration = Duration::from_millis(200);
 /// Pause after an error that will persist for a while, for example because a server still runs an
@@ -53,7 +51,7 @@ pub(super) async fn seed(context: &LeaderContext, connect: &ConnectCaSettings) {
                 create_index: LogIndex::ZERO,
                 modify_index: LogIndex::ZERO,
             };
-            context.propose("connect", Command::ConnectCaSeedV1(Box::new(made)), PROPOSE_MAX).await
+            context.propose("connect", Command::ConnectCaSeedV1(Box::new(made))).await
         };
         match stored.await {
             Ok(_) => {}
@@ -96,5 +94,5 @@ async fn remove_old_roots(context: &LeaderContext) {
 
 /// Stores the authority, unless it has changed since it was read.
 async fn store(context: &LeaderContext, authority: ServiceCaV1) -> Result<LogIndex, RpcError> {
-    context.propose("connect", Command::ServiceCaV1(Box::new(authority)), PROPOSE_MAX).await
+    context.propose("connect", Command::ServiceCaV1(Box::new(authority))).await
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use model::connect::{ConnectOp, ConnectReply};
 use model::row::{IntermediateCaV1, ServiceCaV1};
-use model::rpc::{Op, Request, RpcError, RpcResult};
+use model::rpc::{Op, RpcError, RpcResult};
 use model::{LogIndex, Name};
 use tokio::time::sleep;
 
@@ -121,11 +121,6 @@ async fn intermediate(
 
 /// Asks the primary datacenter. A read first waits for a change after the index `after`.
 async fn ask(context: &LeaderContext, primary: &Name, op: ConnectOp, after: LogIndex) -> RpcResult {
-    let request = Request {
-        token: context.config.acl.tokens.get().replication.0,
-        min_index: after,
-        wait_ms: if after == LogIndex::ZERO { 0 } else { rt::millis(WAIT) },
-        ..Request::new(Op::from(op))
-    };
-    context.datacenters.ask(primary, request).await
+    let wait = if after == LogIndex::ZERO { Duration::ZERO } else { WAIT };
+    context.ask_primary(primary, Op::from(op), after, wait).await
 }

@@ -12,6 +12,7 @@ use rt::{Clock, Rng, Tasks};
 use super::*;
 use crate::datacenters::Datacenters;
 use crate::endpoint::fake::{self, FakeConsensus, FakeMembership};
+use crate::leader::PROPOSE_MAX;
 
 /// Returns a wall clock in Unix milliseconds, which stands still until a test sets it.
 fn wall_clock() -> Arc<AtomicU64> {

@@ -46,9 +46,6 @@ const MIRROR_RETRY: Duration = Duration::from_secs(1);
 /// that were removed through Consul's API.
 const COMPARE_INTERVAL: Duration = Duration::from_secs(300);
 
-/// Maximum time for proposing a command.
-const PROPOSE_MAX: Duration = Duration::from_secs(10);
-
 /// Deletes the znodes whose time has come. Sleeps until the table changes while there are none.
 pub(super) async fn reap(context: LeaderContext) {
     let keys = WatchKey::in_all_namespaces(Table::Znodes);
@@ -69,7 +66,7 @@ pub(super) async fn reap(context: LeaderContext) {
         drop(state);
         for (namespace, command) in commands {
             let command = Command::ZnodeV1(Box::new(command));
-            let proposed = context.propose_in(namespace, "znode-reaper", command, PROPOSE_MAX);
+            let proposed = context.propose_in(namespace, "znode-reaper", command);
             if let Err(error) = proposed.await {
                 tracing::warn!(%error, "cannot delete empty containers and expired znodes; retrying");
                 break;
@@ -134,8 +131,7 @@ async fn update_catalog(
     for changes in changes.chunks(COMMAND_ROWS_MAX) {
         let (kind, changes) = (Some(ClientKindV1::ZooKeeper), changes.to_vec());
         let command = Command::InstancesV1(InstanceCommandV1 { kind, owner: None, changes }.into());
-        let proposed =
-            context.propose_in(Name::clone(namespace), "znode-services", command, PROPOSE_MAX);
+        let proposed = context.propose_in(Name::clone(namespace), "znode-services", command);
         if let Err(error) = proposed.await {
             tracing::warn!(%error, "cannot copy registrations from znodes to the catalog; retrying");
             mirror.forget();
