@@ -9,9 +9,8 @@ use super::acl::file_text;
 use super::client::{self, Agent, parse};
 use super::console::flags::{Flag, Kind, ParsedArgs, flag};
 use super::console::out;
-use super::kv::verbatim;
 use super::session::{FORMAT, indented, wants_json};
-use super::{Command, CommandResult, Failure, no_arguments};
+use super::{Command, CommandResult, Failure, no_arguments, verbatim};
 use crate::config_file::EntryFile;
 
 static KIND: Flag = flag("kind", Kind::Value, "Kind of the entry, such as service-defaults.");

@@ -52,6 +52,14 @@ pub fn json(json: &str) -> Cow<'_, str> {
     replace(json, |c| !matches!(c, '\n' | '\t') && is_unsafe(c), push)
 }
 
+/// Returns a text as one word for a POSIX shell.
+pub(crate) fn quoted(text: &str) -> String {
+    match text.chars().all(|c| c.is_alphanumeric() || "_-.:@/+".contains(c)) {
+        true => text.to_owned(),
+        false => format!("'{}'", text.replace('\'', r"'\''")),
+    }
+}
+
 fn push_escape(escaped: &mut String, c: char) {
     match c {
         '\n' | '\r' | '\t' => escaped.extend(c.escape_default()),
@@ -109,5 +117,17 @@ mod tests {
         assert!(escaped.replace('é', "").is_ascii() && !escaped.contains('\x7f'), "{escaped}");
         assert_eq!(escaped.lines().count(), raw.lines().count());
         assert_eq!(serde_json::from_str::<serde_json::Value>(&escaped).expect("JSON"), value);
+    }
+
+    #[test]
+    fn words_are_quoted_only_if_a_shell_would_change_them() {
+        for (text, word) in [
+            ("./a-b/env", "./a-b/env"),
+            ("my cluster", "'my cluster'"),
+            ("https://[::1]:8501", "'https://[::1]:8501'"),
+            ("it's $HOME", r"'it'\''s $HOME'"),
+        ] {
+            assert_eq!(super::quoted(text), word);
+        }
     }
 }

@@ -116,10 +116,9 @@ fn with_peers(entry: Option<Value>, service: &str, peers: &[&str]) -> Value {
 
 /// An exported service, as Consul's command prints it.
 #[derive(Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "PascalCase")]
 struct ExportedService {
-    #[serde(rename = "Service")]
     service: String,
-    #[serde(rename = "Consumers")]
     consumers: Consumers,
 }
 

@@ -60,6 +60,11 @@ impl From<&str> for Failure {
     }
 }
 
+/// Returns an error in Consul's wording, which scripts match.
+fn verbatim(text: impl Into<String>) -> Failure {
+    Failure::Verbatim(text.into())
+}
+
 /// The result of running a command.
 pub type CommandResult = Result<(), Failure>;
 

@@ -10,7 +10,7 @@ use serde_json::{Map, Value, json};
 
 use super::acl::file_text;
 use super::client::{self, Agent, parse};
-use super::console::flags::{Flag, Kind, ParsedArgs, flag};
+use super::console::flags::{Flag, Kind, ParsedArgs, flag, invalid};
 use super::console::{input, out};
 use super::session::{FORMAT, indented, only, or_hyphen, wants_json};
 use super::{Command, CommandResult, Failure, no_arguments};
@@ -265,9 +265,8 @@ pub(super) fn size(bytes: u64) -> String {
 /// Returns the value of a flag that takes a number of bytes.
 pub(super) fn size_flag(given: &ParsedArgs, flag: &str) -> Result<Option<u64>, String> {
     let Some(text) = given.get(flag) else { return Ok(None) };
-    parse_size(text).map(Some).ok_or(format!(
-        "invalid value \"{text}\" for flag -{flag}: use a number of bytes, or one such as 64MiB"
-    ))
+    let advice = "use a number of bytes, or one such as 64MiB";
+    parse_size(text).map(Some).ok_or_else(|| invalid(text, flag, advice))
 }
 
 fn parse_size(text: &str) -> Option<u64> {

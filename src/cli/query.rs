@@ -7,6 +7,7 @@ use reqwest::Method;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
+use super::catalog::instances::Instance;
 use super::client::{self, Agent, parse};
 use super::console::flags::{Flag, Kind, ParsedArgs, flag};
 use super::console::out;
@@ -329,31 +330,6 @@ struct Outcome {
     failovers: u32,
 }
 
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Instance {
-    node: Node,
-    service: Service,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Node {
-    node: String,
-    address: String,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Service {
-    #[serde(rename = "ID")]
-    id: String,
-    address: String,
-    /// The agent's JSON omits this field if the instance has no port.
-    #[serde(default)]
-    port: u16,
-}
-
 fn execute(given: &ParsedArgs) -> CommandResult {
     let query = query_argument(given)?;
     let json = wants_json(given)?;
@@ -375,7 +351,7 @@ fn execute(given: &ParsedArgs) -> CommandResult {
         return Err(format!("found no healthy instance of \"{}\"{others}", outcome.service).into());
     }
     let head = ["Node", "Service ID", "Address", "Port", "DC"];
-    let rows = outcome.nodes.into_iter().map(|Instance { node, service }| {
+    let rows = outcome.nodes.into_iter().map(|Instance { node, service, .. }| {
         let address = if service.address.is_empty() { node.address } else { service.address };
         vec![node.node, service.id, address, service.port.to_string(), outcome.datacenter.clone()]
     });

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::client::{self, Agent, parse};
-use super::console::flags::{Flag, Kind, ParsedArgs, flag};
+use super::console::flags::{Flag, Kind, ParsedArgs, flag, invalid};
 use super::console::out;
 use super::kv::consul_error;
 use super::{Command, CommandResult, Failure, no_arguments};
@@ -107,25 +107,19 @@ when it has a TTL and is not renewed.
 ];
 
 #[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
 struct Session {
     #[serde(rename = "ID")]
     id: String,
-    #[serde(rename = "Name")]
     name: String,
-    #[serde(rename = "Node")]
     node: String,
     /// Lock-delay in nanoseconds.
-    #[serde(rename = "LockDelay")]
     lock_delay: i64,
-    #[serde(rename = "Behavior")]
     behavior: String,
     #[serde(rename = "TTL")]
     ttl: String,
-    #[serde(rename = "NodeChecks")]
     node_checks: Option<Vec<String>>,
-    #[serde(rename = "ServiceChecks")]
     service_checks: Option<Vec<ServiceCheck>>,
-    #[serde(rename = "CreateIndex")]
     create_index: u64,
 }
 
@@ -151,7 +145,7 @@ fn create(given: &ParsedArgs) -> CommandResult {
     }
     for (name, field) in [("ttl", "TTL"), ("lock-delay", "LockDelay")] {
         if let Some(text) = given.get(name) {
-            GoDuration::parse(text).map_err(|error| invalid(text, name, &error.to_string()))?;
+            given.duration(name)?;
             body.insert(field.to_owned(), json!(text));
         }
     }
@@ -270,10 +264,6 @@ pub fn wants_json(given: &ParsedArgs) -> Result<bool, Failure> {
         "json" => Ok(true),
         other => Err(format!("Invalid format: {other}, choose pretty or json").into()),
     }
-}
-
-fn invalid(text: &str, name: &str, why: &str) -> String {
-    format!("invalid value \"{text}\" for flag -{name}: {why}")
 }
 
 pub(super) fn or_hyphen(text: String) -> String {

@@ -95,10 +95,8 @@ fn list(given: &ParsedArgs) -> CommandResult {
         vec![text(&rules["Service"]), names("Routes"), levels, names("Limits"), breaker]
     };
     let all: Vec<Value> = parse(&answer)?;
-    out::print_table(
-        &["Service", "Routes", "Nearby", "Limits", "Breaker"],
-        all.iter().map(row).collect(),
-    );
+    let head = ["Service", "Routes", "Nearby", "Limits", "Breaker"];
+    out::print_table(&head, all.iter().map(row).collect());
     Ok(())
 }
 
@@ -193,12 +191,10 @@ fn explain(given: &ParsedArgs) -> CommandResult {
         let why = format!("{why}: {}", text(&it["Reason"]));
         vec![text(&it["Node"]), text(&it["ID"]), format!("{host}:{}", it["Port"]), share, why]
     };
+    let head = ["Node", "ID", "Address", "Share", "Reason"];
     match items(&found["Instances"]) {
         [] => out::line("There are no instances."),
-        all => out::print_table(
-            &["Node", "ID", "Address", "Share", "Reason"],
-            all.iter().map(row).collect(),
-        ),
+        all => out::print_table(&head, all.iter().map(row).collect()),
     }
     Ok(())
 }

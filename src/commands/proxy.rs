@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cli::client::{self, Agent};
-use cli::console::flags::{Flag, Kind, ParsedArgs, flag};
+use cli::console::flags::{Flag, Kind, ParsedArgs, flag, invalid};
 use cli::console::signals;
 use cli::{Command, CommandResult, no_arguments};
 use model::backend::BoxFuture;
@@ -128,18 +128,15 @@ async fn source(given: &ParsedArgs, agent: &Agent) -> Result<SettingsSource, Str
 }
 
 fn of_flags(given: &ParsedArgs, service: String) -> Result<SettingsSource, String> {
-    let invalid = |flag: &str, text: &str, why: String| {
-        format!("invalid value \"{text}\" for flag -{flag}: {why}")
-    };
     let address = |flag: &str, default_host: &str| {
         let parse =
-            |text| Address::parse(text, default_host).map_err(|why| invalid(flag, text, why));
+            |text| Address::parse(text, default_host).map_err(|why| invalid(text, flag, &why));
         given.get(flag).map(parse).transpose()
     };
     let mut upstreams = Vec::new();
     for text in given.list("upstream") {
         let upstream = UpstreamSettings::parse(text);
-        let mut upstream = upstream.map_err(|why| invalid("upstream", text, why))?;
+        let mut upstream = upstream.map_err(|why| invalid(text, "upstream", &why))?;
         if upstream.datacenter.is_empty() {
             given.get("datacenter").unwrap_or_default().clone_into(&mut upstream.datacenter);
         }

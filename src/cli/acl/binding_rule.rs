@@ -9,7 +9,7 @@ use super::{
     Command, CommandResult, Failure, OUTPUT, OutputFormat, body, no_arguments, pair, print_list,
     required, set_texts, show,
 };
-use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
+use crate::console::flags::{Flag, Kind, ParsedArgs, flag, invalid};
 
 static ID: Flag = flag("id", Kind::Value, "Id of the binding rule, or the beginning of the id.");
 static METHOD: Flag = flag("method", Kind::Value, "Name of the auth method.");
@@ -146,9 +146,8 @@ fn set(rule: &mut Map<String, Value>, given: &ParsedArgs) -> CommandResult {
     set_texts(rule, given, &texts);
     let mut variables = Map::new();
     for text in given.list("bind-vars") {
-        let (name, value) = pair(text).ok_or_else(|| {
-            format!("invalid value \"{text}\" for flag -bind-vars: use name=value")
-        })?;
+        let (name, value) =
+            pair(text).ok_or_else(|| invalid(text, "bind-vars", "use name=value"))?;
         variables.insert(name.to_owned(), value.into());
     }
     if !variables.is_empty() {

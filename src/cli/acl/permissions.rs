@@ -6,7 +6,7 @@ use super::super::Failure;
 use super::super::client::Agent;
 use super::object::{ObjectKind, POLICY, ROLE};
 use super::templates;
-use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
+use crate::console::flags::{Flag, Kind, ParsedArgs, flag, invalid};
 
 /// Flags of tokens and roles.
 pub(super) static SHARED: [Flag; 7] = [
@@ -101,9 +101,7 @@ pub(super) fn append(object: &mut Map<String, Value>, lists: PermissionLists) {
 fn service_identity(text: &str) -> Result<Value, String> {
     let (name, datacenters) = text.split_once(':').unwrap_or((text, ""));
     if name.is_empty() {
-        return Err(format!(
-            "invalid value \"{text}\" for flag -service-identity: use NAME or NAME:DATACENTER,…"
-        ));
+        return Err(invalid(text, "service-identity", "use NAME or NAME:DATACENTER,…"));
     }
     let datacenters: Vec<&str> = datacenters.split(',').filter(|dc| !dc.is_empty()).collect();
     Ok(match datacenters.is_empty() {
@@ -117,7 +115,7 @@ fn node_identity(text: &str) -> Result<Value, String> {
         Some((node, datacenter)) if !node.is_empty() && !datacenter.is_empty() => {
             Ok(json!({ "NodeName": node, "Datacenter": datacenter }))
         }
-        _ => Err(format!("invalid value \"{text}\" for flag -node-identity: use NODE:DATACENTER")),
+        _ => Err(invalid(text, "node-identity", "use NODE:DATACENTER")),
     }
 }
 

@@ -14,6 +14,7 @@ use crate::Failure;
 use crate::client::{self, Agent, AgentResponse, parse};
 use crate::console::flags::ParsedArgs;
 use crate::console::out;
+use crate::escape::quoted;
 
 /// Longest wait for a response. An agent gives up much earlier if it finds no leader.
 const RESPONSE_TIME_MAX: Duration = Duration::from_secs(120);
@@ -204,14 +205,6 @@ impl<'a> AppConfigApi<'a> {
         }
         words.push(quoted(&file.path()));
         words.join(" ")
-    }
-}
-
-/// Returns a text as one word of a shell.
-pub(super) fn quoted(text: &str) -> String {
-    match text.chars().all(|c| c.is_alphanumeric() || "_-.:@/+".contains(c)) {
-        true => text.to_owned(),
-        false => format!("'{}'", text.replace('\'', r"'\''")),
     }
 }
 

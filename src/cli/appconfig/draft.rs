@@ -12,12 +12,13 @@ use serde::Deserialize;
 use serde_json::Value;
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::api::{self, AppConfigApi, quoted};
+use super::api::{self, AppConfigApi};
 use super::arguments::{ContentArgument, FILE, FileName};
 use super::folder::plain_name;
 use super::{TYPE, VARIANT, YES, approval, confirm, display};
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::{input, out};
+use crate::escape::quoted;
 use crate::{Command, CommandResult, Failure};
 
 /// A folder in memory, so that the text of a secret file reaches no disk.

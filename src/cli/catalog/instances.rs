@@ -41,26 +41,26 @@ Exit code: 0; 1 after an error; 2 if there is no instance to show.",
 /// An instance as `/v1/health/service/:name` returns it.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Instance {
-    node: InstanceNode,
-    service: InstanceService,
+pub(crate) struct Instance {
+    pub(crate) node: InstanceNode,
+    pub(crate) service: InstanceService,
     checks: Option<Vec<InstanceCheck>>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct InstanceNode {
-    node: String,
-    address: String,
+pub(crate) struct InstanceNode {
+    pub(crate) node: String,
+    pub(crate) address: String,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
-struct InstanceService {
+pub(crate) struct InstanceService {
     #[serde(rename = "ID")]
-    id: String,
-    address: String,
-    port: u16,
+    pub(crate) id: String,
+    pub(crate) address: String,
+    pub(crate) port: u16,
     socket_path: String,
     tags: Option<Vec<String>>,
 }

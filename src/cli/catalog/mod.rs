@@ -1,6 +1,6 @@
 //! `catalog`: lists datacenters, nodes, services and their instances.
 
-mod instances;
+pub(super) mod instances;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -70,18 +70,16 @@ fn datacenters(given: &ParsedArgs) -> CommandResult {
 
 /// A node as `/v1/catalog/nodes` or `/v1/catalog/service/:name` returns it.
 #[derive(Deserialize, Serialize)]
+#[serde(rename_all = "PascalCase")]
 struct Node {
     #[serde(rename = "ID", default)]
     id: String,
-    #[serde(rename = "Node")]
     node: String,
-    #[serde(rename = "Address")]
     address: String,
-    #[serde(rename = "Datacenter")]
     datacenter: String,
-    #[serde(rename = "TaggedAddresses", default)]
+    #[serde(default)]
     tagged_addresses: Option<BTreeMap<String, String>>,
-    #[serde(rename = "Meta", alias = "NodeMeta", default)]
+    #[serde(alias = "NodeMeta", default)]
     meta: Option<BTreeMap<String, String>>,
 }
 

@@ -97,8 +97,7 @@ fn found(text: &str, error: &serde_json::Error) -> Option<char> {
     let line = text.split('\n').nth(error.line().checked_sub(1)?)?;
     let at = error.column().checked_sub(1)?;
     // The parser counts columns in bytes, so a column may point into the middle of a character.
-    let start = (0..=at).rev().find(|at| line.is_char_boundary(*at))?;
-    line.get(start..)?.chars().next()
+    line[line.floor_char_boundary(at)..].chars().next()
 }
 
 #[cfg(test)]

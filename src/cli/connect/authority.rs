@@ -6,8 +6,7 @@ use crate::acl::file_text;
 use crate::client::Agent;
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::out;
-use crate::kv::verbatim;
-use crate::{Command, CommandResult, Failure, no_arguments};
+use crate::{Command, CommandResult, Failure, no_arguments, verbatim};
 
 const PATH: &str = "/v1/connect/ca/configuration";
 

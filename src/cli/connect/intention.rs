@@ -8,9 +8,8 @@ use crate::acl::file_text;
 use crate::client::{self, Agent, parse};
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::out;
-use crate::kv::verbatim;
 use crate::session::{FORMAT, indented, wants_json};
-use crate::{Command, CommandResult, Failure, no_arguments};
+use crate::{Command, CommandResult, Failure, no_arguments, verbatim};
 
 const ALL: &str = "/v1/connect/intentions";
 const EXACT: &str = "/v1/connect/intentions/exact";

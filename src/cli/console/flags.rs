@@ -116,6 +116,11 @@ pub fn misplaced(known: &[&[Flag]], arguments: &[String]) -> Option<&'static str
     })
 }
 
+/// Returns the error for `text` as the value of the flag `name`.
+pub fn invalid(text: &str, name: &str, why: &str) -> String {
+    format!("invalid value \"{text}\" for flag -{name}: {why}")
+}
+
 /// Parses a boolean in any of Go's spellings.
 pub fn parse_bool(text: &str) -> Option<bool> {
     model::text::strconv::parse_bool(text).ok()
@@ -146,23 +151,17 @@ impl ParsedArgs {
 
     /// Returns the value of a numeric flag. The error names the flag.
     pub fn number(&self, name: &str) -> Result<Option<u64>, String> {
-        self.get(name)
-            .map(|text| {
-                text.parse().map_err(|_| {
-                    format!("invalid value \"{text}\" for flag -{name}: not a whole number")
-                })
-            })
-            .transpose()
+        let parse =
+            |text: &str| text.parse().map_err(|_| invalid(text, name, "not a whole number"));
+        self.get(name).map(parse).transpose()
     }
-}
 
-impl ParsedArgs {
     /// Returns the value of a flag that takes a duration in Go's syntax. A negative duration counts
     /// as 0.
     pub fn duration(&self, name: &str) -> Result<Option<Duration>, String> {
         let parse = |text| {
             let parsed = GoDuration::parse(text).map(GoDuration::to_std);
-            parsed.map_err(|error| format!("invalid value \"{text}\" for flag -{name}: {error}"))
+            parsed.map_err(|error| invalid(text, name, &error.to_string()))
         };
         self.get(name).map(parse).transpose()
     }

@@ -72,7 +72,7 @@ fn run(given: &ParsedArgs) -> CommandResult {
     Ok(())
 }
 
-/// Returns a table with one line for each service and each reason.
+/// Prints a table with one line for each service and each reason.
 fn print(containers: &[Container]) {
     let mut rows = Vec::new();
     for container in containers {

@@ -40,33 +40,41 @@ miss one.
 };
 
 fn run(given: &ParsedArgs) -> CommandResult {
-    let text = |flag: &str| given.get(flag).unwrap_or_default();
+    let name = given.get("name").unwrap_or_default();
     let payload = match given.rest.as_slice() {
         [] => Vec::new(),
         [payload] => payload.as_bytes().to_vec(),
         _ => return Err("Too many command line arguments: quote the payload".into()),
     };
-    let filter = |flag: &str| Name::from(text(flag));
-    let event = UserEvent {
-        // Send an empty id, because the agent assigns the real one.
-        id: EventId([0; 16]),
-        name: text("name").into(),
-        payload: payload.clone().into(),
-        node_filter: filter("node"),
-        service_filter: filter("service"),
-        tag_filter: filter("tag"),
-    };
+    let event = from_flags(given, name, payload.clone());
     event.check().map_err(|error| match error {
         EventError::MissingName => Failure::from("Event name (-name) must be specified"),
         error => Failure::from(error.to_string()),
     })?;
-    let query: Vec<(&str, &str)> = ["node", "service", "tag"]
-        .into_iter()
-        .map(|flag| (flag, text(flag)))
-        .filter(|(_, value)| !value.is_empty())
-        .collect();
-    let path = client::path("/v1/event/fire", text("name"));
+    let query = filters(&event);
+    let path = client::path("/v1/event/fire", name);
     let answer = Agent::new(given)?.ok(Method::PUT, &path, &query, Some(payload))?;
     out::line(format!("Event ID: {}", client::created_id(&answer)?));
     Ok(())
+}
+
+/// Returns an event with the filters `-node`, `-service` and `-tag`.
+pub(crate) fn from_flags(given: &ParsedArgs, name: &str, payload: Vec<u8>) -> UserEvent {
+    let filter = |flag: &str| Name::from(given.get(flag).unwrap_or_default());
+    UserEvent {
+        // Send an empty id, because the agent assigns the real one.
+        id: EventId([0; 16]),
+        name: name.into(),
+        payload: payload.into(),
+        node_filter: filter("node"),
+        service_filter: filter("service"),
+        tag_filter: filter("tag"),
+    }
+}
+
+/// Returns the filters of an event as the query of the request that fires it.
+pub(crate) fn filters(event: &UserEvent) -> Vec<(&str, &str)> {
+    let UserEvent { node_filter, service_filter, tag_filter, .. } = event;
+    let all = [("node", &**node_filter), ("service", &**service_filter), ("tag", &**tag_filter)];
+    all.into_iter().filter(|(_, filter)| !filter.is_empty()).collect()
 }

@@ -83,10 +83,9 @@ fn set(agent: &Agent, enable: bool, service: Option<&str>, reason: &str) -> Comm
 
 /// A check as `/v1/agent/checks` returns it.
 #[derive(Deserialize, Serialize)]
+#[serde(rename_all = "PascalCase")]
 struct Check {
-    #[serde(rename = "Node")]
     node: String,
-    #[serde(rename = "Notes")]
     notes: String,
     #[serde(rename = "ServiceID")]
     service_id: String,

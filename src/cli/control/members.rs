@@ -50,17 +50,25 @@ static FLAGS: &[Flag] = &[
 ];
 
 #[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
 struct Member {
-    #[serde(rename = "Name")]
     name: String,
     #[serde(rename = "Addr")]
     address: String,
-    #[serde(rename = "Port")]
     port: u16,
-    #[serde(rename = "Tags")]
     tags: BTreeMap<String, String>,
-    #[serde(rename = "Status")]
     status: u8,
+}
+
+/// Returns the name for the number with which the API reports the status of a member.
+pub(crate) fn status_name(status: u8) -> &'static str {
+    match status {
+        1 => "alive",
+        2 => "leaving",
+        3 => "left",
+        4 => "failed",
+        _ => "none",
+    }
 }
 
 impl Member {
@@ -69,13 +77,7 @@ impl Member {
     }
 
     fn status(&self) -> &'static str {
-        match self.status {
-            1 => "alive",
-            2 => "leaving",
-            3 => "left",
-            4 => "failed",
-            _ => "none",
-        }
+        status_name(self.status)
     }
 
     fn kind(&self) -> &'static str {

@@ -36,14 +36,12 @@ struct CoordinateEntry {
 }
 
 #[derive(Clone, Copy, Deserialize)]
+#[serde(rename_all = "PascalCase")]
 struct Coordinate {
     #[serde(rename = "Vec")]
     position: [f64; 8],
-    #[serde(rename = "Error")]
     error: f64,
-    #[serde(rename = "Adjustment")]
     adjustment: f64,
-    #[serde(rename = "Height")]
     height: f64,
 }
 

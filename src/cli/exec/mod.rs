@@ -15,7 +15,6 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use model::gossip::event::UserEvent;
-use model::{EventId, Name};
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -24,9 +23,10 @@ use super::client::Agent;
 use super::client::identity::AgentIdentity;
 use super::console::flags::{Flag, Kind, ParsedArgs, flag, parse_bool};
 use super::console::{out, signals};
+use super::control::event;
 use super::kv::path;
 use super::lock::session::{LockSession, SessionEndBehavior};
-use super::{Command, CommandResult, Failure};
+use super::{Command, CommandResult, Failure, verbatim};
 
 static FLAGS: &[Flag] = &[
     flag("node", Kind::Value, "Only on nodes whose name this regular expression matches."),
@@ -83,10 +83,6 @@ const REQUEST_MAX: Duration = Duration::from_secs(12);
 /// Maximum size of a script, in bytes. A larger one would not fit into a value.
 const SCRIPT_BYTES_MAX: u64 = 380 << 10;
 
-fn verbatim(text: impl Into<String>) -> Failure {
-    Failure::Verbatim(text.into())
-}
-
 /// Checked flags and arguments of the command.
 struct Options {
     event: UserEvent,
@@ -100,16 +96,7 @@ struct Options {
 
 impl Options {
     fn read(given: &ParsedArgs) -> Result<Self, Failure> {
-        let filter = |name: &str| Name::from(given.get(name).unwrap_or_default());
-        let event = UserEvent {
-            // Send an empty id, because the agent assigns the real one.
-            id: EventId([0; 16]),
-            name: EVENT.into(),
-            payload: Default::default(),
-            node_filter: filter("node"),
-            service_filter: filter("service"),
-            tag_filter: filter("tag"),
-        };
+        let event = event::from_flags(given, EVENT, Vec::new());
         event.check().map_err(|error| verbatim(error.to_string()))?;
         let prefix = given.get("prefix").unwrap_or(EVENT).trim_matches('/').to_owned();
         if !prefix.starts_with(EVENT) {
@@ -240,13 +227,7 @@ async fn perform(agent: &Agent, options: &Options, session: &str, folder: &str) 
         .map_err(|error| verbatim(format!("Failed to create job file: {error}")))?;
     options.say("Uploaded remote execution spec");
     sleep(options.replication).await;
-    let UserEvent { node_filter, service_filter, tag_filter, .. } = &options.event;
-    let filters = [("node", node_filter), ("service", service_filter), ("tag", tag_filter)];
-    let query: Vec<(&str, &str)> = filters
-        .iter()
-        .filter(|(_, filter)| !filter.is_empty())
-        .map(|(name, filter)| (*name, &***filter))
-        .collect();
+    let query = event::filters(&options.event);
     let payload = json!({"Prefix": options.prefix, "Session": session}).to_string().into_bytes();
     put(&format!("/v1/event/fire/{EVENT}"), &query, payload)
         .await

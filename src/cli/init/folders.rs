@@ -9,7 +9,7 @@ use tls::CertificateIssuer;
 
 use super::cluster::{ADMIN, CLIENTS, NewCluster};
 use super::config::{self, CA_FILE, CERT_FILE, CONFIG_FILE, KEY_FILE};
-use super::steps::quoted;
+use crate::escape::quoted;
 use crate::offline::certificates::{self, CA_DAYS, CERTIFICATE_DAYS, write_new};
 
 /// Name of the authority's key, which `tls cert create` expects by default.

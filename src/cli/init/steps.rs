@@ -5,6 +5,7 @@ use std::path::Path;
 use super::cluster::{ADMIN, CLIENTS, NewCluster};
 use super::config::CONFIG_DIR;
 use super::folders::ENV_FILE;
+use crate::escape::quoted;
 
 /// Returns the instructions for the folders in `dir`. Lines for a shell are indented.
 pub(super) fn text(dir: &str, cluster: &NewCluster) -> String {
@@ -46,27 +47,4 @@ fn start(folder: &str) -> String {
     let option = if folder == CLIENTS { "" } else { " --no-block" };
     let install = format!("sudo install -b -o muster -m 600 -t {CONFIG_DIR} {folder}/*");
     format!("{install} && sudo systemctl restart{option} muster")
-}
-
-/// Returns a text as one word for a POSIX shell.
-pub(super) fn quoted(text: &str) -> String {
-    match text.chars().all(|c| c.is_ascii_alphanumeric() || "-_./:".contains(c)) {
-        true => text.to_owned(),
-        false => format!("'{}'", text.replace('\'', r"'\''")),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn words_are_quoted_only_if_a_shell_would_change_them() {
-        for (text, word) in [
-            ("./a-b/env", "./a-b/env"),
-            ("my cluster", "'my cluster'"),
-            ("https://[::1]:8501", "'https://[::1]:8501'"),
-            ("it's $HOME", r"'it'\''s $HOME'"),
-        ] {
-            assert_eq!(super::quoted(text), word);
-        }
-    }
 }

@@ -15,7 +15,7 @@ use super::client::{self, Agent, parse};
 use super::console::flags::{Flag, Kind, ParsedArgs, flag};
 use super::console::{input, out};
 use super::session::{FORMAT, wants_json};
-use super::{Command, CommandResult, Failure};
+use super::{Command, CommandResult, Failure, verbatim};
 use crate::escape;
 
 static GET: &[Flag] = &[
@@ -138,11 +138,6 @@ pub(super) fn path(key: &str) -> String {
 /// Returns an error that begins with `Error!`, in Consul's wording, which scripts match.
 pub(super) fn consul_error(text: impl std::fmt::Display) -> Failure {
     Failure::Verbatim(format!("Error! {text}"))
-}
-
-/// Returns an error in Consul's wording that does not begin with `Error!`.
-pub(super) fn verbatim(text: impl Into<String>) -> Failure {
-    Failure::Verbatim(text.into())
 }
 
 /// Returns the error for a read that the agent rejected or did not answer.

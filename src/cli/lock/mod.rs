@@ -27,7 +27,7 @@ use super::client::Agent;
 use super::console::flags::ParsedArgs;
 use super::console::out;
 use super::console::signals::{SignalMeaning, Signals};
-use super::{Command, CommandResult, Failure};
+use super::{Command, CommandResult, Failure, verbatim};
 
 pub(super) const COMMAND: Command = Command {
     name: "lock",
@@ -61,11 +61,6 @@ const WAIT: Duration = Duration::from_secs(15);
 const REQUEST_MAX: Duration = Duration::from_secs(12);
 /// Message if the key of a lock was not deleted because another client uses it.
 const LEFT_ALONE: &str = "Cleanup aborted, lock in use";
-
-/// Returns an error in Consul's wording, which scripts match.
-fn verbatim(text: impl Into<String>) -> Failure {
-    Failure::Verbatim(text.into())
-}
 
 /// State of a lock right after it was acquired.
 struct HeldLock {

@@ -116,24 +116,19 @@ fn common(days: u64, name: &str) -> CertificateParams {
 /// Changes random bytes so that they are a valid serial number, which must be positive (RFC 5280
 /// §4.1.2.2).
 fn positive(mut bytes: [u8; 16]) -> [u8; 16] {
-    if let Some(first) = bytes.first_mut() {
-        *first = (*first & 0x3f) | 0x40;
-    }
+    bytes[0] = (bytes[0] & 0x3f) | 0x40;
     bytes
 }
 
 /// Creates a file with these permissions. Fails if the file exists.
 pub(crate) fn write_new(path: &Path, text: &str, mode: u32) -> Result<(), String> {
     let failed = |error: io::Error| format!("cannot write {}: {error}", path.display());
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(path);
-    let written = match &mut file {
-        Ok(file) => fill(file, text, mode),
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
-            return Err(format!("{} already exists.", path.display()));
-        }
-        Err(_) => return file.map(|_| ()).map_err(failed),
-    };
-    written.map_err(|error| {
+    let opened = OpenOptions::new().write(true).create_new(true).mode(mode).open(path);
+    let mut file = opened.map_err(|error| match error.kind() {
+        io::ErrorKind::AlreadyExists => format!("{} already exists.", path.display()),
+        _ => failed(error),
+    })?;
+    fill(&mut file, text, mode).map_err(|error| {
         let _ = std::fs::remove_file(path);
         failed(error)
     })

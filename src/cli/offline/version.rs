@@ -2,20 +2,18 @@
 
 use model::{CONSUL_VERSION, MUSTER_VERSION};
 
-use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
+use crate::console::flags::ParsedArgs;
 use crate::console::out;
-use crate::{Command, CommandResult};
+use crate::{Command, CommandResult, FORMAT};
 
 pub(crate) const COMMAND: Command = Command {
     name: "version",
     summary: "Prints the version.",
     arguments: "",
-    flags: || FLAGS.to_vec(),
+    flags: || vec![FORMAT],
     client: false,
     run,
 };
-
-static FLAGS: &[Flag] = &[flag("format", Kind::Value, "pretty or json. Default pretty.")];
 
 /// Prints the version.
 pub fn run(given: &ParsedArgs) -> CommandResult {

@@ -9,8 +9,9 @@ use serde::{Deserialize, Serialize};
 
 use super::super::client::{self, Agent};
 use super::super::{Command, CommandResult, Failure, no_arguments};
-use crate::console::flags::{Flag, Kind, ParsedArgs, flag, parse_bool};
+use crate::console::flags::{Flag, Kind, ParsedArgs, flag, invalid, parse_bool};
 use crate::console::out;
+use crate::session::{FORMAT, wants_json};
 
 const CONFIGURATION: &str = "/v1/operator/autopilot/configuration";
 
@@ -44,7 +45,6 @@ static SET: [Flag; 8] = [
     flag("disable-upgrade-migration", Kind::Value, "Stored, but has no effect."),
     flag("upgrade-version-tag", Kind::Value, "Stored, but has no effect."),
 ];
-static FORMAT: Flag = flag("format", Kind::Value, "pretty or json. Default pretty.");
 
 pub(crate) const COMMANDS: [Command; 3] = [
     Command {
@@ -170,10 +170,6 @@ fn write(agent: &Agent, row: &AutopilotConfiguration) -> Result<bool, Failure> {
     Ok(client::parse(&answer)?)
 }
 
-fn invalid(text: &str, name: &str, why: &str) -> String {
-    format!("invalid value \"{text}\" for flag -{name}: {why}")
-}
-
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct AutopilotState {
@@ -204,14 +200,11 @@ struct AutopilotServer {
 
 fn state(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
-    let format = given.get("format").unwrap_or("pretty");
-    if !matches!(format, "pretty" | "json") {
-        return Err(format!("Invalid format: {format}, choose pretty or json").into());
-    }
+    let json = wants_json(given)?;
     let body = Agent::new(given)?
         .ok(Method::GET, "/v1/operator/autopilot/state", &[], None)
         .map_err(|error| Failure::Verbatim(format!("Error querying Autopilot state: {error}")))?;
-    if format == "json" {
+    if json {
         out::json(model::api::json::indented(&body));
         return Ok(());
     }

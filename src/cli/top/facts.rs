@@ -8,6 +8,7 @@ use tokio::time::Instant;
 
 use super::super::client::parse;
 use super::changes::{ChangedObject, ObservedChange, ObservedState, RecentChanges};
+use crate::control::members::status_name;
 
 /// Part of the error that servers return while they have no leader.
 const NO_LEADER: &str = "No cluster leader";
@@ -81,13 +82,7 @@ pub(super) struct Member {
 
 impl Member {
     pub(super) fn status(&self) -> &'static str {
-        match self.status {
-            1 => "alive",
-            2 => "leaving",
-            3 => "left",
-            4 => "failed",
-            _ => "none",
-        }
+        status_name(self.status)
     }
 
     pub(super) fn is_server(&self) -> bool {
@@ -149,21 +144,18 @@ pub(super) struct Instance {
 }
 
 #[derive(Debug, Deserialize)]
+#[serde(rename_all = "PascalCase")]
 pub(super) struct Check {
     #[serde(rename = "CheckID")]
     id: String,
-    #[serde(rename = "Name")]
     name: String,
-    #[serde(rename = "Status")]
     pub(super) status: String,
-    #[serde(rename = "Output")]
     output: String,
     /// Id of the service that is checked. Empty if the check concerns the whole node.
     #[serde(rename = "ServiceID")]
     pub(super) service_id: String,
-    #[serde(rename = "ServiceName")]
     service_name: String,
-    #[serde(rename = "ModifyIndex", default)]
+    #[serde(default)]
     modify_index: u64,
 }
 
@@ -175,16 +167,14 @@ impl Check {
 }
 
 #[derive(Debug, Deserialize)]
+#[serde(rename_all = "PascalCase")]
 pub(super) struct Session {
     #[serde(rename = "ID")]
     pub(super) id: String,
-    #[serde(rename = "Name")]
     pub(super) name: String,
-    #[serde(rename = "Node")]
     pub(super) node: String,
     #[serde(rename = "TTL", default)]
     pub(super) ttl: String,
-    #[serde(rename = "Behavior")]
     pub(super) behavior: String,
 }
 

@@ -6,6 +6,7 @@ use serde_json::{Map, Value, json};
 
 use super::text::{TextStyle, clean};
 use crate::control::members::age;
+use crate::session::or_hyphen;
 
 pub(super) struct Column {
     pub(super) title: &'static str,
@@ -140,7 +141,7 @@ impl Table {
             used.iter().map(|column| self.columns[*column].title.to_owned()).collect();
         let shown = |row: &Row| -> Vec<String> {
             let cells = used.iter().filter_map(|column| row.cells.get(*column));
-            cells.map(|cell| hyphen_if_empty(cell.shown())).collect()
+            cells.map(|cell| or_hyphen(cell.shown())).collect()
         };
         std::iter::once(titles).chain(self.rows.iter().map(shown)).collect()
     }
@@ -154,10 +155,6 @@ impl Table {
         };
         self.rows.iter().map(object).collect()
     }
-}
-
-fn hyphen_if_empty(text: String) -> String {
-    if text.is_empty() { "-".to_owned() } else { text }
 }
 
 /// Returns the name of a JSON field: `Per second` becomes `PerSecond`.

@@ -6,6 +6,7 @@ mod inspect;
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, BufRead as _, Read, Write};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use cli::client::Agent;
@@ -180,12 +181,8 @@ fn save_file(agent: &Agent, path: &Path) -> Result<ArchiveContents, Failure> {
 
 fn download(agent: &Agent, path: &Path) -> CommandResult {
     let mut options = File::options();
-    options.write(true).create(true).truncate(true);
-    {
-        use std::os::unix::fs::OpenOptionsExt as _;
-        // The snapshot contains all data of the cluster, so only its owner may read it.
-        options.mode(0o600);
-    }
+    // The snapshot contains all data of the cluster, so only its owner may read it.
+    options.write(true).create(true).truncate(true).mode(0o600);
     let failed = |error: io::Error| format!("cannot write {}: {error}", path.display());
     let file = options.open(path).map_err(failed)?;
     let mut tee = TeeReader::new(agent.open(ARCHIVE)?, &file);

@@ -45,7 +45,7 @@ fn status(given: &ParsedArgs) -> CommandResult {
     }
 }
 
-/// Returns a table of the templates, followed by their errors.
+/// Prints a table of the templates, followed by their errors.
 fn print(templates: &[Value]) {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let mut rows = Vec::new();
