@@ -181,5 +181,3 @@ pub enum BootstrapMode {
     /// This server does not create the configuration. It waits until a leader adds it.
     Wait,
 }
-
-impl Config {}

@@ -25,6 +25,7 @@ use tokio::sync::watch;
 pub struct SenderDropped;
 
 /// The sending side of a watched value.
+#[derive(Clone)]
 pub(crate) struct ValueSender<T> {
     sender: watch::Sender<T>,
     /// A copy of the value. It only changes while the channel is locked, so both are always equal
@@ -89,12 +90,6 @@ impl<T: Clone + PartialEq> ValueSender<T> {
     }
 }
 
-impl<T> Clone for ValueSender<T> {
-    fn clone(&self) -> Self {
-        Self { sender: self.sender.clone(), copy: Arc::clone(&self.copy) }
-    }
-}
-
 impl<T: Clone + Default> Default for ValueSender<T> {
     fn default() -> Self {
         Self::new(T::default())
@@ -108,6 +103,7 @@ impl<T: fmt::Debug> fmt::Debug for ValueSender<T> {
 }
 
 /// The receiving side of a watched value.
+#[derive(Clone)]
 pub struct ValueReceiver<T> {
     receiver: watch::Receiver<T>,
     /// See [`ValueSender`]. `None` if another crate sends the value.
@@ -151,12 +147,6 @@ impl<T> ValueReceiver<T> {
     /// The sender was dropped, so there will be no further change.
     pub async fn changed(&mut self) -> Result<(), SenderDropped> {
         self.receiver.changed().await.map_err(|_| SenderDropped)
-    }
-}
-
-impl<T> Clone for ValueReceiver<T> {
-    fn clone(&self) -> Self {
-        Self { receiver: self.receiver.clone(), copy: self.copy.clone() }
     }
 }
 

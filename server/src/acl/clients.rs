@@ -60,7 +60,7 @@ impl ClientPermissions<'_> {
         let lease = |id: u64| kind.map(|kind| LeaseKeyV1 { kind, id });
         match change {
             InstanceChangeV1::Register(registration) => {
-                self.write_service(&registration.service)?;
+                self.names().write(&registration.service)?;
                 if !registration.instances.is_empty() {
                     self.names().register(&registration.service)?;
                 }
@@ -83,7 +83,7 @@ impl ClientPermissions<'_> {
             }
             InstanceChangeV1::PrepareOverride(key, _) => {
                 self.write_instance(key)?;
-                self.write_service(nacos_service(&key.node, &key.id).unwrap_or_default())
+                self.names().write(nacos_service(&key.node, &key.id).unwrap_or_default())
             }
             InstanceChangeV1::EndLease(id) => {
                 lease(*id).map_or(Ok(()), |key| self.all_attached(key, Access::Write))
@@ -143,17 +143,13 @@ impl ClientPermissions<'_> {
         ServiceNames { subject: self.subject, state: self.state, namespace: self.namespace }
     }
 
-    fn write_service(&self, name: &str) -> Result<(), RpcError> {
-        self.subject.require(Resource::Service, Access::Write, name.as_bytes())
-    }
-
     fn write_instance(&self, key: &InstanceKeyV1) -> Result<(), RpcError> {
         let stored = self.state.service(self.namespace, &key.node, &key.id);
         stored.map_or(Ok(()), |row| self.names().change_instance(&row.name))
     }
 
     fn write_settings(&self, name: &str) -> Result<(), RpcError> {
-        self.write_service(name)?;
+        self.names().write(name)?;
         let settings = self.state.clients(self.namespace).settings(name);
         self.names().change(Resource::Service, name, settings.map(|row| &*row.name))
     }

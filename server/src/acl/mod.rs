@@ -99,6 +99,15 @@ fn retain_valid(policies: &mut Vec<Arc<AclPolicyV1>>, datacenter: &str) {
     });
 }
 
+/// Creates a rejection with this text for the client.
 pub(crate) fn rejected(text: impl Into<String>) -> RpcError {
     RpcError::Rejected(Rejection::Other(text.into()))
+}
+
+/// Rejects a part of a request that has more than `most` bytes. `what` names the part.
+pub(crate) fn check_size(what: &str, bytes: usize, most: usize) -> Result<(), RpcError> {
+    match bytes > most {
+        true => Err(rejected(format!("{what} of {bytes} bytes exceeds {most}"))),
+        false => Ok(()),
+    }
 }

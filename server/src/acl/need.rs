@@ -210,17 +210,13 @@ impl Checker<'_> {
         ServiceNames { subject: self.subject, state: self.state, namespace: self.namespace }
     }
 
-    fn write_service(&self, name: &str) -> Result<(), RpcError> {
-        self.subject.require(Resource::Service, Access::Write, name.as_bytes())
-    }
-
     /// Requires `service:write` for the new name of an instance and for its registered name.
     ///
     /// If the instance does not exist and has no new name, no permission is needed: either the
     /// write has no effect, or the same request creates the instance and is checked for that.
     fn write_instance(&self, node: &str, id: &str, name: &str) -> Result<(), RpcError> {
         if !name.is_empty() {
-            self.write_service(name)?;
+            self.names().write(name)?;
         }
         match self.state.service(self.namespace, node, id) {
             Some(known) if *known.name != *name => self.names().change_instance(&known.name),
@@ -234,7 +230,7 @@ impl Checker<'_> {
         self.write_instance(node, instance_id(service), &service.name)?;
         self.names().register(&service.name)?;
         let Some(destination) = service.proxy_destination() else { return Ok(()) };
-        self.write_service(&destination)?;
+        self.names().write(&destination)?;
         self.names().register(&destination)
     }
 
@@ -339,7 +335,7 @@ impl Checker<'_> {
             let known = self.state.check(self.namespace, node, check);
             let known = known.ok_or_else(|| rejected(format!("Unknown check ID '{check}'")))?;
             if !known.service_id.is_empty() {
-                return self.write_service(&known.service_name);
+                return self.names().write(&known.service_name);
             }
         }
         Err(refusal)

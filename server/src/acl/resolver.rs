@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use metrics::Histogram;
 use model::acl::{ANONYMOUS_ACCESSOR, ANONYMOUS_SECRET, AclIdentity, SharedRules, secret_hash};
 use model::etcd_auth::EtcdCaller;
-use model::row::{AclPolicyV1, AclTokenV1};
+use model::row::AclTokenV1;
 use model::rpc::RpcError;
 use model::{AclId, LogIndex, Name};
 use rt::{BoundedCache, Clock, MemoryShare, Tasks};
@@ -146,9 +146,11 @@ impl EnabledResolver {
             if is_expired(&token, self.clock.wall_ms()) {
                 return Some(Err(RpcError::AclNotFound));
             }
+            let mut policies = TokenExpansion::of(&token, &tables).policies;
+            retain_valid(&mut policies, &self.config.datacenter);
             let identity = AclIdentity {
                 accessor: token.accessor,
-                policies: self.valid_here(TokenExpansion::of(&token, &tables).policies),
+                policies,
                 default_allow: self.config.acl.default_allow,
                 expires_ms: token.expires_ms,
                 local: token.local,
@@ -197,11 +199,6 @@ impl EnabledResolver {
             local: false,
         };
         self.remember(ANONYMOUS_SECRET, identity, index)
-    }
-
-    fn valid_here(&self, mut policies: Vec<Arc<AclPolicyV1>>) -> Vec<Arc<AclPolicyV1>> {
-        retain_valid(&mut policies, &self.config.datacenter);
-        policies
     }
 
     /// Returns the permissions of a token, and caches them. If the token and its policies have not

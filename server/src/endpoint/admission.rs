@@ -123,14 +123,7 @@ impl RequestAdmission {
 
 impl Counts {
     fn of(&self, class: RequestClass) -> &AtomicUsize {
-        let [session, agent, write, read, watch] = &self.active_by_class;
-        match class {
-            RequestClass::Session => session,
-            RequestClass::Agent => agent,
-            RequestClass::Write => write,
-            RequestClass::Read => read,
-            RequestClass::Watch => watch,
-        }
+        &self.active_by_class[class as usize]
     }
 
     /// Records that a request of this class is no longer active.

@@ -269,20 +269,17 @@ impl Handler for RpcHandler {
         }
         let shared = Arc::clone(&self.shared);
         let (sender, id) = (shared.sender(peer), peer.node_id);
+        let is_internal = channel == Channel::Rpc && !sender.remote;
         match (method, peer.role) {
             (method::ASK, _) => {
                 let origin = (id, peer.address.ip());
                 Box::pin(async move { shared.ask(sender, origin, channel, body).await })
             }
-            _ if channel == Channel::Certificate => {
-                let unknown = NetError::unknown_method(channel, method);
-                Box::pin(std::future::ready(Err(unknown)))
-            }
             // The methods from here on are only for the servers and agents of this datacenter.
-            (method::READ_INDEX, NodeRole::Server) if !sender.remote => {
+            (method::READ_INDEX, NodeRole::Server) if is_internal => {
                 Box::pin(async move { shared.read_index().await })
             }
-            (method::SERVER_INFO, _) if !sender.remote => {
+            (method::SERVER_INFO, _) if is_internal => {
                 Box::pin(std::future::ready(shared.info(peer, &body)))
             }
             _ => {

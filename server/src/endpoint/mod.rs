@@ -40,7 +40,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use model::catalog::delta;
-use model::command::{Rejection, RetryV1};
+use model::command::RetryV1;
 use model::etcd_auth::EtcdAuthOp;
 use model::gossip::members::Membership;
 use model::rpc::{
@@ -63,7 +63,7 @@ use self::route::{
 };
 use self::table::{OpRule, RetryPolicy, rule};
 use self::write::traffic::GlobalBuckets;
-use crate::acl::{OidcLogins, PasswordChecker, TokenResolver};
+use crate::acl::{OidcLogins, PasswordChecker, TokenResolver, rejected};
 use crate::config::Config;
 use crate::consensus::{Consensus, Leadership};
 use crate::datacenters::Datacenters;
@@ -87,6 +87,9 @@ const DEPOSED_GRACE: Duration = Duration::from_millis(250);
 /// Maximum number of threads that check the formats of large files. Further requests wait, so that
 /// such checks cannot take all processors from Raft.
 const FORMAT_CHECKS_MAX: usize = 2;
+
+/// The result of a write: the index and the body of its reply.
+type WriteResult = Result<(LogIndex, Body), RpcError>;
 
 /// Everything that the endpoint depends on.
 pub(crate) struct EndpointParts {
@@ -568,9 +571,4 @@ struct ReadProgress {
     sent_away: bool,
     /// For a write, the index of its last log entry, which the audit log names.
     last_entry: AtomicU64,
-}
-
-/// Creates a rejection with this text for the client.
-fn rejected(text: impl Into<String>) -> RpcError {
-    RpcError::Rejected(Rejection::Other(text.into()))
 }

@@ -103,7 +103,7 @@ pub(crate) fn route(
         | (OpLocation::LeaderUnlessStale, Consistency::Stale) => {
             Ok(RequestRoute::Here(ReadConfirmation::No))
         }
-        (OpLocation::Tables, Consistency::Stale) => {
+        (OpLocation::Tables | OpLocation::Archive, Consistency::Stale) => {
             caught_up(&server_status())?;
             Ok(RequestRoute::Here(ReadConfirmation::No))
         }
@@ -122,10 +122,6 @@ pub(crate) fn route(
         }
         (OpLocation::Tables, Consistency::Default) => {
             to_leader(ReadConfirmation::Lease, caller, leadership)
-        }
-        (OpLocation::Archive, Consistency::Stale) => {
-            caught_up(&server_status())?;
-            Ok(RequestRoute::Here(ReadConfirmation::No))
         }
         (OpLocation::Leader | OpLocation::LeaderUnlessStale | OpLocation::Archive, _) => {
             to_leader(ReadConfirmation::No, caller, leadership)

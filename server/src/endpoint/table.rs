@@ -85,6 +85,11 @@ impl OpRule {
         Self { kind: RequestKind::Exempt, ..self }
     }
 
+    /// Allows retries, because repeating the operation has no further effect.
+    fn harmless(self) -> Self {
+        Self { again: RetryPolicy::Harmless, ..self }
+    }
+
     fn write() -> Self {
         Self {
             target: OpLocation::Leader,
@@ -155,7 +160,7 @@ pub(crate) fn rule(op: &Op) -> OpRule {
         // An inner operation that does not read tables is rejected later, when it runs.
         Op::Nearest { op, .. } => OpRule { target: OpLocation::Tables, ..rule(op) },
         // Only the leader has autopilot's state, which it keeps in memory.
-        Op::AutopilotState => OpRule { again: RetryPolicy::Harmless, ..OpRule::session().exempt() },
+        Op::AutopilotState => OpRule::session().exempt().harmless(),
         Op::AutopilotConfigure { .. } => OpRule::session().exempt(),
         Op::StatusLeader
         | Op::StatusPeers
@@ -181,24 +186,18 @@ pub(crate) fn rule(op: &Op) -> OpRule {
         // Renewing a session or lease writes no log entry. Repeating the renewal only restarts the
         // timer again. These requests have no rate limit, because a client whose renewal is
         // rejected could lose its locks or services.
-        Op::SessionRenew { .. } | Op::LeaseRenew { .. } => {
-            OpRule { again: RetryPolicy::Harmless, ..OpRule::session().exempt() }
-        }
+        Op::SessionRenew { .. } | Op::LeaseRenew { .. } => OpRule::session().exempt().harmless(),
         // Repeating the update is harmless: an unchanged coordinate is not written again.
-        Op::CoordinateUpdate(_) => OpRule { again: RetryPolicy::Harmless, ..OpRule::write() },
+        Op::CoordinateUpdate(_) => OpRule::write().harmless(),
         Op::TransferLeader { .. } | Op::RemovePeer { .. } => OpRule::operator(),
         // Agents recognise a repeated event by its id.
-        Op::EventFire(_) => {
-            OpRule { target: OpLocation::Gossip, again: RetryPolicy::Harmless, ..OpRule::write() }
-        }
-        Op::SnapshotSave => OpRule { again: RetryPolicy::Harmless, ..OpRule::archive() },
+        Op::EventFire(_) => OpRule { target: OpLocation::Gossip, ..OpRule::write().harmless() },
+        Op::SnapshotSave => OpRule::archive().harmless(),
         Op::SnapshotRestore => OpRule::archive(),
         Op::AppConfig(op) => match **op {
             AppOp::Read { .. } => OpRule::read(),
             AppOp::Write(_) | AppOp::RotateDataKey => OpRule::write(),
-            AppOp::RewrapDataKeys | AppOp::Report(_) => {
-                OpRule { again: RetryPolicy::Harmless, ..OpRule::write() }
-            }
+            AppOp::RewrapDataKeys | AppOp::Report(_) => OpRule::write().harmless(),
             // Only the leader has the subscribers, which it keeps in memory.
             AppOp::Subscribers(_) => OpRule { target: OpLocation::Leader, ..OpRule::read() },
         },
@@ -208,17 +207,13 @@ pub(crate) fn rule(op: &Op) -> OpRule {
         Op::ClientLease(op) => match **op {
             LeaseOp::Grant { .. } => OpRule::write(),
             LeaseOp::Revoke(_) => OpRule::session(),
-            LeaseOp::Renew(..) => {
-                OpRule { again: RetryPolicy::Harmless, ..OpRule::session().exempt() }
-            }
+            LeaseOp::Renew(..) => OpRule::session().exempt().harmless(),
             // Only the leader has the timers.
             LeaseOp::Inspect { .. } | LeaseOp::List { .. } => {
                 OpRule { target: OpLocation::Leader, ..OpRule::read() }
             }
         },
-        Op::ClientInstances(_) if op.is_write() => {
-            OpRule { again: RetryPolicy::Harmless, ..OpRule::write() }
-        }
+        Op::ClientInstances(_) if op.is_write() => OpRule::write().harmless(),
         Op::ClientInstances(_) => OpRule::read(),
         Op::Znode(op) => match **op {
             ZnodeOp::Open { .. } | ZnodeOp::Import(_) => OpRule::write(),
@@ -226,7 +221,7 @@ pub(crate) fn rule(op: &Op) -> OpRule {
             ZnodeOp::Attach { .. } => OpRule::session().exempt(),
             ZnodeOp::Close(_) => OpRule::session(),
             ZnodeOp::Write(_) | ZnodeOp::Combined(_) | ZnodeOp::Mixed(..) => {
-                OpRule { again: RetryPolicy::Harmless, ..OpRule::write() }
+                OpRule::write().harmless()
             }
             ZnodeOp::Read(_) => OpRule::read(),
         },

@@ -24,7 +24,6 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use model::catalog::protection::HealthyThreshold;
-use model::command::Rejection;
 use model::query::{QueryExecution, QueryOutcome, RemoteExecution};
 use model::row::{PreparedQueryV1, QueryServiceV1};
 use model::rpc::{Body, Op, Request, RpcError};
@@ -33,7 +32,7 @@ use rt::{Clock, Rng};
 use state::State;
 use tokio::time::Instant;
 
-use crate::acl::{AclSubject, TokenResolver, filter};
+use crate::acl::{AclSubject, TokenResolver, check_size, filter, rejected};
 use crate::datacenters::Datacenters;
 
 pub(crate) use self::definition::check;
@@ -95,10 +94,7 @@ impl QueryRunner<'_> {
         if text.is_empty() {
             return Err(rejected("Missing Query ID"));
         }
-        if text.len() > definition::NAME_BYTES_MAX {
-            let (length, most) = (text.len(), definition::NAME_BYTES_MAX);
-            return Err(rejected(format!("query name of {length} bytes exceeds {most}")));
-        }
+        check_size("query name", text.len(), definition::NAME_BYTES_MAX)?;
         let row = self.state.resolve_prepared_query(namespace, text);
         let row = row.ok_or_else(|| RpcError::NotFound("Query not found".to_owned()))?;
         if !row.is_template() {
@@ -187,8 +183,4 @@ fn limit(number: u32) -> usize {
         0 => usize::MAX,
         number => usize::try_from(number).unwrap_or(usize::MAX),
     }
-}
-
-fn rejected(text: impl Into<String>) -> RpcError {
-    RpcError::Rejected(Rejection::Other(text.into()))
 }

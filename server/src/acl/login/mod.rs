@@ -50,7 +50,7 @@ use self::kubernetes::KubernetesMethod;
 use self::oidc::OidcMethod;
 pub(crate) use self::oidc::{LoginClient, OidcLogins, hide_client_secret};
 use super::names::is_word;
-use super::rejected;
+use super::{check_size, rejected};
 
 /// Maximum length of the name of an auth method.
 const NAME_BYTES_MAX: usize = 128;
@@ -134,10 +134,7 @@ pub(crate) async fn verify(
     bearer: &str,
     now_ms: u64,
 ) -> Result<LoginAttributes, RpcError> {
-    if bearer.len() > BEARER_BYTES_MAX {
-        let text = format!("bearer token of {} bytes exceeds {BEARER_BYTES_MAX}", bearer.len());
-        return Err(rejected(text));
-    }
+    check_size("bearer token", bearer.len(), BEARER_BYTES_MAX)?;
     // Tokens that are read from files often end with a line break.
     let bearer = bearer.trim();
     let attributes = match Method::parse(method).map_err(rejected)? {

@@ -160,7 +160,7 @@ pub(super) fn templated(
     Ok(without_repetitions(rows))
 }
 
-fn without_repetitions<T: Clone + PartialEq>(rows: &[T]) -> Vec<T> {
+pub(super) fn without_repetitions<T: Clone + PartialEq>(rows: &[T]) -> Vec<T> {
     let mut kept = Vec::with_capacity(rows.len());
     for row in rows {
         if !kept.contains(row) {

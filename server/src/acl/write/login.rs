@@ -71,13 +71,8 @@ pub(crate) fn log_in(
 
 /// Returns the ids of the objects with these names, each once. Leaves out names without an object.
 fn existing(names: &[Name], find: impl Fn(&str) -> Option<AclId>) -> Vec<AclId> {
-    let mut ids = Vec::with_capacity(names.len());
-    for id in names.iter().filter_map(|name| find(name)) {
-        if !ids.contains(&id) {
-            ids.push(id);
-        }
-    }
-    ids
+    let ids: Vec<AclId> = names.iter().filter_map(|name| find(name)).collect();
+    super::links::without_repetitions(&ids)
 }
 
 fn description(way: LoginKind, meta: &NameMap) -> Result<Name, RpcError> {

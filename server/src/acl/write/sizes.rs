@@ -6,7 +6,7 @@ use model::acl::{AclUserInput, AclWrite};
 use model::row::{NameMap, NodeIdentityV1, ServiceIdentityV1, TemplatedPolicyV1};
 use model::rpc::RpcError;
 
-use crate::acl::rejected;
+use crate::acl::check_size;
 
 /// Maximum size of a text, or of all texts of a list together, in bytes.
 const TEXT_BYTES_MAX: usize = 64 << 10;
@@ -59,12 +59,7 @@ pub(crate) fn check_sizes(write: &AclWrite) -> Result<(), RpcError> {
         | AclWrite::UserDelete { .. }
         | AclWrite::Logout => Vec::new(),
     };
-    match sizes.into_iter().find(|(_, bytes)| *bytes > TEXT_BYTES_MAX) {
-        Some((field, bytes)) => {
-            Err(rejected(format!("{field} of {bytes} bytes exceeds {TEXT_BYTES_MAX}")))
-        }
-        None => Ok(()),
-    }
+    sizes.into_iter().try_for_each(|(field, bytes)| check_size(field, bytes, TEXT_BYTES_MAX))
 }
 
 /// Returns the size of the datacenters in all identities of a token or role.

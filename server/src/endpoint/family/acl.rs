@@ -17,7 +17,7 @@ use crate::endpoint::route::TimeLimits;
 use crate::endpoint::table::need;
 use crate::endpoint::write::{WriteScope, session};
 use crate::endpoint::{
-    AdmittedRequest, Caller, Endpoint, ReadConfirmation, ReadProgress, rejected,
+    AdmittedRequest, Caller, Endpoint, ReadConfirmation, ReadProgress, WriteResult, rejected,
 };
 use crate::leader::ReplicationRounds;
 
@@ -223,7 +223,7 @@ impl Endpoint {
         frame: &WriteScope<'_>,
         request: &Request,
         write: &AclWrite,
-    ) -> Result<(LogIndex, Body), RpcError> {
+    ) -> WriteResult {
         if !self.parts.config.acl.enabled {
             return Err(rejected(acl::DISABLED));
         }
@@ -330,7 +330,7 @@ impl Endpoint {
         primary: &Name,
         request: &Request,
         rounds: Option<&ReplicationRounds>,
-    ) -> Result<(LogIndex, Body), RpcError> {
+    ) -> WriteResult {
         let time = TimeLimits::new(0, request.hold_ms, self.now());
         let end = self.now() + time.hold;
         let reply = self.parts.datacenters.ask(primary, request.clone()).await?;

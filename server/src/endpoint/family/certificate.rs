@@ -15,7 +15,7 @@ use crate::acl::primary_datacenter;
 use crate::endpoint::route::TimeLimits;
 use crate::endpoint::table::OpRule;
 use crate::endpoint::write::WriteScope;
-use crate::endpoint::{Caller, Endpoint, rejected};
+use crate::endpoint::{Caller, Endpoint, WriteResult, rejected};
 
 /// Consul's error text if `auto_encrypt.allow_tls` is off.
 const NOT_ALLOWED: &str = "AutoEncrypt.AllowTLS must be enabled in order to use this endpoint";
@@ -147,7 +147,7 @@ impl Endpoint {
         config: &CaConfig,
         rotates: bool,
         is_forced: bool,
-    ) -> Result<(LogIndex, Body), RpcError> {
+    ) -> WriteResult {
         config.check().map_err(rejected)?;
         self.parts.consensus.confirm_lease().await?;
         let old = self.authority()?;

@@ -1,14 +1,13 @@
 //! The operations of service segmentation. `certificate` has those of the authority, and
 //! [`crate::intentions`] the rules for intentions.
 
-use model::LogIndex;
 use model::command::Command;
 use model::connect::{ConnectOp, ConnectReply, IntentionWrite};
 use model::rpc::{Body, Request, RpcError};
 
 use crate::acl::{AclSubject, primary_datacenter};
 use crate::endpoint::write::{WriteScope, session};
-use crate::endpoint::{Endpoint, rejected};
+use crate::endpoint::{Endpoint, WriteResult, rejected};
 use crate::intentions;
 
 impl Endpoint {
@@ -37,7 +36,7 @@ impl Endpoint {
         frame: &WriteScope<'_>,
         request: &Request,
         op: &ConnectOp,
-    ) -> Result<(LogIndex, Body), RpcError> {
+    ) -> WriteResult {
         match op {
             ConnectOp::Configure { config, rotates, is_forced } => {
                 self.configure_authority(frame, config, *rotates, *is_forced).await
@@ -52,7 +51,7 @@ impl Endpoint {
         frame: &WriteScope<'_>,
         request: &Request,
         write: &IntentionWrite,
-    ) -> Result<(LogIndex, Body), RpcError> {
+    ) -> WriteResult {
         if let Some(primary) = primary_datacenter(&self.parts.config) {
             return self.write_entry_in_primary(&primary, request).await;
         }

@@ -6,14 +6,14 @@ use model::etcd_auth::{
     EtcdAuthCommandV1, EtcdAuthEditV1, EtcdAuthErrorV1, EtcdAuthOp, EtcdAuthReply,
 };
 use model::row::SecretV1;
-use model::rpc::{Body, Request, RpcError, RpcResult};
+use model::rpc::{Request, RpcResult};
 use model::{AclId, LogIndex, Name};
 
 use super::namespace;
 use crate::acl::etcd::token_for;
-use crate::acl::login_refused;
+use crate::acl::{check_size, login_refused};
 use crate::endpoint::write::WriteScope;
-use crate::endpoint::{Endpoint, rejected};
+use crate::endpoint::{Endpoint, WriteResult, rejected};
 
 /// Maximum length of each end of a permission's range, in bytes.
 const RANGE_BYTES_MAX: usize = 4_096;
@@ -55,7 +55,7 @@ impl Endpoint {
         &self,
         frame: &WriteScope<'_>,
         op: &EtcdAuthOp,
-    ) -> Result<(LogIndex, Body), RpcError> {
+    ) -> WriteResult {
         let command = match op {
             EtcdAuthOp::SetPassword { user, password, is_new } => {
                 check_size("name", user.len(), USER_NAME_BYTES_MAX)?;
@@ -99,12 +99,5 @@ impl Endpoint {
             }
         };
         self.propose(frame, Command::EtcdAuthV1(Box::new(command))).await
-    }
-}
-
-fn check_size(what: &str, bytes: usize, most: usize) -> Result<(), RpcError> {
-    match bytes > most {
-        true => Err(rejected(format!("{what} of {bytes} bytes exceeds {most}"))),
-        false => Ok(()),
     }
 }

@@ -7,15 +7,15 @@ use model::history::{HistoryCommandV1, TopicV1};
 use model::range::KeyImport;
 use model::rpc::{Body, RpcError};
 
-use crate::endpoint::Endpoint;
 use crate::endpoint::write::WriteScope;
+use crate::endpoint::{Endpoint, WriteResult};
 
 impl Endpoint {
     pub(in crate::endpoint) async fn import_keys(
         &self,
         frame: &WriteScope<'_>,
         import: &KeyImport,
-    ) -> Result<(LogIndex, Body), RpcError> {
+    ) -> WriteResult {
         import.validate()?;
         // Repeating an import leaves the same keys in the same order.
         let frame = &frame.without_retry();

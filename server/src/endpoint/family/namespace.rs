@@ -3,12 +3,12 @@
 use model::command::{Command, NamespaceCommandV1, Rejection};
 use model::namespace::check_name;
 use model::rpc::{Body, Op, Request, RpcError};
-use model::{DEFAULT_NAMESPACE, LogIndex, Name};
+use model::{DEFAULT_NAMESPACE, Name};
 use state::{State, query};
 
 use crate::endpoint::table::is_namespaced;
 use crate::endpoint::write::WriteScope;
-use crate::endpoint::{Endpoint, rejected};
+use crate::endpoint::{Endpoint, WriteResult, rejected};
 
 /// Fails unless a namespace exists.
 pub(in crate::endpoint) fn require(state: &State, namespace: &str) -> Result<(), RpcError> {
@@ -56,7 +56,7 @@ impl Endpoint {
         &self,
         frame: &WriteScope<'_>,
         command: &NamespaceCommandV1,
-    ) -> Result<(LogIndex, Body), RpcError> {
+    ) -> WriteResult {
         command.check().map_err(rejected)?;
         let proposed = Command::NamespaceV1(Box::new(command.clone()));
         let (index, held) = self.propose(frame, proposed).await?;

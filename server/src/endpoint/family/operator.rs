@@ -11,7 +11,7 @@ use model::{LogIndex, Name, NodeId};
 use state::Table;
 use tokio::time::sleep;
 
-use crate::endpoint::{Endpoint, rejected};
+use crate::endpoint::{Endpoint, WriteResult, rejected};
 
 /// Namespace of the catalog's nodes.
 const NAMESPACE: &str = "default";
@@ -143,10 +143,7 @@ impl Endpoint {
         }
     }
 
-    pub(in crate::endpoint) async fn transfer(
-        &self,
-        to: Option<NodeId>,
-    ) -> Result<(LogIndex, Body), RpcError> {
+    pub(in crate::endpoint) async fn transfer(&self, to: Option<NodeId>) -> WriteResult {
         let done = self.parts.consensus.transfer(to).await;
         match done {
             Ok(()) => Ok((LogIndex::ZERO, Body::Done)),
@@ -157,10 +154,7 @@ impl Endpoint {
         }
     }
 
-    pub(in crate::endpoint) async fn remove_peer(
-        &self,
-        id: NodeId,
-    ) -> Result<(LogIndex, Body), RpcError> {
+    pub(in crate::endpoint) async fn remove_peer(&self, id: NodeId) -> WriteResult {
         let consensus = &self.parts.consensus;
         let (_, servers) = consensus.configuration();
         if servers.iter().all(|server| server.id != id) {

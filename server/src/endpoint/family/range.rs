@@ -11,7 +11,7 @@ use model::range::{REQUEST_BYTES_MAX, RangeRejectionV1, RangeTxnV1};
 use model::rpc::{Body, Op, RpcError};
 
 use crate::endpoint::write::WriteScope;
-use crate::endpoint::{Endpoint, rejected};
+use crate::endpoint::{Endpoint, WriteResult, rejected};
 use crate::planted::{Bug, planted};
 
 /// Interval at which a waiting read of changes moves past the writes of other keys.
@@ -77,7 +77,7 @@ impl Endpoint {
         &self,
         frame: &WriteScope<'_>,
         txn: &RangeTxnV1,
-    ) -> Result<(LogIndex, Body), RpcError> {
+    ) -> WriteResult {
         let mut txn = Box::new(txn.clone());
         if planted(Bug::ComparedBeforeLog) {
             let test = RangeTxnV1 { comparisons: txn.comparisons.clone(), ..RangeTxnV1::default() };
@@ -94,7 +94,7 @@ impl Endpoint {
         &self,
         frame: &WriteScope<'_>,
         op: &HistoryOp,
-    ) -> Result<(LogIndex, Body), RpcError> {
+    ) -> WriteResult {
         let HistoryOp::Write(command) = *op else {
             return Err(rejected("this operation is not a write"));
         };

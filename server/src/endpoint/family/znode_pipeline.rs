@@ -1,7 +1,7 @@
 //! Writes of znodes with reads between them. All writes are proposed at once, and each read is answered
 //! from a [capture](crate::tree_captures) of the tree after the write before it.
 
-use model::rpc::{Body, Request, RpcError};
+use model::rpc::{Request, RpcError};
 use model::znode::{
     REPLY_BYTES, TOGETHER_BYTES_MAX, ZnodeErrorV1, ZnodeOp, ZnodeRead, ZnodeReads, ZnodeReply,
     ZnodeWrites,
@@ -11,7 +11,7 @@ use model::{LogIndex, wire};
 use crate::acl::ZnodePermissions;
 use crate::endpoint::read::znodes::answer;
 use crate::endpoint::write::WriteScope;
-use crate::endpoint::{Endpoint, rejected};
+use crate::endpoint::{Endpoint, WriteResult, rejected};
 
 impl Endpoint {
     /// Carries out [`ZnodeOp::Mixed`].
@@ -21,7 +21,7 @@ impl Endpoint {
         request: &Request,
         batch: &ZnodeWrites,
         reads: &[Vec<ZnodeRead>],
-    ) -> Result<(LogIndex, Body), RpcError> {
+    ) -> WriteResult {
         let caller = ZnodePermissions::new(frame.subject).verified(&batch.caller);
         let mut batch = ZnodeWrites { caller, ..batch.clone() };
         let fitting = self.fitting_writes(frame, &batch, reads);

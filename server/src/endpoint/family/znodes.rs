@@ -9,11 +9,11 @@ use model::znode::{
     WriteOutcomeV1, ZnodeCallerV1, ZnodeCommandV1, ZnodeErrorV1, ZnodeOp, ZnodeReply, ZnodeStepV1,
     ZnodeWrites, copy, parent_of,
 };
-use model::{LogIndex, Name, wire};
+use model::{Name, wire};
 
 use crate::acl::ZnodePermissions;
 use crate::endpoint::write::WriteScope;
-use crate::endpoint::{Endpoint, rejected};
+use crate::endpoint::{Endpoint, WriteResult, rejected};
 use crate::planted::{Bug, planted};
 
 const NO_WRITE: &str = "the operation has no write";
@@ -80,7 +80,7 @@ impl Endpoint {
         frame: &WriteScope<'_>,
         request: &Request,
         op: &ZnodeOp,
-    ) -> Result<(LogIndex, Body), RpcError> {
+    ) -> WriteResult {
         let (consensus, owner) = (&self.parts.consensus, frame.accessor());
         let revision = || consensus.state().znode_revision(frame.namespace);
         let command = match *op {
@@ -152,7 +152,7 @@ impl Endpoint {
         frame: &WriteScope<'_>,
         command: ZnodeCommandV1,
         audited: Option<Box<Request>>,
-    ) -> Result<(LogIndex, Body), RpcError> {
+    ) -> WriteResult {
         let line = audited.as_ref().and_then(|request| self.audit_line(request)).map(Box::new);
         let written = self.propose(frame, Command::ZnodeV1(Box::new(command))).await;
         if let Some(request) = audited {
@@ -182,7 +182,7 @@ impl Endpoint {
         frame: &WriteScope<'_>,
         request: &Request,
         batch: &ZnodeWrites,
-    ) -> Result<(LogIndex, Body), RpcError> {
+    ) -> WriteResult {
         // The numbers of the writes take the place of a retry stamp.
         let frame = &frame.without_retry();
         if let Some(command) = self.new_session_login(frame, batch) {

@@ -17,7 +17,7 @@ use state::State;
 use super::WriteScope;
 use crate::appconfig::{FormatChecks, UnsealedChanges};
 use crate::endpoint::family::acl::actor;
-use crate::endpoint::{Endpoint, ReadConfirmation, rejected};
+use crate::endpoint::{Endpoint, ReadConfirmation, WriteResult, rejected};
 use crate::planted::{Bug, planted};
 
 /// Maximum size of contents whose formats are checked on the request's own thread, in bytes.
@@ -27,15 +27,13 @@ const SEALED_INLINE_BYTES_MAX: usize = 128 << 10;
 /// Maximum number of times that a write is prepared, if other writes keep changing what is secret.
 const ATTEMPTS_MAX: usize = 8;
 
-type Written = Result<(LogIndex, Body), RpcError>;
-
 impl Endpoint {
     pub(super) async fn write_appconfig(
         &self,
         frame: &WriteScope<'_>,
         request: &Request,
         op: &AppOp,
-    ) -> Written {
+    ) -> WriteResult {
         let (reports, namespace) = (&self.parts.duties.subscribers, &**frame.namespace);
         // A new leader must know which files its predecessor has made secret.
         self.confirm(ReadConfirmation::Lease).await?;
@@ -71,7 +69,7 @@ impl Endpoint {
         frame: &WriteScope<'_>,
         request: &Request,
         write: &AppWrite,
-    ) -> Written {
+    ) -> WriteResult {
         write.validate()?;
         let problems = self.check_contents(frame, write).await?;
         let (consensus, rng) = (&self.parts.consensus, &self.parts.rng);
@@ -157,7 +155,7 @@ impl Endpoint {
     }
 
     /// Applies a command to a copy of the state, and returns what it has done there.
-    async fn try_out(&self, frame: &WriteScope<'_>, command: Command) -> Written {
+    async fn try_out(&self, frame: &WriteScope<'_>, command: Command) -> WriteResult {
         let mut copy = State::clone(&self.parts.consensus.state());
         if copy.version() < AppCommandV1::STATE_VERSION {
             // Fails with the error that names the servers to upgrade.
@@ -180,7 +178,7 @@ impl Endpoint {
         Ok((index, super::body_of(applied.map_or(Outcome::Done, |(outcome, _)| outcome))?))
     }
 
-    async fn rotate_data_key(&self, frame: &WriteScope<'_>) -> Written {
+    async fn rotate_data_key(&self, frame: &WriteScope<'_>) -> WriteResult {
         let mut attempts = 0;
         loop {
             let state = self.parts.consensus.state();
@@ -195,7 +193,7 @@ impl Endpoint {
     }
 
     /// Covers all namespaces, because the operator removes the old master key afterwards.
-    async fn rewrap_data_keys(&self, frame: &WriteScope<'_>) -> Written {
+    async fn rewrap_data_keys(&self, frame: &WriteScope<'_>) -> WriteResult {
         let state = self.parts.consensus.state();
         let rewrapping = join_all(state.namespaces().map(|namespace| {
             let changes = self.app_store(&state, namespace).rewrapped_keys(&self.parts.rng);
@@ -213,11 +211,15 @@ impl Endpoint {
         self.data_keys(frame, self.parts.consensus.state().applied())
     }
 
-    async fn propose_changes(&self, frame: &WriteScope<'_>, changes: Vec<AppChangeV1>) -> Written {
+    async fn propose_changes(
+        &self,
+        frame: &WriteScope<'_>,
+        changes: Vec<AppChangeV1>,
+    ) -> WriteResult {
         self.propose(frame, Command::AppConfigV1(Box::new(AppCommandV1::new(changes)))).await
     }
 
-    fn data_keys(&self, frame: &WriteScope<'_>, index: LogIndex) -> Written {
+    fn data_keys(&self, frame: &WriteScope<'_>, index: LogIndex) -> WriteResult {
         let state = self.parts.consensus.state();
         let found = state::query(&state, frame.namespace, &AppRead::DataKeys.into());
         Ok((index, found.map_or(Body::Done, |found| found.body)))
@@ -233,7 +235,7 @@ async fn on_other_thread<T: Send + 'static>(
         .map_err(|_| rejected("the work on the files was aborted"))
 }
 
-fn rejection(written: &Written) -> Option<&AppRejectionV1> {
+fn rejection(written: &WriteResult) -> Option<&AppRejectionV1> {
     match written {
         Err(RpcError::Rejected(Rejection::AppConfig(rejection))) => Some(rejection),
         _ => None,
@@ -241,11 +243,11 @@ fn rejection(written: &Written) -> Option<&AppRejectionV1> {
 }
 
 /// Whether the state has rejected a command only because it has changed since the command was made.
-fn is_outdated(written: &Written) -> bool {
+fn is_outdated(written: &WriteResult) -> bool {
     rejection(written).is_some_and(AppRejectionV1::is_outdated)
 }
 
-fn count(write: &AppWrite, written: &Written) {
+fn count(write: &AppWrite, written: &WriteResult) {
     let outcome = match (written, rejection(written)) {
         _ if write.dry_run => return,
         (_, Some(AppRejectionV1::Conflict { .. })) => {

@@ -20,17 +20,13 @@ use state::{ChangeVerdict, State, Table};
 
 use super::{WriteScope, session};
 use crate::acl::ClientPermissions;
-use crate::endpoint::{Endpoint, rejected};
+use crate::endpoint::{Endpoint, WriteResult, rejected};
 
 /// Maximum number of instances with details in a namespace, and of services with settings.
 const INSTANCES_MAX: usize = 2_000_000;
 
 impl Endpoint {
-    pub(super) async fn client_lease(
-        &self,
-        frame: &WriteScope<'_>,
-        op: &LeaseOp,
-    ) -> Result<(LogIndex, Body), RpcError> {
+    pub(super) async fn client_lease(&self, frame: &WriteScope<'_>, op: &LeaseOp) -> WriteResult {
         let consensus = &self.parts.consensus;
         consensus.confirm_lease().await?;
         frame.permissions(&consensus.state()).check(op)?;
@@ -180,7 +176,7 @@ impl Endpoint {
         frame: &WriteScope<'_>,
         kind: Option<ClientKindV1>,
         changes: &[InstanceChangeV1],
-    ) -> Result<(LogIndex, Body), RpcError> {
+    ) -> WriteResult {
         if changes.len() > CHANGES_MAX {
             return Err(rejected(format!("more than {CHANGES_MAX} changes of instances at once")));
         }

@@ -5,6 +5,7 @@ use model::command::{KvCommandV1, KvPutV1, Rejection};
 use model::range::KEY_BYTES_MAX;
 use model::rpc::{KvWrite, RpcError};
 
+use crate::acl::check_size;
 use crate::endpoint::rejected;
 use crate::planted::{Bug, planted};
 
@@ -33,12 +34,8 @@ pub(super) fn check(write: &KvWrite, value_bytes_max: usize) -> Result<CheckedWr
     if key.is_empty() {
         return Err(rejected("Must provide key"));
     }
-    if key.len() > KEY_BYTES_MAX {
-        return Err(rejected(format!("key of {} bytes exceeds {KEY_BYTES_MAX}", key.len())));
-    }
-    if let Some(value) = value.filter(|value| value.len() > value_bytes_max) {
-        return Err(rejected(format!("value of {} bytes exceeds {value_bytes_max}", value.len())));
-    }
+    check_size("key", key.len(), KEY_BYTES_MAX)?;
+    check_size("value", value.map_or(0, |value| value.len()), value_bytes_max)?;
     let put = |key: &bytes::Bytes, value: &bytes::Bytes, flags: u64| KvPutV1 {
         key: key.clone(),
         value: value.clone(),

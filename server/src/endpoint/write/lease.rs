@@ -4,18 +4,14 @@ use model::command::{Command, DeregisterEverywhereV1, LeaseCommandV1};
 use model::gossip::event::GossipEvent;
 use model::row::{NodeV1, SERF_HEALTH};
 use model::rpc::{Body, CatalogLease, NewLease, RpcError};
-use model::{LeaseId, LogIndex, Name};
+use model::{LeaseId, Name};
 
 use super::{WriteScope, register, session};
-use crate::endpoint::{Endpoint, rejected};
+use crate::endpoint::{Endpoint, WriteResult, rejected};
 
 impl Endpoint {
     /// Registers services and checks with a new lease, which belongs to the token of the request.
-    pub(super) async fn create_lease(
-        &self,
-        frame: &WriteScope<'_>,
-        new: &NewLease,
-    ) -> Result<(LogIndex, Body), RpcError> {
+    pub(super) async fn create_lease(&self, frame: &WriteScope<'_>, new: &NewLease) -> WriteResult {
         let ttl_ms = new.ttl_ms;
         if !NewLease::TTL_MS.contains(&ttl_ms) {
             return Err(rejected("the TTL of a lease must be between 1s and 24h"));
@@ -51,7 +47,7 @@ impl Endpoint {
         &self,
         namespace: &str,
         text: &Name,
-    ) -> Result<(LogIndex, Body), RpcError> {
+    ) -> WriteResult {
         let unknown = || RpcError::NotFound(format!("Lease id '{text}' not found"));
         self.parts.consensus.confirm_lease().await?;
         let id: LeaseId = text.parse().map_err(|_| unknown())?;
@@ -65,11 +61,7 @@ impl Endpoint {
     }
 
     /// Ends a lease and deregisters everything that belongs to it.
-    pub(super) async fn revoke_lease(
-        &self,
-        frame: &WriteScope<'_>,
-        text: &Name,
-    ) -> Result<(LogIndex, Body), RpcError> {
+    pub(super) async fn revoke_lease(&self, frame: &WriteScope<'_>, text: &Name) -> WriteResult {
         match text.parse::<LeaseId>() {
             Ok(id) => self.propose(frame, Command::LeaseV1(LeaseCommandV1::End(id))).await,
             // The text is not an id, so there is no lease to end.
@@ -84,7 +76,7 @@ impl Endpoint {
         frame: &WriteScope<'_>,
         node: &Name,
         service_id: &Name,
-    ) -> Result<(LogIndex, Body), RpcError> {
+    ) -> WriteResult {
         if node.is_empty() || service_id.is_empty() {
             return Err(rejected("Must provide node and service ID"));
         }

@@ -38,7 +38,7 @@ use model::{AclId, LogIndex, Name, NodeId, SessionId};
 
 use super::family::acl::actor;
 use super::table::{may_be_batched, need};
-use super::{Caller, Endpoint, rejected};
+use super::{Caller, Endpoint, WriteResult, rejected};
 use crate::acl::{self, AclSubject, RequiredPermission};
 use crate::consensus::Proposal;
 
@@ -100,12 +100,7 @@ impl Endpoint {
                 self.meters.wrote(&request.op, self.now() - began);
                 written?
             }
-            Op::ConfigEntryWrite(write) => {
-                let began = self.now();
-                let written = self.write_config_entry(&frame, &subject, request, write).await;
-                self.meters.wrote(&request.op, self.now() - began);
-                written?
-            }
+            Op::ConfigEntryWrite(write) => self.write_config_entry(&frame, request, write).await?,
             Op::AppConfig(op) => Box::pin(self.write_appconfig(&frame, request, op)).await?,
             Op::Connect(op) => Box::pin(self.write_connect(&frame, request, op)).await?,
             Op::Znode(op) => Box::pin(self.write_znodes(&frame, request, op)).await?,
@@ -114,22 +109,14 @@ impl Endpoint {
         self.reply(index, body)
     }
 
-    async fn write_one(
-        &self,
-        frame: &WriteScope<'_>,
-        op: &Op,
-    ) -> Result<(LogIndex, Body), RpcError> {
+    async fn write_one(&self, frame: &WriteScope<'_>, op: &Op) -> WriteResult {
         let began = self.now();
         let written = self.write_any(frame, op).await;
         self.meters.wrote(op, self.now() - began);
         written
     }
 
-    async fn write_any(
-        &self,
-        frame: &WriteScope<'_>,
-        op: &Op,
-    ) -> Result<(LogIndex, Body), RpcError> {
+    async fn write_any(&self, frame: &WriteScope<'_>, op: &Op) -> WriteResult {
         let config = &self.parts.config;
         match op {
             Op::Register(registration) => {
@@ -231,11 +218,7 @@ impl Endpoint {
 
     /// Applies each operation of a batch separately, in order. If leadership is lost before the
     /// end, the whole batch fails and is retried. Repeating these operations is harmless.
-    async fn batch(
-        &self,
-        frame: &WriteScope<'_>,
-        ops: &[Op],
-    ) -> Result<(LogIndex, Body), RpcError> {
+    async fn batch(&self, frame: &WriteScope<'_>, ops: &[Op]) -> WriteResult {
         if ops.len() > BATCH_MAX {
             let text = format!("a batch of {} operations exceeds {BATCH_MAX}", ops.len());
             return Err(rejected(text));
@@ -283,11 +266,7 @@ impl Endpoint {
 
     /// Proposes a write to the catalog. A write that an agent sent is rejected if the name of the
     /// agent's node now belongs to another node.
-    async fn write_catalog(
-        &self,
-        frame: &WriteScope<'_>,
-        write: CatalogWriteV1,
-    ) -> Result<(LogIndex, Body), RpcError> {
+    async fn write_catalog(&self, frame: &WriteScope<'_>, write: CatalogWriteV1) -> WriteResult {
         let Some(id) = frame.agent else { return self.propose(frame, write.into()).await };
         let write = NodeWriteV1 { id, write };
         let state = self.parts.consensus.state();
@@ -308,11 +287,7 @@ impl Endpoint {
         self.propose(frame, write.write.into()).await
     }
 
-    pub(super) async fn propose(
-        &self,
-        frame: &WriteScope<'_>,
-        command: Command,
-    ) -> Result<(LogIndex, Body), RpcError> {
+    pub(super) async fn propose(&self, frame: &WriteScope<'_>, command: Command) -> WriteResult {
         let proposal = Proposal {
             namespace: frame.namespace.clone(),
             retry: frame.retry,
@@ -327,11 +302,7 @@ impl Endpoint {
 
     /// Queues the network coordinate of a node, to be written later in a batch. Returns whether the
     /// node exists, without waiting for the write.
-    async fn locate(
-        &self,
-        namespace: &str,
-        update: &CoordinateUpdate,
-    ) -> Result<(LogIndex, Body), RpcError> {
+    async fn locate(&self, namespace: &str, update: &CoordinateUpdate) -> WriteResult {
         let row = &update.row;
         if !row.coordinate.is_finite() {
             return Err(rejected("invalid coordinate"));
@@ -351,7 +322,7 @@ impl Endpoint {
         Ok((state.applied(), Body::Bool(known)))
     }
 
-    async fn renew(&self, namespace: &str, text: &Name) -> Result<(LogIndex, Body), RpcError> {
+    async fn renew(&self, namespace: &str, text: &Name) -> WriteResult {
         let unknown = || RpcError::NotFound(format!("Session id '{text}' not found"));
         // A server that has lost leadership without noticing it must not tell a client that the
         // session exists.

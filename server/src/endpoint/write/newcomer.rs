@@ -18,8 +18,8 @@ use tokio::time::timeout;
 
 use crate::endpoint::Endpoint;
 
-/// Maximum time to wait for the leader to register a member. On an idle machine, registering takes
-/// tens of milliseconds.
+/// Maximum time to wait for the leader to register a member, or to free the name of a replaced
+/// machine. On an idle machine, this takes tens of milliseconds.
 ///
 /// An agent waits 3 s for one server. The limit is shorter, so that the agent gets the catalog's
 /// error and not a timeout.
@@ -45,23 +45,34 @@ impl Endpoint {
         if !has_members || is_there(&self.parts.consensus.state()) || !self.lives(node) {
             return;
         }
+        if !self.await_catalog(namespace, node, is_there).await {
+            tracing::debug!(%node,
+                "the leader did not register this live node in time; handling a request for the \
+                 node anyway");
+        }
+    }
+
+    /// Waits until a node's rows in the catalog fulfil `is_done`. Returns false if this takes
+    /// longer than [`RECONCILED_MAX`].
+    pub(super) async fn await_catalog(
+        &self,
+        namespace: &str,
+        node: &Name,
+        is_done: impl Fn(&State) -> bool,
+    ) -> bool {
         let ops = [Op::NodeServices { node: node.clone() }, Op::HealthNode { node: node.clone() }];
         let keys: Vec<_> = ops.iter().flat_map(|op| watch_keys(namespace, op)).collect();
         let reconciled = async {
             loop {
                 // Register before loading the state, so that changes in between wake this task.
                 let waiter = self.parts.consensus.registry().register(&keys);
-                if is_there(&self.parts.consensus.state()) {
+                if is_done(&self.parts.consensus.state()) {
                     break;
                 }
                 waiter.await;
             }
         };
-        if timeout(RECONCILED_MAX, reconciled).await.is_err() {
-            tracing::debug!(%node,
-                "the leader did not register this live node in time; handling a request for the \
-                 node anyway");
-        }
+        timeout(RECONCILED_MAX, reconciled).await.is_ok()
     }
 
     fn lives(&self, node: &str) -> bool {

@@ -1,28 +1,19 @@
 //! Validates registrations and fills in defaults (Consul API docs, /v1/catalog/register).
 
 use std::net::IpAddr;
-use std::time::Duration;
 
 use model::Name;
 use model::api::{metadata, sizes};
 use model::command::RegisterV1;
 use model::row::{CheckV1, NodeV1, SERF_HEALTH, ServiceV1, Status, WeightsV1};
-use model::rpc::{Op, Registration, RpcError};
-use state::{State, watch_keys};
-use tokio::time::timeout;
+use model::rpc::{Registration, RpcError};
+use state::State;
 
 use crate::endpoint::{Endpoint, rejected};
 
 /// Maximum number of services in one registration. The same limit applies to the checks. Consul has
 /// no such limit. Agents send dozens of services and checks at most.
 const PARTS_MAX: usize = 1_024;
-
-/// Maximum time to wait until the leader has freed the name of a replaced machine. On an idle
-/// machine, this takes tens of milliseconds.
-///
-/// An agent waits 3 s for one server. The limit is shorter, so that the agent gets the catalog's
-/// error and not a timeout.
-const NAME_FREED_MAX: Duration = Duration::from_millis(2_500);
 
 impl Endpoint {
     /// Returns the validated registration to propose, see [`check`].
@@ -49,31 +40,16 @@ impl Endpoint {
     /// only retry much later.
     pub(super) async fn await_name(&self, namespace: &str, asked: &Registration) {
         let node = &asked.node;
-        let reserved = || {
-            let state = self.parts.consensus.state();
+        let is_free = |state: &State| {
             let held = state.node(namespace, &node.name).is_some_and(|held| held.id != node.id);
             let health = || state.check(namespace, &node.name, SERF_HEALTH);
-            held && health().is_some_and(|check| check.status != Status::Critical)
+            !held || health().is_none_or(|check| check.status == Status::Critical)
         };
-        if asked.skip_node_update || !reserved() || !self.is_member(node) {
+        if asked.skip_node_update || is_free(&self.parts.consensus.state()) || !self.is_member(node)
+        {
             return;
         }
-        let ops = [
-            Op::NodeServices { node: Name::clone(&node.name) },
-            Op::HealthNode { node: Name::clone(&node.name) },
-        ];
-        let keys: Vec<_> = ops.iter().flat_map(|op| watch_keys(namespace, op)).collect();
-        let freed = async {
-            loop {
-                // Register before loading the state, so that changes in between wake this task.
-                let waiter = self.parts.consensus.registry().register(&keys);
-                if !reserved() {
-                    break;
-                }
-                waiter.await;
-            }
-        };
-        if timeout(NAME_FREED_MAX, freed).await.is_err() {
+        if !self.await_catalog(namespace, &node.name, is_free).await {
             tracing::debug!(node = %node.name,
                 "the catalog still lists another node id under the name of a new node; the \
                  registration of the new node may be rejected");

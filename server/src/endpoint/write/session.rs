@@ -10,6 +10,7 @@ use model::text::duration::GoDuration;
 use rt::Rng;
 use sha2::{Digest, Sha256};
 
+use crate::acl::check_size;
 use crate::endpoint::rejected;
 
 /// Maximum TTL; 24 h as in Consul.
@@ -45,11 +46,8 @@ pub(super) fn check(
     if new.node.is_empty() {
         return Err(rejected("Must provide Node"));
     }
-    for (field, bytes) in [("Name", new.name.len()), ("TTL", new.ttl.len())] {
-        if bytes > TEXT_BYTES_MAX {
-            return Err(rejected(format!("{field} of {bytes} bytes exceeds {TEXT_BYTES_MAX}")));
-        }
-    }
+    check_size("Name", new.name.len(), TEXT_BYTES_MAX)?;
+    check_size("TTL", new.ttl.len(), TEXT_BYTES_MAX)?;
     let behavior = match &*new.behavior {
         "" | "release" => SessionBehavior::Release,
         "delete" => SessionBehavior::Delete,

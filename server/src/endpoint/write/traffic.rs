@@ -2,18 +2,18 @@
 
 use std::sync::Mutex;
 
+use model::Name;
 use model::acl::{Access, Resource};
 use model::command::Command;
-use model::rpc::{Body, RpcError};
+use model::rpc::Body;
 use model::traffic::{
     self, QuotaBucket, QuotaGrant, QuotaRate, QuotaRequest, RecentBuckets, TrafficCommandV1,
     TrafficOp,
 };
-use model::{LogIndex, Name};
 
 use super::WriteScope;
 use crate::acl::ServiceNames;
-use crate::endpoint::{Endpoint, ReadConfirmation, rejected};
+use crate::endpoint::{Endpoint, ReadConfirmation, WriteResult, rejected};
 
 /// The buckets of global limits, by namespace, service, limit and [`QuotaRequest::bucket`], and the
 /// term in which this server has led when it filled them.
@@ -25,7 +25,7 @@ impl Endpoint {
         &self,
         frame: &WriteScope<'_>,
         op: &TrafficOp,
-    ) -> Result<(LogIndex, Body), RpcError> {
+    ) -> WriteResult {
         match op {
             TrafficOp::Write(command) => {
                 if let TrafficCommandV1::Put(rules, _) = command {
@@ -58,7 +58,7 @@ impl Endpoint {
         frame: &WriteScope<'_>,
         service: &str,
         requests: &[QuotaRequest],
-    ) -> Result<(LogIndex, Body), RpcError> {
+    ) -> WriteResult {
         let state = self.parts.consensus.state();
         let rules = state.traffic_rules(frame.namespace, service).unwrap_or_default();
         if !rules.limits.is_empty() {

@@ -9,7 +9,7 @@ use model::rpc::{Op, Request, RpcError, TxnOp};
 use model::txn::{CatalogVerbV1, KvTxnV1, KvVerbV1, OPERATIONS_MAX, TxnErrorV1, TxnOpV1};
 
 use super::register;
-use crate::acl::RequiredPermission;
+use crate::acl::{RequiredPermission, check_size};
 use crate::endpoint::{Caller, Endpoint, ReadConfirmation, rejected};
 
 impl Endpoint {
@@ -133,14 +133,8 @@ fn check_key(op: &KvTxnV1, value_bytes_max: usize) -> Result<(), RpcError> {
     if op.key.is_empty() && op.verb != KvVerbV1::DeleteTree {
         return Err(rejected("Must provide key"));
     }
-    if op.key.len() > KEY_BYTES_MAX {
-        return Err(rejected(format!("key of {} bytes exceeds {KEY_BYTES_MAX}", op.key.len())));
-    }
-    if op.value.len() > value_bytes_max {
-        let text = format!("value of {} bytes exceeds {value_bytes_max}", op.value.len());
-        return Err(rejected(text));
-    }
-    Ok(())
+    check_size("key", op.key.len(), KEY_BYTES_MAX)?;
+    check_size("value", op.value.len(), value_bytes_max)
 }
 
 /// Returns the permission that an operation needs. The results of reads are filtered instead.
