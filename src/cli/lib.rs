@@ -5,6 +5,7 @@
 
 mod acl;
 mod appconfig;
+pub mod batch;
 mod catalog;
 pub mod child;
 pub mod client;

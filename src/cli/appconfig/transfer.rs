@@ -17,6 +17,7 @@ use super::exports::ImportSource;
 use super::files::{format_of, report_problems};
 use super::folder::{FolderWriter, ManifestEntry};
 use super::{COMMENT, DRY_RUN, FORCE, OVERRIDE, YES, confirm, display};
+use crate::batch::batches;
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::out;
 use crate::{Command, CommandResult, Failure};
@@ -114,7 +115,7 @@ fn import(given: &ParsedArgs) -> CommandResult {
     }
     let (api, total) = (AppConfigApi::new(given)?, files.len());
     let (mut app, mut existing) = (String::new(), BTreeMap::new());
-    let (mut changes, mut has_problems) = (Vec::new(), false);
+    let (mut changes, mut has_problems) = (Vec::<Change>::new(), false);
     for (path, entry) in files {
         if entry.file.app != app {
             app.clone_from(&entry.file.app);
@@ -130,7 +131,7 @@ fn import(given: &ParsedArgs) -> CommandResult {
         return Err("nothing was published; correct the files, or use -force".into());
     }
     let summary = format!("{} of {}", changes.len(), display::count(total, "file"));
-    let batches = split(&changes);
+    let batches = batches(&changes, BATCH_FILES_MAX, BATCH_BYTES_MAX, |it| (1, it.content.len()));
     if batches.len() > 1 && !given.is("split") {
         let limit = format!("{BATCH_FILES_MAX} files and {} MiB", BATCH_BYTES_MAX >> 20);
         return Err(format!(
@@ -203,22 +204,6 @@ fn compare(
     }
     *has_problems |= report_problems(path, format, &content);
     Ok(Some(Change { entry, content, base }))
-}
-
-/// Divides the changes into as few batches as the limits allow.
-fn split(mut changes: &[Change]) -> Vec<&[Change]> {
-    let mut batches = Vec::new();
-    while !changes.is_empty() {
-        let mut bytes = 0;
-        let fitting = changes.iter().take(BATCH_FILES_MAX).take_while(|change| {
-            bytes += change.content.len();
-            bytes <= BATCH_BYTES_MAX
-        });
-        let (batch, rest) = changes.split_at(fitting.count().max(1));
-        batches.push(batch);
-        changes = rest;
-    }
-    batches
 }
 
 fn publish(api: &AppConfigApi, batch: &[Change]) -> CommandResult {

@@ -38,7 +38,7 @@ pub(super) fn variant_suffix(variant: &str) -> String {
 pub(super) type ContentHash = String;
 
 pub(super) fn hash_of(content: &[u8]) -> ContentHash {
-    Sha256::digest(content).iter().map(|byte| format!("{byte:02x}")).collect()
+    model::text::hex(&Sha256::digest(content))
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]

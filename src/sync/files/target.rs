@@ -5,6 +5,7 @@ use std::rc::Rc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use cli::batch::batches;
 use cli::console::out;
 use model::appconfig::limits::{BATCH_BYTES_MAX, BATCH_FILES_MAX};
 use reqwest::{Method, StatusCode};
@@ -216,14 +217,13 @@ impl<'a> FileTarget<'a> {
     async fn write(
         &self,
         app: &str,
-        mut changes: &[FileChange],
+        changes: &[FileChange],
         comment: &str,
         as_drafts: bool,
     ) -> RequestResult<()> {
-        while !changes.is_empty() {
-            let count = if as_drafts { 1 } else { batch_length(changes) };
-            let (batch, rest) = changes.split_at(count);
-            changes = rest;
+        let files_max = if as_drafts { 1 } else { BATCH_FILES_MAX };
+        let size = |it: &FileChange| (1, it.file.as_ref().map_or(0, |file| file.content.len()));
+        for batch in batches(changes, files_max, BATCH_BYTES_MAX, size) {
             if !self.driver.is_dry_run {
                 self.driver.before_write().await;
                 match batch {
@@ -268,16 +268,6 @@ impl<'a> FileTarget<'a> {
         self.centre().send_file(Method::PUT, "draft", app, &change.id, &query, body).await?;
         Ok(())
     }
-}
-
-/// Returns how many of the changes fit into one batch; at least one.
-fn batch_length(changes: &[FileChange]) -> usize {
-    let mut bytes = 0;
-    let fitting = changes.iter().take(BATCH_FILES_MAX).take_while(|change| {
-        bytes += change.file.as_ref().map_or(0, |file| file.content.len());
-        bytes <= BATCH_BYTES_MAX
-    });
-    fitting.count().max(1)
 }
 
 fn batch_entry(app: &str, change: &FileChange) -> Value {

@@ -10,7 +10,7 @@ use reqwest::{Method, StatusCode};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::address::{about_source, client_flags};
+use crate::address::{about_source, source_client};
 use crate::fields::{list, text};
 
 /// Time limit of a request, which may return all keys of a cluster.
@@ -82,8 +82,7 @@ impl ClusterClient {
             )
             .into());
         }
-        let agent = Agent::with_environment(&client_flags(given, address)?, |_| None);
-        let agent = agent.map_err(|error| about_source("Consul", &error))?;
+        let agent = source_client(given, "Consul", address)?;
         let source = Self { name: "Consul", agent, token_flag: "-from-token" };
         source.management_secret()?;
         Ok(source)

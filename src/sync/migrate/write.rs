@@ -3,6 +3,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use cli::batch::batches;
 use cli::client;
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -74,24 +75,20 @@ fn object(cluster: &ClusterClient, write: &ObjectWrite) -> Result<(), RequestErr
 /// Changes keys, many in each transaction. Returns the refused ones with the reasons.
 pub(super) fn keys<'a>(
     cluster: &ClusterClient,
-    mut changes: &[KeyChange<'a>],
+    changes: &[KeyChange<'a>],
     progress: impl Fn(u64),
 ) -> Result<Vec<(&'a str, String)>, RequestError> {
     let mut refused = Vec::new();
-    while !changes.is_empty() {
-        let mut bytes = 0;
-        let fitting = changes.iter().take(BATCH_KEYS_MAX).take_while(|(name, content)| {
-            bytes += name.len() + content.map_or(0, |content| content.value.len());
-            bytes <= BATCH_BYTES_MAX
-        });
-        let (batch, rest) = changes.split_at(fitting.count().max(1));
+    let all = batches(changes, BATCH_KEYS_MAX, BATCH_BYTES_MAX, |(name, content)| {
+        (1, name.len() + content.map_or(0, |content| content.value.len()))
+    });
+    for batch in all {
         if batch.len() == 1 || refusal(key_transaction(cluster, batch))?.is_some() {
             for change in batch {
                 refused.extend(refusal(key(cluster, *change))?.map(|why| (change.0, why)));
             }
         }
         progress(batch.len() as u64);
-        changes = rest;
     }
     Ok(refused)
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use cli::batch::batches;
 use cli::client::{self, Agent};
 use cli::console::out;
 use reqwest::{Method, StatusCode};
@@ -180,17 +181,13 @@ impl<'a> KeyCopier<'a> {
     }
 
     /// Makes the changes in their order, and returns the problems of those that were refused.
-    async fn write(&self, mut changes: &[KeyChange<'_>]) -> RequestResult<Vec<String>> {
+    async fn write(&self, changes: &[KeyChange<'_>]) -> RequestResult<Vec<String>> {
         let mut problems = Vec::new();
-        while !changes.is_empty() {
-            let mut bytes = 0;
-            let fitting = changes.iter().take(TRANSACTION_KEYS_MAX).take_while(|change| {
-                let value = change.original.and_then(|row| row.value.as_ref());
-                bytes += 2 * change.key.len() + value.map_or(0, String::len);
-                bytes <= TRANSACTION_BYTES_MAX
-            });
-            let (batch, rest) = changes.split_at(fitting.count().max(1));
-            changes = rest;
+        let all = batches(changes, TRANSACTION_KEYS_MAX, TRANSACTION_BYTES_MAX, |change| {
+            let value = change.original.and_then(|row| row.value.as_ref());
+            (1, 2 * change.key.len() + value.map_or(0, String::len))
+        });
+        for batch in all {
             let is_done = self.driver.is_dry_run || per_object(self.transact(batch).await)?.is_ok();
             for change in batch {
                 // One key that is refused must not stop the others.

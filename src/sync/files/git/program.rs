@@ -9,7 +9,7 @@ use cli::client;
 use cli::console::flags::ParsedArgs;
 use model::text::duration::GoDuration;
 use percent_encoding::percent_decode_str;
-use rustix::process::{Pid, Signal, kill_process_group};
+use rt::ProcessGroup;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::Command;
 
@@ -110,10 +110,12 @@ impl GitProgram {
         output_bytes_max: u64,
     ) -> Result<Vec<u8>, String> {
         let name = args.first().copied().unwrap_or_default();
-        let spawned = self.command(repository).args(args).spawn();
-        let mut child =
-            spawned.map_err(|error| format!("cannot run git: {error}; is it installed?"))?;
-        let mut group = ProcessGroup(child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)));
+        let mut command = self.command(repository);
+        command.args(args);
+        // Dropping the group kills git together with its helpers, such as `ssh`.
+        let mut group = ProcessGroup::start(command)
+            .map_err(|error| format!("cannot run git: {error}; is it installed?"))?;
+        let child = &mut group.0;
         let pipes = (child.stdin.take(), child.stdout.take(), child.stderr.take());
         let (Some(mut stdin), Some(stdout), Some(mut stderr)) = pipes else {
             return Err("cannot run git: it has no pipes".into());
@@ -143,7 +145,6 @@ impl GitProgram {
             .await
             .map_err(|_| format!("git {name} has not ended within {limit}; see -timeout"))?
             .map_err(|error| format!("git {name}: {error}"))?;
-        group.0 = None;
         match status.success() {
             true => Ok(output),
             false => Err(format!("git {name} has failed ({status}): {}", self.shown(&errors))),
@@ -166,7 +167,6 @@ impl GitProgram {
             command.env("SSH_ASKPASS", "false");
         }
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        command.process_group(0).kill_on_drop(true);
         command
     }
 
@@ -177,17 +177,6 @@ impl GitProgram {
         match &self.hidden_user {
             Some(user) => text.replace(&format!("{user}@"), ""),
             None => text,
-        }
-    }
-}
-
-/// Kills git together with its helpers, such as `ssh`, unless it has ended.
-struct ProcessGroup(Option<Pid>);
-
-impl Drop for ProcessGroup {
-    fn drop(&mut self) {
-        if let Some(leader) = self.0 {
-            let _ = kill_process_group(leader, Signal::KILL);
         }
     }
 }

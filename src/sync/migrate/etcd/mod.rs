@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use cli::CommandResult;
+use cli::batch::batches;
 use cli::console::flags::ParsedArgs;
 use cli::console::out;
 use cli::console::progress::Progress;
@@ -25,7 +26,7 @@ use super::{compare, copy};
 use crate::address::{SourceAddress, about_source};
 
 const NAME: &str = "etcd";
-/// Size of keys and values in bytes after which a request gets no further key.
+/// Most bytes of keys and values in a request, unless it has only one key.
 const BATCH_BYTES: usize = 512 << 10;
 
 pub(super) const SOURCE: MigrationSource = MigrationSource { scheme: NAME, port: 2379, run };
@@ -119,34 +120,31 @@ fn difference(source: &KeyValue, copy: Option<&TargetKey>) -> Option<DifferenceK
         ("Value", copy.value.as_deref().unwrap_or_default() != STANDARD.encode(&source.value)),
         ("CreateIndex", copy.create_index != source.create_revision),
     ];
-    let names = fields.iter().filter(|(_, differs)| *differs).map(|(name, _)| (*name).to_owned());
-    DifferenceKind::in_fields(names.collect())
+    DifferenceKind::in_marked(&fields)
 }
 
 /// Writes keys in their order. Even without any, Muster must learn etcd's revision.
 fn write(muster: &ClusterClient, revision: i64, keys: &[&KeyValue]) -> Result<(), RequestError> {
     let progress = Progress::count("Copying keys", keys.len() as u64);
-    let mut rest = keys.iter().peekable();
-    loop {
-        let (mut batch, mut bytes) = (Vec::new(), 0);
-        while let Some(key) =
-            rest.next_if(|_| bytes < BATCH_BYTES && batch.len() < KeyImport::KEYS_MAX)
-        {
-            bytes += key.key.len() + key.value.len();
-            batch.push(json!({
+    let mut all =
+        batches(keys, KeyImport::KEYS_MAX, BATCH_BYTES, |it| (1, it.key.len() + it.value.len()));
+    if all.is_empty() {
+        all.push(&[]);
+    }
+    for batch in all {
+        let entries = batch.iter().map(|key| {
+            json!({
                 "KeyBase64": STANDARD.encode(&key.key),
                 "Value": STANDARD.encode(&key.value),
                 "CreateIndex": key.create_revision,
                 "Version": key.version,
-            }));
-        }
-        let body = json!({"Revision": revision, "Keys": batch});
+            })
+        });
+        let body = json!({"Revision": revision, "Keys": entries.collect::<Vec<_>>()});
         muster.write(Method::PUT, "/v1/operator/keys", &body)?;
         progress.add(batch.len() as u64);
-        if rest.peek().is_none() {
-            return Ok(());
-        }
     }
+    Ok(())
 }
 
 /// A copy of a leased key would outlive its program, and could hold a lock for ever.

@@ -114,8 +114,7 @@ fn compare(
         ("description", lacks(&stored, "Description")),
         ("attributes", lacks(current, "AdapterData")),
     ];
-    let different = fields.into_iter().filter(|(_, differs)| *differs);
-    Ok(DifferenceKind::in_fields(different.map(|(name, _)| name.to_owned()).collect()))
+    Ok(DifferenceKind::in_marked(&fields))
 }
 
 fn batch_entry(id: &AppFileIdV1, file: &Value) -> Value {

@@ -64,17 +64,12 @@ fn run(given: &ParsedArgs, address: &SourceAddress, mode: MigrationMode) -> Comm
         lines.extend(omissions.iter().map(SkippedItem::line));
         return compare::report(lines);
     }
-    if mode == MigrationMode::DryRun {
+    let dry_run = mode == MigrationMode::DryRun;
+    if dry_run {
         out::lines(lines);
     }
     for (what, report) in [("Files", of_files), ("Persistent instances", of_instances)] {
-        copy::summary_for(
-            NAME,
-            what,
-            report.total,
-            report.lines.len(),
-            mode == MigrationMode::DryRun,
-        );
+        copy::summary_for(NAME, what, report.total, report.lines.len(), dry_run);
     }
     let what = "history, beta and tag releases, users, and the settings of ephemeral services";
     omissions

@@ -151,8 +151,7 @@ fn compare(
         ("metadata", details.metadata != wanted.metadata),
         ("cluster", stored.rows.service.tags.split_last().is_some_and(|it| it.1 != wanted.tags)),
     ];
-    let different = fields.into_iter().filter(|(_, differs)| *differs);
-    DifferenceKind::in_fields(different.map(|(name, _)| name.to_owned()).collect())
+    DifferenceKind::in_marked(&fields)
 }
 
 fn same(a: &ServiceSettingsV1, b: &ServiceSettingsV1) -> bool {

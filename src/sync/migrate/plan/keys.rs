@@ -123,9 +123,7 @@ pub(crate) fn differences(
     let changed = source.iter().filter_map(|(name, content)| {
         let Some(old) = target.get(name) else { return Some((name, DifferenceKind::OnlyInSource)) };
         let fields = [("Flags", old.flags != content.flags), ("Value", old.value != content.value)];
-        let fields =
-            fields.into_iter().filter(|(_, differs)| *differs).map(|(field, _)| field.to_owned());
-        Some((name, DifferenceKind::in_fields(fields.collect())?))
+        Some((name, DifferenceKind::in_marked(&fields)?))
     });
     let extra = target.keys().filter(|name| !source.contains_key(*name));
     let all = changed.chain(extra.map(|name| (name, DifferenceKind::OnlyInTarget)));

@@ -19,6 +19,12 @@ impl DifferenceKind {
         (!names.is_empty()).then_some(Self::Fields(names))
     }
 
+    /// Like [`Self::in_fields`], for names that each come with whether the field differs.
+    pub(super) fn in_marked(fields: &[(&str, bool)]) -> Option<Self> {
+        let different = fields.iter().filter(|(_, differs)| *differs);
+        Self::in_fields(different.map(|(name, _)| (*name).to_owned()).collect())
+    }
+
     pub(super) fn line(&self, what: &str) -> String {
         self.line_for("Consul", what)
     }

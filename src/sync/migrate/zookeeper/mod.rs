@@ -87,8 +87,8 @@ fn run(given: &ParsedArgs, address: &SourceAddress, mode: MigrationMode) -> Comm
         return compare::report(lines);
     }
 
-    let mut written = changes.len();
-    if mode == MigrationMode::DryRun {
+    let (mut written, dry_run) = (changes.len(), mode == MigrationMode::DryRun);
+    if dry_run {
         out::lines(changes.iter().map(|(znode, difference)| {
             let verb =
                 if *difference == DifferenceKind::OnlyInSource { "create" } else { "update" };
@@ -103,13 +103,7 @@ fn run(given: &ParsedArgs, address: &SourceAddress, mode: MigrationMode) -> Comm
         let what = format!("ephemeral znodes ({}), such as \"{first}\"", ephemeral.len());
         omissions.push(SkippedItem::note(what, "their programs create them again"));
     }
-    copy::summary_for(
-        NAME,
-        "Persistent znodes",
-        persistent.len(),
-        written,
-        mode == MigrationMode::DryRun,
-    );
+    copy::summary_for(NAME, "Persistent znodes", persistent.len(), written, dry_run);
     copy::verdict(copy::report(&omissions))
 }
 
@@ -148,8 +142,7 @@ fn difference(source: &ZnodeV1, copy: Option<&ZnodeV1>) -> Option<DifferenceKind
         ("ACLVersion", source.stat.acl_version != copy.stat.acl_version),
         ("Sequence", source.stat.creations > copy.stat.creations),
     ];
-    let names = fields.iter().filter(|(_, differs)| *differs).map(|(name, _)| (*name).to_owned());
-    DifferenceKind::in_fields(names.collect())
+    DifferenceKind::in_marked(&fields)
 }
 
 fn read_muster(muster: &ClusterClient) -> Result<Znodes, RequestError> {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cli::batch::batches;
 use cli::client::{self, parse};
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -31,7 +32,7 @@ pub(super) async fn apply(
         parse(&get(&catalog.agent, &client::path("/v1/catalog/node", name), &[]).await?.body)
     };
     let is_own = |found: &Value| found["Node"]["Meta"][catalog.layout.owner_key()] == *mark.owner;
-    let (mut steps, mut refusal) = (Vec::new(), None);
+    let (mut steps, mut refusal) = (Vec::<Step>::new(), None);
     for copy in put {
         // The nodes of mirrors do not have their source in their names.
         if catalog.layout != CopyLayout::Sync {
@@ -67,16 +68,8 @@ pub(super) async fn apply(
             ]);
         }
     }
-    let mut rest: &[Step] = &steps;
-    while !rest.is_empty() {
-        let (mut operations, mut bytes) = (0, 0);
-        let fits = |step: &&Step| {
-            operations += step.len();
-            bytes += step.iter().map(String::len).sum::<usize>();
-            operations <= OPERATIONS_MAX && bytes <= BYTES_MAX
-        };
-        let batch;
-        (batch, rest) = rest.split_at(rest.iter().take_while(fits).count().max(1));
+    let size = |step: &Step| (step.len(), step.iter().map(String::len).sum::<usize>());
+    for batch in batches(&steps, OPERATIONS_MAX, BYTES_MAX, size) {
         // One copy that is refused must not hold back the others.
         match transact(catalog, batch).await? {
             Some(_) if batch.len() > 1 => {
