@@ -96,13 +96,9 @@ pub(crate) fn start(level: &str, json: bool, settings: &OutputSettings) -> LogHa
     let outputs = Arc::new(LogOutputs::default());
     let writer = LogWriter { outputs: Arc::clone(&outputs), json };
     let layer = tracing_subscriber::fmt::layer().with_writer(writer).with_ansi(false);
-    let layer: Box<dyn Layer<Registry> + Send + Sync> = match json {
-        true => layer.event_format(Json).boxed(),
-        false => layer.event_format(Lines).boxed(),
-    };
     // Each layer has a filter of its own, because a client may follow a more detailed level.
     let mut layers = monitor::layers();
-    layers.push(layer.with_filter(filter).boxed());
+    layers.push(layer.event_format(LineFormat { json }).with_filter(filter).boxed());
     tracing_subscriber::registry().with(layers).init();
     let log = LogHandle { level: handle, outputs, audit: None };
     log.set_outputs(settings);
@@ -176,14 +172,9 @@ impl Visit for LogFields {
     }
 
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
-        self.record_str_plain(field, &format!("{value:?}"));
-    }
-}
-
-impl LogFields {
-    fn record_str_plain(&mut self, field: &Field, text: &str) {
+        let text = format!("{value:?}");
         if field.name() == "message" {
-            self.message.push_str(text);
+            self.message.push_str(&text);
         } else if text.contains(' ') && !text.starts_with(['"', '[', '{', '(']) {
             let _ = write!(self.rest, " {}=\"{}\"", field.name(), text.replace('"', "'"));
         } else {
@@ -208,9 +199,12 @@ fn warning(text: &str, json: bool) -> String {
     }
 }
 
-struct Lines;
+/// Formats events as lines of text, or of JSON.
+struct LineFormat {
+    json: bool,
+}
 
-impl<S, N> FormatEvent<S, N> for Lines
+impl<S, N> FormatEvent<S, N> for LineFormat
 where
     S: Subscriber + for<'a> LookupSpan<'a>,
     N: for<'a> FormatFields<'a> + 'static,
@@ -221,6 +215,13 @@ where
         mut writer: Writer<'_>,
         event: &Event<'_>,
     ) -> fmt::Result {
+        let module = module_of(event.metadata().target());
+        if self.json {
+            let mut fields = JsonFields::default();
+            event.record(&mut fields);
+            let level = event.metadata().level().as_str().to_lowercase();
+            return writeln!(writer, "{}", object(&level, &fields.message, &module, fields.rest));
+        }
         let mut fields = LogFields::default();
         event.record(&mut fields);
         let level = match *event.metadata().level() {
@@ -231,35 +232,8 @@ where
             Level::TRACE => "[TRACE]",
         };
         let colon = if fields.rest.is_empty() { "" } else { ":" };
-        writeln!(
-            writer,
-            "{} {level} {}: {}{colon}{}",
-            timestamp(),
-            module_of(event.metadata().target()),
-            escape::text(&fields.message),
-            escape::text(&fields.rest)
-        )
-    }
-}
-
-struct Json;
-
-impl<S, N> FormatEvent<S, N> for Json
-where
-    S: Subscriber + for<'a> LookupSpan<'a>,
-    N: for<'a> FormatFields<'a> + 'static,
-{
-    fn format_event(
-        &self,
-        _: &FmtContext<'_, S, N>,
-        mut writer: Writer<'_>,
-        event: &Event<'_>,
-    ) -> fmt::Result {
-        let mut fields = JsonFields::default();
-        event.record(&mut fields);
-        let level = event.metadata().level().as_str().to_lowercase();
-        let module = module_of(event.metadata().target());
-        writeln!(writer, "{}", object(&level, &fields.message, &module, fields.rest))
+        let (message, rest) = (escape::text(&fields.message), escape::text(&fields.rest));
+        writeln!(writer, "{} {level} {module}: {message}{colon}{rest}", timestamp())
     }
 }
 
@@ -369,8 +343,16 @@ mod tests {
     fn names_cannot_forge_lines_or_control_the_terminal() {
         let (text, json) = (Kept::default(), Kept::default());
         let layers = tracing_subscriber::registry()
-            .with(tracing_subscriber::fmt::layer().with_writer(text.clone()).event_format(Lines))
-            .with(tracing_subscriber::fmt::layer().with_writer(json.clone()).event_format(Json));
+            .with(
+                tracing_subscriber::fmt::layer()
+                    .with_writer(text.clone())
+                    .event_format(LineFormat { json: false }),
+            )
+            .with(
+                tracing_subscriber::fmt::layer()
+                    .with_writer(json.clone())
+                    .event_format(LineFormat { json: true }),
+            );
         let name = "a\x1b\r\u{9b}\u{202e}";
         tracing::subscriber::with_default(layers, || {
             tracing::warn!(plain = name, shown = %name, "{name}\nb");
@@ -387,7 +369,9 @@ mod tests {
     #[test]
     fn json_log_has_one_key_for_each_field() {
         let kept = Kept::default();
-        let layer = tracing_subscriber::fmt::layer().with_writer(kept.clone()).event_format(Json);
+        let layer = tracing_subscriber::fmt::layer()
+            .with_writer(kept.clone())
+            .event_format(LineFormat { json: true });
         tracing::subscriber::with_default(tracing_subscriber::registry().with(layer), || {
             let limit = std::time::Duration::from_secs(2);
             tracing::warn!(members = 3, name = "a \"b\"", done = false, ?limit, "joined\nus");

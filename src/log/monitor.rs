@@ -16,7 +16,7 @@ use tracing::{Level, Metadata};
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::{EnvFilter, Layer, Registry, reload};
 
-use super::{CRATES, Json, Lines, object, timestamp};
+use super::{CRATES, LineFormat, object, timestamp};
 
 /// Maximum number of lines that wait for a client, as in Consul. Further lines are dropped until
 /// the client has read some.
@@ -53,10 +53,11 @@ struct Client {
 
 /// Returns the outputs of the log for clients.
 pub(super) fn layers() -> Vec<Box<dyn Layer<Registry> + Send + Sync>> {
-    let layer = || tracing_subscriber::fmt::layer().with_ansi(false);
+    let layer =
+        |json| tracing_subscriber::fmt::layer().with_ansi(false).event_format(LineFormat { json });
     vec![
-        layer().event_format(Lines).with_writer(&TEXT).with_filter(TEXT.filter()).boxed(),
-        layer().event_format(Json).with_writer(&JSON).with_filter(JSON.filter()).boxed(),
+        layer(false).with_writer(&TEXT).with_filter(TEXT.filter()).boxed(),
+        layer(true).with_writer(&JSON).with_filter(JSON.filter()).boxed(),
     ]
 }
 

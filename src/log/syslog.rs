@@ -141,8 +141,7 @@ fn message(facility: SyslogFacility, level: Level, pid: u32, line: &str) -> Stri
     let priority = u32::from(facility.0) * 8 + severity;
     let text = super::without_head(line);
     let mut message = format!("<{priority}>muster[{pid}]: {}", text.trim_end());
-    let end = (0..=MESSAGE_MAX.min(message.len())).rev().find(|at| message.is_char_boundary(*at));
-    message.truncate(end.unwrap_or(0));
+    message.truncate(message.floor_char_boundary(MESSAGE_MAX));
     message
 }
 
