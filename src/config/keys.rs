@@ -28,6 +28,13 @@ pub(crate) enum SettingType {
     Objects,
 }
 
+impl SettingType {
+    /// Whether the values from several sources are combined. Otherwise the last one counts.
+    pub(super) fn is_merged(self) -> bool {
+        matches!(self, Self::Texts | Self::TextMap | Self::Object | Self::Objects)
+    }
+}
+
 /// How this release of Muster handles a setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SettingSupport {

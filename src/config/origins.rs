@@ -9,7 +9,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::block::SettingsSource;
-use super::keys::{self, SettingKey, SettingType};
+use super::keys::{self, SettingKey};
 
 /// Maximum number of places in one message.
 const PLACES_MAX: usize = 4;
@@ -60,10 +60,7 @@ impl SettingOrigins {
             _ => Vec::new(),
         };
         let origins = self.settings.entry(key.path).or_default();
-        if !matches!(
-            key.kind,
-            SettingType::Texts | SettingType::TextMap | SettingType::Object | SettingType::Objects
-        ) {
+        if !key.kind.is_merged() {
             origins.clear();
         }
         origins.push(Origin { source: Arc::clone(source), pointer: pointer.to_owned(), elements });

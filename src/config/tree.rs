@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use agent::definition::expected;
 use model::text::duration::GoDuration;
+use model::text::network::IpNetwork;
 use serde_json::Value;
 
 use super::block::{ConfigBlock, SettingsSource, dotted};
@@ -187,17 +188,8 @@ impl SettingsTree {
     fn warn_of_replaced(&mut self, source: &SettingsSource, found: &[(SettingPath, &Value)]) {
         let mut last = BTreeMap::new();
         let replaces = |(place, value): &&(SettingPath, &Value)| {
-            let is_merged = |kind| {
-                matches!(
-                    kind,
-                    SettingType::Texts
-                        | SettingType::TextMap
-                        | SettingType::Object
-                        | SettingType::Objects
-                )
-            };
             !value.is_null()
-                && keys::find(&place.path).is_some_and(|key| !is_merged(key.kind))
+                && keys::find(&place.path).is_some_and(|key| !key.kind.is_merged())
                 && last
                     .insert(place.path.clone(), (*value).clone())
                     .is_some_and(|old| old != **value)
@@ -316,14 +308,15 @@ impl SettingsTree {
         self.duration(path).unwrap_or(Duration::from_secs(default))
     }
 
+    /// Returns a duration, or `default` if it is not set or is 0.
+    pub(crate) fn nonzero_duration(&self, path: &str, default: Duration) -> Duration {
+        self.duration(path).filter(|duration| !duration.is_zero()).unwrap_or(default)
+    }
+
     /// Returns a list of texts, empty if it is not set.
     pub(crate) fn texts(&self, path: &str) -> Vec<String> {
-        match self.values.get(path) {
-            Some(Value::Array(list)) => {
-                list.iter().filter_map(|item| item.as_str().map(str::to_owned)).collect()
-            }
-            _ => Vec::new(),
-        }
+        let list = self.values.get(path).and_then(Value::as_array).into_iter().flatten();
+        list.filter_map(Value::as_str).map(str::to_owned).collect()
     }
 
     /// Returns a list of addresses, networks or paths. One text may contain several of them,
@@ -332,15 +325,16 @@ impl SettingsTree {
         self.texts(path).iter().flat_map(|text| address::words(text)).collect()
     }
 
+    /// Returns a list of networks in CIDR notation.
+    pub(crate) fn networks(&self, path: &str) -> Result<Vec<IpNetwork>, String> {
+        let parse = |text: &String| text.parse().map_err(|error| format!("{path}: {error}"));
+        self.words(path).iter().map(parse).collect()
+    }
+
     /// Returns a map of texts, empty if it is not set.
     pub(crate) fn text_map(&self, path: &str) -> BTreeMap<String, String> {
-        match self.values.get(path) {
-            Some(Value::Object(map)) => map
-                .iter()
-                .filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned())))
-                .collect(),
-            _ => BTreeMap::new(),
-        }
+        let pairs = self.object(path).into_iter().flatten();
+        pairs.filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned()))).collect()
     }
 
     /// Returns an object whose inner keys have not been checked yet.

@@ -5,6 +5,7 @@ use model::text::duration::GoDuration;
 use serde_json::Value;
 
 use super::keys::SettingType;
+use super::origins::escaped;
 
 /// A value that does not have the type of its setting.
 #[derive(Debug)]
@@ -49,7 +50,7 @@ pub(super) fn typed(kind: SettingType, value: Value) -> Result<Value, TypeMismat
         {
             None => Ok(Value::Object(map)),
             Some((key, value)) => {
-                let key = key.replace('~', "~0").replace('/', "~1");
+                let key = escaped(key);
                 Err(TypeMismatch { below: format!("/{key}"), text: expected("a string", value) })
             }
         },

@@ -4,7 +4,6 @@
 use agent::OpenFileLimits;
 use agent::config::HttpAccess;
 use listener::SocketFile;
-use model::text::network::IpNetwork;
 
 use crate::config::tree::SettingsTree;
 
@@ -12,8 +11,8 @@ use crate::config::tree::SettingsTree;
 pub(super) fn read(tree: &SettingsTree, open_files: usize) -> Result<HttpAccess, String> {
     Ok(HttpAccess {
         block_endpoints: tree.words("http_config.block_endpoints"),
-        allow_write_from: networks(tree, "http_config.allow_write_http_from")?,
-        trusted_proxies: networks(tree, "http_config.trusted_proxies")?,
+        allow_write_from: tree.networks("http_config.allow_write_http_from")?,
+        trusted_proxies: tree.networks("http_config.trusted_proxies")?,
         socket: SocketFile {
             user: id(tree, "unix_sockets.user", "/etc/passwd")?,
             group: id(tree, "unix_sockets.group", "/etc/group")?,
@@ -21,16 +20,6 @@ pub(super) fn read(tree: &SettingsTree, open_files: usize) -> Result<HttpAccess,
         },
         connections_max: OpenFileLimits::of(open_files).http,
     })
-}
-
-fn networks(tree: &SettingsTree, setting: &str) -> Result<Vec<IpNetwork>, String> {
-    let parse = |text: &String| text.parse().map_err(|error| format!("{setting}: {error}"));
-    tree.words(setting).iter().map(parse).collect()
-}
-
-/// Raises the limit of open files to the allowed maximum, and returns the new limit.
-pub(super) fn open_files() -> usize {
-    rt::raise_open_files()
 }
 
 /// Returns the id of a user or group, given by name or number.
@@ -81,7 +70,7 @@ mod tests {
 
     #[test]
     fn the_limit_of_open_files_is_raised_to_what_is_allowed() {
-        let limit = open_files();
+        let limit = rt::raise_open_files();
         let now = getrlimit(Resource::Nofile);
         assert_eq!(now.current, now.maximum);
         assert!(limit >= 16);

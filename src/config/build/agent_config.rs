@@ -4,9 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use ::gossip::PoolSecurity;
-use agent::config::{
-    AnswerLimits, JoinSettings, LastKnownSettings, ReloadableSettings, TlsListeners,
-};
+use agent::config::{AnswerLimits, JoinSettings, LastKnownSettings, TlsListeners};
 use server::BootstrapMode;
 
 use super::node::{self, NodeSettings};
@@ -44,7 +42,15 @@ pub(super) fn read(
         return Err("advertise_reconnect_timeout can only be used on a client".to_owned());
     }
     let scripts = Scripts::read(tree, warnings);
-    check_definitions(tree, node, &reloadable, scripts, warnings)?;
+    definitions::startable(
+        tree,
+        &reloadable.services,
+        &reloadable.checks,
+        &ports.sidecars,
+        scripts.from_anywhere || scripts.from_files,
+        node.data_dir.as_deref(),
+        warnings,
+    )?;
     let acl = acl::read(tree)?;
     acl::warn_not_enabled(tree, warnings);
     acl::warn_open(&acl, &addresses.http, warnings);
@@ -177,25 +183,6 @@ fn remote_exec(tree: &SettingsTree, warnings: &mut Vec<String>) -> bool {
         );
     }
     enabled
-}
-
-/// Returns an error if the agent cannot start with these services and checks.
-fn check_definitions(
-    tree: &SettingsTree,
-    node: &NodeSettings,
-    found: &ReloadableSettings,
-    scripts: Scripts,
-    warnings: &mut Vec<String>,
-) -> Result<(), String> {
-    definitions::startable(
-        tree,
-        &found.services,
-        &found.checks,
-        &node.ports.sidecars,
-        scripts.from_anywhere || scripts.from_files,
-        node.data_dir.as_deref(),
-        warnings,
-    )
 }
 
 /// Reads the settings that protect gossip, and warns if the protection is incomplete.

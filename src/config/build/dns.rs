@@ -110,9 +110,7 @@ pub(super) fn read(tree: &SettingsTree, warnings: &mut Vec<String>) -> Result<Dn
             }
         },
         recursor_timeout: tree
-            .duration("dns_config.recursor_timeout")
-            .filter(|timeout| !timeout.is_zero())
-            .unwrap_or(default.recursor_timeout),
+            .nonzero_duration("dns_config.recursor_timeout", default.recursor_timeout),
         certificate: certificate(tree)?,
     })
 }

@@ -5,7 +5,6 @@ use std::net::IpAddr;
 use std::path::Path;
 
 use gossip::{PoolSecurity, keyring_path};
-use model::text::network::IpNetwork;
 
 use crate::config::tree::SettingsTree;
 
@@ -27,16 +26,13 @@ pub(super) fn label(tree: &SettingsTree) -> Result<String, String> {
 pub(super) fn read(tree: &SettingsTree, dev: bool) -> Result<PoolSecurity, String> {
     let key = tree.filled("encrypt");
     let key = key.map(|text| text.parse().map_err(|why| format!("encrypt has invalid key: {why}")));
-    let allowed = tree.words("serf_lan_allowed_cidrs").into_iter().map(|text| {
-        text.parse::<IpNetwork>().map_err(|error| format!("serf_lan_allowed_cidrs: {error}"))
-    });
     let on = |path| tree.bool(path).unwrap_or(true);
     Ok(PoolSecurity {
         keys: key.transpose()?.into_iter().collect(),
         keyring_file: !dev && !tree.bool("disable_keyring_file").unwrap_or(false),
         verify_incoming: on("encrypt_verify_incoming"),
         verify_outgoing: on("encrypt_verify_outgoing"),
-        allowed: allowed.collect::<Result<_, _>>()?,
+        allowed: tree.networks("serf_lan_allowed_cidrs")?,
     })
 }
 

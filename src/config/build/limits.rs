@@ -48,24 +48,14 @@ pub(super) struct Limits {
 
 impl Limits {
     pub(super) fn read(tree: &SettingsTree) -> Result<Self, String> {
-        let kv_value_bytes = tree.positive("limits.kv_max_value_size", 512 * 1024)?;
-        if kv_value_bytes > KV_VALUE_BYTES_MAX {
-            return Err(format!(
-                "limits.kv_max_value_size {kv_value_bytes} must be at most {KV_VALUE_BYTES_MAX} \
-                 (8 MiB)"
-            ));
-        }
-        let txn_body_bytes = tree.positive("limits.txn_max_req_len", 512 * 1024)?;
-        if txn_body_bytes > TXN_BODY_BYTES_MAX {
-            return Err(format!(
-                "limits.txn_max_req_len {txn_body_bytes} must be at most {TXN_BODY_BYTES_MAX} \
-                 (12 MiB)"
-            ));
-        }
+        let size = |path: &str, most: usize| match tree.positive(path, 512 * 1024)? {
+            bytes if bytes <= most => Ok(bytes),
+            bytes => Err(format!("{path} {bytes} must be at most {most} ({} MiB)", most >> 20)),
+        };
         let reconnect_timeout = tree.seconds("reconnect_timeout", 72 * 3600);
         Ok(Self {
-            kv_value_bytes,
-            txn_body_bytes,
+            kv_value_bytes: size("limits.kv_max_value_size", KV_VALUE_BYTES_MAX)?,
+            txn_body_bytes: size("limits.txn_max_req_len", TXN_BODY_BYTES_MAX)?,
             reconnect_timeout: reconnect_timeout.max(RECONNECT_TIMEOUT_MIN),
             rpc_hold_timeout: tree.seconds("performance.rpc_hold_timeout", 7),
             rpc_handshake_timeout: handshake_timeout(tree, "limits.rpc_handshake_timeout"),
@@ -140,7 +130,7 @@ fn rate(tree: &SettingsTree, path: &str) -> Option<f64> {
 
 /// Reads the time limit of a handshake. 0 means the default, so that there is always a limit.
 fn handshake_timeout(tree: &SettingsTree, path: &str) -> Duration {
-    tree.duration(path).filter(|limit| !limit.is_zero()).unwrap_or(HANDSHAKE_TIMEOUT)
+    tree.nonzero_duration(path, HANDSHAKE_TIMEOUT)
 }
 
 #[cfg(test)]

@@ -10,18 +10,14 @@ pub(super) const AGE_MAX: Duration = Duration::from_secs(24 * 3600);
 
 /// Reads the settings that say where the log is written besides stdout.
 pub(super) fn outputs(tree: &SettingsTree) -> Result<OutputSettings, String> {
+    let bytes_max = tree.int("log_rotate_bytes").and_then(|bytes| u64::try_from(bytes).ok());
     let file = tree.filled("log_file").map(|path| FileSettings {
         path: path.to_owned(),
         mode: 0o640,
         // As in Consul, 0 means no limit for the size, and the default for the age.
-        bytes_max: tree.int("log_rotate_bytes").and_then(|bytes| u64::try_from(bytes).ok()),
-        age_max: tree.duration("log_rotate_duration").unwrap_or_default(),
+        bytes_max: bytes_max.filter(|bytes| *bytes > 0),
+        age_max: tree.nonzero_duration("log_rotate_duration", AGE_MAX),
         keep: files_to_keep(tree.int("log_rotate_max_files").unwrap_or(0)),
-    });
-    let file = file.map(|file| FileSettings {
-        bytes_max: file.bytes_max.filter(|bytes| *bytes > 0),
-        age_max: if file.age_max.is_zero() { AGE_MAX } else { file.age_max },
-        ..file
     });
     let name = tree.filled("syslog_facility").unwrap_or("LOCAL0");
     let facility = SyslogFacility::by_name(name).ok_or_else(|| {

@@ -111,7 +111,7 @@ impl MachineFacts {
         Ok(Self {
             host_name: host_name(),
             interfaces: interface::interfaces()?,
-            open_files: access::open_files(),
+            open_files: rt::raise_open_files(),
         })
     }
 }

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
 use agent::config::{FederationSettings, WanPool};
-use model::text::network::IpNetwork;
 
 use super::agent_config::join;
 use super::limits::RECONNECT_TIMEOUT_MIN;
@@ -86,10 +85,7 @@ fn pool(
     warnings: &mut Vec<String>,
 ) -> Result<Option<WanPool>, String> {
     let join = join(tree, "_wan", interfaces, warnings)?;
-    let allowed = tree.words("serf_wan_allowed_cidrs").into_iter().map(|text| {
-        text.parse::<IpNetwork>().map_err(|error| format!("serf_wan_allowed_cidrs: {error}"))
-    });
-    let allowed = allowed.collect::<Result<_, _>>()?;
+    let allowed = tree.networks("serf_wan_allowed_cidrs")?;
     let port = node.ports.serf_wan.filter(|_| node.role.server);
     let Some(port) = port else {
         if !join.addresses.is_empty() {

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use agent::config::{VaultCredential, VaultLogin, VaultSettings, VaultTiming};
 use model::row::SecretV1;
@@ -158,13 +157,10 @@ fn timing(tree: &SettingsTree) -> Result<VaultTiming, String> {
     if !(0.01..1.0).contains(&threshold) {
         return Err("vault.lease_renewal_threshold must be at least 0.01, and below 1".into());
     }
-    let time = |path: &str, default: Duration| {
-        tree.duration(path).filter(|it| !it.is_zero()).unwrap_or(default)
-    };
     Ok(VaultTiming {
-        default_lease: time("vault.default_lease_duration", default.default_lease),
+        default_lease: tree.nonzero_duration("vault.default_lease_duration", default.default_lease),
         threshold,
-        retry_min: time("vault.retry.backoff", default.retry_min),
-        retry_max: time("vault.retry.max_backoff", default.retry_max),
+        retry_min: tree.nonzero_duration("vault.retry.backoff", default.retry_min),
+        retry_max: tree.nonzero_duration("vault.retry.max_backoff", default.retry_max),
     })
 }
