@@ -283,9 +283,7 @@ impl CoreContext {
             };
             return self.requests.push_back(request);
         };
-        let Some(Id { node, .. }) = self.table.id(slot) else {
-            return;
-        };
+        let Some(Id { node, .. }) = self.table.id(slot) else { return };
         let request = match note {
             SwimNotification::Up(_) => {
                 self.table.on_up(self.now, &node);
@@ -357,9 +355,7 @@ impl CoreContext {
 
     /// Sends a heartbeat with extra data to one member.
     pub(crate) fn send_extra(&mut self, to: Id, extension: ExtensionKind, body: Vec<u8>) {
-        let Some(slot) = self.table.slot(&to) else {
-            return;
-        };
+        let Some(slot) = self.table.slot(&to) else { return };
         let extra = MemberExtra { node: to.node, extension, body };
         self.call_swim(None, Some(extra), |swim, output| swim.announce(slot, output));
     }

@@ -286,9 +286,7 @@ impl FailureDetector {
             // member knows of a suspicion, the sooner it refutes.
             entry.peer.suspected.then_some(entry.peer.incarnation)
         });
-        let Some(check) = self.checks.get_mut(node) else {
-            return;
-        };
+        let Some(check) = self.checks.get_mut(node) else { return };
         check.asked += 1;
         check.next = ctx.now + pause;
         if check.suspected.is_some() && !check.refusals.any() {
@@ -318,9 +316,7 @@ impl FailureDetector {
         } else {
             ctx.table.other(node).map_or(ctx.now, |entry| entry.peer.heard)
         };
-        let Some(check) = self.checks.get_mut(node) else {
-            return;
-        };
+        let Some(check) = self.checks.get_mut(node) else { return };
         let first = !check.refusals.any();
         check.refusals.note(ctx.now, heard);
         // If another member has asked for this check, it would end here. In a small pool, continue

@@ -45,9 +45,7 @@ pub(crate) enum LivenessResult {
 impl FailureDetector {
     /// Asks a few other members whether `node` answers them.
     pub(super) fn ask_others(&mut self, ctx: &mut CoreContext, node: &NodeId) {
-        let Some((id, incarnation)) = ctx.table.other(node).map(MemberEntry::run) else {
-            return;
-        };
+        let Some((id, incarnation)) = ctx.table.other(node).map(MemberEntry::run) else { return };
         let found = |other: &NodeId| {
             let check = self.checks.get(node);
             check.is_some_and(|check| check.findings.get(other).is_some_and(Option::is_some))
@@ -69,9 +67,7 @@ impl FailureDetector {
     /// merely silent, this node's own network may be the reason.
     pub(super) fn check_silent_verifiers(&mut self, ctx: &mut CoreContext, node: &NodeId) {
         let refused = self.checks.get(node).filter(|check| check.refusals.any());
-        let Some(check) = refused.filter(|_| isolation::is_small(ctx)) else {
-            return;
-        };
+        let Some(check) = refused.filter(|_| isolation::is_small(ctx)) else { return };
         // The members in `findings` were asked around the time of the previous question to `node`,
         // or earlier. Those that have sent nothing since that question are silent.
         let asked = ctx.now.saturating_sub(ctx.config.timing.question_pause());
@@ -200,9 +196,7 @@ fn some_others(ctx: &CoreContext, count: usize, eligible: impl Fn(&NodeId) -> bo
 
 /// Sends this node's finding about `node` to the member `asker`.
 fn tell(ctx: &mut CoreContext, asker: &NodeId, node: &NodeId, found: LivenessResult) {
-    let Some((id, incarnation)) = ctx.table.other(node).map(MemberEntry::run) else {
-        return;
-    };
+    let Some((id, incarnation)) = ctx.table.other(node).map(MemberEntry::run) else { return };
     let mut body = about(&id, incarnation);
     body.put_u8(found as u8);
     ctx.send_to_member(asker, ExtensionKind::Found, body);

@@ -158,9 +158,7 @@ impl FailureDetector {
         let asked = |probe: &&mut CurrentProbe| {
             (probe.slot, probe.number) == (slot, number) && !probe.answered
         };
-        let Some(probe) = self.probe.as_mut().filter(asked) else {
-            return;
-        };
+        let Some(probe) = self.probe.as_mut().filter(asked) else { return };
         probe.answered = true;
         let (node, rtt) = (probe.node, ctx.now.saturating_sub(probe.sent));
         metrics::histogram!("memberlist.probeNode").record(rtt.as_secs_f64());
@@ -196,9 +194,7 @@ impl FailureDetector {
     /// again. Returns false if there is no open probe, or if the probe already got more time.
     fn prolong_probe(&mut self, ctx: &mut CoreContext) -> bool {
         let open = |probe: &&mut CurrentProbe| !probe.answered && !probe.prolonged;
-        let Some(probe) = self.probe.as_mut().filter(open) else {
-            return false;
-        };
+        let Some(probe) = self.probe.as_mut().filter(open) else { return false };
         probe.prolonged = true;
         let node = probe.node;
         self.start_check(ctx, &node);
@@ -228,9 +224,7 @@ impl FailureDetector {
     /// is alive, or if this node cannot know whether the member is alive.
     pub(super) fn close_probe(&mut self, ctx: &mut CoreContext, node: &NodeId) {
         let open = |probe: &&mut CurrentProbe| probe.node == *node && !probe.answered;
-        let Some(probe) = self.probe.as_mut().filter(open) else {
-            return;
-        };
+        let Some(probe) = self.probe.as_mut().filter(open) else { return };
         probe.answered = true;
         let live = ctx.table.other(node).filter(|entry| entry.is_live());
         if let Some((id, incarnation)) = live.map(MemberEntry::run) {

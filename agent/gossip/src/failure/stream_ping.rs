@@ -62,9 +62,7 @@ impl FailureDetector {
     /// Handles the answer to a ping over TCP. The answer shows that the member is alive, although
     /// the member did not answer over UDP.
     pub(crate) fn on_pong(&mut self, ctx: &mut CoreContext, node: &NodeId, bytes: &[u8]) {
-        let Some(id) = ctx.table.other(node).map(MemberEntry::id) else {
-            return;
-        };
+        let Some(id) = ctx.table.other(node).map(MemberEntry::id) else { return };
         let mut reader = WireReader(bytes);
         let mut read = || -> Result<(bool, Incarnation), Malformed> {
             let ours = reader.u8()? == frame::PONG
@@ -72,9 +70,7 @@ impl FailureDetector {
                 && reader.u64()? == addressee(&id);
             Ok((ours, reader.u16()?))
         };
-        let Ok((true, incarnation)) = read() else {
-            return;
-        };
+        let Ok((true, incarnation)) = read() else { return };
         metrics::counter!("memberlist.degraded.stream").increment(1);
         let silent = self.checks.contains_key(node);
         if silent && self.compared.is_none_or(|at| ctx.now >= at + COMPARE_EVERY) {

@@ -536,9 +536,7 @@ impl Driver {
     /// Writes the file of known peers. Only one write runs at a time. If more writes are requested
     /// meanwhile, only the latest of them is carried out.
     fn write_peers(&mut self, peers: PeersFile) {
-        let Some(path) = self.peers_path.clone() else {
-            return;
-        };
+        let Some(path) = self.peers_path.clone() else { return };
         if self.writing {
             self.to_write = Some(peers);
         } else {

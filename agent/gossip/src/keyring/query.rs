@@ -206,9 +206,7 @@ impl MemberProgress {
 
     /// Replaces the member's answer with an error if the member's keys do not allow the change.
     fn object(&mut self, change: &KeyringChange) {
-        let Some(Ok(keys)) = &self.answer else {
-            return;
-        };
+        let Some(Ok(keys)) = &self.answer else { return };
         let objection = match change {
             KeyringChange::Use(print) if !keys.contains(print) => MISSING,
             KeyringChange::Remove(print) if keys.first() == Some(print) => PRIMARY,
@@ -271,9 +269,7 @@ impl KeyringManager {
     /// Starts a round: handles the request on this node, then sends it to the other members.
     fn ask_all(&mut self, ctx: &mut CoreContext, token: u64) {
         let ltime = ctx.lamport.tick();
-        let Some(query) = self.queries.open.get_mut(&token) else {
-            return;
-        };
+        let Some(query) = self.queries.open.get_mut(&token) else { return };
         let change = query.change.clone().filter(|_| !query.checking);
         query.question = KeyringQuestion { at: (ltime, ctx.config.node_id), change };
         query.until = ctx.now + LIMIT + TICK * (query.members.len() / PER_TICK) as u32;
@@ -325,9 +321,7 @@ impl KeyringManager {
                 } else if !member.by_stream && member.broken.is_none() && streams < STREAMS_MAX {
                     streams += 1;
                     member.by_stream = true;
-                    let Some(id) = ctx.table.get(node).map(MemberEntry::id) else {
-                        continue;
-                    };
+                    let Some(id) = ctx.table.get(node).map(MemberEntry::id) else { continue };
                     let target =
                         KeyringTarget { ltime: query.question.at.0, node: *node, address: id.addr };
                     let mut question = vec![frame::KEYS_QUESTION];
@@ -395,9 +389,7 @@ impl KeyringManager {
     /// all members can make the change, and they can, starts the change. Otherwise reports the
     /// result to the operator.
     fn end_round(&mut self, ctx: &mut CoreContext, token: u64) {
-        let Some(mut query) = self.queries.open.remove(&token) else {
-            return;
-        };
+        let Some(mut query) = self.queries.open.remove(&token) else { return };
         if let Some(change) = query.change.as_ref().filter(|_| query.checking) {
             query.checking = false;
             query.members.values_mut().for_each(|member| member.object(change));

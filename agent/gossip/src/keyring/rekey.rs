@@ -179,9 +179,7 @@ impl KeyringManager {
 
     /// Handles the result of writing the keyring file. If writing failed, the old keys stay in use.
     pub(crate) fn on_keys_stored(&mut self, ctx: &mut CoreContext, written: Result<(), String>) {
-        let Some(PendingKeyChange { ring, at, askers }) = self.rekey.storing.take() else {
-            return;
-        };
+        let Some(PendingKeyChange { ring, at, askers }) = self.rekey.storing.take() else { return };
         let keys = match written {
             Ok(()) => {
                 self.take_ring(ctx, ring, at);

@@ -56,9 +56,7 @@ impl MemberLifecycle {
 
     /// Takes the next step of leaving.
     pub(crate) fn on_leave_due(&mut self, ctx: &mut CoreContext) {
-        let Some(leaving) = &mut self.leaving else {
-            return;
-        };
+        let Some(leaving) = &mut self.leaving else { return };
         if ctx.now >= leaving.down_at && !leaving.down {
             leaving.down = true;
             // From this call on, the SWIM library answers no packets.
@@ -135,9 +133,7 @@ impl MemberLifecycle {
             }
             Some(entry.is_live())
         });
-        let Some(Some(live)) = taken else {
-            return;
-        };
+        let Some(Some(live)) = taken else { return };
         spread_intent(ctx, &intent);
         if intent.prune && !live {
             prune(ctx, intent);

@@ -123,9 +123,7 @@ impl Queue {
     }
 
     fn count_sending(&mut self, node: NodeId) {
-        let Some(item) = self.items.get_mut(&node) else {
-            return;
-        };
+        let Some(item) = self.items.get_mut(&node) else { return };
         self.order.remove(&(item.rank, node));
         item.rank.0.0 = item.rank.0.0.saturating_sub(1);
         if item.rank.0.0 == 0 {

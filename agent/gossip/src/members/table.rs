@@ -239,9 +239,7 @@ impl MemberTable {
         if self.update(&id.node, renew).is_some() {
             return true;
         }
-        let Some(slot) = self.slots.add(id.node) else {
-            return false;
-        };
+        let Some(slot) = self.slots.add(id.node) else { return false };
         let mut entry = MemberEntry::new(id, slot, incarnation, now);
         change(&mut entry);
         self.insert(entry);

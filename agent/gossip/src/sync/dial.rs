@@ -77,9 +77,7 @@ impl TableSync {
 
     /// Starts an exchange with a member.
     pub(crate) fn contact(&mut self, ctx: &mut CoreContext, node: &NodeId, purpose: SyncReason) {
-        let Some(to) = ctx.table.get(node).map(|entry| entry.id().addr) else {
-            return;
-        };
+        let Some(to) = ctx.table.get(node).map(|entry| entry.id().addr) else { return };
         let busy = self.pending.values().any(|pending| pending.node.as_ref() == Some(node));
         if ctx.leaving || busy {
             return;
@@ -166,9 +164,7 @@ impl TableSync {
     /// Compares this node's table with the table of a second member, other than the one through
     /// which this node joined.
     pub(crate) fn on_second_sync_due(&mut self, ctx: &mut CoreContext) {
-        let Some(first) = self.joined.take() else {
-            return;
-        };
+        let Some(first) = self.joined.take() else { return };
         let others = ctx.table.live_others().map(|entry| entry.id().node);
         let others: Vec<NodeId> = others.filter(|node| *node != first).collect();
         let pick = ctx.rng.below(others.len().max(1) as u64) as usize;
@@ -186,9 +182,7 @@ impl TableSync {
         answer: DialResult,
         admit: impl FnOnce(&mut CoreContext, &Hello) -> Result<(), HelloRefusal>,
     ) {
-        let Some(pending) = self.pending.remove(&token) else {
-            return;
-        };
+        let Some(pending) = self.pending.remove(&token) else { return };
         let result = answer.map_err(MembershipError::Join).and_then(|(welcome, state)| {
             self.on_answer(ctx, pending, &welcome, state.as_deref(), admit)
         });
