@@ -90,8 +90,7 @@ impl ApplyContext<'_> {
             new.record_mut().intern(self.names);
             new.clone().put(self.space);
             if old.as_ref() != Some(&new) {
-                self.raise(new.table());
-                self.changed(old, Some(new), None);
+                self.changed(old, Some(new));
             }
         }
         // Check the auth methods last, because the command itself may have created them.
@@ -108,8 +107,7 @@ impl ApplyContext<'_> {
             self.delete_acl_row(&AclKeyV1::User(*accessor));
         }
         let Some(row) = self.space.acl.remove(key) else { return };
-        self.raise(row.table());
-        self.changed(Some(row), None, None);
+        self.changed(Some(row), None);
     }
 
     /// Deletes the binding rules of an auth method, and the tokens that it created.

@@ -9,7 +9,7 @@ use model::{Name, NodeId};
 use super::ApplyContext;
 use crate::change::{RaisedIndexes, Table};
 use crate::fold::fold;
-use crate::table::{LeasedRow, TableRecord, connect_target};
+use crate::table::{LeasedRow, connect_target};
 
 impl ApplyContext<'_> {
     pub(super) fn deregister(&mut self, gone: &DeregisterV1) -> Result<Outcome, Rejection> {
@@ -26,8 +26,7 @@ impl ApplyContext<'_> {
     /// Stores a node. Reads of a service also return the nodes of its instances, so this also
     /// raises the indexes of all services on the node.
     pub(super) fn put_node(&mut self, row: NodeV1) {
-        let mut row = Arc::new(row);
-        row.intern(self.names);
+        let row = self.interned(row);
         let key = fold(&row.name);
         let before = self.space.nodes.put(Arc::clone(&row));
         self.raise(Table::Nodes);
@@ -41,7 +40,7 @@ impl ApplyContext<'_> {
             self.space.indexes.node_extinction = self.index;
             raised.node_id = replaced;
         }
-        self.changed(before, Some(row), Some(raised));
+        self.list_change(before, Some(row), Some(raised));
     }
 
     /// Removes a node with its services, checks, sessions, coordinates and catalog leases.
@@ -60,7 +59,7 @@ impl ApplyContext<'_> {
         let before = self.space.nodes.remove(node);
         self.raise(Table::Nodes);
         self.space.indexes.node_extinct(node, self.index);
-        self.changed(before, None, Some(raised));
+        self.list_change(before, None, Some(raised));
         self.end_sessions_of_node(node);
         self.remove_coordinates(node);
     }
@@ -69,8 +68,7 @@ impl ApplyContext<'_> {
     /// services that were deregistered everywhere, removes it from that list, so that the node's
     /// agent can register it again (see `removed_service`).
     pub(super) fn put_service(&mut self, row: ServiceV1) -> Arc<ServiceV1> {
-        let mut row = Arc::new(row);
-        row.intern(self.names);
+        let row = self.interned(row);
         let (node, id, name) = (fold(&row.node), fold(&row.id), fold(&row.name));
         if !self.space.removed_services.is_empty()
             && let Some(node_id) = self.space.nodes.get(&node).and_then(|node| node.id)
@@ -84,7 +82,7 @@ impl ApplyContext<'_> {
         }
         self.raise_service(&name, &mut raised);
         let renamed = before.as_ref().is_some_and(|old| old.name != row.name);
-        self.changed(before, Some(Arc::clone(&row)), Some(raised));
+        self.list_change(before, Some(Arc::clone(&row)), Some(raised));
         if renamed {
             self.rename_checks(&node, &id, &row.name);
         }
@@ -114,15 +112,14 @@ impl ApplyContext<'_> {
         let Some(old) = self.space.services.remove(node, id) else { return };
         let mut raised = self.raise_instance(node);
         self.raise_or_extinguish(&old, &mut raised);
-        self.changed(Some(old), None, Some(raised));
+        self.list_change(Some(old), None, Some(raised));
         self.leave_lease(LeasedRow::Service(Name::clone(node), Name::clone(id)));
         self.remove_details(node, id);
     }
 
     /// Stores a check, and returns its row.
     pub(super) fn put_check(&mut self, row: CheckV1) -> Arc<CheckV1> {
-        let mut row = Arc::new(row);
-        row.intern(self.names);
+        let row = self.interned(row);
         let node = fold(&row.node);
         let before = self.space.checks.put(Arc::clone(&row));
         self.raise(Table::Checks);
@@ -131,7 +128,7 @@ impl ApplyContext<'_> {
             self.raise_checked(old, &node, &mut raised);
         }
         self.raise_checked(&row, &node, &mut raised);
-        self.changed(before, Some(Arc::clone(&row)), Some(raised));
+        self.list_change(before, Some(Arc::clone(&row)), Some(raised));
         row
     }
 
@@ -146,7 +143,7 @@ impl ApplyContext<'_> {
             // table.
             self.raise(Table::Services);
         }
-        self.changed(Some(old), None, Some(raised));
+        self.list_change(Some(old), None, Some(raised));
         self.end_sessions_of_check(node, id);
         self.leave_lease(LeasedRow::Check(Name::clone(node), Name::clone(id)));
     }

@@ -9,7 +9,7 @@ use model::row::{AutopilotV1, ConnectCaV1, ServiceCaV1};
 use model::wire::{self, WireKind};
 
 use super::ApplyContext;
-use crate::change::{Changes, Table};
+use crate::change::Changes;
 use crate::hash::RunningHash;
 use crate::state::State;
 
@@ -69,8 +69,7 @@ impl ApplyContext<'_> {
         }
         let row = Arc::new(ServiceCaV1 { create_index, modify_index: self.index, ..row.clone() });
         let before = self.space.service_ca.replace(Arc::clone(&row));
-        self.raise(Table::ServiceCa);
-        self.changed(before, Some(row), None);
+        self.changed(before, Some(row));
         Outcome::Bool(true)
     }
 }

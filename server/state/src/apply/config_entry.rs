@@ -7,8 +7,6 @@ use model::command::{ConfigEntryCommandV1, ConfigEntryKeyV1, Outcome};
 use model::row::ConfigEntryV1;
 
 use super::ApplyContext;
-use crate::change::Table;
-use crate::table::TableRecord;
 
 impl ApplyContext<'_> {
     pub(super) fn config_entry(&mut self, command: &ConfigEntryCommandV1) -> Outcome {
@@ -39,11 +37,9 @@ impl ApplyContext<'_> {
             return false;
         }
         let (create_index, modify_index) = (created, self.index);
-        let mut row = Arc::new(ConfigEntryV1 { create_index, modify_index, ..row.clone() });
-        row.intern(self.names);
+        let row = self.interned(ConfigEntryV1 { create_index, modify_index, ..row.clone() });
         let before = self.space.config_entries.put(Arc::clone(&row));
-        self.raise(Table::ConfigEntries);
-        self.changed(before, Some(row), None);
+        self.changed(before, Some(row));
         true
     }
 
@@ -56,8 +52,7 @@ impl ApplyContext<'_> {
             return false;
         }
         let before = entries.remove(&key.kind, &key.name);
-        self.raise(Table::ConfigEntries);
-        self.changed(before, None, None);
+        self.changed(before, None);
         true
     }
 }

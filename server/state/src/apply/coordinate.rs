@@ -6,9 +6,7 @@ use model::Name;
 use model::row::NodeCoordinateV1;
 
 use super::ApplyContext;
-use crate::change::Table;
 use crate::fold::fold;
-use crate::table::TableRecord;
 
 impl ApplyContext<'_> {
     /// Stores a coordinate. Ignores a coordinate whose node does not exist, and a coordinate that
@@ -19,11 +17,9 @@ impl ApplyContext<'_> {
         if known || self.space.nodes.get(&node).is_none() || !row.coordinate.is_finite() {
             return;
         }
-        let mut row = Arc::new(row.clone());
-        row.intern(self.names);
+        let row = self.interned(row.clone());
         let before = self.space.coordinates.put(Arc::clone(&row));
-        self.raise(Table::Coordinates);
-        self.changed(before, Some(row), None);
+        self.changed(before, Some(row));
     }
 
     /// Removes the coordinates of a node.
@@ -32,8 +28,7 @@ impl ApplyContext<'_> {
             self.space.coordinates.of_node(node).map(|row| fold(&row.segment)).collect();
         for segment in segments {
             let before = self.space.coordinates.remove(node, &segment);
-            self.raise(Table::Coordinates);
-            self.changed(before, None, None);
+            self.changed(before, None);
         }
     }
 }

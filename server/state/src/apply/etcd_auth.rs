@@ -8,7 +8,6 @@ use model::etcd_auth::{EtcdAuthCommandV1, EtcdAuthEditV1, EtcdAuthErrorV1 as Err
 use model::row::{EtcdAuthRowV1, EtcdAuthStatusV1, EtcdRoleV1, EtcdUserV1};
 
 use super::ApplyContext;
-use crate::change::Table;
 
 impl ApplyContext<'_> {
     pub(super) fn etcd_auth(&mut self, command: &EtcdAuthCommandV1) -> Result<Outcome, Rejection> {
@@ -56,7 +55,7 @@ impl ApplyContext<'_> {
             EtcdAuthEditV1::DeleteUser { user } => {
                 let row = self.etcd_user(user)?;
                 Arc::make_mut(&mut self.space.etcd_auth).users.remove(user);
-                self.changed(Some(Arc::new(EtcdAuthRowV1::User(row))), None, None);
+                self.changed(Some(Arc::new(EtcdAuthRowV1::User(row))), None);
             }
             EtcdAuthEditV1::GrantRole { user, role } => {
                 let mut row = self.etcd_user(user)?;
@@ -89,7 +88,7 @@ impl ApplyContext<'_> {
                     self.revoke_etcd_role(&user.name, role)?;
                 }
                 Arc::make_mut(&mut self.space.etcd_auth).roles.remove(role);
-                self.changed(Some(Arc::new(EtcdAuthRowV1::Role(row))), None, None);
+                self.changed(Some(Arc::new(EtcdAuthRowV1::Role(row))), None);
             }
             EtcdAuthEditV1::GrantPermission { role, permission } => {
                 let mut row = self.etcd_role(role)?;
@@ -140,8 +139,7 @@ impl ApplyContext<'_> {
 
     fn put_etcd_row(&mut self, row: EtcdAuthRowV1) {
         let before = Arc::make_mut(&mut self.space.etcd_auth).put(row.clone());
-        self.raise(Table::EtcdAuth);
-        self.changed(before.map(Arc::new), Some(Arc::new(row)), None);
+        self.changed(before.map(Arc::new), Some(Arc::new(row)));
     }
 }
 

@@ -70,8 +70,7 @@ impl ApplyContext<'_> {
         edit(history);
         let after = history.row;
         if before != after {
-            self.raise(Table::HistoryTopics);
-            self.changed(Some(Arc::new(before)), Some(Arc::new(after)), None);
+            self.changed(Some(Arc::new(before)), Some(Arc::new(after)));
         }
     }
 }

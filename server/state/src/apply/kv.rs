@@ -191,8 +191,7 @@ impl ApplyContext<'_> {
 
     pub(super) fn put_key(&mut self, row: KvRow) {
         let before = self.space.kv.put(row.clone());
-        self.raise(Table::Kv);
-        self.changed(before, Some(row), None);
+        self.changed(before, Some(row));
     }
 
     /// Releases the lock on a key whose session has ended. The key keeps its value and flags.
@@ -236,8 +235,7 @@ impl ApplyContext<'_> {
 
     fn remove_key(&mut self, key: &Bytes) -> bool {
         let Some(row) = self.space.kv.remove(key) else { return false };
-        self.raise(Table::Kv);
-        self.changed(Some(row), None, None);
+        self.changed(Some(row), None);
         true
     }
 

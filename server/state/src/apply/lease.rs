@@ -13,9 +13,8 @@ use model::row::{LeaseV1, NodeV1};
 use model::{LeaseId, LogIndex, Name};
 
 use super::ApplyContext;
-use crate::change::Table;
 use crate::fold::fold;
-use crate::table::{LeasedRow, TableRecord};
+use crate::table::LeasedRow;
 
 impl ApplyContext<'_> {
     pub(super) fn lease(&mut self, command: &LeaseCommandV1) -> Result<Outcome, Rejection> {
@@ -79,17 +78,14 @@ impl ApplyContext<'_> {
     }
 
     pub(super) fn put_lease(&mut self, row: LeaseV1) {
-        let mut row = Arc::new(row);
-        row.intern(self.names);
+        let row = self.interned(row);
         let before = self.space.leases.put(Arc::clone(&row));
-        self.raise(Table::Leases);
-        self.changed(before, Some(row), None);
+        self.changed(before, Some(row));
     }
 
     pub(super) fn remove_lease(&mut self, id: LeaseId) -> Option<Arc<LeaseV1>> {
         let row = self.space.leases.remove(id)?;
-        self.raise(Table::Leases);
-        self.changed(Some(Arc::clone(&row)), None, None);
+        self.changed(Some(Arc::clone(&row)), None);
         Some(row)
     }
 

@@ -10,7 +10,7 @@ use model::row::LockWaiterV1;
 
 use super::ApplyContext;
 use super::kv::KeyPut;
-use crate::change::{Row, Table};
+use crate::change::Row;
 
 impl ApplyContext<'_> {
     /// Acquires a lock, or else adds the session to its queue. Returns whether the session holds the
@@ -51,8 +51,7 @@ impl ApplyContext<'_> {
         let flags = put.flags;
         let row = Arc::new(LockWaiterV1 { key, ticket, session, value, flags, create_index });
         Arc::make_mut(&mut self.space.lock_waiters).put(Arc::clone(&row));
-        self.raise(Table::LockWaiters);
-        self.changed(before, Some(row), None);
+        self.changed(before, Some(row));
         Ok(false)
     }
 
@@ -60,8 +59,7 @@ impl ApplyContext<'_> {
     pub(super) fn leave_queue(&mut self, key: &[u8], session: SessionId) -> bool {
         let Some(row) = self.space.lock_waiters.get(key, session).cloned() else { return false };
         Arc::make_mut(&mut self.space.lock_waiters).remove(&row);
-        self.raise(Table::LockWaiters);
-        self.changed(Some(row), None, None);
+        self.changed(Some(row), None);
         true
     }
 

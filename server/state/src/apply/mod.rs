@@ -42,6 +42,7 @@ use crate::hash::{RunningHash, encoded_content};
 use crate::intern::Interner;
 use crate::retries::{KeptOutcome, RetryDecision};
 use crate::state::{Space, State};
+use crate::table::TableRecord;
 
 /// Applies entries in order, each given with its position in the Raft log. Returns the outcome and
 /// the changes of each.
@@ -300,16 +301,34 @@ impl<'a> ApplyContext<'a> {
         self.space.indexes.raise(table, self.index);
     }
 
-    /// Adds a row to the list of changes. `before` is `None` for a new row, and `after` is `None`
-    /// for a deleted row.
-    fn changed<R: Into<Row>>(
+    /// Returns the row as tables store it, with names that it shares with other rows.
+    fn interned<R>(&self, row: R) -> Arc<R>
+    where
+        Arc<R>: TableRecord,
+    {
+        let mut row = Arc::new(row);
+        row.intern(self.names);
+        row
+    }
+
+    /// Adds a row to the list of changes, and raises the index of its table. `before` is `None` for
+    /// a new row, and `after` is `None` for a deleted row.
+    fn changed<R: Into<Row>>(&mut self, before: Option<R>, after: Option<R>) {
+        if let Some(table) = self.list_change(before, after, None) {
+            self.raise(table);
+        }
+    }
+
+    /// Like [`Self::changed`], for callers that raise the indexes themselves. Returns the table of
+    /// the row.
+    fn list_change<R: Into<Row>>(
         &mut self,
         before: Option<R>,
         after: Option<R>,
         raised: Option<RaisedIndexes>,
-    ) {
+    ) -> Option<Table> {
         let (before, after) = (before.map(Into::into), after.map(Into::into));
-        let Some(table) = after.as_ref().or(before.as_ref()).map(Row::table) else { return };
+        let table = after.as_ref().or(before.as_ref())?.table();
         self.changes.push(Change {
             namespace: Name::clone(&self.namespace),
             index: self.index,
@@ -318,5 +337,6 @@ impl<'a> ApplyContext<'a> {
             after,
             raised: raised.map(Box::new),
         });
+        Some(table)
     }
 }

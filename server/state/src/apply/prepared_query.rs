@@ -7,9 +7,7 @@ use model::row::PreparedQueryV1;
 use model::{LogIndex, QueryId};
 
 use super::ApplyContext;
-use crate::change::Table;
 use crate::fold::fold;
-use crate::table::TableRecord;
 
 impl ApplyContext<'_> {
     pub(super) fn prepared_query(
@@ -40,11 +38,9 @@ impl ApplyContext<'_> {
     fn put_query(&mut self, row: &PreparedQueryV1, created: LogIndex) -> Result<(), Rejection> {
         self.check_query(row)?;
         let (create_index, modify_index) = (created, self.index);
-        let mut row = Arc::new(PreparedQueryV1 { create_index, modify_index, ..row.clone() });
-        row.intern(self.names);
+        let row = self.interned(PreparedQueryV1 { create_index, modify_index, ..row.clone() });
         let before = self.space.prepared_queries.put(Arc::clone(&row));
-        self.raise(Table::PreparedQueries);
-        self.changed(before, Some(row), None);
+        self.changed(before, Some(row));
         Ok(())
     }
 
@@ -83,8 +79,7 @@ impl ApplyContext<'_> {
     /// Deletes a query. Returns whether it existed.
     fn delete_query(&mut self, id: QueryId) -> bool {
         let Some(row) = self.space.prepared_queries.remove(id) else { return false };
-        self.raise(Table::PreparedQueries);
-        self.changed(Some(row), None, None);
+        self.changed(Some(row), None);
         true
     }
 }

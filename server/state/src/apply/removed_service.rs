@@ -12,9 +12,7 @@ use model::row::{RemovedServiceV1, SERF_HEALTH};
 use model::{Name, NodeId};
 
 use super::ApplyContext;
-use crate::change::Table;
 use crate::fold::fold;
-use crate::table::TableRecord;
 
 impl ApplyContext<'_> {
     pub(super) fn deregister_everywhere(
@@ -35,11 +33,9 @@ impl ApplyContext<'_> {
     }
 
     pub(super) fn put_removed_service(&mut self, row: RemovedServiceV1) {
-        let mut row = Arc::new(row);
-        row.intern(self.names);
+        let row = self.interned(row);
         let before = self.space.removed_services.put(Arc::clone(&row));
-        self.raise(Table::RemovedServices);
-        self.changed(before, Some(row), None);
+        self.changed(before, Some(row));
     }
 
     /// Forgets the oldest removed services if there are too many.
@@ -53,8 +49,7 @@ impl ApplyContext<'_> {
     /// client has registered it again. From then on, the agent can register the service again.
     pub(super) fn forget_removed_service(&mut self, node: NodeId, service: &Name) {
         let Some(row) = self.space.removed_services.remove(node, service) else { return };
-        self.raise(Table::RemovedServices);
-        self.changed(Some(row), None, None);
+        self.changed(Some(row), None);
     }
 
     /// Rejects an agent's registration if it contains a service that was deregistered everywhere.

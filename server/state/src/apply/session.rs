@@ -9,9 +9,7 @@ use model::row::{SessionBehavior, SessionV1, Status};
 use model::{Name, SessionId};
 
 use super::ApplyContext;
-use crate::change::Table;
 use crate::fold::fold;
-use crate::table::TableRecord;
 
 /// Maximum effective lock-delay in milliseconds. As in Consul, a session can be created with a
 /// longer lock-delay, but the delay is shortened to this maximum when it starts.
@@ -36,11 +34,9 @@ impl ApplyContext<'_> {
             }
         }
         let (create_index, modify_index) = (self.index, self.index);
-        let mut row = Arc::new(SessionV1 { create_index, modify_index, ..session.clone() });
-        row.intern(self.names);
+        let row = self.interned(SessionV1 { create_index, modify_index, ..session.clone() });
         self.space.sessions.put(Arc::clone(&row));
-        self.raise(Table::Sessions);
-        self.changed(None, Some(row), None);
+        self.changed(None, Some(row));
         Ok(Outcome::Done)
     }
 
@@ -49,8 +45,7 @@ impl ApplyContext<'_> {
     /// exist.
     pub(super) fn end_session(&mut self, id: SessionId) {
         let Some(session) = self.space.sessions.remove(id) else { return };
-        self.raise(Table::Sessions);
-        self.changed(Some(Arc::clone(&session)), None, None);
+        self.changed(Some(Arc::clone(&session)), None);
         self.leave_all_queues(id);
 
         let keys: Vec<Bytes> = self.space.kv.held_by(id).cloned().collect();

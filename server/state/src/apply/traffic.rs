@@ -8,7 +8,6 @@ use model::row::TrafficRulesV1;
 use model::traffic::TrafficCommandV1;
 
 use super::ApplyContext;
-use crate::change::Table;
 
 impl ApplyContext<'_> {
     pub(super) fn traffic(&mut self, command: &TrafficCommandV1) -> Result<Outcome, Rejection> {
@@ -40,8 +39,7 @@ impl ApplyContext<'_> {
             Some(row) => table.put(Arc::clone(row)),
             None => table.remove(command.service()),
         };
-        self.raise(Table::TrafficRules);
-        self.changed(before, after, None);
+        self.changed(before, after);
         Ok(Outcome::Bool(true))
     }
 }

@@ -4,11 +4,11 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use model::SessionId;
 use model::command::{Outcome, RegisterV1, Rejection};
 use model::row::{CheckV1, NodeV1, ServiceV1};
 use model::text::duration::quote;
 use model::txn::{CatalogVerbV1, KvTxnV1, KvVerbV1, TxnErrorV1, TxnOpV1, TxnResultV1};
+use model::{LogIndex, SessionId};
 
 use super::ApplyContext;
 use crate::fold::fold;
@@ -18,6 +18,8 @@ use crate::txn::{TxnResults, quoted, read_one};
 /// Result of an operation that writes: `Some` with the written row, `None` after a deletion, or
 /// Consul's error text.
 type WriteResult = Result<Option<TxnResultV1>, String>;
+
+const MISSING_NODE: &str = "Missing node registration";
 
 impl ApplyContext<'_> {
     pub(super) fn transaction(&mut self, ops: &[TxnOpV1]) -> Outcome {
@@ -123,96 +125,82 @@ impl ApplyContext<'_> {
     fn write_node(&mut self, verb: CatalogVerbV1, row: &NodeV1) -> WriteResult {
         // As in Consul, writes find the node only by its name. Reads can also find it by its id.
         let key = fold(&row.name);
-        let old = self.space.nodes.get(&key).map(|old| old.modify_index);
-        let name = quote(&row.name);
-        match verb {
-            CatalogVerbV1::Cas if stale(old, row.modify_index) => {
-                Err(format!("failed to set node {name}, index is stale"))
-            }
-            CatalogVerbV1::DeleteCas if old != Some(row.modify_index) => {
-                Err(format!("failed to delete node {name}, index is stale"))
-            }
-            CatalogVerbV1::Delete | CatalogVerbV1::DeleteCas => {
-                self.remove_node(&key);
-                Ok(None)
-            }
-            CatalogVerbV1::Get | CatalogVerbV1::Set | CatalogVerbV1::Cas => {
-                let request = RegisterV1 {
-                    node: row.clone(),
-                    skip_node_update: false,
-                    services: Vec::new(),
-                    checks: Vec::new(),
-                };
-                self.register(&request).map_err(|rejection| match rejection {
-                    Rejection::Node(text) => text,
-                    other => other.to_string(),
-                })?;
-                let row = self.space.nodes.get(&key);
-                Ok(row.map(|row| TxnResultV1::Node(Arc::clone(row))))
-            }
+        let old = || self.space.nodes.get(&key).map(|old| old.modify_index);
+        check_index(verb, row.modify_index, old, || format!("node {}", quote(&row.name)))?;
+        if deletes(verb) {
+            self.remove_node(&key);
+            return Ok(None);
         }
+        let request = RegisterV1 {
+            node: row.clone(),
+            skip_node_update: false,
+            services: Vec::new(),
+            checks: Vec::new(),
+        };
+        self.register(&request).map_err(|rejection| match rejection {
+            Rejection::Node(text) => text,
+            other => other.to_string(),
+        })?;
+        Ok(self.space.nodes.get(&key).map(|row| TxnResultV1::Node(Arc::clone(row))))
     }
 
     fn write_service(&mut self, verb: CatalogVerbV1, row: &ServiceV1) -> WriteResult {
         let (node, id) = (fold(&row.node), fold(&row.id));
         let old = || self.space.services.get(&node, &id).map(|old| old.modify_index);
         let place = || format!("service {} on node {}", quote(&row.id), quote(&row.node));
-        match verb {
-            CatalogVerbV1::Cas if stale(old(), row.modify_index) => {
-                Err(format!("failed to set {}, index is stale", place()))
-            }
-            CatalogVerbV1::DeleteCas if old() != Some(row.modify_index) => {
-                Err(format!("failed to delete {}, index is stale", place()))
-            }
-            CatalogVerbV1::Delete | CatalogVerbV1::DeleteCas => {
-                self.remove_service(&node, &id);
-                Ok(None)
-            }
-            CatalogVerbV1::Get | CatalogVerbV1::Set | CatalogVerbV1::Cas => {
-                let Some(on) = self.space.nodes.get(&node).map(|on| on.name.clone()) else {
-                    return Err("Missing node registration".into());
-                };
-                Ok(Some(TxnResultV1::Service(self.register_service(&on, row))))
-            }
+        check_index(verb, row.modify_index, old, place)?;
+        if deletes(verb) {
+            self.remove_service(&node, &id);
+            return Ok(None);
         }
+        let on = self.space.nodes.get(&node).ok_or(MISSING_NODE)?.name.clone();
+        Ok(Some(TxnResultV1::Service(self.register_service(&on, row))))
     }
 
     fn write_check(&mut self, verb: CatalogVerbV1, row: &CheckV1) -> WriteResult {
         let (node, id) = (fold(&row.node), fold(&row.id));
         let old = || self.space.checks.get(&node, &id).map(|old| old.modify_index);
         let place = || format!("check {} on node {}", quote(&row.id), quote(&row.node));
-        match verb {
-            CatalogVerbV1::Cas if stale(old(), row.modify_index) => {
-                Err(format!("failed to set {}, index is stale", place()))
-            }
-            CatalogVerbV1::DeleteCas if old() != Some(row.modify_index) => {
-                Err(format!("failed to delete {}, index is stale", place()))
-            }
-            CatalogVerbV1::Delete | CatalogVerbV1::DeleteCas => {
-                self.remove_check(&node, &id);
-                Ok(None)
-            }
-            CatalogVerbV1::Get | CatalogVerbV1::Set | CatalogVerbV1::Cas => {
-                let Some(on) = self.space.nodes.get(&node).map(|on| on.name.clone()) else {
-                    return Err("Missing node registration".into());
-                };
-                let service = self.service_of_check(&node, row);
-                if !row.service_id.is_empty() && service.is_none() {
-                    return Err("Missing service registration".into());
-                }
-                let written = self.register_check_of(service.as_deref(), &on, row);
-                Ok(Some(TxnResultV1::Check(written)))
-            }
+        check_index(verb, row.modify_index, old, place)?;
+        if deletes(verb) {
+            self.remove_check(&node, &id);
+            return Ok(None);
         }
+        let on = self.space.nodes.get(&node).ok_or(MISSING_NODE)?.name.clone();
+        let service = self.service_of_check(&node, row);
+        if !row.service_id.is_empty() && service.is_none() {
+            return Err("Missing service registration".into());
+        }
+        Ok(Some(TxnResultV1::Check(self.register_check_of(service.as_deref(), &on, row))))
     }
+}
+
+fn deletes(verb: CatalogVerbV1) -> bool {
+    matches!(verb, CatalogVerbV1::Delete | CatalogVerbV1::DeleteCas)
+}
+
+/// Fails if the verb compares indexes, and the `old` index of the object is not the `wanted` one.
+/// `place` names the object in the error.
+fn check_index(
+    verb: CatalogVerbV1,
+    wanted: LogIndex,
+    old: impl Fn() -> Option<LogIndex>,
+    place: impl Fn() -> String,
+) -> Result<(), String> {
+    let action = match verb {
+        CatalogVerbV1::Cas if stale(old(), wanted) => "set",
+        CatalogVerbV1::DeleteCas if old() != Some(wanted) => "delete",
+        _ => return Ok(()),
+    };
+    Err(format!("failed to {action} {}, index is stale", place()))
 }
 
 /// Returns whether a `cas` operation must fail. `wanted` is the index that the client expects the
 /// object to have. 0 means that the object must not exist yet.
-fn stale(old: Option<model::LogIndex>, wanted: model::LogIndex) -> bool {
+fn stale(old: Option<LogIndex>, wanted: LogIndex) -> bool {
     match old {
-        None => wanted != model::LogIndex::ZERO,
-        Some(old) => wanted == model::LogIndex::ZERO || old != wanted,
+        None => wanted != LogIndex::ZERO,
+        Some(old) => wanted == LogIndex::ZERO || old != wanted,
     }
 }
 

@@ -8,7 +8,7 @@ use model::appconfig::{AppEditV1, AppRejectionV1, PolicyUpdateV1, ReviewRefusalV
 use model::row::{AppFileIdV1, AppFileV1, AppPolicyV1, AppReleaseInfoV1, AppRetentionV1, AppTagV1};
 
 use super::{AppEditor, EditResult};
-use crate::table::{AppRows, TableRecord};
+use crate::table::AppRows;
 
 impl AppEditor<'_, '_> {
     pub(super) fn edit_app(&mut self, name: &Name, edit: &AppEditV1) -> EditResult {
@@ -29,7 +29,7 @@ impl AppEditor<'_, '_> {
             AppEditV1::SetTag(tag) => self.set_tag(name, &app, tag)?,
             AppEditV1::DeleteTag(tag) => {
                 let before = self.tables_mut().set_tag(name, tag, None);
-                self.changed(before, None);
+                self.context.changed(before, None);
             }
             AppEditV1::ApplyTag(tag) => {
                 let missing = || AppRejectionV1::NoTag(Name::clone(name), Name::clone(tag));
@@ -89,7 +89,7 @@ impl AppEditor<'_, '_> {
         if old.is_some_and(|old| old.releases == releases && old.comment == comment) {
             return Ok(());
         }
-        let mut row = Arc::new(AppTagV1 {
+        let row = self.context.interned(AppTagV1 {
             app: Name::clone(name),
             name: Name::clone(tag),
             releases,
@@ -99,9 +99,8 @@ impl AppEditor<'_, '_> {
             create_index: old.map_or(self.context.index, |old| old.create_index),
             modify_index: self.context.index,
         });
-        row.intern(self.context.names);
         let before = self.tables_mut().set_tag(name, tag, Some(Arc::clone(&row)));
-        self.changed(before, Some(row));
+        self.context.changed(before, Some(row));
         Ok(())
     }
 
@@ -132,7 +131,7 @@ impl AppEditor<'_, '_> {
         let row = (policy != default_policy(&name))
             .then(|| Arc::new(AppPolicyV1 { create_index, modify_index, ..policy.clone() }));
         let before = self.tables_mut().set_policy(&name, row.clone());
-        self.changed(before, row);
+        self.context.changed(before, row);
         if policy.secret {
             for file in app.files.values() {
                 let start = self.start_of(&file.row.id);

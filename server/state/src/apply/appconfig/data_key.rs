@@ -59,13 +59,13 @@ impl AppEditor<'_, '_> {
         let tables = self.tables();
         if tables.data_key(id).is_some_and(|key| !key.active) && tables.data_key_users(id) == 0 {
             let before = self.tables_mut().set_data_key(id, None);
-            self.changed(before, None);
+            self.context.changed(before, None);
         }
     }
 
     fn store_data_key(&mut self, key: AppDataKeyV1) {
         let row = Arc::new(AppDataKeyV1 { modify_index: self.context.index, ..key });
         let before = self.tables_mut().set_data_key(row.id, Some(Arc::clone(&row)));
-        self.changed(before, Some(row));
+        self.context.changed(before, Some(row));
     }
 }

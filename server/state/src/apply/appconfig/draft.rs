@@ -1,12 +1,10 @@
 //! Saves and ends drafts.
 
-use std::sync::Arc;
-
 use model::appconfig::{AppRejectionV1, ConflictKindV1};
 use model::row::{AppContentV1, AppDraftV1, AppFileIdV1, AppFormatV1};
 
 use super::{AppEditor, EditResult, expect};
-use crate::table::{ReviewKey, TableRecord};
+use crate::table::ReviewKey;
 
 impl AppEditor<'_, '_> {
     /// Checks a condition on the revision of the draft.
@@ -68,16 +66,13 @@ impl AppEditor<'_, '_> {
 
     /// Stores or removes the row of a draft.
     pub(super) fn store_draft(&mut self, id: &AppFileIdV1, row: Option<AppDraftV1>) {
-        let mut row = row.map(Arc::new);
-        if let Some(row) = &mut row {
-            row.intern(self.context.names);
-        }
+        let row = row.map(|row| self.context.interned(row));
         let before = self.tables_mut().set_draft(id, row.clone());
         let data_key = before.as_ref().and_then(|old| old.content.as_ref()?.data_key);
         if let (Some(old), None) = (&before, &row) {
             self.retire_revision(&id.app, old.revision);
         }
-        self.changed(before, row);
+        self.context.changed(before, row);
         self.remove_unused_data_key(data_key);
     }
 }

@@ -35,7 +35,7 @@ use model::row::{AppFileIdV1, AppReleaseKindV1};
 
 use self::release::NewRelease;
 use super::ApplyContext;
-use crate::change::{Row, Table};
+use crate::change::Table;
 use crate::table::AppConfig;
 
 /// Result of a step of a command.
@@ -188,15 +188,6 @@ impl<'a, 'b> AppEditor<'a, 'b> {
 
     fn tables_mut(&mut self) -> &mut AppConfig {
         Arc::make_mut(&mut self.context.space.appconfig)
-    }
-
-    /// Lists the change of a row, and raises the index of its table.
-    fn changed<R: Into<Row>>(&mut self, before: Option<R>, after: Option<R>) {
-        let [before, after]: [Option<Row>; 2] = [before, after].map(|row| row.map(Into::into));
-        if let Some(row) = after.as_ref().or(before.as_ref()) {
-            self.context.raise(row.table());
-        }
-        self.context.changed(before, after, None);
     }
 
     /// Whether a row has changed after this many earlier changes. Data keys do not count, because

@@ -12,7 +12,6 @@ use model::row::{
 };
 
 use super::{AppEditor, EditResult};
-use crate::table::TableRecord;
 
 /// The parts of a release that do not follow from the command and the file.
 pub(super) struct NewRelease {
@@ -111,10 +110,9 @@ impl AppEditor<'_, '_> {
         if self.tables().file(&file.id).is_some_and(|old| *old.row == file) {
             return;
         }
-        let mut row = Arc::new(AppFileV1 { modify_index: self.context.index, ..file });
-        row.intern(self.context.names);
+        let row = self.context.interned(AppFileV1 { modify_index: self.context.index, ..file });
         let before = self.tables_mut().put_file(Arc::clone(&row));
-        self.changed(before, Some(row));
+        self.context.changed(before, Some(row));
     }
 
     /// Stores a release with the number `file.next_release`, and the row of its file. The release
@@ -138,11 +136,11 @@ impl AppEditor<'_, '_> {
             (file.current, file.format) = (info.number, format);
             file.deleted = kind == AppReleaseKindV1::Delete;
         }
-        let mut row = Arc::new(AppReleaseV1 { file: file.id.clone(), info: info.into(), content });
-        row.intern(self.context.names);
+        let row = AppReleaseV1 { file: file.id.clone(), info: info.into(), content };
+        let row = self.context.interned(row);
         self.store_file(file);
         self.tables_mut().put_release(Arc::clone(&row));
-        self.changed(None, Some(Arc::clone(&row)));
+        self.context.changed(None, Some(Arc::clone(&row)));
         self.outcome.created_releases += 1;
         self.expire_releases_of(&row.file);
     }

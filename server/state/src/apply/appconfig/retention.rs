@@ -74,13 +74,13 @@ impl AppEditor<'_, '_> {
     fn remove_release(&mut self, release: &AppReleaseV1) {
         let id = &release.file;
         let before = self.tables_mut().remove_release(id, release.info.number);
-        self.changed(before, None);
+        self.context.changed(before, None);
         self.remove_review(&ReviewKey::Release(id.clone(), release.info.number));
         self.outcome.removed_releases += 1;
         self.remove_unused_data_key(release.content.data_key);
         if self.tables().file(id).is_some_and(|file| file.releases.is_empty()) {
             let before = self.tables_mut().remove_file(id);
-            self.changed(before, None);
+            self.context.changed(before, None);
             self.context.space.indexes.file_extinction = self.context.index;
             if self.tables().draft_row(id).is_some_and(|draft| draft.content.is_none()) {
                 self.store_draft(id, None);

@@ -137,12 +137,12 @@ impl<'a> AppEditor<'a, '_> {
     pub(super) fn store_review(&mut self, row: AppReviewV1) {
         let row = Arc::new(row);
         let before = self.tables_mut().put_review(Arc::clone(&row));
-        self.changed(before, Some(row));
+        self.context.changed(before, Some(row));
     }
 
     pub(super) fn remove_review(&mut self, key: &ReviewKey) {
         if let Some(before) = self.tables_mut().remove_review(key) {
-            self.changed(Some(before), None);
+            self.context.changed(Some(before), None);
         }
     }
 }

@@ -7,16 +7,15 @@ use model::instance::{
     InstanceChangeV1, InstanceCommandV1, InstanceEditV1, InstanceRegistrationV1, NewInstanceV1,
 };
 use model::row::{
-    ClientKindV1, ClientLeaseV1, InstanceDetailsV1, InstanceKeyV1, InstanceOverrideV1,
-    KeptOverrideV1, LeaseKeyV1, NodeV1, ServiceSettingsV1, ServiceV1,
+    ClientKindV1, InstanceDetailsV1, InstanceKeyV1, InstanceOverrideV1, KeptOverrideV1, LeaseKeyV1,
+    NodeV1, ServiceSettingsV1, ServiceV1,
 };
 use model::{AclId, Name};
 
 use super::plan::{self, ChangeVerdict};
 use crate::apply::ApplyContext;
-use crate::change::Table;
 use crate::fold::fold;
-use crate::table::{TableRecord, fold_key};
+use crate::table::fold_key;
 
 /// Time for which the override of an instance of Nacos outlasts the instance, in milliseconds.
 const KEPT_OVERRIDE_MS: u64 = 60_000;
@@ -73,17 +72,7 @@ impl ApplyContext<'_> {
     ) {
         if let Some(lease) = plan::stored_lease(kind, registration) {
             let key = LeaseKeyV1 { kind, id: lease.id };
-            let old = self.space.clients.leases.get(key);
-            let create_index = old.map_or(self.index, |old| old.create_index);
-            self.put_client_lease(ClientLeaseV1 {
-                key,
-                ttl_ms: lease.ttl_ms,
-                grace_ms: lease.grace_ms,
-                is_overdue: false,
-                owner,
-                create_index,
-                modify_index: self.index,
-            });
+            self.grant_client_lease(key, lease.ttl_ms, lease.grace_ms, owner);
         }
         if plan::is_outdated(self.space, kind, registration) {
             return;
@@ -179,12 +168,10 @@ impl ApplyContext<'_> {
     }
 
     pub(super) fn put_details(&mut self, row: InstanceDetailsV1) -> Arc<InstanceDetailsV1> {
-        let mut row = Arc::new(row);
-        row.intern(self.names);
+        let row = self.interned(row);
         let before = self.space.clients_mut().details.put(Arc::clone(&row));
         self.left_details.extend(before.clone().filter(|old| old.lease_key() != row.lease_key()));
-        self.raise(Table::InstanceDetails);
-        self.changed(before, Some(Arc::clone(&row)), None);
+        self.changed(before, Some(Arc::clone(&row)));
         row
     }
 
@@ -193,8 +180,7 @@ impl ApplyContext<'_> {
         let key = InstanceKeyV1 { node: Name::clone(node), id: Name::clone(id) };
         let Some(old) = self.space.clients.details.get(&key).cloned() else { return };
         self.space.clients_mut().details.remove(&key);
-        self.raise(Table::InstanceDetails);
-        self.changed(Some(Arc::clone(&old)), None, None);
+        self.changed(Some(Arc::clone(&old)), None);
         if let Some(set) = old.overrides.as_ref().filter(|_| old.kind == ClientKindV1::Nacos) {
             self.keep_override(key, (**set).clone());
         }
@@ -216,14 +202,12 @@ impl ApplyContext<'_> {
         let until_ms = self.now_ms.saturating_add(KEPT_OVERRIDE_MS);
         let kept = Arc::new(KeptOverrideV1 { key, overrides, until_ms });
         let before = self.space.clients_mut().kept_overrides.put(Arc::clone(&kept));
-        self.raise(Table::KeptOverrides);
-        self.changed(before, Some(kept), None);
+        self.changed(before, Some(kept));
     }
 
     fn take_kept_override(&mut self, key: &InstanceKeyV1) -> Option<Arc<KeptOverrideV1>> {
         let kept = self.space.clients_mut().kept_overrides.remove(key)?;
-        self.raise(Table::KeptOverrides);
-        self.changed(Some(Arc::clone(&kept)), None, None);
+        self.changed(Some(Arc::clone(&kept)), None);
         Some(kept)
     }
 
@@ -262,8 +246,7 @@ impl ApplyContext<'_> {
         }
         let [old, new] = [&before, &after]
             .map(|row| row.as_ref().map_or(Name::default(), |it| it.protection_threshold.clone()));
-        self.raise(Table::ServiceSettings);
-        self.changed(before, after, None);
+        self.changed(before, after);
         if old != new {
             let rows = self.space.services.named_with_keys(&name);
             let keys: Vec<_> = rows.map(|(names, _)| names.instance_key()).collect();

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use model::AclId;
 use model::client_lease::ClientLeaseCommandV1;
 use model::command::Outcome;
 use model::row::{ClientKindV1, ClientLeaseV1, InstanceDetailsV1, InstanceKeyV1, LeaseKeyV1};
 
 use crate::apply::ApplyContext;
-use crate::change::Table;
 
 impl ApplyContext<'_> {
     pub(in crate::apply) fn client_lease(&mut self, command: &ClientLeaseCommandV1) -> Outcome {
@@ -17,15 +17,7 @@ impl ApplyContext<'_> {
                 let key = LeaseKeyV1::etcd(*id);
                 let is_new = self.space.clients.leases.get(key).is_none();
                 if is_new {
-                    self.put_client_lease(ClientLeaseV1 {
-                        key,
-                        ttl_ms: *ttl_ms,
-                        grace_ms: 0,
-                        is_overdue: false,
-                        owner: *owner,
-                        create_index: self.index,
-                        modify_index: self.index,
-                    });
+                    self.grant_client_lease(key, *ttl_ms, 0, *owner);
                 }
                 return Outcome::Bool(is_new);
             }
@@ -56,13 +48,33 @@ impl ApplyContext<'_> {
         }
     }
 
+    /// Creates a lease, or replaces one with a lease that is not overdue.
+    pub(in crate::apply) fn grant_client_lease(
+        &mut self,
+        key: LeaseKeyV1,
+        ttl_ms: u64,
+        grace_ms: u64,
+        owner: Option<AclId>,
+    ) {
+        let old = self.space.clients.leases.get(key);
+        let create_index = old.map_or(self.index, |old| old.create_index);
+        self.put_client_lease(ClientLeaseV1 {
+            key,
+            ttl_ms,
+            grace_ms,
+            is_overdue: false,
+            owner,
+            create_index,
+            modify_index: self.index,
+        });
+    }
+
     /// Stores a lease. If it becomes or stops being overdue, updates the checks of its instances.
     pub(in crate::apply) fn put_client_lease(&mut self, row: ClientLeaseV1) {
         let (key, is_overdue, row) = (row.key, row.is_overdue, Arc::new(row));
         let before = self.space.clients_mut().leases.put(Arc::clone(&row));
         let has_flipped = before.as_ref().is_some_and(|old| old.is_overdue != is_overdue);
-        self.raise(Table::ClientLeases);
-        self.changed(before, Some(row), None);
+        self.changed(before, Some(row));
         if has_flipped {
             for instance in self.instances_of_lease(key) {
                 // Some tokens see the changes of details in the history, but not those of checks.
@@ -82,8 +94,7 @@ impl ApplyContext<'_> {
             return false;
         }
         let before = self.space.clients_mut().leases.remove(key);
-        self.raise(Table::ClientLeases);
-        self.changed(before, None, None);
+        self.changed(before, None);
         match key.kind {
             ClientKindV1::Etcd => {
                 let keys: Vec<Bytes> = self.space.kv.of_lease(key.id).cloned().collect();

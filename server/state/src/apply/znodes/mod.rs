@@ -7,7 +7,7 @@ use std::sync::Arc;
 use model::command::Outcome;
 use model::history::TopicV1;
 use model::range::KeyImport;
-use model::row::{ClientKindV1, ClientLeaseV1, LeaseKeyV1, ZnodeSessionV1};
+use model::row::{ClientKindV1, LeaseKeyV1, ZnodeSessionV1};
 use model::znode::{
     SessionLossV1, SessionTicketV1, WriteOutcomeV1, ZnodeCommandV1, ZnodeOutcomeV1,
 };
@@ -96,22 +96,10 @@ impl ApplyContext<'_> {
         owner: Option<AclId>,
     ) -> ZnodeOutcomeV1 {
         let (id, generation) = (session.id, session.generation.wrapping_add(1));
-        let key = LeaseKeyV1::zookeeper(id);
-        let old = self.space.clients.leases.get(key);
-        let create_index = old.map_or(self.index, |old| old.create_index);
-        self.put_client_lease(ClientLeaseV1 {
-            key,
-            ttl_ms,
-            grace_ms: 0,
-            is_overdue: false,
-            owner,
-            create_index,
-            modify_index: self.index,
-        });
+        self.grant_client_lease(LeaseKeyV1::zookeeper(id), ttl_ms, 0, owner);
         let after = ZnodeSessionV1 { generation, next_write: 0, ..session };
         let before = self.space.znodes_mut().sessions.insert(id, after);
-        self.raise(Table::ZnodeSessions);
-        self.changed(before.map(Arc::new), Some(Arc::new(after)), None);
+        self.changed(before.map(Arc::new), Some(Arc::new(after)));
         ZnodeOutcomeV1::Attached(SessionTicketV1 { id, generation })
     }
 
@@ -147,7 +135,7 @@ impl ApplyContext<'_> {
         self.space.znodes_mut().logins.remove(&id);
         let before = self.space.znodes_mut().sessions.remove(&id);
         self.raise(Table::ZnodeSessions);
-        self.changed(before.map(Arc::new), None, None);
+        self.list_change(before.map(Arc::new), None, None);
     }
 
     fn reap_znode(&mut self, path: &str, seen: LogIndex) {

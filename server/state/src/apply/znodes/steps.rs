@@ -220,13 +220,13 @@ impl ApplyContext<'_> {
 
     fn put_znode(&mut self, row: ZnodeRow) {
         let before = self.space.znodes_mut().put(row.clone());
-        self.changed(before, Some(row), None);
+        self.list_change(before, Some(row), None);
     }
 
     /// Removes a znode without children. The caller raises the index of the table.
     pub(super) fn remove_znode(&mut self, path: &str, row: ZnodeRow) {
         self.space.znodes_mut().remove(&row);
-        self.changed(Some(row), None, None);
+        self.list_change(Some(row), None, None);
         if let Some(parent) = self.space.znodes.get(parent_of(path)) {
             let mut stat = parent.stat();
             (stat.children, stat.children_index) = (stat.children.saturating_sub(1), self.index);
