@@ -18,12 +18,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use model::row::KvV1;
 use model::{LogIndex, SessionId};
-use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use triomphe::ThinArc;
 
 /// A key, its value and its numbers. Cloning only increments a reference count.
-#[derive(Clone)]
+///
+/// Equal rows have equal bytes, because the same numbers always result in the same shape and tail.
+#[derive(Clone, PartialEq, Eq)]
 pub struct KvRow(ThinArc<Head, u8>);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,8 +34,8 @@ struct Head {
     shape: u8,
 }
 
-/// The fields of [`KvV1`] except key and value.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// The fields of [`KvV1`] except key and value. Snapshots contain them in this order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KvNumbers {
     /// Number chosen by the client; not interpreted.
     pub flags: u64,
@@ -270,16 +271,6 @@ impl fmt::Debug for KvRow {
     }
 }
 
-/// Equal rows have equal bytes, because the same numbers always result in the same shape and tail.
-impl PartialEq for KvRow {
-    fn eq(&self, other: &Self) -> bool {
-        let (ours, theirs) = (&self.0.header.header, &other.0.header.header);
-        ours == theirs && self.0.slice == other.0.slice
-    }
-}
-
-impl Eq for KvRow {}
-
 impl From<&KvV1> for KvRow {
     fn from(row: &KvV1) -> Self {
         let KvV1 { flags, lock_index, session, version, lease, create_index, modify_index, .. } =
@@ -291,84 +282,32 @@ impl From<&KvV1> for KvRow {
 }
 
 /// The fields of [`KvV1`] with borrowed bytes. Both types have the same fields in the same order,
-/// so their encodings are equal.
+/// and postcard adds nothing around a nested struct, so their encodings are equal.
 #[derive(Serialize, Deserialize)]
 struct BorrowedKv<'a> {
-    #[serde(borrow)]
-    key: RawBytes<'a>,
-    #[serde(borrow)]
-    value: RawBytes<'a>,
-    flags: u64,
-    lock_index: u64,
-    session: Option<SessionId>,
-    version: u64,
-    lease: Option<u64>,
-    create_index: LogIndex,
-    modify_index: LogIndex,
+    #[serde(serialize_with = "as_bytes")]
+    key: &'a [u8],
+    #[serde(serialize_with = "as_bytes")]
+    value: &'a [u8],
+    numbers: KvNumbers,
 }
 
-struct RawBytes<'a>(&'a [u8]);
-
-impl Serialize for RawBytes<'_> {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        to.serialize_bytes(self.0)
-    }
-}
-
-impl<'de: 'a, 'a> Deserialize<'de> for RawBytes<'a> {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        struct Borrowed;
-        impl<'de> Visitor<'de> for Borrowed {
-            type Value = RawBytes<'de>;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("bytes of the input")
-            }
-
-            fn visit_borrowed_bytes<E: Error>(self, bytes: &'de [u8]) -> Result<RawBytes<'de>, E> {
-                Ok(RawBytes(bytes))
-            }
-        }
-        from.deserialize_bytes(Borrowed)
-    }
+/// Writes a slice in one piece. By default, serde would write each byte separately.
+fn as_bytes<S: Serializer>(bytes: &[u8], to: S) -> Result<S::Ok, S::Error> {
+    to.serialize_bytes(bytes)
 }
 
 impl Serialize for KvRow {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         let (key, value, _) = self.split();
-        let KvNumbers { flags, lock_index, session, version, lease, create_index, modify_index } =
-            self.numbers();
-        BorrowedKv {
-            key: RawBytes(key),
-            value: RawBytes(value),
-            flags,
-            lock_index,
-            session,
-            version,
-            lease,
-            create_index,
-            modify_index,
-        }
-        .serialize(to)
+        BorrowedKv { key, value, numbers: self.numbers() }.serialize(to)
     }
 }
 
 impl<'de> Deserialize<'de> for KvRow {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        let fields = BorrowedKv::deserialize(from)?;
-        let BorrowedKv {
-            flags,
-            lock_index,
-            session,
-            version,
-            lease,
-            create_index,
-            modify_index,
-            ..
-        } = fields;
-        let numbers =
-            KvNumbers { flags, lock_index, session, version, lease, create_index, modify_index };
-        Ok(Self::new(fields.key.0, fields.value.0, &numbers))
+        let BorrowedKv { key, value, numbers } = BorrowedKv::deserialize(from)?;
+        Ok(Self::new(key, value, &numbers))
     }
 }
 

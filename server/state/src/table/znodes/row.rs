@@ -29,7 +29,7 @@ const STAT_BYTES: usize = 64;
 const ROW_BYTES: usize = 128;
 
 /// A znode. Cloning only increments a reference count.
-#[derive(Clone)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct ZnodeRow(ThinArc<Head, u8>);
 
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -191,14 +191,6 @@ impl fmt::Debug for ZnodeRow {
         self.unpack().fmt(f)
     }
 }
-
-impl PartialEq for ZnodeRow {
-    fn eq(&self, other: &Self) -> bool {
-        self.0.slice == other.0.slice && self.head() == other.head()
-    }
-}
-
-impl Eq for ZnodeRow {}
 
 impl Serialize for ZnodeRow {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
