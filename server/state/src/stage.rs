@@ -35,11 +35,11 @@ const LENGTH_BYTES: usize = 4;
 /// The pieces of a restore received so far.
 #[derive(Debug, Clone)]
 pub(crate) struct StagedRestore {
-    id: RestoreId,
-    pieces: Vector<Bytes>,
+    pub(crate) id: RestoreId,
+    pub(crate) pieces: Vector<Bytes>,
     bytes: u64,
     /// Cluster time (timestamp in the log) of the last piece, in milliseconds.
-    last_ms: u64,
+    pub(crate) last_ms: u64,
     /// SHA-256 of the pieces so far.
     sha256: Sha256,
 }
@@ -66,18 +66,6 @@ impl StagedRestore {
     /// from a snapshot that was taken during a restore.
     pub(crate) fn new(id: RestoreId, last_ms: u64) -> Self {
         Self { id, pieces: Vector::new(), bytes: 0, last_ms, sha256: Sha256::new() }
-    }
-
-    pub(crate) fn id(&self) -> RestoreId {
-        self.id
-    }
-
-    pub(crate) fn last_ms(&self) -> u64 {
-        self.last_ms
-    }
-
-    pub(crate) fn pieces(&self) -> Vector<Bytes> {
-        self.pieces.clone()
     }
 
     pub(crate) fn push(&mut self, piece: Bytes) -> Result<(), &'static str> {
@@ -161,7 +149,7 @@ impl<'a, I: Iterator<Item = &'a Bytes>> BlockSplitter<'a, I> {
 impl State {
     /// Id of the restore in progress, if there is one.
     pub fn restoring(&self) -> Option<RestoreId> {
-        self.stage.as_deref().map(StagedRestore::id)
+        self.stage.as_deref().map(|stage| stage.id)
     }
 
     pub(crate) fn stage_piece(&mut self, chunk: &RestoreChunkV1) -> Result<(), Rejection> {

@@ -81,9 +81,9 @@ pub(super) fn read(space: &Space, read: &AclRead) -> Option<QueryResult> {
         AclRead::AuthMethod { name } => {
             AclReply::AuthMethods(one(acl.auth_methods.get(&fold(name))))
         }
-        AclRead::AuthMethods => AclReply::AuthMethods(acl.auth_methods.iter().cloned().collect()),
+        AclRead::AuthMethods => AclReply::AuthMethods(acl.auth_methods.values().cloned().collect()),
         AclRead::OidcMethods => {
-            let found = acl.auth_methods.iter().filter(|row| &*row.kind == "oidc");
+            let found = acl.auth_methods.values().filter(|row| &*row.kind == "oidc");
             AclReply::AuthMethods(found.map(|row| Arc::new(without_settings(row))).collect())
         }
         AclRead::BindingRule { id } => {
@@ -295,7 +295,7 @@ impl AclTables {
 
     /// Returns all auth methods, ordered by name.
     pub fn auth_methods(&self) -> Vec<Arc<AclAuthMethodV1>> {
-        self.space.acl.auth_methods.iter().cloned().collect()
+        self.space.acl.auth_methods.values().cloned().collect()
     }
 
     /// Returns the binding rule with this id.

@@ -36,8 +36,8 @@ pub fn dump(state: &State) -> impl Iterator<Item = Vec<u8>> + Send + 'static {
     let connect = state.connect.clone().map(SnapshotItemV1::ConnectCa);
     let bootstrap = Some(state.acl_bootstrap).filter(|index| *index > LogIndex::ZERO);
     let stage = state.stage.iter().flat_map(|stage| {
-        let head = RestoreStageV1 { id: stage.id(), last_ms: stage.last_ms() };
-        let pieces = stage.pieces().into_iter().map(SnapshotItemV1::Piece);
+        let head = RestoreStageV1 { id: stage.id, last_ms: stage.last_ms };
+        let pieces = stage.pieces.iter().cloned().map(SnapshotItemV1::Piece);
         std::iter::once(SnapshotItemV1::Stage(head)).chain(pieces)
     });
     let stage: Vec<SnapshotItemV1> = stage.collect();

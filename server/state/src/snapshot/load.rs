@@ -170,9 +170,7 @@ impl SnapshotLoader {
                 self.state.hash = head.hash;
             }
             SnapshotItemV1::IndexOffset(offset) => {
-                if offset > self.state.applied.0 {
-                    return Err("an index is above the last entry applied");
-                }
+                check_applied(&self.state, LogIndex(offset))?;
                 self.state.index_offset = offset;
             }
             SnapshotItemV1::Origin(origin) => self.origin(origin)?,
@@ -187,21 +185,15 @@ impl SnapshotLoader {
             SnapshotItemV1::Indexes(indexes) => self.indexes(&indexes)?,
             SnapshotItemV1::StateVersion(version) => self.state.version = version,
             SnapshotItemV1::Autopilot(row) => {
-                if row.modify_index > self.state.applied {
-                    return Err("an index is above the last entry applied");
-                }
+                check_applied(&self.state, row.modify_index)?;
                 self.state.autopilot = Some(row);
             }
             SnapshotItemV1::ConnectCa(row) => {
-                if row.modify_index > self.state.applied {
-                    return Err("an index is above the last entry applied");
-                }
+                check_applied(&self.state, row.modify_index)?;
                 self.state.connect = Some(row);
             }
             SnapshotItemV1::AclBootstrap(index) => {
-                if index > self.state.applied {
-                    return Err("an index is above the last entry applied");
-                }
+                check_applied(&self.state, index)?;
                 self.state.acl_bootstrap = index;
             }
             SnapshotItemV1::Stage(RestoreStageV1 { id, last_ms }) => {
@@ -212,16 +204,12 @@ impl SnapshotLoader {
                 Arc::make_mut(stage).push(bytes)?;
             }
             SnapshotItemV1::Floor(index) => {
-                if index > self.state.applied {
-                    return Err("an index is above the last entry applied");
-                }
+                check_applied(&self.state, index)?;
                 self.space.indexes.floor = index;
                 Table::ALL.into_iter().for_each(|table| self.space.indexes.raise(table, index));
             }
             SnapshotItemV1::FileExtinction(index) => {
-                if index > self.state.applied {
-                    return Err("an index is above the last entry applied");
-                }
+                check_applied(&self.state, index)?;
                 self.space.indexes.file_extinction = index;
             }
             SnapshotItemV1::DroppedChanges(summary) => {
@@ -318,9 +306,7 @@ impl SnapshotLoader {
     fn indexes(&mut self, item: &IndexesV1) -> Result<(), &'static str> {
         let indexes: &mut Indexes = &mut self.space.indexes;
         for (table, index) in FIRST.into_iter().zip(item.tables) {
-            if index > self.state.applied {
-                return Err("an index is above the last entry applied");
-            }
+            check_applied(&self.state, index)?;
             indexes.raise(table, index);
         }
         indexes.service_extinction = item.service_extinction;
@@ -330,9 +316,7 @@ impl SnapshotLoader {
 
     /// Sets the index of a table that is not in [`FIRST`].
     fn index(&mut self, table: Table, index: LogIndex) -> Result<(), &'static str> {
-        if index > self.state.applied {
-            return Err("an index is above the last entry applied");
-        }
+        check_applied(&self.state, index)?;
         self.space.indexes.raise(table, index);
         Ok(())
     }
@@ -353,6 +337,11 @@ impl SnapshotLoader {
         };
         if replaced { Err(TWICE) } else { Ok(()) }
     }
+}
+
+/// Fails if an index of the snapshot is above its last entry.
+fn check_applied(state: &State, index: LogIndex) -> Result<(), &'static str> {
+    if index <= state.applied { Ok(()) } else { Err("an index is above the last entry applied") }
 }
 
 fn unique<T>(before: Option<T>) -> Result<(), &'static str> {

@@ -7,9 +7,9 @@ use model::row::{CheckV1, Status};
 use model::{LogIndex, Name};
 
 use super::record::{Rows, TableRecord, cap_both, on_node, reindex, reindex_key};
-use super::row_names::{ByInstance, ByNode, ByService, NodeAndId, RowNames, store};
+use super::row_names::{ByInstance, ByNode, ByService, NodeAndId, RowNames, rows_on_node, store};
 use crate::change::{Change, Row, Table};
-use crate::fold::{empty, fold};
+use crate::fold::fold;
 use crate::hash::RunningHash;
 use crate::intern::Interner;
 use crate::state::Space;
@@ -41,25 +41,13 @@ impl Checks {
     }
 
     /// Checks on a node, including those of its instances, ordered by id.
-    pub(crate) fn on_node<'a>(
-        &'a self,
-        node: &'a Name,
-    ) -> impl Iterator<Item = &'a Arc<CheckV1>> + 'a {
-        self.rows
-            .range(ByNode::new(node, &empty())..)
-            .take_while(move |(key, _)| key.node == *node)
-            .map(|(_, row)| row)
+    pub(crate) fn on_node(&self, node: &Name) -> impl Iterator<Item = &Arc<CheckV1>> {
+        rows_on_node(&self.rows, node)
     }
 
     /// Checks of the node itself, ordered by id.
-    pub(crate) fn of_node<'a>(
-        &'a self,
-        node: &'a Name,
-    ) -> impl Iterator<Item = &'a Arc<CheckV1>> + 'a {
-        self.of_nodes
-            .range(ByNode::new(node, &empty())..)
-            .take_while(move |(key, _)| key.node == *node)
-            .map(|(_, row)| row)
+    pub(crate) fn of_node(&self, node: &Name) -> impl Iterator<Item = &Arc<CheckV1>> {
+        rows_on_node(&self.of_nodes, node)
     }
 
     /// Checks of an instance, ordered by id. An empty service id selects the checks of the node
@@ -92,18 +80,15 @@ impl Checks {
     }
 
     /// Checks of all instances of a service, ordered by node and id.
-    pub(crate) fn of_service<'a>(
-        &'a self,
-        name: &'a Name,
-    ) -> impl Iterator<Item = &'a Arc<CheckV1>> + 'a {
+    pub(crate) fn of_service(&self, name: &Name) -> impl Iterator<Item = &Arc<CheckV1>> {
         self.of_service_with_nodes(name).map(|(_, row)| row)
     }
 
     /// Like [`Checks::of_service`], with the lower-case name of each check's node.
-    pub(crate) fn of_service_with_nodes<'a>(
-        &'a self,
-        name: &'a Name,
-    ) -> impl Iterator<Item = (&'a Name, &'a Arc<CheckV1>)> + 'a {
+    pub(crate) fn of_service_with_nodes(
+        &self,
+        name: &Name,
+    ) -> impl Iterator<Item = (&Name, &Arc<CheckV1>)> {
         let first = RowNames { service: Name::clone(name), ..RowNames::default() };
         self.by_service
             .range(ByService::from(first)..)

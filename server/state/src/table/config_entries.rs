@@ -53,11 +53,11 @@ impl ConfigEntries {
 
     /// The entries of a kind that refer to a service, ordered by lower-case name. The name of the
     /// service must be in lower case.
-    pub(crate) fn referring_to<'a>(
-        &'a self,
-        kind: &'a Name,
-        service: &'a Name,
-    ) -> impl Iterator<Item = &'a Arc<ConfigEntryV1>> {
+    pub(crate) fn referring_to(
+        &self,
+        kind: &Name,
+        service: &Name,
+    ) -> impl Iterator<Item = &Arc<ConfigEntryV1>> {
         self.references
             .range((Name::clone(service), Name::clone(kind), empty())..)
             .take_while(move |(to, of, _)| to == service && of == kind)
@@ -70,10 +70,7 @@ impl ConfigEntries {
     }
 
     /// All entries of a kind, ordered by lower-case name.
-    pub(crate) fn of_kind<'a>(
-        &'a self,
-        kind: &'a Name,
-    ) -> impl Iterator<Item = &'a Arc<ConfigEntryV1>> {
+    pub(crate) fn of_kind(&self, kind: &Name) -> impl Iterator<Item = &Arc<ConfigEntryV1>> {
         let from = self.rows.range((Name::clone(kind), empty())..);
         from.take_while(move |((of, _), _)| of == kind).map(|(_, row)| row)
     }

@@ -22,10 +22,10 @@ pub(crate) struct Coordinates {
 
 impl Coordinates {
     /// Coordinates of a node, ordered by segment.
-    pub(crate) fn of_node<'a>(
-        &'a self,
-        node: &'a Name,
-    ) -> impl Iterator<Item = &'a Arc<NodeCoordinateV1>> + Clone + 'a {
+    pub(crate) fn of_node(
+        &self,
+        node: &Name,
+    ) -> impl Iterator<Item = &Arc<NodeCoordinateV1>> + Clone {
         self.rows
             .range((Name::clone(node), empty())..)
             .take_while(move |((at, _), _)| at == node)

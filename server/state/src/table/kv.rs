@@ -120,13 +120,8 @@ impl Kv {
             reindex_key(&mut self.leased, old_lease.map(leased), lease.map(leased));
         }
         if held_by != session {
-            let key = Bytes::copy_from_slice(row.key());
-            if let Some(old) = held_by {
-                self.held.remove(&(old, key.clone()));
-            }
-            if let Some(new) = session {
-                self.held.insert((new, key));
-            }
+            let held = |id| (id, Bytes::copy_from_slice(row.key()));
+            reindex_key(&mut self.held, held_by.map(held), session.map(held));
         }
         before
     }

@@ -59,10 +59,7 @@ impl Leases {
     }
 
     /// Leases on a node, ordered by id. `node` is in lower case.
-    pub(crate) fn on_node<'a>(
-        &'a self,
-        node: &'a Name,
-    ) -> impl Iterator<Item = &'a Arc<LeaseV1>> + 'a {
+    pub(crate) fn on_node(&self, node: &Name) -> impl Iterator<Item = &Arc<LeaseV1>> {
         self.by_node
             .range((Name::clone(node), FIRST)..)
             .take_while(move |(at, _)| at == node)

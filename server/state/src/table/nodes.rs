@@ -7,7 +7,7 @@ use imbl::{OrdMap, OrdSet};
 use model::row::NodeV1;
 use model::{LogIndex, Name, NodeId};
 
-use super::record::{Rows, TableRecord, cap_both, map_bytes};
+use super::record::{Rows, TableRecord, cap_both, map_bytes, reindex_key};
 use crate::change::{Change, Table};
 use crate::fold::{empty, fold, ip};
 use crate::hash::RunningHash;
@@ -73,12 +73,8 @@ impl Nodes {
             self.by_id.remove(&id);
         }
         if before.as_ref().is_none_or(|before| before.address != row.address) {
-            if let Some(address) = before.as_ref().and_then(|before| ip(&before.address)) {
-                self.by_address.remove(&(address, Name::clone(&key)));
-            }
-            if let Some(address) = ip(&row.address) {
-                self.by_address.insert((address, Name::clone(&key)));
-            }
+            let at = |row: &NodeV1| Some((ip(&row.address)?, Name::clone(&key)));
+            reindex_key(&mut self.by_address, before.as_deref().and_then(at), at(&row));
         }
         if let Some(id) = row.id {
             self.by_id.insert(id, key);

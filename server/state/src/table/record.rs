@@ -102,6 +102,29 @@ pub(super) fn reindex_key<K: Ord + Clone>(index: &mut OrdSet<K>, old: Option<K>,
     }
 }
 
+/// Counts one more use. Returns true if it is the first.
+pub(super) fn count_up<K: Ord + Clone>(uses: &mut OrdMap<K, u64>, key: K) -> bool {
+    // `OrdMap::entry` would search twice for a known key.
+    match uses.get_mut(&key) {
+        Some(count) => {
+            *count += 1;
+            false
+        }
+        None => uses.insert(key, 1).is_none(),
+    }
+}
+
+/// Counts one use less. Returns true if it was the last.
+pub(super) fn count_down<K: Ord + Clone>(uses: &mut OrdMap<K, u64>, key: &K) -> bool {
+    match uses.get_mut(key) {
+        Some(count) if *count > 1 => {
+            *count -= 1;
+            false
+        }
+        _ => uses.remove(key).is_some(),
+    }
+}
+
 /// Requires that the node of a row from a snapshot exists.
 pub(super) fn on_node(space: &Space, node: &Name) -> Result<(), &'static str> {
     match space.nodes.get(&fold(node)) {

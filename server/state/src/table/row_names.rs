@@ -109,6 +109,15 @@ impl Equivalent<ByNode> for NodeAndId<'_> {
     }
 }
 
+/// Returns the rows on the node with this lower-case name, ordered by id.
+pub(super) fn rows_on_node<'a, V>(
+    rows: &'a OrdMap<ByNode, V>,
+    node: &Name,
+) -> impl Iterator<Item = &'a V> {
+    let rest = rows.range(ByNode::new(node, &empty())..);
+    rest.take_while(move |(key, _)| key.node == *node).map(|(_, row)| row)
+}
+
 /// Stores a row, and returns its names and the row that it replaces.
 ///
 /// If the replaced row has the same names, returns its [`RowNames`] and drops `names`. Otherwise

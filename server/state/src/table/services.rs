@@ -10,8 +10,10 @@ use imbl::{OrdMap, OrdSet};
 use model::row::ServiceV1;
 use model::{LogIndex, Name};
 
-use super::record::{Rows, TableRecord, cap_both, map_bytes, on_node, reindex, reindex_key};
-use super::row_names::{ByNode, ByService, NodeAndId, RowNames, store};
+use super::record::{
+    Rows, TableRecord, cap_both, count_down, count_up, map_bytes, on_node, reindex, reindex_key,
+};
+use super::row_names::{ByNode, ByService, NodeAndId, RowNames, rows_on_node, store};
 use super::tag_index::TagIndex;
 use crate::change::{Change, Table};
 use crate::fold::{empty, fold, fold_str, ip};
@@ -29,7 +31,7 @@ pub(crate) struct Services {
     by_target: OrdMap<ByService, Arc<ServiceV1>>,
     /// Number of instances for each pair of service name and mesh target. The mesh target is the
     /// service that an instance serves in the mesh.
-    targets: OrdMap<(Name, Name), usize>,
+    targets: OrdMap<(Name, Name), u64>,
     /// Instances whose own address is an IP address, by address, node and id. IPv4 addresses are
     /// stored as IPv4-mapped IPv6 addresses, which take less memory than [`IpAddr`].
     by_address: OrdSet<(Ipv6Addr, ByNode)>,
@@ -51,37 +53,25 @@ impl Services {
     }
 
     /// Instances on a node, ordered by id.
-    pub(crate) fn on_node<'a>(
-        &'a self,
-        node: &'a Name,
-    ) -> impl Iterator<Item = &'a Arc<ServiceV1>> + 'a {
-        self.rows
-            .range(ByNode::new(node, &empty())..)
-            .take_while(move |(key, _)| key.node == *node)
-            .map(|(_, row)| row)
+    pub(crate) fn on_node(&self, node: &Name) -> impl Iterator<Item = &Arc<ServiceV1>> {
+        rows_on_node(&self.rows, node)
     }
 
     /// Instances of a service, ordered by node and id.
-    pub(crate) fn named<'a>(
-        &'a self,
-        name: &'a Name,
-    ) -> impl Iterator<Item = &'a Arc<ServiceV1>> + 'a {
+    pub(crate) fn named(&self, name: &Name) -> impl Iterator<Item = &Arc<ServiceV1>> {
         self.named_with_keys(name).map(|(_, row)| row)
     }
 
     /// Like [`Services::named`], with the key of each instance.
-    pub(crate) fn named_with_keys<'a>(
-        &'a self,
-        name: &'a Name,
-    ) -> impl Iterator<Item = (&'a ByService, &'a Arc<ServiceV1>)> + 'a {
+    pub(crate) fn named_with_keys(
+        &self,
+        name: &Name,
+    ) -> impl Iterator<Item = (&ByService, &Arc<ServiceV1>)> {
         under(&self.by_name, name)
     }
 
     /// Mesh-capable instances that serve a service, ordered by node and id.
-    pub(crate) fn serving<'a>(
-        &'a self,
-        target: &'a Name,
-    ) -> impl Iterator<Item = &'a Arc<ServiceV1>> + 'a {
+    pub(crate) fn serving(&self, target: &Name) -> impl Iterator<Item = &Arc<ServiceV1>> {
         under(&self.by_target, target).map(|(_, row)| row)
     }
 
@@ -166,14 +156,10 @@ impl Services {
             return;
         }
         if let Some(new) = new {
-            *self.targets.entry(new).or_insert(0) += 1;
+            count_up(&mut self.targets, new);
         }
-        let Some(old) = old else { return };
-        match self.targets.get_mut(&old) {
-            Some(count) if *count > 1 => *count -= 1,
-            _ => {
-                self.targets.remove(&old);
-            }
+        if let Some(old) = old {
+            count_down(&mut self.targets, &old);
         }
     }
 
@@ -243,8 +229,8 @@ impl Services {
 
 fn under<'a>(
     map: &'a OrdMap<ByService, Arc<ServiceV1>>,
-    name: &'a Name,
-) -> impl Iterator<Item = (&'a ByService, &'a Arc<ServiceV1>)> + 'a {
+    name: &Name,
+) -> impl Iterator<Item = (&'a ByService, &'a Arc<ServiceV1>)> {
     let first = RowNames { service: Name::clone(name), ..RowNames::default() };
     map.range(ByService::from(first)..).take_while(move |(key, _)| key.service == *name)
 }

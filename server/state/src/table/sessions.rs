@@ -8,7 +8,7 @@ use model::{LogIndex, Name, SessionId};
 
 use super::record::{Rows, TableRecord, cap_both, on_node};
 use crate::change::{Change, Row, Table};
-use crate::fold::{empty, fold};
+use crate::fold::fold;
 use crate::hash::RunningHash;
 use crate::intern::Interner;
 use crate::state::Space;
@@ -33,10 +33,7 @@ impl Sessions {
     }
 
     /// Sessions of a node, ordered by id.
-    pub(crate) fn on_node<'a>(
-        &'a self,
-        node: &'a Name,
-    ) -> impl Iterator<Item = &'a Arc<SessionV1>> + 'a {
+    pub(crate) fn on_node(&self, node: &Name) -> impl Iterator<Item = &Arc<SessionV1>> {
         self.by_node
             .range((Name::clone(node), FIRST)..)
             .take_while(move |(at, _)| at == node)
@@ -44,11 +41,7 @@ impl Sessions {
     }
 
     /// Sessions that depend on a check, ordered by id.
-    pub(crate) fn on_check<'a>(
-        &'a self,
-        node: &'a Name,
-        check: &'a Name,
-    ) -> impl Iterator<Item = SessionId> + 'a {
+    pub(crate) fn on_check(&self, node: &Name, check: &Name) -> impl Iterator<Item = SessionId> {
         self.by_check
             .range((Name::clone(node), Name::clone(check), FIRST)..)
             .take_while(move |(at, id, _)| at == node && id == check)
@@ -100,10 +93,6 @@ impl Sessions {
             || rebuilt.with_ttl != self.with_ttl
         {
             return Err("indexes of sessions do not follow from their rows".into());
-        }
-        let least = (empty(), FIRST);
-        if self.by_node.range(..least).next().is_some() {
-            return Err("a session has a key below the lowest possible one".into());
         }
         Ok(())
     }

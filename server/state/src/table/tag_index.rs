@@ -7,15 +7,17 @@ use imbl::OrdMap;
 use model::Name;
 use model::row::ServiceV1;
 
+use super::record::{count_down, count_up};
+
 /// The names of all services, each with its tags.
 type NamesWithTags = Vec<(Name, Vec<Name>)>;
 
 /// Names and tags in use, in their original case, with the number of instances that use them.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct TagIndex {
-    names: OrdMap<Name, usize>,
+    names: OrdMap<Name, u64>,
     /// Number of instances that use a tag, by service name and tag.
-    tags: OrdMap<(Name, Name), usize>,
+    tags: OrdMap<(Name, Name), u64>,
     /// The finished list, created on first use. Clones share it until a name or tag is added or
     /// removed.
     list: Arc<OnceLock<NamesWithTags>>,
@@ -28,9 +30,9 @@ impl TagIndex {
     }
 
     pub(super) fn add(&mut self, row: &ServiceV1) {
-        let mut is_new = count(&mut self.names, Name::clone(&row.name));
+        let mut is_new = count_up(&mut self.names, Name::clone(&row.name));
         for tag in &row.tags {
-            is_new |= count(&mut self.tags, (Name::clone(&row.name), Name::clone(tag)));
+            is_new |= count_up(&mut self.tags, (Name::clone(&row.name), Name::clone(tag)));
         }
         if is_new {
             self.list = Arc::default();
@@ -38,9 +40,9 @@ impl TagIndex {
     }
 
     pub(super) fn remove(&mut self, row: &ServiceV1) {
-        let mut is_gone = discount(&mut self.names, &row.name);
+        let mut is_gone = count_down(&mut self.names, &row.name);
         for tag in &row.tags {
-            is_gone |= discount(&mut self.tags, &(Name::clone(&row.name), Name::clone(tag)));
+            is_gone |= count_down(&mut self.tags, &(Name::clone(&row.name), Name::clone(tag)));
         }
         if is_gone {
             self.list = Arc::default();
@@ -66,28 +68,5 @@ impl TagIndex {
             };
             self.names.keys().map(|name| (Name::clone(name), tags_of(name))).collect()
         })
-    }
-}
-
-/// Counts one more use. Returns true if it is the first.
-fn count<K: Ord + Clone>(uses: &mut OrdMap<K, usize>, key: K) -> bool {
-    // `OrdMap::entry` would search twice for a known key.
-    match uses.get_mut(&key) {
-        Some(count) => {
-            *count += 1;
-            false
-        }
-        None => uses.insert(key, 1).is_none(),
-    }
-}
-
-/// Counts one use less. Returns true if it was the last.
-fn discount<K: Ord + Clone>(uses: &mut OrdMap<K, usize>, key: &K) -> bool {
-    match uses.get_mut(key) {
-        Some(count) if *count > 1 => {
-            *count -= 1;
-            false
-        }
-        _ => uses.remove(key).is_some(),
     }
 }

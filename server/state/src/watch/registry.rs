@@ -23,8 +23,8 @@ const SHARDS: usize = 64;
 #[derive(Debug)]
 pub struct WatchRegistry {
     shards: Box<[Mutex<Shard>]>,
-    kv_prefixes: Mutex<BTreeMap<Name, PrefixMap<Arc<ParkedRead>>>>,
-    id_prefixes: Mutex<BTreeMap<Name, PrefixMap<Arc<ParkedRead>>>>,
+    kv_prefixes: PrefixTrees,
+    id_prefixes: PrefixTrees,
     parked: AtomicUsize,
     /// Number of keys of waiting reads, by the [`group`] of tables that they depend on.
     watched: [AtomicUsize; Table::ALL.len()],
@@ -34,6 +34,9 @@ pub struct WatchRegistry {
 /// Waiting reads, first by the key that wakes them, then by their registration number. A change can
 /// therefore remove all reads of a key at once.
 type Shard = BTreeMap<WatchKey, BTreeMap<u64, Arc<ParkedRead>>>;
+
+/// The reads that wait for a prefix, with one tree for each namespace.
+type PrefixTrees = Mutex<BTreeMap<Name, PrefixMap<Arc<ParkedRead>>>>;
 
 #[derive(Debug, Default)]
 struct ParkedRead {
@@ -220,22 +223,13 @@ fn digits(id: NodeId) -> String {
 
 /// Returns whether a read waits for a prefix of this text, or whether another thread uses the
 /// prefixes.
-fn has_prefix_of(
-    trees: &Mutex<BTreeMap<Name, PrefixMap<Arc<ParkedRead>>>>,
-    namespace: &Name,
-    text: &[u8],
-) -> bool {
+fn has_prefix_of(trees: &PrefixTrees, namespace: &Name, text: &[u8]) -> bool {
     is_locked_or(trees, |trees| {
         trees.get(namespace).is_some_and(|tree| tree.of(text).next().is_some())
     })
 }
 
-fn leave(
-    trees: &Mutex<BTreeMap<Name, PrefixMap<Arc<ParkedRead>>>>,
-    namespace: &Name,
-    prefix: &[u8],
-    number: u64,
-) {
+fn leave(trees: &PrefixTrees, namespace: &Name, prefix: &[u8], number: u64) {
     let mut trees = lock(trees);
     if let Some(tree) = trees.get_mut(namespace) {
         tree.remove(prefix, number);

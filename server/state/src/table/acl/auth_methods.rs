@@ -14,31 +14,7 @@ use crate::state::Space;
 use crate::table::record::{Rows, TableRecord, cap_both};
 
 /// Rows by lower-case name.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct AclAuthMethods {
-    rows: OrdMap<Name, Arc<AclAuthMethodV1>>,
-}
-
-impl AclAuthMethods {
-    /// Returns the auth method with this lower-case name.
-    pub(crate) fn get(&self, name: &str) -> Option<&Arc<AclAuthMethodV1>> {
-        self.rows.get(name)
-    }
-
-    fn put(&mut self, row: Arc<AclAuthMethodV1>) -> Option<Arc<AclAuthMethodV1>> {
-        self.rows.insert(fold(&row.name), row)
-    }
-
-    /// Removes the auth method with this lower-case name.
-    pub(super) fn remove(&mut self, name: &str) -> Option<Arc<AclAuthMethodV1>> {
-        self.rows.remove(name)
-    }
-
-    /// All rows, ordered by lower-case name.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &Arc<AclAuthMethodV1>> {
-        self.rows.values()
-    }
-}
+pub(crate) type AclAuthMethods = OrdMap<Name, Arc<AclAuthMethodV1>>;
 
 impl TableRecord for Arc<AclAuthMethodV1> {
     fn type_name(&self) -> &'static str {
@@ -74,15 +50,15 @@ impl TableRecord for Arc<AclAuthMethodV1> {
     }
 
     fn put(self, space: &mut Space) -> bool {
-        space.acl.auth_methods.put(self).is_some()
+        space.acl.auth_methods.insert(fold(&self.name), self).is_some()
     }
 
     fn rows(space: &Space) -> Rows {
-        Box::new(space.acl.auth_methods.rows.clone().into_iter().map(|(_, row)| row.into()))
+        Box::new(space.acl.auth_methods.clone().into_iter().map(|(_, row)| row.into()))
     }
 
     fn verify(space: &Space) -> Result<(), String> {
-        for (name, row) in &space.acl.auth_methods.rows {
+        for (name, row) in &space.acl.auth_methods {
             if *name != fold(&row.name) {
                 return Err(format!("auth method {} is stored as {name}", row.name));
             }

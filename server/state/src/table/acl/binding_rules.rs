@@ -28,10 +28,7 @@ impl AclBindingRules {
     }
 
     /// Rules of this auth method, ordered by id. The name must be in lower case.
-    pub(crate) fn of_method<'a>(
-        &'a self,
-        method: &'a Name,
-    ) -> impl Iterator<Item = &'a Arc<AclBindingRuleV1>> + 'a {
+    pub(crate) fn of_method(&self, method: &Name) -> impl Iterator<Item = &Arc<AclBindingRuleV1>> {
         self.by_method
             .range((Name::clone(method), LOWEST_ID)..)
             .take_while(move |(at, _)| at == method)

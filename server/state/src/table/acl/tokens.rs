@@ -50,10 +50,7 @@ impl AclTokens {
 
     /// Tokens that this auth method created, ordered by accessor id. The name must be in lower
     /// case.
-    pub(crate) fn of_method<'a>(
-        &'a self,
-        method: &'a Name,
-    ) -> impl Iterator<Item = &'a Arc<AclTokenV1>> + 'a {
+    pub(crate) fn of_method(&self, method: &Name) -> impl Iterator<Item = &Arc<AclTokenV1>> {
         self.by_method
             .range((Name::clone(method), LOWEST_ID)..)
             .take_while(move |(at, _)| at == method)

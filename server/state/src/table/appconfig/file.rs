@@ -5,7 +5,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use model::row::{AppFileV1, AppReleaseKindV1, AppReleaseV1, AppRetentionV1};
 
-use super::count_down;
+use crate::table::record::{count_down, count_up};
 
 /// A file with its releases.
 #[derive(Debug, Clone, PartialEq)]
@@ -88,11 +88,11 @@ impl FileHistory {
     }
 
     pub(super) fn tag(&mut self, number: u64) {
-        *self.tagged.entry(number).or_default() += 1;
+        count_up(&mut self.tagged, number);
     }
 
     pub(super) fn untag(&mut self, number: u64) {
-        count_down(&mut self.tagged, number);
+        count_down(&mut self.tagged, &number);
     }
 
     /// Whether a release has content, and that content is not encrypted.

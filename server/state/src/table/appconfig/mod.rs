@@ -33,7 +33,7 @@ pub(crate) use self::app::AppRows;
 pub(crate) use self::file::FileHistory;
 pub(crate) use self::reviews::ReviewKey;
 pub use self::target::AppWriteTarget;
-use super::record::reindex_key;
+use super::record::{count_down, count_up, reindex_key};
 
 /// Files ordered by a time in Unix milliseconds.
 type FileQueue = OrdSet<(u64, Arc<AppFileIdV1>)>;
@@ -353,10 +353,10 @@ impl AppConfig {
 
     fn count_data_keys(&mut self, before: Option<&AppContentV1>, after: Option<&AppContentV1>) {
         if let Some(id) = after.and_then(|content| content.data_key) {
-            *self.data_key_users.entry(id).or_default() += 1;
+            count_up(&mut self.data_key_users, id);
         }
         if let Some(id) = before.and_then(|content| content.data_key) {
-            count_down(&mut self.data_key_users, id);
+            count_down(&mut self.data_key_users, &id);
         }
     }
 }
@@ -364,11 +364,4 @@ impl AppConfig {
 /// Returns the identity under which reads wait for all public files with this name. No file has it.
 pub(crate) fn public_files_id(name: &str) -> AppFileIdV1 {
     AppFileIdV1::new(Name::default(), name.to_ascii_lowercase())
-}
-
-/// Lowers a counter by one, and removes it when it reaches 0.
-fn count_down<K: Ord + Clone>(counters: &mut OrdMap<K, u64>, key: K) {
-    if let Some(count) = counters.remove(&key).filter(|count| *count > 1) {
-        counters.insert(key, count - 1);
-    }
 }

@@ -21,7 +21,7 @@ use model::znode::{SessionLoginV1, ZnodeAclV1, ZnodeCallerV1, ZnodeTotals, permi
 
 pub use self::row::ZnodeRow;
 use self::row::key_of;
-use super::record::reindex_key;
+use super::record::{count_down, count_up, reindex_key};
 use crate::state::Space;
 
 /// The znodes that always exist, each with its number of children.
@@ -234,15 +234,10 @@ impl ZnodeTree {
         let [old, new] = versions.map(|it| it.map(ZnodeRow::acl).filter(|acl| !acl.is_open()));
         if old != new {
             if let Some(acl) = new {
-                *self.acls.entry(acl.clone()).or_insert(0) += 1;
+                count_up(&mut self.acls, acl.clone());
             }
-            if let Some(acl) = old
-                && let Some(count) = self.acls.get_mut(acl)
-            {
-                *count -= 1;
-                if *count == 0 {
-                    self.acls.remove(acl);
-                }
+            if let Some(acl) = old {
+                count_down(&mut self.acls, acl);
             }
         }
     }
