@@ -5,7 +5,6 @@
 //! set, which the same task polls.
 
 use std::collections::HashMap;
-use std::fmt;
 use std::future::{Future, poll_fn};
 use std::io;
 use std::pin::pin;
@@ -42,27 +41,20 @@ const FLUSH_TIME: Duration = Duration::from_millis(200);
 const TIMEOUT_GRACE: Duration = Duration::from_secs(1);
 
 /// Why a connection ended.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(crate) enum CloseReason {
     /// The peer closed the connection.
+    #[error("closed by the peer")]
     Closed,
     /// This process is stopping.
+    #[error("this agent stops")]
     Stopped,
     /// The socket failed, or the bytes received were not a valid frame.
+    #[error("{0}")]
     Io(io::Error),
     /// The peer sent a valid frame that the protocol does not allow at this point.
+    #[error("protocol violation: {0}")]
     Violation(&'static str),
-}
-
-impl fmt::Display for CloseReason {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Closed => f.write_str("closed by the peer"),
-            Self::Stopped => f.write_str("this agent stops"),
-            Self::Io(cause) => write!(f, "{cause}"),
-            Self::Violation(what) => write!(f, "protocol violation: {what}"),
-        }
-    }
 }
 
 /// Serves the connection until it ends.
