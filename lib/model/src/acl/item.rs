@@ -1,9 +1,6 @@
 //! Values in the rules of a policy, read from HCL or JSON.
 
-use std::fmt;
-
-use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
-
+use crate::api::input::BodyValue;
 use crate::text::hcl::Data;
 
 /// A value. Unlike `serde_json::Value`, an object keeps every value of a repeated key: the same
@@ -36,7 +33,7 @@ impl PolicyValue {
                 in_text = byte == b'"';
             }
         }
-        serde_json::from_slice(&bytes)
+        serde_json::from_slice::<BodyValue<'_>>(&bytes).map(Self::from)
     }
 
     /// Returns the text. `null` counts as an empty text.
@@ -65,62 +62,23 @@ impl From<Data> for PolicyValue {
     }
 }
 
-impl<'de> Deserialize<'de> for PolicyValue {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(ItemVisitor)
-    }
-}
-
-struct ItemVisitor;
-
-impl<'de> Visitor<'de> for ItemVisitor {
-    type Value = PolicyValue;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a value")
-    }
-
-    fn visit_unit<E>(self) -> Result<PolicyValue, E> {
-        Ok(PolicyValue::Null)
-    }
-
-    fn visit_bool<E>(self, _: bool) -> Result<PolicyValue, E> {
-        Ok(PolicyValue::Bool)
-    }
-
-    fn visit_i64<E>(self, number: i64) -> Result<PolicyValue, E> {
-        Ok(PolicyValue::Text(number.to_string()))
-    }
-
-    fn visit_u64<E>(self, number: u64) -> Result<PolicyValue, E> {
-        Ok(PolicyValue::Text(number.to_string()))
-    }
-
-    fn visit_f64<E>(self, number: f64) -> Result<PolicyValue, E> {
-        Ok(PolicyValue::Text(number.to_string()))
-    }
-
-    fn visit_str<E>(self, text: &str) -> Result<PolicyValue, E> {
-        Ok(PolicyValue::Text(text.to_owned()))
-    }
-
-    fn visit_string<E>(self, text: String) -> Result<PolicyValue, E> {
-        Ok(PolicyValue::Text(text))
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<PolicyValue, A::Error> {
-        let mut items = Vec::new();
-        while let Some(item) = list.next_element()? {
-            items.push(item);
+impl From<BodyValue<'_>> for PolicyValue {
+    fn from(value: BodyValue<'_>) -> Self {
+        match value {
+            BodyValue::Null => PolicyValue::Null,
+            BodyValue::Bool(_) => PolicyValue::Bool,
+            BodyValue::Number(number) => PolicyValue::Text(match number.as_f64() {
+                // Unlike `Number`, `f64` writes 1.0 as "1".
+                Some(float) if number.is_f64() => float.to_string(),
+                _ => number.to_string(),
+            }),
+            BodyValue::Text(text) => PolicyValue::Text(text.into_owned()),
+            BodyValue::List(items) => {
+                PolicyValue::List(items.into_iter().map(Self::from).collect())
+            }
+            BodyValue::Object(members) => PolicyValue::Object(
+                members.into_iter().map(|(key, item)| (key.into_owned(), item.into())).collect(),
+            ),
         }
-        Ok(PolicyValue::List(items))
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut object: A) -> Result<PolicyValue, A::Error> {
-        let mut members = Vec::new();
-        while let Some(member) = object.next_entry()? {
-            members.push(member);
-        }
-        Ok(PolicyValue::Object(members))
     }
 }
