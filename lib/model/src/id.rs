@@ -129,12 +129,7 @@ fn parse_uuid(text: &str) -> Result<[u8; 16], NotUuid> {
             }
             continue;
         }
-        let digit = match c {
-            b'0'..=b'9' => c - b'0',
-            b'a'..=b'f' => c - b'a' + 10,
-            b'A'..=b'F' => c - b'A' + 10,
-            _ => return Err(NotUuid),
-        };
+        let digit = char::from(*c).to_digit(16).ok_or(NotUuid)? as u8;
         let byte = bytes.get_mut(digits / 2).ok_or(NotUuid)?;
         *byte = (*byte << 4) | digit;
         digits += 1;

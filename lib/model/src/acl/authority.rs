@@ -262,7 +262,7 @@ impl Authority {
         }
         // The decision can only change at a label, right after it, and after the keys below it.
         let prefix = range.common_prefix();
-        let mut edges = self.table(Resource::Key).below(Resource::Key, &prefix).flat_map(|rule| {
+        let mut edges = self.table(Resource::Key).below(&prefix).flat_map(|rule| {
             let label = rule.label.as_bytes();
             [Some(label.to_vec()), Some([label, &[0]].concat()), prefix_end(label)]
         });
@@ -277,11 +277,11 @@ impl Authority {
     /// Whether an access to at least one object whose name begins with `prefix` is allowed.
     pub fn allows_some_below(&self, resource: Resource, access: Access, prefix: &[u8]) -> bool {
         let table = self.table(resource);
-        let mut rules = table.below(resource, prefix);
+        let mut rules = table.below(prefix);
         // The rule that covers the prefix applies to all names that have no rule of their own.
         self.unlimited
             || rules.any(|rule| access.is_allowed_by(rule.entry.level))
-            || self.verdict(resource, access, table.covering(resource, prefix))
+            || self.verdict(resource, access, table.covering(prefix))
     }
 
     /// Describes the services that may be written: for each rule that allows it, the names of the rule
@@ -289,14 +289,14 @@ impl Authority {
     pub fn writable_services(&self) -> impl Iterator<Item = (NamePattern, Vec<NamePattern>)> {
         let (resource, table) = (Resource::Service, self.table(Resource::Service));
         let patterns = move |prefix: &str| {
-            let rules = table.below(resource, prefix.as_bytes());
+            let rules = table.below(prefix.as_bytes());
             let pattern = |rule: FoundRule<'_>| (Name::from(rule.label), rule.prefix);
             rules.map(pattern).collect::<BTreeSet<_>>()
         };
         let is_allowed = move |(label, is_prefix): &(Name, bool)| {
             let rule = match is_prefix {
-                true => table.covering(resource, label.as_bytes()),
-                false => table.find(resource, label.as_bytes()),
+                true => table.covering(label.as_bytes()),
+                false => table.find(label.as_bytes()),
             };
             self.unlimited || self.verdict(resource, Access::Write, rule)
         };
@@ -358,7 +358,7 @@ impl Authority {
     /// Returns the rule that decides about an access to an object.
     fn rule(&self, resource: Resource, access: Access, name: &[u8]) -> Option<FoundRule<'_>> {
         let name = if resource.has_names() { name } else { b"" };
-        let find = |resource| self.table(resource).find(resource, name);
+        let find = |resource| self.table(resource).find(name);
         match resource {
             Resource::Mesh | Resource::Peering => {
                 find(resource).or_else(|| find(Resource::Operator))
@@ -375,7 +375,7 @@ impl Authority {
         if access != Access::Read {
             return self.rule_below(Resource::Intention, access, b"");
         }
-        let rules = || self.table(Resource::Intention).below(Resource::Intention, b"");
+        let rules = || self.table(Resource::Intention).below(b"");
         rules().find(|rule| access.is_allowed_by(rule.entry.level)).or_else(|| rules().next())
     }
 
@@ -390,9 +390,9 @@ impl Authority {
     ) -> Option<FoundRule<'_>> {
         let table = self.table(resource);
         table
-            .below(resource, prefix)
+            .below(prefix)
             .find(|rule| !access.is_allowed_by(rule.entry.level))
-            .or_else(|| table.covering(resource, prefix))
+            .or_else(|| table.covering(prefix))
     }
 
     /// Returns the text of a refusal, without the leading `Permission denied: `. `accessor` is

@@ -135,26 +135,22 @@ impl<'a> LayeredTable<'a> {
     }
 
     /// See [`RuleTable::find`].
-    pub(super) fn find(self, resource: Resource, name: &[u8]) -> Option<FoundRule<'a>> {
-        let found = self.tables().filter_map(|table| table.find(resource, name));
+    pub(super) fn find(self, name: &[u8]) -> Option<FoundRule<'a>> {
+        let found = self.tables().filter_map(|table| table.find(self.resource, name));
         found.max_by_key(FoundRule::precedence)
     }
 
     /// See [`RuleTable::covering`].
-    pub(super) fn covering(self, resource: Resource, name: &[u8]) -> Option<FoundRule<'a>> {
-        let found = self.tables().filter_map(|table| table.covering(resource, name));
+    pub(super) fn covering(self, name: &[u8]) -> Option<FoundRule<'a>> {
+        let found = self.tables().filter_map(|table| table.covering(self.resource, name));
         found.max_by_key(FoundRule::precedence)
     }
 
     /// Returns the rules whose label begins with `prefix`, except those that another layer
     /// overrules.
-    pub(super) fn below(
-        self,
-        resource: Resource,
-        prefix: &[u8],
-    ) -> impl Iterator<Item = FoundRule<'a>> {
+    pub(super) fn below(self, prefix: &[u8]) -> impl Iterator<Item = FoundRule<'a>> {
         self.tables().flat_map(move |table| {
-            table.below(resource, prefix).filter(move |rule| {
+            table.below(self.resource, prefix).filter(move |rule| {
                 !self.tables().any(|other| !std::ptr::eq(other, table) && other.overrules(rule))
             })
         })

@@ -1,7 +1,6 @@
 //! Reads the rules of a policy, in HCL or as the equivalent JSON (Consul docs, "ACL rules").
 
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 
 use super::authority::Resource;
 use super::item::PolicyValue;
@@ -361,10 +360,8 @@ impl RulesParser {
             Some(block) => self.rules.blocks.entry(block.clone()).or_default(),
             None => &mut self.rules.outer,
         };
-        match rules.entry(label) {
-            Entry::Vacant(entry) => _ = entry.insert(level),
-            Entry::Occupied(mut entry) => *entry.get_mut() = level.max(*entry.get()),
-        }
+        let known = rules.entry(label).or_insert(level);
+        *known = level.max(*known);
     }
 }
 

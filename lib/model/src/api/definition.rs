@@ -4,7 +4,8 @@
 use serde_json::Value;
 
 use super::input::{InputError, ObjectReader};
-use super::json::Json;
+use super::json::ObjectWriter;
+use super::proxy::object_text;
 use crate::id::Name;
 
 const TEXTS: [&str; 12] = [
@@ -36,17 +37,13 @@ pub struct NormalizedCheck {
 pub fn normalised(value: Option<&Value>) -> Result<NormalizedCheck, InputError> {
     let Some(value) = value else { return Ok(NormalizedCheck::default()) };
     let mut object = ObjectReader::new(value, "HealthCheckDefinition")?;
-    let mut json = Json::default();
-    let mut failed = Ok(());
     let mut kind = "";
-    json.object(|fields| failed = write(fields, &mut object, &mut kind));
-    failed?;
-    let text = String::from_utf8(json.into_bytes()).unwrap_or_default();
+    let text = object_text(|fields| write(fields, &mut object, &mut kind))?;
     Ok(NormalizedCheck { json: if text == "{}" { None } else { Some(text.into()) }, kind })
 }
 
 fn write(
-    fields: &mut super::json::ObjectWriter<'_>,
+    fields: &mut ObjectWriter<'_>,
     object: &mut ObjectReader<'_>,
     kind: &mut &'static str,
 ) -> Result<(), InputError> {

@@ -281,33 +281,22 @@ impl<'a, V: JsonValue> ObjectReader<'a, V> {
 
     /// Reads an optional integer field.
     pub fn int_option(&mut self, names: &[&str]) -> Result<Option<i64>, InputError> {
-        match self.take(names) {
-            None => Ok(None),
-            Some(value) => match number(value).and_then(Number::as_i64) {
-                Some(number) => Ok(Some(number)),
-                None => Err(self.mismatch(names[0], value, "int")),
-            },
-        }
+        let Some(value) = self.take(names) else { return Ok(None) };
+        let found = number(value).and_then(Number::as_i64);
+        found.map(Some).ok_or_else(|| self.mismatch(names[0], value, "int"))
     }
 
     /// Reads an unsigned 64-bit field. Returns 0 if the field is absent.
     pub fn u64(&mut self, names: &[&str]) -> Result<u64, InputError> {
-        match self.take(names) {
-            None => Ok(0),
-            Some(value) => number(value)
-                .and_then(Number::as_u64)
-                .ok_or_else(|| self.mismatch(names[0], value, "uint64")),
-        }
+        let Some(value) = self.take(names) else { return Ok(0) };
+        let found = number(value).and_then(Number::as_u64);
+        found.ok_or_else(|| self.mismatch(names[0], value, "uint64"))
     }
 
     /// Reads a number that may have a fraction. Returns 0 if the field is absent.
     pub fn float(&mut self, name: &str) -> Result<f64, InputError> {
-        match self.take(&[name]) {
-            None => Ok(0.0),
-            Some(value) => number(value)
-                .and_then(Number::as_f64)
-                .ok_or_else(|| self.mismatch(name, value, "float64")),
-        }
+        let Some(value) = self.take(&[name]) else { return Ok(0.0) };
+        number(value).and_then(Number::as_f64).ok_or_else(|| self.mismatch(name, value, "float64"))
     }
 
     /// Reads a list of numbers that may have fractions. Returns an empty list if the field is
@@ -328,13 +317,8 @@ impl<'a, V: JsonValue> ObjectReader<'a, V> {
 
     /// Reads a duration field: a text in Go's format, or a number of nanoseconds.
     pub fn duration(&mut self, names: &[&str]) -> Result<Option<GoDuration>, InputError> {
-        match self.take(names) {
-            None => Ok(None),
-            Some(value) => match duration(value)? {
-                Some(duration) => Ok(Some(duration)),
-                None => Err(self.mismatch(names[0], value, "time.Duration")),
-            },
-        }
+        let Some(value) = self.take(names) else { return Ok(None) };
+        duration(value)?.map(Some).ok_or_else(|| self.mismatch(names[0], value, "time.Duration"))
     }
 
     /// Reads a list of strings.

@@ -101,8 +101,7 @@ pub fn sessions(rows: &[Arc<SessionV1>]) -> Vec<u8> {
 /// fields are ignored. Without a `Node` field, the session belongs to `node`, the name of this
 /// agent's node. An empty name in the body stays empty.
 pub fn new_session(body: Option<&Value>, node: &str) -> Result<NewSession, InputError> {
-    let null = Value::Null;
-    let mut object = ObjectReader::new(body.unwrap_or(&null), "SessionRequest")?;
+    let mut object = ObjectReader::new(body.unwrap_or(&Value::Null), "SessionRequest")?;
     let given_node = object.text_option(&["Node"])?;
     let behavior = object.text(&["Behavior"])?;
     let lock_delay = lock_delay(object.take(&["LockDelay"]))?;

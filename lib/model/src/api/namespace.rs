@@ -30,9 +30,8 @@ pub fn namespace(json: &mut Json, row: &NamespaceV1) {
 
 /// Parses the body that creates or changes a namespace. The name is empty if the body has none.
 pub fn settings(body: &Value) -> Result<NamespaceSettingsV1, InputError> {
-    let null = Value::Null;
     let mut object = ObjectReader::new(body, "Namespace")?;
-    let mut limits = ObjectReader::new(object.take(&["Limits"]).unwrap_or(&null), "Limits")?;
+    let mut limits = ObjectReader::new(object.take(&["Limits"]).unwrap_or(&Value::Null), "Limits")?;
     // A negative number becomes 0, which is refused later with the allowed range.
     let mut bytes = |names: &[&str]| {
         let number = limits.int_option(names);

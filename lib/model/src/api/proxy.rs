@@ -14,13 +14,18 @@ use crate::id::Name;
 pub fn normalised(value: Option<&Value>, upstream_type: &str) -> Result<Option<Name>, InputError> {
     let Some(value) = value else { return Ok(None) };
     let mut proxy = ObjectReader::new(value, "ConnectProxyConfig")?;
-    let mut json = Json::default();
-    let mut failed = Ok(());
-    json.object(|fields| failed = write(fields, &mut proxy, upstream_type));
-    failed?;
+    let text = object_text(|fields| write(fields, &mut proxy, upstream_type))?;
     proxy.finish()?;
-    let text = String::from_utf8(json.into_bytes()).unwrap_or_default();
     Ok(if text == super::catalog::NO_PROXY { None } else { Some(text.into()) })
+}
+
+/// Returns the text of the object that `fill` writes, or its error.
+pub(super) fn object_text(
+    fill: impl FnOnce(&mut ObjectWriter<'_>) -> Result<(), InputError>,
+) -> Result<String, InputError> {
+    let mut filled = Ok(());
+    let bytes = Json::build_object(|fields| filled = fill(fields));
+    filled.map(|()| String::from_utf8(bytes).unwrap_or_default())
 }
 
 fn write(
@@ -91,12 +96,8 @@ fn nested(
 ) -> Result<(), InputError> {
     let Some(value) = value else { return Ok(()) };
     let mut object = ObjectReader::new(value, name)?;
-    let mut json = Json::default();
-    let mut failed = Ok(());
-    json.object(|fields| failed = fill(fields, &mut object));
-    failed?;
+    let text = object_text(|fields| fill(fields, &mut object))?;
     object.finish()?;
-    let text = String::from_utf8(json.into_bytes()).unwrap_or_default();
     if text != "{}" {
         fields.name(name).raw(&text);
     }
@@ -116,16 +117,14 @@ fn value_if_any(fields: &mut ObjectWriter<'_>, name: &str, value: Option<&Value>
 }
 
 fn mesh_gateway(json: &mut Json, value: Option<&Value>) -> Result<(), InputError> {
-    let null = Value::Null;
-    let mut object = ObjectReader::new(value.unwrap_or(&null), "MeshGatewayConfig")?;
+    let mut object = ObjectReader::new(value.unwrap_or(&Value::Null), "MeshGatewayConfig")?;
     let mode = object.text(&["Mode"])?;
     json.object(|fields| fields.text_unless_empty("Mode", mode));
     object.finish()
 }
 
 fn expose(json: &mut Json, value: Option<&Value>) -> Result<(), InputError> {
-    let null = Value::Null;
-    let mut object = ObjectReader::new(value.unwrap_or(&null), "ExposeConfig")?;
+    let mut object = ObjectReader::new(value.unwrap_or(&Value::Null), "ExposeConfig")?;
     let checks = object.bool(&["Checks"])?;
     let paths = object.list(&["Paths"])?.unwrap_or(&[]);
     let mut failed = Ok(());

@@ -1,8 +1,7 @@
 //! Parses and validates the bodies of `/v1/catalog/register` and `/v1/catalog/deregister`.
 
 use super::input::{InputError, JsonValue, ObjectReader};
-use super::metadata::{self, ReservedKeys};
-use super::{definition, proxy};
+use super::{definition, metadata, proxy};
 use crate::catalog::ports::{self, NamedPort};
 use crate::id::{LogIndex, Name};
 use crate::row::{
@@ -263,12 +262,7 @@ fn check_service(service: &mut ServiceV1) -> Result<(), RegistrationError> {
         return invalid("Invalid service address");
     }
     if let Some(meta) = &service.meta {
-        let reserved = match &*service.kind {
-            "mesh-gateway" => ReservedKeys::MeshGateway,
-            _ => ReservedKeys::Refused,
-        };
-        let pairs = meta.iter().map(|(key, value)| (&**key, &**value));
-        metadata::validate(pairs, reserved).or_else(|text| {
+        metadata::validate_service(meta, &service.kind).or_else(|text| {
             invalid(format!(
                 "failed inserting service: Invalid Service Meta for node {} and serviceID {}: {text}",
                 service.node, service.id

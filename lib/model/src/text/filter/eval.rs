@@ -153,33 +153,27 @@ fn walk(
 ) -> bool {
     let Some((step, rest)) = path.split_first() else { return ask(&value) };
     let name = step.name.as_str();
-    match value {
-        FieldValue::Record(record) => walk(record.field(name), step.kind, rest, ask),
+    let entry = match value {
+        FieldValue::Record(record) => return walk(record.field(name), step.kind, rest, ask),
         FieldValue::Records(list) => {
-            list.iter().any(|record| walk(record.field(name), step.kind, rest, ask))
+            return list.iter().any(|record| walk(record.field(name), step.kind, rest, ask));
         }
-        FieldValue::Map(map) => match map.and_then(|map| map.get(name)) {
-            Some(found) => walk(FieldValue::Text(Cow::Borrowed(found)), step.kind, rest, ask),
-            None => ask(&FieldValue::Missing),
-        },
-        FieldValue::Lists(map) => match map.get(name) {
-            Some(found) => walk(FieldValue::Texts(found), step.kind, rest, ask),
-            None => ask(&FieldValue::Missing),
-        },
-        FieldValue::Tags(tags) => match tags.get(name) {
-            Some(found) => walk(FieldValue::Text(found), step.kind, rest, ask),
-            None => ask(&FieldValue::Missing),
-        },
-        FieldValue::Addresses(map) => match map.get(name) {
-            Some(found) => {
-                walk(FieldValue::Record(Box::new(AddressRecord(found))), step.kind, rest, ask)
-            }
-            None => ask(&FieldValue::Missing),
-        },
         FieldValue::Json(json) => {
-            walk_json(json, matches!(kind, FieldType::Structs(_)), step, rest, ask)
+            return walk_json(json, matches!(kind, FieldType::Structs(_)), step, rest, ask);
         }
-        _ => ask(&FieldValue::Missing),
+        FieldValue::Map(Some(map)) => {
+            map.get(name).map(|text| FieldValue::Text(Cow::Borrowed(text)))
+        }
+        FieldValue::Lists(map) => map.get(name).map(|list| FieldValue::Texts(list.as_slice())),
+        FieldValue::Tags(tags) => tags.get(name).map(FieldValue::Text),
+        FieldValue::Addresses(map) => {
+            map.get(name).map(|address| FieldValue::Record(Box::new(AddressRecord(address))))
+        }
+        _ => None,
+    };
+    match entry {
+        Some(entry) => walk(entry, step.kind, rest, ask),
+        None => ask(&FieldValue::Missing),
     }
 }
 

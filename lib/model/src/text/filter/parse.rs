@@ -152,6 +152,12 @@ impl<'a> FilterParser<'a> {
         })
     }
 
+    /// Reads the word `not` and the white space after it.
+    fn negation(&mut self) -> Option<()> {
+        self.literal("not")?;
+        self.gap()
+    }
+
     fn or(&mut self) -> Option<ParsedExpression> {
         self.chain("or", Self::and, ParsedExpression::Or)
     }
@@ -190,8 +196,7 @@ impl<'a> FilterParser<'a> {
 
     fn not_inner(&mut self) -> Option<ParsedExpression> {
         let negated = self.attempt(|parser| {
-            parser.literal("not")?;
-            parser.gap()?;
+            parser.negation()?;
             parser.not()
         });
         if let Some(inner) = negated {
@@ -246,12 +251,7 @@ impl<'a> FilterParser<'a> {
                 if negated { FilterOperator::IsNotEmpty } else { FilterOperator::IsEmpty };
             return Some((operator, String::new()));
         }
-        let negated = self
-            .attempt(|parser| {
-                parser.literal("not")?;
-                parser.gap()
-            })
-            .is_some();
+        let negated = self.attempt(Self::negation).is_some();
         let operator = if self.literal("contains").is_some() {
             if negated { FilterOperator::NotIn } else { FilterOperator::In }
         } else {
@@ -265,12 +265,7 @@ impl<'a> FilterParser<'a> {
     fn value_first(&mut self) -> Option<ParsedExpression> {
         let value = self.value()?;
         self.gap()?;
-        let negated = self
-            .attempt(|parser| {
-                parser.literal("not")?;
-                parser.gap()
-            })
-            .is_some();
+        let negated = self.attempt(Self::negation).is_some();
         self.literal("in")?;
         self.gap()?;
         let selector = self.selector()?;
