@@ -53,7 +53,7 @@ pub use context::{AgentCommand, ApiContext, LogSource, RoutePermission};
 pub use dispatcher::ContextRef;
 pub use error::ApiError;
 pub use response::ApiResponse;
-pub use route::Route;
+pub use route::{Route, RouteFn, RouteFuture};
 
 /// Serves the API on these listeners, with the routes of this module and `more`. Returns at once;
 /// the server runs until `tasks` are stopped. The returned limit applies to the connections of all

@@ -19,6 +19,14 @@ use super::response::ApiResponse;
 /// registration is far smaller.
 pub(crate) const JSON_BODY_MAX: usize = 2 << 20;
 
+/// The future that a handler returns.
+pub trait RouteFuture: Future<Output = Result<ApiResponse, ApiError>> + Send + 'static {}
+impl<F: Future<Output = Result<ApiResponse, ApiError>> + Send + 'static> RouteFuture for F {}
+
+/// A function that handles the requests of a route.
+pub trait RouteFn<F>: Fn(Call) -> F + Send + Sync + 'static {}
+impl<F, H: Fn(Call) -> F + Send + Sync + 'static> RouteFn<F> for H {}
+
 pub(crate) type RouteHandler =
     Arc<dyn Fn(Call) -> BoxFuture<'static, Result<ApiResponse, ApiError>> + Send + Sync>;
 
@@ -47,11 +55,11 @@ impl Route {
     /// Creates a route. If the pattern ends in `/`, the route matches all paths that begin with it.
     /// The rest of the path is then the parameter, including slashes. Any other pattern must match
     /// exactly.
-    pub fn new<F, Fut>(method: Method, pattern: &'static str, handler: F) -> Self
-    where
-        F: Fn(Call) -> Fut + Send + Sync + 'static,
-        Fut: Future<Output = Result<ApiResponse, ApiError>> + Send + 'static,
-    {
+    pub fn new<F: RouteFuture>(
+        method: Method,
+        pattern: &'static str,
+        handler: impl RouteFn<F>,
+    ) -> Self {
         Self {
             only_reads: method == Method::GET,
             method,
@@ -68,50 +76,40 @@ impl Route {
     }
 
     /// Creates a route for `GET` without a body.
-    pub fn get<F, Fut>(pattern: &'static str, handler: F) -> Self
-    where
-        F: Fn(Call) -> Fut + Send + Sync + 'static,
-        Fut: Future<Output = Result<ApiResponse, ApiError>> + Send + 'static,
-    {
+    pub fn get<F: RouteFuture>(pattern: &'static str, handler: impl RouteFn<F>) -> Self {
         Self::new(Method::GET, pattern, handler)
     }
 
     /// Creates a route for `GET` that supports blocking queries. If the client sends an index, the
     /// request waits for a change. The handler gets only those headers that `dispatcher` keeps for
     /// reads.
-    pub fn watch<F, Fut>(pattern: &'static str, handler: F) -> Self
-    where
-        F: Fn(Call) -> Fut + Send + Sync + 'static,
-        Fut: Future<Output = Result<ApiResponse, ApiError>> + Send + 'static,
-    {
+    pub fn watch<F: RouteFuture>(pattern: &'static str, handler: impl RouteFn<F>) -> Self {
         Self { blocking: true, meta_always: true, ..Self::new(Method::GET, pattern, handler) }
     }
 
     /// Creates a route for `POST` that changes nothing. It has this method only for its body.
-    pub fn query<F, Fut>(pattern: &'static str, handler: F) -> Self
-    where
-        F: Fn(Call) -> Fut + Send + Sync + 'static,
-        Fut: Future<Output = Result<ApiResponse, ApiError>> + Send + 'static,
-    {
+    pub fn query<F: RouteFuture>(pattern: &'static str, handler: impl RouteFn<F>) -> Self {
         Self { only_reads: true, ..Self::new(Method::POST, pattern, handler) }
     }
 
     /// Creates a route for `PUT` whose handler reads the body as a stream, with [`Call::upload`].
-    pub fn upload<F, Fut>(pattern: &'static str, handler: F) -> Self
-    where
-        F: Fn(Call) -> Fut + Send + Sync + 'static,
-        Fut: Future<Output = Result<ApiResponse, ApiError>> + Send + 'static,
-    {
+    pub fn upload<F: RouteFuture>(pattern: &'static str, handler: impl RouteFn<F>) -> Self {
         Self { uploads: true, ..Self::new(Method::PUT, pattern, handler) }
     }
 
     /// Creates a route for `PUT` with a JSON body.
-    pub fn put<F, Fut>(pattern: &'static str, handler: F) -> Self
-    where
-        F: Fn(Call) -> Fut + Send + Sync + 'static,
-        Fut: Future<Output = Result<ApiResponse, ApiError>> + Send + 'static,
-    {
+    pub fn put<F: RouteFuture>(pattern: &'static str, handler: impl RouteFn<F>) -> Self {
         Self { body_max: JSON_BODY_MAX, ..Self::new(Method::PUT, pattern, handler) }
+    }
+
+    /// Creates a route for `POST` with a JSON body.
+    pub fn post<F: RouteFuture>(pattern: &'static str, handler: impl RouteFn<F>) -> Self {
+        Self { body_max: JSON_BODY_MAX, ..Self::new(Method::POST, pattern, handler) }
+    }
+
+    /// Creates a route for `DELETE` without a body.
+    pub fn delete<F: RouteFuture>(pattern: &'static str, handler: impl RouteFn<F>) -> Self {
+        Self::new(Method::DELETE, pattern, handler)
     }
 
     /// Omits the headers of a read, such as the index, from error responses. Consul omits them only

@@ -1,7 +1,7 @@
 //! `/v1/config`: config entries. The servers check permissions and the values of an entry. The
 //! handlers check only whether an entry can be decoded, because Consul answers 400 if it cannot.
 
-use http::{Method, StatusCode};
+use http::StatusCode;
 use model::api::input;
 use model::config_entry::{
     self, ConfigEntry, ConfigEntryRead, ConfigEntryWrite, ConfigKind, KindError,
@@ -23,7 +23,7 @@ pub(crate) fn routes() -> Vec<Route> {
     vec![
         Route::put("/v1/config", put),
         Route::watch("/v1/config/", get),
-        Route::new(Method::DELETE, "/v1/config/", delete),
+        Route::delete("/v1/config/", delete),
     ]
 }
 

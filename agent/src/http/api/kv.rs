@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use http::Method;
 use http::header::{self, HeaderName, HeaderValue};
 use model::row::KvV1;
 use model::rpc::{Body, KvWrite, Op};
@@ -21,7 +20,7 @@ pub(crate) fn routes(value_bytes_max: usize) -> Vec<Route> {
     vec![
         Route::watch("/v1/kv/", get).meta_on_success(),
         Route::put("/v1/kv/", put).body_max(value_bytes_max),
-        Route::new(Method::DELETE, "/v1/kv/", delete),
+        Route::delete("/v1/kv/", delete),
     ]
 }
 

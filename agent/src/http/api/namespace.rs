@@ -1,6 +1,6 @@
 //! `/v1/namespace` and `/v1/namespaces`: Consul Enterprise's API for namespaces.
 
-use http::{Method, StatusCode};
+use http::StatusCode;
 use model::Name;
 use model::api::json::Json;
 use model::api::namespace::{namespace, settings};
@@ -23,7 +23,7 @@ pub(crate) fn routes() -> Vec<Route> {
         Route::put("/v1/namespace", create).body_max(BODY_BYTES_MAX),
         Route::watch("/v1/namespace/", read),
         Route::put("/v1/namespace/", put).body_max(BODY_BYTES_MAX),
-        Route::new(Method::DELETE, "/v1/namespace/", delete),
+        Route::delete("/v1/namespace/", delete),
     ]
 }
 

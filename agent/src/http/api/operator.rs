@@ -22,7 +22,7 @@ pub(crate) fn routes() -> Vec<Route> {
         Route::get("/v1/operator/raft/configuration", configuration).in_any_namespace(),
         Route::new(Method::POST, "/v1/operator/raft/transfer-leader", transfer_leader)
             .in_any_namespace(),
-        Route::new(Method::DELETE, "/v1/operator/raft/peer", remove_peer).in_any_namespace(),
+        Route::delete("/v1/operator/raft/peer", remove_peer).in_any_namespace(),
         Route::watch("/v1/operator/usage", usage).namespaced(),
     ]
 }

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use cluster::view::is_outage;
-use http::{HeaderMap, Method, StatusCode};
+use http::{HeaderMap, StatusCode};
 use model::api::json::Json;
 use model::api::query::{self, DefinitionError};
 use model::query::{QueryExecution, QueryWrite};
@@ -23,16 +23,16 @@ use crate::http::error::ApiError;
 use crate::http::reads::cached::CacheStatus;
 use crate::http::request::options::{self, Options};
 use crate::http::response::ApiResponse;
-use crate::http::route::{JSON_BODY_MAX, Route};
+use crate::http::route::Route;
 
 pub(crate) fn routes() -> Vec<Route> {
     let recent = Arc::new(RecentReplies::default());
     vec![
         Route::watch("/v1/query", list),
-        Route::new(Method::POST, "/v1/query", create).body_max(JSON_BODY_MAX),
+        Route::post("/v1/query", create),
         Route::watch("/v1/query/", move |call| read(call, Arc::clone(&recent))),
         Route::put("/v1/query/", update),
-        Route::new(Method::DELETE, "/v1/query/", delete),
+        Route::delete("/v1/query/", delete),
     ]
 }
 

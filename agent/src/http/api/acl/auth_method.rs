@@ -1,6 +1,5 @@
 //! Auth methods: `/v1/acl/auth-methods` and `/v1/acl/auth-method`.
 
-use http::Method;
 use model::acl::{AclRead, AclWrite};
 use model::api::acl::decode;
 
@@ -18,7 +17,7 @@ pub(super) fn routes() -> Vec<Route> {
         Route::put("/v1/acl/auth-method", create),
         Route::watch("/v1/acl/auth-method/", read_one),
         Route::put("/v1/acl/auth-method/", put_named),
-        Route::new(Method::DELETE, "/v1/acl/auth-method/", remove),
+        Route::delete("/v1/acl/auth-method/", remove),
     ]
 }
 

@@ -1,6 +1,5 @@
 //! Binding rules: `/v1/acl/binding-rules` and `/v1/acl/binding-rule`.
 
-use http::Method;
 use model::acl::{AclRead, AclWrite};
 use model::api::acl::decode;
 
@@ -18,7 +17,7 @@ pub(super) fn routes() -> Vec<Route> {
         Route::put("/v1/acl/binding-rule", put),
         Route::watch("/v1/acl/binding-rule/", read_one),
         Route::put("/v1/acl/binding-rule/", put),
-        Route::new(Method::DELETE, "/v1/acl/binding-rule/", remove),
+        Route::delete("/v1/acl/binding-rule/", remove),
     ]
 }
 

@@ -1,7 +1,6 @@
 //! Requests that create or delete a token and need no permission: `/v1/acl/bootstrap`,
 //! `/v1/acl/login` and `/v1/acl/logout`.
 
-use http::Method;
 use model::acl::{AclReply, AclWrite};
 use model::api::acl::{decode, encode};
 
@@ -10,13 +9,13 @@ use crate::http::call::{Call, unexpected_reply};
 use crate::http::error::ApiError;
 use crate::http::request::options::{Options, empty_name};
 use crate::http::response::ApiResponse;
-use crate::http::route::{JSON_BODY_MAX, Route};
+use crate::http::route::Route;
 
 pub(super) fn routes() -> Vec<Route> {
     vec![
         Route::put("/v1/acl/bootstrap", bootstrap),
-        Route::new(Method::POST, "/v1/acl/login", login).body_max(JSON_BODY_MAX),
-        Route::new(Method::POST, "/v1/acl/logout", logout).body_max(JSON_BODY_MAX),
+        Route::post("/v1/acl/login", login),
+        Route::post("/v1/acl/logout", logout),
     ]
 }
 

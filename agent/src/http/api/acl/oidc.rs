@@ -3,7 +3,6 @@
 
 use std::time::Duration;
 
-use http::Method;
 use model::acl::{AclRead, AclReply, AclWrite};
 use model::api::acl::{decode, encode};
 
@@ -13,7 +12,7 @@ use crate::http::call::{Call, unexpected_reply};
 use crate::http::error::ApiError;
 use crate::http::request::options::Options;
 use crate::http::response::ApiResponse;
-use crate::http::route::{JSON_BODY_MAX, Route};
+use crate::http::route::Route;
 
 /// The agent waits at least this long for a response of the servers. The leader waits up to 15 s
 /// for the provider, and then responds with an error that explains the problem.
@@ -21,8 +20,8 @@ const HOLD_MIN: Duration = Duration::from_secs(20);
 
 pub(super) fn routes() -> Vec<Route> {
     vec![
-        Route::new(Method::POST, "/v1/acl/oidc/auth-url", begin).body_max(JSON_BODY_MAX),
-        Route::new(Method::POST, "/v1/acl/oidc/callback", finish).body_max(JSON_BODY_MAX),
+        Route::post("/v1/acl/oidc/auth-url", begin),
+        Route::post("/v1/acl/oidc/callback", finish),
         Route::watch("/v1/internal/ui/oidc-auth-methods", methods),
     ]
 }

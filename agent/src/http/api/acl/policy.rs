@@ -1,6 +1,5 @@
 //! Policies: `/v1/acl/policies` and `/v1/acl/policy`.
 
-use http::Method;
 use model::Name;
 use model::acl::{AclRead, AclWrite};
 use model::api::acl::decode;
@@ -21,7 +20,7 @@ pub(super) fn routes() -> Vec<Route> {
         Route::watch("/v1/acl/policy/", read_one),
         Route::watch("/v1/acl/policy/name/", read_named),
         Route::put("/v1/acl/policy/", update),
-        Route::new(Method::DELETE, "/v1/acl/policy/", remove),
+        Route::delete("/v1/acl/policy/", remove),
     ]
 }
 

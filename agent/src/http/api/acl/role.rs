@@ -1,6 +1,5 @@
 //! Roles: `/v1/acl/roles` and `/v1/acl/role`.
 
-use http::Method;
 use model::acl::{AclRead, AclWrite};
 use model::api::acl::decode;
 
@@ -19,7 +18,7 @@ pub(super) fn routes() -> Vec<Route> {
         Route::watch("/v1/acl/role/", read_one),
         Route::watch("/v1/acl/role/name/", read_named),
         Route::put("/v1/acl/role/", put),
-        Route::new(Method::DELETE, "/v1/acl/role/", remove),
+        Route::delete("/v1/acl/role/", remove),
     ]
 }
 

@@ -1,7 +1,6 @@
 //! Templates for policies: `/v1/acl/templated-policies` and `/v1/acl/templated-policy`. The
 //! templates are built into all agents, so these endpoints need no server.
 
-use http::Method;
 use model::acl::{Access, PolicyTemplate, Resource, template};
 use model::api::acl::{decode, encode};
 use model::text::duration::quote;
@@ -11,16 +10,14 @@ use crate::http::call::Call;
 use crate::http::context::RoutePermission;
 use crate::http::error::ApiError;
 use crate::http::response::ApiResponse;
-use crate::http::route::{JSON_BODY_MAX, Route};
+use crate::http::route::Route;
 
 pub(super) fn routes() -> Vec<Route> {
     const PREVIEW: &str = "/v1/acl/templated-policy/preview/";
     vec![
         Route::get("/v1/acl/templated-policies", list).needs(RoutePermission::ByHandler),
         Route::get("/v1/acl/templated-policy/name/", read).needs(RoutePermission::ByHandler),
-        Route::new(Method::POST, PREVIEW, preview)
-            .body_max(JSON_BODY_MAX)
-            .needs(RoutePermission::ByHandler),
+        Route::post(PREVIEW, preview).needs(RoutePermission::ByHandler),
     ]
 }
 

@@ -1,6 +1,6 @@
 //! Tokens: `/v1/acl/tokens` and `/v1/acl/token`.
 
-use http::{Method, StatusCode};
+use http::StatusCode;
 use model::acl::{AclRead, AclReply, AclWrite, TokenFilter};
 use model::api::acl::decode;
 use model::api::acl::encode::{self, AgentPolicies};
@@ -19,7 +19,7 @@ pub(super) fn routes() -> Vec<Route> {
         Route::watch("/v1/acl/token/self", read_own).in_any_namespace(),
         Route::watch("/v1/acl/token/", read_one),
         Route::put("/v1/acl/token/", change),
-        Route::new(Method::DELETE, "/v1/acl/token/", remove),
+        Route::delete("/v1/acl/token/", remove),
     ]
 }
 

@@ -1,6 +1,5 @@
 //! Users: `/v1/acl/users`, `/v1/acl/user` and `/v1/acl/login/password`.
 
-use http::Method;
 use model::acl::{AclRead, AclWrite};
 use model::api::acl::decode;
 use model::rpc::{Body, Consistency, Op};
@@ -11,21 +10,20 @@ use crate::http::call::{Call, unexpected_reply};
 use crate::http::error::ApiError;
 use crate::http::request::options::Options;
 use crate::http::response::ApiResponse;
-use crate::http::route::{JSON_BODY_MAX, Route};
+use crate::http::route::Route;
 
 const MISSING: &str = "Requested user does not exist";
 const NO_NAME: &str = "Missing user name";
 const UNDECODED: &str = "User decoding failed";
 
 pub(super) fn routes() -> Vec<Route> {
-    let log_in = Route::new(Method::POST, "/v1/acl/login/password", log_in);
     vec![
         Route::watch("/v1/acl/users", list),
         Route::put("/v1/acl/user", create),
         Route::watch("/v1/acl/user/", read_one),
         Route::put("/v1/acl/user/", update),
-        Route::new(Method::DELETE, "/v1/acl/user/", remove),
-        log_in.body_max(JSON_BODY_MAX).in_any_namespace(),
+        Route::delete("/v1/acl/user/", remove),
+        Route::post("/v1/acl/login/password", log_in).in_any_namespace(),
     ]
 }
 

@@ -28,7 +28,6 @@ mod writes;
 
 use std::sync::Arc;
 
-use http::Method;
 use model::appconfig::limits::BATCH_BYTES_MAX;
 
 use crate::http::context::RoutePermission;
@@ -49,17 +48,17 @@ pub(crate) fn routes() -> Vec<Route> {
     vec![
         Route::watch("/v1/appconfig/file/", content::get),
         Route::put("/v1/appconfig/file/", writes::publish).body_max(CONTENT_MAX),
-        Route::new(Method::DELETE, "/v1/appconfig/file/", writes::delete),
+        Route::delete("/v1/appconfig/file/", writes::delete),
         Route::watch("/v1/appconfig/apps", reads::apps),
         Route::watch("/v1/appconfig/files/", reads::files),
         Route::watch("/v1/appconfig/draft/", reads::draft),
         Route::put("/v1/appconfig/draft/", writes::save_draft).body_max(CONTENT_MAX),
-        Route::new(Method::DELETE, "/v1/appconfig/draft/", writes::drop_draft),
+        Route::delete("/v1/appconfig/draft/", writes::drop_draft),
         Route::watch("/v1/appconfig/approvals", approvals::list),
         Route::put("/v1/appconfig/approve/", |call| approvals::vote(call, true)),
         Route::put("/v1/appconfig/reject/", |call| approvals::vote(call, false)),
         Route::watch("/v1/appconfig/history/", reads::history),
-        Route::new(Method::DELETE, "/v1/appconfig/history/", writes::remove_releases),
+        Route::delete("/v1/appconfig/history/", writes::remove_releases),
         Route::get("/v1/appconfig/diff/", compare::diff),
         Route::query("/v1/appconfig/diff/", compare::diff).body_max(CONTENT_MAX),
         Route::query("/v1/appconfig/check", compare::check)
@@ -68,18 +67,18 @@ pub(crate) fn routes() -> Vec<Route> {
         Route::put("/v1/appconfig/rollback/", writes::rollback),
         Route::watch("/v1/appconfig/grey/", reads::rules),
         Route::put("/v1/appconfig/grey/", writes::set_rule).body_max(JSON_MAX),
-        Route::new(Method::DELETE, "/v1/appconfig/grey/", writes::end_rule),
+        Route::delete("/v1/appconfig/grey/", writes::end_rule),
         Route::put("/v1/appconfig/promote/", writes::promote),
         Route::watch("/v1/appconfig/tags/", reads::tags),
         Route::watch("/v1/appconfig/tag/", reads::tag),
         Route::put("/v1/appconfig/tag/", writes::set_tag),
-        Route::new(Method::DELETE, "/v1/appconfig/tag/", writes::delete_tag),
+        Route::delete("/v1/appconfig/tag/", writes::delete_tag),
         Route::put("/v1/appconfig/batch", writes::batch).body_max(JSON_MAX),
         Route::query("/v1/appconfig/watch", stream).body_max(WATCH_MAX).uncompressed(),
         Route::get("/v1/appconfig/subscribers/", reads::subscribers),
         Route::watch("/v1/appconfig/policy/", reads::policy),
         Route::put("/v1/appconfig/policy/", writes::set_policy),
-        Route::new(Method::DELETE, "/v1/appconfig/policy/", writes::delete_policy),
+        Route::delete("/v1/appconfig/policy/", writes::delete_policy),
         Route::watch("/v1/appconfig/bound/", reads::bound),
         Route::watch("/v1/appconfig/keys", reads::data_keys),
         Route::put("/v1/appconfig/keys", writes::change_data_keys),

@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use http::StatusCode;
 use http::header::{HeaderName, HeaderValue};
-use http::{Method, StatusCode};
 use model::acl::{Access, Resource};
 use model::api::input::{self, InputError, ObjectReader};
 use model::api::json::Json;
@@ -35,13 +35,13 @@ pub(super) fn routes() -> Vec<Route> {
     const EXACT: &str = "/v1/connect/intentions/exact";
     vec![
         Route::watch(ALL, list),
-        Route::new(Method::POST, ALL, create).body_max(JSON_BODY_MAX),
+        Route::post(ALL, create),
         Route::watch(WITH_ID, get_with_id),
         Route::put(WITH_ID, update),
-        Route::new(Method::DELETE, WITH_ID, delete_with_id),
+        Route::delete(WITH_ID, delete_with_id),
         Route::watch(EXACT, get_exact),
         Route::put(EXACT, put_exact),
-        Route::new(Method::DELETE, EXACT, delete_exact),
+        Route::delete(EXACT, delete_exact),
         Route::watch("/v1/connect/intentions/match", matching),
         Route::get("/v1/connect/intentions/check", check),
         Route::query("/v1/agent/connect/authorize", authorize)

@@ -31,7 +31,7 @@ pub(crate) fn routes() -> Vec<Route> {
         Route::watch("/v1/traffic/rules", read),
         Route::watch("/v1/traffic/rules/", read),
         Route::put("/v1/traffic/rules/", write),
-        Route::new(Method::DELETE, "/v1/traffic/rules/", write),
+        Route::delete("/v1/traffic/rules/", write),
         Route::watch("/v1/traffic/explain/", explain::explain),
         Route::put("/v1/traffic/report/", report).needs(RoutePermission::ByHandler),
         Route::get("/v1/traffic/breakers", breakers).needs(RoutePermission::ByHandler),
