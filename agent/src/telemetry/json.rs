@@ -13,8 +13,7 @@ impl Telemetry {
     /// Returns the values of an interval in the form of `/v1/agent/metrics`.
     pub(crate) fn json(&self, interval: &MetricsInterval) -> Vec<u8> {
         let naming = self.naming();
-        let mut out = Json::default();
-        out.object(|top| {
+        Json::build_object(|top| {
             top.text("Timestamp", &timestamp(interval.start_ms));
             let gauges = interval.gauges.iter().filter(|(_, value)| value.is_finite());
             let gauges = gauges.flat_map(|(key, value)| {
@@ -44,8 +43,7 @@ impl Telemetry {
                     });
                 });
             }
-        });
-        out.into_bytes()
+        })
     }
 }
 

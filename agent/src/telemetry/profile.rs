@@ -79,8 +79,7 @@ fn json(
 ) -> Vec<u8> {
     threads.sort_by_key(|(_, (_, time))| Reverse(*time));
     tasks.sort_by_key(|(_, time)| Reverse(time.total));
-    let mut out = Json::default();
-    out.object(|top| {
+    Json::build_object(|top| {
         top.text("Duration", &go(took));
         top.name("Threads").array(&threads, |out, (name, (count, time))| {
             out.object(|fields| {
@@ -97,8 +96,7 @@ fn json(
                 fields.text("Longest", &go(time.longest));
             });
         });
-    });
-    out.into_bytes()
+    })
 }
 
 /// Formats a duration as Go does, in whole microseconds.

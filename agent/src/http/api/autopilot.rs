@@ -148,11 +148,8 @@ async fn health(call: Call) -> Result<ApiResponse, ApiError> {
             }),
         }
     });
-    let mut answer = ApiResponse::json(json);
-    if !healthy {
-        answer.status = StatusCode::TOO_MANY_REQUESTS;
-    }
-    Ok(answer)
+    let status = if healthy { StatusCode::OK } else { StatusCode::TOO_MANY_REQUESTS };
+    Ok(ApiResponse::json(json).status(status))
 }
 
 fn statistics(fields: &mut ObjectWriter<'_>, server: &AutopilotServer) {

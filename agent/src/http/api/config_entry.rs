@@ -1,7 +1,6 @@
 //! `/v1/config`: config entries. The servers check permissions and the values of an entry. The
 //! handlers check only whether an entry can be decoded, because Consul answers 400 if it cannot.
 
-use http::StatusCode;
 use model::api::input;
 use model::config_entry::{
     self, ConfigEntry, ConfigEntryRead, ConfigEntryWrite, ConfigKind, KindError,
@@ -70,8 +69,7 @@ async fn get(call: Call) -> Result<ApiResponse, ApiError> {
             Some(row) => ApiResponse::json(config_entry::write_one(row)),
             None => {
                 let (kind, name) = (quote(&kind), quote(&name));
-                ApiResponse::text(format!("Config entry not found for {kind} / {name}"))
-                    .status(StatusCode::NOT_FOUND)
+                ApiResponse::not_found(format!("Config entry not found for {kind} / {name}"))
             }
         }),
         _ => Err(unexpected_reply()),

@@ -45,10 +45,9 @@ async fn fire(call: Call) -> Result<ApiResponse, ApiError> {
         tag_filter: filter("tag"),
     };
     event.check()?;
-    let mut json = Json::default();
-    api::event::event(&mut json, &event, 0);
+    let json = Json::build(|json| api::event::event(json, &event, 0));
     call.write(&options, Op::EventFire(Box::new(event))).await?;
-    Ok(ApiResponse::json(json.into_bytes()))
+    Ok(ApiResponse::json(json))
 }
 
 /// Lists events. Waits for a new event only if `index` is that of the latest event. Indexes are

@@ -35,9 +35,8 @@ async fn configure(call: Call) -> Result<ApiResponse, ApiError> {
     let command = parse(topic, &call.json()?).map_err(decode_failed)?;
     let reply = call.write(&options, HistoryOp::Write(command).into()).await?;
     let Body::History(topics) = &reply.body else { return Err(unexpected_reply()) };
-    let mut json = Json::default();
-    describe(&mut json, topics.first().ok_or_else(unexpected_reply)?);
-    Ok(ApiResponse::json(json.into_bytes()))
+    let status = topics.first().ok_or_else(unexpected_reply)?;
+    Ok(ApiResponse::json(Json::build(|json| describe(json, status))))
 }
 
 fn parse(topic: TopicV1, body: &Value) -> Result<HistoryCommandV1, InputError> {

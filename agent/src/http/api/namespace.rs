@@ -1,6 +1,5 @@
 //! `/v1/namespace` and `/v1/namespaces`: Consul Enterprise's API for namespaces.
 
-use http::StatusCode;
 use model::Name;
 use model::api::json::Json;
 use model::api::namespace::{namespace, settings};
@@ -55,7 +54,7 @@ async fn read(call: Call) -> Result<ApiResponse, ApiError> {
     let Body::Namespaces(rows) = &reply.body else { return Err(unexpected_reply()) };
     let answer = match rows.first() {
         Some(row) => one(row),
-        None => ApiResponse::text(missing(&name)).status(StatusCode::NOT_FOUND),
+        None => ApiResponse::not_found(missing(&name)),
     };
     Ok(answer.meta(&reply.meta))
 }

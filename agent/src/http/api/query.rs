@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use cluster::view::is_outage;
-use http::{HeaderMap, StatusCode};
+use http::HeaderMap;
 use model::api::json::Json;
 use model::api::query::{self, DefinitionError};
 use model::query::{QueryExecution, QueryWrite};
@@ -106,7 +106,7 @@ async fn definition(call: Call, id: &str) -> Result<ApiResponse, ApiError> {
     let reply = call.ask(&options, Op::PreparedQuery { id: id.into() }).await?;
     let answer = call.encoded(reply.body, |body| match body {
         Body::PreparedQueries(rows) if rows.is_empty() => {
-            Ok(ApiResponse::text("Query not found").status(StatusCode::NOT_FOUND))
+            Ok(ApiResponse::not_found("Query not found"))
         }
         Body::PreparedQueries(rows) => Ok(ApiResponse::json(query::definitions(&rows))),
         _ => Err(unexpected_reply()),

@@ -43,13 +43,8 @@ async fn peers(call: Call) -> Result<ApiResponse, ApiError> {
     let Body::Names(names) = call.ask(&stale_options(&call)?, Op::StatusPeers).await?.body else {
         return Err(unexpected_reply());
     };
-    let mut json = Json::default();
-    if names.is_empty() {
-        json.null();
-    } else {
-        json.texts(&names);
-    }
-    Ok(ApiResponse::json(json.into_bytes()))
+    let json = Json::build(|json| if names.is_empty() { json.null() } else { json.texts(&names) });
+    Ok(ApiResponse::json(json))
 }
 
 fn stale_options(call: &Call) -> Result<Options, ApiError> {

@@ -136,6 +136,12 @@ impl ApiResponse {
         Self { parts: Some((parts, size)), ..Self::json(Bytes::new()) }
     }
 
+    /// Returns the status 404 with a text, as a response and not as an error, so that it can have
+    /// the index with which the client waits for the object.
+    pub(crate) fn not_found(text: impl Into<Bytes>) -> Self {
+        Self::text(text).status(StatusCode::NOT_FOUND)
+    }
+
     /// 404 with an empty body and no content type: the object does not exist.
     pub fn missing() -> Self {
         Self::new(StatusCode::NOT_FOUND, ContentType::Custom, Bytes::new())

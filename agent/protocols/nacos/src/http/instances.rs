@@ -227,9 +227,8 @@ impl HttpApi {
             distinct(&reply.instances).into_iter().find(|instance| endpoint.is_of(instance));
         let (found, service) = (found.ok_or_else(no_instance)?, service.to_string());
         if call.version == ApiVersion::V3 {
-            let mut json = Json::default();
-            write_host(&mut json, found, &service, false);
-            return Ok(HttpAnswer::Encoded(json.into_bytes()));
+            let json = Json::build(|json| write_host(json, found, &service, false));
+            return Ok(HttpAnswer::Encoded(json));
         }
         let (InstanceAddress { ip, port }, cluster) = (endpoint, cluster_of(found));
         let (weight, metadata) = weight_and_metadata(found);

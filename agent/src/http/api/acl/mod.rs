@@ -31,7 +31,6 @@ mod user;
 
 use std::sync::Arc;
 
-use http::StatusCode;
 use model::acl::{AclRead, AclReply, AclWrite};
 use model::api::acl::encode;
 use model::api::input::{self, InputError};
@@ -102,7 +101,7 @@ async fn listing(call: &Call, what: AclRead) -> Result<ApiResponse, ApiError> {
 /// has the index with which a client can wait until the object is created.
 async fn found(call: &Call, what: AclRead, missing: &'static str) -> Result<ApiResponse, ApiError> {
     let (reply, meta) = read(call, what).await?;
-    let missing = || ApiResponse::text(missing).status(StatusCode::NOT_FOUND);
+    let missing = || ApiResponse::not_found(missing);
     Ok(first_object(&reply)?.unwrap_or_else(missing).meta(&meta))
 }
 

@@ -37,8 +37,7 @@ async fn checks(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, Ap
     let filter = filter(&call, &filters::CHECK)?;
     let caller = call.caller().await?;
     let mut hidden = false;
-    let mut out = Json::default();
-    out.object(|fields| {
+    let body = Json::build_object(|fields| {
         for row in local.checks() {
             if !permission::sees_check(&caller, &row) {
                 hidden = true;
@@ -50,7 +49,7 @@ async fn checks(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, Ap
             json::check(fields.key(&row.id), &row);
         }
     });
-    Ok(call.filtered(hidden, ApiResponse::json(out.into_bytes())))
+    Ok(call.filtered(hidden, ApiResponse::json(body)))
 }
 
 async fn register(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, ApiError> {

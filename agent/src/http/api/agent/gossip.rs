@@ -19,8 +19,7 @@ async fn gossip(call: Call) -> Result<ApiResponse, ApiError> {
     open(&call)?;
     let seen = call.context.gossip.inspect().await;
     let seen = seen.map_err(|error| ApiError::Internal(error.to_string()))?;
-    let mut out = Json::default();
-    out.object(|top| {
+    let body = Json::build_object(|top| {
         top.name("Stats").object(|fields| {
             for (key, value) in &seen.facts {
                 fields.key(key).text(value);
@@ -30,7 +29,7 @@ async fn gossip(call: Call) -> Result<ApiResponse, ApiError> {
             out.object(|fields| write(fields, member));
         });
     });
-    Ok(ApiResponse::json(out.into_bytes()))
+    Ok(ApiResponse::json(body))
 }
 
 /// Writes one member. Durations are in milliseconds; unknown values are null.

@@ -86,9 +86,8 @@ async fn by_id(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, Api
     caller.require(Resource::Service, Access::Read, Some(&row.name))?;
     let checks = checks_of(&local.checks(), &row.id);
     let health = InstanceHealth::of(&checks);
-    let mut out = Json::default();
-    instance(&mut out, &call, &row, &checks);
-    Ok(answer(&call, health.code(), health.as_str(), out.into_bytes()))
+    let body = Json::build(|out| instance(out, &call, &row, &checks));
+    Ok(answer(&call, health.code(), health.as_str(), body))
 }
 
 async fn by_name(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, ApiError> {
@@ -111,9 +110,10 @@ async fn by_name(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, A
         let text = format!("ServiceName {name} Not Found");
         return Ok(answer(&call, StatusCode::NOT_FOUND, &text, b"[]".to_vec()));
     };
-    let mut out = Json::default();
-    out.array(&instances, |out, (checks, row)| instance(out, &call, row, checks));
-    Ok(answer(&call, worst.code(), worst.as_str(), out.into_bytes()))
+    let body = Json::build(|out| {
+        out.array(&instances, |out, (checks, row)| instance(out, &call, row, checks))
+    });
+    Ok(answer(&call, worst.code(), worst.as_str(), body))
 }
 
 fn instance(out: &mut Json, call: &Call, row: &ServiceV1, checks: &[Arc<CheckV1>]) {

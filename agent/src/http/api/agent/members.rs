@@ -51,9 +51,8 @@ async fn members(call: Call) -> Result<ApiResponse, ApiError> {
         visible
     });
     let kept = visible.filter(|each| keeps(filter.as_ref(), &MemberRecord(each)));
-    let mut out = Json::default();
-    out.array(kept, |out, each| member(out, each));
-    let answer = call.filtered(hidden, ApiResponse::json(out.into_bytes()));
+    let body = Json::build(|out| out.array(kept, |out, each| member(out, each)));
+    let answer = call.filtered(hidden, ApiResponse::json(body));
     let mode = match call.context.view.peers().map(|source| source.mode()) {
         None | Some(DiscoveryMode::Normal) => return Ok(answer),
         Some(DiscoveryMode::Outage) => "peers",

@@ -35,8 +35,7 @@ async fn myself(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, Ap
     open(&call)?;
     let config = &call.context.config;
     let members = call.context.gossip.members();
-    let mut out = Json::default();
-    out.object(|top| {
+    let body = Json::build_object(|top| {
         top.name("Config").object(|fields| {
             fields.text("Datacenter", &config.datacenter);
             let primary = &config.federation.primary_datacenter;
@@ -91,7 +90,7 @@ async fn myself(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, Ap
         // Leave out `xDS`: clients would read it as the port of a gRPC server, which does not exist
         // here.
     });
-    Ok(ApiResponse::json(out.into_bytes()))
+    Ok(ApiResponse::json(body))
 }
 
 /// Writes the addresses and the port of the listeners for a protocol. The port is -1 if there are
@@ -154,15 +153,14 @@ fn stats_of(local: &LocalRegistry, call: &Call) -> BTreeMap<String, BTreeMap<Str
 
 async fn version(call: Call) -> Result<ApiResponse, ApiError> {
     open(&call)?;
-    let mut out = Json::default();
-    out.object(|fields| {
+    let body = Json::build_object(|fields| {
         fields.text("SHA", "");
         fields.text("BuildDate", BUILD_DATE);
         fields.text("HumanVersion", model::CONSUL_VERSION);
         fields.text("MusterVersion", model::MUSTER_VERSION);
         fields.text("FIPS", "");
     });
-    Ok(ApiResponse::json(out.into_bytes()))
+    Ok(ApiResponse::json(body))
 }
 
 async fn host(call: Call) -> Result<ApiResponse, ApiError> {
@@ -170,8 +168,7 @@ async fn host(call: Call) -> Result<ApiResponse, ApiError> {
     let info = tokio::task::spawn_blocking(HostInfo::read)
         .await
         .map_err(|error| ApiError::Internal(error.to_string()))?;
-    let mut out = Json::default();
-    out.object(|top| {
+    let body = Json::build_object(|top| {
         top.name("Memory").object(|fields| {
             let (total, available) = (info.memory("MemTotal"), info.memory("MemAvailable"));
             let used = total.saturating_sub(available);
@@ -207,7 +204,7 @@ async fn host(call: Call) -> Result<ApiResponse, ApiError> {
         top.number("CollectionTime", i128::try_from(now_ns).unwrap_or(i128::MAX));
         top.name("Errors").null();
     });
-    Ok(ApiResponse::json(out.into_bytes()))
+    Ok(ApiResponse::json(body))
 }
 
 /// Information about the machine, read from `/proc`. Values that cannot be read are empty or 0.

@@ -36,8 +36,7 @@ async fn services(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, 
     let filter = filter(&call, &filters::SERVICE)?;
     let caller = call.caller().await?;
     let mut hidden = false;
-    let mut out = Json::default();
-    out.object(|fields| {
+    let body = Json::build_object(|fields| {
         for row in local.services() {
             // Check the permission before the filter. Otherwise, the header that reports hidden
             // results would reveal whether the filter matches a service that the caller may not
@@ -53,7 +52,7 @@ async fn services(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, 
             json::service(fields.key(&row.id), &row, datacenter, None);
         }
     });
-    Ok(call.filtered(hidden, ApiResponse::json(out.into_bytes())))
+    Ok(call.filtered(hidden, ApiResponse::json(body)))
 }
 
 /// Returns one service. With `hash`, blocks while the service still has this content hash.
@@ -77,10 +76,9 @@ async fn service(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, A
         caller.require(Resource::Service, Access::Read, Some(&row.name))?;
         let hash = hash::content_hash(&row);
         if hash != known || !changes_before(&mut changed, deadline).await {
-            let mut out = Json::default();
-            json::service(&mut out, &row, &config.datacenter, Some(&hash));
+            let body = Json::build(|out| json::service(out, &row, &config.datacenter, Some(&hash)));
             let value = HeaderValue::from_str(&hash).expect("hexadecimal digits");
-            return Ok(ApiResponse::json(out.into_bytes()).header(CONTENT_HASH, value));
+            return Ok(ApiResponse::json(body).header(CONTENT_HASH, value));
         }
     }
 }

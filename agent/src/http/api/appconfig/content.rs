@@ -14,7 +14,7 @@ use model::appconfig::{
 use model::row::{AppFileIdV1, AppReleaseKindV1, AppRuleV1};
 use model::rpc::{Body, Consistency, Meta, Reply};
 
-use super::{client, encode, reads, request};
+use super::{client, reads, request};
 use crate::http::call::{Call, unexpected_reply};
 use crate::http::error::ApiError;
 use crate::http::reads::cached::CacheStatus;
@@ -112,7 +112,7 @@ fn respond(
     };
     match found {
         Some((release, rule)) => release_response(call, file, release, rule),
-        None => Ok(encode::not_found(match selector(call)? {
+        None => Ok(ApiResponse::not_found(match selector(call)? {
             Some(ReleaseSelector::Number(number)) => {
                 AppRejectionV1::NoRelease(file.clone(), number).to_string()
             }
@@ -131,7 +131,7 @@ fn release_response(
     let ReleaseView { info, content } = release;
     if info.kind == AppReleaseKindV1::Delete {
         let text = format!("file {file} was deleted in release {}", info.number);
-        return Ok(encode::not_found(text).header(RELEASE, info.number.into()));
+        return Ok(ApiResponse::not_found(text).header(RELEASE, info.number.into()));
     }
     let is_hidden = matches!(content.body, ContentBody::Hidden(_));
     let mut response = if !is_hidden && known_hashes(call).any(|known| known == content.hash) {

@@ -1,7 +1,6 @@
 //! The JSON of responses. Most functions write the fields of one kind of object.
 
 use cluster::appconfig::hash_text;
-use http::StatusCode;
 use model::api::json::{Json, ObjectWriter};
 use model::appconfig::{
     AppSummary, DataKeySummary, DraftView, FileSubscriber, FileSummary, FormatProblemV1,
@@ -13,15 +12,11 @@ use model::row::{
 use model::text::date::rfc3339;
 use model::text::duration::GoDuration;
 
-use crate::http::response::ApiResponse;
-
 /// Writes the fields of an object.
 type Fields<T> = fn(&mut ObjectWriter<'_>, &T);
 
 pub(super) fn object(fill: &dyn Fn(&mut ObjectWriter<'_>)) -> Vec<u8> {
-    let mut json = Json::default();
-    json.object(fill);
-    json.into_bytes()
+    Json::build_object(fill)
 }
 
 pub(super) fn one<T>(item: &T, fill: Fields<T>) -> Vec<u8> {
@@ -29,19 +24,11 @@ pub(super) fn one<T>(item: &T, fill: Fields<T>) -> Vec<u8> {
 }
 
 pub(super) fn list<T>(items: &[T], fill: Fields<T>) -> Vec<u8> {
-    let mut json = Json::default();
-    objects(&mut json, items, fill);
-    json.into_bytes()
+    Json::build(|json| objects(json, items, fill))
 }
 
 pub(super) fn objects<T>(json: &mut Json, items: &[T], fill: Fields<T>) {
     json.array(items, |json, item| json.object(|fields| fill(fields, item)));
-}
-
-/// Returns the status 404 as a response and not as an error, so that it can have the index with
-/// which the client waits for the object.
-pub(super) fn not_found(text: String) -> ApiResponse {
-    ApiResponse::text(text).status(StatusCode::NOT_FOUND)
 }
 
 pub(super) fn file_name(fields: &mut ObjectWriter<'_>, file: &AppFileIdV1) {

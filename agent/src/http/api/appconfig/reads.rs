@@ -87,7 +87,7 @@ pub(super) async fn description(call: &Call, file: AppFileIdV1) -> Result<ApiRes
     }
     // The list also leaves out what the token may not read. This read fails in that case.
     call.ask(&call.write_options()?, row_read(&file).into()).await?;
-    Ok(encode::not_found(AppRejectionV1::NoFile(file).to_string()).meta(&meta))
+    Ok(ApiResponse::not_found(AppRejectionV1::NoFile(file).to_string()).meta(&meta))
 }
 
 /// Returns the cheapest read whose reply has the row of a file.
@@ -99,7 +99,7 @@ pub(super) async fn draft(call: Call) -> Result<ApiResponse, ApiError> {
     let file = request::file(&call)?;
     let (reply, meta) = request::read(&call, AppRead::Draft(file.clone())).await?;
     let response = match reply {
-        AppReply::Draft(None) => encode::not_found(AppRejectionV1::NoDraft(file).to_string()),
+        AppReply::Draft(None) => ApiResponse::not_found(AppRejectionV1::NoDraft(file).to_string()),
         AppReply::Draft(Some(draft)) if request::flag(&call, "meta") => {
             ApiResponse::json(encode::one(&draft, encode::draft))
         }
@@ -121,7 +121,7 @@ pub(super) async fn history(call: Call) -> Result<ApiResponse, ApiError> {
     let read = AppRead::History { file: file.clone(), before, limit };
     let (reply, meta) = request::read(&call, read).await?;
     let response = match reply {
-        AppReply::History(None) => encode::not_found(AppRejectionV1::NoFile(file).to_string()),
+        AppReply::History(None) => ApiResponse::not_found(AppRejectionV1::NoFile(file).to_string()),
         AppReply::History(Some((_, mut releases))) => {
             let next = cut(&mut releases, limit).map(|last| last.info.number.to_string());
             page(approvals::history(&call, file, releases).await?, next)
@@ -144,7 +144,9 @@ pub(super) async fn rules(call: Call) -> Result<ApiResponse, ApiError> {
             None => Err(AppRejectionV1::NoRule(file, request::short_name("rule id", &id)?)),
         },
     };
-    Ok(json.map_or_else(|why| encode::not_found(why.to_string()), ApiResponse::json).meta(&meta))
+    Ok(json
+        .map_or_else(|why| ApiResponse::not_found(why.to_string()), ApiResponse::json)
+        .meta(&meta))
 }
 
 pub(super) async fn tags(call: Call) -> Result<ApiResponse, ApiError> {
@@ -158,7 +160,7 @@ pub(super) async fn tag(call: Call) -> Result<ApiResponse, ApiError> {
     let read = AppRead::Tag { app: Name::clone(&app), name: Name::clone(&name) };
     let (reply, meta) = request::read(&call, read).await?;
     let response = match reply {
-        AppReply::Tag(None) => encode::not_found(AppRejectionV1::NoTag(app, name).to_string()),
+        AppReply::Tag(None) => ApiResponse::not_found(AppRejectionV1::NoTag(app, name).to_string()),
         AppReply::Tag(Some(tag)) => ApiResponse::json(encode::one(&*tag, encode::tag)),
         _ => return Err(unexpected_reply()),
     };
@@ -187,7 +189,7 @@ pub(super) async fn bound(call: Call) -> Result<ApiResponse, ApiError> {
     let (reply, meta) = request::read(&call, AppRead::Binding { key: call.rest.clone() }).await?;
     let response = match reply {
         AppReply::Binding(None) => {
-            encode::not_found(format!("key {} is not below the prefix of an app", quote(key)))
+            ApiResponse::not_found(format!("key {} is not below the prefix of an app", quote(key)))
         }
         AppReply::Binding(Some(policy)) => ApiResponse::json(encode::object(&|fields| {
             fields.text("App", &policy.app);

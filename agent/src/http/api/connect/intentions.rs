@@ -4,7 +4,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use http::StatusCode;
 use http::header::{HeaderName, HeaderValue};
 use model::acl::{Access, Resource};
 use model::api::input::{self, InputError, ObjectReader};
@@ -57,16 +56,14 @@ async fn list(call: Call) -> Result<ApiResponse, ApiError> {
     let passes = |it: &&Intention| {
         filter.as_ref().is_none_or(|filter| filter.matches(&IntentionRecord::new(it)))
     };
-    let mut json = Json::default();
-    json.array(all.iter().filter(passes), |json, intention| intention.write(json));
+    let json = Json::build(|json| json.array(all.iter().filter(passes), |json, it| it.write(json)));
     Ok(with_default(json, default).meta(&reply.meta))
 }
 
 /// Returns a list of intentions, with the header that says what happens if none of them matches.
-fn with_default(json: Json, default: DefaultPolicy) -> ApiResponse {
+fn with_default(json: Vec<u8>, default: DefaultPolicy) -> ApiResponse {
     let default = HeaderValue::from_static(if default.allows() { "allow" } else { "deny" });
-    ApiResponse::json(json.into_bytes())
-        .header(HeaderName::from_static(DEFAULT_POLICY_HEADER), default)
+    ApiResponse::json(json).header(HeaderName::from_static(DEFAULT_POLICY_HEADER), default)
 }
 
 async fn get_with_id(call: Call) -> Result<ApiResponse, ApiError> {
@@ -86,8 +83,7 @@ async fn get_exact(call: Call) -> Result<ApiResponse, ApiError> {
 async fn get_one(call: &Call, wanted: IntentionRead) -> Result<ApiResponse, ApiError> {
     let (found, meta) = read(call, wanted).await?;
     let Some(intention) = found.first() else {
-        let missing = ApiResponse::text("Intention not found").status(StatusCode::NOT_FOUND);
-        return Ok(missing.meta(&meta));
+        return Ok(ApiResponse::not_found("Intention not found").meta(&meta));
     };
     Ok(ApiResponse::json(Json::build(|json| intention.write(json))).meta(&meta))
 }
@@ -111,8 +107,7 @@ async fn matching(call: Call) -> Result<ApiResponse, ApiError> {
     let wanted = if by_source { IntentionRead::BySources } else { IntentionRead::ByDestinations };
     let (reply, status) = call.ask_cached(&options, op(wanted(names.clone()))).await?;
     let (all, default) = intentions(&call, &reply)?;
-    let mut json = Json::default();
-    json.object(|fields| {
+    let json = Json::build_object(|fields| {
         for (key, name) in given.iter().zip(&names) {
             let matches = |it: &&Intention| match by_source {
                 true => it.matches_source(name),

@@ -51,8 +51,7 @@ async fn read(call: Call) -> Result<ApiResponse, ApiError> {
     } else if let Some(document) = documents.next() {
         json_response(&document)
     } else {
-        let text = format!("The service {} has no traffic rules", quote(&service));
-        ApiResponse::text(text).status(StatusCode::NOT_FOUND)
+        ApiResponse::not_found(format!("The service {} has no traffic rules", quote(&service)))
     };
     Ok(answer.meta(&reply.meta))
 }
