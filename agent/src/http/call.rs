@@ -249,6 +249,11 @@ impl Call {
         })
     }
 
+    /// Returns the request to the servers for an operation of this client.
+    pub(crate) fn request(&self, options: &Options, op: Op, jitter: Duration) -> Request {
+        Request { client: self.client, ..options.request(op, jitter, self.trace_id) }
+    }
+
     /// Sends a read to the servers. If the answer is staler than the request allows, asks the
     /// leader.
     ///
@@ -264,7 +269,7 @@ impl Call {
     /// Like [`Call::ask`], but returns the reply as the servers sent it.
     pub(crate) fn ask_servers(&self, options: &Options, op: Op) -> BoxFuture<'_, RpcResult> {
         let jitter = self.jitter(options);
-        let request = Request { client: self.client, ..options.request(op, jitter, self.trace_id) };
+        let request = self.request(options, op, jitter);
         match options.max_stale.filter(|_| options.consistency == Consistency::Stale) {
             None => self.read(request, jitter),
             Some(limit) => Box::pin(self.ask_bounded(request, jitter, limit)),
@@ -371,9 +376,7 @@ impl Call {
 
     /// Sends a write, or another operation that does not block, to the servers.
     pub async fn write(&self, options: &Options, op: Op) -> Result<Reply, ApiError> {
-        let request = options.request(op, Duration::ZERO, self.trace_id);
-        let request = Request { client: self.client, ..request };
-        let mut reply = self.context.backend.ask(request).await?;
+        let mut reply = self.context.backend.ask(self.request(options, op, Duration::ZERO)).await?;
         reply.meta.filtered = reply.meta.filtered && !self.token.is_anonymous();
         Ok(reply)
     }

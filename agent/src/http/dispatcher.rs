@@ -222,14 +222,14 @@ impl HttpDispatcher {
         if let Some(clean) = path::cleaned(raw) {
             return Err(finish::moved(&parts.method, &clean, query));
         }
-        let found = self.table.find(&parts.method, &decoded);
-        match found {
+        let found = match self.table.find(&parts.method, &decoded) {
+            RouteMatch::Route(route, at) => Ok((route, at)),
+            RouteMatch::Method(allow) => Err(allow),
             RouteMatch::NeedsSlash => {
                 return Err(finish::moved(&parts.method, &format!("{raw}/"), query));
             }
             RouteMatch::Nothing => return Err(self.unknown(&parts.method, &decoded)),
-            RouteMatch::Route(..) | RouteMatch::Method(_) => {}
-        }
+        };
         let Ok(params) = QueryParams::parse(query) else {
             // Like Consul, answer an invalid query string with an error response without text.
             return Err(finish::bare(StatusCode::INTERNAL_SERVER_ERROR));
@@ -239,11 +239,8 @@ impl HttpDispatcher {
             return Err(refused("Endpoint is blocked by agent configuration"));
         }
         let (route, rest_at) = match found {
-            RouteMatch::Route(route, at) => (route, at),
-            RouteMatch::Method(allow) => return Err(wrong_method(&parts.method, allow)),
-            RouteMatch::NeedsSlash | RouteMatch::Nothing => {
-                return Err(self.unknown(&parts.method, &decoded));
-            }
+            Ok(found) => found,
+            Err(allow) => return Err(wrong_method(&parts.method, allow)),
         };
         let writes = !self.table.route(route).route.only_reads;
         if writes && !access.may_write(self.client) {

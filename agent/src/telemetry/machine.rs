@@ -31,7 +31,7 @@ pub(super) fn observe(tasks: usize) {
 }
 
 /// Finds a line like `name:  123 kB` and returns the number.
-fn kib(status: &str, name: &str) -> Option<u64> {
+pub(crate) fn kib(status: &str, name: &str) -> Option<u64> {
     let line = status.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
     line.trim().trim_end_matches(" kB").parse().ok()
 }

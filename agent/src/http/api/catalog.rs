@@ -176,9 +176,6 @@ async fn instances_of(call: Call, connect: bool) -> Result<ApiResponse, ApiError
     Ok(source.add_headers(answer.meta(&reply.meta)))
 }
 
-/// A node, with only the services that match the filter.
-type NodeWithServices = Option<(Arc<NodeV1>, Vec<Arc<ServiceV1>>)>;
-
 async fn ask_node(
     call: &Call,
     show: impl FnOnce(&mut Json, Option<(&NodeV1, &[Arc<ServiceV1>])>, &str),
@@ -193,14 +190,11 @@ async fn ask_node(
             services.retain(|row| filter.matches(&ServiceRecord(row)));
         }
         let mut json = Json::default().in_namespace(&call.namespace);
-        show(&mut json, borrowed(&found), shown_dc(call, &options));
+        let found = found.as_ref().map(|(node, services)| (&**node, &services[..]));
+        show(&mut json, found, shown_dc(call, &options));
         Ok(ApiResponse::json(json.into_bytes()))
     })?;
     Ok(source.add_headers(answer.meta(&reply.meta)))
-}
-
-fn borrowed(found: &NodeWithServices) -> Option<(&NodeV1, &[Arc<ServiceV1>])> {
-    found.as_ref().map(|(node, services)| (&**node, &services[..]))
 }
 
 async fn node(call: Call) -> Result<ApiResponse, ApiError> {

@@ -7,7 +7,6 @@ use model::rpc::{Consistency, Op, Request};
 
 use crate::http::call::Call;
 use crate::http::error::ApiError;
-use crate::http::request::options::Options;
 use crate::http::response::ApiResponse;
 use crate::http::route::Route;
 
@@ -15,26 +14,22 @@ pub(crate) fn routes() -> Vec<Route> {
     vec![Route::get("/v1/snapshot", save), Route::upload("/v1/snapshot", restore)]
 }
 
-fn options(call: &Call) -> Result<Options, ApiError> {
+fn request(call: &Call, op: Op) -> Result<Request, ApiError> {
     let mut options = call.write_options()?;
     if call.params.has("stale") {
         options.consistency = Consistency::Stale;
     }
-    Ok(options)
+    Ok(call.request(&options, op, Duration::ZERO))
 }
 
 async fn save(call: Call) -> Result<ApiResponse, ApiError> {
-    let options = options(&call)?;
-    let request = options.request(Op::SnapshotSave, Duration::ZERO, call.trace_id);
-    let request = Request { client: call.client, ..request };
+    let request = request(&call, Op::SnapshotSave)?;
     let (reply, archive) = call.context.backend.stream(request, Box::pin(stream::empty())).await?;
     Ok(ApiResponse::stream(archive, "application/x-gzip").meta(&reply.meta))
 }
 
 async fn restore(call: Call) -> Result<ApiResponse, ApiError> {
-    let options = options(&call)?;
-    let request = options.request(Op::SnapshotRestore, Duration::ZERO, call.trace_id);
-    let request = Request { client: call.client, ..request };
+    let request = request(&call, Op::SnapshotRestore)?;
     // `stream` returns a reply and a stream of data. For a restore, the stream is empty.
     let (_, _rest) = call.context.backend.stream(request, call.upload()).await?;
     Ok(ApiResponse::empty())

@@ -31,15 +31,10 @@ async fn txn(mut call: Call) -> Result<ApiResponse, ApiError> {
     check_sizes(&ops, call.context.config.kv_value_bytes_max)?;
     super::kv::refuse_locks(&call, || ops.iter().any(uses_lock))?;
     let write = ops.iter().any(TxnOp::is_write);
-    let (options, reply) = if write {
-        let options = call.write_options()?;
-        let reply = call.write(&options, Op::Txn(ops)).await?;
-        (options, reply)
-    } else {
-        let options = call.options()?;
-        let reply = call.ask(&options, Op::Txn(ops)).await?;
-        (options, reply)
-    };
+    let options = if write { call.write_options()? } else { call.options()? };
+    let op = Op::Txn(ops);
+    let reply =
+        if write { call.write(&options, op).await? } else { call.ask(&options, op).await? };
     let Body::Txn(outcome) = reply.body else { return Err(unexpected_reply()) };
     let status = if outcome.is_ok() { StatusCode::OK } else { StatusCode::CONFLICT };
     let meta = (!write).then_some(&reply.meta);

@@ -64,12 +64,7 @@ pub(crate) fn escape_first_line(front: Bytes) -> Bytes {
 }
 
 fn hex(digit: u8) -> Option<u8> {
-    match digit {
-        b'0'..=b'9' => Some(digit - b'0'),
-        b'a'..=b'f' => Some(digit - b'a' + 10),
-        b'A'..=b'F' => Some(digit - b'A' + 10),
-        _ => None,
-    }
+    char::from(digit).to_digit(16).map(|value| value as u8)
 }
 
 /// Cleans a path that is still percent-encoded: replaces repeated slashes by one slash, resolves

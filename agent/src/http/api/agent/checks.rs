@@ -7,7 +7,7 @@ use model::api::json::Json;
 use model::row::Status;
 use model::text::filter::{self as filters, CheckRecord};
 
-use super::{RoutePermission, filter, json, keeps, open, permission, with};
+use super::{RoutePermission, filter, json, keeps, permission, with};
 use crate::definition::parse_api_check;
 use crate::http::Route;
 use crate::http::call::{Call, decode_failed};
@@ -33,7 +33,7 @@ pub(super) fn routes(local: &Arc<LocalRegistry>) -> Vec<Route> {
 }
 
 async fn checks(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, ApiError> {
-    open(&call)?;
+    call.check_namespace()?;
     let filter = filter(&call, &filters::CHECK)?;
     let caller = call.caller().await?;
     let mut hidden = false;
@@ -53,7 +53,7 @@ async fn checks(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, Ap
 }
 
 async fn register(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, ApiError> {
-    open(&call)?;
+    call.check_namespace()?;
     let mut definition = parse_api_check(&call.bytes()?)?;
     permission::to_register_check(&local, &call, &definition.check).await?;
     definition.token = call.sent_token().to_owned();
@@ -63,7 +63,7 @@ async fn register(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, 
 }
 
 async fn deregister(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, ApiError> {
-    open(&call)?;
+    call.check_namespace()?;
     let id = call.rest_text();
     permission::to_change_check(&local, &call, &id).await?;
     local.remove_check(&id).await?;
@@ -76,14 +76,14 @@ async fn report_status(
     call: Call,
     status: Status,
 ) -> Result<ApiResponse, ApiError> {
-    open(&call)?;
+    call.check_namespace()?;
     let note = call.params.text("note");
     update_ttl(&local, &call, status, &note).await
 }
 
 async fn update(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, ApiError> {
-    open(&call)?;
-    let body = input::first_value(&call.bytes()?).map_err(decode_failed)?;
+    call.check_namespace()?;
+    let body = call.json()?;
     let mut fields = ObjectReader::new(&body, "checkUpdate").map_err(decode_failed)?;
     let word = fields.text(&["Status"]).map_err(decode_failed)?;
     let output = fields.text(&["Output"]).map_err(decode_failed)?;

@@ -4,7 +4,6 @@
 use model::api::json::{Json, ObjectWriter};
 use model::gossip::inspect::InspectedMember;
 
-use super::open;
 use crate::http::Route;
 use crate::http::call::Call;
 use crate::http::context::RoutePermission;
@@ -16,7 +15,7 @@ pub(super) fn routes() -> Vec<Route> {
 }
 
 async fn gossip(call: Call) -> Result<ApiResponse, ApiError> {
-    open(&call)?;
+    call.check_namespace()?;
     let seen = call.context.gossip.inspect().await;
     let seen = seen.map_err(|error| ApiError::Internal(error.to_string()))?;
     let body = Json::build_object(|top| {

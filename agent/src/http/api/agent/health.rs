@@ -9,7 +9,7 @@ use model::acl::{Access, Resource};
 use model::api::json::Json;
 use model::row::{CheckV1, ServiceV1, Status};
 
-use super::{RoutePermission, json, open, with};
+use super::{RoutePermission, json, with};
 use crate::http::Route;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
@@ -72,7 +72,7 @@ impl InstanceHealth {
 }
 
 async fn by_id(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, ApiError> {
-    open(&call)?;
+    call.check_namespace()?;
     let id = call.rest_text().into_owned();
     if id.is_empty() {
         return Err(ApiError::Internal("Missing serviceID".into()));
@@ -91,7 +91,7 @@ async fn by_id(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, Api
 }
 
 async fn by_name(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, ApiError> {
-    open(&call)?;
+    call.check_namespace()?;
     let name = call.rest_text().into_owned();
     if name.is_empty() {
         return Err(ApiError::Internal("Missing service Name".into()));

@@ -9,7 +9,7 @@ use model::gossip::members::{Member, Members, MembershipError};
 use model::text::filter::{self as filters, MemberRecord};
 use tokio::sync::oneshot;
 
-use super::{filter, keeps, open};
+use super::{filter, keeps};
 use crate::http::Route;
 use crate::http::call::Call;
 use crate::http::context::{AgentCommand, RoutePermission};
@@ -26,7 +26,7 @@ pub(super) fn routes() -> Vec<Route> {
 }
 
 async fn members(call: Call) -> Result<ApiResponse, ApiError> {
-    open(&call)?;
+    call.check_namespace()?;
     let wan = !call.params.text("wan").is_empty();
     let segment = call.params.text("segment");
     if !matches!(segment.as_ref(), "" | "_all") {
@@ -87,7 +87,7 @@ pub(super) fn member(out: &mut Json, member: &Member) {
 }
 
 async fn join(call: Call) -> Result<ApiResponse, ApiError> {
-    open(&call)?;
+    call.check_namespace()?;
     let address = call.named("Missing address to join")?;
     let gossip = &call.context.gossip;
     let joined = if call.params.text("wan").is_empty() {
@@ -101,7 +101,7 @@ async fn join(call: Call) -> Result<ApiResponse, ApiError> {
 }
 
 async fn leave(call: Call) -> Result<ApiResponse, ApiError> {
-    open(&call)?;
+    call.check_namespace()?;
     send_control(&call, AgentCommand::Leave).await
 }
 
@@ -123,7 +123,7 @@ pub(super) async fn send_control(
 /// Marks a failed member as left in both pools, or only in the WAN pool. Names in the WAN pool end
 /// with the datacenter, as in `s1.dc1`. For our own datacenter, this suffix is optional.
 async fn force_leave(call: Call) -> Result<ApiResponse, ApiError> {
-    open(&call)?;
+    call.check_namespace()?;
     let name = call.rest_text().into_owned();
     let unknown = || ApiError::Internal(MembershipError::UnknownMember(name.clone()).to_string());
     let datacenter = &call.context.config.datacenter;

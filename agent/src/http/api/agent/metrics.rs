@@ -11,7 +11,7 @@ use model::row::Status;
 use model::rpc::RpcError;
 use tokio::sync::Semaphore;
 
-use super::{open, with};
+use super::with;
 use crate::http::Route;
 use crate::http::call::Call;
 use crate::http::context::RoutePermission;
@@ -34,7 +34,7 @@ pub(super) fn routes(local: &Arc<LocalRegistry>) -> Vec<Route> {
 }
 
 async fn metrics(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, ApiError> {
-    open(&call)?;
+    call.check_namespace()?;
     let telemetry = &call.context.metrics;
     telemetry.observe_machine().await;
     let checks = local.checks();
@@ -54,7 +54,7 @@ async fn metrics(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, A
 /// Sends the values of each interval when it is finished, until the client disconnects or the agent
 /// stops.
 async fn follow(streams: Arc<Semaphore>, call: Call) -> Result<ApiResponse, ApiError> {
-    open(&call)?;
+    call.check_namespace()?;
     let permit = streams.try_acquire_owned().map_err(|_| ApiError::Rpc(RpcError::Busy))?;
     let telemetry = Arc::clone(&call.context.metrics);
     let intervals = telemetry.intervals();

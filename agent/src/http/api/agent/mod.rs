@@ -65,11 +65,6 @@ where
     move |call| handler(Arc::clone(&local), call)
 }
 
-/// Rejects namespaces and partitions that the route does not support.
-fn open(call: &Call) -> Result<(), ApiError> {
-    call.check_namespace()
-}
-
 /// Whether the filter matches a record. Without a filter, every record matches.
 fn keeps(filter: Option<&Filter>, record: &dyn FilterRecord) -> bool {
     filter.is_none_or(|filter| filter.matches(record))

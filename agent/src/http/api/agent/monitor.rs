@@ -3,7 +3,6 @@
 use model::rpc::RpcError;
 use tracing::Level;
 
-use super::open;
 use crate::http::Route;
 use crate::http::call::Call;
 use crate::http::context::RoutePermission;
@@ -16,7 +15,7 @@ pub(super) fn routes() -> Vec<Route> {
 
 /// Sends the lines that are logged from now on. The level need not be that of the agent's own log.
 async fn monitor(call: Call) -> Result<ApiResponse, ApiError> {
-    open(&call)?;
+    call.check_namespace()?;
     let name = call.params.text("loglevel");
     let level = parse_level(&name)
         .ok_or_else(|| ApiError::BadRequest(format!("Unknown log level: {name}")))?;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use model::api::json::{Json, ObjectWriter};
 use model::api::{self};
 
-use super::{enable, json, members, open, with};
+use super::{enable, json, members, with};
 use crate::config::HttpListen;
 use crate::http::Route;
 use crate::http::call::Call;
@@ -14,6 +14,7 @@ use crate::http::context::{AgentCommand, RoutePermission};
 use crate::http::error::ApiError;
 use crate::http::response::ApiResponse;
 use crate::local::LocalRegistry;
+use crate::telemetry::kib;
 
 /// Placeholder for the build date that Consul reports. Clients only need a valid time.
 const BUILD_DATE: &str = "1970-01-01T00:00:01Z";
@@ -32,7 +33,7 @@ pub(super) fn routes(local: &Arc<LocalRegistry>) -> Vec<Route> {
 /// Answers `/v1/agent/self`. Every top-level value is an object, because the Go client decodes the
 /// response into a map of maps.
 async fn myself(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, ApiError> {
-    open(&call)?;
+    call.check_namespace()?;
     let config = &call.context.config;
     let members = call.context.gossip.members();
     let body = Json::build_object(|top| {
@@ -152,7 +153,7 @@ fn stats_of(local: &LocalRegistry, call: &Call) -> BTreeMap<String, BTreeMap<Str
 }
 
 async fn version(call: Call) -> Result<ApiResponse, ApiError> {
-    open(&call)?;
+    call.check_namespace()?;
     let body = Json::build_object(|fields| {
         fields.text("SHA", "");
         fields.text("BuildDate", BUILD_DATE);
@@ -164,7 +165,7 @@ async fn version(call: Call) -> Result<ApiResponse, ApiError> {
 }
 
 async fn host(call: Call) -> Result<ApiResponse, ApiError> {
-    open(&call)?;
+    call.check_namespace()?;
     let info = tokio::task::spawn_blocking(HostInfo::read)
         .await
         .map_err(|error| ApiError::Internal(error.to_string()))?;
@@ -238,26 +239,17 @@ impl HostInfo {
     }
 
     fn memory(&self, name: &str) -> u64 {
-        kib(&self.meminfo, name)
+        kib(&self.meminfo, name).unwrap_or(0) * 1024
     }
 }
 
-/// Finds a line like `name:  123 kB` and returns its value in bytes.
-fn kib(text: &str, name: &str) -> u64 {
-    text.lines()
-        .find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
-        .and_then(|rest| rest.trim().trim_end_matches(" kB").parse::<u64>().ok())
-        .unwrap_or(0)
-        * 1024
-}
-
 async fn reload(call: Call) -> Result<ApiResponse, ApiError> {
-    open(&call)?;
+    call.check_namespace()?;
     members::send_control(&call, AgentCommand::Reload).await
 }
 
 async fn maintenance(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, ApiError> {
-    open(&call)?;
+    call.check_namespace()?;
     let enable = enable(&call)?;
     let reason = call.params.text("reason");
     local.set_maintenance(None, enable.then_some(&*reason), call.sent_token()).await?;

@@ -1,5 +1,7 @@
 //! Permissions for the services and checks of this node. Without ACLs, these functions do nothing.
 
+use std::sync::Arc;
+
 use cluster::acl::Caller;
 use model::acl::{Access, Resource};
 use model::row::CheckV1;
@@ -25,10 +27,7 @@ pub(super) async fn to_register(
     call: &Call,
     definition: &ServiceDefinition,
 ) -> Result<(), ApiError> {
-    if !call.context.config.acl.enabled {
-        return Ok(());
-    }
-    let caller = call.caller().await?;
+    let Some(caller) = caller_with_acls(call).await? else { return Ok(()) };
     let write = |name: &str| caller.require(Resource::Service, Access::Write, Some(name));
     let service = &definition.service;
     write(&service.name)?;
@@ -57,10 +56,7 @@ pub(super) async fn to_change_service(
     call: &Call,
     id: &str,
 ) -> Result<(), ApiError> {
-    if !call.context.config.acl.enabled {
-        return Ok(());
-    }
-    let caller = call.caller().await?;
+    let Some(caller) = caller_with_acls(call).await? else { return Ok(()) };
     let service = local.service(id).ok_or_else(|| LocalError::UnknownService(id.to_owned()))?;
     Ok(caller.require(Resource::Service, Access::Write, Some(&service.name))?)
 }
@@ -71,19 +67,12 @@ pub(super) async fn to_register_check(
     call: &Call,
     check: &CheckV1,
 ) -> Result<(), ApiError> {
-    if !call.context.config.acl.enabled {
-        return Ok(());
-    }
-    let caller = call.caller().await?;
+    let Some(caller) = caller_with_acls(call).await? else { return Ok(()) };
     let service = match &*check.service_id {
         "" => None,
-        id => {
-            let service = local.service(id);
-            Some(service.ok_or_else(|| LocalError::MissingService(id.to_owned()))?)
-        }
+        id => Some(local.service(id).ok_or_else(|| LocalError::MissingService(id.to_owned()))?),
     };
-    let name = service.as_ref().map_or("", |service| &*service.name);
-    write_check(&caller, call, name)?;
+    write_check(&caller, call, service.as_ref().map_or("", |service| &*service.name))?;
     match local.check(&check.id) {
         Some(replaced) => write_check(&caller, call, &replaced.service_name),
         None => Ok(()),
@@ -96,21 +85,21 @@ pub(super) async fn to_change_check(
     call: &Call,
     id: &str,
 ) -> Result<(), ApiError> {
-    if !call.context.config.acl.enabled {
-        return Ok(());
-    }
-    let caller = call.caller().await?;
+    let Some(caller) = caller_with_acls(call).await? else { return Ok(()) };
     let check = local.check(id).ok_or_else(|| LocalError::UnknownCheck(id.to_owned()))?;
     write_check(&caller, call, &check.service_name)
 }
 
+/// Returns the caller, or `None` if ACLs are disabled.
+async fn caller_with_acls(call: &Call) -> Result<Option<Arc<Caller>>, ApiError> {
+    if call.context.config.acl.enabled { call.caller().await.map(Some) } else { Ok(None) }
+}
+
 /// Requires `service:write` for a check of a service, and `node:write` for other checks.
 fn write_check(caller: &Caller, call: &Call, service: &str) -> Result<(), ApiError> {
-    match service {
-        "" => {
-            let node = &call.context.config.node_name;
-            Ok(caller.require(Resource::Node, Access::Write, Some(node))?)
-        }
-        service => Ok(caller.require(Resource::Service, Access::Write, Some(service))?),
-    }
+    let (resource, name) = match service {
+        "" => (Resource::Node, call.context.config.node_name.as_str()),
+        service => (Resource::Service, service),
+    };
+    Ok(caller.require(resource, Access::Write, Some(name))?)
 }

@@ -4,7 +4,6 @@ use bytes::Bytes;
 use futures_util::stream;
 use model::rpc::RpcError;
 
-use super::open;
 use crate::http::Route;
 use crate::http::call::Call;
 use crate::http::context::RoutePermission;
@@ -19,7 +18,7 @@ pub(super) fn routes() -> Vec<Route> {
 /// Every 10 s, sends a report of what used the processors in these 10 s, until the client
 /// disconnects. Only one client at a time can get these reports.
 async fn profile(call: Call) -> Result<ApiResponse, ApiError> {
-    open(&call)?;
+    call.check_namespace()?;
     let profile = RunningProfile::start().await.ok_or(ApiError::Rpc(RpcError::Busy))?;
     let intervals = stream::unfold(profile, |mut profile| async move {
         let interval = Bytes::from(profile.next().await);

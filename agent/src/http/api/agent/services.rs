@@ -8,7 +8,7 @@ use model::api::json::Json;
 use model::text::filter::{self as filters, ServiceRecord};
 use tokio::time::Instant;
 
-use super::{RoutePermission, enable, filter, hash, json, keeps, open, permission, with};
+use super::{RoutePermission, enable, filter, hash, json, keeps, permission, with};
 use crate::definition::{parse_api_service, tag_warning};
 use crate::http::Route;
 use crate::http::call::{Call, CallToken};
@@ -32,7 +32,7 @@ pub(super) fn routes(local: &Arc<LocalRegistry>) -> Vec<Route> {
 }
 
 async fn services(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, ApiError> {
-    open(&call)?;
+    call.check_namespace()?;
     let filter = filter(&call, &filters::SERVICE)?;
     let caller = call.caller().await?;
     let mut hidden = false;
@@ -57,7 +57,7 @@ async fn services(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, 
 
 /// Returns one service. With `hash`, blocks while the service still has this content hash.
 async fn service(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, ApiError> {
-    open(&call)?;
+    call.check_namespace()?;
     let id = call.rest_text().into_owned();
     let known = call.params.text("hash").into_owned();
     let config = &call.context.config;
@@ -88,7 +88,7 @@ async fn changes_before(changed: &mut tokio::sync::watch::Receiver<u64>, at: Ins
 }
 
 async fn register(local: Arc<LocalRegistry>, mut call: Call) -> Result<ApiResponse, ApiError> {
-    open(&call)?;
+    call.check_namespace()?;
     let mut definition = parse_api_service(&call.bytes()?)?;
     permission::to_register(&local, &call, &definition).await?;
     definition.token = call.sent_token().to_owned();
@@ -118,7 +118,7 @@ async fn register(local: Arc<LocalRegistry>, mut call: Call) -> Result<ApiRespon
 }
 
 async fn deregister(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, ApiError> {
-    open(&call)?;
+    call.check_namespace()?;
     let id = call.rest_text();
     permission::to_change_service(&local, &call, &id).await?;
     local.remove_service(&id).await?;
@@ -127,7 +127,7 @@ async fn deregister(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse
 }
 
 async fn maintenance(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, ApiError> {
-    open(&call)?;
+    call.check_namespace()?;
     let id = call.named("Missing service ID")?;
     let enable = enable(&call)?;
     let reason = call.params.text("reason");

@@ -1,6 +1,5 @@
 //! `/v1/agent/templates`: the state of this agent's templates. Consul has no such endpoint.
 
-use super::open;
 use crate::http::Route;
 use crate::http::call::Call;
 use crate::http::context::RoutePermission;
@@ -11,9 +10,8 @@ pub(crate) fn routes(statuses: TemplateStatuses) -> Vec<Route> {
     let status = move |call: Call| {
         let view = &call.context.view;
         let is_outage = view.outage() || !view.leaderless().is_zero();
-        std::future::ready(
-            open(&call).map(|()| ApiResponse::json(statuses.json(is_outage).to_string())),
-        )
+        let status = |()| ApiResponse::json(statuses.json(is_outage).to_string());
+        std::future::ready(call.check_namespace().map(status))
     };
     vec![Route::get("/v1/agent/templates", status).needs(RoutePermission::AgentRead)]
 }

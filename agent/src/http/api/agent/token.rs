@@ -7,7 +7,6 @@ use model::api::input::{self, ObjectReader};
 use model::row::SecretV1;
 use model::text::duration::quote;
 
-use super::open;
 use crate::http::Route;
 use crate::http::call::{Call, decode_failed};
 use crate::http::context::RoutePermission;
@@ -26,8 +25,8 @@ async fn set(call: Call) -> Result<ApiResponse, ApiError> {
     if !call.context.config.acl.enabled {
         return Err(ApiError::Unauthorized("ACL support disabled".into()));
     }
-    open(&call)?;
-    let body = input::first_value(&call.bytes()?).map_err(decode_failed)?;
+    call.check_namespace()?;
+    let body = call.json()?;
     let mut fields = ObjectReader::new(&body, "AgentToken").map_err(decode_failed)?;
     let secret = SecretV1(fields.text(&["Token"]).map_err(decode_failed)?.into());
     fields.finish().map_err(decode_failed)?;
