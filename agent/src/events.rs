@@ -2,7 +2,7 @@
 //! watch them. They are in memory only, so the list is empty after a restart.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
 
 use gossip::DeliveredEvent;
 use model::gossip::event::{GossipEvent, UserEvent};
@@ -25,17 +25,11 @@ pub struct StoredEvent {
 }
 
 /// The most recent user events that this node has received. They are kept in memory only.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct RecentUserEvents {
     ring: Mutex<VecDeque<Arc<StoredEvent>>>,
     /// Number of events received since the start.
     heard: watch::Sender<u64>,
-}
-
-impl Default for RecentUserEvents {
-    fn default() -> Self {
-        Self { ring: Mutex::default(), heard: watch::Sender::new(0) }
-    }
 }
 
 impl RecentUserEvents {
@@ -43,7 +37,7 @@ impl RecentUserEvents {
     /// the events with this name.
     pub fn list(&self, name: &str) -> Vec<Arc<StoredEvent>> {
         let wanted = |kept: &&Arc<StoredEvent>| name.is_empty() || *kept.event.name == *name;
-        self.ring().iter().filter(wanted).cloned().collect()
+        rt::lock(&self.ring).iter().filter(wanted).cloned().collect()
     }
 
     /// Returns a receiver that is notified of every new event.
@@ -55,7 +49,7 @@ impl RecentUserEvents {
     /// may have sent it through two servers.
     pub(crate) fn keep(&self, kept: StoredEvent) -> bool {
         {
-            let mut ring = self.ring();
+            let mut ring = rt::lock(&self.ring);
             if ring.iter().any(|other| other.event.id == kept.event.id) {
                 return false;
             }
@@ -66,10 +60,6 @@ impl RecentUserEvents {
         }
         self.heard.send_modify(|count| *count += 1);
         true
-    }
-
-    fn ring(&self) -> MutexGuard<'_, VecDeque<Arc<StoredEvent>>> {
-        rt::lock(&self.ring)
     }
 
     /// Receives events from gossip until gossip stops. `exec` is `None` if this node runs no

@@ -453,20 +453,13 @@ impl RawCheck {
             output_bytes_max: usize::try_from(self.output_max_size).unwrap_or(0),
             token: String::new(),
             check: CheckV1 {
-                node: "".into(),
                 id,
                 name,
                 status: status_of(&self.status).unwrap_or(Status::Critical),
                 notes: self.notes.into(),
-                output: "".into(),
                 service_id,
-                service_name: "".into(),
-                service_tags: Vec::new(),
-                kind: "".into(),
                 interval: interval_text,
                 timeout: timeout_text,
-                exposed_port: 0,
-                definition_json: None,
                 ..CheckV1::default()
             },
         }

@@ -53,57 +53,38 @@ impl LeafStore {
     /// Returns a leaf that is still valid.
     pub(super) fn get(&self, (service, token): &LeafKey, now_ms: u64) -> Option<IssuedLeaf> {
         let key = (Name::clone(service), secret_hash(token));
-        let SavedLeaf {
-            serial,
-            cert_pem,
-            key_pem,
-            uri,
-            not_before_ms,
-            not_after_ms,
-            index,
-            root_id,
-        } = rt::lock(&self.leaves).get(&key)?.clone();
+        let saved = rt::lock(&self.leaves).get(&key)?.clone();
         let leaf = LeafCertificate {
-            serial,
-            cert_pem,
-            key_pem,
+            serial: saved.serial,
+            cert_pem: saved.cert_pem,
+            key_pem: saved.key_pem,
             service: key.0,
-            uri,
-            not_before_ms,
-            not_after_ms,
-            index,
+            uri: saved.uri,
+            not_before_ms: saved.not_before_ms,
+            not_after_ms: saved.not_after_ms,
+            index: saved.index,
         };
-        (now_ms < not_after_ms).then_some(IssuedLeaf { leaf, root_id })
+        (now_ms < leaf.not_after_ms).then_some(IssuedLeaf { leaf, root_id: saved.root_id })
     }
 
     pub(super) fn put(&self, token: &str, issued: &IssuedLeaf, now_ms: u64) {
-        let LeafCertificate {
-            serial,
-            cert_pem,
-            key_pem,
-            service,
-            uri,
-            not_before_ms,
-            not_after_ms,
-            index,
-        } = issued.leaf.clone();
-        let root_id = Name::clone(&issued.root_id);
+        let leaf = issued.leaf.clone();
         let saved = SavedLeaf {
-            serial,
-            cert_pem,
-            key_pem,
-            uri,
-            not_before_ms,
-            not_after_ms,
-            index,
-            root_id,
+            serial: leaf.serial,
+            cert_pem: leaf.cert_pem,
+            key_pem: leaf.key_pem,
+            uri: leaf.uri,
+            not_before_ms: leaf.not_before_ms,
+            not_after_ms: leaf.not_after_ms,
+            index: leaf.index,
+            root_id: Name::clone(&issued.root_id),
         };
         let mut leaves = rt::lock(&self.leaves);
         // If there is no room, the leaf that expires first goes too.
         let first_end = leaves.values().map(|leaf| leaf.not_after_ms).min();
         let end_ms = first_end.filter(|_| leaves.len() >= LEAVES_MAX).unwrap_or(0).max(now_ms);
         leaves.retain(|_, leaf| end_ms < leaf.not_after_ms);
-        leaves.insert((service, secret_hash(token)), saved);
+        leaves.insert((leaf.service, secret_hash(token)), saved);
         self.changed.notify_one();
     }
 }

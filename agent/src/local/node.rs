@@ -30,8 +30,6 @@ impl NodeTemplate {
                 id: Some(config.node_id),
                 address,
                 tagged_addresses: Some(tagged),
-                meta: None,
-                locality: None,
                 ..NodeV1::default()
             },
         }

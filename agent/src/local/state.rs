@@ -38,7 +38,7 @@ pub const SERVICES_MAX: usize = 16_384;
 pub const CHECKS_MAX: usize = 65_536;
 
 /// Settings of [`LocalState`].
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct LocalSettings {
     /// True if this process also runs a server. In that case, the leader manages the service
     /// `consul` of this node.
@@ -49,7 +49,7 @@ pub(crate) struct LocalSettings {
 }
 
 /// The services and checks of this node, and which of them may be outdated in the catalog.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct LocalState {
     pub(crate) rules: LocalSettings,
     /// Tokens of the agent, for services and checks without a token of their own.
@@ -74,20 +74,7 @@ impl LocalState {
     pub(crate) fn new(node: NodeV1, rules: LocalSettings) -> Self {
         let mut unsynced = UnsyncedTargets::default();
         unsynced.register(SyncTarget::Node, 0);
-        Self {
-            rules,
-            tokens: AgentTokens::default(),
-            node: Arc::new(node),
-            services: IdMap::default(),
-            checks: IdMap::default(),
-            unsynced,
-            by_service: BTreeMap::new(),
-            deferred: BTreeSet::new(),
-            touched: BTreeSet::new(),
-            removed: RemovedResults::default(),
-            node_checks: NodeChecks::default(),
-            version: 0,
-        }
+        Self { rules, node: Arc::new(node), unsynced, ..Self::default() }
     }
 
     /// Returns a number that grows with every change.
@@ -244,10 +231,8 @@ impl LocalState {
 
     /// Removes a check, but not its service.
     pub(crate) fn remove_check(&mut self, id: &str) -> Result<Vec<RowEdit>, LocalError> {
-        match self.forget_check(id) {
-            Some(edit) => Ok(vec![edit]),
-            None => Err(LocalError::UnknownCheck(id.to_owned())),
-        }
+        let edit = self.forget_check(id).ok_or_else(|| LocalError::UnknownCheck(id.to_owned()))?;
+        Ok(vec![edit])
     }
 
     /// Records a check's result. Ignores a result that belongs to an earlier registration. Returns
@@ -261,12 +246,8 @@ impl LocalState {
         now: Instant,
         draw: f64,
     ) -> bool {
-        match self.checks.get(id) {
-            Some(entry) if entry.generation == generation => {
-                self.set_status(id, status, output, now, draw)
-            }
-            _ => false,
-        }
+        let is_current = self.checks.get(id).is_some_and(|entry| entry.generation == generation);
+        is_current && self.set_status(id, status, output, now, draw)
     }
 
     /// Records a report for a TTL check. Returns whether its status or output changed.

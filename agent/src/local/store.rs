@@ -199,7 +199,7 @@ pub(crate) struct OpenStore {
 }
 
 /// State of the writer between two commits.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct CommitState {
     /// `None` after a failure: redb refuses all further work until the file is opened again.
     database: Option<Database>,
@@ -231,11 +231,7 @@ impl OpenStore {
                     tracing::error!(path = %path.display(), %cause,
                         "the disk is full: cannot create the file for registered services and \
                          checks. They are lost if this agent stops before there is free space");
-                    let state = CommitState {
-                        database: None,
-                        missing: true,
-                        unsaved: PendingEdits::default(),
-                    };
+                    let state = CommitState { missing: true, ..CommitState::default() };
                     return Ok((Self { path, state: Mutex::new(state) }, StoreContents::default()));
                 }
                 made => made.map_err(open_error)?,
@@ -258,11 +254,7 @@ impl OpenStore {
             cause => open_error(cause.into()),
         })?;
         let loaded = Self::load(&path, &database)?;
-        let state = CommitState {
-            database: Some(database),
-            missing: false,
-            unsaved: PendingEdits::default(),
-        };
+        let state = CommitState { database: Some(database), ..CommitState::default() };
         Ok((Self { path, state: Mutex::new(state) }, loaded))
     }
 

@@ -28,10 +28,9 @@ pub(super) struct ExecJobPrefix {
 }
 
 #[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
 struct Payload {
-    #[serde(rename = "Prefix")]
     prefix: String,
-    #[serde(rename = "Session")]
     session: String,
 }
 
@@ -68,17 +67,15 @@ pub(super) struct ExecJob {
     pub(super) wait: Duration,
 }
 
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
 struct Specification {
-    #[serde(rename = "Command", default)]
     command: String,
-    #[serde(rename = "Args", default)]
+    #[serde(rename = "Args")]
     arguments: Option<Vec<String>>,
     /// In base64.
-    #[serde(rename = "Script", default)]
     script: Option<String>,
     /// In nanoseconds.
-    #[serde(rename = "Wait", default)]
     wait: i64,
 }
 

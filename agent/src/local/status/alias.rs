@@ -1,6 +1,7 @@
 //! Computes the status of alias checks, which mirror the health of a node or of one of its services
 //! (no I/O). The health of a service also depends on the checks of its node.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
@@ -177,13 +178,8 @@ pub(crate) fn judge_checks(checks: &[Arc<CheckV1>], service: &str) -> AliasHealt
     let counts = |check: &&Arc<CheckV1>| {
         check.service_id.is_empty() || check.service_id.eq_ignore_ascii_case(service)
     };
-    let mut worst: Option<&Arc<CheckV1>> = None;
-    for check in checks.iter().filter(counts) {
-        if worst.is_none_or(|worst| check.status > worst.status) {
-            worst = Some(check);
-        }
-    }
-    match worst {
+    // Of several checks with the worst status, this takes the first.
+    match checks.iter().filter(counts).min_by_key(|check| Reverse(check.status)) {
         Some(check) if check.status != Status::Passing => {
             (check.status, failing(&check.name, &check.output))
         }

@@ -2,14 +2,7 @@
 
 /// Returns at most the first `limit` bytes, without splitting a character.
 pub(crate) fn head(text: &str, limit: usize) -> &str {
-    if text.len() <= limit {
-        return text;
-    }
-    let mut end = limit;
-    while !text.is_char_boundary(end) {
-        end -= 1;
-    }
-    text.get(..end).unwrap_or_default()
+    &text[..text.floor_char_boundary(limit)]
 }
 
 /// Truncates the output that a client reported for a TTL check.
