@@ -7,6 +7,7 @@ use std::time::Duration;
 use cluster::Cluster;
 use cluster::acl::{AclError, LoginClient, LoginError};
 use cluster::appconfig::{FileAnswer, FileClient};
+use cluster::feed::{FeedClient, FeedScope};
 use cluster::leases::{ClientScope, HeartbeatAnswer};
 use cluster::view::{ASK_HOLD, ViewAnswer, ViewQuery};
 use model::Name;
@@ -15,6 +16,7 @@ use model::appconfig::{AppClient, AppRead};
 use model::backend::BoxFuture;
 use model::client_lease::RenewalResult;
 use model::gossip::members::Membership;
+use model::history::TopicV1;
 use model::rpc::{ClientProtocol, Op, Request, RpcError, RpcResult};
 use model::text::network::IpNetwork;
 use rt::{Clock, Rng, Tasks};
@@ -155,6 +157,22 @@ impl AdapterContext {
     pub fn app_client(&self, sender: &Sender) -> AppClient {
         let node = Name::clone(&self.agent.node_name);
         AppClient { address: sender.address, node, ..AppClient::default() }
+    }
+
+    /// Returns a client that follows the changes of a topic. For `needs_whole_ranges`, see
+    /// [`FeedScope`].
+    pub fn feed_client(
+        &self,
+        sender: Sender,
+        topic: TopicV1,
+        needs_whole_ranges: bool,
+    ) -> FeedClient {
+        let Sender { token, namespace, .. } = sender;
+        let (dc, protocol) = (Name::default(), self.protocol);
+        let scope = FeedScope { dc, namespace, topic, token, protocol, needs_whole_ranges };
+        let mut client = FeedClient::new(&self.agent.cluster.feed, scope);
+        client.hold_ms = self.agent.hold_ms;
+        client
     }
 
     /// Returns a client that follows configuration files.

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use adapter::md5_text;
 use md5::{Digest as _, Md5};
+use model::text::hex;
 
 /// The realm that ZooKeeper announces.
 const REALM: &str = "zk-sasl-md5";
@@ -38,7 +40,7 @@ pub(crate) struct SaslUser<'a> {
 
 impl SaslChallenge {
     pub(crate) fn new(random: [u8; 16]) -> Self {
-        Self { nonce: hex(random) }
+        Self { nonce: hex(&random) }
     }
 
     /// Returns the first message for the client.
@@ -68,11 +70,11 @@ impl SaslChallenge {
             [name, field("realm").unwrap_or_default(), password].map(hashed_form).join(&b':');
         let (nonce, acting) =
             (self.nonce, field("authzid").map(|id| format!(":{id}")).unwrap_or_default());
-        let key =
-            hex(md5([&md5(secret)[..], format!(":{nonce}:{cnonce}{acting}").as_bytes()].concat()));
+        let nonces = format!(":{nonce}:{cnonce}{acting}");
+        let key = md5_text(&[&Md5::digest(secret)[..], nonces.as_bytes()].concat());
         let signature = |method: &str| {
-            let target = hex(md5(format!("{method}:{uri}")));
-            hex(md5(format!("{key}:{nonce}:00000001:{cnonce}:auth:{target}")))
+            let target = md5_text(format!("{method}:{uri}").as_bytes());
+            md5_text(format!("{key}:{nonce}:00000001:{cnonce}:auth:{target}").as_bytes())
         };
         // The time of this comparison reveals nothing, because the next attempt has another nonce.
         if field("response")? != signature("AUTHENTICATE") {
@@ -120,14 +122,6 @@ fn parse_value(text: &str) -> Option<(String, &str)> {
 fn hashed_form(text: &str) -> Vec<u8> {
     let latin1: Result<Vec<u8>, _> = text.chars().map(u8::try_from).collect();
     latin1.unwrap_or_else(|_| text.into())
-}
-
-fn md5(bytes: impl AsRef<[u8]>) -> [u8; 16] {
-    Md5::digest(bytes).into()
-}
-
-fn hex(bytes: [u8; 16]) -> String {
-    format!("{:032x}", u128::from_be_bytes(bytes))
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use adapter::AdapterContext;
-use cluster::feed::{FeedClient, FeedScope};
+use cluster::feed::FeedClient;
 use model::Name;
 use model::history::{RowChange, TopicV1};
 use model::rpc::RpcError;
@@ -30,16 +30,8 @@ impl WatchTables {
         let table = Arc::new(WatchTable::default());
         tables.insert(Name::clone(token), Arc::clone(&table));
         drop(tables);
-        let scope = FeedScope {
-            dc: Name::default(),
-            namespace: Name::clone(&context.listener.namespace),
-            topic: TopicV1::Znodes,
-            token: Name::clone(token),
-            protocol: context.protocol,
-            needs_whole_ranges: false,
-        };
-        let mut feed = FeedClient::new(&context.agent.cluster.feed, scope);
-        feed.hold_ms = context.agent.hold_ms;
+        let sender = context.sender(Some(Name::clone(token)), None);
+        let feed = context.feed_client(sender, TopicV1::Znodes, false);
         let (this, token, own) = (Arc::clone(self), Name::clone(token), Arc::clone(&table));
         context.tasks.spawn_until_stop("zookeeper watches", async move {
             tokio::select! {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use adapter::grpc::GrpcCode;
 use bytes::Bytes;
-use cluster::feed::{ChangeSubscription, FeedClient, FeedScope};
+use cluster::feed::{ChangeSubscription, FeedClient};
 use cluster::view::is_outage;
 use futures_util::{FutureExt as _, StreamExt as _};
 use model::backend::BoxFuture;
@@ -80,16 +80,8 @@ enum FinishedRequest {
 impl WatchStream {
     pub(super) fn new(call: CallContext, requests: MessageStream<WatchRequest>) -> Self {
         let context = &call.member.context;
-        let scope = FeedScope {
-            dc: Name::default(),
-            namespace: Name::clone(&context.listener.namespace),
-            topic: TopicV1::Kv,
-            token: Name::clone(&call.token),
-            protocol: context.protocol,
-            needs_whole_ranges: true,
-        };
-        let mut feed = FeedClient::new(&context.agent.cluster.feed, scope);
-        feed.hold_ms = context.agent.hold_ms;
+        let sender = context.sender(Some(Name::clone(&call.token)), None);
+        let feed = context.feed_client(sender, TopicV1::Kv, true);
         Self {
             call,
             feed,

@@ -10,15 +10,15 @@ use std::time::Duration;
 
 use adapter::{AdapterContext, Sender};
 use cluster::acl::Caller;
-use cluster::feed::{FeedClient, FeedScope, FeedUpdate};
+use cluster::feed::FeedUpdate;
 use cluster::view::{ViewAnswer, ViewQuery, is_outage};
+use model::LogIndex;
 use model::acl::{AclRead, AclReply, Resource};
 use model::history::{RowChange, TopicV1};
 use model::instance::aliases::is_url_safe;
 use model::instance::{CatalogInstance, InstanceRead, InstanceReply};
 use model::row::InstanceKeyV1;
 use model::rpc::{Body, Consistency, Op, Request, RpcError};
-use model::{LogIndex, Name};
 use rt::Backoff;
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -113,15 +113,7 @@ impl CatalogFollower {
     async fn follow(&self, permissions: &mut Option<watch::Receiver<()>>) -> Result<(), RpcError> {
         let cluster = &self.context.agent.cluster;
         self.check_token().await?;
-        let scope = FeedScope {
-            dc: Name::default(),
-            namespace: Name::clone(&self.sender.namespace),
-            topic: TopicV1::Catalog,
-            token: Name::clone(&self.sender.token),
-            protocol: self.context.protocol,
-            needs_whole_ranges: false,
-        };
-        let mut client = FeedClient::new(&cluster.feed, scope);
+        let mut client = self.context.feed_client(self.sender.clone(), TopicV1::Catalog, false);
         client.hold_ms = rt::millis(HOLD);
         let mut changes = match client.subscribe(None, None).await {
             Ok(changes) => changes,
