@@ -272,12 +272,9 @@ impl Call {
     async fn ask_view(&self, options: &Options, op: Op) -> Result<(Reply, CacheStatus), ApiError> {
         let view = &self.context.view;
         let question = ViewQuery {
-            op,
-            dc: options.dc.clone(),
-            token: options.token.clone(),
-            namespace: options.namespace.clone(),
             client: None,
             consistency: Consistency::Stale,
+            ..self.question(options, op)
         };
         let after = options.min_index;
         if let Some((held, answer)) = view.held(&question)

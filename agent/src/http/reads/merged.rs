@@ -55,7 +55,7 @@ impl Call {
         view.may_merge() && view.is_merged(&self.question(options, op.clone()))
     }
 
-    fn question(&self, options: &Options, op: Op) -> ViewQuery {
+    pub(super) fn question(&self, options: &Options, op: Op) -> ViewQuery {
         ViewQuery {
             op,
             dc: options.dc.clone(),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::api::input::{self, ObjectReader};
+use model::api::input::ObjectReader;
 use model::api::json::Json;
 use model::row::Status;
 use model::text::filter::{self as filters, CheckRecord};

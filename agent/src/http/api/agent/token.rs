@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cluster::acl::TokenKind;
-use model::api::input::{self, ObjectReader};
+use model::api::input::ObjectReader;
 use model::row::SecretV1;
 use model::text::duration::quote;
 

@@ -144,9 +144,8 @@ pub(super) async fn rules(call: Call) -> Result<ApiResponse, ApiError> {
             None => Err(AppRejectionV1::NoRule(file, request::short_name("rule id", &id)?)),
         },
     };
-    Ok(json
-        .map_or_else(|why| ApiResponse::not_found(why.to_string()), ApiResponse::json)
-        .meta(&meta))
+    let missing = |why: AppRejectionV1| ApiResponse::not_found(why.to_string());
+    Ok(json.map_or_else(missing, ApiResponse::json).meta(&meta))
 }
 
 pub(super) async fn tags(call: Call) -> Result<ApiResponse, ApiError> {
