@@ -29,10 +29,10 @@ use crate::events::RecentUserEvents;
 use crate::http::{AgentCommand, ApiContext, LogSource};
 use crate::leaves::Leaves;
 use crate::local::{self, LocalError, LocalRegistry};
-use crate::peer_driver::{self, PeerSources};
+use crate::peer_driver::{self, PeerDependencies};
 use crate::remote_exec::RemoteExec;
 use crate::telemetry::Telemetry;
-use crate::templates::{self, TemplateSources};
+use crate::templates::{self, TemplateDependencies};
 use crate::token_backend::TokenBackend;
 use crate::{checks, dns, http};
 
@@ -150,7 +150,7 @@ pub async fn start(
     (for_clients, for_tokens) = (guarded(for_clients), guarded(for_tokens));
     let authorizer =
         Authorizer::new(&config.cluster(), Arc::clone(&tokens), for_tokens, clock.clone(), tasks);
-    let peer_sources = PeerSources {
+    let peer_sources = PeerDependencies {
         gossip: Arc::clone(&gossip),
         backend: guarded(Arc::clone(&backend)),
         local: Arc::clone(&local),
@@ -185,7 +185,7 @@ pub async fn start(
     let traffic = Traffic::new(&config.cluster(), &view, Arc::clone(&backend), &clock, &rng, tasks);
     traffic.set_node_labels(&config.reloadable.node_meta);
     let (dns, dns_settings) = watch::channel(Arc::new(config.reloadable.dns.clone()));
-    let dns_sources = dns::Sources {
+    let dns_sources = dns::DnsDependencies {
         zone: dns::DnsZone {
             domain: config.domain.clone(),
             alt_domain: config.alt_domain.clone(),
@@ -215,7 +215,7 @@ pub async fn start(
         let ending = templates::pause::end_when_listed(template_pause.clone(), local, backend);
         tasks.spawn_until_stop("template pause", ending);
     }
-    let template_sources = TemplateSources {
+    let template_sources = TemplateDependencies {
         is_paused,
         leaves: Arc::clone(&leaves),
         config: Arc::clone(&config),

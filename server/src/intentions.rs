@@ -8,7 +8,8 @@ use model::acl::{Access, Resource};
 use model::command::{ConfigEntryCommandV1, ConfigEntryKeyV1};
 use model::config_entry::{ConfigEntry, ConfigKind, InvalidEntry};
 use model::connect::{
-    ConnectReply, DefaultPolicy, Intention, IntentionRead, IntentionWrite, WILDCARD, decide,
+    ConnectReply, DefaultIntentionPolicy, Intention, IntentionRead, IntentionWrite, WILDCARD,
+    decide,
 };
 use model::row::ConfigEntryV1;
 use model::rpc::{Body, RpcError};
@@ -20,11 +21,11 @@ use crate::acl::{AclSubject, ServiceNames, rejected};
 use crate::config::Config;
 
 /// Returns what decides about connections that no intention matches.
-pub(crate) fn default(config: &Config) -> DefaultPolicy {
+pub(crate) fn default(config: &Config) -> DefaultIntentionPolicy {
     match config.acl.default_intention_allow {
-        Some(allows) => DefaultPolicy::Setting(allows),
-        None if config.acl.enabled => DefaultPolicy::Acl(config.acl.default_allow),
-        None => DefaultPolicy::Open,
+        Some(allows) => DefaultIntentionPolicy::Setting(allows),
+        None if config.acl.enabled => DefaultIntentionPolicy::Acl(config.acl.default_allow),
+        None => DefaultIntentionPolicy::Open,
     }
 }
 
@@ -35,7 +36,7 @@ pub(crate) fn answer(
     subject: &AclSubject,
     read: &IntentionRead,
     rows: &[Arc<ConfigEntryV1>],
-    default: DefaultPolicy,
+    default: DefaultIntentionPolicy,
 ) -> Result<(Body, bool), RpcError> {
     let mut found: Vec<Intention> = rows.iter().flat_map(|row| Intention::of_entry(row)).collect();
     let is_readable = |it: &Intention| {

@@ -24,7 +24,8 @@ use state::{State, WatchRegistry};
 use crate::config::Config;
 use crate::consensus::Consensus as _;
 use crate::raft::sim::{
-    LogId, Parts, RaftMetrics, SharedBackend, StorageFaultHandler, WitnessMemory, disk, look,
+    LogId, RaftEnvironment, RaftMetrics, SharedBackend, StorageFaultHandler, WitnessMemory, disk,
+    look,
 };
 use crate::raft::{Raft, RaftConfig};
 use crate::start::{ServerComponents, StartError, assemble, raft_config};
@@ -117,7 +118,7 @@ async fn start_here(
         components;
     let config = Arc::new(config);
     let witness = WitnessMemory::new(from.witness, from.on_witness);
-    let parts = Parts {
+    let parts = RaftEnvironment {
         transport: Arc::clone(&transport),
         disk: disk(from.log.map(SharedBackend), witness, from.pace, from.files),
         stepping: crate::raft::sim::INLINE,

@@ -7,7 +7,7 @@ use reqwest::Method;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use super::catalog::instances::Instance;
+use super::catalog::instances::HealthEntry;
 use super::client::{self, Agent, parse};
 use super::console::flags::{Flag, Kind, ParsedArgs, flag};
 use super::console::out;
@@ -325,7 +325,7 @@ fn ask(
 #[serde(rename_all = "PascalCase")]
 struct Outcome {
     service: String,
-    nodes: Vec<Instance>,
+    nodes: Vec<HealthEntry>,
     datacenter: String,
     failovers: u32,
 }
@@ -351,7 +351,7 @@ fn execute(given: &ParsedArgs) -> CommandResult {
         return Err(format!("found no healthy instance of \"{}\"{others}", outcome.service).into());
     }
     let head = ["Node", "Service ID", "Address", "Port", "DC"];
-    let rows = outcome.nodes.into_iter().map(|Instance { node, service, .. }| {
+    let rows = outcome.nodes.into_iter().map(|HealthEntry { node, service, .. }| {
         let address = if service.address.is_empty() { node.address } else { service.address };
         vec![node.node, service.id, address, service.port.to_string(), outcome.datacenter.clone()]
     });

@@ -31,7 +31,7 @@ use tracing_subscriber::{EnvFilter, Layer, Registry, reload};
 
 use self::audit::AuditFile;
 pub(crate) use self::file::FileSettings;
-pub(crate) use self::monitor::Log;
+pub(crate) use self::monitor::LogMonitor;
 pub(crate) use self::outputs::OutputSettings;
 use self::outputs::{LogOutputs, LogWriter};
 pub(crate) use self::syslog::SyslogFacility;

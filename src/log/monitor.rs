@@ -62,9 +62,9 @@ pub(super) fn layers() -> Vec<Box<dyn Layer<Registry> + Send + Sync>> {
 }
 
 /// The log of this process.
-pub(crate) struct Log;
+pub(crate) struct LogMonitor;
 
-impl LogSource for Log {
+impl LogSource for LogMonitor {
     fn follow(&self, level: Level, json: bool) -> Option<ByteStream> {
         let feed = if json { &JSON } else { &TEXT };
         let follower = feed.follow(level)?;

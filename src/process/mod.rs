@@ -42,7 +42,7 @@ use self::reload::LiveSettings;
 use self::signals::{AgentSignal, AgentSignals};
 use crate::config::reloader::Reloader;
 use crate::config::{CertificateNames, ReloadTrigger, Settings, listener_lifetimes};
-use crate::log::{Log, LogHandle};
+use crate::log::{LogHandle, LogMonitor};
 use crate::watch::runner::Watches;
 
 /// Capacity of the queue of control requests. Each queued request belongs to an HTTP request that
@@ -218,7 +218,7 @@ async fn start(
         tokens: Arc::clone(&tokens),
         control,
         metrics: Arc::clone(&metrics),
-        log: Arc::new(Log),
+        log: Arc::new(LogMonitor),
         clock: clock.clone(),
         rng: rng.clone(),
     };

@@ -2,9 +2,9 @@
 
 /// A list of patterns in which `*` stands for any text. Upper and lower case are the same.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Patterns(Vec<String>);
+pub(crate) struct NamePatterns(Vec<String>);
 
-impl Patterns {
+impl NamePatterns {
     pub(crate) fn new(patterns: &[impl AsRef<str>]) -> Self {
         Self(patterns.iter().map(|pattern| pattern.as_ref().to_lowercase()).collect())
     }
@@ -49,7 +49,7 @@ mod tests {
         fn star_stands_for_any_text(pattern in "[aé*]{0,6}", name in "[aéAÉ]{0,6}") {
             let chars = |text: &str| text.to_lowercase().chars().collect::<Vec<_>>();
             let wanted = by_backtracking(&chars(&pattern), &chars(&name));
-            prop_assert_eq!(Patterns::new(&[pattern]).matches(&name), wanted);
+            prop_assert_eq!(NamePatterns::new(&[pattern]).matches(&name), wanted);
         }
     }
 }

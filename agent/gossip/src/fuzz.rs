@@ -1,14 +1,14 @@
 //! Functions that pass arbitrary bytes to a member of a pool. They are compiled only for the fuzz
 //! targets in `tests/fuzz/` and for tests.
 
-use crate::sim::Target;
+use crate::sim::FuzzTarget;
 
 thread_local! {
-    static MEMBER: Target = Target::default();
+    static MEMBER: FuzzTarget = FuzzTarget::default();
 }
 
 /// Passes a datagram to a member. `bytes` says how to modify a valid datagram; see
-/// [`Target::patched`].
+/// [`FuzzTarget::patched`].
 pub fn datagram(bytes: &[u8]) {
     MEMBER.with(|member| member.clone().take_datagram(&member.patched(bytes)));
 }

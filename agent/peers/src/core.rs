@@ -18,7 +18,7 @@ use crate::roles::owner::InstancePublisher;
 use crate::roles::reader::SubscriberRole;
 use crate::roles::{NEVER, RoleContext};
 use crate::roster::{MemberRing, position};
-use crate::topic::{Subject, Topic};
+use crate::topic::{DiscoverySubject, Topic};
 use crate::wire::{self, MessagePart, Outbox};
 
 /// Minimum time between two turns. Together with the budget of a turn, it limits each role to 6,400
@@ -171,7 +171,7 @@ impl PeerCore {
 
     /// Replaces what clients of Nacos and Eureka have changed in a service through this agent.
     pub fn set_clients(&mut self, namespace: &Name, service: &str, offer: ClientOffer) {
-        let subject = Subject::service(namespace, service);
+        let subject = DiscoverySubject::service(namespace, service);
         if subject.is_valid() {
             self.owner.set_clients(&self.ctx, Topic::of(subject), offer);
         }
@@ -184,13 +184,13 @@ impl PeerCore {
     }
 
     /// Begins to follow a subject. Returns false if there are too many, or if its name is too long.
-    pub fn watch(&mut self, subject: &Subject) -> bool {
+    pub fn watch(&mut self, subject: &DiscoverySubject) -> bool {
         self.modes.needs_return |= self.ctx.mode == DiscoveryMode::Outage;
         self.reader.watch(subject)
     }
 
     /// Stops following a subject.
-    pub fn unwatch(&mut self, subject: &Subject) {
+    pub fn unwatch(&mut self, subject: &DiscoverySubject) {
         self.reader.unwatch(&mut self.ctx, subject);
     }
 
@@ -198,7 +198,7 @@ impl PeerCore {
     /// agents are asked if they do not speak by themselves.
     pub fn report(
         &mut self,
-        subject: &Subject,
+        subject: &DiscoverySubject,
         known: &mut dyn Iterator<Item = &Name>,
     ) -> PeerReport {
         let own = |topic: &Topic| VerifiedStatement::own(self.owner.content(topic));
@@ -306,7 +306,7 @@ impl PeerCore {
     }
 
     /// Returns the subjects whose reports have changed since the last call.
-    pub fn take_changed(&mut self) -> BTreeSet<Subject> {
+    pub fn take_changed(&mut self) -> BTreeSet<DiscoverySubject> {
         for topic in self.owner.take_changed() {
             self.reader.on_own_change(topic);
         }

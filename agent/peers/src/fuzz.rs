@@ -7,7 +7,7 @@ use model::DEFAULT_NAMESPACE;
 use model::row::Status;
 
 use crate::sim::{Network, Role, catalog_row, local_service, node_row};
-use crate::topic::{Subject, Topic};
+use crate::topic::{DiscoverySubject, Topic};
 use crate::wire::{MessagePart, Statement, StatementVersion};
 
 /// Gives the bytes to an agent in an outage: as a message, and as the content of a statement. Then
@@ -15,8 +15,8 @@ use crate::wire::{MessagePart, Statement, StatementVersion};
 pub fn message(bytes: &[u8]) {
     let mut network = Network::new(1, &[Role::Client; 2], bytes.len().is_multiple_of(2));
     let namespace = DEFAULT_NAMESPACE.into();
-    let (service, node) = (Subject::service(&namespace, "web"), node_row(1));
-    let subjects = [service.clone(), Subject::node(&node.name)];
+    let (service, node) = (DiscoverySubject::service(&namespace, "web"), node_row(1));
+    let subjects = [service.clone(), DiscoverySubject::node(&node.name)];
     for agent in 0..2 {
         network.set_link(agent, false, false);
     }

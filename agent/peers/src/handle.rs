@@ -15,7 +15,7 @@ use crate::evidence::GrantKeys;
 use crate::mode::DiscoveryMode;
 use crate::offer::ClientOffer;
 use crate::report::PeerReport;
-use crate::topic::Subject;
+use crate::topic::DiscoverySubject;
 
 /// The modes, by their numbers.
 const MODES: [DiscoveryMode; 3] =
@@ -38,7 +38,7 @@ pub struct PeerHandle {
 struct SharedState {
     core: PeerCore,
     /// For each followed subject: the number of its subscriptions, and their notification.
-    subjects: BTreeMap<Subject, (usize, watch::Sender<()>)>,
+    subjects: BTreeMap<DiscoverySubject, (usize, watch::Sender<()>)>,
 }
 
 /// Follows a subject until it is dropped. Subscriptions to the same subject share their messages.
@@ -48,7 +48,7 @@ struct SharedState {
 #[derive(Debug)]
 pub struct Subscription {
     peers: Arc<PeerHandle>,
-    subject: Subject,
+    subject: DiscoverySubject,
     changes: watch::Receiver<()>,
 }
 
@@ -79,7 +79,7 @@ impl PeerHandle {
 
     /// Begins to follow a subject. `None` if the agent follows 65,536 already, or if the name is
     /// longer than 1,024 bytes.
-    pub fn subscribe(self: &Arc<Self>, subject: Subject) -> Option<Subscription> {
+    pub fn subscribe(self: &Arc<Self>, subject: DiscoverySubject) -> Option<Subscription> {
         let changes = self.change(|state| {
             if !state.subjects.contains_key(&subject) && !state.core.watch(&subject) {
                 return None;

@@ -44,5 +44,5 @@ pub use self::mode::DiscoveryMode;
 pub use self::offer::{ClientOffer, LocalOffer, LocalService, RemovedInstance};
 pub use self::report::PeerReport;
 pub use self::roster::{MemberRing, TAG};
-pub use self::topic::Subject;
+pub use self::topic::DiscoverySubject;
 pub use self::wire::{DATAGRAM_MAX, MESSAGE_MAX};

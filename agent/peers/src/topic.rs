@@ -13,7 +13,7 @@ const NAME_BYTES_MAX: usize = 1_024;
 
 /// The data that a reader can subscribe to. Case does not matter in the names of services and nodes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Subject {
+pub struct DiscoverySubject {
     pub(crate) kind: SubjectKind,
     pub(crate) namespace: Name,
     /// In lower case; empty for the list of names.
@@ -30,12 +30,12 @@ pub(crate) enum SubjectKind {
 /// The part of a subject that has its own directories.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Topic {
-    pub(crate) subject: Subject,
+    pub(crate) subject: DiscoverySubject,
     /// 0, except in the list of names.
     shard: u8,
 }
 
-impl Subject {
+impl DiscoverySubject {
     /// The instances of a service, and the proxies that forward to it.
     pub fn service(namespace: &Name, service: &str) -> Self {
         Self {
@@ -86,14 +86,14 @@ impl Subject {
 
 impl Topic {
     /// Returns the only topic of a service or node.
-    pub(crate) fn of(subject: Subject) -> Self {
+    pub(crate) fn of(subject: DiscoverySubject) -> Self {
         Self { subject, shard: 0 }
     }
 
     /// Returns the part of the list of names that contains this topic's service.
     pub(crate) fn listed_in(&self) -> Self {
         let shard = (self.position() % u64::from(NAME_SHARDS)) as u8;
-        Self { subject: Subject::service_names(&self.subject.namespace), shard }
+        Self { subject: DiscoverySubject::service_names(&self.subject.namespace), shard }
     }
 
     pub(crate) fn kind(&self) -> SubjectKind {
@@ -102,7 +102,7 @@ impl Topic {
 
     /// Returns the position of the topic on the ring of directories.
     pub(crate) fn position(&self) -> u64 {
-        let Subject { kind, namespace, name } = &self.subject;
+        let DiscoverySubject { kind, namespace, name } = &self.subject;
         hash(&[&[*kind as u8, self.shard], namespace.as_bytes(), &[0], name.as_bytes()])
     }
 }

@@ -42,7 +42,7 @@ const REDIRECTS_MAX: usize = 10;
 
 /// The parts that all HTTP checks of the node share. Connections are not reused.
 #[derive(Debug)]
-pub(super) struct Client {
+pub(super) struct HttpProber {
     dialer: Arc<Dialer>,
     proxies: Matcher,
     tls: Arc<CheckTls>,
@@ -59,7 +59,7 @@ pub(super) struct RequestTemplate<'a> {
     pub(super) tls: TlsVerification<'a>,
 }
 
-impl Client {
+impl HttpProber {
     /// Takes proxies from the environment: `HTTP_PROXY`, `HTTPS_PROXY`, `ALL_PROXY`, `NO_PROXY`.
     pub(super) fn new(dialer: Arc<Dialer>, tls: Arc<CheckTls>) -> Self {
         Self { dialer, proxies: Matcher::from_env(), tls }

@@ -25,7 +25,7 @@ const OUTPUT_BYTES: usize = 256;
 #[derive(Debug)]
 pub struct InstanceProbes {
     dialer: Arc<Dialer>,
-    http: http::Client,
+    http: http::HttpProber,
     databases: DatabaseProber,
     /// Limits the running probes to a small part of the files that are reserved for the server.
     running: Semaphore,
@@ -35,7 +35,7 @@ impl Default for InstanceProbes {
     fn default() -> Self {
         let dialer = Arc::<Dialer>::default();
         Self {
-            http: http::Client::new(Arc::clone(&dialer), Arc::default()),
+            http: http::HttpProber::new(Arc::clone(&dialer), Arc::default()),
             databases: DatabaseProber::new(Arc::clone(&dialer)),
             dialer,
             running: Semaphore::new(OpenFileLimits::of_process().checks / 4),

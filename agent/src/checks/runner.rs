@@ -81,7 +81,7 @@ struct Runner {
 #[derive(Clone)]
 struct ProbeClients {
     dialer: Arc<Dialer>,
-    http: Arc<http::Client>,
+    http: Arc<http::HttpProber>,
     databases: Arc<DatabaseProber>,
     docker: Arc<DockerProber>,
 }
@@ -123,7 +123,7 @@ pub(crate) fn run(
     local.update_aliases();
     let dialer = Arc::new(Dialer::default());
     let clients = ProbeClients {
-        http: Arc::new(http::Client::new(Arc::clone(&dialer), local.check_tls())),
+        http: Arc::new(http::HttpProber::new(Arc::clone(&dialer), local.check_tls())),
         databases: Arc::new(DatabaseProber::new(Arc::clone(&dialer))),
         docker: Arc::new(DockerProber::new(Arc::clone(&dialer), docker_host)),
         dialer,
@@ -306,7 +306,7 @@ impl Runner {
         if !Arc::ptr_eq(self.clients.http.tls(), &tls) {
             // A reload has changed the TLS settings.
             let dialer = Arc::clone(&self.clients.dialer);
-            self.clients.http = Arc::new(http::Client::new(dialer, tls));
+            self.clients.http = Arc::new(http::HttpProber::new(dialer, tls));
         }
         let (clients, clock) = (self.clients.clone(), self.clock.clone());
         async move {

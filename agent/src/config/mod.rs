@@ -32,7 +32,7 @@ pub use self::templates::{
     CommandEnvironment, ReloadCommand, TemplateDefinition, TemplateDestination, TemplateSettings,
     TemplateWait, shell_words,
 };
-pub use self::vault::{VaultCredential, VaultLogin, VaultSettings, VaultTiming};
+pub use self::vault::{VaultClientSettings, VaultCredential, VaultLogin, VaultTiming};
 use crate::definition::{CheckDefinition, ServiceDefinition, SidecarPorts};
 
 /// Settings that cannot change while the process runs.

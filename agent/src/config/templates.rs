@@ -7,7 +7,7 @@ use std::time::Duration;
 use model::row::SecretV1;
 use template::{HostFacts, Template};
 
-use super::vault::VaultSettings;
+use super::vault::VaultClientSettings;
 
 /// All templates of the agent.
 #[derive(Debug, Clone, Default)]
@@ -17,7 +17,7 @@ pub struct TemplateSettings {
     /// The facts about this node that templates can use.
     pub host: Arc<HostFacts>,
     /// The Vault that has their secrets.
-    pub vault: Option<Arc<VaultSettings>>,
+    pub vault: Option<Arc<VaultClientSettings>>,
 }
 
 /// A template, the file that it writes, and the commands that belong to that file.

@@ -8,7 +8,7 @@ use url::Url;
 
 /// The block `vault`, completed by the variables `VAULT_*`.
 #[derive(Debug)]
-pub struct VaultSettings {
+pub struct VaultClientSettings {
     /// The server. The scheme is `https`, `http` or `unix`.
     pub address: Url,
     /// Vault's namespace; empty for none.

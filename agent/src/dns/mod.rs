@@ -58,7 +58,7 @@ pub use self::transport::listen::{BindError, DnsSockets};
 pub use settings::{BadDomain, DnsZone};
 
 /// Everything the DNS server reads to answer queries.
-pub struct Sources {
+pub struct DnsDependencies {
     /// Domains and datacenter to answer for.
     pub zone: DnsZone,
     /// Settings that a reload can replace. Each query uses the same version from beginning to end.
@@ -90,8 +90,12 @@ pub enum StartError {
 }
 
 /// Starts to answer queries on these sockets, until `tasks` are stopped.
-pub fn start(listeners: DnsSockets, sources: Sources, tasks: &Tasks) -> Result<(), StartError> {
-    let Sources {
+pub fn start(
+    listeners: DnsSockets,
+    sources: DnsDependencies,
+    tasks: &Tasks,
+) -> Result<(), StartError> {
+    let DnsDependencies {
         zone,
         mut settings,
         mut protection_threshold,

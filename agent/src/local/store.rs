@@ -97,7 +97,7 @@ impl RegistrationStore {
 /// State shared by the writer task and the tasks that queue changes.
 #[derive(Debug)]
 struct StoreState {
-    file: OpenStore,
+    file: StoreFile,
     queue: Mutex<WriteQueue>,
     /// Wakes the writer for a change that a client waits for.
     urgent: Notify,
@@ -186,14 +186,14 @@ impl StoreState {
 }
 
 /// Opens or creates the file and reads all of it.
-pub(crate) async fn open(path: PathBuf) -> Result<(OpenStore, StoreContents), StoreError> {
+pub(crate) async fn open(path: PathBuf) -> Result<(StoreFile, StoreContents), StoreError> {
     let stopped = StoreError::Stopped;
-    tokio::task::spawn_blocking(move || OpenStore::open(path)).await.unwrap_or(Err(stopped))
+    tokio::task::spawn_blocking(move || StoreFile::open(path)).await.unwrap_or(Err(stopped))
 }
 
 /// The open file and the changes that could not be written yet.
 #[derive(Debug)]
-pub(crate) struct OpenStore {
+pub(crate) struct StoreFile {
     path: PathBuf,
     state: Mutex<CommitState>,
 }
@@ -209,7 +209,7 @@ struct CommitState {
     unsaved: PendingEdits,
 }
 
-impl OpenStore {
+impl StoreFile {
     /// Opens the file. redb may panic on a damaged file, both when opening and when reading it;
     /// such a panic becomes an error.
     fn open(path: PathBuf) -> Result<(Self, StoreContents), StoreError> {

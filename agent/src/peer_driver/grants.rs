@@ -13,7 +13,7 @@ use model::backend::Backend;
 use model::rpc::{Body, Op, Request, RpcError};
 use peers::PeerHandle;
 
-use super::PeerSources;
+use super::PeerDependencies;
 use super::grant_store::{GrantStore, StoredGrants, TokenScope};
 
 /// Name of the file in the data directory.
@@ -31,11 +31,11 @@ const LOOK: Duration = Duration::from_millis(250);
 /// Keeps the credentials of `peers` current until the future is dropped.
 pub(super) async fn run(
     peers: Arc<PeerHandle>,
-    sources: PeerSources,
+    sources: PeerDependencies,
     node: NodeId,
     path: Option<PathBuf>,
 ) {
-    let PeerSources { backend, local, authorizer, clock, rng, .. } = sources;
+    let PeerDependencies { backend, local, authorizer, clock, rng, .. } = sources;
     let mut saved = load(path.clone()).await.unwrap_or_else(|| {
         let mut secret = [0; 32];
         secret[..16].copy_from_slice(&rng.bytes16());

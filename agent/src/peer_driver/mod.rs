@@ -44,7 +44,7 @@ const ROUND_MESSAGES: usize = 1_024;
 
 /// The parts that the driver connects.
 #[derive(Clone)]
-pub(crate) struct PeerSources {
+pub(crate) struct PeerDependencies {
     pub(crate) gossip: Arc<Gossip>,
     /// The servers, without the limits for clients.
     pub(crate) backend: Arc<dyn Backend>,
@@ -56,7 +56,7 @@ pub(crate) struct PeerSources {
 
 struct Driver {
     peers: Arc<PeerHandle>,
-    sources: PeerSources,
+    sources: PeerDependencies,
     inbox: mpsc::Receiver<MemberMessage>,
     received: Vec<MemberMessage>,
     local_changes: watch::Receiver<u64>,
@@ -73,7 +73,7 @@ struct Driver {
 /// Starts the protocol, unless the settings turn it off.
 pub(crate) fn start(
     config: &Config,
-    sources: PeerSources,
+    sources: PeerDependencies,
     tasks: &Tasks,
 ) -> Option<Arc<PeerHandle>> {
     if !config.use_peers {
@@ -115,7 +115,7 @@ impl Driver {
     /// Passes on what has happened, and sends the core's messages. Returns whether a leader is known,
     /// and the core's deadline.
     async fn round(&mut self) -> (bool, Option<Duration>) {
-        let PeerSources { gossip, backend, local, .. } = &self.sources;
+        let PeerDependencies { gossip, backend, local, .. } = &self.sources;
         let members = gossip.members();
         let failures = match self.members_given {
             Some(given) if given != members.sequence => gossip.failures().await,
@@ -167,7 +167,7 @@ impl Driver {
 
     /// Waits until another round is needed.
     async fn wait(&mut self, has_leader: bool, deadline: Option<Duration>) {
-        let PeerSources { gossip, backend, local, clock, .. } = &self.sources;
+        let PeerDependencies { gossip, backend, local, clock, .. } = &self.sources;
         let look = (!has_leader).then(|| clock.now() + LOOK);
         let wake =
             deadline.map(|deadline| self.peers.instant(deadline)).into_iter().chain(look).min();

@@ -37,7 +37,7 @@ const READS_MAX: usize = 8_192;
 const ROUND_SLACK: Duration = Duration::from_millis(10);
 
 /// The parts of the agent that templates need.
-pub(crate) struct TemplateSources {
+pub(crate) struct TemplateDependencies {
     pub(crate) config: Arc<Config>,
     pub(crate) settings: watch::Receiver<Arc<ReloadableSettings>>,
     pub(crate) tokens: watch::Receiver<AgentTokens>,
@@ -50,7 +50,7 @@ pub(crate) struct TemplateSources {
 }
 
 /// Starts the task. It begins again with each reload of the settings, and with each new token.
-pub(crate) fn start(sources: TemplateSources, tasks: &Tasks) -> TemplateStatuses {
+pub(crate) fn start(sources: TemplateDependencies, tasks: &Tasks) -> TemplateStatuses {
     let statuses = TemplateStatuses::default();
     let mut driver = Driver {
         vault: Arc::new(VaultSession::new(None, sources.clock.clone(), tasks)),
@@ -68,7 +68,7 @@ pub(crate) fn start(sources: TemplateSources, tasks: &Tasks) -> TemplateStatuses
 }
 
 struct Driver {
-    sources: TemplateSources,
+    sources: TemplateDependencies,
     tasks: Tasks,
     statuses: TemplateStatuses,
     /// Notified when a template becomes due earlier than before.
@@ -132,8 +132,9 @@ impl Driver {
 
     /// Replaces all templates by those of the current settings. They are due at once.
     fn load(&mut self) {
-        let TemplateSources { config, settings, tokens, view, leaves, authorizer, clock, .. } =
-            &mut self.sources;
+        let TemplateDependencies {
+            config, settings, tokens, view, leaves, authorizer, clock, ..
+        } = &mut self.sources;
         let settings = Arc::clone(&settings.borrow_and_update());
         let default_token = tokens.borrow_and_update().default.clone();
         let client = AppClient {

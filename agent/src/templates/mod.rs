@@ -30,7 +30,7 @@ mod tests;
 mod vault;
 
 pub use self::driver::{PASSES_MAX, RENDER_TIME_MAX};
-pub(crate) use self::driver::{TemplateSources, start};
+pub(crate) use self::driver::{TemplateDependencies, start};
 pub use self::install::{
     AddressVariables, CommandRun, InstallOptions, InstallResult, finish_reload, install, run_reload,
 };

@@ -19,7 +19,7 @@ use serde_json::Value;
 use template::{Dialect, Options, Template};
 use tokio::sync::watch;
 
-use super::{TemplateSources, TemplateStatuses, start};
+use super::{TemplateDependencies, TemplateStatuses, start};
 use crate::config::{
     ReloadCommand, ReloadableSettings, TemplateDefinition, TemplateDestination, TemplateSettings,
     TemplateWait, shell_words,
@@ -92,7 +92,7 @@ impl Fixture {
         let (backend, clock) = (self.servers.backend(), Clock::system());
         let view =
             View::new(self.servers.backend(), Clock::system(), Rng::from_seed(1), &self.tasks);
-        let sources = TemplateSources {
+        let sources = TemplateDependencies {
             authorizer: Authorizer::new(&config.cluster(), tokens, backend, clock, &self.tasks),
             config,
             is_paused: tokio::sync::watch::channel(false).1,

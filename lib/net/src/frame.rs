@@ -93,7 +93,7 @@ impl Frame {
     }
 
     /// Decodes a frame without its length field.
-    pub(crate) fn decode(mut bytes: Bytes) -> Result<Self, Malformed> {
+    pub(crate) fn decode(mut bytes: Bytes) -> Result<Self, MalformedFrame> {
         let kind = bytes.try_get_u8()?;
         let id = bytes.try_get_u32()?;
         let frame = match kind {
@@ -116,11 +116,11 @@ impl Frame {
                     _ => Frame::Credit { id, bytes: bytes.try_get_u32()? },
                 };
                 if bytes.has_remaining() {
-                    return Err(Malformed);
+                    return Err(MalformedFrame);
                 }
                 frame
             }
-            _ => return Err(Malformed),
+            _ => return Err(MalformedFrame),
         };
         Ok(frame)
     }
@@ -128,9 +128,9 @@ impl Frame {
 
 /// The bytes are not a valid frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Malformed;
+pub(crate) struct MalformedFrame;
 
-impl From<bytes::TryGetError> for Malformed {
+impl From<bytes::TryGetError> for MalformedFrame {
     fn from(_: bytes::TryGetError) -> Self {
         Self
     }
@@ -164,7 +164,7 @@ impl Decoder for FrameDecoder {
         };
         Frame::decode(bytes.freeze())
             .map(Some)
-            .map_err(|Malformed| io::Error::new(io::ErrorKind::InvalidData, "malformed frame"))
+            .map_err(|MalformedFrame| io::Error::new(io::ErrorKind::InvalidData, "malformed frame"))
     }
 }
 

@@ -38,7 +38,7 @@ impl RetryLedger {
     /// Assigns a number to a new write. The write counts as in progress until the returned guard is
     /// dropped. Fails with `Busy` if the new number would be [`OPEN_RETRIES_MAX`] or more above
     /// that of the oldest write in progress.
-    pub fn open(self: &Arc<Self>) -> Result<OpenRetry, RpcError> {
+    pub fn open(self: &Arc<Self>) -> Result<OpenWriteGuard, RpcError> {
         let mut open = rt::lock(&self.open);
         // Limit the range of the numbers, not the number of writes in progress. The state machine
         // keeps the outcomes of all writes since the oldest one in progress, even of completed
@@ -51,7 +51,7 @@ impl RetryLedger {
         open.last += 1;
         let seq = open.last;
         open.seqs.insert(seq);
-        Ok(OpenRetry { ledger: Arc::clone(self), seq })
+        Ok(OpenWriteGuard { ledger: Arc::clone(self), seq })
     }
 
     fn oldest_open(&self, seq: u64) -> u64 {
@@ -62,12 +62,12 @@ impl RetryLedger {
 
 /// Guard of a write in progress. Drop the guard when the write's outcome is not needed any more.
 #[derive(Debug)]
-pub struct OpenRetry {
+pub struct OpenWriteGuard {
     ledger: Arc<RetryLedger>,
     seq: u64,
 }
 
-impl OpenRetry {
+impl OpenWriteGuard {
     /// Returns the numbers by which servers recognise a repeated write. Call this again each time
     /// the write is sent.
     pub fn stamp(&self) -> RetryV1 {
@@ -79,7 +79,7 @@ impl OpenRetry {
     }
 }
 
-impl Drop for OpenRetry {
+impl Drop for OpenWriteGuard {
     fn drop(&mut self) {
         let mut open = rt::lock(&self.ledger.open);
         open.seqs.remove(&self.seq);
@@ -98,7 +98,7 @@ mod tests {
     fn the_oldest_open_write_is_known_in_any_order_of_completion() {
         let ledger = ledger();
         let mut open: Vec<_> = (0..4).map(|_| Some(ledger.open().expect("room"))).collect();
-        let newest = |open: &Vec<Option<OpenRetry>>| {
+        let newest = |open: &Vec<Option<OpenWriteGuard>>| {
             open.iter().flatten().next_back().map(|retry| retry.stamp())
         };
         // Columns: index of the write to complete, and the `oldest_open` that the newest write then

@@ -63,7 +63,7 @@ pub use answer::exchange;
 pub use client::Client;
 pub use detour::DetourAttempts;
 pub use error::{HandshakeRefusal, NetError};
-pub use ledger::{OpenRetry, RetryLedger};
+pub use ledger::{OpenWriteGuard, RetryLedger};
 pub use limits::Limits;
 pub use listener::serve;
 pub use message::{

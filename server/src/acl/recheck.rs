@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::acl::{
-    ANONYMOUS_ACCESSOR, KnownToken, RECHECK_ITEMS_MAX, RecheckReply, RecheckRequest, TokenVerdict,
-    secret_hash,
+    ANONYMOUS_ACCESSOR, RECHECK_ITEMS_MAX, RecheckReply, RecheckRequest, TokenFingerprint,
+    TokenVerdict, secret_hash,
 };
 use model::rpc::{Body, Op, RpcError};
 use model::{DEFAULT_NAMESPACE, LogIndex, Name, wire};
@@ -41,7 +41,7 @@ pub(crate) async fn recheck(
             _ => Err(RpcError::AclNotFound),
         };
         tokens.push(match subject.as_ref().map(|subject| subject.identity()) {
-            Ok(Some(now)) if KnownToken::new(known.secret_hash, now) == *known => {
+            Ok(Some(now)) if TokenFingerprint::new(known.secret_hash, now) == *known => {
                 TokenVerdict::Unchanged
             }
             Ok(Some(now)) if bytes < CHANGED_BYTES_MAX => {
@@ -82,7 +82,7 @@ async fn gone_in_primary(
     consensus: &dyn Consensus,
 ) -> Option<BTreeSet<[u8; 32]>> {
     let (remote, tables) = (resolver.remote()?, consensus.state().acl());
-    let is_missing = |known: &KnownToken| {
+    let is_missing = |known: &TokenFingerprint| {
         let here = tables.token(known.accessor).map(|token| secret_hash(&token.secret.0));
         known.accessor != ANONYMOUS_ACCESSOR && here != Some(known.secret_hash)
     };

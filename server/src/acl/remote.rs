@@ -11,8 +11,8 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use model::Name;
 use model::acl::{
-    AclIdentity, AclRead, AclReply, DownPolicy, ExpandedToken, KnownToken, RecheckRequest,
-    SharedRules, TokenVerdict, UNCHECKED_ACCESSOR, secret_hash,
+    AclIdentity, AclRead, AclReply, DownPolicy, ExpandedToken, ParsedPolicyCache, RecheckRequest,
+    TokenFingerprint, TokenVerdict, UNCHECKED_ACCESSOR, secret_hash,
 };
 use model::rpc::{Body, Consistency, Op, Reply, Request, RpcError};
 use rt::{BoundedCache, Clock, MemoryShare, SharedRequest, SharedRequests, Tasks};
@@ -50,7 +50,7 @@ struct Inner {
     tasks: Tasks,
     memory: Mutex<ResponseCache>,
     /// The policies of the tokens in `memory`.
-    rules: SharedRules,
+    rules: ParsedPolicyCache,
     requests: SharedRequests<SecretHash, Result<AclSubject, RpcError>>,
 }
 
@@ -63,7 +63,7 @@ impl RemoteTokens {
     ) -> Self {
         let (memory, requests) = (Mutex::default(), SharedRequests::new(REQUESTS_MAX));
         let (rules, tasks) =
-            (SharedRules::with_limit(MemoryShare::POLICIES.bytes()), tasks.clone());
+            (ParsedPolicyCache::with_limit(MemoryShare::POLICIES.bytes()), tasks.clone());
         Self(Arc::new(Inner { config, datacenters, clock, tasks, memory, rules, requests }))
     }
 
@@ -101,7 +101,7 @@ impl RemoteTokens {
 
     /// Asks the primary datacenter which of these tokens it does not have, and forgets them.
     /// Returns `None` if it does not answer in time.
-    pub(super) async fn gone(&self, tokens: Vec<KnownToken>) -> Option<BTreeSet<SecretHash>> {
+    pub(super) async fn gone(&self, tokens: Vec<TokenFingerprint>) -> Option<BTreeSet<SecretHash>> {
         let primary = primary_datacenter(&self.0.config)?;
         let known = RecheckRequest { tokens: tokens.clone(), ..RecheckRequest::default() };
         let op = Op::AclRead(AclRead::Recheck(known.into()));
@@ -275,7 +275,7 @@ impl ResponseCache {
     }
 
     /// Removes the least recently used tokens while their policies need too much memory.
-    fn free_memory(&mut self, rules: &SharedRules) {
+    fn free_memory(&mut self, rules: &ParsedPolicyCache) {
         while rules.is_full() && self.tokens.evict() {}
     }
 

@@ -3,7 +3,9 @@
 use std::sync::{Arc, Mutex};
 
 use metrics::Histogram;
-use model::acl::{ANONYMOUS_ACCESSOR, ANONYMOUS_SECRET, AclIdentity, SharedRules, secret_hash};
+use model::acl::{
+    ANONYMOUS_ACCESSOR, ANONYMOUS_SECRET, AclIdentity, ParsedPolicyCache, secret_hash,
+};
 use model::etcd_auth::EtcdCaller;
 use model::row::AclTokenV1;
 use model::rpc::RpcError;
@@ -19,7 +21,7 @@ use crate::config::Config;
 use crate::consensus::Consensus;
 use crate::datacenters::Datacenters;
 
-/// Estimated memory of a cached token in bytes. [`SharedRules`] counts that of its policies.
+/// Estimated memory of a cached token in bytes. [`ParsedPolicyCache`] counts that of its policies.
 pub(super) const TOKEN_BYTES: usize = 400;
 /// Names of built-in tokens in old releases of Consul. They are not accepted as secrets.
 const ROOT_SECRETS: [&str; 3] = ["allow", "deny", "manage"];
@@ -65,7 +67,7 @@ struct EnabledResolver {
     /// Permissions by secret. Has only tokens that exist, so invented secrets cannot fill it.
     cache: Mutex<BoundedCache<Name, CachedGrant>>,
     /// The policies of the tokens in `cache`.
-    rules: SharedRules,
+    rules: ParsedPolicyCache,
     timer: Histogram,
 }
 
@@ -85,7 +87,7 @@ impl TokenResolver {
             clock: clock.clone(),
             remote: primary_datacenter(config).map(|_| remote()),
             cache: Mutex::new(BoundedCache::new("tokens", MemoryShare(4))),
-            rules: SharedRules::with_limit(MemoryShare::POLICIES.bytes()),
+            rules: ParsedPolicyCache::with_limit(MemoryShare::POLICIES.bytes()),
             timer: metrics::histogram!("acl.ResolveToken"),
         };
         Self(config.acl.enabled.then(|| Box::new(enabled())))
@@ -248,7 +250,7 @@ fn unknown(tables: &AclTables) -> RpcError {
 /// Caches a token. First drops others while their policies need too much memory.
 fn put_token(
     cache: &mut BoundedCache<Name, CachedGrant>,
-    rules: &SharedRules,
+    rules: &ParsedPolicyCache,
     key: Name,
     token: CachedGrant,
 ) {
@@ -270,7 +272,7 @@ mod tests {
     #[test]
     fn the_memory_of_cached_policies_has_a_limit() {
         let (mut cache, rules) =
-            (BoundedCache::new("tokens", MemoryShare(1)), SharedRules::with_limit(1 << 20));
+            (BoundedCache::new("tokens", MemoryShare(1)), ParsedPolicyCache::with_limit(1 << 20));
         for number in 0..100 {
             let [mut policy, _] = model::acl::builtin_policies();
             policy.description = "x".repeat(100_000 + number).into();

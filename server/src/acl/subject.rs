@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use model::acl::{ANONYMOUS_ACCESSOR, Access, AclIdentity, Authority, Resource, SharedRules};
+use model::acl::{ANONYMOUS_ACCESSOR, Access, AclIdentity, Authority, ParsedPolicyCache, Resource};
 use model::etcd_auth::{EtcdPermissions, KeySet};
 use model::range::KeyRangeV1;
 use model::rpc::RpcError;
@@ -42,7 +42,7 @@ impl AclSubject {
     /// them could allow something that they deny.
     pub(crate) fn new(
         mut identity: AclIdentity,
-        rules: &SharedRules,
+        rules: &ParsedPolicyCache,
         key_list_policy: bool,
     ) -> Result<Self, RpcError> {
         let authority =

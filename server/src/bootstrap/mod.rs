@@ -14,7 +14,7 @@ use model::gossip::members::Membership;
 use rt::{Clock, Rng};
 use tokio::time::{sleep, timeout};
 
-use self::plan::{BootstrapCandidate, BootstrapDecision, GossipView, decide, view};
+use self::plan::{BootstrapCandidate, BootstrapDecision, BootstrapReadiness, decide, view};
 use crate::config::{BootstrapMode, Config};
 use crate::consensus::Consensus;
 use crate::peers::{Peers, ServerInfoRequest};
@@ -63,14 +63,14 @@ impl BootstrapContext {
 
     async fn expect(&self, number: u32) {
         let (us, datacenter) = (self.config.node_id, &self.config.datacenter);
-        let mut said = GossipView::Known(usize::MAX);
+        let mut said = BootstrapReadiness::Known(usize::MAX);
         while self.consensus.is_uninitialized() {
             let members = self.gossip.members();
             let seen = view(us, datacenter, number, &members);
             if seen != said {
                 say(number, &seen);
             }
-            if let GossipView::Ask(candidates) = &seen {
+            if let BootstrapReadiness::Ask(candidates) = &seen {
                 match self.ask_all(number, candidates).await {
                     BootstrapDecision::Initialize => {}
                     BootstrapDecision::Joined(server) => {
@@ -125,24 +125,24 @@ impl BootstrapContext {
     }
 }
 
-fn say(number: u32, seen: &GossipView) {
+fn say(number: u32, seen: &BootstrapReadiness) {
     match seen {
-        GossipView::Known(known) => tracing::info!(
+        BootstrapReadiness::Known(known) => tracing::info!(
             known,
             bootstrap_expect = number,
             "not bootstrapping yet: waiting for more servers to join"
         ),
-        GossipView::Contradiction { server, theirs } => tracing::error!(
+        BootstrapReadiness::Contradiction { server, theirs } => tracing::error!(
             %server,
             "not bootstrapping: another server has {theirs}, but this server has \
              bootstrap_expect={number}; set the same bootstrap_expect on all servers"
         ),
-        GossipView::WaitFor(server) => {
+        BootstrapReadiness::WaitFor(server) => {
             tracing::info!(%server,
                 "all expected servers found; waiting for the one with the lowest id to create the \
                  cluster");
         }
-        GossipView::Ask(_) => {
+        BootstrapReadiness::Ask(_) => {
             tracing::info!("all expected servers found; asking each whether it already has data")
         }
     }

@@ -25,7 +25,7 @@ pub(super) struct BootstrapCandidate {
 /// This server's conclusion from gossip's members: whether enough servers are known, and which of
 /// them creates the first Raft configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum GossipView {
+pub(super) enum BootstrapReadiness {
     /// Too few servers are known. Contains the number of known servers.
     Known(usize),
     /// Another server has bootstrap settings that contradict those of this server. `theirs` is its
@@ -41,7 +41,12 @@ pub(super) enum GossipView {
 }
 
 /// Decides from gossip's current members whether this server should create the Raft configuration.
-pub(super) fn view(us: NodeId, datacenter: &str, expect: u32, members: &Members) -> GossipView {
+pub(super) fn view(
+    us: NodeId,
+    datacenter: &str,
+    expect: u32,
+    members: &Members,
+) -> BootstrapReadiness {
     let servers = members
         .list
         .iter()
@@ -54,7 +59,7 @@ pub(super) fn view(us: NodeId, datacenter: &str, expect: u32, members: &Members)
         }
         let theirs = member.tag("expect");
         if member.tags.contains_key("bootstrap") {
-            return GossipView::Contradiction {
+            return BootstrapReadiness::Contradiction {
                 server: member.name.clone(),
                 theirs: "bootstrap=true".into(),
             };
@@ -64,7 +69,7 @@ pub(super) fn view(us: NodeId, datacenter: &str, expect: u32, members: &Members)
             continue;
         }
         if theirs.parse() != Ok(expect) {
-            return GossipView::Contradiction {
+            return BootstrapReadiness::Contradiction {
                 server: member.name.clone(),
                 theirs: format!("bootstrap_expect={theirs}"),
             };
@@ -79,16 +84,16 @@ pub(super) fn view(us: NodeId, datacenter: &str, expect: u32, members: &Members)
     }
     let needed = usize::try_from(expect).unwrap_or(usize::MAX);
     if candidates.len() < needed {
-        return GossipView::Known(candidates.len());
+        return BootstrapReadiness::Known(candidates.len());
     }
     // If there are more candidates than needed, choose those with the lowest ids. This way, most
     // servers choose the same candidates. If some choose others, the promises still prevent a
     // second cluster.
     candidates.sort_by_key(|candidate| candidate.id);
     match candidates.first() {
-        Some(first) if first.id == us => GossipView::Ask(candidates),
-        Some(first) => GossipView::WaitFor(first.name.clone()),
-        None => GossipView::Known(0),
+        Some(first) if first.id == us => BootstrapReadiness::Ask(candidates),
+        Some(first) => BootstrapReadiness::WaitFor(first.name.clone()),
+        None => BootstrapReadiness::Known(0),
     }
 }
 
@@ -155,7 +160,7 @@ mod tests {
 
     const EXPECT: &[(&str, &str)] = &[("expect", "3")];
 
-    fn seen(us: u8, list: &[Row]) -> GossipView {
+    fn seen(us: u8, list: &[Row]) -> BootstrapReadiness {
         let list = list.iter().map(|(n, state, tags)| member(*n, *state, true, tags)).collect();
         view(NodeId([us; 16]), "dc1", 3, &Members { sequence: 1, list })
     }
@@ -164,28 +169,28 @@ mod tests {
     fn the_server_with_the_lowest_id_asks_the_others() {
         use MemberState::{Alive, Failed};
         let three: Vec<Row> = vec![(3, Alive, EXPECT), (1, Alive, EXPECT), (2, Alive, EXPECT)];
-        let ids = |view: GossipView| match view {
-            GossipView::Ask(all) => all.into_iter().map(|c| c.id.0[0]).collect::<Vec<_>>(),
+        let ids = |view: BootstrapReadiness| match view {
+            BootstrapReadiness::Ask(all) => all.into_iter().map(|c| c.id.0[0]).collect::<Vec<_>>(),
             other => panic!("{other:?}"),
         };
         assert_eq!(ids(seen(1, &three)), [1, 2, 3]);
-        assert_eq!(seen(2, &three), GossipView::WaitFor("n1".into()));
-        assert_eq!(seen(1, &three[1..]), GossipView::Known(2));
+        assert_eq!(seen(2, &three), BootstrapReadiness::WaitFor("n1".into()));
+        assert_eq!(seen(1, &three[1..]), BootstrapReadiness::Known(2));
         // If the server with the lowest id fails, the server with the next lowest id takes over.
         let mut four = three.clone();
         four.push((4, Alive, EXPECT));
         assert_eq!(ids(seen(1, &four)), [1, 2, 3, 4]);
-        assert_eq!(seen(4, &four), GossipView::WaitFor("n1".into()));
+        assert_eq!(seen(4, &four), BootstrapReadiness::WaitFor("n1".into()));
         four[1].1 = Failed;
         assert_eq!(ids(seen(2, &four)), [2, 3, 4]);
         // Servers that wait to be added, or are in another datacenter, do not count.
         let mut other = three.clone();
         other[0].2 = &[];
-        assert_eq!(seen(1, &other), GossipView::Known(2));
+        assert_eq!(seen(1, &other), BootstrapReadiness::Known(2));
         other[0].2 = &[("expect", "3"), ("dc", "dc2")];
-        assert_eq!(seen(1, &other), GossipView::Known(2));
+        assert_eq!(seen(1, &other), BootstrapReadiness::Known(2));
         other[0].2 = &[("expect", "3"), ("nonvoter", "1")];
-        assert_eq!(seen(1, &other), GossipView::Known(2));
+        assert_eq!(seen(1, &other), BootstrapReadiness::Known(2));
     }
 
     #[test]
@@ -193,8 +198,10 @@ mod tests {
         use MemberState::Alive;
         let row =
             |tags| -> Vec<Row> { vec![(1, Alive, EXPECT), (2, Alive, EXPECT), (3, Alive, tags)] };
-        let contradiction =
-            |theirs: &str| GossipView::Contradiction { server: "n3".into(), theirs: theirs.into() };
+        let contradiction = |theirs: &str| BootstrapReadiness::Contradiction {
+            server: "n3".into(),
+            theirs: theirs.into(),
+        };
         assert_eq!(seen(1, &row(&[("expect", "5")])), contradiction("bootstrap_expect=5"));
         assert_eq!(seen(1, &row(&[("bootstrap", "1")])), contradiction("bootstrap=true"));
     }

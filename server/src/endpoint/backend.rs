@@ -7,7 +7,7 @@ use std::time::Duration;
 use model::NodeId;
 use model::backend::{Backend, BoxFuture, ByteStream, ServerLinkState};
 use model::rpc::{Op, Reply, Request, RpcError, RpcResult};
-use net::{OpenRetry, RetryLedger};
+use net::{OpenWriteGuard, RetryLedger};
 use tokio::time::{Instant, timeout};
 
 use super::{Caller, Endpoint};
@@ -107,7 +107,7 @@ impl LocalBackend {
     async fn ask_now(&self, request: &mut Request, caller: Caller) -> RpcResult {
         let needed = request.op.is_write() && request.retry.is_none();
         let retry = needed.then(|| self.0.ledger.open()).transpose()?;
-        let restamp = || retry.as_ref().map(OpenRetry::stamp);
+        let restamp = || retry.as_ref().map(OpenWriteGuard::stamp);
         self.0.endpoint.ask(request, caller, restamp).await
     }
 }

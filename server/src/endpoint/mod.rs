@@ -59,7 +59,7 @@ use self::meters::RequestMetrics;
 use self::read::rounds::ConfirmationRounds;
 use self::read::wakes::WakeCounters;
 use self::route::{
-    ReadConfirmation, RequestRoute, ServerStatus, TimeLimits, is_for_others, may_retry, route,
+    ReadConfirmation, RequestRoute, StaleReadStatus, TimeLimits, is_for_others, may_retry, route,
 };
 use self::table::{OpRule, RetryPolicy, rule};
 use self::write::traffic::GlobalBuckets;
@@ -502,9 +502,9 @@ impl Endpoint {
         route(rule, consistency, caller, &leadership, || self.server_status(leadership))
     }
 
-    fn server_status(&self, leadership: Leadership) -> ServerStatus {
+    fn server_status(&self, leadership: Leadership) -> StaleReadStatus {
         let consensus = &self.parts.consensus;
-        ServerStatus {
+        StaleReadStatus {
             leadership,
             ready: consensus.ready(),
             has_data: consensus.state().applied() > LogIndex::ZERO,

@@ -57,7 +57,7 @@ impl Caller {
 
 /// State of this server that determines whether it may answer stale reads.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct ServerStatus {
+pub(crate) struct StaleReadStatus {
     pub(crate) leadership: Leadership,
     /// Whether this server has caught up with the other servers since its start.
     pub(crate) ready: bool,
@@ -96,7 +96,7 @@ pub(crate) fn route(
     consistency: Consistency,
     caller: Caller,
     leadership: &Leadership,
-    server_status: impl FnOnce() -> ServerStatus,
+    server_status: impl FnOnce() -> StaleReadStatus,
 ) -> Result<RequestRoute, RpcError> {
     match (rule.target, consistency) {
         (OpLocation::Here | OpLocation::Gossip, _)
@@ -129,7 +129,7 @@ pub(crate) fn route(
     }
 }
 
-fn caught_up(server_status: &ServerStatus) -> Result<(), RpcError> {
+fn caught_up(server_status: &StaleReadStatus) -> Result<(), RpcError> {
     // A server without data must not claim that there are no services and keys.
     let is_last_resort = server_status.has_data && server_status.leaderless >= LONELY_AFTER;
     if server_status.ready || is_last_resort {
@@ -239,10 +239,10 @@ mod tests {
 
     const LEADER: ([u8; 16], &str) = ([9; 16], "127.0.0.9:8300");
 
-    fn server_status(leads: bool, leader: bool) -> ServerStatus {
+    fn server_status(leads: bool, leader: bool) -> StaleReadStatus {
         let address = LEADER.1.parse().expect("valid");
         let leader = (leads || leader).then_some((NodeId(LEADER.0), address));
-        ServerStatus {
+        StaleReadStatus {
             leadership: Leadership { term: 1, leader, is_leader: leads },
             ready: true,
             has_data: true,
@@ -317,7 +317,7 @@ mod tests {
                 here(ReadConfirmation::No),
             ),
         ] {
-            let go = |status: ServerStatus| {
+            let go = |status: StaleReadStatus| {
                 route(&rule(op), consistency, caller, &status.leadership, || status)
             };
             assert_eq!(go(server_status(true, true)), on_leader, "{op:?} {consistency:?} leader");
@@ -333,8 +333,8 @@ mod tests {
     #[test]
     fn a_server_that_lags_answers_stale_reads_only_after_a_long_time_without_leader() {
         let read = rule(&Op::Nodes { meta: Default::default() });
-        let mut fresh = ServerStatus { ready: false, ..server_status(false, false) };
-        let go = |s: &ServerStatus| {
+        let mut fresh = StaleReadStatus { ready: false, ..server_status(false, false) };
+        let go = |s: &StaleReadStatus| {
             route(&read, Consistency::Stale, Caller::Agent, &s.leadership, || *s)
         };
         assert_eq!(go(&fresh), Err(RpcError::NoLeader));
@@ -342,7 +342,7 @@ mod tests {
         assert_eq!(go(&fresh), Ok(RequestRoute::Here(ReadConfirmation::No)));
         fresh.has_data = false;
         assert_eq!(go(&fresh), Err(RpcError::NoLeader));
-        let catching_up = ServerStatus { ready: false, ..server_status(false, true) };
+        let catching_up = StaleReadStatus { ready: false, ..server_status(false, true) };
         assert_eq!(go(&catching_up), Err(RpcError::NotReady));
     }
 

@@ -11,7 +11,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use model::command::Command;
 use model::instance::checker::{
-    CLUSTER_TAG, DEFAULT_CLUSTER, HealthChecker, InstanceProber, ServiceRecord,
+    CLUSTER_TAG, DEFAULT_CLUSTER, HealthChecker, InstanceProber, NacosServiceSettings,
 };
 use model::instance::{InstanceChangeV1, InstanceCommandV1, InstanceEditV1};
 use model::row::{ClientKindV1, InstanceDetailsV1, InstanceKeyV1, InstanceStatusV1};
@@ -83,7 +83,7 @@ impl CheckTarget {
         state: &State,
         namespace: &Name,
         row: &Arc<InstanceDetailsV1>,
-        record: &ServiceRecord,
+        record: &NacosServiceSettings,
     ) -> Option<Self> {
         // A result would replace the status with which a client has switched its instance off.
         let is_off = row.status == InstanceStatusV1::OutOfService && row.is_taken_out();
@@ -119,8 +119,8 @@ impl CheckTarget {
     }
 }
 
-fn record_of(state: &State, namespace: &str, service: &str) -> ServiceRecord {
-    ServiceRecord::of(state.clients(namespace).settings(service).map(|row| &**row))
+fn record_of(state: &State, namespace: &str, service: &str) -> NacosServiceSettings {
+    NacosServiceSettings::of(state.clients(namespace).settings(service).map(|row| &**row))
 }
 
 fn is_same_namespace((one, _): &CheckResult, (other, _): &CheckResult) -> bool {

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use model::catalog::protection::{HealthyThreshold, ThresholdState};
+use model::catalog::protection::{HealthyThreshold, ProtectionDecision};
 use model::gossip::coordinate::distance;
 use model::query::{InstanceSelector, NEAR_AGENT, NEAR_CLIENT, QueryExecution};
 use model::row::{NameMap, QueryServiceV1};
@@ -46,10 +46,10 @@ pub(super) fn instances(
     let healthy = |instance: &Instance| wanted.is_healthy(instance);
     // Whether too few instances are healthy is decided for the whole service, and not only for the
     // instances on the selected nodes.
-    let protection = if is_whole || !ThresholdState::is_possible(&found, default, healthy) {
-        ThresholdState::decide(&found, default, healthy)
+    let protection = if is_whole || !ProtectionDecision::is_possible(&found, default, healthy) {
+        ProtectionDecision::decide(&found, default, healthy)
     } else {
-        ThresholdState::decide(&on_nodes(NameMap::new()), default, healthy)
+        ProtectionDecision::decide(&on_nodes(NameMap::new()), default, healthy)
     };
     let selector = InstanceSelector::new(wanted);
     let is_wanted = |instance: &Instance| {

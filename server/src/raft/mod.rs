@@ -92,7 +92,7 @@ pub use self::fault::StartError;
 use self::fault::StorageFaultHandler;
 use self::membership::lease::{AnnouncedCommit, LastHandoverTerm};
 use self::metrics::RaftMetricsWatch;
-pub use self::repair::reset::{ResetDone, ResetError, reset, retired};
+pub use self::repair::reset::{ResetError, ResetReport, reset, retired};
 use self::replication::inbound::RaftRequestHandler;
 use self::replication::network::ServerAddresses;
 use self::replication::proposer::Proposer;
@@ -137,7 +137,7 @@ pub struct RaftConfig {
 }
 
 /// The parts of Raft's environment that a simulation or a test replaces.
-pub(crate) struct Parts {
+pub(crate) struct RaftEnvironment {
     pub(crate) transport: Arc<dyn RaftTransport>,
     pub(crate) disk: LogLocation,
     pub(crate) stepping: ThreadMode,

@@ -18,7 +18,7 @@ use super::membership::{leadership, readmission, timer};
 use super::metrics::RaftMetricsWatch;
 use super::repair::replica_check::ReplicaCheck;
 use super::repair::{recovery, restore};
-use super::replication::inbound::{CatchUp, LeaderContact, RaftRequestHandler};
+use super::replication::inbound::{CatchUpTracker, LeaderContact, RaftRequestHandler};
 use super::replication::lag::FollowerLag;
 use super::replication::network::{RaftLinks, ServerAddresses};
 use super::replication::pacing::LeaderProgress;
@@ -34,7 +34,7 @@ use super::storage::open::{OpenedStorage, open_storage};
 use super::storage::snapshot::SnapshotStore;
 use super::timing::RaftTiming;
 use super::types::RaftId;
-use super::{Core, Node, Parts, Raft, RaftConfig};
+use super::{Core, Node, Raft, RaftConfig, RaftEnvironment};
 use crate::consensus::{Leadership, PeerStats};
 use crate::watched::{ValueReceiver, ValueSender};
 
@@ -47,7 +47,7 @@ impl Raft {
         tasks: &Tasks,
     ) -> Result<Arc<Raft>, StartError> {
         let disk = config.data_dir.clone().map_or(LogLocation::Memory, LogLocation::Directory);
-        let parts = Parts {
+        let parts = RaftEnvironment {
             transport: Arc::new(pool),
             disk,
             stepping: ThreadMode::Threads,
@@ -60,11 +60,11 @@ impl Raft {
     /// simulations replace.
     pub(crate) async fn assemble(
         config: RaftConfig,
-        parts: Parts,
+        parts: RaftEnvironment,
         clock: Clock,
         tasks: &Tasks,
     ) -> Result<Arc<Raft>, StartError> {
-        let Parts { transport, disk, stepping, on_fault } = parts;
+        let RaftEnvironment { transport, disk, stepping, on_fault } = parts;
         let timing = RaftTiming::new(config.multiplier)?;
         let tasks = tasks.child();
         let context = StartContext { config, timing, transport, stepping, on_fault, clock, tasks };
@@ -239,7 +239,7 @@ impl StartContext {
             published,
             on_fault: self.on_fault.clone(),
             contact: LeaderContact::new(self.clock.clone()),
-            catch_up: CatchUp::default(),
+            catch_up: CatchUpTracker::default(),
             clock: self.clock.clone(),
             mute_until: (!began_empty).then_some(mute_until),
             stepping: self.stepping,

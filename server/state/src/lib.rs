@@ -50,7 +50,7 @@ pub use apply::{ChangeVerdict, apply};
 pub use change::{Change, Changes, RaisedIndexes, Row, Table};
 pub use kv_row::{KvNumbers, KvRow};
 pub use query::{
-    AclTables, AppTables, AppUsage, ClientLeaseReader, QueryResult, query, query_revisions,
+    AclTables, AppTables, AppUsage, ClientTablesReader, QueryResult, query, query_revisions,
     watch_keys,
 };
 pub use state::{State, TableSizes};

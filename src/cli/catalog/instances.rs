@@ -41,7 +41,7 @@ Exit code: 0; 1 after an error; 2 if there is no instance to show.",
 /// An instance as `/v1/health/service/:name` returns it.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct Instance {
+pub(crate) struct HealthEntry {
     pub(crate) node: InstanceNode,
     pub(crate) service: InstanceService,
     checks: Option<Vec<InstanceCheck>>,
@@ -80,7 +80,7 @@ impl InstanceCheck {
     }
 }
 
-impl Instance {
+impl HealthEntry {
     fn health(&self) -> Status {
         self.checks.iter().flatten().map(InstanceCheck::status).max().unwrap_or(Status::Passing)
     }
@@ -122,7 +122,7 @@ fn run(given: &ParsedArgs) -> CommandResult {
     query.extend(given.is("passing").then_some(("passing", "")));
     let path = client::path("/v1/health/service", service);
     let answer = Agent::new(given)?.ok(Method::GET, &path, &query, None)?;
-    let instances: Vec<Instance> = parse(&answer)?;
+    let instances: Vec<HealthEntry> = parse(&answer)?;
     if json {
         let mut entries: Vec<Map<String, Value>> = parse(&answer)?;
         for (entry, instance) in entries.iter_mut().zip(&instances) {
@@ -131,7 +131,7 @@ fn run(given: &ParsedArgs) -> CommandResult {
         out::value(&Value::from(entries));
     } else if !instances.is_empty() {
         let head = ["Node", "Service ID", "Address", "Health", "Tags", "Failing checks"];
-        out::print_table(&head, instances.iter().map(Instance::row).collect());
+        out::print_table(&head, instances.iter().map(HealthEntry::row).collect());
     }
     if instances.is_empty() {
         out::error(format!("no instance of \"{service}\" matches, or your token may not read it"));
@@ -169,7 +169,7 @@ mod tests {
                 .collect();
             let node = json!({"Node": "n", "Address": "10.0.0.1"});
             let entry = json!({"Node": node, "Service": service, "Checks": checks});
-            let instance: Instance = serde_json::from_value(entry).expect("an instance");
+            let instance: HealthEntry = serde_json::from_value(entry).expect("an instance");
             assert_eq!(instance.row()[2..].join(" "), wanted);
         }
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use tokio::time::Instant;
 
-use super::facts::TopDataKind;
+use super::facts::DataSource;
 
 /// Largest number of changes that are remembered.
 const CHANGES_MAX: usize = 1_000;
@@ -50,7 +50,7 @@ pub(super) struct ObservedChange {
 #[derive(Debug, Default)]
 pub(super) struct RecentChanges {
     /// The last response of each source.
-    last: BTreeMap<TopDataKind, BTreeMap<ChangedObject, ObservedState>>,
+    last: BTreeMap<DataSource, BTreeMap<ChangedObject, ObservedState>>,
     /// Oldest first. When it is full, the oldest change is dropped.
     changes: VecDeque<ObservedChange>,
 }
@@ -59,7 +59,7 @@ impl RecentChanges {
     /// Compares the subjects in a response with those in the last response of the same source.
     pub(super) fn observe(
         &mut self,
-        source: TopDataKind,
+        source: DataSource,
         seen: BTreeMap<ChangedObject, ObservedState>,
         now: Instant,
     ) {
@@ -164,11 +164,11 @@ mod tests {
             (instance("web"), observed("web", "registered", 7)),
             (check("a"), observed("a", "passing", 9)),
         ]);
-        changes.observe(TopDataKind::Catalog, first.clone(), now);
+        changes.observe(DataSource::Catalog, first.clone(), now);
         let earlier = ["a - passing false", "web - registered false", "db - registered false"];
         assert_eq!(told(&changes), earlier);
 
-        changes.observe(TopDataKind::Catalog, first, now);
+        changes.observe(DataSource::Catalog, first, now);
         assert_eq!(told(&changes), earlier, "nothing has changed");
 
         let second = BTreeMap::from([
@@ -177,7 +177,7 @@ mod tests {
             (check("a"), observed("a", "critical", 12)),
             (check("b"), observed("b", "passing", 11)),
         ]);
-        changes.observe(TopDataKind::Catalog, second, now);
+        changes.observe(DataSource::Catalog, second, now);
         let differences = [
             "db registered removed true",
             "a passing critical true",
@@ -190,13 +190,13 @@ mod tests {
     #[test]
     fn oldest_changes_are_dropped() {
         let (mut changes, now) = (RecentChanges::default(), Instant::now());
-        changes.observe(TopDataKind::Members, BTreeMap::new(), now);
+        changes.observe(DataSource::Members, BTreeMap::new(), now);
         let many = |state: &str| {
             let member = |i: usize| (ChangedObject::Member(i.to_string()), observed("m", state, 0));
             (0..CHANGES_MAX).map(member).collect()
         };
-        changes.observe(TopDataKind::Members, many("alive"), now);
-        changes.observe(TopDataKind::Members, many("failed"), now);
+        changes.observe(DataSource::Members, many("alive"), now);
+        changes.observe(DataSource::Members, many("failed"), now);
         assert_eq!(told(&changes).len(), CHANGES_MAX);
         assert!(told(&changes).iter().all(|text| text == "m alive failed true"));
     }

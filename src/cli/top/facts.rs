@@ -15,7 +15,7 @@ const NO_LEADER: &str = "No cluster leader";
 
 /// One of the kinds of data that `top` reads from the agent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum TopDataKind {
+pub(super) enum DataSource {
     Agent,
     Members,
     Servers,
@@ -24,7 +24,7 @@ pub(super) enum TopDataKind {
     Metrics,
 }
 
-impl TopDataKind {
+impl DataSource {
     pub(super) const ALL: [Self; 6] =
         [Self::Agent, Self::Members, Self::Servers, Self::Catalog, Self::Sessions, Self::Metrics];
 
@@ -217,21 +217,21 @@ pub(super) struct ClusterFacts {
     pub(super) metrics: Metrics,
     pub(super) changes: RecentChanges,
     /// Why a source could not be read the last time.
-    pub(super) errors: BTreeMap<TopDataKind, String>,
+    pub(super) errors: BTreeMap<DataSource, String>,
 }
 
 impl ClusterFacts {
     /// Takes over a response, or the reason why there is none. Older data is kept after an error.
     pub(super) fn on_answer(
         &mut self,
-        source: TopDataKind,
+        source: DataSource,
         answer: Result<&[u8], String>,
         now: Instant,
     ) {
         match answer.and_then(|body| self.replace(source, body, now)) {
             Ok(()) => _ = self.errors.remove(&source),
             Err(error) => {
-                if source == TopDataKind::Servers && error.contains(NO_LEADER) {
+                if source == DataSource::Servers && error.contains(NO_LEADER) {
                     self.servers = Autopilot::default();
                     self.changes.observe(source, leader(&self.servers), now);
                 }
@@ -243,27 +243,27 @@ impl ClusterFacts {
     /// Returns whether the leader is unknown because the list of servers could not be read. Returns
     /// false if the servers have answered that they have no leader.
     pub(super) fn leader_is_unknown(&self) -> bool {
-        self.errors.get(&TopDataKind::Servers).is_some_and(|error| !error.contains(NO_LEADER))
+        self.errors.get(&DataSource::Servers).is_some_and(|error| !error.contains(NO_LEADER))
     }
 
-    fn replace(&mut self, source: TopDataKind, body: &[u8], now: Instant) -> Result<(), String> {
+    fn replace(&mut self, source: DataSource, body: &[u8], now: Instant) -> Result<(), String> {
         match source {
-            TopDataKind::Agent => self.agent = parse::<Myself>(body)?.config,
-            TopDataKind::Members => {
+            DataSource::Agent => self.agent = parse::<Myself>(body)?.config,
+            DataSource::Members => {
                 self.members = list(body)?;
                 self.keep_shown_members();
                 self.changes.observe(source, members(&self.members), now);
             }
-            TopDataKind::Servers => {
+            DataSource::Servers => {
                 self.servers = parse(body)?;
                 self.changes.observe(source, leader(&self.servers), now);
             }
-            TopDataKind::Catalog => {
+            DataSource::Catalog => {
                 self.nodes = list(body)?;
                 self.changes.observe(source, catalog(&self.nodes), now);
             }
-            TopDataKind::Sessions => self.sessions = list(body)?,
-            TopDataKind::Metrics => self.metrics = parse(body)?,
+            DataSource::Sessions => self.sessions = list(body)?,
+            DataSource::Metrics => self.metrics = parse(body)?,
         }
         Ok(())
     }

@@ -11,7 +11,7 @@ use tokio::time::{Instant, interval, sleep};
 
 use super::super::client::{Agent, AgentResponse};
 use super::super::{CommandResult, Failure};
-use super::facts::{ClusterFacts, TopDataKind};
+use super::facts::{ClusterFacts, DataSource};
 use super::screen::draw;
 use super::terminal::Terminal;
 use super::view::{TableSize, TableView};
@@ -26,10 +26,10 @@ const WAIT: Duration = Duration::from_secs(60);
 const REDRAW_EVERY: Duration = Duration::from_secs(1);
 
 /// Returns the sources that exist in the namespace of the requests.
-fn sources(agent: &Agent) -> impl Iterator<Item = TopDataKind> {
-    TopDataKind::ALL
+fn sources(agent: &Agent) -> impl Iterator<Item = DataSource> {
+    DataSource::ALL
         .into_iter()
-        .filter(|source| *source != TopDataKind::Sessions || agent.namespace().is_none())
+        .filter(|source| *source != DataSource::Sessions || agent.namespace().is_none())
 }
 
 /// Reads all sources once. Fails if none of them can be read.
@@ -37,13 +37,13 @@ fn sources(agent: &Agent) -> impl Iterator<Item = TopDataKind> {
 /// `datacenter` is the one that the user wants to see.
 pub(super) async fn load(agent: &Agent, datacenter: Option<&str>) -> Result<ClusterFacts, Failure> {
     let mut facts = ClusterFacts::default();
-    read_into(&mut facts, agent, TopDataKind::Agent).await;
+    read_into(&mut facts, agent, DataSource::Agent).await;
     facts.elsewhere =
         datacenter.filter(|wanted| *wanted != facts.agent.datacenter).map(str::to_owned);
     let members = members_query(&facts);
-    let others = sources(agent).filter(|source| *source != TopDataKind::Agent);
+    let others = sources(agent).filter(|source| *source != DataSource::Agent);
     let answers = others.map(|source| async move {
-        let query: &[(&str, &str)] = if source == TopDataKind::Members { members } else { &[] };
+        let query: &[(&str, &str)] = if source == DataSource::Members { members } else { &[] };
         (source, read(agent, source, query, 0).await)
     });
     for (source, answer) in join_all(answers).await {
@@ -56,7 +56,7 @@ pub(super) async fn load(agent: &Agent, datacenter: Option<&str>) -> Result<Clus
     }
 }
 
-async fn read_into(facts: &mut ClusterFacts, agent: &Agent, source: TopDataKind) {
+async fn read_into(facts: &mut ClusterFacts, agent: &Agent, source: DataSource) {
     let answer = read(agent, source, &[], 0).await;
     let body = answer.as_ref().map(|answer| answer.body.as_slice());
     facts.on_answer(source, body.map_err(Clone::clone), Instant::now());
@@ -71,7 +71,7 @@ fn members_query(facts: &ClusterFacts) -> &'static [(&'static str, &'static str)
 /// Reads a source. If `index` is not 0, waits until the data has changed since that index.
 async fn read(
     agent: &Agent,
-    source: TopDataKind,
+    source: DataSource,
     query: &[(&str, &str)],
     index: u64,
 ) -> Result<AgentResponse, String> {
@@ -88,12 +88,12 @@ async fn read(
 /// Reads a source again and again. After an error, older data is kept.
 async fn follow(
     agent: &Agent,
-    source: TopDataKind,
+    source: DataSource,
     facts: &RefCell<ClusterFacts>,
     pause: Duration,
 ) -> Infallible {
     let query: &[(&str, &str)] = match source {
-        TopDataKind::Members => members_query(&facts.borrow()),
+        DataSource::Members => members_query(&facts.borrow()),
         _ => &[],
     };
     let (mut index, mut next) = (0, pause);

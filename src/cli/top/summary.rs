@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::facts::{ClusterFacts, TopDataKind};
+use super::facts::{ClusterFacts, DataSource};
 use super::table::shown_number;
 use super::tables::{HTTP, SLOW, health, per_second};
 use super::text::{TextStyle, clean};
@@ -178,7 +178,7 @@ pub(super) fn problems(facts: &ClusterFacts) -> Vec<String> {
         sources.entry(error).or_default().push(source.name());
     }
     let text = |(error, sources): (&str, Vec<&str>)| {
-        let some = sources.len() < TopDataKind::ALL.len();
+        let some = sources.len() < DataSource::ALL.len();
         let prefix = if some { format!("{}: ", sources.join(", ")) } else { String::new() };
         format!("{prefix}{}", clean(error))
     };

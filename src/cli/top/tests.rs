@@ -3,14 +3,14 @@
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::facts::{ClusterFacts, TopDataKind};
+use super::facts::{ClusterFacts, DataSource};
 use super::screen::{TerminalSize, draw};
 use super::summary::{ClusterSummary, problems};
 use super::tables::Tab;
 use super::text::width;
 use super::view::{KeyPress, TableSize, TableView};
 
-fn answer(facts: &mut ClusterFacts, source: TopDataKind, body: &Value) {
+fn answer(facts: &mut ClusterFacts, source: DataSource, body: &Value) {
     facts.on_answer(source, Ok(body.to_string().as_bytes()), Instant::now());
     assert_eq!(facts.errors.get(&source), None);
 }
@@ -45,16 +45,16 @@ fn facts() -> ClusterFacts {
     let mut facts = ClusterFacts::default();
     answer(
         &mut facts,
-        TopDataKind::Agent,
+        DataSource::Agent,
         &json!({"Config": {"Datacenter": "dc1", "NodeName": "n1"}}),
     );
     let members =
         json!([member("n1", "node", 1), member("s1", "consul", 1), member("s2", "consul", 4)]);
-    answer(&mut facts, TopDataKind::Members, &members);
+    answer(&mut facts, DataSource::Members, &members);
     let servers = json!({"a": server("s1", "leader", 70), "b": server("s2", "voter", 40)});
-    answer(&mut facts, TopDataKind::Servers, &json!({"FailureTolerance": 0, "Servers": servers}));
-    answer(&mut facts, TopDataKind::Catalog, &nodes("critical"));
-    answer(&mut facts, TopDataKind::Sessions, &Value::Null);
+    answer(&mut facts, DataSource::Servers, &json!({"FailureTolerance": 0, "Servers": servers}));
+    answer(&mut facts, DataSource::Catalog, &nodes("critical"));
+    answer(&mut facts, DataSource::Sessions, &Value::Null);
     let values = |name: &str, labels: &Value, count: u64, max: f64| json!({"Name": name, "Labels": labels, "Count": count, "Mean": max / 2.0, "Max": max});
     let labels = [
         json!({"method": "GET", "path": "v1_kv_"}),
@@ -70,7 +70,7 @@ fn facts() -> ClusterFacts {
             values("consul.api.http", &labels[2], 1, 60_000.0),
         ],
     });
-    answer(&mut facts, TopDataKind::Metrics, &metrics);
+    answer(&mut facts, DataSource::Metrics, &metrics);
     facts
 }
 
@@ -120,10 +120,10 @@ fn summary_counts_everything() {
 #[tokio::test(start_paused = true)]
 async fn changes_are_described() {
     let mut facts = facts();
-    answer(&mut facts, TopDataKind::Catalog, &nodes("passing"));
+    answer(&mut facts, DataSource::Catalog, &nodes("passing"));
     answer(
         &mut facts,
-        TopDataKind::Members,
+        DataSource::Members,
         &json!([member("n1", "node", 4), member("s1", "consul", 1)]),
     );
     let changes = rows(&facts, Tab::Changes);
@@ -138,21 +138,17 @@ async fn changes_are_described() {
 #[test]
 fn errors_keep_the_data_and_are_named_once() {
     let mut facts = facts();
-    for source in [TopDataKind::Members, TopDataKind::Sessions] {
+    for source in [DataSource::Members, DataSource::Sessions] {
         facts.on_answer(source, Err("no agent".to_owned()), Instant::now());
     }
     assert_eq!(problems(&facts), ["members, sessions: no agent"]);
     assert_eq!(rows(&facts, Tab::Members).len(), 3);
-    answer(&mut facts, TopDataKind::Members, &json!([]));
+    answer(&mut facts, DataSource::Members, &json!([]));
     assert_eq!(problems(&facts), ["sessions: no agent"]);
     let leader = |facts: &ClusterFacts| ClusterSummary::new(facts).lines()[1].1[0].0.clone();
-    facts.on_answer(TopDataKind::Servers, Err("no agent".to_owned()), Instant::now());
+    facts.on_answer(DataSource::Servers, Err("no agent".to_owned()), Instant::now());
     assert_eq!(leader(&facts), "s1");
-    facts.on_answer(
-        TopDataKind::Servers,
-        Err("500 (No cluster leader)".to_owned()),
-        Instant::now(),
-    );
+    facts.on_answer(DataSource::Servers, Err("500 (No cluster leader)".to_owned()), Instant::now());
     assert_eq!(leader(&facts), "none");
 }
 

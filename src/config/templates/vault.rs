@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use agent::config::{VaultCredential, VaultLogin, VaultSettings, VaultTiming};
+use agent::config::{VaultClientSettings, VaultCredential, VaultLogin, VaultTiming};
 use model::row::SecretV1;
 use model::text::strconv::parse_bool;
 use reqwest::Url;
@@ -33,7 +33,7 @@ pub(crate) fn read(
     tree: &SettingsTree,
     environment: &BTreeMap<String, String>,
     warnings: &mut Vec<String>,
-) -> Result<Option<Arc<VaultSettings>>, String> {
+) -> Result<Option<Arc<VaultClientSettings>>, String> {
     let sources = VaultSources { tree, environment };
     let address = sources.text("address").filter(|_| tree.bool("vault.enabled") != Some(false));
     match address.map(|address| sources.settings(address).map(Arc::new)).transpose() {
@@ -70,7 +70,7 @@ impl VaultSources<'_> {
         value.map_err(|_| format!("VAULT_{} must be true or false", key.to_uppercase()))
     }
 
-    fn settings(&self, address: &str) -> Result<VaultSettings, String> {
+    fn settings(&self, address: &str) -> Result<VaultClientSettings, String> {
         let skips_verification = match self.tree.bool("vault.ssl.verify") {
             Some(verifies) => !verifies,
             None => self.switch("skip_verify")?.unwrap_or(false),
@@ -81,7 +81,7 @@ impl VaultSources<'_> {
         let (credential, login) = self.login()?;
         // Vault Agent renews the token in its file.
         let is_ours = self.tree.filled("vault.vault_agent_token_file").is_none();
-        Ok(VaultSettings {
+        Ok(VaultClientSettings {
             address: self.url(address)?,
             namespace: self.text("namespace").unwrap_or_default().to_owned(),
             user_agent: self.tree.filled("vault.client_user_agent").unwrap_or("muster").to_owned(),

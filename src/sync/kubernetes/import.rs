@@ -10,7 +10,7 @@ use model::row::InstanceStatusV1;
 use super::objects::{
     EndpointRecord, IMPORT_PREFIX, ObjectKey, PortRecord, ServiceKind, ServiceRecord, SliceRecord,
 };
-use crate::services::record::{Instance, Observation};
+use crate::services::record::{Instance, ObservedInstances};
 
 /// Most tags, and most pairs of metadata, that annotations give an instance.
 const ANNOTATED_MAX: usize = 48;
@@ -59,7 +59,7 @@ pub(super) fn observe(
     mut rivals: Vec<SourceService<'_>>,
     settings: &ImportSettings,
     nodes: &NodeAddresses,
-) -> Observation {
+) -> ObservedInstances {
     // The first one gets the name for its namespace. So an annotation never takes a name away.
     rivals.sort_by_key(|it| (annotated_name(it.service).is_some(), it.service.created_second));
     let (mut all, mut problems, mut is_known) = (Vec::new(), Vec::new(), true);
@@ -84,7 +84,7 @@ pub(super) fn observe(
             }
         }
     }
-    Observation { instances: is_known.then(|| without_duplicates(all)), problems }
+    ObservedInstances { instances: is_known.then(|| without_duplicates(all)), problems }
 }
 
 /// Keeps one instance for each id, and prefers a healthy one. A pod can be in two slices at once.

@@ -39,10 +39,11 @@ use self::store::ObjectStore;
 use self::watch::ClusterEvent;
 use self::writer::ServiceWriter;
 use crate::address::CREDENTIAL_FLAGS;
-use crate::services::connector::{ConnectOptions, Connector, Observer, Scheme};
+use crate::services::connector::{ConnectOptions, Connector, ConnectorScheme, Observer};
 use crate::services::record::{Instance, ServiceChange};
 
-pub(crate) const SCHEME: Scheme = Scheme { name: "kubernetes", flags: FLAGS, connect };
+pub(crate) const SCHEME: ConnectorScheme =
+    ConnectorScheme { name: "kubernetes", flags: FLAGS, connect };
 
 const FLAGS: &[Flag] = &[
     flag(

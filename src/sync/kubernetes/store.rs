@@ -8,7 +8,7 @@ use super::export;
 use super::import::{self, ImportSettings, NodeAddresses};
 use super::objects::{ObjectKey, ServiceObjects, ServiceRecord, SliceRecord};
 use super::watch::ClusterEvent;
-use crate::services::record::Observation;
+use crate::services::record::ObservedInstances;
 
 pub(super) struct ObjectStore {
     pub(super) settings: ImportSettings,
@@ -46,8 +46,8 @@ impl ObjectStore {
     }
 
     /// Returns the copies of a service, and its originals if they are wanted.
-    pub(super) fn observe(&self, name: &str, wants_originals: bool) -> Observation {
-        let mut observation = Observation::known(Vec::new());
+    pub(super) fn observe(&self, name: &str, wants_originals: bool) -> ObservedInstances {
+        let mut observation = ObservedInstances::known(Vec::new());
         if let Some(rivals) = self.imports.get(&name.to_lowercase()).filter(|_| wants_originals) {
             let rivals = rivals.iter().filter_map(|(key, name)| {
                 let objects = self.services.get(key)?;

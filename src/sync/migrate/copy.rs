@@ -7,7 +7,7 @@ use model::AclId;
 
 use super::cluster::{ClusterClient, ClusterPair, RequestError};
 use super::inventory::{KeyInventory, NodeOwner, SkippedItem};
-use super::plan::keys::{self, KeyRecord};
+use super::plan::keys::{self, CopiedKeyHashes};
 use super::plan::nodes;
 use super::plan::objects::ObjectComparison;
 use super::read::{self, ObjectListing};
@@ -110,10 +110,10 @@ pub(super) fn copy_objects(
 /// Returns the keys of the source and of the target, and the record of `-follow`.
 pub(super) fn read_keys(
     pair: &ClusterPair,
-) -> Result<(KeyInventory, KeyInventory, KeyRecord), RequestError> {
+) -> Result<(KeyInventory, KeyInventory, CopiedKeyHashes), RequestError> {
     let (mut source, mut target) = (read::keys(&pair.source)?, read::keys(&pair.target)?);
-    KeyRecord::take_from(&mut source);
-    let record = KeyRecord::take_from(&mut target);
+    CopiedKeyHashes::take_from(&mut source);
+    let record = CopiedKeyHashes::take_from(&mut target);
     Ok((source, target, record))
 }
 

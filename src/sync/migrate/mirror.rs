@@ -10,11 +10,11 @@ use super::cluster::ClusterClient;
 use super::plan::nodes;
 use super::read;
 use crate::driver::SyncReport;
-use crate::pattern::Patterns;
+use crate::pattern::NamePatterns;
 use crate::services::catalog::{CatalogConnector, CopyLayout, node_and_id};
 use crate::services::connector::Connector;
 use crate::services::record::ServiceChange;
-use crate::services::runner::{Direction, RunMode, ServiceRunner};
+use crate::services::runner::{RunMode, ServiceRunner, SyncDirection};
 
 /// The mirrors of one source.
 pub(super) struct InstanceMirror<'a> {
@@ -63,9 +63,9 @@ impl InstanceMirror<'_> {
         report: &SyncReport,
     ) -> Result<Vec<(&'static str, ServiceChange)>, Failure> {
         let muster = CatalogConnector::of_muster(self.given, CopyLayout::Mirror(self.scheme))?;
-        let source = Some((self.source, Patterns::new(&["*"])));
+        let source = Some((self.source, NamePatterns::new(&["*"])));
         let directions =
-            vec![Direction::new("import", source, &muster, &self.source.origin(), mode)];
+            vec![SyncDirection::new("import", source, &muster, &self.source.origin(), mode)];
         Ok(muster.run(ServiceRunner { directions, mode, report, driver: None }.run())?)
     }
 }

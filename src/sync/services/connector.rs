@@ -13,7 +13,7 @@ use model::Name;
 use rt::Clock;
 use tokio::time::sleep;
 
-use super::record::{Instance, Observation, ServiceChange};
+use super::record::{Instance, ObservedInstances, ServiceChange};
 use crate::address::SourceAddress;
 
 /// Shortest pause between two reads of a system that reports no changes.
@@ -24,7 +24,7 @@ pub(crate) const READ_MAX: Duration = Duration::from_secs(60);
 pub(crate) const WRITE_MAX: Duration = Duration::from_secs(15);
 
 /// A kind of system. [`super::SCHEMES`] lists them.
-pub(crate) struct Scheme {
+pub(crate) struct ConnectorScheme {
     /// The part of an address before `://` or `+https://`.
     pub(crate) name: &'static str,
     /// The flags that only this kind has.
@@ -118,17 +118,17 @@ pub(crate) trait Observer {
     }
 
     /// Reports all services. Those that are missing are gone.
-    fn list(&self, services: BTreeMap<Name, Observation>);
+    fn list(&self, services: BTreeMap<Name, ObservedInstances>);
 
     /// Reports one service, after the first [`Observer::list`].
-    fn update(&self, service: Name, observation: Observation);
+    fn update(&self, service: Name, observation: ObservedInstances);
 }
 
 /// Reports the results of `read` until it fails. The pause between two reads is as long as the last
 /// one took, within the limits.
 pub(crate) async fn poll(
     observer: &dyn Observer,
-    read: impl AsyncFn() -> Result<BTreeMap<Name, Observation>, String>,
+    read: impl AsyncFn() -> Result<BTreeMap<Name, ObservedInstances>, String>,
 ) -> Result<Infallible, String> {
     let clock = Clock::system();
     loop {

@@ -17,12 +17,14 @@ use reqwest::{Method, StatusCode};
 use rt::Clock;
 use serde_json::{Value, json};
 
-use super::connector::{ConnectOptions, Connector, Observer, READ_MAX, Scheme, WRITE_MAX, poll};
-use super::record::{Instance, ORIGIN_KEY, OWNER_KEY, Observation, ServiceChange};
+use super::connector::{
+    ConnectOptions, Connector, ConnectorScheme, Observer, READ_MAX, WRITE_MAX, poll,
+};
+use super::record::{Instance, ORIGIN_KEY, OWNER_KEY, ObservedInstances, ServiceChange};
 use crate::address::{SourceAddress, about_source};
 
 pub(crate) const PORT: u16 = 8761;
-pub(crate) const SCHEME: Scheme = Scheme { name: "eureka", flags: &[], connect };
+pub(crate) const SCHEME: ConnectorScheme = ConnectorScheme { name: "eureka", flags: &[], connect };
 
 /// The key of metadata from which Spring's load balancer takes the weight.
 const WEIGHT_KEY: &str = "weight";
@@ -55,7 +57,7 @@ impl EurekaConnector {
         Ok(Self { agent, url })
     }
 
-    async fn read(&self) -> Result<BTreeMap<Name, Observation>, String> {
+    async fn read(&self) -> Result<BTreeMap<Name, ObservedInstances>, String> {
         let mut response = self.agent.send(Method::GET, "/apps/", &[], None, READ_MAX).await?;
         if response.status != StatusCode::OK {
             return Err(format!("the list of applications has the status {}", response.status));
@@ -68,7 +70,7 @@ impl EurekaConnector {
         let mut all = BTreeMap::new();
         for found in ::eureka::read_registry(&response.body)? {
             let name = found.as_ref().map_or_else(|_| "".into(), |it| application_name(&it.app));
-            let seen = all.entry(name).or_insert_with(|| Observation::known(Vec::new()));
+            let seen = all.entry(name).or_insert_with(|| ObservedInstances::known(Vec::new()));
             match found {
                 Ok(found) => seen.instances.get_or_insert_default().push(instance(found)),
                 Err(why) => seen.problems.push(format!("cannot copy an instance: {why}")),

@@ -24,13 +24,13 @@ use cli::console::out;
 use cli::{Command, CommandResult};
 
 use self::catalog::CatalogConnector;
-use self::connector::{ConnectOptions, Connector, Scheme};
-use self::runner::{Direction, RunMode, ServiceRunner};
+use self::connector::{ConnectOptions, Connector, ConnectorScheme};
+use self::runner::{RunMode, ServiceRunner, SyncDirection};
 use crate::driver::{self, SyncDriver};
-use crate::pattern::Patterns;
+use crate::pattern::NamePatterns;
 
 /// The kinds of systems.
-static SCHEMES: &[Scheme] =
+static SCHEMES: &[ConnectorScheme] =
     &[catalog::SCHEME, self::eureka::SCHEME, self::nacos::SCHEME, crate::kubernetes::SCHEME];
 
 static FLAGS: &[Flag] = &[
@@ -68,7 +68,7 @@ fn flags() -> Vec<Flag> {
     driver::flags(&all)
 }
 
-fn scheme_of(given: &ParsedArgs, address: &str) -> Result<&'static Scheme, String> {
+fn scheme_of(given: &ParsedArgs, address: &str) -> Result<&'static ConnectorScheme, String> {
     let name = address.split_once("://").map_or("", |(name, _)| name.trim_end_matches("+https"));
     let Some(scheme) = SCHEMES.iter().find(|scheme| scheme.name == name) else {
         let names: Vec<String> = SCHEMES.iter().map(|it| format!("{}://", it.name)).collect();
@@ -86,7 +86,7 @@ fn run(given: &ParsedArgs) -> CommandResult {
     let address = SyncDriver::address(given)?;
     let (scheme, driver) =
         (scheme_of(given, address)?, SyncDriver::new(given, "services", address)?);
-    let [imports, exports] = ["import", "export"].map(|name| Patterns::new(given.list(name)));
+    let [imports, exports] = ["import", "export"].map(|name| NamePatterns::new(given.list(name)));
     if imports.is_empty() && exports.is_empty() && !driver.is_cleanup {
         return Err("name services with -import or -export, such as -import='*'".into());
     }
@@ -100,8 +100,8 @@ fn run(given: &ParsedArgs) -> CommandResult {
     };
     driver.run(async || {
         // In Muster, the lock makes the name unique.
-        let import = |source| Direction::new("import", source, muster, &driver.name, mode);
-        let export = |source, owner: &str| Direction::new("export", source, other, owner, mode);
+        let import = |source| SyncDirection::new("import", source, muster, &driver.name, mode);
+        let export = |source, owner: &str| SyncDirection::new("export", source, other, owner, mode);
         if driver.is_cleanup {
             // Muster comes first, because the other system may be gone.
             carry_out(&driver, mode, vec![import(None)]).await?;
@@ -124,7 +124,7 @@ fn run(given: &ParsedArgs) -> CommandResult {
 async fn carry_out<'a>(
     driver: &'a SyncDriver,
     mode: RunMode,
-    directions: Vec<Direction<'a>>,
+    directions: Vec<SyncDirection<'a>>,
 ) -> Result<(), String> {
     let runner = ServiceRunner { directions, mode, report: &driver.report, driver: Some(driver) };
     let mut planned = runner.run().await?;

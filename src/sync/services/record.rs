@@ -77,7 +77,7 @@ impl CopyMark {
 
 /// What a system says about one service.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Observation {
+pub(crate) struct ObservedInstances {
     /// All instances, originals and copies. `None` means unknown: a failed, partial or filtered
     /// read must never look like an empty list.
     pub(crate) instances: Option<Vec<Instance>>,
@@ -85,7 +85,7 @@ pub(crate) struct Observation {
     pub(crate) problems: Vec<String>,
 }
 
-impl Observation {
+impl ObservedInstances {
     /// An empty list says that the service is gone.
     pub(crate) fn known(instances: Vec<Instance>) -> Self {
         Self { instances: Some(instances), problems: Vec::new() }

@@ -16,9 +16,9 @@ use tokio::time::sleep;
 
 use super::connector::{Connector, Observer};
 use super::planner::{CopyPlanner, RESTART_TIME};
-use super::record::{CopyMark, Instance, Observation, ServiceChange};
+use super::record::{CopyMark, Instance, ObservedInstances, ServiceChange};
 use crate::driver::{RETRY, SyncDriver, SyncReport};
-use crate::pattern::Patterns;
+use crate::pattern::NamePatterns;
 
 /// Number of services that are written at the same time, in each direction.
 const WRITERS: usize = 8;
@@ -37,7 +37,7 @@ pub(crate) enum RunMode {
 }
 
 /// The copies from one system to another.
-pub(crate) struct Direction<'a> {
+pub(crate) struct SyncDirection<'a> {
     /// `import` or `export`.
     verb: &'static str,
     /// Without a source, all copies are removed.
@@ -47,11 +47,11 @@ pub(crate) struct Direction<'a> {
     wake: Notify,
 }
 
-impl<'a> Direction<'a> {
+impl<'a> SyncDirection<'a> {
     /// `owner` marks the copies.
     pub(crate) fn new(
         verb: &'static str,
-        source: Option<(&'a dyn Connector, Patterns)>,
+        source: Option<(&'a dyn Connector, NamePatterns)>,
         target: &'a dyn Connector,
         owner: &str,
         mode: RunMode,
@@ -77,7 +77,7 @@ impl<'a> Direction<'a> {
 
 /// One run of a sync of services.
 pub(crate) struct ServiceRunner<'a> {
-    pub(crate) directions: Vec<Direction<'a>>,
+    pub(crate) directions: Vec<SyncDirection<'a>>,
     pub(crate) mode: RunMode,
     pub(crate) report: &'a SyncReport,
     /// `migrate` has none: it takes no lock.
@@ -122,7 +122,7 @@ impl<'a> ServiceRunner<'a> {
             sleep(TICK).await;
             let (mut is_listed, mut is_at_rest, mut holds) = (true, true, false);
             let mut counts = Vec::new();
-            for Direction { verb, planner, wake, .. } in &self.directions {
+            for SyncDirection { verb, planner, wake, .. } in &self.directions {
                 let mut planner = planner.borrow_mut();
                 is_listed &= planner.is_listed();
                 is_at_rest &= planner.is_at_rest();
@@ -153,10 +153,10 @@ impl<'a> ServiceRunner<'a> {
 
     async fn write(
         &self,
-        direction: &Direction<'a>,
+        direction: &SyncDirection<'a>,
         planned: &RefCell<Vec<(&'static str, ServiceChange)>>,
     ) -> Result<(), String> {
-        let Direction { verb, target, planner, wake, .. } = direction;
+        let SyncDirection { verb, target, planner, wake, .. } = direction;
         let object = |service: &Name| format!("write {verb} {service}");
         loop {
             while !planner.borrow().has_work() {
@@ -195,10 +195,10 @@ impl<'a> ServiceRunner<'a> {
     /// Continues while the source is down, so that the copies do not expire.
     async fn send_heartbeats(
         &self,
-        direction: &Direction<'a>,
+        direction: &SyncDirection<'a>,
         interval: Duration,
     ) -> Result<(), String> {
-        let Direction { verb, target, planner, wake, .. } = direction;
+        let SyncDirection { verb, target, planner, wake, .. } = direction;
         loop {
             let copies = planner.borrow().copies();
             let pause = sleep(if copies.is_empty() { TICK } else { interval });
@@ -225,8 +225,8 @@ impl<'a> ServiceRunner<'a> {
 struct Side<'r, 'a> {
     runner: &'r ServiceRunner<'a>,
     connector: &'a dyn Connector,
-    outgoing: Option<&'r Direction<'a>>,
-    incoming: Option<&'r Direction<'a>>,
+    outgoing: Option<&'r SyncDirection<'a>>,
+    incoming: Option<&'r SyncDirection<'a>>,
     failure: RefCell<Option<String>>,
     /// The services that have problems.
     troubled: RefCell<BTreeSet<Name>>,
@@ -269,7 +269,7 @@ impl<'r, 'a> Side<'r, 'a> {
 
     /// Reports why a service cannot be read or copied. Problems of services that the sync neither
     /// copies nor writes are left out. An empty name stands for objects of no known service.
-    fn set_problems(&self, service: &Name, seen: &Observation, mut lines: Vec<String>) {
+    fn set_problems(&self, service: &Name, seen: &ObservedInstances, mut lines: Vec<String>) {
         if service.is_empty()
             || self.wants(service)
             || (self.is_target() && seen.instances.is_none())
@@ -303,12 +303,12 @@ impl Observer for Side<'_, '_> {
         self.runner.mode != RunMode::Plan
     }
 
-    fn list(&self, services: BTreeMap<Name, Observation>) {
+    fn list(&self, services: BTreeMap<Name, ObservedInstances>) {
         let problems = self.outgoing.map(|it| it.planner.borrow_mut().on_source_list(&services));
         let (mut problems, troubled) =
             (problems.unwrap_or_default(), self.troubled.borrow().clone());
         for name in troubled.iter().filter(|name| !services.contains_key(*name)) {
-            self.set_problems(name, &Observation::known(Vec::new()), Vec::new());
+            self.set_problems(name, &ObservedInstances::known(Vec::new()), Vec::new());
         }
         for (name, seen) in &services {
             self.set_problems(name, seen, problems.remove(name).unwrap_or_default());
@@ -320,7 +320,7 @@ impl Observer for Side<'_, '_> {
         self.wake();
     }
 
-    fn update(&self, service: Name, seen: Observation) {
+    fn update(&self, service: Name, seen: ObservedInstances) {
         let instances = seen.instances.as_deref();
         let problems =
             self.outgoing.map(|it| it.planner.borrow_mut().on_source(&service, instances));

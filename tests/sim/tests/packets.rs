@@ -7,7 +7,7 @@
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use gossip::sim::Target;
+use gossip::sim::FuzzTarget;
 use rt::Rng;
 
 /// Default number of packets.
@@ -102,7 +102,7 @@ fn variable(name: &str) -> Option<u64> {
 
 /// Sends packets to a member. Returns the maximum number of bytes that a single packet made it
 /// allocate.
-fn largest(pristine: &Target, seed: u64, packets: u64) -> usize {
+fn largest(pristine: &FuzzTarget, seed: u64, packets: u64) -> usize {
     let rng = Rng::from_seed(seed);
     let mut target = pristine.clone();
     let frames = [pristine.state().to_vec()];
@@ -135,7 +135,7 @@ fn no_packet_panics_or_takes_much_memory() {
     };
     let seed = variable("SEED").unwrap_or(seed);
     for (pool, keys) in [("plain", &[][..]), ("sealed", &[1])] {
-        let pristine = Target::with_keys(keys);
+        let pristine = FuzzTarget::with_keys(keys);
         // Print the command that repeats this run now, because a panic would end the test.
         println!("{pool}, replay: scripts/sim packets {packets} {seed}");
         let largest = largest(&pristine, seed, packets);

@@ -14,7 +14,7 @@ use model::rpc::{Body, Consistency, Op, Request, RpcError};
 use model::{DEFAULT_NAMESPACE, Name};
 use rt::{Clock, SharedRequest, SharedRequests, Tasks};
 
-use super::cache::{ENTRIES_MAX, SECRET_BYTES_MAX, TokenCache, TokenState};
+use super::cache::{ENTRIES_MAX, SECRET_BYTES_MAX, TokenCache, TokenResolution};
 use super::login::{LoginClient, Logins};
 use super::login_cache::CredentialId;
 use super::sealed::LoginName;
@@ -269,7 +269,7 @@ impl Authorizer {
     }
 
     /// Returns what the servers last said about a token, also before the agent's restart.
-    fn last_known(&self, secret: &Name) -> Option<TokenState> {
+    fn last_known(&self, secret: &Name) -> Option<TokenResolution> {
         if let Some(state) = rt::lock(&self.cache).extend(secret, self.clock.now()) {
             return Some(state);
         }
@@ -294,8 +294,8 @@ impl Authorizer {
         }
         let known = rt::lock(&self.cache).get(secret, self.clock.now());
         Ok(match known {
-            Some((TokenState::Known { identity, .. }, _)) => Some(identity.expires_ms),
-            Some((TokenState::Unknown, _)) | None => None,
+            Some((TokenResolution::Known { identity, .. }, _)) => Some(identity.expires_ms),
+            Some((TokenResolution::Unknown, _)) | None => None,
         })
     }
 
@@ -369,7 +369,7 @@ impl Authorizer {
         self.store(secret, &answer);
         let state = match answer {
             Ok(identity) => self.compiled(secret, identity)?,
-            Err(RpcError::AclNotFound) => TokenState::Unknown,
+            Err(RpcError::AclNotFound) => TokenResolution::Unknown,
             Err(error) if !self.server && is_undecided(&error) => {
                 return self.while_undecided(secret, error);
             }
@@ -406,11 +406,15 @@ impl Authorizer {
     }
 
     /// Compiles the policies of a token. If they have not changed, reuses the earlier result.
-    fn compiled(&self, secret: &Name, mut identity: AclIdentity) -> Result<TokenState, AclError> {
+    fn compiled(
+        &self,
+        secret: &Name,
+        mut identity: AclIdentity,
+    ) -> Result<TokenResolution, AclError> {
         let before = rt::lock(&self.cache).get(secret, self.clock.now());
         match before {
-            Some((TokenState::Known { identity: old, caller }, _)) if old == identity => {
-                Ok(TokenState::Known { identity: old, caller })
+            Some((TokenResolution::Known { identity: old, caller }, _)) if old == identity => {
+                Ok(TokenResolution::Known { identity: old, caller })
             }
             _ => {
                 let rules = rt::lock(&self.cache).rules();
@@ -420,7 +424,7 @@ impl Authorizer {
                 if may_register {
                     self.writers.note(secret, &DEFAULT_NAMESPACE.into());
                 }
-                Ok(TokenState::Known { identity, caller })
+                Ok(TokenResolution::Known { identity, caller })
             }
         }
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::Name;
-use model::acl::{AclIdentity, SharedRules};
+use model::acl::{AclIdentity, ParsedPolicyCache};
 use model::rpc::RpcError;
 use tokio::time::Instant;
 
@@ -27,30 +27,32 @@ const RETRY: Duration = Duration::from_secs(5);
 
 /// The servers' answer about a token.
 #[derive(Debug, Clone)]
-pub(super) enum TokenState {
+pub(super) enum TokenResolution {
     /// The token exists.
     Known { identity: AclIdentity, caller: Arc<Caller> },
     /// There is no such token.
     Unknown,
 }
 
-impl TokenState {
+impl TokenResolution {
     /// Returns the caller. A token that has expired since the servers were asked counts as unknown.
     pub(super) fn caller(&self, now_ms: u64) -> Result<Arc<Caller>, AclError> {
         match self {
-            TokenState::Known { identity, caller }
+            TokenResolution::Known { identity, caller }
                 if identity.expires_ms == 0 || now_ms < identity.expires_ms =>
             {
                 Ok(Arc::clone(caller))
             }
-            TokenState::Known { .. } | TokenState::Unknown => Err(RpcError::AclNotFound.into()),
+            TokenResolution::Known { .. } | TokenResolution::Unknown => {
+                Err(RpcError::AclNotFound.into())
+            }
         }
     }
 }
 
 #[derive(Debug)]
 struct Entry {
-    state: TokenState,
+    state: TokenResolution,
     /// From this time on, the entry is no longer fresh, and the servers must be asked about the
     /// token.
     fresh_until: Instant,
@@ -64,7 +66,7 @@ pub(super) struct TokenCache {
     ttl: Duration,
     entries: BTreeMap<Name, Entry>,
     /// The policies of the tokens in `entries`.
-    rules: Arc<SharedRules>,
+    rules: Arc<ParsedPolicyCache>,
     /// Logical clock, which advances with each use.
     turn: u64,
 }
@@ -75,18 +77,18 @@ impl TokenCache {
         Self {
             ttl,
             entries: BTreeMap::new(),
-            rules: Arc::new(SharedRules::with_limit(rt::MemoryShare::POLICIES.bytes())),
+            rules: Arc::new(ParsedPolicyCache::with_limit(rt::MemoryShare::POLICIES.bytes())),
             turn: 0,
         }
     }
 
     /// Returns the policies that tokens in this cache must share, so that their memory is limited.
-    pub(super) fn rules(&self) -> Arc<SharedRules> {
+    pub(super) fn rules(&self) -> Arc<ParsedPolicyCache> {
         Arc::clone(&self.rules)
     }
 
     /// Returns what is known about a token, and whether it is fresh.
-    pub(super) fn get(&mut self, secret: &str, now: Instant) -> Option<(TokenState, bool)> {
+    pub(super) fn get(&mut self, secret: &str, now: Instant) -> Option<(TokenResolution, bool)> {
         self.turn += 1;
         let entry = self.entries.get_mut(secret)?;
         entry.used = self.turn;
@@ -94,7 +96,7 @@ impl TokenCache {
     }
 
     /// Records what a server said about a token.
-    pub(super) fn put(&mut self, secret: &Name, state: TokenState, now: Instant) {
+    pub(super) fn put(&mut self, secret: &Name, state: TokenResolution, now: Instant) {
         if secret.len() > SECRET_BYTES_MAX {
             return;
         }
@@ -106,8 +108,8 @@ impl TokenCache {
         }
         self.turn += 1;
         let ttl = match state {
-            TokenState::Known { .. } => self.ttl,
-            TokenState::Unknown => self.ttl.min(UNKNOWN_TTL),
+            TokenResolution::Known { .. } => self.ttl,
+            TokenResolution::Unknown => self.ttl.min(UNKNOWN_TTL),
         };
         let entry = Entry { state, fresh_until: now + ttl, used: self.turn };
         self.entries.insert(Name::clone(secret), entry);
@@ -121,7 +123,7 @@ impl TokenCache {
     /// Returns the entry of a token even if it is not fresh. Call this if the servers cannot
     /// answer, or before they are asked in the background. Afterwards, the entry counts as fresh
     /// for a short time, so that not every request waits for a server.
-    pub(super) fn extend(&mut self, secret: &str, now: Instant) -> Option<TokenState> {
+    pub(super) fn extend(&mut self, secret: &str, now: Instant) -> Option<TokenResolution> {
         let entry = self.entries.get_mut(secret)?;
         entry.fresh_until = entry.fresh_until.max(now + RETRY);
         Some(entry.state.clone())
@@ -131,7 +133,8 @@ impl TokenCache {
     /// tries random secrets cannot displace known tokens. Then the least recently used ones are
     /// removed.
     fn make_room(&mut self) {
-        let rank = |entry: &Entry| (matches!(entry.state, TokenState::Known { .. }), entry.used);
+        let rank =
+            |entry: &Entry| (matches!(entry.state, TokenResolution::Known { .. }), entry.used);
         let mut ranks: Vec<_> = self.entries.values().map(rank).collect();
         ranks.sort_unstable();
         if let Some(last) = ranks.get(ranks.len() / 8) {
@@ -140,7 +143,7 @@ impl TokenCache {
     }
 
     #[cfg(test)]
-    pub(super) fn with_rules(self, rules: SharedRules) -> Self {
+    pub(super) fn with_rules(self, rules: ParsedPolicyCache) -> Self {
         Self { rules: Arc::new(rules), ..self }
     }
 

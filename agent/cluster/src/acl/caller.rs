@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use model::acl::{
-    ANONYMOUS_ACCESSOR, Access, AclIdentity, Authority, PolicyRules, Resource, SharedRules,
+    ANONYMOUS_ACCESSOR, Access, AclIdentity, Authority, ParsedPolicyCache, PolicyRules, Resource,
 };
 use model::{AclId, DEFAULT_NAMESPACE, Name};
 use serde_json::json;
@@ -53,14 +53,14 @@ impl Caller {
 
     /// Compiles what a server said about a token, for a single use.
     pub fn new(identity: &AclIdentity) -> Result<Self, AclError> {
-        Self::sharing(&mut identity.clone(), &SharedRules::default())
+        Self::sharing(&mut identity.clone(), &ParsedPolicyCache::default())
     }
 
     /// Compiles what a server said about a token. The caller and `identity` share their policies
     /// with the other users of `rules`.
     pub(super) fn sharing(
         identity: &mut AclIdentity,
-        rules: &SharedRules,
+        rules: &ParsedPolicyCache,
     ) -> Result<Self, AclError> {
         let authority =
             rules.compile(identity).map_err(|error| AclError::Internal(error.to_string()))?;

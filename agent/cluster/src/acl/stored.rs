@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use model::Name;
-use model::acl::{AclIdentity, KnownToken, RECHECK_ITEMS_MAX, secret_hash};
+use model::acl::{AclIdentity, RECHECK_ITEMS_MAX, TokenFingerprint, secret_hash};
 use serde::{Deserialize, Serialize};
 
 use super::OriginCluster;
@@ -33,7 +33,7 @@ pub(crate) struct StoredTokens {
 
 #[derive(Serialize, Deserialize)]
 struct StoredToken {
-    known: KnownToken,
+    known: TokenFingerprint,
     /// The record of its [`AclIdentity`]; empty if there was no room.
     identity: Vec<u8>,
     logins: BTreeMap<LoginName, SealedSecret>,
@@ -58,7 +58,7 @@ impl StoredTokens {
                 self.remove(oldest.known.secret_hash);
             }
             let new = StoredToken {
-                known: KnownToken::new(hash, identity),
+                known: TokenFingerprint::new(hash, identity),
                 identity: self.encoded(identity),
                 logins: BTreeMap::new(),
                 added_ms: now_ms,
@@ -78,8 +78,8 @@ impl StoredTokens {
     /// Records that the servers know a token, with these permissions or else with the stored ones.
     pub(super) fn update(&mut self, hash: SecretHash, identity: Option<&AclIdentity>, now_ms: u64) {
         let Some(mut token) = self.tokens.remove(&hash) else { return };
-        if let Some(new) = identity.filter(|it| KnownToken::new(hash, it) != token.known) {
-            (token.known, token.identity) = (KnownToken::new(hash, new), self.encoded(new));
+        if let Some(new) = identity.filter(|it| TokenFingerprint::new(hash, it) != token.known) {
+            (token.known, token.identity) = (TokenFingerprint::new(hash, new), self.encoded(new));
             self.outdated.insert(hash, token.checked_ms);
             self.is_unsaved = true;
         }
@@ -116,7 +116,7 @@ impl StoredTokens {
         })
     }
 
-    pub(crate) fn known(&self) -> Vec<KnownToken> {
+    pub(crate) fn known(&self) -> Vec<TokenFingerprint> {
         self.tokens.values().map(|token| token.known).collect()
     }
 

@@ -14,7 +14,7 @@ use model::row::SecretV1;
 use model::rpc::{Body, Consistency, Meta, Op, Reply, Request, RpcError, RpcResult};
 use rt::{Clock, Tasks};
 
-use super::cache::{ENTRIES_MAX, TokenCache, TokenState};
+use super::cache::{ENTRIES_MAX, TokenCache, TokenResolution};
 use super::{AclError, Authorizer, TokenKind, TokenStore};
 use crate::fake::{self, FakeServers, identity};
 use crate::settings::{AclSettings, ClusterSettings};
@@ -271,7 +271,7 @@ async fn async_cache_forgets_a_deleted_token_although_the_leader_is_busy() {
 async fn expired_tokens_are_unknown_even_if_they_are_cached() {
     let expiring = AclIdentity { expires_ms: 1_000, ..identity(READER, "") };
     let caller = Arc::new(super::Caller::new(&expiring).expect("valid rules"));
-    let state = TokenState::Known { identity: expiring, caller };
+    let state = TokenResolution::Known { identity: expiring, caller };
     assert!(state.caller(999).is_ok());
     assert_eq!(state.caller(1_000).expect_err("expired").to_string(), "ACL not found");
 }
@@ -280,13 +280,13 @@ async fn expired_tokens_are_unknown_even_if_they_are_cached() {
 async fn tokens_share_equal_policies_and_the_others_have_a_limit() {
     let now = tokio::time::Instant::now();
     for (policies, kept) in [(1, 100..=100), (100, 5..=10)] {
-        let rules = model::acl::SharedRules::with_limit(1 << 20);
+        let rules = model::acl::ParsedPolicyCache::with_limit(1 << 20);
         let mut cache = TokenCache::new(Duration::from_secs(30)).with_rules(rules);
         for n in 0..100_u8 {
             let mut identity = identity(AclId([n % policies; 16]), &"#".repeat(100_000));
             let caller = super::Caller::sharing(&mut identity, &cache.rules());
             let caller = Arc::new(caller.expect("valid rules"));
-            cache.put(&n.to_string().into(), TokenState::Known { identity, caller }, now);
+            cache.put(&n.to_string().into(), TokenResolution::Known { identity, caller }, now);
         }
         assert!(kept.contains(&cache.len()), "{policies}: {}", cache.len());
         assert!(cache.get("99", now).is_some());
@@ -299,13 +299,13 @@ async fn random_secrets_do_not_displace_tokens_from_the_cache() {
     let mut cache = TokenCache::new(Duration::from_secs(30));
     let known = identity(READER, "");
     let caller = Arc::new(super::Caller::new(&known).expect("valid rules"));
-    cache.put(&"own".into(), TokenState::Known { identity: known, caller }, now);
+    cache.put(&"own".into(), TokenResolution::Known { identity: known, caller }, now);
     for n in 0..3 * ENTRIES_MAX {
-        cache.put(&n.to_string().into(), TokenState::Unknown, now);
+        cache.put(&n.to_string().into(), TokenResolution::Unknown, now);
     }
     assert!(cache.len() <= ENTRIES_MAX);
     assert!(cache.get("own", now).is_some());
-    cache.put(&"x".repeat(10_000).into(), TokenState::Unknown, now);
+    cache.put(&"x".repeat(10_000).into(), TokenResolution::Unknown, now);
     assert!(cache.get(&"x".repeat(10_000), now).is_none(), "it would need too much memory");
 }
 

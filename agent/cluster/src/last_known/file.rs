@@ -26,7 +26,7 @@ type StoredInfo = (Arc<[u8]>, AnswerInfo);
 
 /// Changes that are written together.
 #[derive(Debug, Default)]
-pub(super) struct FileChanges {
+pub(super) struct AnswerFileEdits {
     /// Keys to delete, after everything else was written.
     pub(super) removed: Vec<Arc<[u8]>>,
     /// Encoded rows.
@@ -34,7 +34,7 @@ pub(super) struct FileChanges {
     pub(super) infos: Vec<StoredInfo>,
 }
 
-impl FileChanges {
+impl AnswerFileEdits {
     pub(super) fn is_empty(&self) -> bool {
         self.removed.is_empty() && self.answers.is_empty() && self.infos.is_empty()
     }
@@ -114,7 +114,7 @@ impl AnswerFile {
     }
 
     /// Writes all changes in one transaction. After a failure, the next call opens the file again.
-    pub(super) fn write(&self, changes: &FileChanges) -> Result<(), redb::Error> {
+    pub(super) fn write(&self, changes: &AnswerFileEdits) -> Result<(), redb::Error> {
         let open = rt::lock(&self.database).clone();
         let written = rt::panic_as_error(|| {
             let database = match open {
@@ -167,7 +167,7 @@ fn create_tables(database: &Database) -> Result<(), redb::Error> {
     Ok(())
 }
 
-fn put(database: &Database, changes: &FileChanges) -> Result<(), redb::Error> {
+fn put(database: &Database, changes: &AnswerFileEdits) -> Result<(), redb::Error> {
     let write = database.begin_write()?;
     {
         let mut answers = write.open_table(ANSWERS)?;
@@ -215,9 +215,9 @@ mod tests {
         Body::Names(names.iter().map(|name| (*name).into()).collect())
     }
 
-    fn changes(key: &[u8], body: &Body) -> FileChanges {
+    fn changes(key: &[u8], body: &Body) -> AnswerFileEdits {
         let info = AnswerInfo { index: LogIndex(7), ..AnswerInfo::default() };
-        FileChanges {
+        AnswerFileEdits {
             removed: Vec::new(),
             answers: vec![(key.into(), encode(body))],
             infos: vec![(key.into(), info)],
@@ -238,7 +238,7 @@ mod tests {
         file.write(&changes(b"gone", &names(&["old"]))).expect("written");
         assert_eq!(file.read(b"gone"), Some(names(&["old"])));
         let removed = vec![b"gone".as_slice().into()];
-        let changes_and_removal = FileChanges { removed, ..changes(b"a", &names(&["x", "y"])) };
+        let changes_and_removal = AnswerFileEdits { removed, ..changes(b"a", &names(&["x", "y"])) };
         file.write(&changes_and_removal).expect("written");
         drop(file);
         let (file, infos) = open();

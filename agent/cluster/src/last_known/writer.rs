@@ -11,7 +11,7 @@ use rt::{BoundedCache, MemoryShare};
 use tokio_util::sync::CancellationToken;
 
 use super::app_files::{secret_bytes, without_secrets};
-use super::file::FileChanges;
+use super::file::AnswerFileEdits;
 use super::read_key::namespace_of;
 use super::share::AnswerBudget;
 use super::{LastKnown, ReadKey};
@@ -215,7 +215,7 @@ impl LastKnown {
         };
         // Encode before taking the lock, because this may take milliseconds.
         let encoded: Vec<_> = unsaved.iter().map(encode).collect();
-        let mut changes = FileChanges::default();
+        let mut changes = AnswerFileEdits::default();
         let mut answers = self.answers(share);
         for (answer, (record, identity)) in unsaved.iter().zip(encoded) {
             let key = &answer.read.bytes;

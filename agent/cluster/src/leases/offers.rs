@@ -31,11 +31,11 @@ pub(super) struct InstanceOffers {
     pub(super) unsaved: Arc<Notify>,
     /// Notified when a service gets its first heard lease.
     pub(super) new_service: Notify,
-    state: Mutex<OfferState>,
+    state: Mutex<OutageInstances>,
 }
 
 #[derive(Default)]
-pub(super) struct OfferState {
+pub(super) struct OutageInstances {
     pub(super) provisional: ProvisionalChanges,
     /// Whether the task that writes the provisional changes runs.
     pub(super) is_writing: bool,
@@ -61,7 +61,7 @@ impl InstanceOffers {
     }
 
     /// Reads or changes the state, and passes on what has changed.
-    pub(super) fn change<T>(&self, act: impl FnOnce(&mut OfferState) -> T) -> T {
+    pub(super) fn change<T>(&self, act: impl FnOnce(&mut OutageInstances) -> T) -> T {
         let state = &mut *rt::lock(&self.state);
         let result = act(state);
         state.provisional.changed.append(&mut state.heard.changed);

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use model::Name;
 use model::instance::CatalogInstance;
-use peers::{DiscoveryMode, PeerHandle, PeerReport, Subject};
+use peers::{DiscoveryMode, DiscoverySubject, PeerHandle, PeerReport};
 use rt::{Clock, Tasks};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
@@ -29,7 +29,7 @@ const AGE_MAX: Duration = Duration::from_secs(900);
 /// Maximum number of corrected rows. A subject that does not fit has no corrections.
 const ROWS_MAX: usize = 16_384;
 
-type SubjectCorrections = BTreeMap<Subject, RowCorrections>;
+type SubjectCorrections = BTreeMap<DiscoverySubject, RowCorrections>;
 
 #[derive(Default)]
 pub(super) struct CorrectionStore {
@@ -89,7 +89,7 @@ impl CorrectionStore {
     /// Applies the corrections of the last run.
     pub(super) fn apply<'a>(
         &self,
-        subject: &Subject,
+        subject: &DiscoverySubject,
         known: &'a [CatalogInstance],
     ) -> Cow<'a, [CatalogInstance]> {
         let tables = rt::lock(&self.tables);
@@ -99,7 +99,7 @@ impl CorrectionStore {
     /// Records that a report has turned the `known` rows into the `merged` ones.
     pub(super) fn on_merge(
         &self,
-        subject: &Subject,
+        subject: &DiscoverySubject,
         report: &PeerReport,
         known: &[CatalogInstance],
         merged: &[CatalogInstance],

@@ -22,7 +22,7 @@ use model::acl::DownPolicy;
 use model::catalog::protection::HealthyThreshold;
 use model::instance::CatalogInstance;
 use model::rpc::RpcError;
-use peers::{PeerHandle, PeerReport, Subject};
+use peers::{DiscoverySubject, PeerHandle, PeerReport};
 use rt::{Clock, Tasks};
 use tokio::sync::watch;
 
@@ -48,7 +48,7 @@ pub struct PeerSource {
 /// Follows what peers say about one service, one node, or the names of all services.
 pub struct PeerReader {
     subscription: peers::Subscription,
-    subject: Subject,
+    subject: DiscoverySubject,
     peers: Arc<PeerHandle>,
     is_server: bool,
     corrections: Option<Arc<CorrectionStore>>,
@@ -107,15 +107,15 @@ impl PeerSource {
 
     /// Follows the instances of a service. `None` if the agent follows too many.
     pub fn follow_service(&self, namespace: &Name, service: &str) -> Option<PeerReader> {
-        self.follow(Subject::service(namespace, service))
+        self.follow(DiscoverySubject::service(namespace, service))
     }
 
     /// Follows the names of all services. `None` if the agent follows too many.
     pub fn follow_names(&self, namespace: &Name) -> Option<PeerReader> {
-        self.follow(Subject::service_names(namespace))
+        self.follow(DiscoverySubject::service_names(namespace))
     }
 
-    pub(crate) fn follow(&self, subject: Subject) -> Option<PeerReader> {
+    pub(crate) fn follow(&self, subject: DiscoverySubject) -> Option<PeerReader> {
         Some(PeerReader {
             subscription: self.peers.subscribe(subject.clone())?,
             subject,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use model::Name;
-use model::catalog::protection::{HealthyThreshold, ThresholdState};
+use model::catalog::protection::{HealthyThreshold, ProtectionDecision};
 use model::query::{InstanceSelector, NEAR_AGENT, QueryExecution, QueryOutcome, has_meta};
 use model::row::{PreparedQueryV1, QueryServiceV1, Status};
 use model::rpc::{Body, Instance};
@@ -60,7 +60,7 @@ impl QueryRerun<'_> {
         });
         let selector = InstanceSelector::new(wanted);
         let protection =
-            ThresholdState::decide(&rows, self.threshold, |row| wanted.is_healthy(row));
+            ProtectionDecision::decide(&rows, self.threshold, |row| wanted.is_healthy(row));
         rows.retain(|row| {
             (protection.admits(row, wanted.is_healthy(row))
                 || known.protected && known.instances.contains(row))

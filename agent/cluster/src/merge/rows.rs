@@ -16,7 +16,7 @@ use model::row::{CheckV1, NodeV1, ServiceV1, Status};
 use model::rpc::{Body, Instance, Op};
 use model::text::case;
 use model::{DEFAULT_NAMESPACE, Name};
-use peers::{PeerReport, Subject};
+use peers::{DiscoverySubject, PeerReport};
 
 use super::PeerReader;
 use super::corrections::node_status;
@@ -56,11 +56,11 @@ pub(crate) fn is_mergeable(op: &Op, namespace: &str) -> bool {
 }
 
 /// Returns what must be followed for a read in our datacenter.
-pub(crate) fn subject(op: &Op, namespace: &Name) -> Option<Subject> {
+pub(crate) fn subject(op: &Op, namespace: &Name) -> Option<DiscoverySubject> {
     Some(match target(op, namespace)? {
-        ReadTarget::Service(service) => Subject::service(namespace, service),
-        ReadTarget::Node(node) => Subject::node(node),
-        ReadTarget::ServiceNames => Subject::service_names(namespace),
+        ReadTarget::Service(service) => DiscoverySubject::service(namespace, service),
+        ReadTarget::Node(node) => DiscoverySubject::node(node),
+        ReadTarget::ServiceNames => DiscoverySubject::service_names(namespace),
     })
 }
 

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::breaker::{Breaker, BreakerState, InstanceKey, instance_key};
 use super::report::{CallReport, find_targets};
-use super::routing_watch::LocalState;
+use super::routing_watch::LocalRoutingInputs;
 use super::rule_feeds::{ServiceKey, ServiceRules};
 
 /// Maximum number of breakers. Reports about further instances are ignored.
@@ -43,7 +43,7 @@ pub struct BreakerStatus {
 pub(super) struct Breakers {
     table: Mutex<BreakerTable>,
     /// Gets the breakers that are not closed.
-    local: watch::Sender<LocalState>,
+    local: watch::Sender<LocalRoutingInputs>,
     clock: Clock,
     started: Instant,
     tasks: Tasks,
@@ -65,7 +65,11 @@ struct ServiceBreakers {
 }
 
 impl Breakers {
-    pub(super) fn new(local: watch::Sender<LocalState>, clock: &Clock, tasks: &Tasks) -> Arc<Self> {
+    pub(super) fn new(
+        local: watch::Sender<LocalRoutingInputs>,
+        clock: &Clock,
+        tasks: &Tasks,
+    ) -> Arc<Self> {
         let (clock, started, tasks) = (clock.clone(), clock.now(), tasks.clone());
         Arc::new(Self { table: Mutex::default(), local, clock, started, tasks })
     }

@@ -47,7 +47,7 @@ pub use self::routing::{
     EvenSequence, ExclusionReason, RouteChoice, RoutedList, RoutingCandidate, RoutingDecision,
     property,
 };
-use self::routing_watch::LocalState;
+use self::routing_watch::LocalRoutingInputs;
 pub use self::routing_watch::{RoutingVersion, RoutingWatch, ServiceRouter};
 use self::rule_feeds::RuleFeeds;
 pub use self::rule_feeds::TrafficScope;
@@ -58,7 +58,7 @@ use crate::view::View;
 pub struct Traffic {
     view: Arc<View>,
     feeds: Arc<RuleFeeds>,
-    local: watch::Sender<LocalState>,
+    local: watch::Sender<LocalRoutingInputs>,
     breakers: Arc<Breakers>,
     limiter: Arc<QuotaLimiter>,
 }
@@ -74,7 +74,7 @@ impl Traffic {
         rng: &Rng,
         tasks: &Tasks,
     ) -> Arc<Self> {
-        let local = watch::Sender::new(LocalState::default());
+        let local = watch::Sender::new(LocalRoutingInputs::default());
         Arc::new(Self {
             view: Arc::clone(view),
             feeds: RuleFeeds::new(view, config.acl.enabled, rng, tasks),

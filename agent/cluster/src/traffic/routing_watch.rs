@@ -11,11 +11,11 @@ use tokio::sync::watch;
 use super::breaker::TrippedBreakers;
 use super::labels::CallerLabels;
 use super::routing::{EvenSequence, RouteChoice, RoutedList, RoutingCandidate};
-use super::rule_feeds::{KnownRules, ServiceKey, ServiceRules};
+use super::rule_feeds::{LatestRuleSet, ServiceKey, ServiceRules};
 
 /// The inputs of routing that only this agent has.
 #[derive(Default)]
-pub(super) struct LocalState {
+pub(super) struct LocalRoutingInputs {
     labels: Arc<NameMap>,
     /// How often `labels` was replaced by other labels.
     label_changes: u64,
@@ -24,7 +24,7 @@ pub(super) struct LocalState {
     breaker_changes: u64,
 }
 
-impl LocalState {
+impl LocalRoutingInputs {
     pub(super) fn labels(&self) -> Arc<NameMap> {
         Arc::clone(&self.labels)
     }
@@ -106,16 +106,16 @@ impl ServiceRouter {
 /// follows the rules.
 pub struct RoutingWatch {
     service: Name,
-    rules: watch::Receiver<KnownRules>,
-    local: watch::Receiver<LocalState>,
+    rules: watch::Receiver<LatestRuleSet>,
+    local: watch::Receiver<LocalRoutingInputs>,
     routing: Option<ServiceRouter>,
 }
 
 impl RoutingWatch {
     pub(super) fn new(
         service: &Name,
-        rules: watch::Receiver<KnownRules>,
-        local: watch::Receiver<LocalState>,
+        rules: watch::Receiver<LatestRuleSet>,
+        local: watch::Receiver<LocalRoutingInputs>,
     ) -> Self {
         let mut watch = Self { service: Name::clone(service), rules, local, routing: None };
         watch.routing = watch.load();

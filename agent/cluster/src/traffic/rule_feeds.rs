@@ -95,7 +95,7 @@ pub(super) struct ServiceRules {
 pub(super) struct RuleSet(HashMap<Name, Arc<ServiceRules>>);
 
 /// `None` until the first answer.
-pub(super) type KnownRules = Option<RuleSet>;
+pub(super) type LatestRuleSet = Option<RuleSet>;
 
 impl RuleSet {
     pub(super) fn get(&self, service: &str) -> Option<Arc<ServiceRules>> {
@@ -107,7 +107,7 @@ impl RuleSet {
 }
 
 struct RuleFeed {
-    rules: watch::Sender<KnownRules>,
+    rules: watch::Sender<LatestRuleSet>,
     /// How often [`IDLE_MAX`] has passed since the last use.
     idle_rounds: u32,
     end: CancellationToken,
@@ -144,7 +144,10 @@ impl RuleFeeds {
     }
 
     /// Returns a receiver of the scope's feed, which it starts if necessary.
-    pub(super) fn subscribe(self: &Arc<Self>, scope: &TrafficScope) -> watch::Receiver<KnownRules> {
+    pub(super) fn subscribe(
+        self: &Arc<Self>,
+        scope: &TrafficScope,
+    ) -> watch::Receiver<LatestRuleSet> {
         let shared = self.shared(scope);
         let scope = shared.as_ref().unwrap_or(scope);
         let mut feeds = rt::lock(&self.feeds);
@@ -176,7 +179,7 @@ impl RuleFeeds {
     async fn run(
         self: Arc<Self>,
         scope: TrafficScope,
-        rules: watch::Sender<KnownRules>,
+        rules: watch::Sender<LatestRuleSet>,
         end: CancellationToken,
     ) {
         let until_idle = async {
@@ -198,7 +201,7 @@ impl RuleFeeds {
     }
 
     /// Counts a round without use. Returns whether the feed has ended.
-    fn remove_if_idle(&self, scope: &TrafficScope, rules: &watch::Sender<KnownRules>) -> bool {
+    fn remove_if_idle(&self, scope: &TrafficScope, rules: &watch::Sender<LatestRuleSet>) -> bool {
         // Rules that are dropped in an outage could not be read again.
         let is_needed = self.view.outage();
         let mut feeds = rt::lock(&self.feeds);
@@ -211,7 +214,7 @@ impl RuleFeeds {
     }
 
     /// Keeps the rules current. Never returns.
-    async fn follow(&self, scope: &TrafficScope, rules: &watch::Sender<KnownRules>) {
+    async fn follow(&self, scope: &TrafficScope, rules: &watch::Sender<LatestRuleSet>) {
         loop {
             let Err(error) = self.publish_answers(scope, rules).await;
             if error.is_denied() || error.is_missing_namespace() {
@@ -225,7 +228,7 @@ impl RuleFeeds {
     async fn publish_answers(
         &self,
         scope: &TrafficScope,
-        rules: &watch::Sender<KnownRules>,
+        rules: &watch::Sender<LatestRuleSet>,
     ) -> Result<Infallible, RpcError> {
         let question = scope.question(TrafficOp::List.into());
         let mut subscription = ViewSubscription::new(&self.view, question, ASK_HOLD)?;
@@ -243,7 +246,7 @@ impl RuleFeeds {
         &self,
         scope: &TrafficScope,
         rows: &[Arc<TrafficRulesV1>],
-        rules: &watch::Sender<KnownRules>,
+        rules: &watch::Sender<LatestRuleSet>,
     ) {
         let mut set = HashMap::with_capacity(rows.len());
         let known = rules.borrow();
@@ -268,11 +271,11 @@ impl RuleFeeds {
     }
 }
 
-fn has_rules(rules: &watch::Sender<KnownRules>) -> bool {
+fn has_rules(rules: &watch::Sender<LatestRuleSet>) -> bool {
     rules.borrow().as_ref().is_some_and(|set| !set.0.is_empty())
 }
 
 /// Lets answers go on without rules, unless these have arrived.
-fn end_first_wait(rules: &watch::Sender<KnownRules>) {
+fn end_first_wait(rules: &watch::Sender<LatestRuleSet>) {
     rules.send_if_modified(|known| known.is_none() && known.replace(RuleSet::default()).is_none());
 }

@@ -8,7 +8,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use crate::keyring::handshake::{
-    self, ANSWER, EncryptionSettings, MAGIC, OFFER_HEAD, RECORD_MAX, RECORD_TAG, SessionError,
+    self, ANSWER, EncryptionSettings, HandshakeError, MAGIC, OFFER_HEAD, RECORD_MAX, RECORD_TAG,
     StreamCiphers,
 };
 use crate::wire::exchange::{HelloRefusal, RefusalKind};
@@ -65,7 +65,7 @@ impl PeerStream {
             if params.terms.takes_plain() {
                 return Ok(channel);
             }
-            let why = SessionError::OneSided;
+            let why = HandshakeError::OneSided;
             let refusal = HelloRefusal::new(RefusalKind::WrongKey, why.to_string()).encode();
             channel.write_frame(&refusal).await?;
             channel.finish().await?;

@@ -31,7 +31,7 @@ use crate::io::messages::{self, MessageStreams};
 use crate::io::peers::{self, PeersFile};
 use crate::io::reach;
 use crate::io::relay::{self, ReceivingPool};
-use crate::io::stream::{self, IncomingPeer, IoStepFuture, StepResult};
+use crate::io::stream::{self, IncomingPeer, IoStepFuture, IoStepResult};
 use crate::io::tunnel::{TunnelPlan, TunnelRequest};
 use crate::keyring::query;
 use crate::keyring::relay::{RELAY_QUESTION, decode_question};
@@ -124,7 +124,7 @@ enum DriverEvent {
     Stop,
     Opened,
     Readable,
-    Stepped(StepResult),
+    Stepped(IoStepResult),
     Accepted(TcpStream, SocketAddr),
     Asked(DriverCommand),
     Retimed,
@@ -348,14 +348,14 @@ impl Driver {
         }
     }
 
-    fn on_stepped(&mut self, stepped: StepResult) {
+    fn on_stepped(&mut self, stepped: IoStepResult) {
         let limit = self.core.context.config.timing.stream_timeout;
         let now = self.now();
         match stepped {
-            StepResult::Refused(node) => self.core.on_refused(now, &node),
-            StepResult::Pong { node, pong } => self.core.on_pong(now, &node, &pong),
-            StepResult::Hello { stream, from, hello } => self.on_hello(stream, from, hello),
-            StepResult::State { stream, from, hello, state } => {
+            IoStepResult::Refused(node) => self.core.on_refused(now, &node),
+            IoStepResult::Pong { node, pong } => self.core.on_pong(now, &node, &pong),
+            IoStepResult::Hello { stream, from, hello } => self.on_hello(stream, from, hello),
+            IoStepResult::State { stream, from, hello, state } => {
                 match self.core.on_state(now, &hello, &state) {
                     Ok((welcome, state)) => {
                         let frames = vec![welcome, state];
@@ -364,8 +364,8 @@ impl Driver {
                     Err(_) => dropped("state"),
                 }
             }
-            StepResult::Dialed { token, answer } => self.core.on_dialed(now, token, answer),
-            StepResult::Persisted(result) => {
+            IoStepResult::Dialed { token, answer } => self.core.on_dialed(now, token, answer),
+            IoStepResult::Persisted(result) => {
                 self.writing = false;
                 if let Err(error) = result {
                     self.core.on_peers_unsaved();
@@ -376,14 +376,16 @@ impl Driver {
                     self.write_peers(peers);
                 }
             }
-            StepResult::Replied { target, reply } => self.core.on_stream_reply(now, target, reply),
-            StepResult::KeysStored(written) => self.core.on_keys_stored(now, written),
-            StepResult::WrongKey { from, why } => {
+            IoStepResult::Replied { target, reply } => {
+                self.core.on_stream_reply(now, target, reply)
+            }
+            IoStepResult::KeysStored(written) => self.core.on_keys_stored(now, written),
+            IoStepResult::WrongKey { from, why } => {
                 self.keyring_requests.note_wrong_key(now, from, why)
             }
-            StepResult::Message { from, body } => self.link.deliver(from, body),
-            StepResult::Done => {}
-            StepResult::Broken => dropped("stream"),
+            IoStepResult::Message { from, body } => self.link.deliver(from, body),
+            IoStepResult::Done => {}
+            IoStepResult::Broken => dropped("stream"),
         }
     }
 
@@ -552,7 +554,7 @@ impl Driver {
         self.flush();
         while self.writing {
             match self.steps.next().await {
-                Some(persisted @ StepResult::Persisted(_)) => self.on_stepped(persisted),
+                Some(persisted @ IoStepResult::Persisted(_)) => self.on_stepped(persisted),
                 Some(_) => {}
                 None => return,
             }

@@ -11,8 +11,8 @@ use tokio::sync::oneshot;
 
 use crate::io::channel::{HandshakeParams, PeerStream};
 use crate::io::keyfile;
-use crate::io::stream::{self, IncomingPeer, IoStepFuture, StepResult};
-use crate::keyring::handshake::SessionError;
+use crate::io::stream::{self, IncomingPeer, IoStepFuture, IoStepResult};
+use crate::keyring::handshake::HandshakeError;
 use crate::keyring::rekey::KeyringTask;
 use crate::wire::dropped;
 
@@ -87,7 +87,7 @@ impl KeyringRequests {
     }
 
     /// Counts and logs that a node without any of our keys tried to connect.
-    pub(crate) fn note_wrong_key(&mut self, now: Duration, from: SocketAddr, why: SessionError) {
+    pub(crate) fn note_wrong_key(&mut self, now: Duration, from: SocketAddr, why: HandshakeError) {
         dropped("key");
         if self.warned.is_none_or(|at| now >= at + WARN_EVERY) {
             self.warned = Some(now);
@@ -102,6 +102,6 @@ fn store(path: PathBuf, keys: Vec<GossipKey>) -> IoStepFuture {
         let written = tokio::task::spawn_blocking(move || {
             keyfile::store(&path, &keys).map_err(|error| format!("{}: {error}", path.display()))
         });
-        StepResult::KeysStored(written.await.unwrap_or_else(|error| Err(error.to_string())))
+        IoStepResult::KeysStored(written.await.unwrap_or_else(|error| Err(error.to_string())))
     })
 }

@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use crate::context::CoreContext;
 use crate::io::channel::{HandshakeParams, PeerStream};
-use crate::io::stream::{IncomingPeer, IoStepFuture, StepResult};
+use crate::io::stream::{IncomingPeer, IoStepFuture, IoStepResult};
 use crate::members::entry::MemberEntry;
 use crate::wire::envelope::ExtensionKind;
 use crate::wire::exchange::{STATE_MAX, VERSION, frame};
@@ -167,8 +167,8 @@ pub(crate) fn read(
     Box::pin(async move {
         let _until_done = peer;
         match timeout(limit, stream.read_frame(STATE_MAX)).await {
-            Ok(Ok(body)) => StepResult::Message { from, body },
-            _ => StepResult::Broken,
+            Ok(Ok(body)) => IoStepResult::Message { from, body },
+            _ => IoStepResult::Broken,
         }
     })
 }

@@ -10,7 +10,7 @@ use tokio::time::timeout;
 
 use crate::failure::stream_ping::PING_MAX;
 use crate::io::channel::{HandshakeParams, PeerStream};
-use crate::io::stream::{IoStepFuture, StepResult};
+use crate::io::stream::{IoStepFuture, IoStepResult};
 
 /// How long to wait for the refusal that a closed port sends. The refusal arrives within one
 /// round-trip time.
@@ -23,9 +23,9 @@ pub(crate) fn knock(node: NodeId, to: SocketAddr) -> IoStepFuture {
     Box::pin(async move {
         match timeout(KNOCK_TIME, knocked(to)).await {
             Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {
-                StepResult::Refused(node)
+                IoStepResult::Refused(node)
             }
-            _ => StepResult::Done,
+            _ => IoStepResult::Done,
         }
     })
 }
@@ -58,8 +58,8 @@ pub(crate) fn ping(
             stream.read_frame(PING_MAX).await
         });
         match answer.await {
-            Ok(Ok(pong)) => StepResult::Pong { node, pong },
-            _ => StepResult::Done,
+            Ok(Ok(pong)) => IoStepResult::Pong { node, pong },
+            _ => IoStepResult::Done,
         }
     })
 }

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use crate::handle::{DriverCommand, Gossip, SharedState};
 use crate::io::channel::{HandshakeParams, PeerStream};
-use crate::io::stream::{self, IncomingPeer, IoStepFuture, StepResult};
+use crate::io::stream::{self, IncomingPeer, IoStepFuture, IoStepResult};
 use crate::keyring::relay::{self, RELAY_REPLY};
 use crate::keyring::ring::KeyringChange;
 use crate::pool::PoolKind;
@@ -63,7 +63,7 @@ pub(crate) fn ask(
         let reply = timeout(limit, asked).await.unwrap_or_else(|_| Err(NO_REPLY.to_owned()));
         // Ignore the error. Sending fails only if the caller has stopped waiting.
         let _ = done.send(reply);
-        StepResult::Done
+        IoStepResult::Done
     })
 }
 

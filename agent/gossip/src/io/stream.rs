@@ -14,13 +14,13 @@ use tokio::time::timeout;
 
 use crate::io::channel::{HandshakeParams, PeerStream};
 use crate::io::peers::{self, PeersFile};
-use crate::keyring::handshake::SessionError;
+use crate::keyring::handshake::HandshakeError;
 use crate::keyring::query::KeyringTarget;
 use crate::wire::exchange::{HELLO_MAX, STATE_MAX, frame};
 
 /// The next step of an exchange over a stream, or of a file operation. It is a future that the
 /// driver polls.
-pub(crate) type IoStepFuture = Pin<Box<dyn Future<Output = StepResult> + Send>>;
+pub(crate) type IoStepFuture = Pin<Box<dyn Future<Output = IoStepResult> + Send>>;
 
 /// The other side of an incoming stream. The stream counts against the limit of connections until
 /// this value is dropped.
@@ -30,7 +30,7 @@ pub(crate) struct IncomingPeer {
     pub(crate) _permit: ConnectionPermit,
 }
 
-pub(crate) enum StepResult {
+pub(crate) enum IoStepResult {
     /// A node has contacted us and sent its hello.
     Hello { stream: PeerStream, from: IncomingPeer, hello: Vec<u8> },
     /// A node that contacted us has also sent entries of its member table.
@@ -52,7 +52,7 @@ pub(crate) enum StepResult {
     /// The stream has ended normally.
     Done,
     /// The other side has no key in common with us, or only one side encrypts.
-    WrongKey { from: SocketAddr, why: SessionError },
+    WrongKey { from: SocketAddr, why: HandshakeError },
     /// The stream broke, or the other side violated the protocol.
     Broken,
 }
@@ -71,14 +71,14 @@ pub(crate) fn accept(
     };
     Box::pin(async move {
         match timeout(limit, greet).await {
-            Ok(Ok((stream, hello))) => StepResult::Hello { stream, from, hello },
+            Ok(Ok((stream, hello))) => IoStepResult::Hello { stream, from, hello },
             Ok(Err(error)) => match error.get_ref().and_then(|inner| inner.downcast_ref()) {
-                Some(why @ (SessionError::WrongKey | SessionError::OneSided)) => {
-                    StepResult::WrongKey { from: from.address, why: *why }
+                Some(why @ (HandshakeError::WrongKey | HandshakeError::OneSided)) => {
+                    IoStepResult::WrongKey { from: from.address, why: *why }
                 }
-                _ => StepResult::Broken,
+                _ => IoStepResult::Broken,
             },
-            Err(_) => StepResult::Broken,
+            Err(_) => IoStepResult::Broken,
         }
     })
 }
@@ -92,8 +92,8 @@ pub(crate) fn read_state(
 ) -> IoStepFuture {
     Box::pin(async move {
         match timeout(limit, stream.read_frame(STATE_MAX)).await {
-            Ok(Ok(state)) => StepResult::State { stream, from, hello, state },
-            _ => StepResult::Broken,
+            Ok(Ok(state)) => IoStepResult::State { stream, from, hello, state },
+            _ => IoStepResult::Broken,
         }
     })
 }
@@ -114,7 +114,7 @@ pub(crate) fn answer(
             stream.finish().await
         })
         .await;
-        if matches!(sent, Ok(Ok(()))) { StepResult::Done } else { StepResult::Broken }
+        if matches!(sent, Ok(Ok(()))) { IoStepResult::Done } else { IoStepResult::Broken }
     })
 }
 
@@ -129,7 +129,7 @@ pub(crate) fn dial(
 ) -> IoStepFuture {
     Box::pin(async move {
         let exchange = exchange(to, &hello, &state, &params);
-        StepResult::Dialed { token, answer: within(limit, exchange).await }
+        IoStepResult::Dialed { token, answer: within(limit, exchange).await }
     })
 }
 
@@ -146,7 +146,7 @@ pub(crate) fn ask(
             stream.write_frame(&question).await?;
             stream.read_frame(HELLO_MAX).await
         };
-        StepResult::Replied { target, reply: within(limit, asked).await }
+        IoStepResult::Replied { target, reply: within(limit, asked).await }
     })
 }
 
@@ -154,7 +154,7 @@ pub(crate) fn ask(
 pub(crate) fn persist(path: std::path::PathBuf, peers: PeersFile) -> IoStepFuture {
     Box::pin(async move {
         let written = tokio::task::spawn_blocking(move || peers::store(&path, &peers)).await;
-        StepResult::Persisted(match written {
+        IoStepResult::Persisted(match written {
             Ok(Ok(())) => Ok(()),
             Ok(Err(error)) => Err(error.to_string()),
             Err(error) => Err(error.to_string()),

@@ -65,7 +65,7 @@ impl EncryptionSettings {
 
 /// Why a handshake failed. The error texts make sense on both sides.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum SessionError {
+pub(crate) enum HandshakeError {
     /// One side lacks the key with which the other side encrypts.
     #[error(
         "wrong gossip key: the two nodes have different keys; compare `muster keyring -list` with \
@@ -92,12 +92,12 @@ pub(crate) fn offer(ring: &KeyList, nonce: [u8; NONCE]) -> Vec<u8> {
 }
 
 /// Reads the start of an offer, and returns the length of the rest.
-pub(crate) fn offer_rest(head: &[u8; OFFER_HEAD]) -> Result<usize, SessionError> {
+pub(crate) fn offer_rest(head: &[u8; OFFER_HEAD]) -> Result<usize, HandshakeError> {
     match head[..3] {
         [MAGIC, VERSION, keys] if (1..=KEYS_MAX).contains(&keys.into()) => {
             Ok(usize::from(keys) * 4)
         }
-        _ => Err(SessionError::Foreign),
+        _ => Err(HandshakeError::Foreign),
     }
 }
 
@@ -106,7 +106,7 @@ pub(crate) fn answer(
     ring: &KeyList,
     offer: &[u8],
     nonce: [u8; NONCE],
-) -> ([u8; ANSWER], Result<StreamCiphers, SessionError>) {
+) -> ([u8; ANSWER], Result<StreamCiphers, HandshakeError>) {
     let mut answer = [0; ANSWER];
     answer[0] = MAGIC;
     match choose(ring, offer) {
@@ -116,7 +116,7 @@ pub(crate) fn answer(
             (answer, Ok(StreamCiphers::new(key, offer, &answer, false)))
         }
         Err(why) => {
-            answer[1] = if why == SessionError::OneSided { 2 } else { 1 };
+            answer[1] = if why == HandshakeError::OneSided { 2 } else { 1 };
             (answer, Err(why))
         }
     }
@@ -124,16 +124,16 @@ pub(crate) fn answer(
 
 /// Chooses the key of the session: our primary key, if the other side has that key and this node
 /// has the other side's primary key.
-fn choose<'a>(ring: &'a KeyList, offer: &[u8]) -> Result<&'a EncryptionKey, SessionError> {
-    let own = ring.primary().ok_or(SessionError::OneSided)?;
+fn choose<'a>(ring: &'a KeyList, offer: &[u8]) -> Result<&'a EncryptionKey, HandshakeError> {
+    let own = ring.primary().ok_or(HandshakeError::OneSided)?;
     let mut names = WireReader(offer.get(OFFER_HEAD..).unwrap_or_default());
-    let theirs = names.u32().map_err(|_| SessionError::Foreign)?;
+    let theirs = names.u32().map_err(|_| HandshakeError::Foreign)?;
     let mut theirs_has_ours = theirs == own.print.short();
     while let Ok(name) = names.u32() {
         theirs_has_ours |= name == own.print.short();
     }
     let common = theirs_has_ours && ring.by_short(theirs).is_some();
-    common.then_some(own).ok_or(SessionError::WrongKey)
+    common.then_some(own).ok_or(HandshakeError::WrongKey)
 }
 
 /// Handles the answer to our offer, and returns the session if the other side accepted.
@@ -141,15 +141,15 @@ pub(crate) fn accepted(
     ring: &KeyList,
     offer: &[u8],
     answer: &[u8; ANSWER],
-) -> Result<StreamCiphers, SessionError> {
+) -> Result<StreamCiphers, HandshakeError> {
     match answer[..2] {
         [MAGIC, 0] => {}
-        [MAGIC, 1] => return Err(SessionError::WrongKey),
-        [MAGIC, 2] => return Err(SessionError::OneSided),
-        _ => return Err(SessionError::Foreign),
+        [MAGIC, 1] => return Err(HandshakeError::WrongKey),
+        [MAGIC, 2] => return Err(HandshakeError::OneSided),
+        _ => return Err(HandshakeError::Foreign),
     }
-    let name = WireReader(&answer[2..]).u32().map_err(|_| SessionError::Foreign)?;
-    let key = ring.by_short(name).ok_or(SessionError::Foreign)?;
+    let name = WireReader(&answer[2..]).u32().map_err(|_| HandshakeError::Foreign)?;
+    let key = ring.by_short(name).ok_or(HandshakeError::Foreign)?;
     Ok(StreamCiphers::new(key, offer, answer, true))
 }
 
@@ -224,7 +224,7 @@ mod tests {
     fn meet(
         one: &KeyList,
         other: &KeyList,
-    ) -> Result<(StreamCiphers, StreamCiphers), SessionError> {
+    ) -> Result<(StreamCiphers, StreamCiphers), HandshakeError> {
         let offer = offer(one, [1; NONCE]);
         let head = offer.first_chunk().expect("a head");
         assert_eq!(offer_rest(head), Ok(offer.len() - OFFER_HEAD));
@@ -237,7 +237,7 @@ mod tests {
 
     #[test]
     fn a_handshake_needs_the_primary_key_of_the_other_node() {
-        use SessionError::{OneSided, WrongKey};
+        use HandshakeError::{OneSided, WrongKey};
         for (one, other, wanted) in [
             (&[1][..], &[1][..], None),
             (&[1, 2], &[2, 1], None),
@@ -281,9 +281,9 @@ mod tests {
         for head in [[0; 3], [MAGIC, 2, 1], [MAGIC, 1, 0], [MAGIC, 1, 33]] {
             let mut offer = [0; OFFER_HEAD];
             offer[..3].copy_from_slice(&head);
-            assert_eq!(offer_rest(&offer), Err(SessionError::Foreign), "{head:?}");
+            assert_eq!(offer_rest(&offer), Err(HandshakeError::Foreign), "{head:?}");
         }
         let (_, session) = answer(&ring(&[1]), &[MAGIC], [0; NONCE]);
-        assert_eq!(session.err(), Some(SessionError::Foreign));
+        assert_eq!(session.err(), Some(HandshakeError::Foreign));
     }
 }

@@ -9,7 +9,7 @@ use model::gossip::keyring::{KeyringMember, KeyringOp};
 use super::node::Delivery;
 use super::{Sim, config};
 use crate::config::GossipConfig;
-use crate::keyring::handshake::{self, EncryptionSettings, SessionError};
+use crate::keyring::handshake::{self, EncryptionSettings, HandshakeError};
 use crate::keyring::rekey::KeyringTask;
 #[cfg(test)]
 use crate::keyring::ring::KeyringChange;
@@ -83,7 +83,7 @@ impl Sim {
         let (ours, theirs) = (self.terms(from), self.terms(to));
         if ours.seals_with().is_none() {
             let taken = theirs.takes_plain();
-            return if taken { Ok(false) } else { Err(SessionError::OneSided.to_string()) };
+            return if taken { Ok(false) } else { Err(HandshakeError::OneSided.to_string()) };
         }
         let offer = handshake::offer(&ours.ring, [1; 16]);
         let (answer, _) = handshake::answer(&theirs.ring, &offer, [2; 16]);

@@ -38,8 +38,8 @@ pub(crate) use self::keys::key;
 pub use self::large::LargePoolMember;
 pub use self::node::Traffic;
 use self::node::{Delivery, Departure, SimNode};
-pub use self::target::Target;
-use self::views::Views;
+pub use self::target::FuzzTarget;
+use self::views::MemberViews;
 pub use self::views::{StateChange, node_id};
 use crate::config::{GossipConfig, PoolSecurity, TOMBSTONE_TIMEOUT};
 use crate::core::Core;
@@ -113,7 +113,7 @@ pub struct Sim {
     /// All changes of a member's state that any node published.
     pub history: Vec<StateChange>,
     pub(crate) nodes: Vec<SimNode>,
-    views: Views,
+    views: MemberViews,
     rng: Rng,
     events: EventQueue<SimEvent>,
     hosts: BTreeMap<SocketAddr, usize>,
@@ -170,7 +170,7 @@ impl Sim {
             longest_queue: 0,
             history: Vec::new(),
             nodes: Vec::new(),
-            views: Views::default(),
+            views: MemberViews::default(),
             rng: Rng::from_seed(seed),
             events: EventQueue::default(),
             hosts: BTreeMap::new(),

@@ -13,7 +13,7 @@ use crate::wire::exchange::{FullState, HelloRefusal, frame};
 use crate::wire::share::MemberTablePart;
 
 /// A member of a pool of five in which some changes have happened.
-pub struct Target {
+pub struct FuzzTarget {
     core: Core,
     now: Duration,
     datagrams: Arc<[Vec<u8>]>,
@@ -21,13 +21,13 @@ pub struct Target {
     hello: Arc<[u8]>,
 }
 
-impl Default for Target {
+impl Default for FuzzTarget {
     fn default() -> Self {
         Self::with_keys(&[])
     }
 }
 
-impl Clone for Target {
+impl Clone for FuzzTarget {
     /// Creates another target that knows the same members. The new target knows nothing else.
     fn clone(&self) -> Self {
         let (datagrams, state) = (Arc::clone(&self.datagrams), Arc::clone(&self.state));
@@ -41,7 +41,7 @@ impl Clone for Target {
     }
 }
 
-impl Target {
+impl FuzzTarget {
     /// Creates a target in a pool with these keys, each of which repeats one byte 32 times. With
     /// keys, the target accepts only encrypted packets.
     pub fn with_keys(keys: &[u8]) -> Self {

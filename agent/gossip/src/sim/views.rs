@@ -34,7 +34,7 @@ pub struct StateChange {
 
 /// The states that running nodes show for every node.
 #[derive(Debug, Default)]
-pub(super) struct Views {
+pub(super) struct MemberViews {
     /// For each observer, the state of every node; 0 if unknown.
     held: Vec<Vec<u8>>,
     /// For each node, how many other nodes show it in each state.
@@ -50,7 +50,7 @@ pub(super) struct Views {
     wan: BTreeMap<NodeId, usize>,
 }
 
-impl Views {
+impl MemberViews {
     /// Adds a node that has just started and knows no other node.
     pub(super) fn start(&mut self, node: usize, pool: PoolKind, id: NodeId) {
         self.stop(node);

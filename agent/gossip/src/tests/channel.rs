@@ -7,7 +7,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::config::PoolSecurity;
 use crate::io::channel::{HandshakeParams, PeerStream};
-use crate::keyring::handshake::{EncryptionSettings, RECORD_MAX, SessionError};
+use crate::keyring::handshake::{EncryptionSettings, HandshakeError, RECORD_MAX};
 use crate::wire::exchange::{HelloRefusal, RefusalKind};
 
 fn params(keys: &[u8], verify: bool) -> HandshakeParams {
@@ -67,11 +67,14 @@ async fn frames_of_every_size_come_through_both_ways() {
 async fn both_sides_learn_that_their_keys_differ() {
     let why = |result: io::Result<PeerStream>| {
         let error = result.expect_err("no session");
-        *error.get_ref().and_then(|inner| inner.downcast_ref::<SessionError>()).expect("the reason")
+        *error
+            .get_ref()
+            .and_then(|inner| inner.downcast_ref::<HandshakeError>())
+            .expect("the reason")
     };
     for (dialer, other, wanted) in [
-        (params(&[1], true), params(&[2], true), SessionError::WrongKey),
-        (params(&[1], true), params(&[], true), SessionError::OneSided),
+        (params(&[1], true), params(&[2], true), HandshakeError::WrongKey),
+        (params(&[1], true), params(&[], true), HandshakeError::OneSided),
     ] {
         let (dialer, other) = meet(&dialer, &other).await;
         assert_eq!((why(dialer), why(other)), (wanted, wanted));

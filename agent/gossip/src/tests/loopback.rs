@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 use crate::core::Core;
 use crate::io::channel::{HandshakeParams, PeerStream};
 use crate::io::relay;
-use crate::io::stream::{self, StepResult};
+use crate::io::stream::{self, IoStepResult};
 use crate::keyring::handshake::EncryptionSettings;
 use crate::keyring::relay::reply;
 use crate::sync::dial;
@@ -408,7 +408,7 @@ async fn a_relayed_request_to_a_silent_member_ends() {
     // The accepted stream stays open until both futures have ended.
     let both = async { tokio::join!(asked, listener.accept()) };
     let (stepped, accepted) = tokio::time::timeout(LIMIT, both).await.expect("ends");
-    assert!(matches!(stepped, StepResult::Done) && accepted.is_ok());
+    assert!(matches!(stepped, IoStepResult::Done) && accepted.is_ok());
     assert_eq!(reply.await, Ok(Err("no reply in time".to_owned())));
     assert_eq!(relays.open(), 0, "another request can be sent");
 }
@@ -502,7 +502,7 @@ async fn a_new_process_learns_since_when_a_member_is_gone() {
     let hello = dial::hello(&other.context, BucketHashes::NONE).encode(frame::HELLO);
     let state = FullState { ltime: 1, entries: other.entries(now) }.encode();
     let stepped = stream::dial(1, to, hello, state, plain(), LIMIT).await;
-    assert!(matches!(stepped, StepResult::Dialed { answer: Ok(_), .. }));
+    assert!(matches!(stepped, IoStepResult::Dialed { answer: Ok(_), .. }));
     let members = node.gossip.inspect().await.expect("running").members;
     let found = members.iter().find(|found| found.member.id == gone).expect("told");
     assert!(found.since >= Duration::from_secs(1_800), "{:?}", found.since);

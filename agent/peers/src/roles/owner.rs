@@ -16,7 +16,7 @@ use crate::offer::{
     ClientOffer, LocalOffer, LocalService, ServiceNames, StatementBody, names_of, same_results,
 };
 use crate::planted::{Bug, planted};
-use crate::topic::{Subject, SubjectKind, Topic};
+use crate::topic::{DiscoverySubject, SubjectKind, Topic};
 use crate::wire::{MessagePart, Statement, StatementVersion};
 
 /// An owner that has lost the servers renews a lease when this much of it is left.
@@ -70,12 +70,13 @@ impl InstancePublisher {
         let namespace = Name::from(DEFAULT_NAMESPACE);
         let mut services: BTreeMap<Topic, Vec<LocalService>> = BTreeMap::new();
         for local in &offer.services {
-            let subjects = names_of(&local.service).map(|name| Subject::service(&namespace, &name));
-            for subject in subjects.filter(Subject::is_valid).collect::<BTreeSet<_>>() {
+            let subjects =
+                names_of(&local.service).map(|name| DiscoverySubject::service(&namespace, &name));
+            for subject in subjects.filter(DiscoverySubject::is_valid).collect::<BTreeSet<_>>() {
                 services.entry(Topic::of(subject)).or_default().push(local.clone());
             }
         }
-        services.insert(Topic::of(Subject::node(&offer.node.name)), offer.services);
+        services.insert(Topic::of(DiscoverySubject::node(&offer.node.name)), offer.services);
         let is_same_node = self.node.as_ref() == Some(&offer.node)
             && same_results(&self.node_checks, &offer.checks);
         if self.node.is_none() {

@@ -18,7 +18,7 @@ use crate::mode::DiscoveryMode;
 use crate::planted::{Bug, planted};
 use crate::report::{NodeLiveness, NodeReport, PeerReport};
 use crate::roster::{is_peer, position};
-use crate::topic::{Subject, SubjectKind, Topic};
+use crate::topic::{DiscoverySubject, SubjectKind, Topic};
 use crate::wire::{
     DirectoryUpdate, MISSING_MAX, MessagePart, Statement, StatementVersion, SubscribeRequest,
     TopicCursor, digest,
@@ -44,7 +44,7 @@ const SETTLE_MAX: Duration = Duration::from_millis(2_500);
 pub(crate) struct SubscriberRole {
     watches: BTreeMap<Topic, TopicWatch>,
     /// The subjects whose reports have changed since [`SubscriberRole::take_changed`].
-    changed: BTreeSet<Subject>,
+    changed: BTreeSet<DiscoverySubject>,
     /// Size of all statements.
     pub(crate) bytes: usize,
 }
@@ -89,7 +89,7 @@ struct Source {
 
 impl SubscriberRole {
     /// Begins to follow a subject. Returns false if there are too many.
-    pub(crate) fn watch(&mut self, subject: &Subject) -> bool {
+    pub(crate) fn watch(&mut self, subject: &DiscoverySubject) -> bool {
         let has_room = self.watches.len() < TOPICS_MAX && subject.is_valid();
         for topic in subject.topics().filter(|_| has_room) {
             self.watches.entry(topic).or_default();
@@ -97,7 +97,7 @@ impl SubscriberRole {
         has_room
     }
 
-    pub(crate) fn unwatch(&mut self, ctx: &mut RoleContext, subject: &Subject) {
+    pub(crate) fn unwatch(&mut self, ctx: &mut RoleContext, subject: &DiscoverySubject) {
         for topic in subject.topics() {
             let Some(watch) = self.watches.remove(&topic) else { continue };
             self.bytes -= watch.statements.values().map(|held| held.bytes).sum::<usize>();
@@ -110,7 +110,7 @@ impl SubscriberRole {
     /// Ends all subscriptions at the directories and forgets their statements, because an outage is
     /// over. The subjects are followed again in the next one.
     pub(crate) fn reset(&mut self, ctx: &mut RoleContext) {
-        let subjects: BTreeSet<Subject> =
+        let subjects: BTreeSet<DiscoverySubject> =
             self.watches.keys().map(|it| it.subject.clone()).collect();
         for subject in subjects {
             self.unwatch(ctx, &subject);
@@ -199,7 +199,7 @@ impl SubscriberRole {
     pub(crate) fn report(
         &mut self,
         ctx: &RoleContext,
-        subject: &Subject,
+        subject: &DiscoverySubject,
         known: &mut dyn Iterator<Item = &Name>,
         own: &dyn Fn(&Topic) -> VerifiedStatement,
     ) -> PeerReport {
@@ -244,7 +244,7 @@ impl SubscriberRole {
         report
     }
 
-    pub(crate) fn take_changed(&mut self) -> BTreeSet<Subject> {
+    pub(crate) fn take_changed(&mut self) -> BTreeSet<DiscoverySubject> {
         std::mem::take(&mut self.changed)
     }
 

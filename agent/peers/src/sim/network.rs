@@ -15,7 +15,7 @@ use crate::offer::{LocalOffer, LocalService};
 use crate::report::PeerReport;
 use crate::roles::NEVER;
 use crate::roster::MemberRing;
-use crate::topic::Subject;
+use crate::topic::DiscoverySubject;
 
 /// Pause between two rounds of a driver.
 const ROUND_GAP: Duration = Duration::from_millis(20);
@@ -206,14 +206,14 @@ impl Network {
     pub fn report(
         &mut self,
         agent: usize,
-        subject: &Subject,
+        subject: &DiscoverySubject,
         known: &[CatalogInstance],
     ) -> PeerReport {
         self.core(agent).report(subject, &mut known.iter().map(|it| &it.rows.node.name))
     }
 
     /// Returns the subjects whose reports have changed on an agent.
-    pub fn take_changed(&mut self, agent: usize) -> BTreeSet<Subject> {
+    pub fn take_changed(&mut self, agent: usize) -> BTreeSet<DiscoverySubject> {
         self.core_now(agent).map(PeerCore::take_changed).unwrap_or_default()
     }
 

@@ -26,7 +26,7 @@ use super::truth::{ALONE, AgentTruth, InstanceTruth, START_MAX, Truth};
 use crate::mode::DiscoveryMode;
 use crate::offer::LocalService;
 use crate::roles::NEVER;
-use crate::topic::Subject;
+use crate::topic::DiscoverySubject;
 
 const SERVERS: usize = 3;
 const INSTANCES_PER_AGENT: usize = 10;
@@ -79,7 +79,7 @@ pub struct Costs {
 #[derive(Debug)]
 struct Question {
     service: usize,
-    subject: Subject,
+    subject: DiscoverySubject,
     /// When clients begin to ask.
     from: Duration,
     /// The last rows that the servers have sent, and their version.
@@ -195,7 +195,10 @@ impl Run {
             let delay = if is_new { 1 + self.below(RETURN as usize - 20) as u32 } else { 0 };
             self.questions[agent].push(Question {
                 service,
-                subject: Subject::service(&DEFAULT_NAMESPACE.into(), &service_name(service)),
+                subject: DiscoverySubject::service(
+                    &DEFAULT_NAMESPACE.into(),
+                    &service_name(service),
+                ),
                 from: started.unwrap_or(self.start + TICK * delay),
                 known: None,
                 is_watched: false,

@@ -47,7 +47,7 @@ fn a_new_instance_needs_a_grant_of_the_servers_for_its_name_and_its_agent() {
         let mut network = outage_with(credentials);
         register(&mut network, 1, "a");
         offer(&mut network, 1, &[client_instance("client", 80, 1)], &[]);
-        let list = Subject::service_names(&DEFAULT_NAMESPACE.into());
+        let list = DiscoverySubject::service_names(&DEFAULT_NAMESPACE.into());
         network.core(0).watch(&list);
         assert_eq!(answer(&mut network, &[], SECOND * 2), wanted, "{case}");
         let listed = network.report(0, &list, &[]).merge_names(&[]);
@@ -97,7 +97,7 @@ fn a_signature_is_valid_only_for_its_content_version_and_namespace() {
         claims.is_proven(&claims.content.services[0].service)
     };
     assert!(is_proven(&topic, &sign("a")));
-    assert!(!is_proven(&Topic::of(Subject::service(&"dev".into(), "web")), &sign("a")));
+    assert!(!is_proven(&Topic::of(DiscoverySubject::service(&"dev".into(), "web")), &sign("a")));
     let (mut replaced, mut renumbered) = (sign("a"), sign("a"));
     replaced.content = sign("b").content;
     renumbered.version.number += 1;

@@ -168,7 +168,7 @@ fn a_node_tells_its_own_services_and_checks() {
     let known = FullNode { node: old.node, services: vec![old.service], checks: old.checks };
     *network.services(1) = vec![local_service(1, "db", "new", Status::Warning)];
     begin_outage(&mut network);
-    let subject = Subject::node(&known.node.name.to_uppercase());
+    let subject = DiscoverySubject::node(&known.node.name.to_uppercase());
     network.core(0).watch(&subject);
     network.run(SECOND);
     let report = network.report(0, &subject, &[]);

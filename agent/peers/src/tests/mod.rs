@@ -12,12 +12,12 @@ use model::row::Status;
 use model::{DEFAULT_NAMESPACE, Name};
 
 use crate::sim::{Network, Role, catalog_row, healthy, local_service, node_row};
-use crate::{DiscoveryMode, Subject};
+use crate::{DiscoveryMode, DiscoverySubject};
 
 const SECOND: Duration = Duration::from_secs(1);
 
-fn web() -> Subject {
-    Subject::service(&DEFAULT_NAMESPACE.into(), "Web")
+fn web() -> DiscoverySubject {
+    DiscoverySubject::service(&DEFAULT_NAMESPACE.into(), "Web")
 }
 
 /// Returns client agents that still have a leader.

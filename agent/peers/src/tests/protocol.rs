@@ -163,7 +163,7 @@ fn the_return_lasts_while_the_catalog_is_behind() {
 #[test]
 fn the_list_of_names_follows_new_services() {
     let mut network = clients(12, false);
-    let subject = Subject::service_names(&DEFAULT_NAMESPACE.into());
+    let subject = DiscoverySubject::service_names(&DEFAULT_NAMESPACE.into());
     let known = [(Name::from("external"), names(&["tcp"]))];
     begin_outage(&mut network);
     network.core(0).watch(&subject);

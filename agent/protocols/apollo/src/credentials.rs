@@ -18,14 +18,14 @@ use crate::handler::ApolloHandler;
 const SKEW_MS: u64 = 60_000;
 
 /// A request whose sender is known.
-pub(crate) struct CheckedRequest {
+pub(crate) struct AuthenticatedRequest {
     pub(crate) api: Arc<ApolloHandler>,
     pub(crate) request: HttpRequest,
     pub(crate) query: HttpParams,
     pub(crate) sender: Sender,
 }
 
-impl FromRequest<Arc<ApolloHandler>> for CheckedRequest {
+impl FromRequest<Arc<ApolloHandler>> for AuthenticatedRequest {
     type Rejection = ApolloError;
 
     async fn from_request(request: Request, api: &Arc<ApolloHandler>) -> ApolloResult<Self> {

@@ -11,7 +11,7 @@ use axum::routing::{any, get};
 use serde_json::{Value, json};
 
 use crate::configs::{ConfigRequest, ResponseForm, ValueCache};
-use crate::credentials::{CheckedRequest, authorization};
+use crate::credentials::{AuthenticatedRequest, authorization};
 use crate::error::{ApolloError, ApolloResult, JSON, date};
 use crate::notifications::LongPoll;
 use crate::openapi;
@@ -35,8 +35,11 @@ impl HttpProtocol for ApolloHandler {
             .route("/services/meta", fixed("[]"))
             .route("/services/config", meta("apollo-configservice"))
             .route("/services/admin", meta("apollo-adminservice"))
-            .route("/notifications", get(async |it: CheckedRequest| poll(&it).of_one().await))
-            .route("/notifications/v2", get(async |it: CheckedRequest| poll(&it).of_many().await))
+            .route("/notifications", get(async |it: AuthenticatedRequest| poll(&it).of_one().await))
+            .route(
+                "/notifications/v2",
+                get(async |it: AuthenticatedRequest| poll(&it).of_many().await),
+            )
             .route("/configs/{app}/{cluster}/{namespace}", values(ResponseForm::Config))
             .route("/configfiles/{app}/{cluster}/{namespace}", values(ResponseForm::Properties))
             .route("/configfiles/json/{app}/{cluster}/{namespace}", values(ResponseForm::Json))
@@ -71,17 +74,19 @@ impl HttpProtocol for ApolloHandler {
     }
 }
 
-async fn values(call: CheckedRequest, form: ResponseForm) -> ApolloResult {
-    let CheckedRequest { api, request, query, sender } = &call;
+async fn values(call: AuthenticatedRequest, form: ResponseForm) -> ApolloResult {
+    let AuthenticatedRequest { api, request, query, sender } = &call;
     let path = ["app", "cluster", "namespace"].map(|name| request.part(name));
     ConfigRequest { reader: &api.reader, cache: &api.cache, sender, query }.answer(form, path).await
 }
 
-fn poll(CheckedRequest { api, request, query, sender }: &CheckedRequest) -> LongPoll<'_> {
+fn poll(
+    AuthenticatedRequest { api, request, query, sender }: &AuthenticatedRequest,
+) -> LongPoll<'_> {
     LongPoll { reader: &api.reader, sender, query, connection: &request.connection }
 }
 
-async fn unknown(call: CheckedRequest) -> ApolloError {
+async fn unknown(call: AuthenticatedRequest) -> ApolloError {
     match call.request.method {
         Method::GET | Method::HEAD => ApolloError::not_found("no such path"),
         _ => ApolloError::new(StatusCode::METHOD_NOT_ALLOWED, "use GET"),

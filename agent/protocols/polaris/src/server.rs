@@ -13,7 +13,7 @@ use crate::call::Call;
 use crate::error::{Code, PolarisError, PolarisResult};
 use crate::files::{publish, read};
 use crate::messages::{DiscoverRequest, Response};
-use crate::naming::discovery::Discovery;
+use crate::naming::discovery::DiscoveryResponder;
 use crate::naming::provider;
 
 /// Maximum size of a request in the stream of `Discover`, in bytes.
@@ -31,12 +31,15 @@ const DISCOVERIES_MAX: usize = 32;
 /// Serves both ports of a listener.
 pub(crate) struct PolarisServer {
     context: Arc<AdapterContext>,
-    discovery: Arc<Discovery>,
+    discovery: Arc<DiscoveryResponder>,
 }
 
 impl PolarisServer {
     pub(crate) fn new(context: &Arc<AdapterContext>) -> Arc<Self> {
-        Arc::new(Self { context: Arc::clone(context), discovery: Arc::new(Discovery::new()) })
+        Arc::new(Self {
+            context: Arc::clone(context),
+            discovery: Arc::new(DiscoveryResponder::new()),
+        })
     }
 
     pub(crate) async fn handle(self: Arc<Self>, mut request: HttpRequest) -> HttpResponse {

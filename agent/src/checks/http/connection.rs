@@ -7,7 +7,7 @@ use url::{Host, Url};
 
 use super::request::ProbeRequest;
 use super::response::{ResponseHead, read_head};
-use super::{Client, TlsVerification};
+use super::{HttpProber, TlsVerification};
 use crate::checks::stream::ProbeConnection;
 
 /// The protocol that is offered to servers with TLS.
@@ -23,7 +23,7 @@ struct HttpConnection {
     proxy: Option<Option<HeaderValue>>,
 }
 
-impl Client {
+impl HttpProber {
     /// Sends the request on a new connection. Returns the head of the response and the reader for
     /// its body.
     pub(super) async fn exchange(

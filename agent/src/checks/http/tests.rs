@@ -46,11 +46,11 @@ where
     (address, asked)
 }
 
-fn client(proxies: Matcher) -> Client {
-    Client { dialer: Arc::default(), proxies, tls: Arc::default() }
+fn client(proxies: Matcher) -> HttpProber {
+    HttpProber { dialer: Arc::default(), proxies, tls: Arc::default() }
 }
 
-fn direct() -> Client {
+fn direct() -> HttpProber {
     client(Matcher::builder().build())
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use cluster::traffic::ServiceRouter;
 use cluster::view::{ViewAnswer, ViewError, ViewQuery};
-use model::catalog::protection::{HealthyThreshold, ThresholdState};
+use model::catalog::protection::{HealthyThreshold, ProtectionDecision};
 use model::rpc::{AddressOwner, Body, Consistency, Instance, Op, RpcError};
 use model::{DEFAULT_NAMESPACE, Name};
 
@@ -105,7 +105,7 @@ impl ServiceInstances {
         };
         let only_passing = self.only_passing;
         let is_usable = move |instance: &Instance| service::is_usable(instance, only_passing);
-        let protection = ThresholdState::decide(all, self.protection_threshold, is_usable);
+        let protection = ProtectionDecision::decide(all, self.protection_threshold, is_usable);
         all.iter().map(move |instance| (instance, protection.admits(instance, is_usable(instance))))
     }
 }

@@ -20,7 +20,7 @@ use tokio::net::{TcpStream, UdpSocket};
 use tokio::sync::watch;
 
 use crate::config::DnsSettings;
-use crate::dns::{DnsSockets, Sources, start};
+use crate::dns::{DnsDependencies, DnsSockets, start};
 use crate::fake::FakeServers;
 
 use super::{Catalog, zone};
@@ -160,7 +160,7 @@ pub(super) fn fixture_with_policy(
     let (protection_threshold, threshold) = watch::channel(HealthyThreshold::OFF);
     let (settings_used, zone) = (settings.subscribe(), zone());
     let rules_view = View::new(servers.rules.backend(), clock.clone(), rng.clone(), &tasks);
-    let sources = Sources {
+    let sources = DnsDependencies {
         traffic: cluster::fake::traffic(&rules_view, servers.rules.backend(), &tasks),
         zone,
         settings: settings_used,

@@ -1,6 +1,6 @@
 //! `/v1/coordinate`: network coordinates of nodes, from which round-trip times can be estimated.
 
-use model::api::{self, coordinate::UpdateError};
+use model::api::{self, coordinate::CoordinateUpdateError};
 use model::rpc::{Body, Consistency, CoordinateUpdate, Op};
 
 use crate::http::call::{Call, unexpected_reply};
@@ -17,11 +17,11 @@ pub(crate) fn routes() -> Vec<Route> {
     ]
 }
 
-impl From<UpdateError> for ApiError {
-    fn from(error: UpdateError) -> Self {
+impl From<CoordinateUpdateError> for ApiError {
+    fn from(error: CoordinateUpdateError) -> Self {
         match error {
-            UpdateError::Decode(_) => ApiError::BadRequest(error.to_string()),
-            UpdateError::Dimensions => ApiError::Internal(error.to_string()),
+            CoordinateUpdateError::Decode(_) => ApiError::BadRequest(error.to_string()),
+            CoordinateUpdateError::Dimensions => ApiError::Internal(error.to_string()),
         }
     }
 }

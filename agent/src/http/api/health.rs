@@ -8,7 +8,7 @@ use std::sync::Arc;
 use cluster::traffic::RoutingVersion;
 use futures_util::future::Either;
 use model::api::json::Json;
-use model::catalog::protection::ThresholdState;
+use model::catalog::protection::ProtectionDecision;
 use model::row::{NameMap, Status};
 use model::rpc::{Body, CheckStateFilter, Instance, Op};
 use model::text::filter::{CHECK, CheckRecord, HEALTH, HealthRecord};
@@ -111,7 +111,7 @@ async fn service(
         && passing
         && !is_whole
         && !matches!(source, CacheStatus::LastKnown { is_from_peers: false, .. })
-        && ThresholdState::is_possible(rows, threshold, all_passing)
+        && ProtectionDecision::is_possible(rows, threshold, all_passing)
     {
         // Box this future: it is rarely needed, and a request that waits for a change should use
         // little memory.
@@ -120,7 +120,7 @@ async fn service(
     }
     let encode_rows = |rows: &[Instance]| {
         let protection = match protection {
-            None if passing => ThresholdState::decide(rows, threshold, all_passing),
+            None if passing => ProtectionDecision::decide(rows, threshold, all_passing),
             known => known.unwrap_or_default(),
         };
         let is_shown = |row: &Instance| {
@@ -160,14 +160,14 @@ async fn whole_service(
     options: &Options,
     service: Name,
     connect: bool,
-) -> ThresholdState {
+) -> ProtectionDecision {
     let op = Op::HealthService { service, tags: Vec::new(), meta: NameMap::new(), connect };
     let options = Options { min_index: LogIndex::ZERO, ..options.clone() };
     let rows = call.discover(&options, op).await.and_then(|(reply, _)| instances(reply.body));
     let threshold = call.context.protection_threshold();
     rows.map_or_else(
-        |_| ThresholdState::default(),
-        |rows| ThresholdState::decide(&rows, threshold, all_passing),
+        |_| ProtectionDecision::default(),
+        |rows| ProtectionDecision::decide(&rows, threshold, all_passing),
     )
 }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use cluster::view::is_outage;
 use http::HeaderMap;
 use model::api::json::Json;
-use model::api::query::{self, DefinitionError};
+use model::api::query::{self, QueryDefinitionError};
 use model::query::{QueryExecution, QueryWrite};
 use model::row::PreparedQueryV1;
 use model::rpc::{Body, Op, Reply};
@@ -36,11 +36,11 @@ pub(crate) fn routes() -> Vec<Route> {
     ]
 }
 
-impl From<DefinitionError> for ApiError {
-    fn from(error: DefinitionError) -> Self {
+impl From<QueryDefinitionError> for ApiError {
+    fn from(error: QueryDefinitionError) -> Self {
         match error {
-            DefinitionError::Decode(_) => ApiError::BadRequest(error.to_string()),
-            DefinitionError::Invalid(_) | DefinitionError::Session(_) => {
+            QueryDefinitionError::Decode(_) => ApiError::BadRequest(error.to_string()),
+            QueryDefinitionError::Invalid(_) | QueryDefinitionError::Session(_) => {
                 ApiError::Internal(error.to_string())
             }
         }

@@ -169,7 +169,7 @@ async fn agent_starts_on_a_full_disk() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("local.redb");
     let state = CommitState { database: None, missing: true, unsaved: PendingEdits::default() };
-    let store = OpenStore { path: path.clone(), state: Mutex::new(state) };
+    let store = StoreFile { path: path.clone(), state: Mutex::new(state) };
     assert!(store.behind(), "it is tried again without being asked");
     let record = StatusRecord { status: Status::Passing, output: "".into(), expires_wall_ms: 1 };
     store.write(changes([RowEdit::PutStatus("a".into(), record)])).expect("there is room now");

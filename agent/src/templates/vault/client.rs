@@ -15,7 +15,7 @@ use template::{VaultError, VaultOperation, VaultRequest};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::lease::lease_duration;
-use crate::config::VaultSettings;
+use crate::config::VaultClientSettings;
 
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(10);
 const REQUEST_TIME_MAX: Duration = Duration::from_secs(30);
@@ -29,12 +29,12 @@ static CONNECTIONS: Semaphore = Semaphore::const_new(32);
 /// A client for a few requests in a row. It keeps no connection afterwards.
 pub(super) struct VaultClient<'a> {
     http: Client,
-    settings: &'a VaultSettings,
+    settings: &'a VaultClientSettings,
     _permit: Option<SemaphorePermit<'static>>,
 }
 
 impl<'a> VaultClient<'a> {
-    pub(super) async fn new(settings: &'a VaultSettings) -> Result<Self, VaultError> {
+    pub(super) async fn new(settings: &'a VaultClientSettings) -> Result<Self, VaultError> {
         let _permit = CONNECTIONS.acquire().await.ok();
         let address = &settings.address;
         let is_secure = address.scheme() == "https";
@@ -132,7 +132,7 @@ impl<'a> VaultClient<'a> {
         query: &str,
         body: Option<Value>,
     ) -> Result<Value, VaultError> {
-        let VaultSettings { address, namespace, .. } = self.settings;
+        let VaultClientSettings { address, namespace, .. } = self.settings;
         let base = if address.scheme() == "unix" { "http://localhost" } else { address.as_str() };
         let mark = if query.is_empty() { "" } else { "?" };
         let url =

@@ -17,12 +17,12 @@ use super::certificate;
 use super::client::VaultClient;
 use super::lease::{LeasePlan, has_lease};
 use super::token::TokenUpdates;
-use crate::config::VaultSettings;
+use crate::config::VaultClientSettings;
 use crate::templates::local_reads::read_locally;
 
 pub(super) struct SecretKeeper {
     pub(super) request: VaultRequest,
-    pub(super) settings: watch::Receiver<Arc<VaultSettings>>,
+    pub(super) settings: watch::Receiver<Arc<VaultClientSettings>>,
     pub(super) tokens: TokenUpdates,
     pub(super) answers: watch::Sender<Option<VaultAnswer>>,
     pub(super) clock: Clock,

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 
 use super::secret::SecretKeeper;
 use super::token::{self, TokenUpdates};
-use crate::config::VaultSettings;
+use crate::config::VaultClientSettings;
 
 /// A secret is kept for at least this time after a template has asked for it. During a reload, all
 /// reads end and begin again.
@@ -32,7 +32,7 @@ struct SharedSecret {
 /// The secrets of all templates. It sends nothing before the first request, and stops when it is
 /// dropped.
 pub struct VaultSession {
-    settings: Option<watch::Sender<Arc<VaultSettings>>>,
+    settings: Option<watch::Sender<Arc<VaultClientSettings>>>,
     tokens: OnceLock<TokenUpdates>,
     secrets: Arc<Mutex<HashMap<SecretKey, SharedSecret>>>,
     clock: Clock,
@@ -41,7 +41,7 @@ pub struct VaultSession {
 
 impl VaultSession {
     /// Creates a session. Without settings, all its requests fail.
-    pub fn new(settings: Option<Arc<VaultSettings>>, clock: Clock, tasks: &Tasks) -> Self {
+    pub fn new(settings: Option<Arc<VaultClientSettings>>, clock: Clock, tasks: &Tasks) -> Self {
         let settings = settings.map(watch::Sender::new);
         Self {
             settings,
@@ -53,7 +53,7 @@ impl VaultSession {
     }
 
     /// Applies the settings of a reload. Returns false if they are not for this session's Vault.
-    pub(crate) fn reload(&self, new: Option<&Arc<VaultSettings>>) -> bool {
+    pub(crate) fn reload(&self, new: Option<&Arc<VaultClientSettings>>) -> bool {
         let (Some(settings), Some(new)) = (&self.settings, new) else { return false };
         settings.send_if_modified(|old| {
             let is_same = old.address == new.address && old.namespace == new.namespace;
@@ -101,7 +101,11 @@ impl VaultSession {
         Some(answers)
     }
 
-    fn start(&self, key: SecretKey, settings: watch::Receiver<Arc<VaultSettings>>) -> SharedSecret {
+    fn start(
+        &self,
+        key: SecretKey,
+        settings: watch::Receiver<Arc<VaultClientSettings>>,
+    ) -> SharedSecret {
         let start_tokens = || token::start(settings.clone(), self.clock.clone(), &self.tasks);
         let tokens = self.tokens.get_or_init(start_tokens).clone();
         let answers = watch::Sender::new(None);

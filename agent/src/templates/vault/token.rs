@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::client::VaultClient;
 use super::lease::{LeasePlan, PAUSE_MIN, lease_duration};
-use crate::config::{VaultCredential, VaultLogin, VaultSettings};
+use crate::config::{VaultClientSettings, VaultCredential, VaultLogin};
 use crate::templates::local_reads::read_locally;
 
 /// Pause between two looks at the credential, and between attempts during an outage.
@@ -36,7 +36,7 @@ struct HeldToken {
 }
 
 pub(super) fn start(
-    mut reloads: watch::Receiver<Arc<VaultSettings>>,
+    mut reloads: watch::Receiver<Arc<VaultClientSettings>>,
     clock: Clock,
     tasks: &Tasks,
 ) -> TokenUpdates {
@@ -73,7 +73,7 @@ pub(super) fn start(
 /// Replaces the token if its credential has changed, or if it is time for a new login.
 async fn obtain(
     held: &mut Option<HeldToken>,
-    settings: &VaultSettings,
+    settings: &VaultClientSettings,
     clock: &Clock,
 ) -> Result<(), VaultError> {
     let (credential, now) = (credential(&settings.credential).await?, clock.now());
@@ -110,7 +110,7 @@ async fn obtain(
 
 /// Returns a new token, and the response that contains it.
 async fn log_in(
-    settings: &VaultSettings,
+    settings: &VaultClientSettings,
     token: &SecretV1,
     path: &str,
     body: Value,
@@ -146,7 +146,7 @@ fn unpack(text: &str) -> SecretV1 {
 }
 
 impl HeldToken {
-    async fn renew_if_due(&mut self, settings: &VaultSettings, now: Instant) {
+    async fn renew_if_due(&mut self, settings: &VaultClientSettings, now: Instant) {
         if self.renew_at.is_none_or(|at| now < at) {
             return;
         }

@@ -42,7 +42,7 @@ pub struct FlatProperty {
 
 /// The spelling of the keys that YAML reads as numbers or booleans.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum TypedKeys {
+pub enum TypedKeySpelling {
     /// Their value in brackets, as in Spring: `a[404]`.
     Bracketed,
     /// Their text, which cannot be taken for an index: `a.404`.
@@ -52,14 +52,14 @@ pub enum TypedKeys {
 /// Returns the properties of each document that has any, in the order of the file. If a key is
 /// repeated, its last value counts. Formats other than properties, JSON and XML are read as YAML.
 pub fn documents(format: AppFormatV1, content: &[u8]) -> Result<Vec<Vec<FlatProperty>>, Problem> {
-    documents_with(format, content, TypedKeys::Bracketed)
+    documents_with(format, content, TypedKeySpelling::Bracketed)
 }
 
 /// Like [`documents`], with a choice of the spelling of keys.
 pub fn documents_with(
     format: AppFormatV1,
     content: &[u8],
-    keys: TypedKeys,
+    keys: TypedKeySpelling,
 ) -> Result<Vec<Vec<FlatProperty>>, Problem> {
     let mut output = FlatDocuments::default();
     if format == AppFormatV1::Xml {

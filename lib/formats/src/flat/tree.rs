@@ -6,7 +6,7 @@ use std::rc::Rc;
 use granit_parser::{Event, Marker, ScalarStyle};
 use serde_json::Value;
 
-use super::{TypedKeys, plain_scalar, problem};
+use super::{TypedKeySpelling, plain_scalar, problem};
 use crate::DEPTH_MAX;
 use crate::report::{Problem, too_deep};
 use crate::yaml::{repaired, yaml_events};
@@ -67,7 +67,7 @@ pub(super) fn of_json(text: &str) -> Result<Vec<Rc<ValueNode>>, Problem> {
 }
 
 /// Returns the documents of a YAML text.
-pub(super) fn of_yaml(text: &str, keys: TypedKeys) -> Result<Vec<Rc<ValueNode>>, Problem> {
+pub(super) fn of_yaml(text: &str, keys: TypedKeySpelling) -> Result<Vec<Rc<ValueNode>>, Problem> {
     // The nodes of the collection that is being read, and at last the documents.
     let mut nodes: Vec<Rc<ValueNode>> = Vec::new();
     // For each open collection: the nodes of its parent, its anchor and its place.
@@ -86,7 +86,7 @@ pub(super) fn of_yaml(text: &str, keys: TypedKeys) -> Result<Vec<Rc<ValueNode>>,
                 let value = if is_typed { plain_scalar(&text) } else { Value::from(&*text) };
                 let text = Some(match value {
                     Value::Number(_) | Value::Bool(_) | Value::Null
-                        if keys == TypedKeys::Bracketed =>
+                        if keys == TypedKeySpelling::Bracketed =>
                     {
                         Rc::from(format!("[{value}]"))
                     }

@@ -41,7 +41,7 @@ pub use builtin::{
 pub use down_policy::DownPolicy;
 pub use grant::{GrantReply, GrantRequest, GrantTerms, NamePattern, PublicKey, SignedGrant};
 pub use recheck::{
-    KnownToken, RECHECK_ITEMS_MAX, RecheckReply, RecheckRequest, TokenVerdict, secret_hash,
+    RECHECK_ITEMS_MAX, RecheckReply, RecheckRequest, TokenFingerprint, TokenVerdict, secret_hash,
 };
 pub use request::{
     AclIdentity, AclLink, AclNames, AclPolicyInput, AclRead, AclReplication, AclReply,
@@ -49,7 +49,7 @@ pub use request::{
     OidcStart, TokenFilter,
 };
 pub use rules::{AccessLevel, ListedRule, PolicyRules, RulesError};
-pub use shared::{SharedRules, UnreadablePolicy};
+pub use shared::{ParsedPolicyCache, UnreadablePolicy};
 pub use tokens::AgentTokens;
 pub use user::{
     ACCESS_KEY_PREFIX, AclUser, AclUserInput, LOGIN_REFUSED, PASSWORD_BYTES_MAX, PasswordLogin,

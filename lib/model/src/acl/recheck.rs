@@ -18,14 +18,14 @@ pub const RECHECK_ITEMS_MAX: usize = 4_096;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RecheckRequest {
     /// The tokens.
-    pub tokens: Vec<KnownToken>,
+    pub tokens: Vec<TokenFingerprint>,
     /// The namespaces.
     pub namespaces: BTreeSet<Name>,
 }
 
 /// A token as an agent knows it after a restart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct KnownToken {
+pub struct TokenFingerprint {
     /// Its accessor id.
     pub accessor: AclId,
     /// SHA-256 of its secret.
@@ -48,7 +48,7 @@ pub struct RecheckReply {
     pub namespaces: Vec<Option<LogIndex>>,
 }
 
-/// The state of a [`KnownToken`] on a server.
+/// The state of a [`TokenFingerprint`] on a server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TokenVerdict {
     /// It has the same permissions.
@@ -61,7 +61,7 @@ pub enum TokenVerdict {
     Undecided,
 }
 
-impl KnownToken {
+impl TokenFingerprint {
     /// Describes the token with this secret and these permissions.
     pub fn new(secret_hash: [u8; 32], identity: &AclIdentity) -> Self {
         // Policies that are made from templates have no index, but their ids depend on their rules.

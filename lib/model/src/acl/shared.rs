@@ -30,7 +30,7 @@ pub struct UnreadablePolicy {
 /// The parsed policies of the tokens in a cache. They are freed with the last [`Authority`] that
 /// uses them, so the cache limits their memory by dropping tokens.
 #[derive(Debug)]
-pub struct SharedRules {
+pub struct ParsedPolicyCache {
     index: Mutex<LayerIndex>,
     /// Memory of all layers that exist.
     bytes: Arc<AtomicUsize>,
@@ -59,13 +59,13 @@ impl Drop for LayerSource {
     }
 }
 
-impl Default for SharedRules {
+impl Default for ParsedPolicyCache {
     fn default() -> Self {
         Self::with_limit(BYTES_MAX)
     }
 }
 
-impl SharedRules {
+impl ParsedPolicyCache {
     /// Creates an empty set that is full above this number of bytes.
     pub fn with_limit(bytes_max: usize) -> Self {
         Self { index: Mutex::default(), bytes: Arc::default(), bytes_max }

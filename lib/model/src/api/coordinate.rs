@@ -52,7 +52,7 @@ pub fn maps(maps: &[CoordinateMap]) -> Vec<u8> {
 
 /// Reasons why an update is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum UpdateError {
+pub enum CoordinateUpdateError {
     /// The body does not have the right form.
     #[error("Request decode failed: {0}")]
     Decode(#[from] InputError),
@@ -62,7 +62,7 @@ pub enum UpdateError {
 }
 
 /// Parses the body of an update. Unknown fields are ignored.
-pub fn update(body: &Value) -> Result<NodeCoordinateV1, UpdateError> {
+pub fn update(body: &Value) -> Result<NodeCoordinateV1, CoordinateUpdateError> {
     let mut object = ObjectReader::new(body, "CoordinateUpdateRequest")?;
     let (node, segment) = (object.text(&["Node"])?, object.text(&["Segment"])?);
     let given = object.take(&["Coord"]).unwrap_or(&Value::Null);
@@ -70,7 +70,7 @@ pub fn update(body: &Value) -> Result<NodeCoordinateV1, UpdateError> {
     let position = given.floats("Vec")?;
     let (error, adjustment) = (given.float("Error")?, given.float("Adjustment")?);
     let height = given.float("Height")?;
-    let position = position.try_into().map_err(|_| UpdateError::Dimensions)?;
+    let position = position.try_into().map_err(|_| CoordinateUpdateError::Dimensions)?;
     Ok(NodeCoordinateV1 {
         node: node.into(),
         segment: segment.into(),

@@ -19,7 +19,7 @@ use crate::rpc::Meta;
 
 /// Reasons why a definition is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum DefinitionError {
+pub enum QueryDefinitionError {
     /// The body cannot be parsed (status 400).
     #[error("Request decode failed: {0}")]
     Decode(#[from] InputError),
@@ -34,7 +34,7 @@ pub enum DefinitionError {
 /// Parses a definition. Returns the text of its id, which may be empty, and the query with its `id`
 /// field unset. Checks only the types of the fields and the form of the session's id. The server
 /// checks the rest.
-pub fn definition(body: &Value) -> Result<(&str, PreparedQueryV1), DefinitionError> {
+pub fn definition(body: &Value) -> Result<(&str, PreparedQueryV1), QueryDefinitionError> {
     let mut object = ObjectReader::new(body, "PreparedQuery")?;
     let id = object.text(&["ID"])?;
     let name = object.text(&["Name"])?;
@@ -55,7 +55,7 @@ pub fn definition(body: &Value) -> Result<(&str, PreparedQueryV1), DefinitionErr
     object.finish()?;
     let session = match session {
         "" => None,
-        id => Some(id.parse().map_err(|_| DefinitionError::Session(id.to_owned()))?),
+        id => Some(id.parse().map_err(|_| QueryDefinitionError::Session(id.to_owned()))?),
     };
     let query = PreparedQueryV1 {
         id: QueryId([0; 16]),
@@ -82,7 +82,7 @@ fn template(value: Option<&Value>) -> Result<QueryTemplateV1, InputError> {
     Ok(read)
 }
 
-fn service(value: Option<&Value>) -> Result<QueryServiceV1, DefinitionError> {
+fn service(value: Option<&Value>) -> Result<QueryServiceV1, QueryDefinitionError> {
     let mut object = ObjectReader::new(value.unwrap_or(&Value::Null), "ServiceQuery")?;
     let group = object.text(&["SamenessGroup"])?;
     let read = QueryServiceV1 {
@@ -101,19 +101,20 @@ fn service(value: Option<&Value>) -> Result<QueryServiceV1, DefinitionError> {
     object.finish()?;
     if !group.is_empty() {
         let text = "sameness-groups are an enterprise-only feature";
-        return Err(DefinitionError::Invalid(text.to_owned()));
+        return Err(QueryDefinitionError::Invalid(text.to_owned()));
     }
     Ok(read)
 }
 
-fn failover(value: Option<&Value>) -> Result<QueryFailoverV1, DefinitionError> {
+fn failover(value: Option<&Value>) -> Result<QueryFailoverV1, QueryDefinitionError> {
     let mut object = ObjectReader::new(value.unwrap_or(&Value::Null), "QueryFailoverOptions")?;
     let nearest = object.int(&["NearestN"])?;
     let datacenters = list(object.texts(&["Datacenters"])?);
     let targets = object.list(&["Targets"])?;
     object.finish()?;
-    let nearest_n = u64::try_from(nearest)
-        .map_err(|_| DefinitionError::Invalid(format!("Bad NearestN '{nearest}', must be >= 0")))?;
+    let nearest_n = u64::try_from(nearest).map_err(|_| {
+        QueryDefinitionError::Invalid(format!("Bad NearestN '{nearest}', must be >= 0"))
+    })?;
     let targets = targets.map(|targets| targets.iter().map(target).collect()).transpose()?;
     Ok(QueryFailoverV1 { nearest_n, datacenters, targets })
 }

@@ -60,13 +60,13 @@ impl HealthyThreshold {
 
 /// Whether answers about a service also contain instances that are not healthy.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct ThresholdState {
+pub struct ProtectionDecision {
     /// Whether answers contain unhealthy instances.
     pub active: bool,
 }
 
-impl ThresholdState {
-    /// Returns whether [`ThresholdState::decide`] can activate the protection: an instance is not
+impl ProtectionDecision {
+    /// Returns whether [`ProtectionDecision::decide`] can activate the protection: an instance is not
     /// healthy, and there is a threshold. If this returns false, a caller that has only some of the
     /// service's instances need not load the rest.
     pub fn is_possible(
@@ -189,7 +189,7 @@ mod tests {
                 .map(|(at, checks)| instance(checks, if at == 0 { own } else { "" }))
                 .collect();
             let default = HealthyThreshold::new(default).expect("valid");
-            let protection = ThresholdState::decide(&instances, default, is_healthy);
+            let protection = ProtectionDecision::decide(&instances, default, is_healthy);
             let admitted = instances.iter().map(|instance| {
                 if protection.admits(instance, is_healthy(instance)) { 'y' } else { 'n' }
             });

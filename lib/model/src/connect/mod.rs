@@ -28,7 +28,8 @@ pub use self::intention::{
     precedence,
 };
 pub use self::request::{
-    ConnectOp, ConnectReply, DefaultPolicy, IntentionRead, IntentionWrite, SignedCertificate,
+    ConnectOp, ConnectReply, DefaultIntentionPolicy, IntentionRead, IntentionWrite,
+    SignedCertificate,
 };
 pub use self::settings::CaConfig;
 pub use self::spiffe::{IdentityError, ServiceIdentity, path_segment};

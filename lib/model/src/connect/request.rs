@@ -76,7 +76,7 @@ pub enum ConnectReply {
     /// `SignLeaf`, `SignIntermediate`. The index of the reply is the last that the server applied.
     Certificate(SignedCertificate),
     /// `Intentions`, in the order of [`Intention::sort`], and the servers' default.
-    Intentions(Arc<[Intention]>, DefaultPolicy),
+    Intentions(Arc<[Intention]>, DefaultIntentionPolicy),
     /// `WriteIntention`: the id of the intention for `Create`, and otherwise an empty text.
     Written(Name),
 }
@@ -100,7 +100,7 @@ pub struct SignedCertificate {
 
 /// The rule for a connection that no intention matches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum DefaultPolicy {
+pub enum DefaultIntentionPolicy {
     /// Nothing: it is allowed.
     Open,
     /// Whether `acl.default_policy` allows it.
@@ -109,7 +109,7 @@ pub enum DefaultPolicy {
     Setting(bool),
 }
 
-impl DefaultPolicy {
+impl DefaultIntentionPolicy {
     /// Whether the connection is allowed.
     pub fn allows(self) -> bool {
         matches!(self, Self::Open | Self::Acl(true) | Self::Setting(true))

@@ -23,17 +23,17 @@ pub const CHECKED_RECORD: &[u8] = b"{}";
 /// The content of [`ServiceSettingsV1::record`], which is stored as JSON.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct ServiceRecord {
+pub struct NacosServiceSettings {
     /// The metadata of the service.
     pub metadata: BTreeMap<String, String>,
     /// The clusters that have settings, by name.
-    pub clusters: BTreeMap<String, ClusterSettings>,
+    pub clusters: BTreeMap<String, NacosClusterSettings>,
 }
 
 /// The settings of a cluster, with the names that they have in Nacos.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub struct ClusterSettings {
+pub struct NacosClusterSettings {
     /// The check of its persistent instances.
     pub health_checker: HealthChecker,
     /// The port to check, unless it is that of the instance.
@@ -76,7 +76,7 @@ pub trait InstanceProber: Debug + Send + Sync {
     ) -> BoxFuture<'a, Result<(), String>>;
 }
 
-impl Default for ClusterSettings {
+impl Default for NacosClusterSettings {
     fn default() -> Self {
         Self {
             health_checker: HealthChecker::Tcp,
@@ -87,7 +87,7 @@ impl Default for ClusterSettings {
     }
 }
 
-impl ServiceRecord {
+impl NacosServiceSettings {
     /// Reads the record of a service. It is empty if the service has no settings.
     pub fn of(settings: Option<&ServiceSettingsV1>) -> Self {
         settings.and_then(|row| serde_json::from_slice(&row.record).ok()).unwrap_or_default()

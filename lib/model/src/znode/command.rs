@@ -142,7 +142,7 @@ pub enum ZnodeOutcomeV1 {
     /// A write has used up its number.
     Written(WriteOutcomeV1),
     /// Nothing was changed.
-    Lost(SessionLossV1),
+    Lost(SessionErrorV1),
     /// All znodes were imported, except these.
     Imported(Vec<StepFailureV1>),
 }
@@ -178,7 +178,7 @@ pub struct StepFailureV1 {
 
 /// Why a connection can no longer use its session, and must be closed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum SessionLossV1 {
+pub enum SessionErrorV1 {
     /// The session does not exist, or the password is wrong.
     Expired,
     /// Another connection has attached the session.

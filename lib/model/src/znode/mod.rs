@@ -36,7 +36,7 @@ pub use acl::{
     AclEntryV1, GranteeV1, ZnodeAclV1, ZnodeCallerV1, identity, permission, split_identity,
 };
 pub use command::{
-    SessionLoginV1, SessionLossV1, SessionTicketV1, StepFailureV1, WriteOutcomeV1, ZnodeCommandV1,
+    SessionErrorV1, SessionLoginV1, SessionTicketV1, StepFailureV1, WriteOutcomeV1, ZnodeCommandV1,
     ZnodeCreateV1, ZnodeErrorV1, ZnodeOutcomeV1, ZnodeResultV1, ZnodeStepV1, password_hash,
 };
 pub use event::{ZnodeEventKindV1, ZnodeEventV1};

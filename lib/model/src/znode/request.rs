@@ -4,7 +4,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    SessionLossV1, SessionTicketV1, StepFailureV1, WriteOutcomeV1, ZnodeAclV1, ZnodeCallerV1,
+    SessionErrorV1, SessionTicketV1, StepFailureV1, WriteOutcomeV1, ZnodeAclV1, ZnodeCallerV1,
     ZnodeErrorV1, ZnodeOutcomeV1, ZnodeStepV1,
 };
 use crate::id::{LogIndex, Name};
@@ -133,7 +133,7 @@ pub enum ZnodeReply {
     /// The outcomes of the first writes, at least one. Send the others again, with their numbers.
     Written(Vec<WriteOutcomeV1>),
     /// The connection must be closed.
-    Lost(SessionLossV1),
+    Lost(SessionErrorV1),
     /// The answers to the first reads, at least one unless there were none. They end after
     /// [`REPLY_BYTES`](super::REPLY_BYTES); send the other reads again.
     Answers(Vec<Result<ZnodeAnswer, ZnodeErrorV1>>),

@@ -3,8 +3,8 @@
 use model::LogIndex;
 use model::command::Command;
 use model::connect::{
-    CaConfig, ConnectOp, ConnectReply, DefaultPolicy, Intention, IntentionAction, IntentionRead,
-    IntentionWrite, SignedCertificate,
+    CaConfig, ConnectOp, ConnectReply, DefaultIntentionPolicy, Intention, IntentionAction,
+    IntentionRead, IntentionWrite, SignedCertificate,
 };
 use model::row::{
     CaSettingsV1, ConnectRootV1, IntermediateCaV1, SecretV1, ServiceCaV1, ServiceRootV1,
@@ -120,8 +120,14 @@ pub(super) fn bodies() -> Vec<(&'static str, Body)> {
             ConnectReply::Settings { settings: settings(), create_index, modify_index },
         ),
         ("ca certificate", ConnectReply::Certificate(signed)),
-        ("intentions", ConnectReply::Intentions([intention()].into(), DefaultPolicy::Acl(true))),
-        ("no intentions", ConnectReply::Intentions([].into(), DefaultPolicy::Setting(false))),
+        (
+            "intentions",
+            ConnectReply::Intentions([intention()].into(), DefaultIntentionPolicy::Acl(true)),
+        ),
+        (
+            "no intentions",
+            ConnectReply::Intentions([].into(), DefaultIntentionPolicy::Setting(false)),
+        ),
         ("intention written", ConnectReply::Written("i".into())),
     ];
     all.map(|(name, reply)| (name, Body::from(reply))).into()

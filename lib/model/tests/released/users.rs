@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use model::acl::{
     AclIdentity, AclNames, AclRead, AclReply, AclUser, AclUserInput, AclWrite, GrantReply,
-    GrantRequest, GrantTerms, KnownToken, NamePattern, PasswordLogin, RecheckReply, RecheckRequest,
-    SignedGrant, SignedText, TokenVerdict,
+    GrantRequest, GrantTerms, NamePattern, PasswordLogin, RecheckReply, RecheckRequest,
+    SignedGrant, SignedText, TokenFingerprint, TokenVerdict,
 };
 use model::command::{
     AclCommandV1, AclKeyV1, AclPutModeV1, AclRowV1, Command, KvCommandV1, KvPutV1,
@@ -147,8 +147,11 @@ pub(super) fn commands() -> Vec<(&'static str, Command)> {
 }
 
 fn recheck() -> Op {
-    let token =
-        KnownToken { accessor: model::AclId([1; 16]), secret_hash: [2; 32], fingerprint: [3; 32] };
+    let token = TokenFingerprint {
+        accessor: model::AclId([1; 16]),
+        secret_hash: [2; 32],
+        fingerprint: [3; 32],
+    };
     let request = RecheckRequest { tokens: vec![token], namespaces: ["n".into()].into() };
     Op::AclRead(AclRead::Recheck(request.into()))
 }

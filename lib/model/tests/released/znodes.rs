@@ -7,7 +7,7 @@ use model::history::{ChangeBatch, ChangeEntry, RowChange};
 use model::row::{ZnodeKindV1, ZnodeStatV1, ZnodeV1};
 use model::rpc::{Body, Op};
 use model::znode::{
-    SessionLoginV1, SessionLossV1, SessionTicketV1, StepFailureV1, WriteOutcomeV1, ZnodeAclV1,
+    SessionErrorV1, SessionLoginV1, SessionTicketV1, StepFailureV1, WriteOutcomeV1, ZnodeAclV1,
     ZnodeAnswer, ZnodeCallerV1, ZnodeCommandV1, ZnodeCreateV1, ZnodeErrorV1, ZnodeEventKindV1,
     ZnodeEventV1, ZnodeOp, ZnodePage, ZnodeRead, ZnodeReads, ZnodeReply, ZnodeResultV1,
     ZnodeStepV1, ZnodeTotals, ZnodeWrites, password_hash,
@@ -131,7 +131,7 @@ pub(super) fn bodies() -> Vec<(&'static str, Body)> {
     vec![
         ("znode session attached", ZnodeReply::Attached(SESSION).into()),
         ("znode session closed", ZnodeReply::Closed.into()),
-        ("znode session lost", ZnodeReply::Lost(SessionLossV1::OutOfOrder).into()),
+        ("znode session lost", ZnodeReply::Lost(SessionErrorV1::OutOfOrder).into()),
         (
             "znodes mixed",
             ZnodeReply::Mixed(vec![(written[0].clone(), vec![Ok(ZnodeAnswer::Count(3))])]).into(),

@@ -23,7 +23,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::{
-    Channel, NetError, OpenRetry, Pool, RetryLedger, decode_answer, encode_request, exchange,
+    Channel, NetError, OpenWriteGuard, Pool, RetryLedger, decode_answer, encode_request, exchange,
     method, retry_pause,
 };
 
@@ -440,7 +440,7 @@ impl ClientInner {
         }
     }
 
-    fn open_retry(&self, request: &Request) -> Result<Option<OpenRetry>, RpcError> {
+    fn open_retry(&self, request: &Request) -> Result<Option<OpenWriteGuard>, RpcError> {
         if request.op.is_write() && request.retry.is_none() {
             self.ledger.open().map(Some)
         } else {
@@ -494,7 +494,7 @@ impl ClientInner {
         let mut tries = 0_u32;
         loop {
             let address = self.connected_server(&request, &mut failed, start, &time).await?;
-            request.retry = retry.as_ref().map(OpenRetry::stamp).or(request.retry);
+            request.retry = retry.as_ref().map(OpenWriteGuard::stamp).or(request.retry);
             // A request with a body cannot be repeated, because the body can be read only once.
             // Only the request to save the state has no body.
             let repeatable = request.op == Op::SnapshotSave;

@@ -4,7 +4,7 @@ use model::history::{ChangesRead, HistoryOp, RowChange, TopicV1};
 use model::range::RangeRejectionV1;
 use model::row::ZnodeKindV1;
 use model::znode::{
-    BATCH_MAX, DATA_BYTES_MAX, SessionLossV1, SessionTicketV1, ZnodeAclV1, ZnodeAnswer,
+    BATCH_MAX, DATA_BYTES_MAX, SessionErrorV1, SessionTicketV1, ZnodeAclV1, ZnodeAnswer,
     ZnodeCallerV1, ZnodeCreateV1, ZnodeErrorV1, ZnodeOp, ZnodeRead, ZnodeReads, ZnodeReply,
     ZnodeStepV1, ZnodeWrites, permission,
 };
@@ -170,11 +170,11 @@ async fn repeated_writes_wrong_passwords_and_foreign_indexes_are_refused() {
     client.write(MANAGER, &[create("/a")]).await;
     let (session, caller, writes) = (client.session, client.caller, vec![vec![create("/b")]]);
     let again = ZnodeOp::Write(ZnodeWrites { session, first: 0, caller, writes });
-    assert_eq!(reply(&stage, MANAGER, again).await, ZnodeReply::Lost(SessionLossV1::OutOfOrder));
+    assert_eq!(reply(&stage, MANAGER, again).await, ZnodeReply::Lost(SessionErrorV1::OutOfOrder));
 
     let newest = stage.consensus.state().applied();
     let attach = ZnodeOp::Attach { id: session.id, timeout_ms: 4_000, password_hash: [2; 32] };
-    assert_eq!(reply(&stage, "", attach).await, ZnodeReply::Lost(SessionLossV1::Expired));
+    assert_eq!(reply(&stage, "", attach).await, ZnodeReply::Lost(SessionErrorV1::Expired));
     // The index has not risen, so the wrong password has written no log entry.
     let future = ZnodeReads { not_before: LogIndex(newest.0 + 1), ..ZnodeReads::default() };
     let answer = ask(&stage, "", ZnodeOp::Read(future).into()).await;
@@ -221,7 +221,7 @@ async fn each_connection_of_a_combined_request_gets_its_own_result_and_audit_lin
         Ok(ZnodeReply::Lost(loss)) => Err(loss),
         other => panic!("{other:?}"),
     });
-    let (exists, repeated) = (Some(ZnodeErrorV1::NodeExists), SessionLossV1::OutOfOrder);
+    let (exists, repeated) = (Some(ZnodeErrorV1::NodeExists), SessionErrorV1::OutOfOrder);
     assert_eq!(Vec::from_iter(errors), [Ok(None), Ok(DENIED), Ok(exists), Ok(None), Err(repeated)]);
 
     let found = lines.take().into_iter().map(|line| {

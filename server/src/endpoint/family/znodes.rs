@@ -5,7 +5,7 @@ use model::command::Command;
 use model::history::TopicV1;
 use model::rpc::{Body, Request, RpcError};
 use model::znode::{
-    BATCH_MAX, REQUEST_BYTES_MAX, SESSION_TIMEOUT_MS, SESSIONS_MAX, STEPS_MAX, SessionLossV1,
+    BATCH_MAX, REQUEST_BYTES_MAX, SESSION_TIMEOUT_MS, SESSIONS_MAX, STEPS_MAX, SessionErrorV1,
     WriteOutcomeV1, ZnodeCallerV1, ZnodeCommandV1, ZnodeErrorV1, ZnodeOp, ZnodeReply, ZnodeStepV1,
     ZnodeWrites, copy, parent_of,
 };
@@ -118,7 +118,7 @@ impl Endpoint {
                 self.end_revoked_sessions(frame, &[id]).await?;
                 let stored = consensus.state().znodes(frame.namespace).session(id).copied();
                 if stored.is_none_or(|session| session.password_hash != password_hash) {
-                    return Ok((revision(), ZnodeReply::Lost(SessionLossV1::Expired).into()));
+                    return Ok((revision(), ZnodeReply::Lost(SessionErrorV1::Expired).into()));
                 }
                 ZnodeCommandV1::Attach { id, timeout_ms, password_hash, owner }
             }

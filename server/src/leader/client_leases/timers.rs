@@ -14,7 +14,7 @@ use model::client_lease::ClientLeaseCommandV1;
 use model::row::{ClientKindV1, ClientLeaseV1, LeaseKeyV1};
 use model::rpc::RpcError;
 use model::{LogIndex, Name};
-use state::{ClientLeaseReader, ClientLeases, State};
+use state::{ClientLeases, ClientTablesReader, State};
 use tokio::time::Instant;
 
 use crate::leader::timers::{TICK, TimerClock};
@@ -257,7 +257,7 @@ impl SpaceTimers {
     fn take_due(
         &mut self,
         namespace: &Name,
-        tables: ClientLeaseReader<'_>,
+        tables: ClientTablesReader<'_>,
         now_ms: u64,
         due: &mut DueLeases,
     ) {
@@ -304,7 +304,7 @@ impl SpaceTimers {
     }
 
     /// Decides whether Eureka's self-preservation is active.
-    fn preserves(&mut self, namespace: &str, tables: ClientLeaseReader<'_>, now_ms: u64) -> bool {
+    fn preserves(&mut self, namespace: &str, tables: ClientTablesReader<'_>, now_ms: u64) -> bool {
         let (leases, kind) = (tables.leases(), ClientKindV1::Eureka);
         let timers = self.by_key.range(LeaseKeyV1 { kind, id: 0 }..=LeaseKeyV1 { kind, id: !0 });
         let late = timers.filter(|(key, it)| it.late_ms <= now_ms && leases.get(**key).is_some());

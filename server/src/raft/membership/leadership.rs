@@ -16,7 +16,7 @@ use super::is_alone;
 use crate::consensus::Leadership;
 use crate::raft::Core;
 use crate::raft::metrics::{RaftMetrics, RoleMetrics, StateCounters};
-use crate::raft::replication::inbound::{CatchUp, LeaderContact};
+use crate::raft::replication::inbound::{CatchUpTracker, LeaderContact};
 use crate::raft::replication::network::ServerAddresses;
 use crate::raft::timing::RaftTiming;
 use crate::raft::types::{RaftId, RaftInstant, StoredMembership};
@@ -27,7 +27,7 @@ pub(in crate::raft) fn start(
     core: &Core,
     timing: RaftTiming,
     contact: LeaderContact,
-    catch_up: CatchUp,
+    catch_up: CatchUpTracker,
     mut is_full: ValueReceiver<bool>,
     addresses: ServerAddresses,
     tasks: &Tasks,

@@ -72,7 +72,7 @@ pub enum ResetError {
 
 /// The result of a reset.
 #[derive(Debug)]
-pub struct ResetDone {
+pub struct ResetReport {
     /// Directory to which the log and its snapshots were moved.
     pub aside: PathBuf,
     /// The damage that was found, if any.
@@ -83,7 +83,7 @@ pub struct ResetDone {
 
 /// Moves the log and the snapshots of a stopped server aside and retires its id. The caller must
 /// hold the lock of the data directory.
-pub fn reset(data_dir: &Path, force: bool) -> Result<ResetDone, ResetError> {
+pub fn reset(data_dir: &Path, force: bool) -> Result<ResetReport, ResetError> {
     let raft = log::raft_directory(data_dir);
     let owner_file = data_dir.join(OWNER);
     let empty = fs::read_dir(&raft).map_or(true, |mut files| files.next().is_none());
@@ -116,7 +116,7 @@ pub fn reset(data_dir: &Path, force: bool) -> Result<ResetDone, ResetError> {
         fs::rename(&raft, &aside).map_err(failed("move", &raft))?;
         sync(data_dir)?;
     }
-    Ok(ResetDone { aside, damage, retired: owner.or(ours) })
+    Ok(ResetReport { aside, damage, retired: owner.or(ours) })
 }
 
 /// Returns the ids that the server of this data directory must not use again. Returns `None` if the

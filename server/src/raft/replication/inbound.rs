@@ -95,13 +95,13 @@ impl LeaderContact {
 /// Before that, it may lack writes that were acknowledged while it was stopped, or before it was
 /// added. Its answers could therefore lack healthy services.
 #[derive(Clone, Default)]
-pub(crate) struct CatchUp {
+pub(crate) struct CatchUpTracker {
     /// Index of an entry that was committed when this server first heard from a leader. 0 stands
     /// for "not known yet".
     target: Arc<AtomicU64>,
 }
 
-impl CatchUp {
+impl CatchUpTracker {
     /// Records the committed index that a leader's heartbeat contains. Only the first index counts.
     /// The index in a request with entries is ignored: the leader may have created that request
     /// long ago, and kept sending it while this server was stopped.
@@ -143,7 +143,7 @@ pub(crate) struct RaftRequestHandler {
     pub(crate) published: Arc<PublishedState>,
     pub(crate) on_fault: StorageFaultHandler,
     pub(crate) contact: LeaderContact,
-    pub(crate) catch_up: CatchUp,
+    pub(crate) catch_up: CatchUpTracker,
     pub(crate) clock: Clock,
     /// Time until which this server grants no votes after a restart. Before the restart, the server
     /// may have acknowledged a leader whose lease is still valid. `None` if log and vote were empty

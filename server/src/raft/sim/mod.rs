@@ -9,7 +9,7 @@ use std::time::Duration;
 pub(super) use self::runtime::DriftingRuntime;
 pub use self::steps::step;
 pub(super) use self::steps::stepped;
-pub(crate) use super::Parts;
+pub(crate) use super::RaftEnvironment;
 pub(crate) use super::fault::StorageFaultHandler;
 pub(crate) use super::metrics::{RaftMetrics, look};
 pub use super::replication::transport::RaftTransport;

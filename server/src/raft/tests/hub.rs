@@ -22,7 +22,7 @@ use crate::raft::fault::{StartError, StorageFaultHandler};
 use crate::raft::replication::inbound::RaftRequestHandler;
 use crate::raft::replication::transport::{RaftTransport, method};
 use crate::raft::storage::log::{LogLocation, ThreadMode};
-use crate::raft::{LAG_BYTES_MAX, Parts, Raft, RaftConfig};
+use crate::raft::{LAG_BYTES_MAX, Raft, RaftConfig, RaftEnvironment};
 
 /// Maximum duration of a test in real time.
 ///
@@ -366,7 +366,7 @@ impl Server {
     ) -> Result<Self, StartError> {
         let multiplier = hub.wires().multipliers.get(&address).copied().unwrap_or(1);
         let config = RaftConfig { multiplier, ..config(number, address, directory.path()) };
-        let parts = Parts {
+        let parts = RaftEnvironment {
             transport: Arc::new(Wire { hub: hub.clone(), from: address }),
             disk: LogLocation::Directory(directory.path().to_owned()),
             stepping: ThreadMode::Inline,

@@ -29,16 +29,16 @@ const PAGE_BYTES: usize = 4 << 20;
 
 /// Reads the client leases and the instances with details of one namespace.
 #[derive(Debug, Clone, Copy)]
-pub struct ClientLeaseReader<'a>(&'a Space);
+pub struct ClientTablesReader<'a>(&'a Space);
 
 impl State {
     /// Returns access to the client leases and the instances with details of a namespace.
-    pub fn clients(&self, namespace: &str) -> ClientLeaseReader<'_> {
-        ClientLeaseReader(self.space(namespace))
+    pub fn clients(&self, namespace: &str) -> ClientTablesReader<'_> {
+        ClientTablesReader(self.space(namespace))
     }
 }
 
-impl<'a> ClientLeaseReader<'a> {
+impl<'a> ClientTablesReader<'a> {
     /// Returns the client leases.
     pub fn leases(self) -> &'a ClientLeases {
         &self.0.clients.leases

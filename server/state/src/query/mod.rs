@@ -35,7 +35,7 @@ use crate::state::{Space, State};
 
 pub use acl::AclTables;
 pub use appconfig::{AppTables, AppUsage};
-pub use clients::ClientLeaseReader;
+pub use clients::ClientTablesReader;
 pub use history::query_revisions;
 pub use keys::watch_keys;
 

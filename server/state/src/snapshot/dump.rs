@@ -8,8 +8,8 @@ use model::wire::{self, WireKind};
 use model::{LogIndex, Name, NodeId};
 
 use super::item::{
-    BLOCK_BYTES_TARGET, FIRST, IndexesV1, LockDelayV1, OriginV1, RestoreStageV1, SnapshotBlockV1,
-    SnapshotHeadV1, SnapshotItemV1,
+    BLOCK_BYTES_TARGET, FIRST, IndexesV1, LockDelayV1, RestoreStageV1, SnapshotBlockV1,
+    SnapshotHeadV1, SnapshotItemV1, WriteOriginV1,
 };
 use crate::change::Table;
 use crate::retries::WriteOrigin;
@@ -55,7 +55,7 @@ pub fn dump(state: &State) -> impl Iterator<Item = Vec<u8>> + Send + 'static {
 
 fn origin((id, origin): (NodeId, WriteOrigin)) -> SnapshotItemV1 {
     let outcomes = origin.outcomes.into_iter().map(|(seq, kept)| (seq, kept.outcome()));
-    SnapshotItemV1::Origin(OriginV1 {
+    SnapshotItemV1::Origin(WriteOriginV1 {
         id,
         floor: origin.floor,
         last_ms: origin.last_ms,

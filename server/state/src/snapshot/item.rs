@@ -72,7 +72,7 @@ fn items<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<SnapshotItemV1>, D::E
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum SnapshotItemV1 {
     Head(SnapshotHeadV1),
-    Origin(OriginV1),
+    Origin(WriteOriginV1),
     Namespace(Name),
     Indexes(IndexesV1),
     ServiceIndex(Name, LogIndex),
@@ -118,7 +118,7 @@ pub(crate) struct SnapshotHeadV1 {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct OriginV1 {
+pub(crate) struct WriteOriginV1 {
     pub(crate) id: NodeId,
     pub(crate) floor: u64,
     pub(crate) last_ms: u64,

@@ -7,7 +7,8 @@ use model::wire::{self, WireError, WireKind};
 use model::{LogIndex, Name};
 
 use super::item::{
-    BLOCK_BYTES_MAX, FIRST, IndexesV1, OriginV1, RestoreStageV1, SnapshotBlockV1, SnapshotItemV1,
+    BLOCK_BYTES_MAX, FIRST, IndexesV1, RestoreStageV1, SnapshotBlockV1, SnapshotItemV1,
+    WriteOriginV1,
 };
 use crate::change::{Row, Table};
 use crate::indexes::Indexes;
@@ -286,7 +287,7 @@ impl SnapshotLoader {
         Ok(())
     }
 
-    fn origin(&mut self, item: OriginV1) -> Result<(), &'static str> {
+    fn origin(&mut self, item: WriteOriginV1) -> Result<(), &'static str> {
         let below = item.outcomes.iter().any(|(seq, _)| *seq < item.floor);
         if below || (item.idle && !item.outcomes.is_empty()) {
             return Err("an origin keeps outcomes that it should not");

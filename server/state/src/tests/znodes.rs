@@ -6,7 +6,7 @@ use model::history::{ChangesRead, HistoryOp, RowChange, TopicV1};
 use model::row::{LeaseKeyV1, ZnodeKindV1, ZnodeStatV1};
 use model::rpc::Body;
 use model::znode::{
-    SessionLossV1, SessionTicketV1, StepFailureV1, ZnodeAclV1, ZnodeCallerV1, ZnodeCommandV1,
+    SessionErrorV1, SessionTicketV1, StepFailureV1, ZnodeAclV1, ZnodeCallerV1, ZnodeCommandV1,
     ZnodeCreateV1, ZnodeErrorV1, ZnodeOutcomeV1, ZnodeResultV1, ZnodeStepV1, permission,
 };
 use model::{LogIndex, Name};
@@ -73,7 +73,7 @@ impl Machine {
         session: SessionTicketV1,
         number: u64,
         steps: Vec<ZnodeStepV1>,
-    ) -> Result<WriteResult, SessionLossV1> {
+    ) -> Result<WriteResult, SessionErrorV1> {
         let caller = ZnodeCallerV1::default();
         match self.run_znodes(ZnodeCommandV1::Write { session, number, caller, steps }) {
             Some(ZnodeOutcomeV1::Written(outcome)) => {
@@ -196,9 +196,9 @@ fn only_the_next_write_of_the_last_connection_is_applied() {
     let write = |machine: &mut Machine, session, number| {
         machine.write_numbered(session, number, vec![sequential("/")]).err()
     };
-    assert_eq!(write(&mut machine, old, 1), Some(SessionLossV1::OutOfOrder));
+    assert_eq!(write(&mut machine, old, 1), Some(SessionErrorV1::OutOfOrder));
     assert_eq!(write(&mut machine, old, 0), None);
-    assert_eq!(write(&mut machine, old, 0), Some(SessionLossV1::OutOfOrder));
+    assert_eq!(write(&mut machine, old, 0), Some(SessionErrorV1::OutOfOrder));
 
     let attach = |password_hash| ZnodeCommandV1::Attach {
         id: old.id,
@@ -207,11 +207,11 @@ fn only_the_next_write_of_the_last_connection_is_applied() {
         owner: None,
     };
     let lost = |loss| Some(ZnodeOutcomeV1::Lost(loss));
-    assert_eq!(machine.run_znodes(attach([0; 32])), lost(SessionLossV1::Expired));
+    assert_eq!(machine.run_znodes(attach([0; 32])), lost(SessionErrorV1::Expired));
     let new = SessionTicketV1 { generation: old.generation + 1, ..old };
     assert_eq!(machine.run_znodes(attach(PASSWORD)), Some(ZnodeOutcomeV1::Attached(new)));
-    assert_eq!(write(&mut machine, old, 1), Some(SessionLossV1::Moved));
-    assert_eq!(machine.run_znodes(ZnodeCommandV1::Close(old)), lost(SessionLossV1::Moved));
+    assert_eq!(write(&mut machine, old, 1), Some(SessionErrorV1::Moved));
+    assert_eq!(machine.run_znodes(ZnodeCommandV1::Close(old)), lost(SessionErrorV1::Moved));
     assert_eq!(write(&mut machine, new, 0), None);
 
     // The timer that ran out before the session was attached does not end it.
@@ -225,7 +225,7 @@ fn only_the_next_write_of_the_last_connection_is_applied() {
     let before = machine.index;
     machine.run(expire(lease.modify_index));
     assert_eq!(events(&machine.state, before), ["2 /0000000000", "4 /", "2 /0000000001", "4 /"]);
-    assert_eq!(write(&mut machine, new, 1), Some(SessionLossV1::Expired));
+    assert_eq!(write(&mut machine, new, 1), Some(SessionErrorV1::Expired));
 }
 
 #[test]
@@ -272,7 +272,7 @@ fn a_restore_keeps_persistent_znodes_and_ends_all_sessions() {
     assert_eq!(restore(&mut machine, &archive), Outcome::Done);
     assert_eq!([machine.children("/"), machine.children("/a")], ["a zookeeper", ""]);
     for session in [old, new] {
-        assert_eq!(machine.write_numbered(session, 1, Vec::new()), Err(SessionLossV1::Expired));
+        assert_eq!(machine.write_numbered(session, 1, Vec::new()), Err(SessionErrorV1::Expired));
     }
 }
 

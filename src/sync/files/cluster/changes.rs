@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use crate::driver::RETRY;
 use crate::fields::{list, text};
 use crate::files::centre::{ListedApp, json, send};
-use crate::pattern::Patterns;
+use crate::pattern::NamePatterns;
 
 /// A stream has a heartbeat every 10 s.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
@@ -48,7 +48,7 @@ pub(super) struct ChangeWatcher<'a> {
 }
 
 impl<'a> ChangeWatcher<'a> {
-    pub(super) fn new(agent: &'a Agent, apps: &'a Patterns, prefixes: Vec<String>) -> Self {
+    pub(super) fn new(agent: &'a Agent, apps: &'a NamePatterns, prefixes: Vec<String>) -> Self {
         let keys = prefixes.into_iter().map(|prefix| key_changes(agent, prefix));
         let lasting = keys.chain([new_files(agent, apps)]).collect();
         Self { agent, lasting, files: SelectAll::new(), variants: BTreeMap::new() }
@@ -81,7 +81,7 @@ impl<'a> ChangeWatcher<'a> {
 }
 
 /// Names the apps whose number of files has changed, since no stream covers new apps and variants.
-fn new_files<'a>(agent: &'a Agent, chosen: &'a Patterns) -> ChangeStream<'a> {
+fn new_files<'a>(agent: &'a Agent, chosen: &'a NamePatterns) -> ChangeStream<'a> {
     let changes = stream::unfold((0, BTreeSet::new()), move |(mut index, mut known)| async move {
         loop {
             let query = [("index", &*index.to_string()), ("wait", "20s")];

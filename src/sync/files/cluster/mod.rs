@@ -25,7 +25,7 @@ use super::record::{FileId, SourceApp};
 use super::target::{FileSource, FileTarget};
 use crate::address::{SourceAddress, about_source, public_form};
 use crate::driver::{RETRY, SyncDriver};
-use crate::pattern::Patterns;
+use crate::pattern::NamePatterns;
 
 /// Begins the errors of the other cluster.
 const SOURCE: &str = "source";
@@ -59,7 +59,7 @@ pub(super) fn run(given: &ParsedArgs, address: &str, shared: SharedOptions) -> C
     let flags = namespace.map_or_else(|| given.clone(), |it| given.with("from-namespace", it));
     let agent = parsed.client(&flags, SOURCE, &parsed.base)?;
     let apps = given.list("app");
-    let apps = if apps.is_empty() { Patterns::new(&["*"]) } else { Patterns::new(apps) };
+    let apps = if apps.is_empty() { NamePatterns::new(&["*"]) } else { NamePatterns::new(apps) };
     let mark = SyncMark { sync: driver.name.clone(), source: SourceKind::Cluster };
     let planner = FilePlanner { mark, adopts: shared.adopts };
     driver.run(async || {
@@ -156,7 +156,7 @@ impl ClusterSync<'_> {
 
 struct ClusterSource<'a> {
     agent: &'a Agent,
-    chosen: &'a Patterns,
+    chosen: &'a NamePatterns,
     apps: BTreeMap<String, ReadApp>,
 }
 

@@ -20,7 +20,7 @@ const HEADER_BYTES_MAX: u64 = 128;
 
 /// A branch or a tag.
 #[derive(Debug, Clone)]
-pub(super) struct Reference {
+pub(super) struct GitReference {
     pub(super) name: String,
     pub(super) id: String,
 }
@@ -98,7 +98,7 @@ impl<'a> GitClone<'a> {
     }
 
     /// Returns the branches and then the tags, each the newest first.
-    pub(super) async fn references(&self) -> Result<Vec<Reference>, String> {
+    pub(super) async fn references(&self) -> Result<Vec<GitReference>, String> {
         let format = "--format=%(refname) %(objectname) %(objecttype)%(*objecttype)";
         let list = self.text(&["for-each-ref", "--sort=-creatordate", format]).await?;
         let of_kind = |kind: &'static str| {
@@ -106,10 +106,11 @@ impl<'a> GitClone<'a> {
                 let mut fields = line.strip_prefix(kind)?.split(' ');
                 let (name, id, target) = (fields.next()?, fields.next()?, fields.next()?);
                 let is_commit = target.ends_with("commit") || target == "tagtag";
-                (is_commit && is_id(id)).then(|| Reference { name: name.into(), id: id.into() })
+                (is_commit && is_id(id)).then(|| GitReference { name: name.into(), id: id.into() })
             })
         };
-        let mut all: Vec<Reference> = of_kind("refs/heads/").chain(of_kind("refs/tags/")).collect();
+        let mut all: Vec<GitReference> =
+            of_kind("refs/heads/").chain(of_kind("refs/tags/")).collect();
         let mut names = BTreeSet::new();
         all.retain(|reference| names.insert(reference.name.clone()));
         Ok(all)

@@ -32,7 +32,7 @@ use super::plan::{FileChange, FilePlanner};
 use super::record::SourceApp;
 use super::target::{FileSource, FileTarget};
 use crate::driver::SyncDriver;
-use crate::pattern::Patterns;
+use crate::pattern::NamePatterns;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -58,8 +58,8 @@ struct GitOptions {
     branch: Option<String>,
     /// Empty, or with a final slash.
     folder: String,
-    excluded: Patterns,
-    labels: Patterns,
+    excluded: NamePatterns,
+    labels: NamePatterns,
     placement: PlacementRules,
 }
 
@@ -74,8 +74,12 @@ impl GitOptions {
         Ok(Self {
             branch: given.get("branch").map(Into::into),
             folder: parts.iter().map(|part| format!("{part}/")).collect(),
-            excluded: Patterns::new(given.list("exclude")),
-            labels: if labels.is_empty() { Patterns::new(&["*"]) } else { Patterns::new(labels) },
+            excluded: NamePatterns::new(given.list("exclude")),
+            labels: if labels.is_empty() {
+                NamePatterns::new(&["*"])
+            } else {
+                NamePatterns::new(labels)
+            },
             placement: PlacementRules::new(given.list("search-path"), given.get("single-app"))?,
         })
     }

@@ -7,7 +7,7 @@ use model::appconfig::limits::{APP_FILES_MAX, BATCH_BYTES_MAX};
 use spring::layout::{AppLayout, CURRENT_LABELS, label_variant};
 
 use super::GitOptions;
-use super::clone::{GitClone, Reference, TreeEntry};
+use super::clone::{GitClone, GitReference, TreeEntry};
 use super::placement::PlacedFiles;
 use crate::files::record::{FileId, SourceApp, SourceFile, SourceState};
 
@@ -85,7 +85,7 @@ impl RepositorySnapshot {
         copied: &BTreeSet<String>,
     ) -> Result<Self, String> {
         let references = clone.references().await?;
-        let Reference { name, id } = default_branch(&references, options, head)?;
+        let GitReference { name, id } = default_branch(&references, options, head)?;
         let files = self.commit(clone, options, id).await?;
         if files.placed.apps.is_empty() {
             let place = if options.folder.is_empty() { "to copy" } else { "in the -folder" };
@@ -122,7 +122,7 @@ impl RepositorySnapshot {
         previous: &Self,
         clone: &GitClone<'_>,
         options: &GitOptions,
-        references: &[Reference],
+        references: &[GitReference],
         copied: &BTreeSet<String>,
     ) {
         let wanted = references
@@ -139,7 +139,7 @@ impl RepositorySnapshot {
         }
         let mut unknown: BTreeSet<String> = beyond.into_iter().filter_map(|(_, it)| it).collect();
         let mut room = LabelRoom::default();
-        for (Reference { name, id }, variant) in labels {
+        for (GitReference { name, id }, variant) in labels {
             let Some(variant) = variant else {
                 self.problems.push(format!("label {name} is not copied: its name is too long"));
                 continue;
@@ -219,10 +219,10 @@ impl RepositorySnapshot {
 
 /// Chooses `main` or `master` as Config Server does, and else the remote's `head`.
 fn default_branch<'a>(
-    references: &'a [Reference],
+    references: &'a [GitReference],
     options: &GitOptions,
     head: Option<&str>,
-) -> Result<&'a Reference, String> {
+) -> Result<&'a GitReference, String> {
     let find = |name: &str| references.iter().find(|reference| reference.name == name);
     match &options.branch {
         Some(name) => {

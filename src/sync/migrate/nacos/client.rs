@@ -17,7 +17,7 @@ use crate::migrate::inventory::SkippedItem;
 pub(super) use crate::services::nacos::api::NAME;
 use crate::services::nacos::api::{NacosApi, PAGE_SERVICES, ServiceQuery, accepted};
 use crate::services::nacos::observation;
-use crate::services::record::Observation;
+use crate::services::record::ObservedInstances;
 
 /// Number of files on a page. Each can have megabytes.
 const PAGE_FILES: &str = "50";
@@ -102,7 +102,7 @@ impl NacosClient {
     pub(super) fn instances(
         &self,
         id: &str,
-    ) -> Result<(BTreeMap<Name, Observation>, PersistentServices), String> {
+    ) -> Result<(BTreeMap<Name, ObservedInstances>, PersistentServices), String> {
         let (mut listing, mut services) = (BTreeMap::new(), PersistentServices::new());
         for row in self.api.run(self.api.services(id))? {
             let service = ServiceQuery::of(id, &row);

@@ -22,7 +22,7 @@ use crate::migrate::follow::ProblemLog;
 use crate::migrate::inventory::SkippedItem;
 use crate::migrate::mirror::InstanceMirror;
 use crate::services::connector::{Connector, Observer, poll};
-use crate::services::record::{Instance, Observation, ServiceChange};
+use crate::services::record::{Instance, ObservedInstances, ServiceChange};
 
 /// The pause between two reads of all files is this many times as long as the last read took. Nacos
 /// lists files only with their contents.
@@ -67,7 +67,7 @@ impl NamespaceFollower {
     }
 
     /// Updates the copies, and returns the instances to mirror.
-    fn round(&mut self) -> Result<BTreeMap<Name, Observation>, String> {
+    fn round(&mut self) -> Result<BTreeMap<Name, ObservedInstances>, String> {
         let Self { nacos, target, files, instances, problems, known, files_due } = self;
         let (listing, persistent) = nacos.instances(&target.source_id)?;
         let mut listed = BTreeSet::new();

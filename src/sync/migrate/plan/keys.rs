@@ -1,7 +1,7 @@
 //! Compares keys.
 //!
 //! While `-follow` runs, programs write to both clusters. A key that only Muster has may be new
-//! there, or deleted in Consul. The [`KeyRecord`] tells these cases apart, also after a restart.
+//! there, or deleted in Consul. The [`CopiedKeyHashes`] tells these cases apart, also after a restart.
 
 use std::collections::BTreeMap;
 
@@ -19,11 +19,11 @@ pub(crate) type KeyChange<'a> = (&'a str, Option<&'a KeyContent>);
 
 /// Hashes of the names and contents of Consul's keys, as they were last mirrored.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct KeyRecord {
+pub(crate) struct CopiedKeyHashes {
     contents: BTreeMap<u64, u64>,
 }
 
-impl KeyRecord {
+impl CopiedKeyHashes {
     /// Removes the keys of the record from `keys`, and returns the record.
     pub(crate) fn take_from(keys: &mut KeyInventory) -> Self {
         let mut contents = BTreeMap::new();
@@ -100,7 +100,7 @@ fn content_hash(content: &KeyContent) -> u64 {
 
 /// Returns the changes that give the target all keys of the source.
 pub(crate) fn copies<'a>(source: &'a KeyInventory, target: &'a KeyInventory) -> Vec<KeyChange<'a>> {
-    KeyRecord::default().follow(source, target).0
+    CopiedKeyHashes::default().follow(source, target).0
 }
 
 /// Removes the changes of keys that a session holds in the target, and returns their names. The
@@ -144,8 +144,8 @@ mod tests {
         (!value.is_empty()).then(|| ("k".to_owned(), content)).into_iter().collect()
     }
 
-    fn record_of(source: &KeyInventory) -> KeyRecord {
-        KeyRecord::default().follow(source, &KeyInventory::new()).1
+    fn record_of(source: &KeyInventory) -> CopiedKeyHashes {
+        CopiedKeyHashes::default().follow(source, &KeyInventory::new()).1
     }
 
     #[test]
@@ -175,9 +175,9 @@ mod tests {
         let source: KeyInventory =
             (0..100).map(|n| (format!("k{n}"), KeyContent::default())).collect();
         let record = record_of(&source);
-        let mut stored = record.changed_parts(&KeyRecord::default());
+        let mut stored = record.changed_parts(&CopiedKeyHashes::default());
         stored.extend(keys("a"));
-        assert_eq!(KeyRecord::take_from(&mut stored), record);
+        assert_eq!(CopiedKeyHashes::take_from(&mut stored), record);
         assert_eq!(stored, keys("a"));
         assert!(record.changed_parts(&record).is_empty());
     }

@@ -23,12 +23,12 @@ use futures_util::future::LocalBoxFuture;
 use tokio::sync::Notify;
 
 pub(crate) use self::rows::{CopyLayout, node_and_id};
-use super::connector::{ConnectOptions, Connector, Observer, Scheme};
+use super::connector::{ConnectOptions, Connector, ConnectorScheme, Observer};
 use super::record::{Instance, ServiceChange};
 use crate::address::{about_source, public_form};
 use crate::driver::SyncDriver;
 
-pub(super) const SCHEME: Scheme = Scheme {
+pub(super) const SCHEME: ConnectorScheme = ConnectorScheme {
     name: "consul",
     flags: &[super::FROM_NAMESPACE, flag("from-datacenter", Kind::Value, "Datacenter of Consul.")],
     connect,

@@ -17,7 +17,7 @@ use tokio::time::{sleep, timeout};
 
 use super::rows::{self, DetailsRow, HealthRow, NodeRow, joined_id};
 use crate::services::connector::{Observer, READ_MAX, WRITE_MAX};
-use crate::services::record::{Instance, Observation};
+use crate::services::record::{Instance, ObservedInstances};
 
 const NODES_PATH: &str = "/v1/internal/ui/nodes";
 /// Number of services that are read at the same time.
@@ -34,7 +34,7 @@ const DETAILS_INTERVAL: Duration = Duration::from_secs(5);
 const PAUSE_MIN: Duration = Duration::from_millis(200);
 const FILTERED: &str = "the token needs service:read and node:read for all services and nodes";
 
-type Listing = BTreeMap<Name, Observation>;
+type Listing = BTreeMap<Name, ObservedInstances>;
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
@@ -237,9 +237,10 @@ async fn read_service(
                 );
             }
         }
-        Err(why) => drop(
-            all.insert(name.clone(), Observation::unknown(format!("cannot read {name}: {why}"))),
-        ),
+        Err(why) => drop(all.insert(
+            name.clone(),
+            ObservedInstances::unknown(format!("cannot read {name}: {why}")),
+        )),
     }
     for (name, seen) in all.iter_mut().filter(|(name, _)| observer.wants(name)) {
         add_details(agent, name, seen).await?;
@@ -248,7 +249,8 @@ async fn read_service(
 }
 
 fn add(all: &mut Listing, service: &Name, instance: Option<Instance>) {
-    let seen = all.entry(Name::clone(service)).or_insert_with(|| Observation::known(Vec::new()));
+    let seen =
+        all.entry(Name::clone(service)).or_insert_with(|| ObservedInstances::known(Vec::new()));
     seen.instances.get_or_insert_default().extend(instance);
 }
 
@@ -257,7 +259,11 @@ fn has_details(instance: &Instance) -> bool {
     instance.mark.is_none() && instance.id.starts_with("external-")
 }
 
-async fn add_details(agent: &Agent, service: &str, seen: &mut Observation) -> Result<(), String> {
+async fn add_details(
+    agent: &Agent,
+    service: &str,
+    seen: &mut ObservedInstances,
+) -> Result<(), String> {
     let mut instances = seen.instances.iter_mut().flatten().filter(|it| has_details(it)).peekable();
     if instances.peek().is_none() {
         return Ok(());

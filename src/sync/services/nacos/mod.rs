@@ -19,13 +19,13 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use self::api::{NacosApi, ServiceQuery};
-use super::connector::{ConnectOptions, Connector, Observer, Scheme, poll};
-use super::record::{Instance, Observation, ServiceChange};
+use super::connector::{ConnectOptions, Connector, ConnectorScheme, Observer, poll};
+use super::record::{Instance, ObservedInstances, ServiceChange};
 use crate::fields::list;
 
 pub(crate) const PORT: u16 = 8848;
-pub(crate) const SCHEME: Scheme =
-    Scheme { name: "nacos", flags: &[super::FROM_NAMESPACE], connect };
+pub(crate) const SCHEME: ConnectorScheme =
+    ConnectorScheme { name: "nacos", flags: &[super::FROM_NAMESPACE], connect };
 
 /// Number of services that are read at the same time.
 const READS_AT_ONCE: usize = 4;
@@ -72,7 +72,10 @@ struct NacosConnector {
 }
 
 impl NacosConnector {
-    async fn read(&self, observer: &dyn Observer) -> Result<BTreeMap<Name, Observation>, String> {
+    async fn read(
+        &self,
+        observer: &dyn Observer,
+    ) -> Result<BTreeMap<Name, ObservedInstances>, String> {
         let listed = self.api.services(&self.namespace).await?;
         let services = listed.iter().map(|row| ServiceQuery::of(&self.namespace, row));
         let wanted =
@@ -80,7 +83,7 @@ impl NacosConnector {
         let reads = stream::iter(wanted).map(async |service| {
             let seen = match self.api.hosts(&service).await? {
                 Ok(answer) => observation(list(&answer, "hosts"), &service),
-                Err(why) => Observation::unknown(why),
+                Err(why) => ObservedInstances::unknown(why),
             };
             Ok::<_, String>((service.catalog_name(), seen))
         });
@@ -180,7 +183,7 @@ impl Connector for NacosConnector {
 }
 
 /// Converts the instances that the clients of a service get.
-pub(crate) fn observation(hosts: &[Value], service: &ServiceQuery<'_>) -> Observation {
+pub(crate) fn observation(hosts: &[Value], service: &ServiceQuery<'_>) -> ObservedInstances {
     let (mut instances, mut problems) = (Vec::new(), Vec::new());
     for host in hosts {
         match instance(host, service.group, service.name) {
@@ -190,7 +193,7 @@ pub(crate) fn observation(hosts: &[Value], service: &ServiceQuery<'_>) -> Observ
             }
         }
     }
-    Observation { instances: Some(instances), problems }
+    ObservedInstances { instances: Some(instances), problems }
 }
 
 fn instance(host: &Value, group: &str, name: &str) -> Result<Instance, String> {

@@ -15,9 +15,9 @@ use rt::Backoff;
 use tokio::time::Instant;
 
 use super::connector::Connector;
-use super::record::{CopyMark, Instance, Observation, ServiceChange};
+use super::record::{CopyMark, Instance, ObservedInstances, ServiceChange};
 use crate::driver::status;
-use crate::pattern::Patterns;
+use crate::pattern::NamePatterns;
 
 /// Time for which copies stay if their source seems to have lost its instances in a restart. The
 /// clients of Eureka need this long to register again.
@@ -28,13 +28,13 @@ const MASS_REMOVAL: usize = 10;
 const RETRY: Backoff = Backoff::from_millis(250, 30_000);
 
 /// The part of a [`Connector`] that the planner needs of its target.
-pub(crate) trait TargetForm {
+pub(crate) trait TargetRules {
     fn name_for(&self, service: &str) -> Name;
     fn copy_for(&self, service: &str, copy: Instance) -> Result<Option<Instance>, String>;
     fn backlog_max(&self) -> usize;
 }
 
-impl TargetForm for dyn Connector + '_ {
+impl TargetRules for dyn Connector + '_ {
     fn name_for(&self, service: &str) -> Name {
         self.service_name(service)
     }
@@ -127,9 +127,9 @@ impl ServiceState {
 }
 
 /// Plans the copies that one sync makes in one target.
-pub(crate) struct CopyPlanner<'a, T: TargetForm + ?Sized> {
+pub(crate) struct CopyPlanner<'a, T: TargetRules + ?Sized> {
     target: &'a T,
-    selection: Patterns,
+    selection: NamePatterns,
     mark: CopyMark,
     /// The longest time until the target shows a write.
     lag: Duration,
@@ -149,10 +149,10 @@ pub(crate) struct CopyPlanner<'a, T: TargetForm + ?Sized> {
     writes_running: usize,
 }
 
-impl<'a, T: TargetForm + ?Sized> CopyPlanner<'a, T> {
+impl<'a, T: TargetRules + ?Sized> CopyPlanner<'a, T> {
     pub(crate) fn new(
         target: &'a T,
-        selection: Patterns,
+        selection: NamePatterns,
         mark: CopyMark,
         lag: Duration,
         restart_time: Duration,
@@ -215,7 +215,7 @@ impl<'a, T: TargetForm + ?Sized> CopyPlanner<'a, T> {
     /// Takes note of all services of the source. Returns the results of [`CopyPlanner::on_source`].
     pub(crate) fn on_source_list(
         &mut self,
-        all: &BTreeMap<Name, Observation>,
+        all: &BTreeMap<Name, ObservedInstances>,
     ) -> BTreeMap<Name, Vec<String>> {
         let before = self.wanted_count();
         let known = self.services.values().flat_map(|state| &state.wanted).map(|(name, _)| name);
@@ -251,7 +251,7 @@ impl<'a, T: TargetForm + ?Sized> CopyPlanner<'a, T> {
     }
 
     /// Takes note of all services of the target.
-    pub(crate) fn on_target_list(&mut self, all: BTreeMap<Name, Observation>) {
+    pub(crate) fn on_target_list(&mut self, all: BTreeMap<Name, ObservedInstances>) {
         let known = self.services.iter().filter(|(_, it)| it.is_unknown || !it.present.is_empty());
         let known = known.map(|(name, _)| name);
         let gone: Vec<Name> = known.filter(|name| !all.contains_key(*name)).cloned().collect();

@@ -11,7 +11,7 @@ const SERVICES: [&str; 3] = ["web", "Web", "db"];
 /// A target that has only lower-case names, and refuses the port 0.
 struct LowerCase;
 
-impl TargetForm for LowerCase {
+impl TargetRules for LowerCase {
     fn name_for(&self, service: &str) -> Name {
         service.to_lowercase().into()
     }
@@ -37,8 +37,11 @@ impl Registry {
         Self([("web".into(), (1..=count).map(|port| original("a", port)).collect())].into())
     }
 
-    fn listing(&self) -> BTreeMap<Name, Observation> {
-        self.0.iter().map(|(name, all)| (name.clone(), Observation::known(all.clone()))).collect()
+    fn listing(&self) -> BTreeMap<Name, ObservedInstances> {
+        self.0
+            .iter()
+            .map(|(name, all)| (name.clone(), ObservedInstances::known(all.clone())))
+            .collect()
     }
 
     fn instances(&self) -> impl Iterator<Item = &Instance> {
@@ -74,7 +77,7 @@ impl TestSync {
     fn start(owner: &str, source: &Registry, target: &Registry) -> Self {
         let mark = CopyMark { owner: owner.into(), origin: "test".into() };
         let mut planner =
-            CopyPlanner::new(&LowerCase, Patterns::new(&["*"]), mark, LAG, RESTART_TIME);
+            CopyPlanner::new(&LowerCase, NamePatterns::new(&["*"]), mark, LAG, RESTART_TIME);
         planner.on_source_list(&source.listing());
         planner.on_target_list(target.listing());
         Self { planner, now: rt::Clock::system().now() }

@@ -11,11 +11,11 @@ use model::instance::{CatalogInstance, InstanceLeaseV1, InstanceRead, InstanceRe
 use model::row::LeaseKeyV1;
 use model::rpc::{Consistency, Request, RpcError};
 use model::{LogIndex, Name};
-use peers::{Subject, Subscription};
+use peers::{DiscoverySubject, Subscription};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::sleep;
 
-use super::lease::{ClientState, HeardLease};
+use super::lease::{ClientLiveness, HeardLease};
 use crate::leases::ClientScope;
 use crate::leases::offers::InstanceOffers;
 use crate::leases::provisional::ServiceKey;
@@ -153,7 +153,8 @@ impl ServiceFollower {
     async fn settle(&self) {
         let (source, (namespace, name)) = (&self.offers.source, &self.service);
         let following = async {
-            if let Some(peers) = source.peers.subscribe(Subject::service(namespace, name)) {
+            if let Some(peers) = source.peers.subscribe(DiscoverySubject::service(namespace, name))
+            {
                 let mut changes = peers.changes();
                 while changes.changed().await.is_ok() {
                     self.forget_removed(&peers);
@@ -165,7 +166,8 @@ impl ServiceFollower {
         let settling = async {
             while source.mode() != DiscoveryMode::Normal {
                 source.until(|mode| mode != DiscoveryMode::Outage).await;
-                let due = self.select(|it| it.is_unconfirmed && it.state == ClientState::Beating);
+                let due =
+                    self.select(|it| it.is_unconfirmed && it.state == ClientLiveness::Beating);
                 join_all(due.into_iter().map(|(key, scope)| self.confirm(key, scope))).await;
                 self.watch_silent().await;
                 sleep(SETTLE_PAUSE).await;
@@ -183,7 +185,7 @@ impl ServiceFollower {
             let removed = peers.report([]).overruled();
             if !removed.is_empty() {
                 it.heard.retain(&self.service, |_, lease| {
-                    lease.state == ClientState::Connected
+                    lease.state == ClientLiveness::Connected
                         || !lease.rows.iter().any(|row| removed.contains(&row.key()))
                 });
             }

@@ -22,7 +22,7 @@ const LEASE_BYTES: usize = 512;
 
 /// What this agent can say about the client of a lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum ClientState {
+pub(super) enum ClientLiveness {
     /// Its connection is open.
     Connected,
     /// Its heartbeats arrive.
@@ -67,7 +67,7 @@ pub(super) struct HeardLease {
     /// The instances as the catalog has them, or will have them.
     pub(super) rows: Vec<CatalogInstance>,
     pub(super) bytes: usize,
-    pub(super) state: ClientState,
+    pub(super) state: ClientLiveness,
     pub(super) heard: Instant,
     /// Reads of the service that began before it had this version are older than `rows`.
     pub(super) version: u64,
@@ -82,7 +82,7 @@ impl HeardLease {
         rows: Vec<CatalogInstance>,
         heard: Instant,
     ) -> Self {
-        let (bytes, state) = (size(&rows), ClientState::Beating);
+        let (bytes, state) = (size(&rows), ClientLiveness::Beating);
         Self { token, terms, rows, bytes, state, heard, version: 0, is_unconfirmed: false }
     }
 
@@ -96,11 +96,12 @@ impl HeardLease {
 
     /// Whether this agent assumes that the instances run.
     pub(super) fn is_running(&self) -> bool {
-        self.terms.is_some() && !matches!(self.state, ClientState::Silent(_) | ClientState::Dormant)
+        self.terms.is_some()
+            && !matches!(self.state, ClientLiveness::Silent(_) | ClientLiveness::Dormant)
     }
 
     pub(super) fn is_silent(&self) -> bool {
-        matches!(self.state, ClientState::Silent(_))
+        matches!(self.state, ClientLiveness::Silent(_))
     }
 
     /// Whether the rows are critical for lack of heartbeats.
@@ -119,18 +120,20 @@ impl HeardLease {
         let silence = now - self.heard.max(lasting.and_then(|it| it.doubt).unwrap_or(self.heard));
         match self.state {
             _ if self.terms.is_none() => return silence < DORMANT_MAX,
-            ClientState::Dormant => return silence < ttl + DORMANT_MAX,
-            ClientState::Beating | ClientState::Doubtful if silence >= ttl => {
+            ClientLiveness::Dormant => return silence < ttl + DORMANT_MAX,
+            ClientLiveness::Beating | ClientLiveness::Doubtful if silence >= ttl => {
                 self.state = match outage.is_some_and(OutageTimes::may_lose_leases) {
-                    true => ClientState::Silent(None),
-                    false => ClientState::Dormant,
+                    true => ClientLiveness::Silent(None),
+                    false => ClientLiveness::Dormant,
                 };
             }
-            ClientState::Beating if now - self.heard >= ttl => self.state = ClientState::Doubtful,
-            ClientState::Silent(_) if ended >= ttl + LEADER_EXTRA => return false,
+            ClientLiveness::Beating if now - self.heard >= ttl => {
+                self.state = ClientLiveness::Doubtful
+            }
+            ClientLiveness::Silent(_) if ended >= ttl + LEADER_EXTRA => return false,
             _ if outage.is_none() => self.is_unconfirmed = false,
             // The adapter has registered the instances of its connections again by now.
-            ClientState::Connected if ended >= LEADER_EXTRA => self.is_unconfirmed = false,
+            ClientLiveness::Connected if ended >= LEADER_EXTRA => self.is_unconfirmed = false,
             _ => {}
         }
         let may_be_lost = outage.is_some_and(OutageTimes::may_lose_leases);
@@ -141,11 +144,11 @@ impl HeardLease {
     /// Records how long the leader still gives a silent lease. If that time grows, the client sends
     /// its heartbeats to another agent. Only an election makes it longer than the TTL.
     pub(super) fn on_remaining(&mut self, remaining: Duration, asked: Instant, now: Instant) {
-        let ClientState::Silent(before) = self.state else { return };
+        let ClientLiveness::Silent(before) = self.state else { return };
         let has_grown = before.is_some_and(|it| asked + remaining > it + self.ttl() / 10);
         self.state = match has_grown && !remaining.is_zero() && remaining <= self.ttl() {
-            true => ClientState::Dormant,
-            false => ClientState::Silent(Some(now + remaining)),
+            true => ClientLiveness::Dormant,
+            false => ClientLiveness::Silent(Some(now + remaining)),
         };
     }
 

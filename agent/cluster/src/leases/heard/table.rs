@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::lease::{ClientState, HeardLease, OutageTimes, has_override};
+use super::lease::{ClientLiveness, HeardLease, OutageTimes, has_override};
 use crate::leases::ClientScope;
 use crate::leases::provisional::{ServiceKey, is_same, rows, service_key};
 
@@ -23,7 +23,7 @@ const SERVICES_MAX: usize = 16_384;
 /// The heard leases of all services.
 #[derive(Default)]
 pub(in crate::leases) struct HeardLeases {
-    pub(super) services: BTreeMap<ServiceKey, HeardService>,
+    pub(super) services: BTreeMap<ServiceKey, ServiceLeases>,
     /// Set during an outage and just after it. Peers learn of the leases only then.
     pub(super) outage: Option<OutageTimes>,
     /// The services that need a task.
@@ -34,7 +34,7 @@ pub(in crate::leases) struct HeardLeases {
 }
 
 #[derive(Default)]
-pub(super) struct HeardService {
+pub(super) struct ServiceLeases {
     pub(super) leases: BTreeMap<LeaseKeyV1, HeardLease>,
     /// Rises whenever the service must be read again.
     version: watch::Sender<u64>,
@@ -73,7 +73,7 @@ impl HeardLeases {
             all.map(|it| kept.remove(&it.key).unwrap_or_else(|| rows(key.kind, new, it, wall_ms)));
         let mut lease = HeardLease::new(Some(scope.token.clone()), new.lease, all.collect(), now);
         if is_held {
-            lease.state = ClientState::Connected;
+            lease.state = ClientLiveness::Connected;
         }
         self.insert(service, key, lease);
     }
@@ -124,7 +124,7 @@ impl HeardLeases {
         }
         lease.heard = now;
         let ttl = (lease.terms.is_some() && !lease.is_overdue()).then(|| lease.ttl());
-        if std::mem::replace(&mut lease.state, ClientState::Beating) != ClientState::Beating {
+        if std::mem::replace(&mut lease.state, ClientLiveness::Beating) != ClientLiveness::Beating {
             self.touch(service);
         }
         ttl
@@ -190,7 +190,7 @@ impl HeardLeases {
         now: Instant,
     ) {
         if let Some(lease) = self.get(service, key) {
-            (lease.state, lease.token, lease.heard) = (ClientState::Beating, None, now);
+            (lease.state, lease.token, lease.heard) = (ClientLiveness::Beating, None, now);
         }
     }
 
@@ -207,7 +207,7 @@ impl HeardLeases {
                 let adds =
                     |row: &&CatalogInstance| has_override(row) || !offered.contains(&row.key());
                 let list = match lease.state {
-                    ClientState::Doubtful => &mut offer.doubtful,
+                    ClientLiveness::Doubtful => &mut offer.doubtful,
                     _ => &mut offer.instances,
                 };
                 list.extend(lease.rows.iter().filter(adds).cloned());
@@ -220,7 +220,7 @@ impl HeardLeases {
         let mut saved = Vec::new();
         for (service, found) in self.services.iter().filter(|_| self.outage.is_some()) {
             for (key, lease) in &found.leases {
-                let is_saved = lease.state != ClientState::Dormant && lease.bytes <= room;
+                let is_saved = lease.state != ClientLiveness::Dormant && lease.bytes <= room;
                 let Some(terms) = lease.terms.filter(|_| is_saved) else { continue };
                 let (service, rows, is_silent) =
                     (service.clone(), lease.rows.clone(), lease.is_silent());
@@ -237,7 +237,7 @@ impl HeardLeases {
             self.outage = Some(OutageTimes::new(now));
             let mut lease = HeardLease::new(None, Some(terms), rows, now);
             if is_silent {
-                lease.state = ClientState::Silent(None);
+                lease.state = ClientLiveness::Silent(None);
             }
             lease.is_unconfirmed = !is_silent;
             self.insert(service, LeaseKeyV1 { kind, id: terms.id }, lease);
@@ -301,7 +301,7 @@ impl HeardLeases {
             return;
         }
         let service = self.services.entry(name).or_insert_with_key(|name| {
-            let service = HeardService::default();
+            let service = ServiceLeases::default();
             self.added.push((name.clone(), service.version.subscribe()));
             service
         });

@@ -47,7 +47,7 @@ use serde_json::Value;
 use self::RouteAction::{Clusters, Main, Namespace, Root};
 use self::call::OpenApiCall;
 use self::location::NamespaceLocation;
-use crate::credentials::CheckedRequest;
+use crate::credentials::AuthenticatedRequest;
 use crate::error::{ApolloError, ApolloResult, JSON};
 use crate::handler::ApolloHandler;
 
@@ -133,8 +133,8 @@ pub(crate) fn router() -> Router<Arc<ApolloHandler>> {
         .route(&format!("{namespace}/branches/{{branch}}/{{*rest}}"), any(unknown))
 }
 
-async fn answer(checked: CheckedRequest, action: RouteAction) -> ApolloResult {
-    let CheckedRequest { api, mut request, query, sender } = checked;
+async fn answer(checked: AuthenticatedRequest, action: RouteAction) -> ApolloResult {
+    let AuthenticatedRequest { api, mut request, query, sender } = checked;
     let bytes = request.read_body(BODY_BYTES_MAX).await?;
     if count_values(&bytes) > VALUES_MAX {
         return Err(ApolloError::invalid(format!("the body has more than {VALUES_MAX} values")));

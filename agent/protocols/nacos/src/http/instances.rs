@@ -2,7 +2,7 @@
 
 use futures_util::future::try_join_all;
 use model::api::json::Json;
-use model::instance::checker::ServiceRecord;
+use model::instance::checker::NacosServiceSettings;
 use model::instance::{CHANGES_MAX, InstanceChangeV1, InstanceEditV1, InstanceReply};
 use model::row::{ClientKindV1, InstanceDetailsV1, InstanceStatusV1, InstanceWeightV1};
 use serde_json::{Value, json};
@@ -147,7 +147,7 @@ impl HttpApi {
         if row.lease.is_some() {
             return Err(NacosError::invalid("only a persistent instance's health can be set"));
         }
-        if ServiceRecord::of(reply.settings.as_deref()).checker(cluster, row).is_some() {
+        if NacosServiceSettings::of(reply.settings.as_deref()).checker(cluster, row).is_some() {
             return Err(NacosError::invalid(format!(
                 "health check is still working, service: {service}, cluster: {cluster}; give the \
                  cluster the health checker NONE first"

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::Name;
 use model::catalog::protection::HealthyThreshold;
-use model::instance::checker::{ClusterSettings, HealthChecker, ServiceRecord};
+use model::instance::checker::{HealthChecker, NacosClusterSettings, NacosServiceSettings};
 use model::instance::names::{DEFAULT_GROUP, group_and_name};
 use model::instance::{InstanceChangeV1, InstanceReply};
 use model::row::{ClientKindV1, ServiceSettingsV1};
@@ -48,9 +48,9 @@ impl HttpApi {
             ));
         }
         let reply = self.naming.current_service(&call.scope.sender, &service.catalog).await?;
-        let record = ServiceRecord {
+        let record = NacosServiceSettings {
             metadata: metadata(fields)?,
-            ..ServiceRecord::of(reply.settings.as_deref())
+            ..NacosServiceSettings::of(reply.settings.as_deref())
         };
         let settings = ServiceSettingsV1 {
             name: Name::clone(&service.catalog),
@@ -74,16 +74,16 @@ impl HttpApi {
     /// Stores the settings of a cluster. Its service need not exist yet.
     pub(super) async fn put_cluster(&self, call: &HttpCall) -> NacosResult<HttpAnswer> {
         let (fields, service) = (call.fields(), ServiceName::parse(call.fields())?);
-        let (name, usual) = (fields.required("clusterName")?, ClusterSettings::default());
+        let (name, usual) = (fields.required("clusterName")?, NacosClusterSettings::default());
         check_cluster_name(&name)?;
-        let cluster = ClusterSettings {
+        let cluster = NacosClusterSettings {
             health_checker: health_checker(&fields.required("healthChecker")?)?,
             healthy_check_port: fields.number("checkPort")?.unwrap_or(usual.healthy_check_port),
             use_instance_port_for_check: fields.flag(&["useInstancePort4Check"])? != Some(false),
             metadata: metadata(fields)?,
         };
         let old = self.naming.current_service(&call.scope.sender, &service.catalog).await?.settings;
-        let mut record = ServiceRecord::of(old.as_deref());
+        let mut record = NacosServiceSettings::of(old.as_deref());
         record.clusters.insert(name.into_owned(), cluster);
         let change = InstanceChangeV1::PutSettings(ServiceSettingsV1 {
             name: Name::clone(&service.catalog),
@@ -125,7 +125,7 @@ impl HttpApi {
         }
         let settings = reply.settings.as_deref();
         let threshold = settings.and_then(|it| it.protection_threshold.parse::<f64>().ok());
-        let mut record = ServiceRecord::of(settings);
+        let mut record = NacosServiceSettings::of(settings);
         let tenant = if call.scope.tenant.is_empty() { "public" } else { &*call.scope.tenant };
         let mut answer = json!({
             "groupName": service.group,
@@ -142,10 +142,10 @@ impl HttpApi {
         }
         for (name, is_checked) in unset {
             let health_checker = if is_checked { HealthChecker::Tcp } else { HealthChecker::None };
-            record
-                .clusters
-                .entry(name.to_owned())
-                .or_insert(ClusterSettings { health_checker, ..ClusterSettings::default() });
+            record.clusters.entry(name.to_owned()).or_insert(NacosClusterSettings {
+                health_checker,
+                ..NacosClusterSettings::default()
+            });
         }
         let is_v1 = call.version == ApiVersion::V1;
         let clusters = record.clusters.into_iter().map(|(name, settings)| {

@@ -3,7 +3,7 @@
 use cluster::traffic::{RouteChoice, RoutingCandidate, ServiceRouter};
 use model::Name;
 use model::api::json::Json;
-use model::catalog::protection::{HealthyThreshold, ThresholdState};
+use model::catalog::protection::{HealthyThreshold, ProtectionDecision};
 use model::instance::names::lease_id;
 use model::instance::{CatalogInstance, InstanceReply};
 use model::row::{ClientKindV1, NameMap, ServiceSettingsV1, Status};
@@ -233,7 +233,7 @@ fn is_protected(listed: &[&CatalogInstance], settings: Option<&ServiceSettingsV1
     healthy < listed.len() && {
         let rows: Vec<Instance> = listed.iter().map(|instance| instance.rows.clone()).collect();
         let is_healthy = |it: &Instance| it.checks.iter().all(|it| it.status != Status::Critical);
-        ThresholdState::decide(&rows, HealthyThreshold::OFF, is_healthy).active
+        ProtectionDecision::decide(&rows, HealthyThreshold::OFF, is_healthy).active
     }
 }
 

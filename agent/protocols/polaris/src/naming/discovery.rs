@@ -35,7 +35,7 @@ const RESPONSE_OVERHEAD_BYTES: usize = 1 << 10;
 const NEARBY_KEY: &str = "internal-enable-nearby";
 
 /// The responses of a listener.
-pub(crate) struct Discovery {
+pub(crate) struct DiscoveryResponder {
     responses: Mutex<BoundedCache<Question, Arc<KeptResponse>>>,
 }
 
@@ -67,7 +67,7 @@ struct KeptResponse {
     unchanged: EncodedMessage,
 }
 
-impl Discovery {
+impl DiscoveryResponder {
     pub(crate) fn new() -> Self {
         Self { responses: Mutex::new(BoundedCache::new("polaris_responses", MemoryShare(64))) }
     }

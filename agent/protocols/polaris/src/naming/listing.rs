@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::traffic::property;
-use model::catalog::protection::{HealthyThreshold, ThresholdState};
+use model::catalog::protection::{HealthyThreshold, ProtectionDecision};
 use model::instance::CatalogInstance;
 use model::row::{ClientKindV1, InstanceDetailsV1, NameMap, Status, TrafficRulesV1};
 use model::{Name, rpc};
@@ -21,7 +21,7 @@ pub(super) fn describe(
     let found: Vec<_> = found.iter().filter(|it| it.is_application()).collect();
     let rows: Vec<_> = found.iter().map(|it| it.rows.clone()).collect();
     let passes = |it: &rpc::Instance| it.checks.iter().all(|it| it.status != Status::Critical);
-    let is_protected = ThresholdState::decide(&rows, HealthyThreshold::OFF, passes).active;
+    let is_protected = ProtectionDecision::decide(&rows, HealthyThreshold::OFF, passes).active;
     let groups = rules.routes.iter().flat_map(|route| &route.to);
     let routed_keys: BTreeSet<&Name> = groups.flat_map(|group| group.meta.keys()).collect();
     let describe = |found: &CatalogInstance| {

@@ -1,6 +1,6 @@
 //! Turns files into property sources, and writes them as an environment.
 
-use formats::flat::{self, FlatProperty, TypedKeys};
+use formats::flat::{self, FlatProperty, TypedKeySpelling};
 use model::text::hex;
 use serde_json::{Map, Value, json};
 use sha2::{Digest as _, Sha256};
@@ -67,8 +67,8 @@ fn of_file(file: &LoadedFile, input: &RenderInput) -> SpringResult<Vec<PropertyS
     let id = &file.id;
     let keys = match input.query.output {
         // Nesting would turn `a[404]` into a list with 405 elements.
-        OutputFormat::Json | OutputFormat::Yaml => TypedKeys::AsWritten,
-        _ => TypedKeys::Bracketed,
+        OutputFormat::Json | OutputFormat::Yaml => TypedKeySpelling::AsWritten,
+        _ => TypedKeySpelling::Bracketed,
     };
     // Only Java's client asks for origins. It knows its platform, and drops the other documents.
     let checks_platform = input.query.output == OutputFormat::Environment { origins: true };

@@ -3,7 +3,7 @@
 use http::StatusCode;
 use model::acl::{AclRead, AclReply, AclWrite, TokenFilter};
 use model::api::acl::decode;
-use model::api::acl::encode::{self, AgentPolicies};
+use model::api::acl::encode::{self, AgentAclSettings};
 
 use super::{body, delete, first_object, listing, optional_body, read, same_object, written};
 use crate::config::{Config, DownPolicy};
@@ -59,8 +59,8 @@ async fn found(call: &Call, what: AclRead) -> Result<ApiResponse, ApiError> {
     Ok(response.meta(&meta))
 }
 
-fn agent_policies(config: &Config) -> AgentPolicies<'_> {
-    AgentPolicies {
+fn agent_policies(config: &Config) -> AgentAclSettings<'_> {
+    AgentAclSettings {
         node: &config.node_name,
         default_policy: if config.acl.default_allow { "allow" } else { "deny" },
         down_policy: match config.acl.down_policy {

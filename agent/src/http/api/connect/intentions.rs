@@ -9,8 +9,8 @@ use model::acl::{Access, Resource};
 use model::api::input::{self, InputError, ObjectReader};
 use model::api::json::Json;
 use model::connect::{
-    ConnectOp, ConnectReply, DEFAULT_POLICY_HEADER, DefaultPolicy, Intention, IntentionRead,
-    IntentionWrite, ServiceIdentity, decide,
+    ConnectOp, ConnectReply, DEFAULT_POLICY_HEADER, DefaultIntentionPolicy, Intention,
+    IntentionRead, IntentionWrite, ServiceIdentity, decide,
 };
 use model::rpc::{Body, Meta, Op, Reply};
 use model::text::filter::{INTENTION, IntentionRecord};
@@ -61,7 +61,7 @@ async fn list(call: Call) -> Result<ApiResponse, ApiError> {
 }
 
 /// Returns a list of intentions, with the header that says what happens if none of them matches.
-fn with_default(json: Vec<u8>, default: DefaultPolicy) -> ApiResponse {
+fn with_default(json: Vec<u8>, default: DefaultIntentionPolicy) -> ApiResponse {
     let default = HeaderValue::from_static(if default.allows() { "allow" } else { "deny" });
     ApiResponse::json(json).header(HeaderName::from_static(DEFAULT_POLICY_HEADER), default)
 }
@@ -208,12 +208,15 @@ pub(in crate::http) async fn all_intentions(
 
 /// Returns the intentions of a reply, and the default policy. This agent's settings can only make
 /// that of the servers stricter.
-fn intentions(call: &Call, reply: &Reply) -> Result<(Arc<[Intention]>, DefaultPolicy), ApiError> {
+fn intentions(
+    call: &Call,
+    reply: &Reply,
+) -> Result<(Arc<[Intention]>, DefaultIntentionPolicy), ApiError> {
     let Some(ConnectReply::Intentions(all, default)) = reply.body.connect() else {
         return Err(unexpected_reply());
     };
     let denies = call.context.config.denies_without_intention;
-    Ok((Arc::clone(all), if denies { DefaultPolicy::Setting(false) } else { *default }))
+    Ok((Arc::clone(all), if denies { DefaultIntentionPolicy::Setting(false) } else { *default }))
 }
 
 /// Sends a change, and returns the id of a new intention. The primary datacenter owns all

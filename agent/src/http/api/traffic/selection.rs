@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::traffic::{LABELS_MAX, RoutingCandidate, RoutingWatch, TrafficScope, parse_label};
-use model::catalog::protection::{HealthyThreshold, ThresholdState};
+use model::catalog::protection::{HealthyThreshold, ProtectionDecision};
 use model::row::{NameMap, Status};
 use model::rpc::{Instance, Meta, Op};
 use model::text::case;
@@ -50,7 +50,7 @@ pub(crate) struct InstanceSelection {
 }
 
 /// All instances of a service with its routing.
-pub(crate) struct RoutedRead {
+pub(crate) struct InstancesWithRouting {
     pub(crate) rows: Arc<[Instance]>,
     pub(crate) weights: ExactWeights,
     pub(crate) watch: RoutingWatch,
@@ -87,7 +87,7 @@ impl InstanceSelection {
         &self,
         call: &Call,
         options: &Options,
-    ) -> Result<RoutedRead, ApiError> {
+    ) -> Result<InstancesWithRouting, ApiError> {
         let (service, connect) = (Name::clone(&self.service), self.connect);
         let op = Op::HealthService { service, tags: Vec::new(), meta: NameMap::new(), connect };
         let op = near(call, options, op);
@@ -109,17 +109,17 @@ impl InstanceSelection {
         let weights =
             Box::pin(read_weights(call, own, &rows, reply.meta.index)).await.unwrap_or_default();
         let meta = Meta { index: index(&reply.meta, &watch), ..reply.meta };
-        Ok(RoutedRead { rows, weights, watch, meta, source })
+        Ok(InstancesWithRouting { rows, weights, watch, meta, source })
     }
 
     /// Returns the selected instances. Whether they are protected depends on all instances.
     pub(crate) fn candidates<'a>(
         &self,
-        RoutedRead { rows, weights, .. }: &'a RoutedRead,
+        InstancesWithRouting { rows, weights, .. }: &'a InstancesWithRouting,
         dc: &str,
         threshold: HealthyThreshold,
     ) -> Vec<RoutingCandidate<'a>> {
-        let protection = ThresholdState::decide(rows, threshold, |row| self.is_healthy(row));
+        let protection = ProtectionDecision::decide(rows, threshold, |row| self.is_healthy(row));
         let selected = rows.iter().filter(|row| self.selects(row, dc));
         selected
             .map(|it| weights.candidate(it, protection.admits(it, self.is_healthy(it))))

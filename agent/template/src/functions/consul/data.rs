@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use model::Name;
-use model::catalog::protection::ThresholdState;
+use model::catalog::protection::ProtectionDecision;
 use model::row::NameMap;
 use model::rpc::{Body, Instance, Op};
 use model::text::shortened;
@@ -146,9 +146,9 @@ fn service(context: &mut RenderContext<'_>, text: &str, connect: bool) -> Fallib
         |row: &Instance| statuses.contains(&"any") || statuses.contains(&records::status(row));
     let protection = match statuses.iter().all(|status| matches!(*status, "passing" | "warning")) {
         true if statuses.contains(&"passing") => {
-            ThresholdState::decide(all, context.inputs.host.protection_threshold, has_status)
+            ProtectionDecision::decide(all, context.inputs.host.protection_threshold, has_status)
         }
-        _ => ThresholdState::default(),
+        _ => ProtectionDecision::default(),
     };
     let mut rows: Vec<&Instance> = all
         .iter()

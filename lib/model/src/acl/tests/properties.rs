@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 
 use super::shared::identity;
 use super::{LIST, READ, WRITE, rules};
-use crate::acl::{Access, AccessLevel, Authority, PolicyRules, Resource, SharedRules};
+use crate::acl::{Access, AccessLevel, Authority, ParsedPolicyCache, PolicyRules, Resource};
 
 /// A rule as a naive evaluator sees it.
 #[derive(Debug, Clone)]
@@ -144,7 +144,7 @@ proptest! {
         };
         let texts: Vec<String> = policies.iter().map(text).collect();
         let combined = Authority::new(texts.iter().map(|text| ("p".into(), rules(text))), default);
-        let layered = SharedRules::default().compile(&mut identity(&texts, default));
+        let layered = ParsedPolicyCache::default().compile(&mut identity(&texts, default));
         let layered = layered.expect("valid");
         names.push(b"*".to_vec());
         for resource in Resource::ALL {

@@ -29,7 +29,7 @@ fn readable(key: usize) -> String {
 
 #[test]
 fn a_large_policy_is_kept_once_although_the_other_policies_of_its_tokens_differ() {
-    let shared = SharedRules::default();
+    let shared = ParsedPolicyCache::default();
     let large: String = (0..2_000).map(readable).collect();
     let token = |own: usize| {
         let mut identity = identity(&[readable(own), large.clone()], false);

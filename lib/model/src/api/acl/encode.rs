@@ -53,7 +53,7 @@ pub fn first_token(row: &AclTokenV1, names: &AclNames) -> Vec<u8> {
 
 /// Settings of the agent. Consul adds them to the response for an expanded token.
 #[derive(Debug, Clone, Copy)]
-pub struct AgentPolicies<'a> {
+pub struct AgentAclSettings<'a> {
     /// Name of the agent's node.
     pub node: &'a str,
     /// A token's access to objects for which it has no rule: `allow` or `deny`.
@@ -63,7 +63,7 @@ pub struct AgentPolicies<'a> {
 }
 
 /// Encodes a token with all its policies and roles.
-pub fn expanded_token(expanded: &ExpandedToken, agent: AgentPolicies<'_>) -> Vec<u8> {
+pub fn expanded_token(expanded: &ExpandedToken, agent: AgentAclSettings<'_>) -> Vec<u8> {
     Json::build_object(|fields| {
         token_fields(fields, &expanded.token, &expanded.names);
         fields.name("ExpandedPolicies").array(&expanded.policies, |json, row| {

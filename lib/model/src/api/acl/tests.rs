@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::encode::AgentPolicies;
+use super::encode::AgentAclSettings;
 use super::{decode, encode};
 use crate::acl::{
     AclLink, AclNames, AclPolicyInput, AclReplication, AclRoleInput, AclTokenInput, AclWrite,
@@ -172,7 +172,8 @@ fn an_expanded_token_has_its_policies_and_roles() {
         policies: vec![policy().into()],
         roles: vec![role().into()],
     };
-    let agent = AgentPolicies { node: "n1", default_policy: "deny", down_policy: "extend-cache" };
+    let agent =
+        AgentAclSettings { node: "n1", default_policy: "deny", down_policy: "extend-cache" };
     let shown = String::from_utf8(encode::expanded_token(&expanded, agent)).expect("text");
     let plain = String::from_utf8(encode::token(&token(), &names())).expect("text");
     let policy = String::from_utf8(encode::policy(&policy())).expect("text");

@@ -9,7 +9,7 @@ use model::history::TopicV1;
 use model::range::KeyImport;
 use model::row::{ClientKindV1, LeaseKeyV1, ZnodeSessionV1};
 use model::znode::{
-    SessionLossV1, SessionTicketV1, WriteOutcomeV1, ZnodeCommandV1, ZnodeOutcomeV1,
+    SessionErrorV1, SessionTicketV1, WriteOutcomeV1, ZnodeCommandV1, ZnodeOutcomeV1,
 };
 use model::{AclId, LogIndex, Name};
 
@@ -58,7 +58,7 @@ impl ApplyContext<'_> {
             ZnodeCommandV1::Attach { id, timeout_ms, password_hash, owner } => {
                 let found = self.space.znodes.session(*id).copied();
                 let found = found.filter(|session| session.password_hash == *password_hash);
-                let found = found.ok_or(SessionLossV1::Expired);
+                let found = found.ok_or(SessionErrorV1::Expired);
                 found.map(|session| self.attach_session(session, *timeout_ms, *owner))
             }
             ZnodeCommandV1::Close(ticket) => self.session_of(*ticket).map(|session| {
@@ -103,19 +103,19 @@ impl ApplyContext<'_> {
         ZnodeOutcomeV1::Attached(SessionTicketV1 { id, generation })
     }
 
-    fn session_of(&self, ticket: SessionTicketV1) -> Result<ZnodeSessionV1, SessionLossV1> {
+    fn session_of(&self, ticket: SessionTicketV1) -> Result<ZnodeSessionV1, SessionErrorV1> {
         match self.space.znodes.session(ticket.id) {
-            None => Err(SessionLossV1::Expired),
-            Some(session) if session.generation != ticket.generation => Err(SessionLossV1::Moved),
+            None => Err(SessionErrorV1::Expired),
+            Some(session) if session.generation != ticket.generation => Err(SessionErrorV1::Moved),
             Some(session) => Ok(*session),
         }
     }
 
     /// Uses up the number of a write. This is not listed as a change, because no read depends on it,
     /// and the outcome already says whether the number was right.
-    fn count_write(&mut self, ticket: SessionTicketV1, number: u64) -> Result<(), SessionLossV1> {
+    fn count_write(&mut self, ticket: SessionTicketV1, number: u64) -> Result<(), SessionErrorV1> {
         if self.session_of(ticket)?.next_write != number {
-            return Err(SessionLossV1::OutOfOrder);
+            return Err(SessionErrorV1::OutOfOrder);
         }
         if let Some(session) = self.space.znodes_mut().sessions.get_mut(&ticket.id) {
             session.next_write = number.wrapping_add(1);

@@ -21,7 +21,7 @@ type LeasedInstance = (LeaseKeyV1, Name, InstanceKeyV1);
 
 /// Rows by node and id. All keys are in lower case.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct InstanceDetails {
+pub(crate) struct InstanceDetailsTable {
     rows: OrdMap<InstanceKeyV1, Arc<InstanceDetailsV1>>,
     by_lease: OrdSet<LeasedInstance>,
     without_lease: OrdSet<InstanceKeyV1>,
@@ -31,7 +31,7 @@ fn leased(key: &InstanceKeyV1, row: &InstanceDetailsV1) -> Option<LeasedInstance
     Some((row.lease_key()?, fold(&row.service), key.clone()))
 }
 
-impl InstanceDetails {
+impl InstanceDetailsTable {
     pub(crate) fn count(&self) -> usize {
         self.rows.len()
     }

@@ -18,7 +18,7 @@ use imbl::OrdMap;
 use model::Name;
 use model::row::{InstanceKeyV1, ServiceSettingsV1};
 
-use self::details::InstanceDetails;
+use self::details::InstanceDetailsTable;
 use self::kept_overrides::KeptOverrides;
 pub use self::leases::ClientLeases;
 use crate::fold::fold;
@@ -28,7 +28,7 @@ use crate::state::Space;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ClientTables {
     pub(crate) leases: ClientLeases,
-    pub(crate) details: InstanceDetails,
+    pub(crate) details: InstanceDetailsTable,
     pub(crate) kept_overrides: KeptOverrides,
     /// By the lower-case name of the service.
     pub(crate) settings: OrdMap<Name, Arc<ServiceSettingsV1>>,

@@ -7,14 +7,15 @@ use std::task::Waker;
 
 use model::rpc::{Consistency, RpcError};
 use model::znode::{
-    BATCH_MAX, DIGESTS_MAX, ID_BYTES_MAX, STEPS_MAX, SessionLossV1, SessionTicketV1, StepFailureV1,
-    TOGETHER_BYTES_MAX, WriteOutcomeV1, ZnodeAnswer, ZnodeCallerV1, ZnodeCreateV1, ZnodeErrorV1,
-    ZnodeOp, ZnodeRead, ZnodeReads, ZnodeReply, ZnodeResultV1, ZnodeStepV1, ZnodeWrites, identity,
+    BATCH_MAX, DIGESTS_MAX, ID_BYTES_MAX, STEPS_MAX, SessionErrorV1, SessionTicketV1,
+    StepFailureV1, TOGETHER_BYTES_MAX, WriteOutcomeV1, ZnodeAnswer, ZnodeCallerV1, ZnodeCreateV1,
+    ZnodeErrorV1, ZnodeOp, ZnodeRead, ZnodeReads, ZnodeReply, ZnodeResultV1, ZnodeStepV1,
+    ZnodeWrites, identity,
 };
 use model::{LogIndex, Name};
 use tokio::time::Instant;
 
-use super::queue::{FormerWatch, QueuedWork, RequestPart, RequestQueue};
+use super::queue::{FormerWatchKind, QueuedWork, RequestPart, RequestQueue};
 use super::translate::{self, ReadResult};
 use crate::codec::{Reply, Request, Response, WatchEvent, code, op};
 use crate::output::OutputBuffer;
@@ -146,9 +147,9 @@ impl Pipeline {
                         .extend(answers.into_iter().map(|it| (revision, Outcome::Read(it))));
                 }
             }
-            ZnodeReply::Lost(SessionLossV1::Expired) => return Err(CloseReason::Expired),
-            ZnodeReply::Lost(SessionLossV1::Moved) => return Err(CloseReason::Moved),
-            ZnodeReply::Lost(SessionLossV1::OutOfOrder) => {
+            ZnodeReply::Lost(SessionErrorV1::Expired) => return Err(CloseReason::Expired),
+            ZnodeReply::Lost(SessionErrorV1::Moved) => return Err(CloseReason::Moved),
+            ZnodeReply::Lost(SessionErrorV1::OutOfOrder) => {
                 let error = RpcError::Broken("a write may have been applied".to_owned());
                 return Err(CloseReason::Unavailable(error));
             }
@@ -340,7 +341,7 @@ impl Pipeline {
                 (translate::watch(&work), &mut self.watches)
         {
             if let Some(missed) = translate::missed_event(&work, result) {
-                if !matches!(work, RequestPart::Rewatch(FormerWatch::Unreadable(_), ..)) {
+                if !matches!(work, RequestPart::Rewatch(FormerWatchKind::Unreadable(_), ..)) {
                     output.event(&WatchEvent {
                         kind: missed as i32,
                         path: Name::clone(path),

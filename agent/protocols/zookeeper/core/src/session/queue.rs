@@ -17,7 +17,7 @@ pub(super) enum RequestPart {
     /// A request that is answered as a whole.
     Request(Request),
     /// A watch that the client had on its previous connection, where it has seen this zxid.
-    Rewatch(FormerWatch, Name, i64),
+    Rewatch(FormerWatchKind, Name, i64),
     /// Begins a `multiRead`, so that its parts get an operation of their own.
     BeginParts,
     /// A read of a `multiRead`.
@@ -30,7 +30,7 @@ pub(super) enum RequestPart {
 
 /// The list of `setWatches` that contains a watch.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum FormerWatch {
+pub(super) enum FormerWatchKind {
     /// A watch for the data of a znode that did not exist.
     Creation,
     Other(WatchKind),
@@ -80,11 +80,11 @@ impl RequestQueue {
                 let WatchLists { last_zxid, data, exist, children, lasting } = *lists;
                 let (persistent, recursive) = lasting.unwrap_or_default();
                 for (former, paths) in [
-                    (FormerWatch::Other(WatchKind::Data), data),
-                    (FormerWatch::Creation, exist),
-                    (FormerWatch::Other(WatchKind::Children), children),
-                    (FormerWatch::Other(WatchKind::Persistent), persistent),
-                    (FormerWatch::Other(WatchKind::Recursive), recursive),
+                    (FormerWatchKind::Other(WatchKind::Data), data),
+                    (FormerWatchKind::Creation, exist),
+                    (FormerWatchKind::Other(WatchKind::Children), children),
+                    (FormerWatchKind::Other(WatchKind::Persistent), persistent),
+                    (FormerWatchKind::Other(WatchKind::Recursive), recursive),
                 ] {
                     for path in paths {
                         let bytes = path.len();

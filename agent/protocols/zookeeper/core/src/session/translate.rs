@@ -8,7 +8,7 @@ use model::znode::{
     split_identity,
 };
 
-use super::queue::{FormerWatch, RequestPart};
+use super::queue::{FormerWatchKind, RequestPart};
 use crate::codec::{AclEntry, CreateRequest, Request, Response, code, op};
 use crate::watch::WatchKind;
 
@@ -20,7 +20,8 @@ pub(super) fn read(work: &RequestPart, session: u64, has_old_server: bool) -> Op
     let request = match work {
         RequestPart::Request(request) | RequestPart::Part(request) => request,
         RequestPart::Rewatch(
-            FormerWatch::Creation | FormerWatch::Other(WatchKind::Data | WatchKind::Children),
+            FormerWatchKind::Creation
+            | FormerWatchKind::Other(WatchKind::Data | WatchKind::Children),
             path,
             _,
         ) if !has_old_server => return Some(ZnodeRead::Stat(Name::clone(path))),
@@ -56,16 +57,18 @@ pub(super) fn watch(work: &RequestPart) -> Option<(WatchKind, &Name)> {
         RequestPart::Request(
             Request::Exists { path, watch: true } | Request::GetData { path, watch: true },
         )
-        | RequestPart::Rewatch(FormerWatch::Creation, path, _) => (WatchKind::Data, path),
+        | RequestPart::Rewatch(FormerWatchKind::Creation, path, _) => (WatchKind::Data, path),
         RequestPart::Request(Request::GetChildren { path, watch: true, .. }) => {
             (WatchKind::Children, path)
         }
         RequestPart::Request(Request::AddWatch { path, is_recursive }) => {
             (if *is_recursive { WatchKind::Recursive } else { WatchKind::Persistent }, path)
         }
-        RequestPart::Rewatch(FormerWatch::Other(kind) | FormerWatch::Unreadable(kind), path, _) => {
-            (*kind, path)
-        }
+        RequestPart::Rewatch(
+            FormerWatchKind::Other(kind) | FormerWatchKind::Unreadable(kind),
+            path,
+            _,
+        ) => (*kind, path),
         _ => return None,
     })
 }
@@ -75,18 +78,19 @@ pub(super) fn missed_event(work: &RequestPart, result: &ReadResult) -> Option<Zn
     let RequestPart::Rewatch(former, _, last_zxid) = work else { return None };
     let seen = u64::try_from(*last_zxid).unwrap_or(0);
     let former = match *former {
-        FormerWatch::Unreadable(kind) => FormerWatch::Other(kind),
+        FormerWatchKind::Unreadable(kind) => FormerWatchKind::Other(kind),
         former => former,
     };
     match (former, result) {
-        (FormerWatch::Creation, Ok(_)) => Some(ZnodeEventKindV1::Created),
-        (FormerWatch::Other(WatchKind::Data | WatchKind::Children), Err(ZnodeErrorV1::NoNode)) => {
-            Some(ZnodeEventKindV1::Deleted)
-        }
-        (FormerWatch::Other(WatchKind::Data), Ok(ZnodeAnswer::Stat(stat))) => {
+        (FormerWatchKind::Creation, Ok(_)) => Some(ZnodeEventKindV1::Created),
+        (
+            FormerWatchKind::Other(WatchKind::Data | WatchKind::Children),
+            Err(ZnodeErrorV1::NoNode),
+        ) => Some(ZnodeEventKindV1::Deleted),
+        (FormerWatchKind::Other(WatchKind::Data), Ok(ZnodeAnswer::Stat(stat))) => {
             (stat.modify_index.0 > seen).then_some(ZnodeEventKindV1::DataChanged)
         }
-        (FormerWatch::Other(WatchKind::Children), Ok(ZnodeAnswer::Stat(stat))) => {
+        (FormerWatchKind::Other(WatchKind::Children), Ok(ZnodeAnswer::Stat(stat))) => {
             (stat.children_index.0 > seen).then_some(ZnodeEventKindV1::ChildrenChanged)
         }
         _ => None,
@@ -97,8 +101,11 @@ pub(super) fn missed_event(work: &RequestPart, result: &ReadResult) -> Option<Zn
 /// the watch stays, because the client may yet get the permission.
 pub(super) fn second_read(work: &RequestPart, result: &ReadResult) -> Option<RequestPart> {
     match (work, result) {
-        (RequestPart::Rewatch(FormerWatch::Other(kind), path, zxid), Err(ZnodeErrorV1::NoAuth)) => {
-            Some(RequestPart::Rewatch(FormerWatch::Unreadable(*kind), Name::clone(path), *zxid))
+        (
+            RequestPart::Rewatch(FormerWatchKind::Other(kind), path, zxid),
+            Err(ZnodeErrorV1::NoAuth),
+        ) => {
+            Some(RequestPart::Rewatch(FormerWatchKind::Unreadable(*kind), Name::clone(path), *zxid))
         }
         _ => None,
     }

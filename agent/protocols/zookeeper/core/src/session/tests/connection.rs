@@ -5,7 +5,7 @@ use std::time::Duration;
 use model::LogIndex;
 use model::client_lease::RenewalResult;
 use model::rpc::RpcError;
-use model::znode::{SessionLossV1, ZnodeOp, ZnodeRead, ZnodeReply, password_hash};
+use model::znode::{SessionErrorV1, ZnodeOp, ZnodeRead, ZnodeReply, password_hash};
 
 use super::{Fixture, SESSION, delete, exists};
 use crate::codec::{ConnectRequest, ConnectResponse, Request};
@@ -47,7 +47,7 @@ fn a_session_that_moves_never_goes_back_in_time() {
     assert_eq!(it.action(), Some(DriverAction::Close(CloseReason::FromFuture)));
     assert!(it.take_output().is_empty());
 
-    let mut it = attach(19, ZnodeReply::Lost(SessionLossV1::Expired));
+    let mut it = attach(19, ZnodeReply::Lost(SessionErrorV1::Expired));
     assert_eq!(it.action(), Some(DriverAction::Close(CloseReason::Expired)));
     assert_eq!(response(&mut it).timeout_ms, 0);
 }
