@@ -4,7 +4,7 @@ mod consul;
 mod permissions;
 mod queries;
 mod restarts;
-mod servers;
+pub(crate) mod servers;
 
 use serde_json::json;
 use support::appconfig::AppClient;

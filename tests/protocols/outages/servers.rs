@@ -11,7 +11,7 @@ use super::*;
 use crate::harness::{ACL, PortClient, token, wait_until_ready};
 
 /// Replaces the server by an empty one, once the client agent has stored the id of the cluster.
-fn empty_server(agents: &mut ServerAndClient) {
+pub(crate) fn empty_server(agents: &mut ServerAndClient) {
     let roots = agents.server.json("/v1/connect/ca/roots");
     let id = roots["TrustDomain"].as_str().expect("a name").trim_end_matches(".consul");
     until_stored(agents, "c2/last-known-permissions", id);
@@ -82,6 +82,27 @@ fn shorter_lists_of_empty_servers_keep_the_lost_rows_until_the_restore() {
     assert_eq!(root.send("PUT", "/v1/snapshot", snapshot).status, 200);
     until(r#"["config/1"]"#, || keys().to_string());
     until("127.0.0.1", || found(&api, WEB));
+}
+
+#[test]
+fn cached_list_loses_the_lost_rows_with_the_restore() {
+    let mut agents = ServerAndClient::start("log_level = \"info\"");
+    let (root, ip) = (admin(&agents.server), agents.client.ip.clone());
+    let add = |n: u8| {
+        let node = json!({"Node": format!("x{n}"), "Address": format!("127.0.0.{n}"),
+            "Service": {"Service": "web"}});
+        put(&root, "/v1/catalog/register", &node.to_string());
+    };
+    let resolved = || addresses(&ip, "web.service.consul").1.len().to_string();
+    add(1);
+    let snapshot = root.get("/v1/snapshot").body;
+    add(2);
+    until("2", resolved);
+    empty_server(&mut agents);
+    add(3);
+    until("3", resolved);
+    assert_eq!(root.send("PUT", "/v1/snapshot", snapshot).status, 200);
+    until("1", resolved);
 }
 
 #[test]

@@ -75,10 +75,12 @@ impl LastKnown {
         };
         let is_same = archive.with(|it| it.origin.cluster_id == cluster_id);
         if is_same && was_replaced {
-            // The restore may have come after this answer, so only the next ones count.
+            // The restore may have come before or after this answer, so the caller must ask again.
+            // A cache would keep the completed list until the next change.
             self.change_origin(archive, |origin, now_ms| origin.on_leader(cluster_id, now_ms));
+            return Err(RpcError::NotReady);
         }
         let meta = Meta { known_leader: false, consistency: Consistency::Default, ..new.meta };
-        Ok((!is_same || was_replaced).then_some(Reply { meta, body }))
+        Ok((!is_same).then_some(Reply { meta, body }))
     }
 }
