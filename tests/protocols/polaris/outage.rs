@@ -5,6 +5,7 @@ use support::eventually;
 
 use super::client::*;
 use crate::harness::{ACL, ROOT, ServerAndClient, admin, wait_until_ready};
+use crate::outages::servers::empty_server;
 
 #[test]
 fn clients_keep_working_without_servers() {
@@ -37,4 +38,23 @@ fn clients_keep_working_without_servers() {
     pair.server.start();
     wait_until_ready(&pair.server);
     PolarisClient::of(&pair.server).with_token(ROOT).expect_hosts("web", "10.0.0.2");
+}
+
+#[test]
+fn deployment_in_a_namespace_outlasts_empty_servers() {
+    let mut pair = ServerAndClient::start(PORT);
+    let client = PolarisClient::of(&pair.client);
+    let [old, new] = [1, 2].map(|n| instance("dev/web", n, Some(60)));
+    client.register(&old);
+    client.expect_hosts("dev/web", "10.0.0.1");
+    let snapshot = admin(&pair.server).get("/v1/snapshot").body;
+    empty_server(&mut pair);
+    client.register(&new);
+    assert_eq!(client.send("DeregisterInstance", &old), SUCCESS);
+    // Once the server has this instance, it has refused the changes before it.
+    client.register(&instance("db", 3, Some(60)));
+    PolarisClient::of(&pair.server).expect_hosts("db", "10.0.0.3");
+    client.expect_hosts("dev/web", "10.0.0.2");
+    assert_eq!(admin(&pair.server).send("PUT", "/v1/snapshot", snapshot).status, 200);
+    PolarisClient::of(&pair.server).expect_hosts("dev/web", "10.0.0.2");
 }

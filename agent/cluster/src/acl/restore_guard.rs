@@ -1,5 +1,5 @@
 //! Servers that wait for a restore know no token and no namespace. For the tokens from before, and
-//! for the instances of Nacos and Eureka, that is an outage.
+//! for the instances of Nacos, Eureka and Polaris, that is an outage.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -54,7 +54,7 @@ impl Backend for GuardedBackend {
         let is_of_instances = matches!(
             (request.protocol, &request.op),
             (
-                ClientProtocol::NACOS | ClientProtocol::EUREKA,
+                ClientProtocol::NACOS | ClientProtocol::EUREKA | ClientProtocol::POLARIS,
                 Op::ClientLease(_) | Op::ClientInstances(_)
             )
         );
