@@ -23,8 +23,10 @@ ROUNDS_PER_SECOND = 5
 LIVE_ROUNDS = 100
 # Growth that still counts as level, in MiB per minute.
 GROWTH_MAX = 0.1
-# The log and the history grow up to their limits. With these, they get there early in the run.
+# The log and the caches grow up to their limits, which takes hours by default. With these, they get there early in
+# the run. The server's history is full after an hour.
 SERVER = ["-server", "-bootstrap", "-hcl=raft_snapshot_threshold=8192", "-hcl=raft_trailing_logs=8192"]
+CACHES = ["-hcl=limits { cache_memory = 67108864 }", "-hcl=discovery { cache_max_answers = 256 }"]
 
 
 def start(machine: Machine, name: str, ip: str, flags: list[str]) -> Program:
@@ -92,7 +94,8 @@ def measure(programs: dict[str, Program], minutes: int) -> dict[str, list[float]
 def main(minutes: int = 90) -> int:
     with tempfile.TemporaryDirectory() as folder, Machine(Path(folder) / "agents") as machine:
         server = start(machine, "server", f"{NETWORK}.1", SERVER)
-        client = start(machine, "client", CLIENT, [f"-retry-join={NETWORK}.1", "-nacos-port=8848", "-eureka-port=8761"])
+        ports = ["-nacos-port=8848", "-eureka-port=8761"]
+        client = start(machine, "client", CLIENT, [f"-retry-join={NETWORK}.1", *ports, *CACHES])
         sizes = measure({"server": server, "client": client}, minutes)
     last = max(2, minutes // 4)
     growth = {name: statistics.linear_regression(range(last), values[-last:]).slope for name, values in sizes.items()}
