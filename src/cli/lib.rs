@@ -28,6 +28,7 @@ mod query;
 mod session;
 mod top;
 mod traffic;
+mod unmatched;
 pub mod watch;
 
 pub use self::appconfig::arguments::arguments;

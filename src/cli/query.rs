@@ -14,7 +14,7 @@ use super::console::out;
 use super::kv::value_argument;
 use super::session::{FORMAT, indented, only, or_hyphen, wants_json};
 use super::{Command, CommandResult, Failure, no_arguments};
-use crate::config_file;
+use crate::{config_file, unmatched};
 
 static PUT: &[Flag] = &[
     flag("name", Kind::Value, "Name of the query."),
@@ -114,12 +114,16 @@ fn print_json(value: &Value) -> CommandResult {
     indented(value.to_string().as_bytes())
 }
 
-/// Returns a text field of a definition, or an empty text if the field is missing. As in the agent,
-/// the case of the field's name does not matter.
-fn text<'a>(definition: &'a Value, name: &str) -> &'a str {
+/// Returns a field of a definition. As in the agent, the case of its name does not matter.
+fn field<'a>(definition: &'a Value, name: &str) -> &'a Value {
     let fields = definition.as_object().into_iter().flatten();
     let mut found = fields.filter(|(key, _)| key.eq_ignore_ascii_case(name));
-    found.next_back().and_then(|(_, value)| value.as_str()).unwrap_or("")
+    found.next_back().map_or(&Value::Null, |(_, value)| value)
+}
+
+/// Returns a text field of a definition, or an empty text if the field is missing.
+fn text<'a>(definition: &'a Value, name: &str) -> &'a str {
+    field(definition, name).as_str().unwrap_or("")
 }
 
 /// Whether a text field has this value. Ids and names are compared regardless of case.
@@ -185,15 +189,40 @@ fn put(given: &ParsedArgs) -> CommandResult {
     let agent = Agent::new(given)?;
     let several = definitions.len() > 1;
     let mut known = KnownQueries::read(&agent)?;
-    for definition in definitions {
-        let name = text(&definition, "Name").to_owned();
-        let id = write(&agent, &mut known, definition).map_err(|error| match several {
+    for definition in &definitions {
+        let name = text(definition, "Name");
+        let id = write(&agent, &mut known, definition.clone()).map_err(|error| match several {
             true => format!("query \"{name}\": {error}"),
             false => error,
         })?;
         out::line(id);
     }
+    warn_of_unmatched(&agent, &definitions);
     Ok(())
+}
+
+/// Warns of the services and datacenters in the definitions that do not exist.
+fn warn_of_unmatched(agent: &Agent, definitions: &[Value]) {
+    let (mut local, mut anywhere, mut datacenters) = (Vec::new(), Vec::new(), Vec::new());
+    for selection in definitions.iter().map(|definition| field(definition, "Service")) {
+        let failover = field(selection, "Failover");
+        let list = |name: &str| field(failover, name).as_array().into_iter().flatten();
+        let before = datacenters.len();
+        datacenters.extend(list("Datacenters").filter_map(Value::as_str));
+        datacenters.extend(list("Targets").map(|target| text(target, "Datacenter")));
+        // With a failover, the service may exist only in other datacenters.
+        let fails_over =
+            datacenters.len() > before || field(failover, "NearestN").as_u64() > Some(0);
+        let services = if fails_over { &mut anywhere } else { &mut local };
+        services.push(text(selection, "Service"));
+    }
+    // The names in templates are not known yet.
+    for names in [&mut local, &mut anywhere, &mut datacenters] {
+        names.retain(|name| !name.is_empty() && !name.contains("${"));
+    }
+    unmatched::services(agent, &local);
+    unmatched::mistyped_services(agent, &anywhere);
+    unmatched::datacenters(agent, &datacenters);
 }
 
 /// Parses a definition, or a list of them, as `query list -format=json` and the agent's API print

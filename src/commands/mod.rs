@@ -95,6 +95,17 @@ const ABSENT: [(&str, &str); 5] = [
     ("troubleshoot", "support for Envoy"),
 ];
 
+/// Commands that users expect from other programs, and those that do their job.
+const EXPECTED: [(&str, &str); 7] = [
+    ("services list", "catalog services"),
+    ("services ls", "catalog services"),
+    ("nodes", "catalog nodes"),
+    ("kv list", "kv get -keys"),
+    ("kv ls", "kv get -keys"),
+    ("kv set", "kv put"),
+    ("backup", "snapshot save"),
+];
+
 /// Returns an error for an unknown word, with a suggestion if a command is similar. `group` is
 /// empty or ends with a space.
 fn unknown(commands: &[Command], group: &str, word: &str) -> String {
@@ -103,8 +114,10 @@ fn unknown(commands: &[Command], group: &str, word: &str) -> String {
     }
     let words = commands.iter().filter_map(|command| command.name.strip_prefix(group));
     let words = words.filter_map(|rest| rest.split(' ').next());
-    let advice = match suggest::nearest(word, words) {
-        Some(nearest) => format!("did you mean \"{group}{nearest}\"?"),
+    let expected = EXPECTED.iter().find(|(name, _)| name.strip_prefix(group) == Some(word));
+    let similar = || suggest::nearest(word, words).map(|nearest| format!("{group}{nearest}"));
+    let advice = match expected.map(|(_, meant)| (*meant).to_owned()).or_else(similar) {
+        Some(meant) => format!("did you mean \"{meant}\"?"),
         None => format!("see muster {group}-help"),
     };
     format!("unknown command \"{group}{word}\"; {advice}")

@@ -384,8 +384,10 @@ fn merge_path(
             continue;
         }
         if format.is_none() && !matches!(extension(&file).as_str(), "json" | "hcl") {
-            // Certificates and backups are expected next to the configuration.
-            if extension(&file) != "pem" && !file.to_string_lossy().ends_with('~') {
+            // Certificates, master keys and backups are expected next to the configuration.
+            if !matches!(extension(&file).as_str(), "pem" | "keys")
+                && !file.to_string_lossy().ends_with('~')
+            {
                 tree.warnings.push(format!(
                     "skipped {}: its name ends in neither .json nor .hcl",
                     file.display()

@@ -47,6 +47,18 @@ impl UnknownSetting<'_> {
         })
     }
 
+    /// Returns the setting for a port or an address that was written into the block of its protocol.
+    fn of_listener(&self) -> Option<&'static str> {
+        let block = match self.name.to_ascii_lowercase().as_str() {
+            "port" | "ports" | "enabled" => "ports",
+            "address" | "addresses" | "addr" | "bind" | "bind_addr" | "host" => "addresses",
+            _ => return None,
+        };
+        let wanted = format!("{block}.{}", self.group.trim_end_matches("_config"));
+        let exact = format!("{block}.{}", self.group);
+        keys::current_paths().find(|path| *path == exact || *path == wanted)
+    }
+
     /// Returns a similar key of the same block. If there is none, the key may belong to another
     /// block: returns the path of the only setting that has this name.
     fn meant(&self) -> Option<&'static str> {
@@ -54,7 +66,7 @@ impl UnknownSetting<'_> {
             "" => path.split('.').next(),
             group => path.strip_prefix(group)?.strip_prefix('.')?.split('.').next(),
         });
-        nearest_key(self.name, siblings).or_else(|| {
+        self.of_listener().or_else(|| nearest_key(self.name, siblings)).or_else(|| {
             let mut elsewhere = keys::current_paths().filter(|path| {
                 path.rsplit('.').next().is_some_and(|last| last.eq_ignore_ascii_case(self.name))
             });

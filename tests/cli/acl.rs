@@ -261,7 +261,7 @@ fn explain_names_the_deciding_rule() {
     done(&dev, &["policy", "create"], &["-name=app", &format!("-rules={rules}")]);
     let elsewhere =
         ["-name=far", "-valid-datacenter=dc2", "-rules=key_prefix \"\" { policy = \"read\" }"];
-    done(&dev, &["policy", "create"], &elsewhere);
+    assert_eq!(acl(&dev, &["policy", "create"], &elsewhere).0, 0);
     done(&dev, &["role", "create"], &["-name=ops", "-policy-name=app"]);
     let token = object(
         &dev,

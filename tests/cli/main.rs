@@ -9,6 +9,7 @@ mod config_files;
 mod docs;
 mod escapes;
 mod exec;
+mod hints;
 mod imports;
 mod input;
 mod intention;

@@ -21,7 +21,7 @@ fn definitions_are_read_from_files_of_any_editor() {
         json!({"Name": "caf\u{e9} 1/2", "Service": {"Service": service}}).to_string()
     };
     let (code, id, err) = put(definition("a").as_bytes());
-    assert_eq!((code, &*err), (0, ""));
+    assert_eq!(code, 0, "{err}");
     // A definition with the same name replaces the query. The encoding of the file and the case of
     // the name do not matter.
     for (service, text) in [
@@ -29,7 +29,8 @@ fn definitions_are_read_from_files_of_any_editor() {
         ("c", utf16(&definition("c"))),
         ("d", definition("d").replace("caf\u{e9}", "CAF\u{c9}").into_bytes()),
     ] {
-        assert_eq!(put(&text), (0, id.clone(), String::new()), "{service}");
+        let (code, replaced, err) = put(&text);
+        assert_eq!((code, &replaced), (0, &id), "{service}: {err}");
         let found = dev.json("/v1/query");
         assert_eq!(found.as_array().map(Vec::len), Some(1));
         assert_eq!(found[0]["Service"]["Service"], service);

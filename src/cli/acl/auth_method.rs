@@ -6,8 +6,8 @@ use serde_json::{Map, Value, json};
 
 use super::super::client::{self, Agent, parse};
 use super::{
-    Command, CommandResult, Failure, OUTPUT, OutputFormat, body, no_arguments, out, print_list,
-    required, set_texts, show, text_argument,
+    Command, CommandResult, Failure, OUTPUT, OutputFormat, body, document_argument, no_arguments,
+    out, print_list, required, set_texts, show, text_argument,
 };
 use crate::config_file;
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
@@ -164,7 +164,7 @@ fn set(method: &mut Map<String, Value>, given: &ParsedArgs) -> CommandResult {
     ];
     set_texts(method, given, &texts);
     if let Some(argument) = given.get("config") {
-        let config = config_file::text::parse(&text_argument(argument)?);
+        let config = config_file::text::parse(&document_argument("config", argument)?);
         let config = config.map_err(|error| format!("-config is not JSON: {error}"))?;
         method.insert("Config".to_owned(), config);
     }
@@ -176,7 +176,7 @@ fn set(method: &mut Map<String, Value>, given: &ParsedArgs) -> CommandResult {
         let Some(argument) = given.get(flag) else { continue };
         let value = match setting {
             "Host" => argument.to_owned(),
-            "CACert" => text_argument(argument)?,
+            "CACert" => document_argument(flag, argument)?,
             _ => text_argument(argument)?.trim().to_owned(),
         };
         let config = method.entry("Config").or_insert(Value::Null);

@@ -30,6 +30,8 @@ mod templates;
 mod token;
 mod user;
 
+use std::path::Path;
+
 use model::text::encoding;
 use reqwest::Method;
 use serde::de::DeserializeOwned;
@@ -37,7 +39,7 @@ use serde_json::{Map, Value};
 
 use super::client::{Agent, parse};
 use super::console::flags::{Flag, Kind, ParsedArgs, flag};
-use super::console::out;
+use super::console::{input, out};
 use super::kv::value_argument;
 use super::session::{FORMAT, indented, wants_json};
 use super::{Command, CommandResult, Failure, no_arguments};
@@ -115,8 +117,19 @@ fn text_argument(argument: &str) -> Result<String, Failure> {
     Ok(text.into_owned())
 }
 
+/// Like [`text_argument`], for a flag whose text is a document, and so is never a path.
+fn document_argument(flag: &str, argument: &str) -> Result<String, Failure> {
+    let is_word = argument.chars().all(|c| c.is_alphanumeric() || "/._-~".contains(c));
+    let has_extension = [".hcl", ".json", ".pem", ".crt"].iter().any(|end| argument.ends_with(end));
+    if argument != "-" && (Path::new(argument).is_file() || (is_word && has_extension)) {
+        return Err(format!("write -{flag}=@{argument} to read this file").into());
+    }
+    text_argument(argument)
+}
+
 /// Returns the text in a file. `-` stands for stdin.
 pub(super) fn file_text(file: &str) -> Result<String, Failure> {
+    input::refuse_at_sign(file)?;
     match file {
         "-" => text_argument("-"),
         file => text_argument(&format!("@{file}")),

@@ -7,6 +7,7 @@ use super::super::client::Agent;
 use super::object::{ObjectKind, POLICY, ROLE};
 use super::templates;
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag, invalid};
+use crate::unmatched;
 
 /// Flags of tokens and roles.
 pub(super) static SHARED: [Flag; 7] = [
@@ -70,6 +71,10 @@ pub(super) fn from_flags(
         ),
     ];
     lists.retain(|(_, list)| !list.is_empty());
+    let identities = all("service-identity").iter().chain(all("node-identity"));
+    let places = identities.filter_map(|text| Some(text.split_once(':')?.1));
+    let places = places.flat_map(|list| list.split(',')).filter(|name| !name.is_empty());
+    unmatched::datacenters(agent, &places.collect::<Vec<_>>());
     Ok(lists)
 }
 

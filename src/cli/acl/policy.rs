@@ -6,11 +6,12 @@ use serde_json::{Map, Value, json};
 use super::super::client::{Agent, parse};
 use super::object::POLICY;
 use super::{
-    Command, CommandResult, Failure, OUTPUT, OutputFormat, body, no_arguments, print_list,
-    required, set_texts, show, text_argument,
+    Command, CommandResult, Failure, OUTPUT, OutputFormat, body, document_argument, no_arguments,
+    print_list, required, set_texts, show,
 };
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::out;
+use crate::unmatched;
 
 static ID: Flag = flag("id", Kind::Value, "Id of the policy, or the beginning of the id.");
 static NAME: Flag = flag("name", Kind::Value, "Name of the policy.");
@@ -77,14 +78,15 @@ Select the policy by -id, and give -name to rename it. Without -id, -name select
 ];
 
 /// Copies the flags to the fields of a policy.
-fn set(policy: &mut Map<String, Value>, given: &ParsedArgs) -> Result<(), Failure> {
+fn set(agent: &Agent, policy: &mut Map<String, Value>, given: &ParsedArgs) -> Result<(), Failure> {
     set_texts(policy, given, &[("name", "Name"), ("description", "Description")]);
     if let Some(rules) = given.get("rules") {
-        policy.insert("Rules".to_owned(), json!(text_argument(rules)?));
+        policy.insert("Rules".to_owned(), json!(document_argument("rules", rules)?));
     }
     let datacenters = given.list("valid-datacenter");
     if !datacenters.is_empty() {
         policy.insert("Datacenters".to_owned(), json!(datacenters));
+        unmatched::datacenters(agent, &datacenters.iter().map(String::as_str).collect::<Vec<_>>());
     }
     Ok(())
 }
@@ -92,9 +94,9 @@ fn set(policy: &mut Map<String, Value>, given: &ParsedArgs) -> Result<(), Failur
 fn create(given: &ParsedArgs) -> CommandResult {
     let output = OutputFormat::new(given)?;
     required(given, "name")?;
-    let mut policy = Map::new();
-    set(&mut policy, given)?;
-    let answer = Agent::new(given)?.put(POLICY.one, &[], body(policy))?;
+    let (agent, mut policy) = (Agent::new(given)?, Map::new());
+    set(&agent, &mut policy, given)?;
+    let answer = agent.put(POLICY.one, &[], body(policy))?;
     print_written(output, &answer)
 }
 
@@ -118,6 +120,6 @@ fn update(given: &ParsedArgs) -> CommandResult {
     let output = OutputFormat::new(given)?;
     let agent = Agent::new(given)?;
     let mut policy = POLICY.base(given, parse(&POLICY.chosen(&agent, given)?)?)?;
-    set(&mut policy, given)?;
+    set(&agent, &mut policy, given)?;
     print_written(output, &POLICY.write(&agent, policy)?)
 }

@@ -94,7 +94,11 @@ fn nodes(given: &ParsedArgs) -> CommandResult {
         Some(service) => client::path("/v1/catalog/service", service),
         None => "/v1/catalog/nodes".to_owned(),
     };
-    let mut nodes: Vec<Node> = Agent::new(given)?.get(&path, &query)?;
+    let agent = Agent::new(given)?;
+    let mut nodes: Vec<Node> = agent.get(&path, &query)?;
+    if nodes.is_empty() {
+        agent.explain_empty_list("node");
+    }
     // Keep only one entry per node if the node runs several instances. The servers have already
     // sorted the entries.
     let mut seen = BTreeSet::new();
@@ -177,6 +181,9 @@ fn services(given: &ParsedArgs) -> CommandResult {
         }
         None => agent.get("/v1/catalog/services", &query)?,
     };
+    if services.is_empty() {
+        agent.explain_empty_list("service");
+    }
     for tags in services.values_mut() {
         tags.sort();
         tags.dedup();

@@ -7,6 +7,7 @@ pub mod identity;
 
 use std::fs::File;
 use std::io::{self, Read};
+use std::sync::Once;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -22,7 +23,7 @@ use tokio::io::AsyncReadExt as _;
 
 use super::Failure;
 use super::console::flags::{Flag, Kind, ParsedArgs, flag};
-use super::console::input;
+use super::console::{input, out};
 
 /// Flags of every command that talks to an agent.
 pub static FLAGS: &[Flag] = &[
@@ -219,6 +220,20 @@ impl Agent {
         let response = self.call(Method::POST, "/v1/internal/acl/authorize", query, body)?;
         let answers: Value = serde_json::from_slice(&response.body).unwrap_or_default();
         Ok(answers[0]["Allow"] == false)
+    }
+
+    /// Explains an empty list on stderr, if the token may not read all objects of this kind.
+    pub fn explain_empty_list(&self, resource: &str) {
+        if self.denies_read(resource, "", &[]) == Ok(true) {
+            out::error(match self.has_token() {
+                true => {
+                    format!("The list has only what your token may read, with {resource}:read.")
+                }
+                false => {
+                    "You may need a token: give it with -token or MUSTER_HTTP_TOKEN.".to_owned()
+                }
+            });
+        }
     }
 
     /// Checks that the agent responds. Used by commands that later tolerate failed requests.
@@ -568,14 +583,25 @@ pub fn token(given: &ParsedArgs, environment: VariableLookup) -> Result<Option<S
             input::file(path, TOKEN_FILE_BYTES_MAX).map_err(|error| fail(error.to_string()))?;
         Ok::<_, String>(decode(&bytes).map_err(fail)?.trim().to_owned())
     };
-    let token = match (given.get("token-file"), given.get("token")) {
-        (Some(path), _) => Some(read(path)?),
-        (None, Some(token)) => Some(token.to_owned()),
-        (None, None) => match environment("HTTP_TOKEN_FILE") {
-            Some(path) => Some(read(&path)?),
-            None => environment("HTTP_TOKEN"),
-        },
+    let (file, secret, why) = match (given.get("token-file"), given.get("token")) {
+        (None, None) => (
+            environment("HTTP_TOKEN_FILE"),
+            environment("HTTP_TOKEN"),
+            "MUSTER_HTTP_TOKEN_FILE overrides MUSTER_HTTP_TOKEN; unset it, or use -token",
+        ),
+        (file, secret) => {
+            (file.map(str::to_owned), secret.map(str::to_owned), "-token-file overrides -token")
+        }
     };
+    let token = file.as_deref().map(read).transpose()?.or_else(|| secret.clone());
+    let is_overridden = secret != token && secret.is_some_and(|secret| !secret.is_empty());
+    if let Some(file) = file.filter(|_| is_overridden) {
+        // A command can create several clients.
+        static WARNED: Once = Once::new();
+        WARNED.call_once(|| {
+            out::error(format!("warning: using the token in {file}, because {why}"));
+        });
+    }
     if token.as_deref().is_some_and(|token| header::HeaderValue::from_str(token).is_err()) {
         return Err("the token contains a line break or another control character".to_owned());
     }

@@ -119,6 +119,8 @@ fn create(given: &ParsedArgs) -> CommandResult {
         sent.map_err(failed)?;
         let done = if old.is_some() { "Replaced" } else { "Created" };
         out::line(format!("{done}: {}", summary(&intention)));
+        let services = names.iter().map(|(_, name)| *name).filter(|name| *name != "*");
+        crate::unmatched::mistyped_services(&agent, &services.collect::<Vec<_>>());
     }
     Ok(())
 }

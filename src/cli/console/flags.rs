@@ -54,6 +54,15 @@ pub const fn flag(name: &'static str, kind: Kind, help: &'static str) -> Flag {
     Flag { name, kind, help }
 }
 
+/// Pairs of names for the same thing that are too different for [`suggest::nearest`].
+const SYNONYMS: [(&str, &str); 5] = [
+    ("dc", "datacenter"),
+    ("datacenter", "dc"),
+    ("ns", "namespace"),
+    ("addr", "http-addr"),
+    ("address", "http-addr"),
+];
+
 /// Parses flags and arguments. Errors use the wording of Go's `flag` package.
 pub fn parse(known: &[&[Flag]], args: &[String]) -> Result<ParsedArgs, String> {
     let mut given = ParsedArgs::default();
@@ -76,7 +85,8 @@ pub fn parse(known: &[&[Flag]], args: &[String]) -> Result<ParsedArgs, String> {
         }
         let Some(flag) = known.iter().copied().flatten().find(|flag| flag.name == name) else {
             let names = known.iter().copied().flatten().map(|flag| flag.name);
-            let meant = suggest::nearest(name, names);
+            let synonym = names.clone().find(|known| SYNONYMS.contains(&(name, *known)));
+            let meant = synonym.or_else(|| suggest::nearest(name, names));
             let meant = meant.map_or(String::new(), |meant| format!("; did you mean -{meant}?"));
             return Err(format!("flag provided but not defined: -{name}{meant}"));
         };

@@ -30,6 +30,14 @@ pub fn file(path: impl AsRef<Path>, bytes_max: u64) -> io::Result<Vec<u8>> {
     read(File::open(path)?, bytes_max)
 }
 
+/// Fails if a path is written as `@path`, which only arguments that can also be a text need.
+pub fn refuse_at_sign(argument: &str) -> Result<(), String> {
+    match argument.strip_prefix('@').filter(|_| !Path::new(argument).exists()) {
+        Some(path) => Err(format!("this argument is always a file; write {path} without @")),
+        None => Ok(()),
+    }
+}
+
 /// Reads the first `length` bytes of `source`, or fewer if it ends before.
 pub fn beginning(source: impl Read, length: usize) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();

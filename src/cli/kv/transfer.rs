@@ -171,6 +171,9 @@ impl ImportText {
                 let stdin = io::stdin().as_fd().try_clone_to_owned();
                 (stdin.map(File::from), "stdin".to_owned())
             }
+            None if std::path::Path::new(argument).is_file() => {
+                return Err(format!("write @{argument} to read this file").into());
+            }
             None => return Ok(Self::Text(argument.as_bytes().to_vec())),
         };
         let failed = |error| consul_error(format!("Failed to read {what}: {error}"));

@@ -3,11 +3,12 @@
 mod lease;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use agent::definition::{self, DefinitionRemark, ServiceDefinition};
 use cli::client::{self, Agent};
 use cli::console::flags::{Flag, Kind, ParsedArgs, flag};
-use cli::console::out;
+use cli::console::{input, out};
 use cli::{Command, CommandResult};
 use serde_json::{Map, Value, json};
 
@@ -72,6 +73,7 @@ fn register(given: &ParsedArgs) -> CommandResult {
     } else if given.get("name").is_some() || given.get("id").is_some() {
         return Err("give services either as files or by flags".into());
     } else {
+        refuse_names(&given.rest, "name")?;
         from_files(&given.rest, &mut origins)?
     };
     if let Some(ttl) = given.get("lease") {
@@ -100,6 +102,7 @@ fn deregister(given: &ParsedArgs) -> CommandResult {
         (Some(id), []) => vec![id.to_owned()],
         // Deregistering needs only the id, so ignore other mistakes in the definition.
         (None, files) if !files.is_empty() => {
+            refuse_names(files, "id")?;
             let tree = config::services(files)?;
             let ids = tree.blocks("services").iter();
             let ids: BTreeSet<String> =
@@ -114,6 +117,19 @@ fn deregister(given: &ParsedArgs) -> CommandResult {
         out::line(format!("Deregistered service: {id}"));
     }
     Ok(())
+}
+
+/// Fails if an argument is no file, and looks like the value of `flag`.
+fn refuse_names(arguments: &[String], flag: &str) -> Result<(), String> {
+    arguments.iter().try_for_each(|argument| {
+        input::refuse_at_sign(argument)?;
+        let is_path =
+            argument.contains('/') || [".json", ".hcl"].iter().any(|end| argument.ends_with(end));
+        match is_path || Path::new(argument).exists() {
+            true => Ok(()),
+            false => Err(format!("there is no file {argument}; did you mean -{flag}={argument}?")),
+        }
+    })
 }
 
 /// Reads services from files and directories in the same way as the agent. All files are read

@@ -80,6 +80,7 @@ fn file(given: &ParsedArgs) -> Result<PathBuf, Failure> {
 /// Returns the path of the snapshot to read.
 fn source(given: &ParsedArgs) -> Result<PathBuf, Failure> {
     let path = file(given)?;
+    input::refuse_at_sign(&path.to_string_lossy())?;
     Ok(if path == Path::new(STDIO) { PathBuf::from("/dev/stdin") } else { path })
 }
 

@@ -34,7 +34,9 @@ fn read_file(path: &str) -> Result<MasterKeys, String> {
         return Err(format!("must be a file of at most {} KiB", FILE_BYTES_MAX >> 10));
     }
     let mode = about.mode() & 0o777;
-    if mode & 0o077 != 0 {
+    // Kubernetes mounts a secret for root, and lets the group of the pod read it.
+    let is_own_group = about.gid() == rustix::process::getegid().as_raw();
+    if mode & if is_own_group { 0o037 } else { 0o077 } != 0 {
         return Err(format!("other users have access (mode {mode:04o}); run chmod 600 on it"));
     }
     MasterKeys::parse(&encoding::decode(&std::fs::read(path).map_err(unreadable)?)?)
@@ -61,8 +63,8 @@ mod tests {
         let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
         for bytes in [text.as_bytes(), utf16.as_slice()] {
             fs::write(&path, bytes).expect("written");
-            fs::set_permissions(&path, Permissions::from_mode(0o640)).expect("changed");
-            assert!(error(&tree).contains("other users have access (mode 0640)"));
+            fs::set_permissions(&path, Permissions::from_mode(0o644)).expect("changed");
+            assert!(error(&tree).contains("other users have access (mode 0644)"));
             fs::set_permissions(&path, Permissions::from_mode(0o600)).expect("changed");
             assert!(format!("{:?}", read(&tree).expect("valid")).contains("\"k1\""));
         }

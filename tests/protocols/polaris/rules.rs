@@ -59,6 +59,8 @@ fn traffic_write_warns_only_where_polaris_is_used() {
         let address = format!("-http-addr={}", agent.address());
         let (code, _, errors) =
             cli(&["traffic", "write", &address, "web", &file.to_string_lossy()]);
-        assert_eq!((code, errors.split(',').next()), (0, Some(wanted)));
+        let about_polaris =
+            errors.lines().find(|line| line.contains("Polaris")).unwrap_or_default();
+        assert_eq!((code, about_polaris.split(',').next()), (0, Some(wanted)));
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::authority::Resource;
 use super::item::PolicyValue;
-use crate::namespace::{DEFAULT_NAMESPACE, NAME_BYTES_MAX};
+use crate::namespace::{DEFAULT_NAMESPACE, NAME_BYTES_MAX, check_name};
 use crate::text::duration::quote;
 use crate::text::{hcl, shortened};
 
@@ -80,6 +80,14 @@ pub(super) struct NamespaceBlock {
     pub(super) prefix: bool,
     /// In lower case.
     pub(super) name: String,
+}
+
+impl NamespaceBlock {
+    /// Whether a namespace can have a name that this block is for.
+    fn can_match(&self) -> bool {
+        check_name(&self.name).is_ok()
+            || (self.prefix && check_name(&format!("{}a", self.name)).is_ok())
+    }
 }
 
 /// The rules of one policy.
@@ -243,6 +251,10 @@ impl RulesParser {
                 continue;
             }
             let block = NamespaceBlock { prefix, name: name.to_ascii_lowercase() };
+            if !block.can_match() {
+                self.warn(|| format!("{rule} {}, a name that no namespace can have,", quote(name)));
+                continue;
+            }
             self.block = (prefix || block.name != DEFAULT_NAMESPACE).then_some(block);
             for (key, value) in objects(rule, bodies)?.into_iter().flatten() {
                 let inner = &*key.to_ascii_lowercase();

@@ -96,8 +96,8 @@ pub enum ArchiveError {
     Checksum(&'static str),
     /// Consul has written the archive. Its `state.bin` has another format.
     #[error(
-        "this is a snapshot of Consul, whose format Muster cannot read; copy the keys with `kv \
-         export` and `kv import`"
+        "this is a snapshot of Consul, whose format Muster cannot read; copy the data from a \
+         running Consul with `muster migrate`"
     )]
     Consul,
 }

@@ -1,9 +1,12 @@
 //! `traffic list|read|write|delete|explain`: the traffic rules of services.
 
+mod preview;
+
 use cluster::traffic::document;
 use reqwest::Method;
 use serde_json::Value;
 
+use self::preview::RulesPreview;
 use super::acl::file_text;
 use super::client::{self, Agent, parse};
 use super::console::flags::{Flag, Kind, ParsedArgs, flag};
@@ -11,6 +14,7 @@ use super::console::out;
 use super::session::{FORMAT, indented, only, or_hyphen, wants_json};
 use super::{Command, CommandResult, no_arguments};
 use crate::config_file::ConfigBlock;
+use crate::unmatched;
 
 const RULES: &str = "/v1/traffic/rules";
 
@@ -19,6 +23,8 @@ static CAS: Flag = flag(
     Kind::Value,
     "Do nothing unless the rules have this ModifyIndex; 0 stands for no rules.",
 );
+static DRY_RUN: Flag =
+    flag("dry-run", Kind::Bool, "Check the rules and print their shares, but write nothing.");
 static EXPLAIN: [Flag; 4] = [
     flag("label", Kind::List, "Label of the caller, key=value."),
     flag("tag", Kind::List, "Consider only the instances with this tag."),
@@ -46,7 +52,8 @@ pub(super) const COMMANDS: [Command; 5] = [
     Command {
         name: "traffic write",
         summary: "Creates or replaces the traffic rules of a service.
-The file has the rules as HCL or JSON. - stands for stdin.
+The file has the rules as HCL or JSON. - stands for stdin. The command prints the share of each group
+to stderr, without regard to the caller's place and breakers, and warns of rules that match nothing.
 
     Routes = [{ Name = \"canary\", To = [
       { Meta = { version = \"1\" }, Weight = 95 },
@@ -56,7 +63,7 @@ The file has the rules as HCL or JSON. - stands for stdin.
     Limits  = [{ Name = \"all\", Rate = 100, Period = \"1s\" }]
     Breaker = { Consecutive = 10, Pause = \"30s\" }",
         arguments: "<service> <file>",
-        flags: || vec![CAS],
+        flags: || vec![CAS, DRY_RUN],
         client: true,
         run: write,
     },
@@ -114,11 +121,30 @@ fn write(given: &ParsedArgs) -> CommandResult {
     out::errors(warnings.iter().map(|warning| format!("warning: {warning}")));
     let rules = document::parse(service, block.value())
         .map_err(|error| format!("{}: {error}", block.place_of(&error.field)))?;
-    change(given, service, Some(block.value().to_string().into_bytes()))?;
-    out::line(format!("Traffic rules written: {service}"));
+    let agent = Agent::new(given)?;
+    let preview = if given.is("dry-run") {
+        let preview = RulesPreview::read(&agent, &rules)?;
+        out::line(format!("Traffic rules are valid, and were not written: {service}"));
+        out::lines(preview.shares());
+        Some(preview)
+    } else {
+        change(given, service, Some(block.value().to_string().into_bytes()))?;
+        out::line(format!("Traffic rules written: {service}"));
+        // The rules are written, so a failed read must not fail the command.
+        RulesPreview::read(&agent, &rules).ok().inspect(|preview| out::errors(preview.shares()))
+    };
     let warnings = polaris::warnings(&rules);
-    if !warnings.is_empty() && uses_polaris(&Agent::new(given)?, service) {
+    if !warnings.is_empty() && uses_polaris(&agent, service) {
         out::errors(warnings.iter().map(|warning| format!("warning: {warning}")));
+    }
+    if let Some(preview) = preview {
+        let placed = |(field, text): (String, String)| {
+            format!("{}: {field}: {text}", block.place_of(&field))
+        };
+        unmatched::warn(preview.warnings().into_iter().map(placed));
+        if !preview.has_instances() {
+            unmatched::services(&agent, &[service]);
+        }
     }
     Ok(())
 }

@@ -1,0 +1,148 @@
+//! Tests the hints for typing mistakes, and the warnings about names that match nothing.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt as _;
+
+use support::process::{cli, cli_with};
+
+use crate::{dev, dev_with_acls, eventually, run};
+
+const ROOT: &str = "5f3a1c9e-0b7d-4c52-9a61-2d8e4f7b6a10";
+
+fn words(line: &str) -> Vec<&str> {
+    line.split_whitespace().collect()
+}
+
+#[test]
+fn typing_mistakes_fail_with_what_to_write() {
+    let (dir, dev) = dev();
+    let address = dev.address();
+    for (line, hint) in [
+        ("acl policy create -name=a -rules=shop.hcl", "write -rules=@shop.hcl to read this file"),
+        ("acl policy create -name=a -rules=LICENSE", "write -rules=@LICENSE"),
+        ("acl auth-method create -type=jwt -name=a -config=ci.json", "write -config=@ci.json"),
+        ("traffic write web @r.hcl", "write r.hcl without @"),
+        ("config write @r.hcl", "write r.hcl without @"),
+        ("services register @web.json", "write web.json without @"),
+        ("snapshot restore @a.snap", "write a.snap without @"),
+        ("kv import LICENSE", "write @LICENSE to read this file"),
+        ("services register web", "did you mean -name=web?"),
+        ("services deregister web", "did you mean -id=web?"),
+        ("services deregister web.json", "cannot read web.json"),
+        ("services list", "did you mean \"catalog services\"?"),
+        ("kv list", "did you mean \"kv get -keys\"?"),
+        ("kv get -dc=dc2 a", "did you mean -datacenter?"),
+        ("kv get -ns=dev a", "did you mean -namespace?"),
+        ("tls cert create -datacenter=dc2", "did you mean -dc?"),
+        ("snapshot restore tests/cli/consul.snap", "`muster migrate`"),
+    ] {
+        let (code, out, err) = cli_with(&[("MUSTER_HTTP_ADDR", &address)], &words(line));
+        assert!(code == 1 && out.is_empty() && err.contains(hint), "{line}: {code} {out}{err}");
+    }
+    let file = dir.path().join("a.hcl");
+    for (text, meant) in [
+        ("nacos { port = 8848 }", "ports.nacos"),
+        ("spring_config { enabled = true }", "ports.spring_config"),
+        ("etcd { address = \"127.0.0.1\" }", "addresses.etcd"),
+        ("dns_config { port = 53 }", "ports.dns"),
+    ] {
+        fs::write(&file, text).expect("written");
+        let (code, _, err) = cli(&["validate", &file.to_string_lossy()]);
+        assert!(code == 1 && err.contains(&format!("did you mean \"{meant}\"?")), "{text}: {err}");
+    }
+}
+
+#[test]
+fn names_that_match_nothing_are_accepted_with_a_warning() {
+    let (_dir, dev) = dev_with_acls(ROOT, &[]);
+    let address = dev.address();
+    let variables = [("MUSTER_HTTP_ADDR", &*address), ("MUSTER_HTTP_TOKEN", ROOT)];
+    let service = r#"{"Node": "a", "Address": "127.0.0.1", "Service": {"Service": "orders"}}"#;
+    dev.put(&format!("/v1/catalog/register?token={ROOT}"), service);
+    let mistyped = "\"odrers\" has no instance that you may read; did you mean \"orders\"?";
+    for (line, warning) in [
+        ("query put -name=q -service=orders -failover=dc1", ""),
+        ("query put -name=q -service=elsewhere -nearest=1", ""),
+        ("query put -name=q -service=odrers", mistyped),
+        ("query put -name=q -service=orders -failover=dc2,dc3", "\"dc2,dc3\"; give each one"),
+        (
+            r#"query put {"name":"q","service":{"service":"orders","failover":{"datacenters":["x"]}}}"#,
+            "\"x\"",
+        ),
+        ("intention create -deny * orders", ""),
+        ("intention create planned orders", ""),
+        ("intention create -deny * odrers", mistyped),
+        ("acl policy create -name=a -valid-datacenter=dc1", ""),
+        ("acl policy update -name=a -valid-datacenter=cd1", "did you mean \"dc1\"?"),
+        ("acl role create -name=a -node-identity=n:dc9", "no datacenter \"dc9\""),
+        ("acl token create -service-identity=web:dc1,dc9", "no datacenter \"dc9\""),
+        (r#"acl policy update -name=a -rules={"namespace":{"dev_1":{}}}"#, "no namespace can have"),
+        (r#"acl policy update -name=a -rules={"namespace_prefix":{"a_":{}}}"#, "no namespace can"),
+        (r#"acl policy update -name=a -rules={"namespace_prefix":{"Dev-":{},"":{}}}"#, ""),
+    ] {
+        let (code, _, err) = cli_with(&variables, &words(line));
+        let lines = usize::from(!warning.is_empty());
+        assert!(
+            code == 0 && err.contains(warning) && err.lines().count() == lines,
+            "{line}: {err}"
+        );
+    }
+}
+
+#[test]
+fn empty_lists_say_whether_a_token_is_missing() {
+    let (_dir, dev) = dev_with_acls(ROOT, &[]);
+    for list in ["services", "nodes"] {
+        let (code, out, err) = run(&dev, &["catalog", list], &[]);
+        assert!(code == 0 && out.is_empty() && err.contains("You may need a token"), "{err}");
+    }
+    let nothing = (0, String::new(), String::new());
+    assert_eq!(run(&dev, &["catalog", "services"], &["-token", ROOT, "-node=none"]), nothing);
+    let (_dir, open) = crate::dev();
+    assert_eq!(run(&open, &["catalog", "services"], &["-node=none"]), nothing);
+}
+
+#[test]
+fn a_token_that_a_file_overrides_causes_one_warning() {
+    let (dir, dev) = dev_with_acls(ROOT, &[]);
+    let (file, address) = (dir.path().join("token"), dev.address());
+    fs::write(&file, format!("{ROOT}\n")).expect("written");
+    let file = file.to_string_lossy();
+    let put = |name: &str, token: &str, flags: &[&str]| {
+        let variables =
+            [("MUSTER_HTTP_ADDR", &*address), ("MUSTER_HTTP_TOKEN_FILE", &*file), (name, token)];
+        let (code, _, err) = cli_with(&variables, &[&["kv", "put"], flags, &["a", "b"]].concat());
+        assert!(!err.contains(ROOT) && !err.contains("hunter2"), "{err}");
+        (code, err.matches("warning: using the token in").count())
+    };
+    eventually("a write", || match put("MUSTER_HTTP_TOKEN", ROOT, &[]) {
+        (0, 0) => Ok(()),
+        other => Err(format!("{other:?}")),
+    });
+    assert_eq!(put("MUSTER_HTTP_TOKEN", "hunter2", &[]), (0, 1));
+    assert_eq!(put("CONSUL_HTTP_TOKEN", "hunter2", &[]), (0, 1));
+    assert_eq!(put("MUSTER_HTTP_TOKEN", "", &["-token=hunter2"]), (1, 0));
+    assert_eq!(put("MUSTER_HTTP_TOKEN", "", &["-token=hunter2", "-token-file", &file]), (0, 1));
+}
+
+#[test]
+fn only_the_agents_own_group_may_read_a_master_key() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let keys = dir.path().join("master.keys");
+    assert_eq!(cli(&["appconfig", "key", "create", &keys.to_string_lossy()]).0, 0);
+    let settings = serde_json::json!({"server": true, "bind_addr": "127.0.0.1", "data_dir": "/none",
+        "appconfig": {"master_key_file": keys}});
+    fs::write(dir.path().join("a.json"), settings.to_string()).expect("written");
+    let is_accepted = |mode: u32| {
+        fs::set_permissions(&keys, Permissions::from_mode(mode)).expect("changed");
+        let (code, _, err) = cli(&["validate", &dir.path().to_string_lossy()]);
+        assert!(code == 0 || err.contains("other users have access"), "{err}");
+        assert!(!err.contains("skipped"), "{err}");
+        code == 0
+    };
+    assert_eq!([0o440, 0o640, 0o660, 0o644].map(is_accepted), [true, true, false, false]);
+    match std::os::unix::fs::chown(&keys, None, Some(54_321)) {
+        Ok(()) => assert_eq!([0o600, 0o640].map(is_accepted), [true, false]),
+        Err(_) => support::skip("changing the group of a file needs root"),
+    }
+}
