@@ -18,7 +18,7 @@ mod debug;
 pub mod escape;
 mod exec;
 mod exports;
-mod init;
+pub mod init;
 mod kv;
 mod lock;
 mod namespace;
@@ -114,7 +114,6 @@ pub fn commands() -> Vec<Command> {
     commands.extend(traffic::COMMANDS);
     commands.push(control::containers::COMMAND);
     commands.push(top::COMMAND);
-    commands.push(init::COMMAND);
     commands.extend(transfer::COMMANDS);
     commands
 }

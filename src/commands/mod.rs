@@ -4,6 +4,7 @@
 pub(crate) mod agent;
 mod completion;
 mod help;
+mod init;
 mod man;
 mod master_key;
 mod proxy;
@@ -27,7 +28,7 @@ fn commands() -> Vec<Command> {
     let mut commands = cli::commands();
     commands.extend([agent::COMMAND, proxy::COMMAND, validate::COMMAND]);
     commands.extend([completion::COMMAND, help::COMMAND, man::COMMAND]);
-    commands.extend([master_key::COMMAND, raft_reset::COMMAND]);
+    commands.extend([init::COMMAND, master_key::COMMAND, raft_reset::COMMAND]);
     commands.extend(services::COMMANDS);
     commands.extend(snapshot::COMMANDS);
     commands.extend(sync::commands());

@@ -1,5 +1,5 @@
-//! Follows the instructions for a secure setup: those that `init` prints, and the example for HTTPS
-//! in the manual. A temporary folder stands for each machine.
+//! Follows the instructions for a secure setup: those that `init` prints, and the manual's page on
+//! production and its example for HTTPS. A temporary folder stands for each machine.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -91,6 +91,150 @@ impl Machine {
     }
 }
 
+/// Runs the commands that `init` prints for the servers.
+fn start_servers(dir: &Path, folders: &Path, commands: &str) -> Vec<Muster> {
+    let start = |step: &str| {
+        let (ip, command) = step.trim().split_once('\n').expect("an address and a command");
+        Machine::new(dir, ip).start(folders, command, &[])
+    };
+    commands.split("# on ").skip(1).map(start).collect()
+}
+
+/// Runs a command until its output contains all these texts.
+fn expect_output(dir: &Path, script: &str, texts: &[&str]) {
+    eventually(script, || {
+        let said = shell(dir, script)?;
+        if texts.iter().all(|text| said.contains(text)) { Ok(()) } else { Err(said) }
+    });
+}
+
+#[test]
+fn the_page_on_production_leads_to_an_application_and_a_second_datacenter() {
+    let (temporary, network) = (tempfile::tempdir().expect("a directory"), Network::new());
+    let (dir, first) = (temporary.path(), network.ip(1));
+    let (client_ip, far_ip) = (network.ip(4), network.ip(14));
+    let page = repository_file("docs/operating/production.md")
+        .replace("10.0.0.", first.strip_suffix('1').expect("the first address"))
+        .replace("10.1.0.", &first);
+    let blocks = command_blocks(&page);
+    let [init, on_server, finish, on_client, team, look, add, connect] = &blocks[..] else {
+        panic!("{blocks:?}")
+    };
+    let start = |init: &str, folder: &str, client_ip: &str| {
+        let printed = command_blocks(&shell(dir, init).expect("written"));
+        assert!(printed[0].contains(on_server) && printed[2].contains(on_client), "{printed:?}");
+        let mut agents = start_servers(dir, &dir.join(folder), &printed[0]);
+        assert!(page.contains(&printed[1]), "{printed:?}");
+        shell(dir, &printed[1]).expect("the tokens are created");
+        let args = [&*format!("-node=app-in-{folder}"), &*format!("-bind={client_ip}")];
+        agents.push(Machine::new(dir, client_ip).start(&dir.join(folder), on_client, &args));
+        agents
+    };
+    let _first = start(init, "muster-cluster", &client_ip);
+    expect_output(dir, finish, &["All tokens"]);
+    let (source, team) = team.split_once('\n').expect("several commands");
+    let admin = |command: &str, texts: &[&str]| {
+        expect_output(dir, &format!("{source}\n{command}"), texts);
+    };
+    fs::write(dir.join("app.password"), "battery-staple\n").expect("written");
+    team.lines().for_each(|command| admin(command, &[]));
+    let https = "curl -sSf --noproxy '*' --cacert $MUSTER_CACERT";
+    admin(&format!("{https} https://{first}:8501/ui/"), &["<title>"]);
+
+    // The application logs in, reads its secret file and registers, with the settings of the page.
+    let setting = |name: &str| {
+        let found = page.lines().find_map(|line| line.split_once(&format!(".{name}=")));
+        found.expect(name).1
+    };
+    let local = format!("http://{}", setting("server-addr").replace("127.0.0.1", &client_ip));
+    let nacos = |url: &str, request: &str| {
+        let login = format!("username={}&password=battery-staple", setting("username"));
+        format!(
+            "token=$({https} -d '{login}' {url}/nacos/v1/auth/login | cut -d '\"' -f 4)
+            {https} {request}\"&accessToken=$token\""
+        )
+        .replace("URL", &format!("{url}/nacos/v1"))
+    };
+    let file = setting("import").replace("nacos:", "dataId=").replace('?', "&");
+    let read = format!("'URL/cs/configs?tenant={}&{file}'", setting("config.namespace"));
+    for url in [&local, &format!("https://{first}:8848")] {
+        admin(&nacos(url, &read), &["db.password=opensesame"]);
+    }
+    let (namespace, name) = (setting("discovery.namespace"), setting("application.name"));
+    let instance = format!("namespaceId={namespace}&serviceName={name}&ip={client_ip}&port=8080");
+    admin(&nacos(&local, &format!("-X POST 'URL/ns/instance?{instance}'")), &["ok"]);
+    admin(look, &[&format!("{client_ip}:8080")]);
+
+    // The leader saves snapshots where the package's service can write.
+    assert!(
+        repository_file("packaging/systemd/muster.service").contains("\nStateDirectory=muster\n")
+    );
+    expect_output(dir, "ls */data/snapshots", &[".snap"]);
+
+    // Each datacenter reads in the other one, and the second one copies tokens and config entries.
+    let second = start(add, "muster-dc2", &far_ip);
+    admin(connect, &["server-3.dc1", "server-3.dc2", "app-in-muster-dc2"]);
+    admin("muster kv put colour blue", &[]);
+    admin("muster intention create -replace orders db", &[]);
+    let far = |command: &str, texts: &[&str]| {
+        admin(&format!(". ./muster-dc2/admin/env\n{command}"), texts);
+    };
+    far("muster kv get -datacenter=dc1 colour", &["blue"]);
+    far("muster intention list", &["orders"]);
+    far("muster login -user=shop-app -password-file=app.password -token-sink-file=$$.token", &[]);
+    eventually("the replication of tokens", || {
+        let status = second[0].json("/v1/acl/replication");
+        let is_running = status["Running"] == true && status["ReplicationType"] == "tokens";
+        if is_running { Ok(()) } else { Err(status.to_string()) }
+    });
+    eventually("DNS across datacenters", || {
+        let found = dns::short(&far_ip, &["consul.service.dc1.consul"]);
+        if found.contains(&first) { Ok(()) } else { Err(format!("{found:?}")) }
+    });
+    // The client agents of one datacenter cannot change the nodes of the other.
+    let token = "$(awk -F'\"' '/^ +agent +=/ {print $2}' muster-cluster/clients/muster.hcl)";
+    for (datacenter, verdict) in [("dc1", "Allowed"), ("dc2", "Denied")] {
+        let explain = format!("muster acl explain -datacenter={datacenter} -token={token}");
+        far(&format!("{explain} node:write x || true"), &[verdict]);
+    }
+}
+
+#[test]
+fn init_checks_its_options_and_writes_valid_settings_for_all_adapters() {
+    let temporary = tempfile::tempdir().expect("a directory");
+    let dir = temporary.path();
+    let all = "-adapter=Nacos,eureka,polaris -adapter=apollo,spring-config,etcd,zookeeper,nacos";
+    shell(dir, &format!("muster init {all} -ui -master-key -backups 127.0.0.2")).expect("written");
+    // An editor on Windows has saved the file from which the gossip key is read.
+    let file = dir.join("muster-cluster/clients/muster.hcl");
+    let text = fs::read_to_string(&file).expect("a file").replace('\n', "\r\n");
+    fs::write(&file, format!("\u{feff}{text}bind_addr = \"127.0.0.1\"")).expect("written");
+    shell(dir, "muster init -primary=muster-cluster -datacenter=dc2 127.0.0.3").expect("written");
+    for folder in ["muster-cluster/server-1", "muster-cluster/clients", "muster-dc2/server-1"] {
+        let script = format!(
+            "sed -i \"s|{CONFIG_DIR}|$PWD/{folder}|; s|/var/lib/muster|$PWD/data|\" {folder}/muster.hcl
+            muster validate {folder} 2>&1 && grep -q 'strict_service_permissions = true' {folder}/*.hcl"
+        );
+        let said = shell(dir, &script).expect(folder);
+        let remarks: Vec<&str> = said.lines().filter(|it| !it.contains("Bootstrap mode")).collect();
+        assert_eq!(remarks, ["Configuration is valid!"], "{folder}");
+    }
+    shell(dir, "cmp muster-cluster/admin/master.keys muster-cluster/server-1/master.keys")
+        .expect("a copy for the administrator");
+    assert!(!dir.join("muster-cluster/clients/master.keys").exists());
+
+    for (arguments, said) in [
+        ("-adapter=nakos 127.0.0.4", "use one of etcd, nacos"),
+        ("-primary=none -datacenter=dc3 127.0.0.4", "-primary names a directory that init wrote"),
+        ("-primary=muster-cluster 127.0.0.4", "name the new one with -datacenter"),
+        ("-primary=muster-cluster -datacenter=dc3 127.0.0.2", "address of a server in dc1"),
+        ("-primary=muster-dc2 -datacenter=dc3 127.0.0.4", "name the directory of dc1"),
+    ] {
+        let error = shell(dir, &format!("muster init -dir=new {arguments}")).expect_err(said);
+        assert!(error.contains(said) && !dir.join("new").exists(), "{error}");
+    }
+}
+
 #[test]
 fn the_commands_that_init_prints_start_a_secure_cluster() {
     let (temporary, network) = (tempfile::tempdir().expect("a directory"), Network::new());
@@ -105,11 +249,7 @@ fn the_commands_that_init_prints_start_a_secure_cluster() {
     let early = shell(dir, &format!("{finish} -wait=0s")).expect_err("no server runs");
     assert!(early.contains("start all servers and repeat this command"), "{early}");
 
-    let mut agents = Vec::new();
-    for step in on_servers.split("# on ").skip(1) {
-        let (ip, command) = step.trim().split_once('\n').expect("an address and a command");
-        agents.push(Machine::new(dir, ip).start(&folders, command, &[]));
-    }
+    let mut agents = start_servers(dir, &folders, on_servers);
     assert_eq!(agents.len(), 3);
     let created = shell(dir, finish).expect("the tokens are created");
     assert!(created.contains("Created the token \"agent of ada\"\n"), "{created}");

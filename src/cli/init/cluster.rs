@@ -4,10 +4,12 @@ use std::net::{IpAddr, SocketAddr};
 
 use model::AclId;
 use rt::Rng;
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::acl_setup::AclSetup;
+use super::features::ClusterFeatures;
 use crate::control::keyring;
+use crate::offline::certificates::CertificateWithKey;
 
 /// Folder for all client agents. No server can have this name.
 pub(super) const CLIENTS: &str = "clients";
@@ -15,8 +17,16 @@ pub(super) const CLIENTS: &str = "clients";
 pub(super) const ADMIN: &str = "admin";
 /// Port on which the servers accept HTTPS.
 pub(super) const HTTPS_PORT: u16 = 8501;
-/// Name of the policy for client agents.
-const CLIENT_POLICY: &str = "client-agents";
+/// What the servers of a further datacenter need in the primary one: to copy tokens with their
+/// secrets, to copy config entries, and to get an intermediate certificate.
+const REPLICATION_RULES: &str = r#"acl      = "write"
+operator = "write"
+mesh     = "read"
+service_prefix "" {
+  policy     = "read"
+  intentions = "read"
+}
+"#;
 /// Maximum number of servers.
 const SERVERS_MAX: usize = 9;
 /// Maximum length of the name of a server or a datacenter, which is a label in DNS names (RFC 1035
@@ -33,6 +43,11 @@ pub(super) struct NewCluster {
     pub(super) client_token: String,
     /// Token with which all agents answer DNS queries.
     pub(super) dns_token: String,
+    /// Token with which the servers copy from `primary`.
+    pub(super) replication_token: String,
+    /// `None` if this is the first datacenter.
+    pub(super) primary: Option<PrimaryDatacenter>,
+    pub(super) features: ClusterFeatures,
 }
 
 pub(super) struct NewServer {
@@ -43,14 +58,14 @@ pub(super) struct NewServer {
     pub(super) token: String,
 }
 
-/// The objects that `init -finish` creates, as bodies of requests to the HTTP API.
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(super) struct AclSetup {
-    /// HTTPS addresses of the servers.
+/// The datacenter that owns the policies and tokens, and the secrets that all datacenters share.
+pub(super) struct PrimaryDatacenter {
+    pub(super) name: String,
+    /// HTTPS addresses of its servers.
     pub(super) servers: Vec<SocketAddr>,
-    pub(super) policies: Vec<Value>,
-    pub(super) tokens: Vec<Value>,
+    pub(super) gossip_key: String,
+    pub(super) management_token: String,
+    pub(super) authority: CertificateWithKey,
 }
 
 impl NewCluster {
@@ -76,28 +91,61 @@ impl NewCluster {
             management_token: random_id(),
             client_token: random_id(),
             dns_token: random_id(),
+            replication_token: random_id(),
+            primary: None,
+            features: ClusterFeatures::default(),
         })
     }
 
-    /// Returns the policy and the tokens that the agents need.
+    /// Makes this a further datacenter of an existing cluster.
+    pub(super) fn join(&mut self, primary: PrimaryDatacenter) -> Result<(), String> {
+        let name = &primary.name;
+        if name.eq_ignore_ascii_case(&self.datacenter) {
+            return Err(format!(
+                "{name} is the primary datacenter; name the new one with -datacenter"
+            ));
+        }
+        let is_taken = |server: &&NewServer| primary.servers.contains(&server.https_address());
+        if let Some(NewServer { address, .. }) = self.servers.iter().find(is_taken) {
+            return Err(format!("{address} is the address of a server in {name}"));
+        }
+        self.gossip_key.clone_from(&primary.gossip_key);
+        self.management_token.clone_from(&primary.management_token);
+        self.primary = Some(primary);
+        Ok(())
+    }
+
+    /// Returns the policies and the tokens that the agents need.
     pub(super) fn acl_setup(&self) -> AclSetup {
+        let datacenter = &self.datacenter;
+        // All datacenters have the same policies and tokens, so their names must differ.
+        let place = self.primary.as_ref().map(|_| format!(" in {datacenter}")).unwrap_or_default();
         let token = |description: &str, secret: &str, field: &str, permission: Value| {
-            json!({"AccessorID": random_id(), "SecretID": secret, "Description": description,
-                field: [permission]})
+            json!({"AccessorID": random_id(), "SecretID": secret,
+                "Description": format!("{description}{place}"), field: [permission]})
         };
         let mut tokens = Vec::new();
         for NewServer { name, token: secret, .. } in &self.servers {
-            let identity = json!({"NodeName": name, "Datacenter": self.datacenter});
+            let identity = json!({"NodeName": name, "Datacenter": datacenter});
             tokens.push(token(&format!("agent of {name}"), secret, "NodeIdentities", identity));
         }
-        let link = json!({"Name": CLIENT_POLICY});
-        tokens.push(token("client agents", &self.client_token, "Policies", link));
+        let name = format!("client-agents-{datacenter}");
+        tokens.push(token("client agents", &self.client_token, "Policies", json!({"Name": name})));
         let template = json!({"TemplateName": "builtin/dns"});
         tokens.push(token("DNS", &self.dns_token, "TemplatedPolicies", template));
-        let policy = json!({"Name": CLIENT_POLICY, "Rules": self.client_rules(),
-            "Description": "Lets an agent register any node except the servers"});
-        let servers = self.servers.iter().map(NewServer::https_address).collect();
-        AclSetup { servers, policies: vec![policy], tokens }
+        let mut policies = vec![json!({"Name": name, "Rules": self.client_rules(),
+            "Datacenters": [datacenter],
+            "Description": "Lets an agent register any node except the servers"})];
+        let Some(primary) = &self.primary else {
+            let servers = self.servers.iter().map(NewServer::https_address).collect();
+            return AclSetup { servers, policies, tokens };
+        };
+        let name = format!("replication-{datacenter}");
+        let link = json!({"Name": name});
+        tokens.push(token("replication", &self.replication_token, "Policies", link));
+        policies.push(json!({"Name": name, "Rules": REPLICATION_RULES,
+            "Description": "Lets servers copy from the primary datacenter"}));
+        AclSetup { servers: primary.servers.clone(), policies, tokens }
     }
 
     /// Returns the rules for client agents. Their names are not known yet, so the rules allow all

@@ -1,6 +1,9 @@
 //! The configuration of servers and client agents, in HCL.
 
+use std::net::{IpAddr, SocketAddr};
+
 use super::cluster::{HTTPS_PORT, NewCluster, NewServer};
+use super::features::AdapterPort;
 
 /// Directory from which the package's service reads its configuration.
 pub(super) const CONFIG_DIR: &str = "/etc/muster.d";
@@ -11,14 +14,34 @@ pub(super) const CONFIG_FILE: &str = "muster.hcl";
 pub(super) const CA_FILE: &str = "consul-agent-ca.pem";
 pub(super) const CERT_FILE: &str = "server.pem";
 pub(super) const KEY_FILE: &str = "server-key.pem";
+pub(super) const MASTER_KEYS_FILE: &str = "master.keys";
 /// Data directory. The package's single server has another one, so its data stays out of the
 /// cluster.
 const DATA_DIR: &str = "/var/lib/muster/cluster";
+/// Directory for scheduled snapshots. The package's service can write only below `/var/lib/muster`.
+pub(super) const SNAPSHOT_DIR: &str = "/var/lib/muster/snapshots";
 
 pub(super) fn server(cluster: &NewCluster, server: &NewServer) -> String {
     let NewServer { name, address, token } = server;
-    let NewCluster { management_token, dns_token, .. } = cluster;
+    let NewCluster { management_token, dns_token, replication_token, .. } = cluster;
     let (shared, count) = (shared(cluster), cluster.servers.len());
+    let addresses = for_adapters(cluster, |it| format!("  {} = \"{address}\"\n", it.name));
+    let (ports, features) = (adapter_ports(cluster), server_features(cluster));
+    let (wan, replication, last_token) = match &cluster.primary {
+        Some(primary) => (
+            format!("retry_join_wan   = {}\n", list(primary.servers.iter().map(SocketAddr::ip))),
+            "  enable_token_replication   = true\n",
+            format!("replication = \"{replication_token}\""),
+        ),
+        None => (
+            String::new(),
+            "",
+            format!(
+                "# This token has all permissions. The line can be removed after \"muster init \
+                 -finish\".\n    initial_management = \"{management_token}\""
+            ),
+        ),
+    };
     format!(
         r#"# Configuration of the server {name}. It contains secrets.
 
@@ -28,15 +51,15 @@ server           = true
 bootstrap_expect = {count}
 node_name        = "{name}"
 bind_addr        = "{address}"
-
+{wan}
 # Other machines use HTTPS. HTTP and DNS listen only on 127.0.0.1.
 addresses {{
   https = "{address}"
-}}
+{addresses}}}
 ports {{
   https = {HTTPS_PORT}
-}}
-
+{ports}}}
+{features}
 tls {{
   defaults {{
     ca_file   = "{CONFIG_DIR}/{CA_FILE}"
@@ -60,13 +83,12 @@ acl {{
   default_policy = "deny"
 
   strict_service_permissions = true
-
+{replication}
   tokens {{
     agent = "{token}"
     dns   = "{dns_token}"
 
-    # This token has all permissions. The line can be removed after "muster init -finish".
-    initial_management = "{management_token}"
+    {last_token}
   }}
 }}
 "#
@@ -76,6 +98,10 @@ acl {{
 pub(super) fn client(cluster: &NewCluster) -> String {
     let NewCluster { client_token, dns_token, .. } = cluster;
     let shared = shared(cluster);
+    let ports = match adapter_ports(cluster).as_str() {
+        "" => String::new(),
+        ports => format!("\n# The adapters listen only on 127.0.0.1.\nports {{\n{ports}}}\n"),
+    };
     format!(
         r#"# Configuration of a client agent. It contains secrets.
 
@@ -88,7 +114,7 @@ pub(super) fn client(cluster: &NewCluster) -> String {
 # The services of this machine stay in use while the agent restarts. "muster leave" takes them out.
 leave_on_terminate      = false
 skip_leave_on_interrupt = true
-
+{ports}
 tls {{
   internal_rpc {{
     ca_file                = "{CONFIG_DIR}/{CA_FILE}"
@@ -119,14 +145,46 @@ acl {{
 
 /// Returns the settings that are equal on all agents.
 fn shared(cluster: &NewCluster) -> String {
-    let NewCluster { datacenter, gossip_key, servers, .. } = cluster;
-    let addresses: Vec<String> =
-        servers.iter().map(|server| format!("\"{}\"", server.address)).collect();
-    let addresses = addresses.join(", ");
+    let NewCluster { datacenter, gossip_key, servers, primary, .. } = cluster;
+    let addresses = list(servers.iter().map(|server| server.address));
+    let primary = primary.as_ref().map(|it| format!("\n\nprimary_datacenter = \"{}\"", it.name));
+    let primary = primary.unwrap_or_default();
     format!(
         r#"datacenter = "{datacenter}"
 data_dir   = "{DATA_DIR}"
-retry_join = [{addresses}]
-encrypt    = "{gossip_key}""#
+retry_join = {addresses}
+encrypt    = "{gossip_key}"{primary}"#
     )
+}
+
+/// Returns the blocks for the optional parts of a server, each after an empty line.
+fn server_features(cluster: &NewCluster) -> String {
+    let block = |name: &str, lines: &[&str]| format!("\n{name} {{\n  {}\n}}\n", lines.join("\n  "));
+    let features = &cluster.features;
+    let mut blocks = vec![for_adapters(cluster, |it| block(it.name, &["tls = true"]))];
+    if features.has_ui {
+        blocks.push(block("ui_config", &["enabled = true"]));
+    }
+    if features.master_keys.is_some() {
+        let file = format!("master_key_file = \"{CONFIG_DIR}/{MASTER_KEYS_FILE}\"");
+        blocks.push(block("appconfig", &[&file]));
+    }
+    if features.has_backups {
+        let path = format!("path     = \"{SNAPSHOT_DIR}\"");
+        blocks.push(block("snapshot_schedule", &["interval = \"1h\"", "retain   = 48", &path]));
+    }
+    blocks.concat()
+}
+
+fn adapter_ports(cluster: &NewCluster) -> String {
+    for_adapters(cluster, |it| format!("  {} = {}\n", it.name, it.port))
+}
+
+fn for_adapters(cluster: &NewCluster, text: impl Fn(&AdapterPort) -> String) -> String {
+    cluster.features.adapters.iter().map(text).collect()
+}
+
+fn list(addresses: impl Iterator<Item = IpAddr>) -> String {
+    let texts: Vec<String> = addresses.map(|address| format!("\"{address}\"")).collect();
+    format!("[{}]", texts.join(", "))
 }

@@ -1,4 +1,4 @@
-//! `init -finish`: creates the policy and the tokens of the agents in the running cluster. Objects
+//! `init -finish`: creates the policies and the tokens of the agents in the running cluster. Objects
 //! that exist stay as they are, so the command can be repeated.
 
 use std::net::SocketAddr;
@@ -9,12 +9,13 @@ use reqwest::{Method, StatusCode};
 use rt::Clock;
 use serde_json::Value;
 
-use super::cluster::{ADMIN, AclSetup};
+use super::acl_setup::AclSetup;
+use super::cluster::ADMIN;
 use super::config::CA_FILE;
 use super::folders::{MANAGEMENT_FILE, SETUP_FILE};
 use crate::CommandResult;
 use crate::client::{self, Agent};
-use crate::console::{flags, input, out};
+use crate::console::{flags, out};
 
 /// Time limit for one request. It is longer than a request waits for a leader by default.
 const REQUEST_MAX: Duration = Duration::from_secs(15);
@@ -24,7 +25,7 @@ const PAUSE: Duration = Duration::from_millis(500);
 /// Tries all servers in turn, until one has created all objects or `wait` has passed.
 pub(super) fn run(dir: &Path, wait: Duration) -> CommandResult {
     let admin = dir.join(ADMIN);
-    let setup = read(&admin.join(SETUP_FILE))?;
+    let setup = AclSetup::read(&admin.join(SETUP_FILE), "dir")?;
     let agents = setup.servers.iter().map(|server| client_for(*server, &admin));
     let agents = agents.collect::<Result<Vec<Agent>, String>>()?;
     let clock = Clock::system();
@@ -54,16 +55,6 @@ pub(super) fn run(dir: &Path, wait: Duration) -> CommandResult {
         }
         std::thread::sleep(PAUSE);
     }
-}
-
-fn read(path: &Path) -> Result<AclSetup, String> {
-    let shown = path.display();
-    let bytes = input::file(path, input::BYTES_MAX).map_err(|error| {
-        format!("cannot read {shown}: {error}; name the directory that init wrote with -dir")
-    })?;
-    // The text of the cause can contain a secret.
-    serde_json::from_slice(&bytes)
-        .map_err(|error| format!("{shown} is damaged in line {}", error.line()))
 }
 
 /// Returns a client that uses HTTPS and the management token.

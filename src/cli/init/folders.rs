@@ -8,12 +8,12 @@ use std::path::Path;
 use tls::CertificateIssuer;
 
 use super::cluster::{ADMIN, CLIENTS, NewCluster};
-use super::config::{self, CA_FILE, CERT_FILE, CONFIG_FILE, KEY_FILE};
+use super::config::{self, CA_FILE, CERT_FILE, CONFIG_FILE, KEY_FILE, MASTER_KEYS_FILE};
 use crate::escape::quoted;
 use crate::offline::certificates::{self, CA_DAYS, CERTIFICATE_DAYS, write_new};
 
 /// Name of the authority's key, which `tls cert create` expects by default.
-const CA_KEY_FILE: &str = "consul-agent-ca-key.pem";
+pub(super) const CA_KEY_FILE: &str = "consul-agent-ca-key.pem";
 /// File with the secret of the token that has all permissions.
 pub(super) const MANAGEMENT_FILE: &str = "management.token";
 /// File with the `AclSetup` in JSON.
@@ -31,7 +31,11 @@ pub(super) fn create(dir: &Path, cluster: &NewCluster) -> Result<(), String> {
 
 fn fill(dir: &Path, cluster: &NewCluster) -> Result<(), String> {
     let admin = dir.join(ADMIN);
-    let ca = certificates::self_signed(&certificates::authority(CA_DAYS, None))?;
+    let ca = match &cluster.primary {
+        Some(primary) => &primary.authority,
+        None => &certificates::self_signed(&certificates::authority(CA_DAYS, None))?,
+    };
+    let master_keys = cluster.features.master_keys.as_ref().map(|keys| (MASTER_KEYS_FILE, keys));
     let setup = serde_json::to_string_pretty(&cluster.acl_setup());
     let setup = setup.map_err(|error| error.to_string())? + "\n";
     let management_token = format!("{}\n", cluster.management_token);
@@ -43,7 +47,7 @@ fn fill(dir: &Path, cluster: &NewCluster) -> Result<(), String> {
         (SETUP_FILE, &setup),
         (ENV_FILE, &environment),
     ];
-    write_folder(&admin, &files)?;
+    write_folder(&admin, &[&files[..], master_keys.as_slice()].concat())?;
 
     let issuer = CertificateIssuer::load(&admin.join(CA_FILE), &admin.join(CA_KEY_FILE));
     let issuer = issuer.map_err(|error| error.to_string())?;
@@ -59,7 +63,7 @@ fn fill(dir: &Path, cluster: &NewCluster) -> Result<(), String> {
             (CERT_FILE, &own.certificate),
             (KEY_FILE, &own.key),
         ];
-        write_folder(&dir.join(&server.name), &files)?;
+        write_folder(&dir.join(&server.name), &[&files[..], master_keys.as_slice()].concat())?;
     }
     let settings = config::client(cluster);
     write_folder(&dir.join(CLIENTS), &[(CONFIG_FILE, &settings), (CA_FILE, &ca.certificate)])

@@ -7,21 +7,29 @@
 //! | module | contents |
 //! |---|---|
 //! | `cluster` | the servers and secrets of the new cluster, and the permissions of its tokens |
+//! | `acl_setup` | the file with the policies and tokens that `-finish` creates |
+//! | `features` | the web UI, adapters, a master key and scheduled snapshots |
+//! | `primary` | reads the directory of the cluster to which a datacenter is added |
 //! | `config` | the configuration of servers and client agents |
 //! | `folders` | writes the configuration, the certificates and the administrator's files |
 //! | `steps` | the commands that remain for the user |
 //! | `finish` | creates the tokens in the running cluster |
 
+mod acl_setup;
 mod cluster;
 mod config;
+mod features;
 mod finish;
 mod folders;
+mod primary;
 mod steps;
 
 use std::path::Path;
 use std::time::Duration;
 
-use self::cluster::NewCluster;
+use self::cluster::{NewCluster, PrimaryDatacenter};
+pub use self::features::AdapterPort;
+use self::features::ClusterFeatures;
 use super::console::flags::{Flag, Kind, ParsedArgs, flag};
 use super::console::out;
 use super::{Command, CommandResult, no_arguments};
@@ -32,34 +40,69 @@ const DIR: &str = "muster-cluster";
 const WAIT: Duration = Duration::from_secs(60);
 
 static FLAGS: &[Flag] = &[
-    flag("dir", Kind::Value, "Directory for the folders. Default muster-cluster."),
+    flag(
+        "dir",
+        Kind::Value,
+        "Directory for the folders. Default muster-cluster, or muster-DATACENTER with -primary.",
+    ),
     flag("datacenter", Kind::Value, "Name of the datacenter. Default dc1."),
+    flag("ui", Kind::Bool, "Let the servers serve the web UI over HTTPS."),
+    flag(
+        "adapter",
+        Kind::List,
+        "Adapter to turn on at its usual port, such as nacos: with TLS at each server's address, and at 127.0.0.1 of client agents.",
+    ),
+    flag("master-key", Kind::Bool, "Give the servers a master key for secret files."),
+    flag("backups", Kind::Bool, "Let the leader save a snapshot every hour, and keep 48."),
+    flag(
+        "primary",
+        Kind::Value,
+        "Directory that init wrote for the first datacenter. The new datacenter joins it, and shares its authority, gossip key and tokens.",
+    ),
     flag("finish", Kind::Bool, "Create the tokens of the agents, after the servers have started."),
     flag("wait", Kind::Value, "With -finish: how long to wait for the servers. Default 60s."),
 ];
 
-pub(crate) const COMMAND: Command = Command {
-    name: "init",
-    summary: "Writes the files for a new cluster with TLS, a gossip key and access control.
+/// Returns the command. `run` must call [`run`] with the list of all adapters.
+pub const fn command(run: fn(&ParsedArgs) -> CommandResult) -> Command {
+    Command {
+        name: "init",
+        summary: "Writes the files for a new cluster with TLS, a gossip key and access control.
 The arguments are the IP addresses of the servers. The servers are named server-1, server-2 and so on,
 unless a name precedes the address. The command creates a directory with a folder for each server, one
 for client agents and one for the administrator, and prints the commands that remain.
 
-    muster init 10.0.0.1 10.0.0.2 10.0.0.3
-    muster init -datacenter=paris ada=10.0.0.1 bob=10.0.0.2 eve=10.0.0.3",
-    arguments: "[<name>=]<address>…",
-    flags: || FLAGS.to_vec(),
-    client: false,
-    run,
-};
+    muster init -ui -adapter=nacos -master-key -backups 10.0.0.1 10.0.0.2 10.0.0.3
+    muster init -primary=muster-cluster -datacenter=paris ada=10.1.0.1 bob=10.1.0.2 eve=10.1.0.3",
+        arguments: "[<name>=]<address>…",
+        flags: || FLAGS.to_vec(),
+        client: false,
+        run,
+    }
+}
 
-fn run(given: &ParsedArgs) -> CommandResult {
-    let dir = given.get("dir").filter(|dir| !dir.is_empty()).unwrap_or(DIR);
+/// Runs the command. `adapters` has those that `-adapter` can name.
+pub fn run(given: &ParsedArgs, adapters: &[AdapterPort]) -> CommandResult {
+    let dir = given.get("dir").filter(|dir| !dir.is_empty());
     if given.is("finish") {
         no_arguments(given)?;
-        return finish::run(Path::new(dir), given.duration("wait")?.unwrap_or(WAIT));
+        let mut others = FLAGS.iter().filter(|it| !["dir", "finish", "wait"].contains(&it.name));
+        if let Some(Flag { name, .. }) = others.find(|it| given.get(it.name).is_some()) {
+            out::error(format!(
+                "warning: -{name} has no effect with -finish; -dir names the cluster"
+            ));
+        }
+        let wait = given.duration("wait")?.unwrap_or(WAIT);
+        return finish::run(Path::new(dir.unwrap_or(DIR)), wait);
     }
-    let cluster = NewCluster::new(given.get("datacenter").unwrap_or("dc1"), &given.rest)?;
+    let mut cluster = NewCluster::new(given.get("datacenter").unwrap_or("dc1"), &given.rest)?;
+    cluster.features = ClusterFeatures::new(given, adapters)?;
+    let mut usual_dir = DIR.to_owned();
+    if let Some(primary) = given.get("primary") {
+        cluster.join(PrimaryDatacenter::read(Path::new(primary))?)?;
+        usual_dir = format!("muster-{}", cluster.datacenter);
+    }
+    let dir = dir.unwrap_or(&usual_dir);
     folders::create(Path::new(dir), &cluster)?;
     out::lines(steps::text(dir, &cluster).lines());
     Ok(())

@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use super::cluster::{ADMIN, CLIENTS, NewCluster};
-use super::config::CONFIG_DIR;
-use super::folders::ENV_FILE;
+use super::config::{CA_FILE, CONFIG_DIR, MASTER_KEYS_FILE, SNAPSHOT_DIR};
+use super::folders::{ENV_FILE, MANAGEMENT_FILE};
 use crate::escape::quoted;
 
 /// Returns the instructions for the folders in `dir`. Lines for a shell are indented.
@@ -16,6 +16,7 @@ pub(super) fn text(dir: &str, cluster: &NewCluster) -> String {
     let option = if dir == super::DIR { String::new() } else { format!(" -dir={}", quoted(dir)) };
     // Begin a relative path with `./`, so that it cannot look like an option.
     let env = quoted(&Path::new(".").join(dir).join(ADMIN).join(ENV_FILE).to_string_lossy());
+    let notes = notes(cluster);
     format!(
         "Wrote the folders to {dir}. All of them contain secrets. Keep the folder {ADMIN} off the
 machines of the cluster: it has the key of the certificate authority.
@@ -36,8 +37,37 @@ machines of the cluster: it has the key of the certificate authority.
 4. On this machine, use the cluster with all permissions:
 
     . {env}
-    muster members"
+    muster members{notes}"
     )
+}
+
+/// Returns a paragraph for each optional part that needs something from the user.
+fn notes(cluster: &NewCluster) -> String {
+    let mut notes = vec![String::new()];
+    if let Some(primary) = &cluster.primary {
+        notes.push(format!(
+            "These servers and those of {} must reach each other's ports 8300 and 8302.",
+            primary.name
+        ));
+    }
+    if let Some(server) = cluster.servers.first().filter(|_| cluster.features.has_ui) {
+        notes.push(format!(
+            "The web UI is at https://{}/ui/. Let your browser trust {ADMIN}/{CA_FILE},
+and sign in with the token in {ADMIN}/{MANAGEMENT_FILE}.",
+            server.https_address()
+        ));
+    }
+    if cluster.features.master_keys.is_some() {
+        notes.push(format!(
+            "Keep {ADMIN}/{MASTER_KEYS_FILE} apart from your backups: without it, secret files are lost."
+        ));
+    }
+    if cluster.features.has_backups {
+        notes.push(format!(
+            "The leader saves snapshots in {SNAPSHOT_DIR}. Copy them to other machines."
+        ));
+    }
+    notes.join("\n\n")
 }
 
 /// Returns the command that installs the files of a folder and starts the package's service with
