@@ -8,6 +8,21 @@ imagePullSecrets: []
 
 datacenter: dc1
 
+ui:
+  # Serves the web UI at /ui/ on the port of the HTTP API.
+  enabled: false
+
+# Ports for the clients of other systems, on the service of the servers and on the machines of "client".
+# Nacos also gets its port + 1000 for gRPC, and Polaris its port + 2. With tls.enabled, they need TLS.
+adapters: {}
+#  nacos: 8848
+#  eureka: 8761
+#  polaris: 8091
+#  apollo: 8080
+#  spring_config: 8888
+#  etcd: 2379
+#  zookeeper: 2181
+
 server:
   # Number of servers: three or five. A majority of them must run. With 0, the release has only the sync.
   replicas: 3
@@ -21,6 +36,9 @@ server:
   # "required": two servers never run on the same machine. "preferred": two servers run on the same
   # machine only if no other machine is free.
   antiAffinity: required
+  # Secret with the file of "muster appconfig key create" under the key "master.keys". Secret files
+  # need it. Keep a copy apart from your backups.
+  masterKeySecretName: ""
   nodeSelector: {}
   tolerations: []
 

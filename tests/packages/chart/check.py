@@ -1,7 +1,8 @@
 """Checks rendered manifests: check.py MANIFESTS DIRECTORY
 
 Every object must fit the schema of Kubernetes, and the objects must fit each other. Writes the agents'
-configuration to the directory, and the permissions and the arguments of the sync.
+configuration to the directory, the arguments of the servers, the ports that clients can use, and the
+permissions and the arguments of the sync.
 """
 
 import pathlib
@@ -12,6 +13,7 @@ import kubernetes_validate
 import yaml
 
 VERSION = "1.33"
+CHART = pathlib.Path("packaging/helm/muster")
 
 
 def agents(objects):
@@ -67,13 +69,34 @@ def check(objects):
         assert volumes["config"]["configMap"]["name"] in config_maps
 
 
+def check_values_schema() -> None:
+    """The schema must know exactly the values that the chart has, and those of a parent chart."""
+
+    def compare(values: dict, schema: dict, more: frozenset[str] = frozenset()) -> None:
+        known = schema["properties"]
+        assert values.keys() | more == known.keys(), (values.keys() | more) ^ known.keys()
+        for key, value in values.items():
+            if value and "properties" in known[key]:
+                compare(value, known[key])
+
+    values, schema = (yaml.safe_load((CHART / name).read_text()) for name in ("values.yaml", "values.schema.json"))
+    compare(values, schema, frozenset({"enabled", "global"}))
+
+
 def main():
+    check_values_schema()
     manifests, directory = map(pathlib.Path, sys.argv[1:])
     objects = [one for one in yaml.safe_load_all(manifests.read_text()) if one]
     check(objects)
     (config,) = [one for one in objects if one["kind"] == "ConfigMap"]
     for name, text in config["data"].items():
         (directory / name).write_text(text)
+    containers = {one["kind"]: one["spec"]["template"]["spec"]["containers"][0] for one in objects if one["kind"].endswith("Set")}
+    (directory / "arguments").write_text("".join(f"{word}\n" for word in containers["StatefulSet"]["args"]))
+    services = [one["spec"] for one in objects if one["kind"] == "Service" and "clusterIP" not in one["spec"]]
+    ports = [f"service {port['port']}\n" for port in services[0]["ports"]]
+    ports += [f"host {port['hostPort']}\n" for port in containers.get("DaemonSet", {}).get("ports", [])]
+    (directory / "ports").write_text("".join(ports))
     pods = [one["spec"]["template"]["spec"] for one in objects if one["kind"] == "Deployment"]
     lines = permissions(objects) + [" ".join(pod["containers"][0]["args"]) for pod in pods]
     (directory / "sync").write_text("".join(f"{line}\n" for line in lines))

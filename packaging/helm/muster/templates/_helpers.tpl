@@ -46,6 +46,17 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- $rpc := dict "verify_incoming" true "verify_outgoing" true "verify_server_hostname" true }}
 {{- $_ := set $config "tls" (dict "defaults" $files "internal_rpc" $rpc) }}
 {{- end }}
+{{- /* `helm upgrade --reuse-values` of an earlier release has no values for the UI and the adapters. */}}
+{{- if (.Values.ui).enabled }}
+{{- $_ := set $config "ui_config" (dict "enabled" true) }}
+{{- end }}
+{{- range $adapter, $port := .Values.adapters }}
+{{- if $port }}
+{{- $_ := set $config "ports" (set ($config.ports | default dict) $adapter (int $port)) }}
+{{- $_ := set $config.addresses $adapter "0.0.0.0" }}
+{{- if $.Values.tls.enabled }}{{ $_ := set $config $adapter (dict "tls" true) }}{{ end }}
+{{- end }}
+{{- end }}
 {{- if .Values.acl.enabled }}
 {{- $_ := set $config "acl" (dict "enabled" true "default_policy" .Values.acl.defaultPolicy) }}
 {{- /* An upgrade keeps what the installation has, because the setting can refuse running programs. */}}
@@ -70,6 +81,19 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 [{{ range $i, $map := . }}{{ if $i }}, {{ end }}{{ include "muster.textMap" $map }}{{ end }}]
 {{- end }}
 
+{{/* The ports of the adapters by their names, in JSON. */}}
+{{- define "muster.adapterPorts" -}}
+{{- $ports := dict }}
+{{- range $adapter, $port := .Values.adapters }}
+{{- if $port }}
+{{- $_ := set $ports (replace "_" "-" $adapter) (int $port) }}
+{{- if eq $adapter "nacos" }}{{ $_ := set $ports "nacos-grpc" (add (int $port) 1000) }}{{ end }}
+{{- if eq $adapter "polaris" }}{{ $_ := set $ports "polaris-config" (add (int $port) 2) }}{{ end }}
+{{- end }}
+{{- end }}
+{{- toJson $ports }}
+{{- end }}
+
 {{/* Ports of every agent. */}}
 {{- define "muster.ports" -}}
 {{- if .Values.tls.enabled }}
@@ -79,6 +103,9 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end }}
 - {name: dns-tcp, containerPort: 8600}
 - {name: dns, containerPort: 8600, protocol: UDP}
+{{- range $name, $port := include "muster.adapterPorts" . | fromJson }}
+- {name: {{ $name }}, containerPort: {{ $port }}}
+{{- end }}
 - {name: rpc, containerPort: 8300}
 - {name: gossip-tcp, containerPort: 8301}
 - {name: gossip, containerPort: 8301, protocol: UDP}

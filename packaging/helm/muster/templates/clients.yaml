@@ -70,6 +70,9 @@ spec:
             {{- end }}
             - {name: dns-tcp, containerPort: 8600, hostPort: 8600}
             - {name: dns, containerPort: 8600, hostPort: 8600, protocol: UDP}
+            {{- range $name, $port := include "muster.adapterPorts" . | fromJson }}
+            - {name: {{ $name }}, containerPort: {{ $port }}, hostPort: {{ $port }}}
+            {{- end }}
           securityContext: {{- include "muster.securityContext" . | nindent 12 }}
           resources: {{- toYaml .Values.client.resources | nindent 12 }}
           livenessProbe: {{- include "muster.liveness" . | nindent 12 }}

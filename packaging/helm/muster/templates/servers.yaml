@@ -67,6 +67,9 @@ spec:
             {{- if .Values.configSecretName }}
             - -config-dir=/etc/muster-secret
             {{- end }}
+            {{- if .Values.server.masterKeySecretName }}
+            - -hcl=appconfig { master_key_file = "/etc/muster-keys/master.keys" }
+            {{- end }}
           env:
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
@@ -85,7 +88,15 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /var/lib/muster}
             {{- include "muster.configMounts" . | nindent 12 }}
+            {{- if .Values.server.masterKeySecretName }}
+            - {name: master-key, mountPath: /etc/muster-keys, readOnly: true}
+            {{- end }}
       volumes:
+        {{- with .Values.server.masterKeySecretName }}
+        # The mode is 0440: a server refuses a file that others than its own group can read.
+        - name: master-key
+          secret: {secretName: {{ include "muster.text" . | quote }}, defaultMode: 288}
+        {{- end }}
         - name: config
           configMap: {name: {{ include "muster.name" . }}}
         {{- with .Values.configSecretName }}

@@ -34,3 +34,6 @@ spec:
     {{- end }}
     - {name: dns-tcp, port: 53, targetPort: dns-tcp}
     - {name: dns, port: 53, targetPort: dns, protocol: UDP}
+    {{- range $name, $port := include "muster.adapterPorts" . | fromJson }}
+    - {name: {{ $name }}, port: {{ $port }}, targetPort: {{ $name }}}
+    {{- end }}
