@@ -5,6 +5,24 @@
 leave_on_terminate      = false
 skip_leave_on_interrupt = true
 
+# The web UI, at http://127.0.0.1:8500/ui/.
+#
+# ui_config { enabled = true }
+
+# Each port turns on an adapter for the clients of another system. Nacos also uses its port + 1000,
+# and Polaris its port + 2. Other machines can reach an adapter only if it has an address.
+#
+# ports {
+#   nacos         = 8848
+#   eureka        = 8761
+#   polaris       = 8091
+#   apollo        = 8080
+#   spring_config = 8888
+#   etcd          = 2379
+#   zookeeper     = 2181
+# }
+# addresses { nacos = "10.0.0.1" }
+
 # One server for this machine alone. Other machines cannot reach it.
 server           = true
 bootstrap_expect = 1

@@ -23,11 +23,14 @@ sleep infinity & wait
 PODMAN = ["podman", *(f"--{name}={HOME}/{name}" for name in ("root", "runroot", "tmpdir", "network-config-dir"))]
 PODMAN += ["--runtime=runc", "--storage-driver=vfs", "--cgroup-manager=cgroupfs", "--events-backend=file"]
 PODMAN += ["--network-backend=netavark"]
+LIMITS = "--pull=never --ulimit=nofile=1024:1024 --ulimit=nproc=1024:1024"
 # Seconds within which an event must have its effect. The comparison of all containers comes later.
 EVENT_PATIENCE = 20
 
 
-class PodmanScenarios:
+class IsolatedPodman:
+    """Runs Podman and other commands in new namespaces."""
+
     def __init__(self, machine: Machine) -> None:
         self.environment = {"PATH": f"{os.environ['PATH']}:/usr/sbin", "HOME": str(machine.folder)}
         unshare = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child", "sh", "-ec", SETUP]
@@ -35,6 +38,21 @@ class PodmanScenarios:
         eventually("the namespaces exist", lambda: "ready\n" in holder.log.read_text())
         spaces = f"/proc/{holder.process.pid}/ns"
         self.enter = ["nsenter", f"--net={spaces}/net", f"--mount={spaces}/mnt", f"--pid={spaces}/pid_for_children"]
+
+    def run(self, *command: str) -> str:
+        done = subprocess.run(
+            [*self.enter, *command], env=self.environment, capture_output=True, text=True, timeout=PATIENCE
+        )
+        assert done.returncode == 0, f"{command}: {done.stdout}{done.stderr}"
+        return done.stdout
+
+    def podman(self, words: str) -> str:
+        return self.run(*PODMAN, *words.split())
+
+
+class PodmanScenarios(IsolatedPodman):
+    def __init__(self, machine: Machine) -> None:
+        super().__init__(machine)
         image = machine.folder / "image.tar"
         with tarfile.open(image, "w", dereference=True) as archive:
             archive.add("/bin/busybox", "busybox")
@@ -44,22 +62,11 @@ class PodmanScenarios:
         Program(machine, "agent", [*self.enter, os.environ["MUSTER_BINARY"], "agent", "-dev", f"-bind={HOST}", settings])
         eventually("the agent reaches Podman", lambda: self.status() is not None)
 
-    def run(self, *command: str) -> str:
-        done = subprocess.run(
-            [*self.enter, *command], env=self.environment, capture_output=True, text=True, timeout=PATIENCE
-        )
-        assert done.returncode == 0, f"{command}: {done.stdout}{done.stderr}"
-        return done.stdout
-
-    def podman(self, words: str) -> None:
-        self.run(*PODMAN, *words.split())
-
     def status(self) -> str:
         return self.run(os.environ["MUSTER_BINARY"], "containers", "status")
 
     def start(self, name: str, options: str, port: int = 80) -> None:
-        limits = "--pull=never --ulimit=nofile=1024:1024 --ulimit=nproc=1024:1024"
-        self.podman(f"run -d --name={name} {limits} {options} localhost/box /busybox httpd -f -p {port}")
+        self.podman(f"run -d --name={name} {LIMITS} {options} localhost/box /busybox httpd -f -p {port}")
 
     def expect(self, service: str, *addresses: str) -> None:
         """Waits until the passing instances of a service have these addresses."""

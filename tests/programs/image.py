@@ -1,0 +1,94 @@
+"""Builds and runs the container image. `scripts/test-image` starts this with the folder that has `base.tar`."""
+
+import json
+import os
+import re
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+from podman import HOST, LIMITS, PODMAN, IsolatedPodman
+from runner import run
+from support import Machine, eventually
+
+FOLDER = Path(sys.argv[1])
+RECIPE = Path("packaging/Containerfile").read_text()
+# Replaces the stage that compiles the program.
+FIRST_STAGE = "FROM scratch AS build\nCOPY muster /src/target/dist/muster\n"
+API, NACOS = f"http://{HOST}:8500", f"http://{HOST}:8848/nacos/v1"
+BUILD_SECONDS_MAX = 900
+
+
+class ImageScenarios(IsolatedPodman):
+    def __init__(self, machine: Machine) -> None:
+        super().__init__(machine)
+        self.build(machine.folder / "context")
+        # Use the settings that the comment of the recipe shows.
+        self.settings = machine.folder / "more.hcl"
+        self.settings.write_text("\n".join(re.findall(r"^#     (\w+ +\{.*\})$", RECIPE, re.MULTILINE)))
+        self.settings.chmod(0o644)
+        self.start()
+
+    def build(self, context: Path) -> None:
+        last_stage = RECIPE[RECIPE.rindex("\nFROM ") :]
+        context.mkdir()
+        (context / "Containerfile").write_text(FIRST_STAGE + last_stage)
+        shutil.copy(os.environ["MUSTER_BINARY"], context / "muster")
+        shutil.copy("LICENSE", context)
+        self.podman(f"import {FOLDER}/base.tar localhost/{last_stage.split()[1]}")
+        # The build needs this machine's network for apt. Only Docker's format has health checks.
+        enter = [word for word in self.enter if not word.startswith("--net=")]
+        options = f"{LIMITS} --network=host --format=docker --layers=false --tag=localhost/muster".split()
+        command = [*enter, *PODMAN, "build", *options, str(context)]
+        done = subprocess.run(command, env=self.environment, capture_output=True, text=True, timeout=BUILD_SECONDS_MAX)
+        assert done.returncode == 0, f"{done.stdout}{done.stderr}"
+
+    def start(self) -> None:
+        ports = " ".join(f"-p {HOST}:{port}" for port in ("8500:8500", "8600:8600/udp", "8848:8848", "9848:9848"))
+        volumes = f"-v muster:/var/lib/muster -v {self.settings}:/etc/muster.d/more.hcl:ro"
+        self.podman(f"run -d --name=muster --log-driver=k8s-file {LIMITS} {ports} {volumes} localhost/muster")
+        eventually("the agent takes writes", lambda: self.curl("-X", "PUT", f"{API}/v1/kv/ready") == "true")
+
+    def curl(self, *arguments: str) -> str:
+        return self.run("curl", "--silent", "--show-error", "--fail", "--max-time", "10", *arguments).strip()
+
+    def expect_data(self) -> None:
+        assert self.curl(f"{API}/v1/kv/colour?raw") == "blue"
+        assert self.curl(f"{API}/v1/appconfig/file/shop/db.yml") == "pool: 10"
+        ask = ["dig", "+short", f"@{HOST}", "-p", "8600", "web.service.consul", "SRV"]
+        eventually("DNS has the service", lambda: " 8080 " in self.run(*ask))
+
+    def test_image_serves_the_api_dns_the_ui_and_an_adapter(self) -> None:
+        self.curl("-X", "PUT", "-d", "blue", f"{API}/v1/kv/colour")
+        self.curl("-X", "PUT", "-d", '{"Name": "web", "Port": 8080}', f"{API}/v1/agent/service/register")
+        file = "group=shop&dataId=db.yml&content=pool: 10"
+        eventually("Nacos takes a file", lambda: self.curl("-d", file, f"{NACOS}/cs/configs") == "true")
+        self.expect_data()
+        assert "<title>" in self.curl(f"{API}/ui/")
+        grpc = ["--http2-prior-knowledge", "--no-fail", "-o", "/dev/null", "-w", "%{http_version}"]
+        assert self.curl(*grpc, f"http://{HOST}:9848/") == "2"
+
+    def test_image_exposes_the_usual_port_of_each_adapter(self) -> None:
+        exposed = json.loads(self.podman("image inspect localhost/muster"))[0]["Config"]["ExposedPorts"]
+        usual = re.findall(r"usually (\d+)", self.podman("exec muster muster agent -help"))
+        assert usual and not [port for port in usual if f"{port}/tcp" not in exposed], (usual, exposed)
+
+    def test_image_runs_as_its_user_and_is_healthy(self) -> None:
+        status = self.podman("exec muster cat /proc/1/status")
+        assert re.search(r"^Uid:(\t10001){4}\nGid:(\t10001){4}$", status, re.MULTILINE), status
+        assert self.podman("exec muster stat -c %U /var/lib/muster/node-id") == "muster\n"
+        self.podman("healthcheck run muster")
+
+    def test_image_stops_cleanly_and_a_new_container_has_the_data(self) -> None:
+        self.podman("stop --time=60 muster")
+        state = json.loads(self.podman("container inspect muster"))[0]["State"]
+        # As in Consul, a server that stops and stays a member has the exit code 1. SIGKILL would give 137.
+        log = self.podman("logs muster")
+        assert state["ExitCode"] == 1 and "Exit code: code=1" in log and "did not stop in time" not in log, (state, log)
+        self.podman("rm muster")
+        self.start()
+        self.expect_data()
+
+
+run([ImageScenarios], FOLDER)
