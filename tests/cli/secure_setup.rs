@@ -136,7 +136,9 @@ fn the_page_on_production_leads_to_an_application_and_a_second_datacenter() {
     let admin = |command: &str, texts: &[&str]| {
         expect_output(dir, &format!("{source}\n{command}"), texts);
     };
-    fs::write(dir.join("app.password"), "battery-staple\n").expect("written");
+    for file in team.split_whitespace().filter_map(|word| word.strip_prefix("-password-file=")) {
+        fs::write(dir.join(file), "battery-staple\n").expect("written");
+    }
     team.lines().for_each(|command| admin(command, &[]));
     let https = "curl -sSf --noproxy '*' --cacert $MUSTER_CACERT";
     admin(&format!("{https} https://{first}:8501/ui/"), &["<title>"]);
@@ -163,7 +165,10 @@ fn the_page_on_production_leads_to_an_application_and_a_second_datacenter() {
     let (namespace, name) = (setting("discovery.namespace"), setting("application.name"));
     let instance = format!("namespaceId={namespace}&serviceName={name}&ip={client_ip}&port=8080");
     admin(&nacos(&local, &format!("-X POST 'URL/ns/instance?{instance}'")), &["ok"]);
-    admin(look, &[&format!("{client_ip}:8080")]);
+    let mut look = look.lines();
+    admin(look.next().expect("a command"), &[&format!("{client_ip}:8080")]);
+    // Further checks may warn, with the exit code 1, but none may fail.
+    look.for_each(|check| admin(&format!("{check} || [ $? = 1 ]"), &["ok"]));
 
     // The leader saves snapshots where the package's service can write.
     assert!(
