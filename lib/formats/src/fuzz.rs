@@ -29,6 +29,10 @@ pub fn config_file(bytes: &[u8]) {
             assert_eq!(properties::parse(bytes).err().as_ref(), problems.first());
         }
     }
+    let change = properties::PropertyChange { key: "a", value: Some("1"), comment: Some("why") };
+    if let Ok(file) = properties::PropertiesFile::parse(bytes).and_then(|it| it.edit(&[change])) {
+        assert!(file.items().iter().any(|item| item.key == "a" && item.value == "1"));
+    }
     let (old, new) = bytes.split_at(bytes.len() / 2);
     let version = |content| ComparedContent { label: "file", content };
     let difference = compare(AppFormatV1::Properties, version(old), version(new));

@@ -9,7 +9,7 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | [`properties`] | reads Java's properties files into keys and values |
+//! | [`properties`] | reads Java's properties files into keys and values, and changes single keys |
 //! | [`flat`] | turns properties, YAML, JSON and XML into flat properties, as Spring does |
 //! | `json`, `toml`, `xml`, `yaml` | the checks of the other formats |
 //! | `source` | decodes a content, and normalizes its line ends |

@@ -43,30 +43,28 @@ fn decode(content: &[u8]) -> (Cow<'_, str>, &'static str) {
     }
 }
 
-/// Encodes the changed text of a properties file, whose lines end with `\n`, with the encoding and the
-/// line ends of the original. Mixed line ends become `\n`.
-pub fn encode_like(text: &str, original: &[u8]) -> Vec<u8> {
-    let source = DecodedText::new(original);
-    let mut text = match source.line_ends {
-        Some("CRLF") => text.replace('\n', "\r\n"),
-        Some("CR") => text.replace('\n', "\r"),
-        _ => text.to_owned(),
+/// Encodes the changed text of a properties file as the original is encoded.
+pub(crate) fn encode_like(text: &str, original: &[u8]) -> Vec<u8> {
+    let (_, encoding) = decode(original);
+    let marks = [UTF8_MARK, b"\xff\xfe", b"\xfe\xff"];
+    let has_mark = |mark: &&[u8]| {
+        original.starts_with(mark) && (*mark == UTF8_MARK || encoding.starts_with("UTF"))
     };
-    if source.undecodable.is_some() {
-        let byte_or_escape = |unit: u16| match u8::try_from(unit) {
-            Ok(byte) => vec![byte],
-            Err(_) => format!("\\u{unit:04X}").into_bytes(),
-        };
-        return text.encode_utf16().flat_map(byte_or_escape).collect();
+    let mut bytes = marks.into_iter().find(has_mark).unwrap_or_default().to_vec();
+    match encoding.split(' ').next() {
+        Some("UTF-8") => bytes.extend(text.as_bytes()),
+        Some("UTF-16LE") => bytes.extend(text.encode_utf16().flat_map(u16::to_le_bytes)),
+        Some("UTF-16BE") => bytes.extend(text.encode_utf16().flat_map(u16::to_be_bytes)),
+        _ => {
+            for unit in text.encode_utf16() {
+                match u8::try_from(unit) {
+                    Ok(byte) => bytes.push(byte),
+                    Err(_) => bytes.extend(format!("\\u{unit:04X}").bytes()),
+                }
+            }
+        }
     }
-    if source.encoding.ends_with("mark") {
-        text.insert(0, '\u{feff}');
-    }
-    match source.encoding.split(' ').next() {
-        Some("UTF-16LE") => text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
-        Some("UTF-16BE") => text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
-        _ => text.into_bytes(),
-    }
+    bytes
 }
 
 /// A content that is decoded as by [`text_of`].

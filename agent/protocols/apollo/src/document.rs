@@ -5,11 +5,12 @@
 //! format has the single item `content`, unless it is empty.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 
 use adapter::http::StatusCode;
 use bytes::Bytes;
-use formats::properties::{self, Property, write_property};
+use formats::Problem;
+pub(crate) use formats::properties::PropertyItem as ConfigItem;
+use formats::properties::{PropertiesFile, PropertyChange};
 use model::row::AppFormatV1;
 use serde_json::{Map, Value};
 
@@ -17,15 +18,6 @@ use crate::error::{ApolloError, ApolloResult};
 
 /// The key of the only item of a file that is not a properties file.
 pub(crate) const CONTENT: &str = "content";
-
-/// A key with its value.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct ConfigItem {
-    pub(crate) key: String,
-    pub(crate) value: String,
-    /// Empty if there is none.
-    pub(crate) comment: String,
-}
 
 /// A content with its items.
 #[derive(Debug, Clone)]
@@ -36,7 +28,6 @@ pub(crate) struct ParsedFile {
     pub(crate) text: String,
     /// Each key once, in the order of the file.
     pub(crate) items: Vec<ConfigItem>,
-    properties: Vec<Property>,
 }
 
 impl ParsedFile {
@@ -46,31 +37,20 @@ impl ParsedFile {
             let item =
                 ConfigItem { key: CONTENT.into(), value: text.clone(), comment: String::new() };
             let items = if text.is_empty() { Vec::new() } else { vec![item] };
-            return Ok(Self {
-                format,
-                content: Bytes::copy_from_slice(content),
-                text,
-                items,
-                properties: Vec::new(),
-            });
+            return Ok(Self { format, content: Bytes::copy_from_slice(content), text, items });
         }
-        let (text, properties) = properties::list(content).map_err(|problem| {
-            let message = format!("invalid properties in line {}: {}", problem.line, problem.text);
-            ApolloError::new(StatusCode::UNPROCESSABLE_ENTITY, message)
-        })?;
-        let (mut items, mut places, mut end) = (Vec::<ConfigItem>::new(), BTreeMap::new(), 0);
-        for Property { key, value, lines } in &properties {
-            let (_, comment) = split_comment(&text[end..lines.start]);
-            let item =
-                ConfigItem { key: key.clone(), value: value.clone(), comment: comment.into() };
-            let place = *places.entry(key.as_str()).or_insert(items.len());
-            match items.get_mut(place) {
-                Some(earlier) => *earlier = item,
-                None => items.push(item),
-            }
-            end = lines.end;
+        PropertiesFile::parse(content).map(Self::of_properties).map_err(|problem| {
+            ApolloError::new(StatusCode::UNPROCESSABLE_ENTITY, message(&problem))
+        })
+    }
+
+    fn of_properties(file: PropertiesFile) -> Self {
+        Self {
+            format: AppFormatV1::Properties,
+            content: Bytes::copy_from_slice(file.content()),
+            text: file.text().to_owned(),
+            items: file.items(),
         }
-        Ok(Self { format, content: Bytes::copy_from_slice(content), text, items, properties })
     }
 
     pub(crate) fn item(&self, key: &str) -> Option<&ConfigItem> {
@@ -95,34 +75,16 @@ impl ParsedFile {
                 if text == self.text { &self.content } else { text.as_bytes() },
             );
         }
-        // An item is taken out once it is written, so that repetitions of its key disappear.
-        let mut changes: BTreeMap<&str, Option<&ConfigItem>> = BTreeMap::new();
-        changes.extend(set.iter().map(|item| (item.key.as_str(), Some(item))));
-        changes.extend(removed.iter().map(|key| (*key, None)));
-        let (mut text, mut end) = (String::with_capacity(self.text.len()), 0);
-        for Property { key, lines, .. } in &self.properties {
-            match changes.get_mut(key.as_str()) {
-                None => text.push_str(&self.text[end..lines.end]),
-                Some(change) => {
-                    text.push_str(split_comment(&self.text[end..lines.start]).0);
-                    change.take().into_iter().for_each(|item| write_item(&mut text, item));
-                }
-            }
-            end = lines.end;
-        }
-        text.push_str(&self.text[end..]);
-        for item in set.iter().filter_map(|item| changes.remove(item.key.as_str()).flatten()) {
-            if !text.is_empty() && !text.ends_with('\n') {
-                text.push('\n');
-            }
-            // The last line must neither continue in the new one, nor become its comment.
-            if text.ends_with("\\\n") || !split_comment(&text).1.is_empty() {
-                text.push('\n');
-            }
-            write_item(&mut text, item);
-        }
-        let changed = Self::parse(self.format, &properties::encode_like(&text, &self.content));
-        changed.map_err(|error| ApolloError::invalid(error.message))
+        let set = set.iter().map(|ConfigItem { key, value, comment }| PropertyChange {
+            key,
+            value: Some(value),
+            comment: Some(comment),
+        });
+        let removed =
+            removed.iter().map(|key| PropertyChange { key, value: None, comment: Some("") });
+        let changes: Vec<_> = set.chain(removed).collect();
+        let changed = PropertiesFile::parse(&self.content).and_then(|file| file.edit(&changes));
+        changed.map(Self::of_properties).map_err(|problem| ApolloError::invalid(message(&problem)))
     }
 
     /// Returns the document with the changes that have led from `base` to `draft`.
@@ -135,25 +97,13 @@ impl ParsedFile {
     }
 }
 
-/// Splits whole lines into the comment in the last one, if it has any, and the text before it.
-fn split_comment(lines: &str) -> (&str, &str) {
-    let without_end = lines.strip_suffix('\n').unwrap_or(lines);
-    let start = without_end.rfind('\n').map_or(0, |end| end + 1);
-    match without_end[start..].trim_start().strip_prefix('#') {
-        Some(comment) => (&lines[..start], comment.trim()),
-        None => (lines, ""),
-    }
-}
-
-fn write_item(text: &mut String, item: &ConfigItem) {
-    if !item.comment.is_empty() {
-        let _ = writeln!(text, "# {}", item.comment.replace(char::is_control, " "));
-    }
-    write_property(text, &item.key, &item.value, false);
+fn message(problem: &Problem) -> String {
+    format!("invalid properties in line {}: {}", problem.line, problem.text)
 }
 
 #[cfg(test)]
 mod tests {
+    use formats::properties::write_property;
     use proptest::prelude::*;
 
     use super::*;

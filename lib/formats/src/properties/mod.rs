@@ -3,13 +3,15 @@
 //! A file that is not Unicode is Latin-1, as for Java's resource bundles. If a key is repeated, its
 //! last value counts.
 
+mod edit;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::ops::Range;
 
+pub use self::edit::{PropertiesFile, PropertyChange, PropertyItem};
 use crate::report::{Problem, ProblemReport};
 use crate::source::DecodedText;
-pub use crate::source::encode_like;
 
 /// Most keys of a file.
 pub const KEYS_MAX: usize = 10_000;
