@@ -206,6 +206,8 @@ interface AppFile extends FileName, Indexes {
   Release: number;
   Deleted: boolean;
   Secret: boolean;
+  Public?: boolean;
+  Labels?: string[];
   /** The revision of the draft; 0 if there is none. */
   Draft: number;
   Rules: GreyRule[];
@@ -284,6 +286,43 @@ interface GreyRule {
   Priority: number;
   Release: number;
   Comment: string;
+}
+
+interface Property {
+  Key: string;
+  Value: string;
+  Comment: string;
+}
+
+interface PropertyChange {
+  Key: string;
+  /** `null` removes the key. */
+  Value: string | null;
+  Comment: string | undefined;
+}
+
+interface FileMatch extends FileName {
+  Public: boolean;
+  Secret: boolean;
+  Labels: string[];
+  Lines: { Line: number; Before: string; Match: string; After: string }[];
+}
+
+interface SearchResults {
+  Services: { Name: string; Instances: { Node: string; ID: string; Address: string }[] }[];
+  Files: FileMatch[];
+  Truncated: boolean;
+  TimedOut: boolean;
+}
+
+interface AgentPort {
+  /** `http`, or the name of an adapter. */
+  Protocol: string;
+  Host: string;
+  Port: number;
+  TLS: boolean;
+  /** Whether clients that name no namespace get that of the request. */
+  InNamespace: boolean;
 }
 
 interface Subscriber {
@@ -734,6 +773,7 @@ interface Reads {
   '/v1/appconfig/subscribers/': Subscriber[];
   '/v1/appconfig/tag/': AppTag;
   '/v1/appconfig/tags/': AppTag[];
+  '/v1/search': SearchResults;
   '/v1/catalog/datacenters': string[];
   '/v1/catalog/nodes': (CatalogNode & Indexes)[];
   '/v1/coordinate/datacenters': DatacenterCoordinates[];
@@ -750,6 +790,7 @@ interface Reads {
   '/v1/internal/ui/nodes': FullNode[];
   '/v1/internal/ui/oidc-auth-methods': ProviderMethod[];
   '/v1/connect/intentions': Intention[];
+  '/v1/internal/ui/ports': AgentPort[];
   '/v1/internal/ui/services': ServiceSummary[];
   /** Names of keys with `?keys`. `null` if there are none. */
   '/v1/kv/': KeyEntry[] | string[] | null;
@@ -819,6 +860,7 @@ interface Posts {
   '/v1/acl/oidc/auth-url': { body: { AuthMethod: string; RedirectURI: string; ClientNonce: string }; answer: { AuthURL: string } };
   '/v1/acl/oidc/callback': { body: { AuthMethod: string; State: string; Code: string; ClientNonce: string }; answer: AclToken };
   '/v1/appconfig/check': { body: Blob; answer: { Problems: Problem[] } };
+  '/v1/appconfig/properties': { body: { ContentBase64: string; Changes: PropertyChange[] }; answer: { Properties: Property[]; ContentBase64?: string } };
   '/v1/internal/acl/authorize': { body: PermissionQuestion[]; answer: (PermissionQuestion & { Allow: boolean })[] };
   '/v1/internal/acl/check': { body: string; answer: CheckedRules };
   '/v1/internal/acl/explain': {

@@ -27,6 +27,7 @@
 //! | [`consensus`] | the interface to Raft |
 //! | [`raft`] | Raft |
 //! | `query` | prepared queries: templates, selection of instances, failover |
+//! | `search` | the search over services and files |
 //! | `expression` | the expressions in templates of prepared queries and in binding rules |
 //! | [`tree_captures`] | the znodes as they were between pipelined writes |
 //! | `watched` | values whose changes can be watched without holding a lock |
@@ -57,6 +58,7 @@ mod peers;
 pub mod planted;
 mod query;
 pub mod raft;
+mod search;
 #[cfg(feature = "sim")]
 pub mod sim;
 mod start;

@@ -25,6 +25,7 @@ mod namespace;
 pub mod offline;
 mod operator;
 mod query;
+mod search;
 mod session;
 mod top;
 mod traffic;
@@ -109,6 +110,7 @@ pub fn commands() -> Vec<Command> {
     commands.extend(operator::raft::COMMANDS);
     commands.extend([operator::usage::COMMAND, rtt::COMMAND]);
     commands.extend(query::COMMANDS);
+    commands.push(search::COMMAND);
     commands.extend(session::COMMANDS);
     commands.extend(tls::COMMANDS);
     commands.extend(traffic::COMMANDS);

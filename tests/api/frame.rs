@@ -30,7 +30,7 @@ fn every_route_has_its_methods_and_no_others() {
              internal/ui/gateway-services-nodes/x internal/ui/gateway-intentions/x \
              internal/ui/service-topology/x internal/ui/metrics-proxy/x \
              internal/ui/oidc-auth-methods appconfig/apps appconfig/files/x appconfig/tags/x \
-             appconfig/approvals \
+             appconfig/approvals search internal/ui/ports \
              appconfig/subscribers/x appconfig/bound/x client-leases catalog/instances/x \
              agent/connect/ca/leaf/x connect/intentions/match connect/intentions/check stream \
              znodes/x",
@@ -51,7 +51,8 @@ fn every_route_has_its_methods_and_no_others() {
             "POST",
             "operator/raft/transfer-leader acl/login acl/logout acl/templated-policy/preview/x \
              internal/acl/authorize acl/oidc/auth-url acl/oidc/callback internal/acl/check \
-             appconfig/check appconfig/watch acl/login/password agent/connect/authorize",
+             appconfig/check appconfig/watch acl/login/password agent/connect/authorize \
+             appconfig/properties",
         ),
         ("GET", "traffic/rules traffic/explain/x traffic/breakers"),
         ("PUT", "traffic/report/x traffic/quota/x"),

@@ -102,6 +102,8 @@ pub struct Config {
     pub reconnect_timeout: Duration,
     /// Names of the protocol adapters that have a port.
     pub adapters: Vec<&'static str>,
+    /// The ports of these adapters.
+    pub adapter_ports: Vec<AdapterPort>,
     /// Whether to allow script checks from any source: the HTTP API and configuration files.
     pub enable_script_checks: bool,
     /// Whether script checks from configuration files are allowed.
@@ -203,6 +205,19 @@ impl Default for TlsListeners {
     fn default() -> Self {
         Self { https: Vec::new(), handshake_timeout: Duration::from_secs(5) }
     }
+}
+
+/// A port of a protocol adapter, as its clients see it.
+#[derive(Debug, Clone)]
+pub struct AdapterPort {
+    /// Name of the adapter.
+    pub protocol: &'static str,
+    /// The address at which clients reach the port.
+    pub address: SocketAddr,
+    /// The namespace of clients that name none.
+    pub namespace: model::Name,
+    /// Whether clients must use TLS.
+    pub tls: bool,
 }
 
 /// Settings for several datacenters.

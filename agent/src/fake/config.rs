@@ -54,6 +54,7 @@ pub(crate) fn config() -> Config {
         use_peers: false,
         trust_peers: false,
         adapters: Vec::new(),
+        adapter_ports: Vec::new(),
         enable_script_checks: false,
         enable_local_script_checks: false,
         docker_host: String::new(),

@@ -26,6 +26,8 @@ export const routes = [
   { path: 'appconfig/~compare', load: () => import('./pages/appconfig/compare.js') },
   { path: 'appconfig/:app', load: () => import('./pages/appconfig/app.js') },
   { path: 'appconfig/:app/:name/*', load: () => import('./pages/appconfig/file.js') },
+  { path: 'search', load: () => import('./pages/search.js') },
+  { path: 'connect', load: () => import('./pages/connect.js') },
   { path: 'namespaces', load: () => import('./pages/namespaces.js') },
   { path: 'agent', load: () => import('./pages/agent.js') },
   { path: 'acls', load: () => import('./pages/access/tokens.js') },
@@ -63,6 +65,7 @@ export const sections = [
   { path: 'nodes', icon: 'nodes', title: () => say.nodes },
   { path: 'intentions', icon: 'intentions', title: () => say.intentions },
   { path: 'appconfig', icon: 'file', title: () => say.appconfig },
+  { path: 'connect', icon: 'plug', title: () => say.connectShort },
   { path: 'kv', icon: 'keys', title: () => say.keys },
   { path: 'znodes', icon: 'tree', title: () => say.znodes },
   { path: 'locks', icon: 'lock', title: () => say.locks },
@@ -75,4 +78,4 @@ export const sections = [
 ];
 
 /** The sections whose data belongs to a namespace. All others show the same in every namespace. */
-export const NAMESPACED = ['services', 'nodes', 'appconfig', 'kv', 'znodes'];
+export const NAMESPACED = ['services', 'nodes', 'appconfig', 'kv', 'znodes', 'search', 'connect'];

@@ -38,6 +38,7 @@ impl AppPermissions<'_> {
             AppOp::Write(write) => write.changes.iter().try_for_each(|it| self.check_change(it)),
             AppOp::RotateDataKey | AppOp::RewrapDataKeys => self.operator(Access::Write),
             AppOp::Subscribers(file) => self.file(Access::Read, file),
+            AppOp::Search(_) => Ok(()),
             AppOp::Report(report) => {
                 self.subject.require(Resource::Node, Access::Write, report.node.as_bytes())
             }
@@ -273,7 +274,7 @@ impl AppPermissions<'_> {
         self.subject.reads_all_below(Resource::AppConfig, &prefix(app, ""))
     }
 
-    fn may_use_draft(&self, access: Access, file: &AppFileIdV1) -> bool {
+    pub(crate) fn may_use_draft(&self, access: Access, file: &AppFileIdV1) -> bool {
         let path = file.path();
         self.subject.allows(Resource::AppConfigDraft, access, path.as_bytes())
             || self.subject.allows(Resource::AppConfig, Access::Write, path.as_bytes())

@@ -11,12 +11,14 @@
 //! | `store` | the rows and keys of a namespace that a request depends on |
 //! | `check` | checks the sizes and formats of contents |
 //! | `seal` | decides which contents are secret, and encrypts or hashes them |
+//! | `labels` | carries labels over to new releases |
 //! | `reveal` | decrypts the contents of a reply, or hides them |
 //! | `monitor` | metrics and warnings about budgets and missing keys |
 //! | `subscribers` | the leader's list of the clients that watch files |
 
 mod check;
 mod cipher;
+mod labels;
 mod monitor;
 mod reveal;
 mod seal;
@@ -24,6 +26,7 @@ mod store;
 mod subscribers;
 
 pub(crate) use self::check::FormatChecks;
+pub(crate) use self::labels::keep_labels;
 pub(crate) use self::monitor::FileMonitor;
 pub(crate) use self::reveal::reveal;
 pub(crate) use self::seal::UnsealedChanges;

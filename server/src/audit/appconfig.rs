@@ -12,7 +12,7 @@ pub(super) fn is_audited_write(op: &AppOp) -> bool {
     match op {
         AppOp::Write(write) => !write.dry_run,
         AppOp::RotateDataKey | AppOp::RewrapDataKeys => true,
-        AppOp::Read { .. } | AppOp::Subscribers(_) | AppOp::Report(_) => false,
+        AppOp::Read { .. } | AppOp::Subscribers(_) | AppOp::Report(_) | AppOp::Search(_) => false,
     }
 }
 
@@ -28,6 +28,8 @@ pub(super) fn describe(op: &AppOp) -> AuditedOperation {
         }
         AppOp::RotateDataKey => ("appconfig.key.rotate", Vec::new()),
         AppOp::RewrapDataKeys => ("appconfig.key.rewrap", Vec::new()),
+        // The text is left out, because people search for passwords.
+        AppOp::Search(_) => ("search", Vec::new()),
         AppOp::Subscribers(id) => ("appconfig.subscribers.read", vec![file(id)]),
         AppOp::Report(report) => {
             ("appconfig.subscribers.report", vec![object("node", &*report.node)])

@@ -39,6 +39,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use model::appconfig::AppOp;
 use model::catalog::delta;
 use model::command::RetryV1;
 use model::etcd_auth::EtcdAuthOp;
@@ -71,6 +72,7 @@ use crate::delays::RecentDelays;
 use crate::leader::LeaderState;
 use crate::peers::Peers;
 use crate::query::RegexCache;
+use crate::search::SearchQueue;
 use crate::watched::ValueReceiver;
 
 pub(crate) use self::backend::LocalBackend;
@@ -124,6 +126,7 @@ pub(crate) struct Endpoint {
     passwords: PasswordChecker,
     /// Has a permit for each check of a large file's format that may run.
     format_checks: Arc<Semaphore>,
+    searches: SearchQueue,
     /// Limits how many certificates of services this server signs.
     signatures: RateLimit,
     /// Counts how often this server has had no leader for at least [`read::LEADERLESS`]. A normal
@@ -162,6 +165,7 @@ impl Endpoint {
             oidc_logins: OidcLogins::default(),
             passwords,
             format_checks: Arc::new(Semaphore::new(FORMAT_CHECKS_MAX)),
+            searches: SearchQueue::default(),
             signatures: RateLimit::default(),
             leader_losses: AtomicU64::new(0),
             started,
@@ -370,6 +374,12 @@ impl Endpoint {
                 {
                     self.confirm(confirm).await?;
                     return Box::pin(self.authenticate_etcd(request, login)).await;
+                }
+                if let Op::AppConfig(op) = &request.op
+                    && let AppOp::Search(query) = &**op
+                {
+                    self.confirm(confirm).await?;
+                    return Box::pin(self.search(request, query)).await;
                 }
                 match rule.target {
                     table::OpLocation::Tables if crate::query::runs(&request.op) => {

@@ -195,7 +195,7 @@ pub(crate) fn rule(op: &Op) -> OpRule {
         Op::SnapshotSave => OpRule::archive().harmless(),
         Op::SnapshotRestore => OpRule::archive(),
         Op::AppConfig(op) => match **op {
-            AppOp::Read { .. } => OpRule::read(),
+            AppOp::Read { .. } | AppOp::Search(_) => OpRule::read(),
             AppOp::Write(_) | AppOp::RotateDataKey => OpRule::write(),
             AppOp::RewrapDataKeys | AppOp::Report(_) => OpRule::write().harmless(),
             // Only the leader has the subscribers, which it keeps in memory.

@@ -28,6 +28,7 @@ static PUBLISH: &[Flag] = &[
     CAS,
     TYPE,
     flag("description", Kind::Value, "Says what the file is for."),
+    flag("labels", Kind::Value, "Replaces the labels of the file. Separate them with commas."),
     flag("public", Kind::Bool, "Offer the file to Apollo's clients of other apps."),
     flag("secret", Kind::Bool, "Encrypt the file from now on. -secret=false ends this."),
     flag("force", Kind::Bool, "Publish content that does not have its format, or has not changed."),
@@ -170,7 +171,8 @@ fn publish(given: &ParsedArgs) -> CommandResult {
     let content = content.map(ContentArgument::read).transpose()?;
     content.iter().try_for_each(|content| content.confirm_if_doubtful(given))?;
     let api = AppConfigApi::new(given)?;
-    let mut query = api.flags(&["cas", "type", "description", "public", "secret", "force"]);
+    let mut query =
+        api.flags(&["cas", "type", "description", "labels", "public", "secret", "force"]);
     let deletes = content.is_none() && approval::proposal(&api, &file)["Delete"] == true;
     let revision;
     let (label, body) = match content {

@@ -38,7 +38,10 @@ const EVERYDAY: [(&str, &str); 9] = [
 /// All other commands and groups, by topic.
 const TOPICS: [(&str, &[&str]); 6] = [
     ("Setting up", &["init", "migrate", "sync", "namespace", "validate"]),
-    ("Applications", &["template", "session", "query", "traffic", "event", "exec", "config"]),
+    (
+        "Applications",
+        &["template", "session", "query", "traffic", "event", "exec", "config", "search"],
+    ),
     ("Operations", &["join", "leave", "force-leave", "maint", "reload", "snapshot", "operator"]),
     ("Security", &["acl", "login", "logout", "tls", "keygen", "keyring", "connect", "intention"]),
     ("Diagnosis", &["info", "monitor", "debug", "rtt", "containers"]),

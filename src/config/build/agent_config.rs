@@ -94,6 +94,7 @@ pub(super) fn read(
         rejoin_after_leave: tree.is_on("rejoin_after_leave"),
         reconnect_timeout: limits.reconnect_timeout,
         adapters: Vec::new(),
+        adapter_ports: Vec::new(),
         enable_script_checks: scripts.from_anywhere,
         enable_local_script_checks: scripts.from_files,
         docker_host: containers::docker_host(tree),

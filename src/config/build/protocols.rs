@@ -77,6 +77,12 @@ pub(super) fn share_with(
         if !agent.adapters.contains(&name) {
             agent.adapters.push(name);
         }
+        agent.adapter_ports.push(agent::config::AdapterPort {
+            protocol: name,
+            address: one.listener.address(agent.advertise),
+            namespace: Name::clone(&one.listener.namespace),
+            tls: one.listener.tls,
+        });
         if one.listener.tls && agent.reloadable.https.is_none() {
             agent.reloadable.https = super::tls::load_https(tree, warnings)?;
             if agent.reloadable.https.is_none() {

@@ -3,6 +3,7 @@
 mod access;
 mod files;
 mod push;
+mod search;
 
 use serde_json::Value;
 use support::appconfig::AppClient;

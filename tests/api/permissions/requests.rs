@@ -48,6 +48,7 @@ pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
     ("GET /v1/internal/ui/nodes", "", ""),
     ("GET /v1/internal/ui/node/<node>", "db1", ""),
     ("GET /v1/internal/ui/services", "", ""),
+    ("GET /v1/internal/ui/ports", "", ""),
     ("GET /v1/internal/ui/catalog-overview", "", ""),
     ("GET /v1/internal/ui/locks", "", ""),
     ("GET /v1/internal/ui/locks?node=<node>", "n", ""),
@@ -214,6 +215,8 @@ pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
     ("POST /v1/internal/acl/check", "", r#"namespace "a" { key "b" { policy = "read" } } x = 1"#),
     // Configuration files.
     ("POST /v1/appconfig/check", "?format=json", "{"),
+    ("POST /v1/appconfig/properties", "", r#"{"Content": "a=1"}"#),
+    ("GET /v1/search", "?q=a", ""),
     ("PUT /v1/appconfig/file/<app>/<name>", "shop/a.properties", "a=2"),
     ("GET /v1/appconfig/file/<app>/<name>", "shop/a.properties", ""),
     ("PUT /v1/appconfig/draft/<app>/<name>", "shop/a.properties", "b=1"),
@@ -321,8 +324,9 @@ pub(crate) const STATUSES: [(&str, [u16; 5]); 15] = [
     ("PUT /v1/acl/bootstrap", [403; 5]),
 ];
 
-/// Rows whose responses lack the header about hidden results, as in Consul.
-pub(super) const SILENT: [&str; 1] = ["GET /v1/catalog/connect/<service>"];
+/// Rows whose responses lack the header about hidden results, as in Consul. A search lacks it,
+/// because it would reveal that something unreadable matches.
+pub(super) const SILENT: [&str; 2] = ["GET /v1/catalog/connect/<service>", "GET /v1/search"];
 
 /// An instance for Eureka's API, and an override for it.
 pub(super) const EUREKA_INSTANCE: &str = r#"{"instance": {"instanceId": "h7:orders:80",

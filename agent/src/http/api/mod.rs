@@ -20,9 +20,10 @@
 //! | `/v1/namespace` | `namespace` |
 //! | `/v1/peerings` | `peering` |
 //! | `/v1/query` | `query` |
+//! | `/v1/search` | `search` |
 //! | `/v1/znodes`, `/v1/operator/znodes` | `znodes` |
 //! | `/v1/traffic` | `traffic` |
-//! | `/v1/internal/ui` | `ui` |
+//! | `/v1/internal/ui` | `ui`, `ports` |
 
 mod acl;
 pub mod agent;
@@ -47,7 +48,9 @@ mod nacos_copies;
 mod namespace;
 mod operator;
 mod peering;
+mod ports;
 mod query;
+mod search;
 mod session;
 mod snapshot;
 mod status;
@@ -90,7 +93,9 @@ pub(super) fn routes(config: &Config) -> Vec<Route> {
         in_any_namespace(namespace::routes()),
         operator::routes(),
         peering::routes(),
+        namespaced(ports::routes()),
         query::routes(),
+        namespaced(search::routes()),
         session::routes(),
         snapshot::routes(),
         in_any_namespace(status::routes()),

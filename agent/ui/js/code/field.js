@@ -21,6 +21,7 @@ export const PAUSE = 300;
  * @property {string} label
  * @property {Child} start what the line above the editor begins with, such as the choice of the format
  * @property {boolean} [takesFocus]
+ * @property {number} [line] the line to show at first
  * @property {{ text: (text: string) => void, file: (file: File) => unknown } | undefined} onchange called when
  *   the user types or loads a file. Without it, the content cannot be changed
  */
@@ -45,7 +46,7 @@ export function contentField(page) {
     else if (file) await use(file);
   }
 
-  return ({ content, format, label, start, takesFocus, onchange }) => {
+  return ({ content, format, label, start, takesFocus, line, onchange }) => {
     const { text } = content;
     const { data, latest: problems, error } = check(content, format);
     const [problem] = problems ?? [];
@@ -64,6 +65,7 @@ export function contentField(page) {
       text === undefined ? bytes(content.bytes, label) : editorView({ text, label, language: format, problems: data, oninput: onchange?.text }, (created) => {
         editor = created;
         if (takesFocus) created.select(0, 0);
+        if (line) created.show({ Line: line, Column: 1, Text: '' });
       }),
     ];
   };

@@ -16,9 +16,14 @@ let copied = '';
  * @param {string} text
  */
 export function copyable(text) {
+  return h('span.copyable', h('code', text), copyButton(text));
+}
+
+/** @param {string} text */
+export function copyButton(text) {
   const isCopied = text === copied;
   const label = isCopied ? say.copied : say.copy;
-  return h('span.copyable', h('code', text), h('button.quiet.square.small', {
+  return h('button.quiet.square.small', {
     type: 'button',
     'aria-label': label,
     title: label,
@@ -30,7 +35,7 @@ export function copyable(text) {
         redraw();
       }, SHOWN);
     },
-  }, icon(isCopied ? 'check' : 'copy')));
+  }, icon(isCopied ? 'check' : 'copy'));
 }
 
 /**

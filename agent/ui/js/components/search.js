@@ -33,7 +33,7 @@ export function search(page, label) {
         event.preventDefault();
         // Update the results first, because they may not match the latest letters yet.
         drawNow();
-        const row = document.querySelector('[role=row] a');
+        const row = document.querySelector('[role=row] a, .matches a');
         if (row instanceof HTMLElement) row.focus();
       },
     }),

@@ -18,6 +18,16 @@ import { toasts } from './toast.js';
 
 let datacenters = [agent.datacenter];
 
+// Ctrl-K opens the search from any page.
+document.addEventListener('keydown', (event) => {
+  if (event.key !== 'k' || !(event.ctrlKey || event.metaKey) || event.defaultPrevented || document.querySelector('dialog')) return;
+  event.preventDefault();
+  const field = document.querySelector('[data-section=search] .search input');
+  const link = document.querySelector('.search-all');
+  if (field instanceof HTMLInputElement) field.select();
+  else if (link instanceof HTMLElement) link.click();
+});
+
 /** Reads the names of all datacenters. If that fails, the user cannot choose another one. */
 export async function loadDatacenters() {
   try {
@@ -40,7 +50,7 @@ export function shell() {
       h('a.brand', { href: namespace === DEFAULT_NAMESPACE ? agent.path : pathOf(datacenter, [], namespace) }, logo(), h('span', 'Muster')),
       datacenterChoice(datacenter, section),
       current.page && namespaceChoice(current.page),
-      h('div.actions', accountMenu(), settingsMenu())),
+      h('div.actions', searchButton(pathOf(datacenter, ['search'], namespace)), accountMenu(), settingsMenu())),
     h('nav.navigation', {
       id: 'navigation',
       // On narrow screens, the navigation opens above the page.
@@ -92,6 +102,12 @@ function namespaceChoice(page) {
     // Environments usually have the same apps, so stay with the app.
     onchange: (event) => page.select(event.currentTarget.value, params.app ? [section, params.app] : [section]),
   }, names.map((name) => h('option', { key: name, value: name }, name)));
+}
+
+/** @param {string} href */
+function searchButton(href) {
+  return h('a.button.search-all', { href, 'aria-label': say.searchAll, 'aria-keyshortcuts': 'Control+K Meta+K' },
+    icon('search'), h('span.wide', say.searchAll), h('kbd.wide', 'Ctrl K'));
 }
 
 /** Describes the page. A mistake in one page must not make the others unusable. */

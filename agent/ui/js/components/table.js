@@ -41,11 +41,12 @@ const STEPS = new Map([
  * @param {Column<Row>[]} options.columns the first one contains the link
  * @param {(row: Row) => string} options.key
  * @param {(row: Row) => string} options.href where a click on the row leads
+ * @param {(row: Row) => unknown} [options.onopen] what that click does instead
  * @param {string} options.sort name of the column that sorts at first
  * @param {(row: Row) => Child} [options.actions] buttons at the end of the row
  * @returns {(rows: Row[], selected?: string) => Child} `selected` is the key of the selected row
  */
-export function table(page, { label, columns, key, href, sort, actions }) {
+export function table(page, { label, columns, key, href, onopen, sort, actions }) {
   /** @type {HTMLElement | undefined} */
   let body;
   const options = { passive: true, signal: page.signal };
@@ -85,6 +86,15 @@ export function table(page, { label, columns, key, href, sort, actions }) {
     drawNow();
     const link = body?.querySelector(`[data-index="${index}"] a`);
     if (link instanceof HTMLElement) link.focus({ preventScroll: true });
+  }
+
+  /**
+   * @param {Event} event
+   * @param {Row} row
+   */
+  function open(event, row) {
+    event.preventDefault();
+    return onopen?.(row);
   }
 
   /** @param {Column<Row>} column */
@@ -128,7 +138,7 @@ export function table(page, { label, columns, key, href, sort, actions }) {
       'aria-current': selected === key(row) ? 'true' : undefined,
     },
     columns.map(({ cell, narrow }, column) => h('div', { role: 'cell', class: narrow }, column === 0
-      ? h('a.row-link', { href: href(row) }, cell(row))
+      ? h('a.row-link', { href: href(row), onclick: onopen && ((event) => open(event, row)) }, cell(row))
       : cell(row))),
     actions && h('div.row-actions', { role: 'cell' }, actions(row))))));
   };

@@ -3,6 +3,7 @@
 import { heading } from '../components/heading.js';
 import { URGENCY, healthFilter } from '../components/health.js';
 import { icon } from '../components/icon.js';
+import { searcher } from '../components/matches.js';
 import { permitted } from '../components/permitted.js';
 import { matcher, search } from '../components/search.js';
 import { empty, emptyList, loaded } from '../components/state.js';
@@ -30,9 +31,11 @@ export default function services(page) {
     ],
   });
 
-  const found = cached((/** @type {ServiceSummary[]} */ all, /** @type {string} */ searched) => {
-    const matches = matcher(searched);
-    return all.filter(({ Name, Kind, Tags, Nodes }) => matches(Name, Kind, ...(Tags ?? []), ...new Set(Nodes)));
+  // The list has no addresses, so the servers search them.
+  const ask = searcher(page, { kind: 'services', limit: 1000 });
+  const found = cached((/** @type {ServiceSummary[]} */ all, /** @type {string} */ searched, /** @type {SearchResults | undefined} */ results) => {
+    const [matches, names] = [matcher(searched), new Set(results?.Services.map(({ Name }) => Name))];
+    return all.filter(({ Name, Kind, Tags, Nodes }) => names.has(Name) || matches(Name, Kind, ...(Tags ?? []), ...new Set(Nodes)));
   });
   const filtered = healthFilter(page, healthOf);
 
@@ -44,7 +47,7 @@ export default function services(page) {
     }),
     loaded(list, (all) => {
       if (all.length === 0) return emptyList(list, 'service:read', empty(say.noServices, say.noServicesText));
-      const { filter, shown } = filtered(found(all, page.state('q')));
+      const { filter, shown } = filtered(found(all, page.state('q'), ask(page.state('q'), '', false).latest));
       const reset = () => h('a.button', { href: page.linkTo({ q: '', health: '' }) }, say.showAll);
       return [
         h('div.filters', search(page, say.search), filter),

@@ -6,7 +6,7 @@ import { number, texts } from '../i18n.js';
 export const say = texts({
   // List of services
   title: { en: 'Services', zh: '服务' },
-  search: { en: 'Search by name, tag or node', zh: '按名称、标签或节点搜索' },
+  search: { en: 'Search by name, tag, node or address', zh: '按名称、标签、节点或地址搜索' },
   service: { en: 'Service', zh: '服务' },
   instances: { en: 'Instances', zh: '实例' },
   tags: { en: 'Tags', zh: '标签' },

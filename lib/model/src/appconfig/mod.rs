@@ -10,6 +10,8 @@
 //! | [`limits`] | the limits, and the check of a request against them |
 //! | `review` | approvals of drafts |
 //! | `grey` | chooses the grey rule for a client |
+//! | [`labels`] | the labels of files |
+//! | `search` | the search over services and files |
 //!
 //! A write takes three steps:
 //!
@@ -22,12 +24,14 @@
 
 mod command;
 mod grey;
+pub mod labels;
 pub mod limits;
 mod names;
 mod outcome;
 mod reply;
 mod request;
 mod review;
+mod search;
 
 pub use command::{
     AppAttributesV1, AppChangeV1, AppCommandV1, AppEditV1, EncryptedCopyV1, FileEditV1,
@@ -45,3 +49,4 @@ pub use request::{
     SubscriberReport,
 };
 pub use review::{ProposedChange, ReviewChangeV1, ReviewRefusalV1};
+pub use search::{FileMatch, InstanceMatch, LineMatch, SearchQuery, SearchResults, ServiceMatch};

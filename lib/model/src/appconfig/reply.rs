@@ -9,6 +9,7 @@ use super::grey::AppClient;
 use super::outcome::{AppOutcomeV1, FormatProblemV1};
 use super::request::{FileSubscriber, PlainText};
 use super::review::ProposedChange;
+use super::search::SearchResults;
 use crate::id::{LogIndex, Name};
 use crate::row::{
     AppAuthorV1, AppDataKeyV1, AppFileIdV1, AppFileV1, AppFormatV1, AppPolicyV1, AppReleaseInfoV1,
@@ -63,6 +64,8 @@ pub enum AppReply {
     RequiredApprovals(u32),
     /// The review of each requested release, if it has one.
     ReleaseReviews(Vec<Option<ReleaseReviewV1>>),
+    /// The results of a search.
+    Search(SearchResults),
 }
 
 impl From<AppReply> for Body {
@@ -104,6 +107,7 @@ impl AppReply {
             | Self::DataKeys(_)
             | Self::Written { .. }
             | Self::Subscribers(_)
+            | Self::Search(_)
             | Self::Withheld(_) => {}
         }
     }

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::command::AppChangeV1;
 use super::grey::AppClient;
+use super::search::SearchQuery;
 use crate::id::{LogIndex, Name};
 use crate::row::AppFileIdV1;
 use crate::rpc::Op;
@@ -33,13 +34,16 @@ pub enum AppOp {
     /// Tells the leader about an agent's clients. Writes no log entry. Reply:
     /// [`Body::Done`](crate::rpc::Body::Done).
     Report(SubscriberReport),
+    /// Searches services and files. Never blocks. Reply: `Search`. There is no fallback for older
+    /// servers.
+    Search(SearchQuery),
 }
 
 impl AppOp {
     /// See [`OpProperties::is_write`](crate::rpc::OpProperties::is_write).
     pub fn is_write(&self) -> bool {
         match self {
-            Self::Read { .. } | Self::Subscribers(_) => false,
+            Self::Read { .. } | Self::Subscribers(_) | Self::Search(_) => false,
             Self::Write(_) | Self::RotateDataKey | Self::RewrapDataKeys | Self::Report(_) => true,
         }
     }

@@ -245,6 +245,7 @@ pub(super) fn ops() -> Vec<(&'static str, Op)> {
         ("appconfig rewrap", AppOp::RewrapDataKeys.into()),
         ("appconfig subscribers", AppOp::Subscribers(id()).into()),
         ("appconfig report", AppOp::Report(report).into()),
+        ("appconfig search", AppOp::Search(search_query()).into()),
     ]
 }
 
@@ -417,6 +418,7 @@ pub(super) fn bodies() -> Vec<(&'static str, Body)> {
             AppReply::Written { outcome: outcome(), problems: problems() }.into(),
         ),
         ("appconfig subscribers", AppReply::Subscribers(subscribers).into()),
+        ("appconfig search", AppReply::Search(search_results()).into()),
         (
             "appconfig withheld",
             AppReply::Withheld(Some(vec![model::appconfig::file_name_hash("f")])).into(),
@@ -430,6 +432,23 @@ pub(super) fn bodies() -> Vec<(&'static str, Body)> {
             AppReply::ReleaseReviews(vec![Some(release_review())]).into(),
         ),
     ]
+}
+
+fn search_query() -> SearchQuery {
+    let (text, label) = ("db".into(), "pay".into());
+    SearchQuery { text, services: true, files: false, label, only_public: true, limit: 7 }
+}
+
+fn search_results() -> SearchResults {
+    let instance = InstanceMatch { node: "n".into(), id: "i".into(), address: "db:1".into() };
+    let line = LineMatch { number: 2, before: "a".into(), matched: "b".into(), after: "c".into() };
+    let (labels, lines) = (vec!["pay".into()], vec![line]);
+    SearchResults {
+        services: vec![ServiceMatch { name: "s".into(), instances: vec![instance] }],
+        files: vec![FileMatch { id: id(), public: true, secret: false, labels, lines }],
+        truncated: true,
+        timed_out: false,
+    }
 }
 
 /// Encodes what snapshots contain, but no message does.

@@ -6,6 +6,7 @@
 //! | `login` | logins with a password or a signature |
 //! | `etcd_auth` | etcd's users and roles |
 //! | `query` | prepared queries, see [`crate::query`] |
+//! | `search` | the search over services and files |
 //! | `namespace` | the namespaces of requests; changes of namespaces |
 //! | `range` | transactions on ranges of keys; the history |
 //! | `znodes` | writes of znodes; ZooKeeper's sessions |
@@ -28,6 +29,7 @@ pub(super) mod namespace;
 mod operator;
 pub(super) mod query;
 pub(super) mod range;
+mod search;
 mod znode_logins;
 mod znode_pipeline;
 mod znodes;

@@ -15,7 +15,7 @@ use model::{DEFAULT_NAMESPACE, LogIndex, Name};
 use state::State;
 
 use super::WriteScope;
-use crate::appconfig::{FormatChecks, UnsealedChanges};
+use crate::appconfig::{FormatChecks, UnsealedChanges, keep_labels};
 use crate::endpoint::family::acl::actor;
 use crate::endpoint::{Endpoint, ReadConfirmation, WriteResult, rejected};
 use crate::planted::{Bug, planted};
@@ -59,7 +59,9 @@ impl Endpoint {
             }
             // The permission for a node of another namespace is none for an agent.
             AppOp::Report(_) => return Err(rejected("agents belong to the namespace default")),
-            AppOp::Read { .. } => return Err(rejected("this operation is not a write")),
+            AppOp::Read { .. } | AppOp::Search(_) => {
+                return Err(rejected("this operation is not a write"));
+            }
         };
         Ok((self.parts.consensus.state().applied(), body))
     }
@@ -87,6 +89,7 @@ impl Endpoint {
                     on_other_thread(move || unsealed.seal(&rng)).await?
                 }
             };
+            keep_labels(consensus.state().appconfig(frame.namespace), &mut changes);
             if planted(Bug::BatchSplit) && changes.len() > 1 {
                 let first = vec![changes.remove(0)];
                 self.propose_changes(&WriteScope { retry: None, ..*frame }, first).await?;

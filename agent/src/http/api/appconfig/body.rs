@@ -220,6 +220,34 @@ impl BatchBody {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase", deny_unknown_fields, expecting = "an object")]
+pub(super) struct PropertiesBody {
+    content: Option<String>,
+    content_base64: Option<String>,
+    changes: Option<BoundedList<PropertyChangeBody>>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase", deny_unknown_fields, expecting = "an object")]
+pub(super) struct PropertyChangeBody {
+    pub(super) key: String,
+    /// Must be present, so that a key is never removed by mistake.
+    #[serde(deserialize_with = "Option::deserialize")]
+    pub(super) value: Option<String>,
+    pub(super) comment: Option<String>,
+}
+
+impl PropertiesBody {
+    pub(super) fn into_parts(self) -> Result<(PlainText, Vec<PropertyChangeBody>), ApiError> {
+        let content = content(self.content, self.content_base64)?.unwrap_or_default();
+        if content.0.len() > super::CONTENT_MAX {
+            return Err(request::bad("the content is larger than any file can be"));
+        }
+        Ok((content, items(self.changes)))
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase", deny_unknown_fields, expecting = "an object")]
 pub(super) struct PolicyBody {
     keep_releases: Option<u32>,
     keep_for: Option<String>,

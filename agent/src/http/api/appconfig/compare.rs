@@ -132,11 +132,5 @@ pub(super) async fn check(call: Call) -> Result<ApiResponse, ApiError> {
     let format = request::format(&call.params.text("format"))?.or(by_name);
     let (format, content) = (format.ok_or_else(|| request::missing("format"))?, call.bytes()?);
     let problems = call.computed(move || formats::check(format, &content)).await?;
-    Ok(ApiResponse::json(encode::object(&|fields| {
-        encode::objects(fields.name("Problems"), &problems, |fields, problem| {
-            fields.number("Line", problem.line);
-            fields.number("Column", problem.column);
-            fields.text("Text", &problem.text);
-        });
-    })))
+    Ok(ApiResponse::json(encode::problems(&problems)))
 }

@@ -4,7 +4,7 @@ use cluster::appconfig::hash_text;
 use model::api::json::{Json, ObjectWriter};
 use model::appconfig::{
     AppSummary, DataKeySummary, DraftView, FileSubscriber, FileSummary, FormatProblemV1,
-    ReleaseView, TagSummary,
+    ReleaseView, TagSummary, labels,
 };
 use model::row::{
     AppAuthorV1, AppConditionV1, AppFileIdV1, AppFormatV1, AppPolicyV1, AppRuleV1, AppTagV1,
@@ -27,11 +27,11 @@ pub(super) fn list<T>(items: &[T], fill: Fields<T>) -> Vec<u8> {
     Json::build(|json| objects(json, items, fill))
 }
 
-pub(super) fn objects<T>(json: &mut Json, items: &[T], fill: Fields<T>) {
+pub(in crate::http::api) fn objects<T>(json: &mut Json, items: &[T], fill: Fields<T>) {
     json.array(items, |json, item| json.object(|fields| fill(fields, item)));
 }
 
-pub(super) fn file_name(fields: &mut ObjectWriter<'_>, file: &AppFileIdV1) {
+pub(in crate::http::api) fn file_name(fields: &mut ObjectWriter<'_>, file: &AppFileIdV1) {
     fields.text("App", &file.app);
     fields.text_unless_empty("Variant", &file.variant);
     fields.text("Name", &file.name);
@@ -71,6 +71,10 @@ pub(super) fn file(fields: &mut ObjectWriter<'_>, summary: &FileSummary) {
     objects(fields.name("Rules"), row.map_or(&[][..], |row| &row.rules[..]), rule);
     if let Some(view) = &summary.file {
         let ReleaseView { info, content } = &view.current;
+        let labels = labels::read(info.adapter_data.as_deref());
+        if !labels.is_empty() {
+            fields.name("Labels").texts(labels);
+        }
         fields.text("Hash", &hash_text(&content.hash));
         fields.number("Size", content.size);
         author(fields, &info.author, info.time_ms);
@@ -112,6 +116,17 @@ pub(super) fn problem(fields: &mut ObjectWriter<'_>, problem: &FormatProblemV1) 
     fields.number("Line", problem.line);
     fields.number("Column", problem.column);
     fields.text("Text", &problem.text);
+}
+
+/// Returns the problems of a content that belongs to no file.
+pub(super) fn problems(problems: &[formats::Problem]) -> Vec<u8> {
+    object(&|fields| {
+        objects(fields.name("Problems"), problems, |fields, problem| {
+            fields.number("Line", problem.line);
+            fields.number("Column", problem.column);
+            fields.text("Text", &problem.text);
+        });
+    })
 }
 
 pub(super) fn rule(fields: &mut ObjectWriter<'_>, rule: &AppRuleV1) {

@@ -8,6 +8,7 @@
 //! | `writes` | all changes |
 //! | `approvals` | proposed changes and votes |
 //! | `compare` | differences, and checks of formats |
+//! | `properties` | lists and changes the keys of a properties file |
 //! | `request` | reads paths and parameters, and sends operations |
 //! | `client` | reads how a client describes itself to grey rules |
 //! | `body`, `encode` | the JSON of requests and responses |
@@ -20,9 +21,10 @@ mod body;
 pub(in crate::http) mod client;
 mod compare;
 mod content;
-mod encode;
+pub(super) mod encode;
+mod properties;
 mod reads;
-mod request;
+pub(super) mod request;
 mod watch;
 mod writes;
 
@@ -63,6 +65,9 @@ pub(crate) fn routes() -> Vec<Route> {
         Route::query("/v1/appconfig/diff/", compare::diff).body_max(CONTENT_MAX),
         Route::query("/v1/appconfig/check", compare::check)
             .body_max(CONTENT_MAX)
+            .needs(RoutePermission::ByHandler),
+        Route::query("/v1/appconfig/properties", properties::edit)
+            .body_max(JSON_MAX)
             .needs(RoutePermission::ByHandler),
         Route::put("/v1/appconfig/rollback/", writes::rollback),
         Route::watch("/v1/appconfig/grey/", reads::rules),

@@ -55,7 +55,7 @@ pub(super) fn text(call: &Call, param: &str) -> Option<Name> {
     call.params.bytes(param).map(|bytes| Name::from(&*String::from_utf8_lossy(bytes)))
 }
 
-pub(super) fn number(call: &Call, param: &str) -> Result<Option<u64>, ApiError> {
+pub(in crate::http::api) fn number(call: &Call, param: &str) -> Result<Option<u64>, ApiError> {
     let parse = |text: Name| parse_u64(&text).ok_or_else(|| invalid(param, &text, "a number"));
     text(call, param).map(parse).transpose()
 }
@@ -65,7 +65,7 @@ pub(super) fn switch(call: &Call, param: &str) -> Option<bool> {
     call.params.bytes(param).map(|value| value != b"0" && !value.eq_ignore_ascii_case(b"false"))
 }
 
-pub(super) fn flag(call: &Call, param: &str) -> bool {
+pub(in crate::http::api) fn flag(call: &Call, param: &str) -> bool {
     switch(call, param) == Some(true)
 }
 
@@ -86,7 +86,7 @@ pub(super) fn missing(param: &str) -> ApiError {
     ApiError::BadRequest(format!("the parameter {param} is missing"))
 }
 
-pub(super) fn invalid(what: &str, found: &str, expected: &str) -> ApiError {
+pub(in crate::http::api) fn invalid(what: &str, found: &str, expected: &str) -> ApiError {
     ApiError::BadRequest(format!(
         "invalid {what} {}: expected {expected}",
         quote(&shortened(found))

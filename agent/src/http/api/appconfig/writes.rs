@@ -5,7 +5,7 @@ use model::api::json::ObjectWriter;
 use model::appconfig::{
     AppAttributesV1, AppChangeV1, AppEditV1, AppOp, AppOutcomeV1, AppRead, AppRejectionV1,
     AppReply, AppWrite, FileEditV1, FileOutcomeV1, FormatProblemV1, OldReleasesV1, PlainText,
-    ReviewChangeV1,
+    ReviewChangeV1, labels,
 };
 use model::command::Rejection;
 use model::rpc::RpcError;
@@ -171,12 +171,13 @@ fn released_many(result: &WriteResult) -> ApiResponse {
 }
 
 pub(super) async fn publish(call: Call) -> Result<ApiResponse, ApiError> {
+    let labels = request::text(&call, "labels").map(|list| labels::encode(&list));
     let attributes = AppAttributesV1 {
         format: request::format(&call.params.text("format"))?,
         description: request::text(&call, "description"),
         public: request::switch(&call, "public"),
         secret: request::switch(&call, "secret"),
-        ..AppAttributesV1::default()
+        adapter_data: labels.transpose().map_err(ApiError::BadRequest)?,
     };
     let (force, cas) = (request::flag(&call, "force"), request::number(&call, "cas")?);
     let content = PlainText(call.bytes()?);

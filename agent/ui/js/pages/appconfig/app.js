@@ -12,7 +12,7 @@ import { say as code } from '../../text/code.js';
 import { say as common } from '../../text/shell.js';
 import { fileLink, labelOf } from './address.js';
 import { byline, compareButton, marksOf } from './labels.js';
-import { newFileButton } from './new-file.js';
+import { linkButton, newFileButton } from './new-file.js';
 import { appSettings } from './settings.js';
 import { appTags } from './tags.js';
 
@@ -21,6 +21,7 @@ const FILTERS = {
   '': ({ Deleted, Draft }) => !Deleted || Draft > 0,
   drafts: ({ Draft }) => Draft > 0,
   grey: ({ Rules }) => Rules.length > 0,
+  public: ({ Public, Deleted }) => Boolean(Public) && !Deleted,
   deleted: ({ Deleted }) => Deleted,
 };
 
@@ -38,27 +39,35 @@ export default function app(page) {
     sort: 'name',
     columns: [
       { name: 'name', title: () => say.file, width: 'minmax(0, 3fr)', cell: nameCell, compare: (a, b) => compareNames(labelOf(a), labelOf(b)) },
-      { name: 'marks', title: () => '', width: 'minmax(0, 1.5fr)', cell: marksOf, narrow: 'side' },
+      { name: 'marks', title: () => '', width: 'minmax(0, 2fr)', cell: (file) => [marksOf(file), file.Labels?.map((label) => h('span.tag', label))], narrow: 'side' },
       { name: 'format', title: () => code.format, width: '6rem', cell: ({ Format }) => code.formatName(Format), narrow: 'hidden' },
       { name: 'release', title: () => say.releaseTitle, width: '5rem', cell: ({ Release }) => (Release > 0 ? Release : '–'), narrow: 'hidden' },
       { name: 'time', title: () => say.published, width: 'minmax(0, 2fr)', cell: (file) => h('span.muted', byline(file) ?? say.notPublished), compare: byTime, narrow: 'below' },
     ],
   });
 
-  const found = cached((/** @type {AppFile[]} */ all, /** @type {string} */ searched) => {
+  const found = cached((/** @type {AppFile[]} */ all, /** @type {string} */ searched, /** @type {string} */ label) => {
     const matches = matcher(searched);
-    const matching = all.filter(({ Name, Variant, Description }) => matches(Name, Variant, Description));
+    const matching = all.filter(({ Name, Variant, Description, Labels = [] }) =>
+      matches(Name, Variant, Description, ...Labels) && (label === '' || Labels.includes(label)));
     return new Map(Object.entries(FILTERS).map(([value, filter]) => [value, matching.filter(filter)]));
+  });
+
+  const labelChoice = cached((/** @type {AppFile[]} */ all, /** @type {string} */ value, /** @type {string} */ title) => {
+    const labels = [...new Set([...all.flatMap(({ Labels = [] }) => Labels), value])].filter(Boolean).sort(compareNames);
+    return labels.length > 0 && h('label.inline', title, h('select', { value, onchange: (event) => page.setState({ label: event.currentTarget.value }) },
+      ['', ...labels].map((label) => h('option', { key: label, value: label }, label || common.all))));
   });
 
   const files = () => loaded(list, (all) => {
     if (all.length === 0) return emptyList(list, 'appconfig:read', empty(say.noFiles, say.noAppsText));
-    const lists = found(all, page.state('q'));
+    const lists = found(all, page.state('q'), page.state('label'));
     const shown = lists.get(page.state('show')) ?? [];
-    const titles = { '': common.all, drafts: say.withDraft, grey: say.withRules, deleted: say.deletedFiles };
+    const titles = { '': common.all, drafts: say.withDraft, grey: say.withRules, public: say.publicFiles, deleted: say.deletedFiles };
     return [
       h('div.filters', search(page, say.searchFiles),
-        tabs(page, 'show', say.filter, Object.entries(titles).map(([value, title]) => ({ value, title, count: lists.get(value)?.length })))),
+        tabs(page, 'show', say.filter, Object.entries(titles).map(([value, title]) => ({ value, title, count: lists.get(value)?.length }))),
+        labelChoice(all, page.state('label'), say.label)),
       shown.length > 0 ? rows(shown) : empty(say.noMatches),
     ];
   });
@@ -69,11 +78,11 @@ export default function app(page) {
       heading(page, {
         title: name,
         parents: [{ title: common.appconfig, href: page.link('appconfig') }],
-        actions: [compareButton(page, name), newFileButton(page, name)],
+        actions: [compareButton(page, name), linkButton(page, name), newFileButton(page, name)],
       }),
       h('div.parts', tabs(page, 'part', say.app, [
         { value: '', title: say.files }, { value: 'tags', title: say.tags }, { value: 'settings', title: common.settings },
-      ], { q: '', show: '', sort: '' })),
+      ], { q: '', show: '', label: '', sort: '' })),
       h('div', { key: part }, part === 'tags' ? tags()() : part === 'settings' ? settings()() : files()),
     ];
   };

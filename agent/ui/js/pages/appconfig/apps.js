@@ -2,8 +2,9 @@
 
 import { agent } from '../../agent.js';
 import { heading } from '../../components/heading.js';
+import { matches, searchLink, searcher } from '../../components/matches.js';
 import { matcher, search } from '../../components/search.js';
-import { empty, emptyList, loaded } from '../../components/state.js';
+import { empty, emptyList, loaded, whenAnswered } from '../../components/state.js';
 import { table } from '../../components/table.js';
 import { cached, h } from '../../dom.js';
 import { compareNames } from '../../i18n.js';
@@ -32,9 +33,10 @@ export default function apps(page) {
   });
 
   const found = cached((/** @type {AppSummary[]} */ all, /** @type {string} */ searched) => {
-    const matches = matcher(searched);
-    return all.filter(({ Name }) => matches(Name));
+    const isWanted = matcher(searched);
+    return all.filter(({ Name }) => isWanted(Name));
   });
+  const ask = searcher(page, { kind: 'files' });
 
   return () => [
     heading(page, {
@@ -44,7 +46,13 @@ export default function apps(page) {
     loaded(list, (all) => {
       if (all.length === 0) return emptyList(list, 'appconfig:read', empty(say.noApps, say.noAppsText));
       const shown = found(all, page.state('q'));
-      return [h('div.filters', search(page, say.searchApps)), shown.length > 0 ? rows(shown) : empty(say.noMatches)];
+      const { data, latest, error } = ask(page.state('q'), '', false);
+      return [
+        h('div.filters', search(page, say.searchApps), h('a', { href: searchLink(page, { public: 'true' }) }, say.publicFiles)),
+        shown.length > 0 && rows(shown),
+        whenAnswered({ data: latest, error }, (results) => matches(page, results)),
+        shown.length === 0 && data?.Files.length === 0 && empty(say.noMatches),
+      ];
     }),
   ];
 }

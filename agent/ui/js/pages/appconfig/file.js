@@ -6,6 +6,7 @@ import { download } from '../../code/files.js';
 import { askForm, field } from '../../components/form.js';
 import { heading } from '../../components/heading.js';
 import { icon } from '../../components/icon.js';
+import { labelLinks } from '../../components/matches.js';
 import { action, menu } from '../../components/menu.js';
 import { empty, loaded, notice } from '../../components/state.js';
 import { tabs } from '../../components/tabs.js';
@@ -14,11 +15,13 @@ import { cached, h } from '../../dom.js';
 import { say } from '../../text/appconfig.js';
 import { say as approvals } from '../../text/approvals.js';
 import { say as common } from '../../text/shell.js';
-import { approvalsLink, fileLink, labelOf } from './address.js';
+import { approvalsLink, fileLink, labelOf, pathOf } from './address.js';
+import { describe } from './describe.js';
 import { fileClients } from './file/clients.js';
 import { fileEditor } from './file/editor.js';
 import { greyRules } from './file/grey.js';
 import { fileHistory } from './file/history.js';
+import { linkedFile } from './file/public.js';
 import { marksOf, secretCover } from './labels.js';
 import { createVariant } from './new-file.js';
 import { about, currentOf, explained, permissionsFor, readRelease } from './store.js';
@@ -31,6 +34,7 @@ import { about, currentOf, explained, permissionsFor, readRelease } from './stor
  * @property {FileName} name
  * @property {() => import('../../watch.js').Watch<Subscriber[]>} subscribers
  * @property {() => boolean} needsApproval
+ * @property {() => AppFile | undefined} linked the public file whose values this one replaces
  * @property {(file: AppFile) => Child} cover what hides the contents of a secret file; `false` if they
  *   may be shown. Parts do not read any content while it is hidden
  */
@@ -41,6 +45,7 @@ export default function file(page) {
   const name = { App: page.params.app ?? '', Name: page.params.name ?? '', Variant: page.rest[0] };
   const watch = page.watch('/v1/appconfig/file/', about(name, { meta: true }));
   const policy = asked(page, () => page.get('/v1/appconfig/policy/', { name: name.App, query: { stale: true } }));
+  const linked = asked(page, () => linkedFile(page, name));
   let isRevealed = false;
 
   /** @type {FileContext} */
@@ -49,6 +54,7 @@ export default function file(page) {
     name,
     subscribers: cached(() => page.watch('/v1/appconfig/subscribers/', about(name))),
     needsApproval: () => Boolean(policy().data?.Approvals),
+    linked: () => (watch.answer?.data.Public ? undefined : linked().data),
     cover: ({ Secret }) => Secret && !isRevealed && secretCover(permissionsFor(page, name).mayReveal, () => (isRevealed = true)),
   };
   // Each part begins to read its data when it is first shown.
@@ -107,6 +113,7 @@ export default function file(page) {
       variantChoice(),
       currentOf(known) > 0 && (isShown || mayPublish) && menu({ name: 'file', label: say.more, class: 'square', button: icon('more') }, [
         isShown && action(say.download, async () => download(name.Name, (await readRelease(page, name, known.Release)).bytes)),
+        isShown && mayPublish && !needsApproval && action(`${say.describe}…`, () => describe(page, known)),
         isShown && mayEdit && action(`${say.newVariant}…`, () => createVariant(page, known)),
         (needsApproval ? mayEdit : mayPublish) && action(`${say.remove}…`, () => (needsApproval ? proposeRemoval : remove)(known), { isDangerous: true }),
       ]),
@@ -117,21 +124,23 @@ export default function file(page) {
     const isMissing = watch.error?.status === 404;
     const known = isMissing ? undefined : watch.answer?.data;
     const part = parts.has(page.state('part')) ? page.state('part') : '';
+    const other = known && context.linked();
     return [
       heading(page, {
         title: name.Name,
-        note: known && h('span', marksOf(known)),
+        note: known && h('span', marksOf(known), labelLinks(page, known.Labels)),
         parents: [{ title: common.appconfig, href: page.link('appconfig') }, { title: name.App, href: page.link('appconfig', name.App) }],
         actions: known && actions(known),
       }),
       isMissing ? empty(common.missing, common.missingText) : loaded(watch, (data) => [
         data.Description && h('p.about', data.Description),
+        other && h('p.about', say.linkedTo, h('a', { href: fileLink(page, other) }, pathOf(other))),
         h('div.parts', tabs(page, 'part', say.file, [
           { value: '', title: say.content },
           { value: 'history', title: say.history },
           { value: 'grey', title: say.grey, count: data.Rules.length || undefined },
           { value: 'clients', title: say.clients },
-        ], { q: '', sort: '', release: '', rule: '', with: '' })),
+        ], { q: '', sort: '', release: '', rule: '', with: '', line: '' })),
         h('div', { key: part }, parts.get(part)?.()(data)),
       ]),
     ];

@@ -11,12 +11,13 @@ import { say } from '../../text/appconfig.js';
  *
  * @param {AppFile} file
  */
-export function marksOf({ Deleted, Secret, Draft, Rules }) {
+export function marksOf({ Deleted, Secret, Public, Draft, Rules }) {
   return [
     Deleted && h('span.tag.critical', say.deletedMark),
     Draft > 0 && h('span.tag.warning', say.draft),
     Rules.length > 0 && h('span.tag.maintenance', say.greyMark),
     Secret && h('span.tag', say.secretMark),
+    Public && h('span.tag.passing', say.publicMark),
   ];
 }
 

@@ -1,14 +1,16 @@
-/** Creates a file. It begins as a draft, so clients get nothing until it is published. */
+/** Creates a file. Unless it is public, it begins as a draft, so clients get nothing until it is published. */
 
 import { navigate } from '../../address.js';
 import { FORMATS } from '../../code/format.js';
 import { FieldError, askForm, checkbox, choice, field } from '../../components/form.js';
 import { icon } from '../../components/icon.js';
 import { permitted } from '../../components/permitted.js';
+import { empty } from '../../components/state.js';
 import { h } from '../../dom.js';
 import { say } from '../../text/appconfig.js';
 import { say as code } from '../../text/code.js';
-import { fileLink } from './address.js';
+import { fileLink, pathOf } from './address.js';
+import { OWN_FILE, publicFiles } from './file/public.js';
 import { about, currentOf, explained, readFile, readRelease } from './store.js';
 
 /** @typedef {import('../../page.js').Page} Page */
@@ -18,9 +20,25 @@ import { about, currentOf, explained, readFile, readRelease } from './store.js';
  * @param {string} app empty if the user chooses it
  */
 export function newFileButton(page, app) {
-  const mays = ['appconfig', 'appconfig_draft'].map((resource) => page.may(resource, app && `${app}/`, 'write-some'));
-  return permitted(mays[0] || mays[1], 'appconfig_draft:write',
+  return permitted(mayCreate(page, app), 'appconfig_draft:write',
     h('button.primary', { type: 'button', onclick: () => createFile(page, app) }, icon('plus'), say.newFile));
+}
+
+/**
+ * @param {Page} page
+ * @param {string} app
+ */
+export function linkButton(page, app) {
+  return mayCreate(page, app) && h('button', { type: 'button', onclick: () => linkFile(page, app) }, `${say.link}…`);
+}
+
+/**
+ * @param {Page} page
+ * @param {string} app
+ */
+function mayCreate(page, app) {
+  const mays = ['appconfig', 'appconfig_draft'].map((resource) => page.may(resource, app && `${app}/`, 'write-some'));
+  return mays[0] || mays[1];
 }
 
 /**
@@ -38,10 +56,38 @@ function createFile(page, app) {
       choice(form, { name: 'format', label: code.format, value: '', choices: { '': say.byExtension, ...formats() }, class: 'half' }),
       field(form, { name: 'variant', label: say.variant, hint: say.variantHint, isCode: true, class: 'half' }),
       checkbox({ name: 'secret', label: say.makeSecret, hint: say.secretHint }),
+      checkbox({ name: 'public', label: say.makePublic, hint: say.publicHint }),
     ],
-    submit: ({ app: App = app, name: Name = '', variant: Variant, format, secret }) => {
+    submit: ({ app: App = app, name: Name = '', variant: Variant, format, secret, public: isPublic }) => {
       if (!/^[\w.:@-]+$/.test(App)) throw new FieldError('app', say.appHint);
-      return begin(page, { App, Name, Variant }, 'name', { format: format || undefined, secret: secret ? true : undefined }, new Blob());
+      const [file, query] = [{ App, Name, Variant }, { format: format || undefined, secret: secret ? true : undefined }];
+      return isPublic ? beginPublic(page, file, query) : begin(page, file, 'name', query, new Blob());
+    },
+  });
+}
+
+/**
+ * Creates the file in which an app replaces values of a public file.
+ *
+ * @param {Page} page
+ * @param {string} App
+ */
+async function linkFile(page, App) {
+  const files = await publicFiles(page, App);
+  if (files.length === 0) return page.dialog(say.link, () => empty(say.noPublicFiles, say.noPublicFilesText));
+  const choices = Object.fromEntries(files.map((file) => [pathOf(file), pathOf(file)]));
+  return askForm(page, {
+    title: say.link,
+    action: say.create,
+    fields: (form) => [h('p', say.linkText), choice(form, { name: 'file', label: say.publicFile, value: Object.keys(choices)[0] ?? '', choices })],
+    submit: async (values) => {
+      const chosen = files.find((file) => pathOf(file) === values.file);
+      const file = chosen && await readFile(page, chosen);
+      if (!file) throw new FieldError('file', say.changedMeanwhile);
+      // Only properties are merged key by key. A file of another format replaces the whole content.
+      const isMerged = file.Format === 'properties';
+      const body = new Blob(isMerged ? [] : [(await readRelease(page, file, currentOf(file))).bytes]);
+      await begin(page, { App, Name: file.Name }, 'file', { format: file.Format, secret: file.Secret || undefined }, body, isMerged ? { view: 'table' } : undefined);
     },
   });
 }
@@ -72,10 +118,36 @@ export function createVariant(page, file) {
  * @param {string} blamed the field that shows the error if the file exists
  * @param {import('../../api.js').Options['query']} query
  * @param {Blob} body
+ * @param {Record<string, string>} [state] of the file's page
  */
-async function begin(page, file, blamed, query, body) {
+async function begin(page, file, blamed, query, body, state) {
+  await requireNew(page, file, blamed);
+  await explained(page.put('/v1/appconfig/draft/', { ...about(file, { ...query, cas: 0 }), body }));
+  navigate(fileLink(page, file, state));
+}
+
+/**
+ * Publishes an empty public file, and opens it. A draft cannot be public.
+ *
+ * @param {Page} page
+ * @param {FileName} file
+ * @param {import('../../api.js').Options['query']} query
+ */
+async function beginPublic(page, file, query) {
+  if (file.Name.toLowerCase() === OWN_FILE) throw new FieldError('name', say.neverPublic);
+  await requireNew(page, file, 'name');
+  const [other] = await publicFiles(page, file.App, file.Name);
+  if (other) throw new FieldError('name', say.publicExists(other.App));
+  await explained(page.put('/v1/appconfig/file/', { ...about(file, { ...query, cas: 0, public: true, force: true }), body: new Blob() }));
+  navigate(fileLink(page, file));
+}
+
+/**
+ * @param {Page} page
+ * @param {FileName} file
+ * @param {string} blamed
+ */
+async function requireNew(page, file, blamed) {
   const known = await readFile(page, file);
   if (known && (known.Draft > 0 || currentOf(known) > 0)) throw new FieldError(blamed, say.exists);
-  await explained(page.put('/v1/appconfig/draft/', { ...about(file, { ...query, cas: 0 }), body }));
-  navigate(fileLink(page, file));
 }

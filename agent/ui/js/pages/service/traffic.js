@@ -9,6 +9,7 @@ import { table } from '../../components/table.js';
 import { tags } from '../../components/tags.js';
 import { h } from '../../dom.js';
 import { compareNames, number } from '../../i18n.js';
+import { itemsOf } from '../../lists.js';
 import { say as sayServices } from '../../text/services.js';
 import { say } from '../../text/traffic.js';
 
@@ -23,7 +24,7 @@ export default function traffic(page) {
 
   // The last argument makes the page ask again after each change.
   const explained = asked(page, (/** @type {string} */ typed, /** @type {string} */ _version) => {
-    const label = typed.split(/[\s,]+/).filter((pair) => /^[^=:]+[=:]/.test(pair)).map((pair) => pair.replace(/[=:]/, ':'));
+    const label = itemsOf(typed, /[\s,]/).filter((pair) => /^[^=:]+[=:]/.test(pair)).map((pair) => pair.replace(/[=:]/, ':'));
     return page.get('/v1/traffic/explain/', { name, query: { stale: true, label } });
   }, TYPING_PAUSE);
 

@@ -56,17 +56,18 @@ pub(super) fn releases(
     releases.take(count).map(|(_, release)| views.release(file, release)).collect()
 }
 
+/// Apollo's adapter keeps its own data in the drafts of these variants, and never publishes them.
+pub(super) fn is_adapter_draft(id: &AppFileIdV1) -> bool {
+    id.variant.ends_with("@branch") || &*id.variant == "@declared"
+}
+
 pub(super) fn proposals(
     tables: &AppConfig,
     app: Option<&Name>,
     name: Option<&Name>,
 ) -> Vec<ProposedChange> {
-    // Apollo's adapter keeps its own data in the drafts of these variants, and never publishes them.
-    let is_listed = |id: &AppFileIdV1| {
-        !id.variant.ends_with("@branch")
-            && &*id.variant != "@declared"
-            && name.is_none_or(|name| id.name == *name)
-    };
+    let is_listed =
+        |id: &AppFileIdV1| !is_adapter_draft(id) && name.is_none_or(|name| id.name == *name);
     let mut found = Vec::new();
     for (app, required) in tables.reviewed_apps().filter(|it| app.is_none_or(|app| it.0 == app)) {
         let drafts = tables.app(app).into_iter().flat_map(|app| app.drafts.values());

@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use model::Name;
 use model::appconfig::{AppChangeV1, FileEditV1};
-use model::row::{AppDataKeyV1, AppFileIdV1, AppReleaseV1};
+use model::row::{AppContentV1, AppDataKeyV1, AppFileIdV1, AppFileV1, AppReleaseV1};
 
+use super::lists::is_adapter_draft;
 use crate::state::{Space, State};
 use crate::table::AppWriteTarget;
 
@@ -60,6 +61,29 @@ impl<'a> AppTables<'a> {
     /// Whether a file exists and is not deleted.
     pub fn is_live(self, id: &AppFileIdV1) -> bool {
         self.space.appconfig.live_file(id).is_some()
+    }
+
+    /// Returns the release that clients get without a grey rule, unless the file is deleted.
+    pub fn current_release(self, id: &AppFileIdV1) -> Option<&'a AppReleaseV1> {
+        self.space.appconfig.live_file(id)?.current().map(|release| &**release)
+    }
+
+    /// Returns the files that are not deleted, in order, each with its current release.
+    pub fn current_releases(self) -> impl Iterator<Item = (&'a AppFileV1, &'a AppReleaseV1)> {
+        let files = self.space.appconfig.apps().values().flat_map(|app| app.live());
+        files.filter_map(|file| Some((&*file.row, &**file.current()?)))
+    }
+
+    /// Returns the files that only exist as drafts, in order.
+    pub fn unpublished_files(self) -> impl Iterator<Item = &'a AppFileIdV1> {
+        let drafts = self.space.appconfig.apps().values().flat_map(|app| app.drafts.values());
+        let files = drafts.filter(|draft| draft.content.is_some()).map(|draft| &draft.file);
+        files.filter(move |id| !is_adapter_draft(id) && !self.is_live(id))
+    }
+
+    /// Returns the content of a file's draft.
+    pub fn draft_content(self, id: &AppFileIdV1) -> Option<&'a AppContentV1> {
+        self.space.appconfig.draft(id).map(|(_, content)| content)
     }
 
     /// Whether any variant of a file is secret.

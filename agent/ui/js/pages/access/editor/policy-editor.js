@@ -9,6 +9,7 @@ import { FieldError, Form, confirm, field } from '../../../components/form.js';
 import { failure, notice } from '../../../components/state.js';
 import { toast } from '../../../components/toast.js';
 import { h, redraw } from '../../../dom.js';
+import { itemsOf } from '../../../lists.js';
 import { say as access } from '../../../text/access.js';
 import { say as code } from '../../../text/code.js';
 import { say } from '../../../text/policies.js';
@@ -56,7 +57,7 @@ export function policyEditor(page, id, finish) {
       Name: draft.name.trim(),
       Description: draft.description.trim(),
       Rules: draft.rules,
-      Datacenters: draft.datacenters.split(',').map((name) => name.trim()).filter(Boolean),
+      Datacenters: itemsOf(draft.datacenters),
     };
     try {
       const saved = id ? await page.put('/v1/acl/policy/', { name: id, body }) : await page.put('/v1/acl/policy', { body });

@@ -6,6 +6,7 @@ import { contentField } from '../../../code/field.js';
 import { askForm, confirm, field as formField } from '../../../components/form.js';
 import { permitted } from '../../../components/permitted.js';
 import { notice, whenAnswered } from '../../../components/state.js';
+import { tabs } from '../../../components/tabs.js';
 import { toast } from '../../../components/toast.js';
 import { h } from '../../../dom.js';
 import { say } from '../../../text/appconfig.js';
@@ -15,6 +16,7 @@ import { approvalsLink } from '../address.js';
 import { byline } from '../labels.js';
 import { about, currentOf, explained, permissionsFor, readNewest, unless } from '../store.js';
 import { Edit } from './edits.js';
+import { propertiesTable } from './properties.js';
 import { publish } from './release.js';
 
 /** @typedef {import('../store.js').Version} Version */
@@ -27,6 +29,7 @@ export function fileEditor(context) {
   const { page, name, cover } = context;
   const edit = new Edit(context);
   const field = contentField(page);
+  const table = propertiesTable(context);
   const read = asked(page, async (/** @type {AppFile} */ file) => {
     const before = saved;
     const version = await readNewest(page, file);
@@ -112,6 +115,11 @@ export function fileEditor(context) {
     const state = edit.version ? h('strong', say.unsaved)
       : shown.revision > 0 ? [h('strong', say.draftState), draft && [' · ', byline(draft)], needsApproval && [' · ', h('a', { href: approvalsLink(page, name) }, approvals.showReview)]]
         : currentOf(file) > 0 && [h('strong', say.release(shown.base)), ' · ', byline(file)];
+    const hasTable = file.Format === 'properties';
+    const start = [
+      hasTable && tabs(page, 'view', say.view, [{ value: '', title: say.asText }, { value: 'table', title: say.asTable }], { q: '', sort: '', line: '' }),
+      h('span.muted', state, state && ' · ', code.formatName(file.Format)),
+    ];
     return h('div.editor', {
       onkeydown: (event) => {
         if (event.key !== 's' || !(event.ctrlKey || event.metaKey)) return undefined;
@@ -122,11 +130,12 @@ export function fileEditor(context) {
     file.Deleted && notice(say.isDeleted),
     edit.version && shown.revision !== stored.revision && !isBusy && notice(say.draftChangedWhileEditing),
     !saved && currentOf(file) > 0 && shown.base < file.Release && (edit.version || shown.revision > 0) && notice(say.newerRelease(file.Release)),
-    field({
+    hasTable && page.state('view') === 'table' ? table({ content: shown.content, start, onchange: mayEdit ? change : undefined }) : field({
       content: shown.content,
       format: file.Format,
       label: say.content,
-      start: h('span.muted', state, state && ' · ', code.formatName(file.Format)),
+      start,
+      line: Number(page.state('line')),
       onchange: mayEdit ? {
         text: (text) => change({ ...(edit.version ?? stored).content, text }),
         file: async (chosen) => change(contentOf(new Uint8Array(await chosen.arrayBuffer()))),

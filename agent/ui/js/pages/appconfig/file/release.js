@@ -12,6 +12,7 @@ import { h } from '../../../dom.js';
 import { say } from '../../../text/appconfig.js';
 import { say as code } from '../../../text/code.js';
 import { labelOf } from '../address.js';
+import { descriptionFields, descriptionQuery } from '../describe.js';
 import { about, currentOf, explained, readFile, readRelease } from '../store.js';
 
 /** @typedef {import('../../../page.js').Page} Page */
@@ -51,7 +52,7 @@ async function askRelease(page, known, { title, action, next, rule, notes, field
           notes?.(file),
           others.length > 0 && notice(say.rulesStay(others.join(', '))),
           difference({ title: currentOf(file) > 0 ? say.currentRelease(file.Release) : say.noFile, bytes }, next, file.Format)),
-        field(form, { name: 'comment', label: say.comment, placeholder: say.commentHint, class: fields && 'half' }),
+        field(form, { name: 'comment', label: say.comment, placeholder: say.commentHint }),
         fields?.(form),
       ];
     },
@@ -87,16 +88,17 @@ export function publish(page, file, { content, revision, base }) {
       problems().data?.slice(0, 3).map((problem) => notice(code.problem(problem))),
     ],
     fields: (form) => [
-      field(form, { name: 'description', label: say.description, value: file.Description, class: 'half' }),
+      descriptionFields(form, file),
       !file.Secret && checkbox({ name: 'secret', label: say.makeSecret }),
       Boolean(problems().data?.length) && checkbox({ name: 'force', label: say.force }),
     ],
-    send: (cas, { comment, description, secret, force }) => {
+    send: (cas, values) => {
+      const { comment, secret, force } = values;
       const query = {
         cas,
         comment,
         draft: revision || undefined,
-        description: description === file.Description ? undefined : description,
+        ...descriptionQuery(file, values),
         secret: secret ? true : undefined,
         force: force ? true : undefined,
       };

@@ -7,9 +7,11 @@ import { contentField } from '../../../code/field.js';
 import { FieldError, askForm, checkbox, field } from '../../../components/form.js';
 import { icon } from '../../../components/icon.js';
 import { h } from '../../../dom.js';
+import { addressesOf, itemsOf } from '../../../lists.js';
 import { say } from '../../../text/appconfig.js';
 import { say as grey } from '../../../text/grey.js';
 import { about, explained, readNewest, readRelease } from '../store.js';
+import { pickClients } from './client-picker.js';
 import { Edit } from './edits.js';
 
 /** An example for each part of a condition. */
@@ -48,6 +50,12 @@ export async function askRule(context, file, rule) {
   let hasProblems = false;
   const editor = contentField(page);
 
+  /** @param {number} id of the condition */
+  const pickButton = (id) => h('button.quiet.link', {
+    type: 'button',
+    onclick: ({ currentTarget }) => pickClients(context, /** @type {HTMLInputElement} */ (currentTarget.form?.elements.namedItem(`Addresses-${id}`))),
+  }, `${grey.pick}…`);
+
   /**
    * @param {import('../../../components/form.js').Form} form
    * @param {typeof conditions[number]} condition
@@ -55,7 +63,9 @@ export async function askRule(context, file, rule) {
    */
   const conditionFields = (form, { id, known }, position) => h('fieldset.condition', { key: id },
     h('legend', position === 0 ? grey.firstCondition : grey.otherCondition),
-    PARTS.map((part) => field(form, { name: `${part}-${id}`, label: grey[part], value: textsOf(known)[part], placeholder: grey.example(EXAMPLES[part]), isCode: true })),
+    PARTS.map((part) => field(form, {
+      name: `${part}-${id}`, label: grey[part], value: textsOf(known)[part], placeholder: grey.example(EXAMPLES[part]), isCode: true, hint: part === 'Addresses' && pickButton(id),
+    })),
     conditions.length > 1 && h('button.quiet.square', {
       type: 'button', 'aria-label': grey.removeCondition, title: grey.removeCondition, onclick: () => (conditions = conditions.filter((one) => one.id !== id)),
     }, icon('close')));
@@ -123,19 +133,19 @@ function conditionOf(values, id, known) {
  * @param {string} text
  */
 function partOf(part, name, text) {
-  const items = (/** @type {string} */ list, /** @type {string} */ separator) => list.split(separator).map((item) => item.trim()).filter(Boolean);
   if (part === 'Percent') {
-    const percent = Number(text.replace(/\s*%$/, ''));
+    const percent = Number(text.normalize('NFKC').replace(/\s*%$/, ''));
     if (!(percent >= 0 && percent <= 100)) throw new FieldError(name, grey.percentRange);
     return percent;
   }
-  if (part !== 'Labels') return items(text, ',');
+  if (part === 'Addresses') return addressesOf(text);
+  if (part !== 'Labels') return itemsOf(text);
   /** @type {Map<string, string[]>} */
   const labels = new Map();
-  for (const item of items(text, ',')) {
+  for (const item of itemsOf(text)) {
     const [, label, allowed] = /^([^=]+?)\s*=(.+)$/.exec(item) ?? [];
     if (!label || !allowed) throw new FieldError(name, grey.labelsForm);
-    labels.set(label, [...labels.get(label) ?? [], ...items(allowed, '|')]);
+    labels.set(label, [...labels.get(label) ?? [], ...itemsOf(allowed, '|')]);
   }
   return Object.fromEntries(labels);
 }

@@ -1,0 +1,47 @@
+//! `/v1/internal/ui/ports`: where applications can reach this agent. Unlike `/v1/agent/self`, it needs
+//! no permission, because those who write applications rarely may read an agent's settings.
+
+use std::net::SocketAddr;
+
+use model::api::json::Json;
+
+use crate::config::{AdapterPort, HttpListen};
+use crate::http::call::Call;
+use crate::http::context::RoutePermission;
+use crate::http::error::ApiError;
+use crate::http::response::ApiResponse;
+use crate::http::route::Route;
+
+pub(crate) fn routes() -> Vec<Route> {
+    vec![Route::get("/v1/internal/ui/ports", ports).needs(RoutePermission::ByHandler)]
+}
+
+async fn ports(call: Call) -> Result<ApiResponse, ApiError> {
+    call.check_namespace()?;
+    call.caller().await?;
+    let config = &call.context.config;
+    let own = [(&config.http, false), (&config.tls.https, true)].map(|(listeners, tls)| {
+        let addresses = listeners.iter().filter_map(|listener| match listener {
+            HttpListen::Tcp(address) if address.ip().is_unspecified() => {
+                Some(SocketAddr::new(config.advertise, address.port()))
+            }
+            HttpListen::Tcp(address) => Some(*address),
+            HttpListen::Unix(_) => None,
+        });
+        let address = addresses.min_by_key(|address| address.ip().is_loopback())?;
+        let namespace = model::DEFAULT_NAMESPACE.into();
+        Some(AdapterPort { protocol: "http", address, namespace, tls })
+    });
+    let ports = own.iter().flatten().chain(&config.adapter_ports);
+    Ok(ApiResponse::json(Json::build(|json| {
+        json.array(ports, |json, port| {
+            json.object(|fields| {
+                fields.text("Protocol", port.protocol);
+                fields.name("Host").plain(port.address.ip());
+                fields.number("Port", port.address.port());
+                fields.bool("TLS", port.tls);
+                fields.bool("InNamespace", port.namespace == call.namespace);
+            });
+        });
+    })))
+}

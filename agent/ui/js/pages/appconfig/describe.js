@@ -1,0 +1,56 @@
+/** What a file says about itself: its description, its labels, and whether it is public. */
+
+import { askForm, checkbox, field } from '../../components/form.js';
+import { h } from '../../dom.js';
+import { say } from '../../text/appconfig.js';
+import { labelOf } from './address.js';
+import { about, explained, readRelease } from './store.js';
+
+/** @param {AppFile} file */
+const labelsText = ({ Labels = [] }) => Labels.join(', ');
+
+/**
+ * @param {import('../../components/form.js').Form} form
+ * @param {AppFile} file
+ */
+export function descriptionFields(form, file) {
+  return [
+    field(form, { name: 'description', label: say.description, value: file.Description, class: 'half' }),
+    field(form, { name: 'labels', label: say.labels, value: labelsText(file), placeholder: say.labelsHint, class: 'half' }),
+    checkbox({ name: 'public', label: say.makePublic, isChecked: file.Public ?? false }),
+  ];
+}
+
+/**
+ * Returns the parameters of a publication for the fields that the user has changed.
+ *
+ * @param {AppFile} file
+ * @param {Record<string, string>} values
+ */
+export function descriptionQuery(file, values) {
+  const isPublic = 'public' in values;
+  return {
+    description: values.description === file.Description ? undefined : values.description,
+    labels: values.labels === labelsText(file) ? undefined : values.labels,
+    public: isPublic === (file.Public ?? false) ? undefined : String(isPublic),
+  };
+}
+
+/**
+ * Changes these fields, and leaves the content as it is.
+ *
+ * @param {import('../../page.js').Page} page
+ * @param {AppFile} file
+ */
+export async function describe(page, file) {
+  await askForm(page, {
+    title: say.settingsTitle(labelOf(file)),
+    action: say.save,
+    fields: (form) => [descriptionFields(form, file), h('p.hint', say.describeText)],
+    submit: async (values) => {
+      const { bytes } = await readRelease(page, file, file.Release);
+      await explained(page.put('/v1/appconfig/file/', { ...about(file, { ...descriptionQuery(file, values), cas: file.Release }), body: new Blob([bytes]) }));
+    },
+  });
+  page.refresh();
+}

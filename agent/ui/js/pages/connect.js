@@ -1,0 +1,102 @@
+/** "Connect an application": settings and programs with the ports of this agent. */
+
+import { agent } from '../agent.js';
+import { asked } from '../asked.js';
+import { copyButton, copyable } from '../components/copy.js';
+import { heading } from '../components/heading.js';
+import { notice, whenAnswered } from '../components/state.js';
+import { tabs } from '../components/tabs.js';
+import { h } from '../dom.js';
+import { DEFAULT_NAMESPACE } from '../namespaces.js';
+import { say } from '../text/connect.js';
+import { say as common } from '../text/shell.js';
+import { KINDS, USUAL_PORTS, addressOf } from './connect/samples.js';
+
+/** @typedef {import('./connect/samples.js').Sample} Sample */
+
+const EXAMPLE_APP = 'shop';
+
+/** @param {AgentPort} port */
+const isLoopback = ({ Host }) => Host.startsWith('127.') || Host === '::1';
+
+/** @param {import('../page.js').Page} page */
+export default function connect(page) {
+  const { namespace } = page;
+  const ports = asked(page, () => page.get('/v1/internal/ui/ports', { query: { dc: undefined } }));
+
+  /**
+   * Returns the best port for a sample: one in the namespace, that other machines reach, without TLS.
+   *
+   * @param {Sample} sample
+   * @param {AgentPort[]} all
+   */
+  function portFor({ protocol, namespaces }, all) {
+    const rank = (/** @type {AgentPort} */ port) => 4 * Number(!port.InNamespace) + 2 * Number(isLoopback(port)) + Number(port.TLS);
+    return all.filter((port) => port.Protocol === protocol && (port.InNamespace || namespaces === 'any')).sort((a, b) => rank(a) - rank(b))[0];
+  }
+
+  /**
+   * @param {Sample} sample
+   * @param {AgentPort} port
+   * @param {string} app
+   */
+  function ready({ title, protocol, namespaces, files }, port, app) {
+    const isProgram = protocol === 'http' && namespaces === 'any';
+    return h('section.panel', { key: title, 'aria-label': title },
+      h('h2', title),
+      h('ul.facts',
+        isProgram && h('li', port.InNamespace ? say.registers(app) : say.onlyFinds),
+        isLoopback(port) && h('li', say.loopback(addressOf(port), protocol)),
+        port.TLS && h('li', isProgram ? say.tlsOfProgram : say.tls),
+        protocol === 'nacos' && h('li', say.alsoPort(port.Port + 1000)),
+        protocol === 'polaris' && h('li', say.alsoPort(port.Port + 2)),
+        protocol === 'apollo' && agent.hasAcl && h('li', say.accessKey(app))),
+      Object.entries(files({ app, namespace, port, needsToken: agent.hasAcl })).map(([name, lines]) => {
+        const text = `${lines.filter((line) => line !== false).join('\n')}\n`;
+        return h('div.sample', { key: name }, h('header', h('code', name), copyButton(text)), h('pre', { tabindex: 0 }, text));
+      }));
+  }
+
+  /**
+   * Says how a sample can get its port.
+   *
+   * @param {Sample} sample
+   * @param {AgentPort[]} all
+   */
+  function missing({ title, protocol, namespaces }, all) {
+    if (namespaces === 'default' && namespace !== DEFAULT_NAMESPACE) return h('li', { key: title }, h('strong', title), h('p', say.onlyDefault));
+    let port = USUAL_PORTS[protocol] ?? 0;
+    while (all.some(({ Port }) => Port === port)) port += 10;
+    const isOn = all.some(({ Protocol }) => Protocol === protocol);
+    const needsListener = isOn || (namespaces === 'port' && namespace !== DEFAULT_NAMESPACE);
+    const setting = needsListener ? `${protocol} { listeners = [{ port = ${port}, namespace = "${namespace}" }] }` : `ports { ${protocol} = ${port} }`;
+    return h('li', { key: title }, h('strong', title), h('p', isOn ? say.otherNamespace : say.off), h('div', copyable(setting)));
+  }
+
+  return () => {
+    const typed = page.state('app');
+    // The name goes into code and addresses as it is.
+    const isValid = /^[\w.-]*$/.test(typed);
+    const app = (isValid && typed) || EXAMPLE_APP;
+    const samples = (KINDS.find(({ value }) => value === page.state('for')) ?? KINDS[0])?.samples ?? [];
+    return [
+      heading(page, { title: common.connect }),
+      !page.isLocal && notice(say.otherDatacenter(agent.datacenter)),
+      h('p.about', say.about(agent.node, namespace), ' ', agent.hasAcl ? say.token : say.noToken),
+      h('div.filters', tabs(page, 'for', say.kind, KINDS),
+        h('label.app', say.app, h('input.code', {
+          value: typed, placeholder: EXAMPLE_APP, spellcheck: 'false', 'aria-invalid': String(!isValid), oninput: (event) => page.setState({ app: event.currentTarget.value }),
+        })),
+        !isValid && h('span.error', { role: 'alert' }, say.appForm)),
+      whenAnswered(ports(), (all) => {
+        const others = samples.filter((sample) => !portFor(sample, all));
+        return h('div.samples',
+          samples.map((sample) => {
+            const port = portFor(sample, all);
+            return port && ready(sample, port, app);
+          }),
+          others.length > 0 && h('section.part', { key: 'others' }, h('h2', say.unavailable), h('ul.entries', others.map((sample) => missing(sample, all)))));
+      }),
+    ];
+  };
+}

@@ -1,0 +1,184 @@
+/** The settings and programs for each kind of client. They follow the shop in `docs/examples/` and the manual. */
+
+/**
+ * @typedef {object} Target
+ * @property {string} app
+ * @property {string} namespace
+ * @property {AgentPort} port
+ * @property {boolean} needsToken
+ */
+
+/**
+ * @typedef {object} Sample
+ * @property {string} title
+ * @property {string} protocol
+ * @property {'any' | 'default' | 'port'} namespaces which ones the client can use: `port` for that of its port
+ * @property {(target: Target) => Record<string, (string | false)[]>} files the lines of each file
+ */
+
+const TOKEN = '${MUSTER_TOKEN}';
+
+/** @param {AgentPort} port */
+const hostOf = ({ Host }) => (Host.includes(':') ? `[${Host}]` : Host);
+/** @param {AgentPort} port */
+export const addressOf = (port) => `${hostOf(port)}:${port.Port}`;
+/** @param {AgentPort} port */
+const urlOf = (port, login = '') => `${port.TLS ? 'https' : 'http'}://${login}${addressOf(port)}`;
+
+/**
+ * @param {string} app
+ * @param {...(string | false)} lines
+ */
+const properties = (app, ...lines) => ({ 'application.properties': [`spring.application.name=${app}`, ...lines] });
+
+/** @type {Sample[]} */
+const SPRING = [
+  {
+    title: 'Spring Cloud Alibaba (Nacos)',
+    protocol: 'nacos',
+    namespaces: 'any',
+    files: ({ app, namespace, port, needsToken }) => properties(app,
+      `spring.config.import=nacos:${app}.properties?group=${app}`,
+      `spring.cloud.nacos.server-addr=${addressOf(port)}`,
+      !port.InNamespace && `spring.cloud.nacos.config.namespace=${namespace}`,
+      !port.InNamespace && `spring.cloud.nacos.discovery.namespace=${namespace}`,
+      needsToken && `spring.cloud.nacos.username=${app}`,
+      needsToken && `spring.cloud.nacos.password=${TOKEN}`),
+  },
+  {
+    title: 'Eureka',
+    protocol: 'eureka',
+    namespaces: 'port',
+    files: ({ app, port, needsToken }) => properties(app,
+      `eureka.client.service-url.defaultZone=${urlOf(port, needsToken ? `${app}:${TOKEN}@` : '')}/eureka/`,
+      'eureka.client.refresh.enable=false',
+      'eureka.client.healthcheck.enabled=true',
+      'eureka.instance.prefer-ip-address=true'),
+  },
+  {
+    title: 'Spring Cloud Config',
+    protocol: 'spring_config',
+    namespaces: 'port',
+    files: ({ app, port, needsToken }) => properties(app,
+      `spring.config.import=configserver:${urlOf(port)}`,
+      needsToken && `spring.cloud.config.token=${TOKEN}`),
+  },
+  {
+    title: 'Apollo',
+    protocol: 'apollo',
+    namespaces: 'port',
+    files: ({ app, port, needsToken }) => properties(app,
+      `app.id=${app}`,
+      `apollo.meta=${urlOf(port)}`,
+      needsToken && `apollo.access-key.secret=${TOKEN}`,
+      'apollo.bootstrap.enabled=true'),
+  },
+  {
+    title: 'Spring Cloud Tencent (Polaris)',
+    protocol: 'polaris',
+    namespaces: 'port',
+    files: ({ app, port, needsToken }) => ({
+      ...properties(app,
+        'spring.config.import=polaris',
+        `spring.cloud.polaris.address=grpc://${addressOf(port)}`,
+        // Clients do not derive the port for configuration from that for discovery.
+        port.Port !== 8091 && `spring.cloud.polaris.config.port=${port.Port + 2}`,
+        needsToken && `spring.cloud.polaris.config.token=${TOKEN}`),
+      ...needsToken && { 'polaris.yml': ['global:', '  serverConnector:', `    token: ${TOKEN}`] },
+    }),
+  },
+  {
+    title: 'Spring Cloud Consul',
+    protocol: 'http',
+    namespaces: 'default',
+    files: ({ app, port, needsToken }) => properties(app,
+      'spring.config.import=consul:',
+      `spring.cloud.consul.host=${hostOf(port)}`,
+      `spring.cloud.consul.port=${port.Port}`,
+      port.TLS && 'spring.cloud.consul.scheme=https',
+      needsToken && `spring.cloud.consul.config.acl-token=${TOKEN}`,
+      needsToken && `spring.cloud.consul.discovery.acl-token=${TOKEN}`,
+      'spring.cloud.consul.discovery.prefer-ip-address=true',
+      'spring.cloud.consul.discovery.query-passing=true'),
+  },
+];
+
+/** @type {Sample} */
+const DUBBO = {
+  title: 'Dubbo (Nacos)',
+  protocol: 'nacos',
+  namespaces: 'any',
+  files: ({ app, namespace, port, needsToken }) => {
+    const query = [!port.InNamespace && `namespace=${namespace}`, needsToken && `username=${app}&password=${TOKEN}`].filter(Boolean).join('&');
+    return properties(app, `dubbo.registry.address=nacos://${addressOf(port)}${query && `?${query}`}`);
+  },
+};
+
+/** @type {Sample} */
+const GO = {
+  title: 'github.com/hashicorp/consul/api',
+  protocol: 'http',
+  namespaces: 'any',
+  files: ({ app, namespace, port, needsToken }) => ({
+    'main.go': [
+      'package main', '',
+      'import (', '\t"cmp"', '\t"fmt"', '\t"log"', (needsToken || port.TLS) && '\t"os"', '', '\t"github.com/hashicorp/consul/api"', ')', '',
+      'func main() {',
+      '\tconfig := api.DefaultConfig()',
+      `\tconfig.Address = "${urlOf(port)}"`,
+      port.TLS && '\tconfig.TLSConfig.CAFile = os.Getenv("MUSTER_CACERT")',
+      needsToken && '\tconfig.Token = os.Getenv("MUSTER_TOKEN")',
+      !port.InNamespace && `\tconfig.Namespace = "${namespace}"`,
+      '\tclient, err := api.NewClient(config)',
+      '\tif err != nil {', '\t\tlog.Fatal(err)', '\t}',
+      ...port.InNamespace ? [
+        '\tcheck := &api.AgentServiceCheck{TCP: "127.0.0.1:9000", Interval: "10s"}',
+        `\tservice := &api.AgentServiceRegistration{Name: "${app}", Port: 9000, Check: check}`,
+        '\tif err := client.Agent().ServiceRegister(service); err != nil {', '\t\tlog.Fatal(err)', '\t}',
+      ] : [],
+      '\tfound, _, err := client.Health().Service("web", "", true, nil)',
+      '\tif err != nil {', '\t\tlog.Fatal(err)', '\t}',
+      '\tfor _, entry := range found {',
+      '\t\tfmt.Println(cmp.Or(entry.Service.Address, entry.Node.Address), entry.Service.Port)',
+      '\t}',
+      '}',
+    ],
+  }),
+};
+
+/** @type {Sample} */
+const PYTHON = {
+  title: 'py-consul',
+  protocol: 'http',
+  namespaces: 'any',
+  files: ({ app, namespace, port, needsToken }) => ({
+    'main.py': [
+      ...needsToken || port.TLS ? ['import os', ''] : [],
+      'import consul', '',
+      'client = consul.Consul(',
+      `    host="${hostOf(port)}",`,
+      `    port=${port.Port},`,
+      ...port.TLS ? ['    scheme="https",', '    verify=os.environ["MUSTER_CACERT"],'] : [],
+      needsToken && '    token=os.environ["MUSTER_TOKEN"],',
+      ')',
+      ...port.InNamespace
+        ? ['check = consul.Check.tcp("127.0.0.1", 9000, "10s")', `client.agent.service.register("${app}", port=9000, check=check)`]
+        : [`client.http.session.headers["X-Consul-Namespace"] = "${namespace}"`],
+      '',
+      '_, found = client.health.service("web", passing=True)',
+      'for entry in found:',
+      '    print(entry["Service"]["Address"] or entry["Node"]["Address"], entry["Service"]["Port"])',
+    ],
+  }),
+};
+
+/** The tabs of the page, by their value in the address. */
+export const KINDS = [
+  { value: '', title: 'Spring Boot', samples: SPRING },
+  { value: 'dubbo', title: 'Dubbo', samples: [DUBBO] },
+  { value: 'go', title: 'Go', samples: [GO] },
+  { value: 'python', title: 'Python', samples: [PYTHON] },
+];
+
+/** The ports at which the clients of each adapter expect their server. @type {Record<string, number>} */
+export const USUAL_PORTS = { nacos: 8848, eureka: 8761, spring_config: 8888, apollo: 8080, polaris: 8091, http: 8500 };

@@ -1,0 +1,51 @@
+/** Texts of the page "Connect an application". */
+
+import { texts } from '../i18n.js';
+
+export const say = texts({
+  about: (/** @type {string} */ node, /** @type {string} */ namespace) => ({
+    en: `These settings use the ports of the agent ${node}, and the namespace ${namespace}.`,
+    zh: `以下配置使用 Agent ${node} 的端口和命名空间 ${namespace}。`,
+  }),
+  token: {
+    en: 'Access control is on: give the application the secret of its token in the environment variable MUSTER_TOKEN.',
+    zh: '访问控制已开启：请通过环境变量 MUSTER_TOKEN 向应用提供其令牌的密钥。',
+  },
+  noToken: { en: 'Access control is off, so no token is needed.', zh: '访问控制未开启，无需令牌。' },
+  otherDatacenter: (/** @type {string} */ own) => ({
+    en: `This agent belongs to ${own}. For another datacenter, open this page on one of its agents.`,
+    zh: `此 Agent 属于 ${own}。如需其他数据中心的配置，请在该数据中心的 Agent 上打开此页面。`,
+  }),
+  kind: { en: 'Kind of application', zh: '应用类型' },
+  app: { en: 'Name of the application', zh: '应用名称' },
+  appForm: { en: 'Use letters, digits and _ - .', zh: '只能使用字母、数字和 _ - .' },
+  registers: (/** @type {string} */ app) => ({
+    en: `Registers ${app} at port 9000 of the agent's machine, and prints the healthy instances of web.`,
+    zh: `将 ${app} 注册到 Agent 所在机器的 9000 端口，并输出 web 的健康实例。`,
+  }),
+  onlyFinds: {
+    en: 'Prints the healthy instances of web. In this namespace, register through /v1/catalog/register: agents have services only in default.',
+    zh: '输出 web 的健康实例。Agent 的服务只能位于 default，在此命名空间中请通过 /v1/catalog/register 注册。',
+  },
+  loopback: (/** @type {string} */ address, /** @type {string} */ protocol) => ({
+    en: `Only programs on the agent's machine reach ${address}. The setting addresses.${protocol} or client_addr changes that.`,
+    zh: `只有 Agent 所在机器上的程序能访问 ${address}。可通过 addresses.${protocol} 或 client_addr 修改。`,
+  }),
+  tls: {
+    en: "This port needs TLS. Turn it on in the client, which must trust the cluster's CA. With verify_incoming, it also needs a certificate.",
+    zh: '此端口需要 TLS。请在客户端开启 TLS 并信任集群的 CA；若设置了 verify_incoming，还需要客户端证书。',
+  },
+  tlsOfProgram: {
+    en: "This port needs TLS. Set MUSTER_CACERT to the file of the cluster's CA. With verify_incoming, the client also needs a certificate.",
+    zh: '此端口需要 TLS。请将 MUSTER_CACERT 设为集群 CA 证书文件；若设置了 verify_incoming，还需要客户端证书。',
+  },
+  alsoPort: (/** @type {number} */ port) => ({ en: `The client also uses port ${port}.`, zh: `客户端还会使用 ${port} 端口。` }),
+  accessKey: (/** @type {string} */ app) => ({ en: `The token needs the description access-key:${app}.`, zh: `令牌的描述必须为 access-key:${app}。` }),
+  unavailable: { en: 'Not available yet', zh: '暂不可用' },
+  off: { en: "Its port is off. Add this to the agent's settings, and restart the agent:", zh: '端口未开启。请在 Agent 的配置中添加以下内容并重启：' },
+  otherNamespace: {
+    en: "Its ports serve other namespaces. Add this to the agent's settings, and restart the agent:",
+    zh: '现有端口服务于其他命名空间。请在 Agent 的配置中添加以下内容并重启：',
+  },
+  onlyDefault: { en: 'This client works only in the namespace default.', zh: '此客户端只能用于 default 命名空间。' },
+});
