@@ -49,7 +49,8 @@ pub(super) const COMMANDS: [Command; 6] = [
         name: "namespace create",
         summary: "Creates a namespace.
 A namespace has its own keys, configuration files and instances without an agent. Other commands
-select it with -namespace or MUSTER_NAMESPACE.
+select it with -namespace or MUSTER_NAMESPACE. For an id of Nacos that is not a name in lower case,
+such as UAT or dev_1, the name gets a checksum.
 
     muster namespace create -description='Tests of the shop' dev
     muster kv put -namespace=dev shop/limit 10",
@@ -146,8 +147,39 @@ impl Namespace {
 
 fn create(given: &ParsedArgs) -> CommandResult {
     wants_json(given)?;
-    let body = body(given, name(given)?, "", BTreeMap::new())?;
-    print(given, &Agent::new(given)?.put(PATH, &[], Some(body))?)
+    let id = name(given)?;
+    let agent = Agent::new(given)?;
+    let (name, meta) = name_and_meta(&agent, id)?;
+    print(given, &agent.put(PATH, &[], Some(body(given, &name, "", meta)?))?)
+}
+
+/// Returns the name and the metadata for a namespace that clients of Nacos find under this id. Says so
+/// if the name differs, or if they will not find it.
+pub(super) fn name_and_meta(
+    agent: &Agent,
+    id: &str,
+) -> Result<(String, BTreeMap<String, String>), Failure> {
+    let Some(settings) = nacos::namespace_settings(id, "", "") else {
+        out::error(format!("warning: for clients of Nacos, {id} means the namespace default"));
+        return Ok((id.to_owned(), BTreeMap::new()));
+    };
+    let (name, meant) = (settings.name.to_string(), agent.namespace_for(id)?);
+    if meant != name
+        && agent.call(Method::GET, &client::path(PATH, &meant), &[], None)?.found()?.is_some()
+    {
+        return Err(format!(
+            "the namespace {meant} already exists, and clients of Nacos do not find it under {id}: \
+             write {meant}, or choose another name"
+        )
+        .into());
+    }
+    if name != id {
+        out::error(format!(
+            "note: commands and clients of Nacos find this namespace under {id}; policies, DNS and \
+             the HTTP API need its name {name}"
+        ));
+    }
+    Ok((name, settings.meta.iter().map(|(key, it)| (key.to_string(), it.to_string())).collect()))
 }
 
 fn list(given: &ParsedArgs) -> CommandResult {
@@ -170,13 +202,15 @@ fn list(given: &ParsedArgs) -> CommandResult {
 }
 
 fn read(given: &ParsedArgs) -> CommandResult {
-    let path = client::path(PATH, only(given, "NAME")?);
-    print(given, &Agent::new(given)?.ok(Method::GET, &path, &[], None)?)
+    let (id, agent) = (only(given, "NAME")?, Agent::new(given)?);
+    let path = client::path(PATH, &agent.namespace_for(id)?);
+    print(given, &agent.ok(Method::GET, &path, &[], None)?)
 }
 
 fn update(given: &ParsedArgs) -> CommandResult {
     wants_json(given)?;
-    let (agent, name) = (Agent::new(given)?, name(given)?);
+    let agent = Agent::new(given)?;
+    let name = &agent.namespace_for(name(given)?)?;
     let path = client::path(PATH, name);
     let mut before: Namespace = agent.get(&path, &[])?;
     if !given.list("meta").is_empty() && !given.is("merge-meta") {
@@ -199,13 +233,20 @@ fn write(given: &ParsedArgs) -> CommandResult {
         return Err(in_file("the setting name is missing".to_owned()).into());
     }
     command.check().map_err(in_file)?;
+    let mut fields = block.value().as_object().into_iter().flatten();
+    let written = fields.find(|(key, _)| key.eq_ignore_ascii_case("name"));
+    if written.is_some_and(|(_, written)| written.as_str() != Some(&**command.name())) {
+        let name = command.name();
+        out::error(format!("warning: clients of Nacos find this namespace only under {name}"));
+    }
     let (path, body) = (client::path(PATH, command.name()), block.value().to_string());
     print(given, &Agent::new(given)?.put(&path, &[], Some(body.into_bytes()))?)
 }
 
 fn delete(given: &ParsedArgs) -> CommandResult {
-    let name = only(given, "NAME")?;
-    let (agent, path) = (Agent::new(given)?, client::path(PATH, name));
+    let (id, agent) = (only(given, "NAME")?, Agent::new(given)?);
+    let name = agent.namespace_for(id)?;
+    let path = client::path(PATH, &name);
     let question = format!(
         "Delete the namespace {name} with all its keys, configuration files, znodes and instances?"
     );

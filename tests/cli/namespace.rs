@@ -78,3 +78,31 @@ fn watches_snapshots_and_top_know_namespaces() {
         }
     });
 }
+
+#[test]
+fn commands_accept_the_ids_of_nacos() {
+    let (_dir, dev) = dev_with(&["-nacos-port=8848"]);
+    for id in ["UAT", "dev_1"] {
+        let (code, _, err) = run(&dev, &["namespace", "create"], &[id]);
+        assert!(code == 0 && err.contains("need its name"), "{err}");
+        done(&dev, &["appconfig", "publish"], &[&format!("-namespace={id}"), "g/a.txt", id]);
+        let path = format!("/nacos/v1/cs/configs?group=g&dataId=a.txt&tenant={id}");
+        eventually("the file", || {
+            let text = support::http::http(&format!("{}:8848", dev.ip), "GET", &path, b"")?.text();
+            if text == id { Ok(()) } else { Err(text) }
+        });
+        assert!(done(&dev, &["namespace", "read"], &[id]).contains(&format!("nacos-id={id}")));
+    }
+    // Without a namespace for the id, case does not matter. With both, nothing is guessed.
+    for name in ["prod", "uat"] {
+        done(&dev, &["namespace", "create"], &[name]);
+    }
+    done(&dev, &["kv", "put"], &["-namespace=PROD", "k", "v"]);
+    for (words, rest, said) in [
+        (["namespace", "create"], &["PROD"][..], "do not find it under PROD"),
+        (["kv", "get"], &["-namespace=UAT", "k"], "write uat, or uat-"),
+    ] {
+        let (code, _, err) = run(&dev, &words, rest);
+        assert!(code == 1 && err.contains(said), "{err}");
+    }
+}

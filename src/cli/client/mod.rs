@@ -4,6 +4,7 @@
 pub mod address;
 pub mod https;
 pub mod identity;
+mod namespace_id;
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -61,7 +62,11 @@ pub static FLAGS: &[Flag] = &[
     ),
     flag("datacenter", Kind::Value, "Datacenter to query."),
     flag("stale", Kind::Bool, "Allow any server to answer, possibly with stale data."),
-    flag("namespace", Kind::Value, "Namespace to use. Default: MUSTER_NAMESPACE, else default."),
+    flag(
+        "namespace",
+        Kind::Value,
+        "Namespace to use, or its id in Nacos. Default: MUSTER_NAMESPACE, else default.",
+    ),
     flag("partition", Kind::Value, "Only the partition default exists; others are rejected."),
 ];
 
@@ -149,18 +154,19 @@ impl Agent {
             query.push(("stale".to_owned(), String::new()));
         }
         // Pass the values on unchecked: the agent rejects unknown namespaces and partitions.
-        for (flag, variable, name) in
-            [("namespace", "NAMESPACE", "ns"), ("partition", "PARTITION", "partition")]
-        {
-            let value = given.get(flag).map(str::to_owned).or_else(|| environment(variable));
-            query.extend(value.map(|value| (name.to_owned(), value)));
-        }
+        let value = |flag, name| given.get(flag).map(str::to_owned).or_else(|| environment(name));
+        query.extend(value("partition", "PARTITION").map(|name| ("partition".to_owned(), name)));
         let auth = environment("HTTP_AUTH").map(|text| match text.split_once(':') {
             Some((user, password)) => (user.to_owned(), Some(password.to_owned())),
             None => (text, None),
         });
         let token = token(given, environment)?;
-        Ok(Self { client, base, token, auth, query, headers: Vec::new(), runtime })
+        let mut agent = Self { client, base, token, auth, query, headers: Vec::new(), runtime };
+        if let Some(namespace) = value("namespace", "NAMESPACE") {
+            let name = agent.namespace_for(&namespace)?;
+            agent.query.push(("ns".to_owned(), name));
+        }
+        Ok(agent)
     }
 
     /// Adds a header to the following requests.
