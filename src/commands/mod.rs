@@ -144,7 +144,10 @@ fn one(command: &Command, args: &[String]) -> ExitCode {
         return finish(Ok(()));
     }
     let known: Vec<&[Flag]> = groups.iter().map(|(_, flags)| flags.as_slice()).collect();
-    let given = match flags::parse(&known, args) {
+    // Consul has no `team`, so no script expects that its flags end at the first argument.
+    let is_team = command.name.starts_with("team ");
+    let parse = if is_team { flags::parse_in_any_order } else { flags::parse };
+    let given = match parse(&known, args) {
         Ok(given) => given,
         Err(error) => {
             // Do not refer to `-help` if the error already suggests a flag.

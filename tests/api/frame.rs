@@ -59,6 +59,9 @@ fn every_route_has_its_methods_and_no_others() {
         ("GET,PUT,DELETE", "traffic/rules/x"),
         ("GET", "internal/nacos/instances/x"),
         ("PUT", "internal/nacos/instances operator/keys"),
+        ("PUT", "acl/password"),
+        ("GET,PUT,DELETE", "acl/members/x"),
+        ("GET,PUT", "catalog/metadata/x"),
         ("DELETE", "operator/raft/peer"),
         (
             "GET,PUT",

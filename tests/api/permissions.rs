@@ -6,6 +6,7 @@ pub(crate) mod requests;
 use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
 
+use model::acl::TeamRole;
 use serde_json::{Value, json};
 use support::dns::{dig, short};
 use support::http::{Answer, request};
@@ -227,6 +228,11 @@ impl Setup {
             if !variable.is_empty() {
                 self.variables.push((variable, id(&answer.json())));
             }
+        }
+        for role in TeamRole::OF_MEMBERS {
+            let (name, rules) = (role.name("shop"), role.rules("shop"));
+            self.root("PUT", "/v1/acl/policy", &json!({"Name": name, "Rules": rules}));
+            self.root("PUT", "/v1/acl/role", &json!({"Name": name, "Policies": [{"Name": name}]}));
         }
         // A further token writes the draft, so that all tokens of the test may review it.
         self.root("PUT", "/v1/appconfig/policy/pay", &json!({"Approvals": 1}));

@@ -30,6 +30,7 @@ mod shell;
 mod sync;
 mod sync_files;
 mod sync_kubernetes;
+mod team;
 mod template;
 mod tls;
 mod top;

@@ -344,6 +344,8 @@ impl AclCommandV1 {
 
     /// Version of the replicated state's format that introduced users.
     pub const USERS_STATE_VERSION: u32 = 9;
+    /// State version that [`AclPutModeV1::UpdateAt`] needs.
+    pub const UPDATE_AT_STATE_VERSION: u32 = 10;
 }
 
 /// Condition of [`AclCommandV1::Put`].
@@ -356,6 +358,9 @@ pub enum AclPutModeV1 {
     Update,
     /// Creates or replaces the objects.
     Any,
+    /// Like `Update`, if each token of the command was last changed at this index. Otherwise, the
+    /// outcome is `false`.
+    UpdateAt(LogIndex),
 }
 
 /// An object of access control.

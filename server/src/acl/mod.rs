@@ -19,6 +19,7 @@
 //! | `grants` | certifies for an agent which services a token may register |
 //! | `login` | exchanges credentials of other systems for tokens |
 //! | `password` | hashes and checks passwords, and limits wrong ones |
+//! | `team` | lets the owners of a namespace choose its members |
 //! | `etcd` | checks etcd's users and roles |
 //! | `remote` | asks the primary datacenter about tokens that are not replicated |
 //!
@@ -43,6 +44,7 @@ pub(crate) mod remote;
 mod resolver;
 mod service_names;
 mod subject;
+mod team;
 #[cfg(test)]
 mod tests;
 mod write;
@@ -67,9 +69,11 @@ pub(crate) use self::recheck::recheck;
 pub(crate) use self::resolver::{TokenHolder, TokenResolver, is_being_created};
 pub(crate) use self::service_names::ServiceNames;
 pub(crate) use self::subject::AclSubject;
+pub(crate) use self::team::Team;
 pub(crate) use self::write::{
-    AclChange, LoginKind, OwningDatacenter, VerifiedLogin, WriteContext, bootstrap, check_sizes,
-    create_user, empty_token, log_in, log_out, method_of_login, owner_of_write, plan, update_user,
+    AclChange, LoginKind, OwningDatacenter, VerifiedLogin, WriteContext, bootstrap,
+    change_password, check_sizes, create_user, empty_token, log_in, log_out, method_of_login,
+    owner_of_write, plan, update_user,
 };
 pub(crate) use self::znodes::ZnodePermissions;
 use crate::config::Config;

@@ -68,6 +68,7 @@ pub(crate) fn owner_of_read(read: &AclRead, config: &Config) -> Result<OwningDat
         | AclRead::Tokens(_)
         | AclRead::User { .. }
         | AclRead::Users
+        | AclRead::Members { .. }
         | AclRead::Login { .. }
         | AclRead::SigningToken { .. } => Ok(OwningDatacenter::Primary(primary)),
         AclRead::AuthMethod { .. }
@@ -181,6 +182,7 @@ pub(crate) fn present(
         | AclReply::Replication(_)
         | AclReply::Grants(_)
         | AclReply::Recheck(_)
+        | AclReply::Members(_)
         | AclReply::Deleted(_)
         | AclReply::LoginUrl(_) => {}
     }

@@ -279,10 +279,23 @@ fn describe_acl_write(write: &AclWrite) -> AuditedOperation {
         AclWrite::OidcStart(start) => ("acl.login.begin", "auth-method", &start.auth_method),
         AclWrite::OidcCallback(callback) => ("acl.login", "auth-method", &callback.auth_method),
         AclWrite::UserCreate(user) => ("acl.user.create", "user", &user.name),
-        AclWrite::UserUpdate(user) if user.password.0.is_empty() => {
+        AclWrite::UserUpdate(user) | AclWrite::UserUpdateIf { input: user, .. }
+            if user.password.0.is_empty() =>
+        {
             ("acl.user.update", "user", &user.name)
         }
-        AclWrite::UserUpdate(user) => ("acl.user.password", "user", &user.name),
+        AclWrite::UserUpdate(user) | AclWrite::UserUpdateIf { input: user, .. } => {
+            ("acl.user.password", "user", &user.name)
+        }
+        AclWrite::PasswordChange { login, .. } => ("acl.user.password", "user", &login.name),
+        AclWrite::MemberSet { namespace, user, role } => {
+            let mut objects = vec![object("namespace", &**namespace), object("user", &**user)];
+            objects.extend(role.map(|role| object("role", role.name(namespace))));
+            return (
+                if role.is_some() { "acl.member.grant" } else { "acl.member.revoke" },
+                objects,
+            );
+        }
         AclWrite::UserDelete { name } => ("acl.user.delete", "user", name),
         AclWrite::Logout => ("acl.logout", "", ""),
     };

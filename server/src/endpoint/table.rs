@@ -399,13 +399,17 @@ pub(crate) fn need(op: &Op) -> RequiredPermission<'_> {
         Op::AclRead(AclRead::Identity | AclRead::Grants(_) | AclRead::MayRegister { .. }) => {
             RequiredPermission::ValidToken
         }
+        // The handlers of this and of `MemberSet` check whether the token owns the namespace.
+        Op::AclRead(AclRead::Members { .. }) => RequiredPermission::ValidToken,
         Op::AclRead(_) => RequiredPermission::Permission(Resource::Acl, Access::Read, b""),
         Op::AclWrite(write) => match **write {
             AclWrite::Bootstrap { .. }
             | AclWrite::Login { .. }
             | AclWrite::Logout
             | AclWrite::OidcStart(_)
-            | AclWrite::OidcCallback(_) => RequiredPermission::Nothing,
+            | AclWrite::OidcCallback(_)
+            | AclWrite::PasswordChange { .. } => RequiredPermission::Nothing,
+            AclWrite::MemberSet { .. } => RequiredPermission::ValidToken,
             _ => RequiredPermission::MANAGEMENT,
         },
     }

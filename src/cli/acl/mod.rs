@@ -1,9 +1,10 @@
-//! `acl …`, `login` and `logout`: manage tokens, policies and the other objects of access control.
+//! `acl …`, `team …`, `login` and `logout`: manage tokens and the other objects of access control.
 //!
 //! | module | contents |
 //! |---|---|
 //! | `bootstrap`, `token`, `user`, `policy`, `role`, `auth_method`, `binding_rule`, `templated_policy`, `agent_token` | the commands for one kind of object |
 //! | `login` | logs in with a password or with credentials of another system, and out |
+//! | `team` | gives a team its namespace and roles, and chooses its members |
 //! | `password` | reads passwords from a file or the terminal |
 //! | `oidc` | waits for a browser in which the user logs in |
 //! | `explain` | says which rule gives or denies a token a permission |
@@ -25,6 +26,7 @@ mod permissions;
 mod policy;
 mod role;
 mod show;
+mod team;
 mod templated_policy;
 mod templates;
 mod token;
@@ -55,6 +57,7 @@ pub(super) fn commands() -> Vec<Command> {
     commands.extend(login::COMMANDS);
     commands.extend(policy::COMMANDS);
     commands.extend(role::COMMANDS);
+    commands.extend(team::COMMANDS);
     commands.extend(templated_policy::COMMANDS);
     commands.extend(token::COMMANDS);
     commands.extend(user::COMMANDS);

@@ -22,13 +22,23 @@ const LINE_BYTES_MAX: usize = 4_096;
 
 /// Returns the password from `-password-file`, or else asks for it. A new one must be typed twice.
 pub(super) fn read(given: &ParsedArgs, is_new: bool) -> Result<String, Failure> {
-    let password = match given.get("password-file") {
+    read_from(given, FILE.name, "Password:", is_new)
+}
+
+/// Like [`read`], for the file that `flag` names, and with this question.
+pub(super) fn read_from(
+    given: &ParsedArgs,
+    flag: &str,
+    question: &str,
+    is_new: bool,
+) -> Result<String, Failure> {
+    let password = match given.get(flag) {
         Some(file) => only_line(&file_text(file)?)?.to_owned(),
         None if !input::is_interactive() => {
-            return Err("there is no terminal to ask for the password: use -password-file".into());
+            return Err(format!("there is no terminal to ask for the password: use -{flag}").into());
         }
         None => {
-            let password = ask("Password:")?;
+            let password = ask(question)?;
             if is_new && ask("Repeat the password:")? != password {
                 return Err("the passwords differ".into());
             }

@@ -1,6 +1,7 @@
-//! `acl user create|read|update|delete|list`.
+//! `acl user create|read|update|password|delete|list`.
 
-use serde_json::{Map, Value};
+use reqwest::{Method, StatusCode};
+use serde_json::{Map, Value, json};
 
 use super::super::client::{Agent, parse};
 use super::object::USER;
@@ -10,6 +11,7 @@ use super::{
     required, set_texts, show,
 };
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
+use crate::console::out;
 
 static NAME: Flag = flag("name", Kind::Value, "Name of the user.");
 static DESCRIPTION: Flag = flag("description", Kind::Value, "Description of the user.");
@@ -18,10 +20,17 @@ static UPDATE: [Flag; 3] = [
     flag("password-file", Kind::Value, "File with a new password. - for stdin."),
     flag("no-merge", Kind::Bool, "Replace all permissions, instead of adding the given ones."),
 ];
+static CHANGE: [Flag; 2] = [
+    flag("old-password-file", Kind::Value, "File with the old password. Default: ask for it."),
+    flag("password-file", Kind::Value, "File with the new password. Default: ask for it."),
+];
+
+/// Number of times that an update is tried while others change the roles of the user.
+const ATTEMPTS_MAX: usize = 20;
 
 const FIELDS: [(&str, &str); 2] = [("name", "Name"), ("description", "Description")];
 
-pub(super) const COMMANDS: [Command; 5] = [
+pub(super) const COMMANDS: [Command; 6] = [
     Command {
         name: "acl user create",
         summary: "Creates a user: a name and a password for a new token.
@@ -59,6 +68,17 @@ A new password gives the user's token a new secret, which ends all earlier login
         run: update,
     },
     Command {
+        name: "acl user password",
+        summary: "Changes a user's password. It needs the old password, and no token.
+The user's token gets a new secret, which ends all earlier logins.
+
+    muster acl user password -name=ann",
+        arguments: "",
+        flags: || [&[NAME], &CHANGE[..]].concat(),
+        client: true,
+        run: change_password,
+    },
+    Command {
         name: "acl user delete",
         summary: "Deletes a user and its token.",
         arguments: "",
@@ -94,14 +114,34 @@ fn update(given: &ParsedArgs) -> CommandResult {
     let output = OutputFormat::new(given)?;
     let agent = Agent::new(given)?;
     let path = USER.path(required(given, "name")?);
-    let mut user: Map<String, Value> = parse(&USER.read(&agent, &path)?)?;
-    if given.is("no-merge") {
-        user.retain(|field, _| field == "Description");
+    let changes_password = given.is("change-password") || given.get("password-file").is_some();
+    let password = changes_password.then(|| password::read(given, true)).transpose()?;
+    for _ in 0..ATTEMPTS_MAX {
+        let mut user: Map<String, Value> = parse(&USER.read(&agent, &path)?)?;
+        let roles = user.get("Roles").and_then(Value::as_array).into_iter().flatten();
+        let roles = roles.filter_map(|role| role["ID"].as_str()).collect::<Vec<_>>().join(",");
+        if given.is("no-merge") {
+            user.retain(|field, _| field == "Description");
+        }
+        set_texts(&mut user, given, &FIELDS);
+        permissions::append(&mut user, permissions::from_flags(&agent, given, "")?);
+        user.extend(password.as_deref().map(|text| ("Password".to_owned(), Value::from(text))));
+        // The owner of a namespace may give or take a role in the meantime.
+        let answer = agent.call(Method::PUT, &path, &[("if-roles", &roles)], body(user))?;
+        if answer.status != StatusCode::CONFLICT {
+            return output.print(&answer.accepted()?.body, show::user);
+        }
     }
-    set_texts(&mut user, given, &FIELDS);
-    permissions::append(&mut user, permissions::from_flags(&agent, given, "")?);
-    if given.is("change-password") || given.get("password-file").is_some() {
-        user.insert("Password".to_owned(), password::read(given, true)?.into());
-    }
-    output.print(&USER.write(&agent, user)?, show::user)
+    Err("others keep changing the roles of this user: try again".into())
+}
+
+fn change_password(given: &ParsedArgs) -> CommandResult {
+    no_arguments(given)?;
+    let (name, agent) = (required(given, "name")?, Agent::new(given)?);
+    let old = password::read_from(given, "old-password-file", "Old password:", false)?;
+    let new = password::read_from(given, "password-file", "New password:", true)?;
+    let change = json!({"Name": name, "Password": old, "NewPassword": new});
+    agent.put("/v1/acl/password", &[], Some(change.to_string().into_bytes()))?;
+    out::line(format!("Password of {name} changed. All earlier logins have ended."));
+    Ok(())
 }

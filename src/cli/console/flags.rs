@@ -116,6 +116,18 @@ pub fn parse(known: &[&[Flag]], args: &[String]) -> Result<ParsedArgs, String> {
     Ok(given)
 }
 
+/// Like [`parse`], but flags may also follow the arguments.
+pub fn parse_in_any_order(known: &[&[Flag]], args: &[String]) -> Result<ParsedArgs, String> {
+    let (mut args, mut rest) = (args.to_vec(), Vec::new());
+    loop {
+        let given = parse(known, &args)?;
+        if given.rest.is_empty() {
+            return Ok(ParsedArgs { rest, ..given });
+        }
+        rest.push(args.remove(args.len() - given.rest.len()));
+    }
+}
+
 /// Returns the name of the first argument that is spelled like a known flag. The user probably meant
 /// the flag, and does not know that flags must come first.
 pub fn misplaced(known: &[&[Flag]], arguments: &[String]) -> Option<&'static str> {

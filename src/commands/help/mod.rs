@@ -37,7 +37,7 @@ const EVERYDAY: [(&str, &str); 9] = [
 
 /// All other commands and groups, by topic.
 const TOPICS: [(&str, &[&str]); 6] = [
-    ("Setting up", &["init", "migrate", "sync", "namespace", "validate"]),
+    ("Setting up", &["init", "migrate", "sync", "namespace", "team", "validate"]),
     (
         "Applications",
         &["template", "session", "query", "traffic", "event", "exec", "config", "search"],

@@ -153,6 +153,8 @@ pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
     ("PUT /v1/catalog/lease/revoke/<id>", "$lease", ""),
     ("PUT /v1/catalog/override", "", OVERRIDE),
     ("GET /v1/catalog/instances/<service>", "orders", ""),
+    ("PUT /v1/catalog/metadata/<service>", "orders", r#"{"team": "shop"}"#),
+    ("GET /v1/catalog/metadata/<service>", "orders", ""),
     ("PUT /v1/internal/nacos/instances", "", NACOS_SETTINGS),
     ("GET /v1/internal/nacos/instances/<service>", "orders", ""),
     ("GET /v1/client-leases", "", ""),
@@ -178,6 +180,10 @@ pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
     ("GET /v1/acl/user/<name>", "ann", ""),
     ("PUT /v1/acl/user/<name>", "ann", r#"{"Description": "d"}"#),
     ("POST /v1/acl/login/password", "", r#"{"Name": "ann", "Password": "x"}"#),
+    ("PUT /v1/acl/password", "", r#"{"Name": "ann", "Password": "?", "NewPassword": "y"}"#),
+    ("PUT /v1/acl/members/<namespace>", "shop", r#"{"User": "ann", "Role": "reader"}"#),
+    ("GET /v1/acl/members/<namespace>", "shop", ""),
+    ("DELETE /v1/acl/members/<namespace>", "shop?user=ann", ""),
     ("DELETE /v1/acl/user/<name>", "ann", ""),
     ("GET /v1/acl/roles", "", ""),
     ("GET /v1/acl/role/<id>", "$role", ""),
@@ -296,7 +302,7 @@ pub(crate) const ONLY_REFUSED: [(&str, &str); 9] = [
 
 /// Statuses that do not follow from the permission, for the valid tokens from the least to the most
 /// powerful.
-pub(crate) const STATUSES: [(&str, [u16; 5]); 15] = [
+pub(crate) const STATUSES: [(&str, [u16; 5]); 16] = [
     // If a token may not read an object, the response is the same as for an object that does not
     // exist.
     ("GET /v1/coordinate/node/<node>", [404, 404, 200, 200, 200]),
@@ -318,6 +324,8 @@ pub(crate) const STATUSES: [(&str, [u16; 5]); 15] = [
     ("POST /v1/acl/login", [403; 5]),
     ("POST /v1/acl/oidc/auth-url", [403; 5]),
     ("POST /v1/acl/oidc/callback", [403; 5]),
+    // The right password would work only once.
+    ("PUT /v1/acl/password", [403; 5]),
     // No metrics provider is configured.
     ("GET /v1/internal/ui/metrics-proxy/<path>", [404; 5]),
     // The first token exists already.

@@ -154,6 +154,18 @@ impl Authorizer {
         }
     }
 
+    /// Records what a server has said about a password that the caller sent it: the secret of its
+    /// token, or `None` if it is not valid. [`Authorizer::log_in`] then knows it during an outage.
+    pub fn note_login(self: &Arc<Self>, login: &PasswordLogin, token: Option<&Name>) {
+        self.logins.note(login, token);
+        let (user, password) = (LoginName::User(Name::clone(&login.name)), &login.password.0);
+        match (token, self.archive.get()) {
+            (Some(token), _) => _ = self.store_login(user, password.clone(), token.clone()),
+            (None, Some(archive)) => archive.on_refusal(&user, password),
+            (None, None) => {}
+        }
+    }
+
     /// Returns the secret of the token that has signed a request. The caller must check that the
     /// time in the signed text is recent. While ACLs are disabled, every signature is accepted, and
     /// the secret is empty.

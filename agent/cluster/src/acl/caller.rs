@@ -80,6 +80,11 @@ impl Caller {
         Arc::new(Self { authority: self.authority.in_namespace(namespace), token: self.token })
     }
 
+    /// Returns the accessor id of the token, if a server has named one.
+    pub fn accessor(&self) -> Option<AclId> {
+        if let TokenName::Accessor(accessor) = self.token { Some(accessor) } else { None }
+    }
+
     /// Whether a server has said what the token may do.
     pub(crate) fn is_checked(&self) -> bool {
         self.token != TokenName::Unchecked

@@ -199,6 +199,17 @@ impl Logins {
         self.remember(id, CheckedToken::Confirmed(token, RETRY))
     }
 
+    /// Remembers the token that a server has just given for a password, or forgets the password.
+    pub(super) fn note(&self, login: &PasswordLogin, token: Option<&Name>) {
+        let id = CredentialId::of_password(login);
+        match token.cloned() {
+            Some(token) => {
+                self.remember(id, CheckedToken::Confirmed(token, self.settings.token_ttl));
+            }
+            None => rt::lock(&self.cache).remove(&id),
+        }
+    }
+
     /// Forgets the credentials that yield the secret with this hash.
     pub(super) fn forget(&self, hash: SecretHash) {
         rt::lock(&self.cache).remove_token(hash);

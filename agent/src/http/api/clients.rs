@@ -1,16 +1,17 @@
-//! `/v1/client-leases`, `/v1/catalog/instances` and `/v1/catalog/override`: what operators see and
-//! change of the leases and instances that clients of other protocols have.
+//! `/v1/client-leases`, `/v1/catalog/instances`, `/v1/catalog/override` and `/v1/catalog/metadata`:
+//! what operators see and change of the leases, instances and services of other protocols.
 
 use model::Name;
 use model::api::input::{InputError, ObjectReader};
 use model::api::json::{Json, ObjectWriter};
 use model::client_lease::{LeaseOp, LeaseReply, LeaseStatus, PAGE_LEASES_MAX};
+use model::instance::checker::NacosServiceSettings;
 use model::instance::{
     CatalogInstance, InstanceChangeV1, InstanceEditV1, InstanceOp, InstanceRead, InstanceReply,
 };
 use model::row::{
     ClientKindV1, InstanceDetailsV1, InstanceKeyV1, InstanceStatusV1, InstanceWeightV1, LeaseKeyV1,
-    NameMap,
+    NameMap, ServiceSettingsV1,
 };
 use model::rpc::Body;
 use model::text::date::rfc3339_millis;
@@ -30,6 +31,8 @@ pub(crate) fn routes() -> Vec<Route> {
         Route::get("/v1/client-leases", leases),
         Route::watch("/v1/catalog/instances/", instances),
         Route::put("/v1/catalog/override", put_override),
+        Route::watch("/v1/catalog/metadata/", read_metadata),
+        Route::put("/v1/catalog/metadata/", put_metadata),
     ]
 }
 
@@ -88,6 +91,45 @@ async fn put_override(call: Call) -> Result<ApiResponse, ApiError> {
         Body::Bool(true) => Ok(ApiResponse::bool(true)),
         _ => Err(ApiError::NotFound("The node has no instance with this ServiceID".into())),
     }
+}
+
+async fn read_metadata(call: Call) -> Result<ApiResponse, ApiError> {
+    let (options, service) = (call.options()?, call.named("Missing service name")?);
+    let reply = call.ask(&options, InstanceRead::Service(service).into()).await;
+    let reply = reply.map_err(needs_upgrade)?;
+    let record = NacosServiceSettings::of(InstanceReply::of(&reply.body)?.settings.as_deref());
+    let json = serde_json::to_vec(&record.metadata).map_err(|_| unexpected_reply())?;
+    Ok(ApiResponse::json(json).meta(&reply.meta))
+}
+
+/// Replaces the metadata of a service of Nacos, and keeps its other settings.
+async fn put_metadata(call: Call) -> Result<ApiResponse, ApiError> {
+    let (options, name) = (call.write_options()?, call.named("Missing service name")?);
+    let metadata = serde_json::from_value(call.json()?);
+    let metadata =
+        metadata.map_err(|_| ApiError::BadRequest("The body must be an object of texts".into()))?;
+    let read = call.write(&options, InstanceRead::Service(Name::clone(&name)).into()).await;
+    let read = read.map_err(needs_upgrade)?;
+    let old = InstanceReply::of(&read.body)?.settings.as_deref();
+    let change = InstanceChangeV1::PutSettings(ServiceSettingsV1 {
+        name,
+        protection_threshold: old.map(|it| it.protection_threshold.clone()).unwrap_or_default(),
+        record: NacosServiceSettings { metadata, ..NacosServiceSettings::of(old) }.encode(),
+        ..ServiceSettingsV1::default()
+    });
+    write_for_nacos(&call, change).await
+}
+
+/// Makes a change as a client of Nacos would, and responds with its result.
+pub(super) async fn write_for_nacos(
+    call: &Call,
+    change: InstanceChangeV1,
+) -> Result<ApiResponse, ApiError> {
+    change.check().map_err(ApiError::BadRequest)?;
+    let op = InstanceOp::Write(Some(ClientKindV1::Nacos), vec![change]);
+    let reply = call.write(&call.write_options()?, op.into()).await?;
+    let Body::Batch(mut results) = reply.body else { return Err(unexpected_reply()) };
+    Ok(ApiResponse::bool(results.pop().ok_or_else(unexpected_reply)?? == Body::Bool(true)))
 }
 
 /// Parses the body of an override. A field that is `null` removes its part of the override.

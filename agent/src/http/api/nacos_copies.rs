@@ -1,10 +1,10 @@
 //! `/v1/internal/nacos/instances`, with which `muster migrate` copies the persistent instances of a
 //! Nacos server. The bodies are released types of the RPC protocol as JSON, so they never change.
 
-use model::instance::{InstanceChangeV1, InstanceOp, InstanceRead, InstanceReply};
+use model::instance::{InstanceChangeV1, InstanceRead, InstanceReply};
 use model::row::ClientKindV1;
-use model::rpc::Body;
 
+use super::clients::write_for_nacos;
 use crate::http::call::{Call, unexpected_reply};
 use crate::http::error::ApiError;
 use crate::http::response::ApiResponse;
@@ -29,16 +29,11 @@ async fn read(call: Call) -> Result<ApiResponse, ApiError> {
 }
 
 async fn write(call: Call) -> Result<ApiResponse, ApiError> {
-    let options = call.write_options()?;
     let change = serde_json::from_slice(&call.bytes()?).ok().filter(is_persistent);
     let change = change.ok_or_else(|| {
         ApiError::BadRequest("The body is no change of persistent instances".into())
     })?;
-    change.check().map_err(ApiError::BadRequest)?;
-    let op = InstanceOp::Write(Some(ClientKindV1::Nacos), vec![change]);
-    let reply = call.write(&options, op.into()).await?;
-    let Body::Batch(mut results) = reply.body else { return Err(unexpected_reply()) };
-    Ok(ApiResponse::bool(results.pop().ok_or_else(unexpected_reply)?? == Body::Bool(true)))
+    write_for_nacos(&call, change).await
 }
 
 fn is_persistent(change: &InstanceChangeV1) -> bool {

@@ -14,6 +14,7 @@
 //! | `grant` | signed permissions, with which agents prove registrations to each other |
 //! | `request` | requests and replies for tokens, policies and the other objects |
 //! | `user` | requests and replies for users, passwords and signatures |
+//! | `team` | the roles of a team, which the owner of its namespace hands out |
 
 mod authority;
 mod builtin;
@@ -27,6 +28,7 @@ mod rules;
 mod shared;
 mod spelling;
 mod table;
+mod team;
 #[cfg(test)]
 mod tests;
 mod tokens;
@@ -50,6 +52,7 @@ pub use request::{
 };
 pub use rules::{AccessLevel, ListedRule, PolicyRules, RulesError};
 pub use shared::{ParsedPolicyCache, UnreadablePolicy};
+pub use team::{TeamMember, TeamRole};
 pub use tokens::AgentTokens;
 pub use user::{
     ACCESS_KEY_PREFIX, AclUser, AclUserInput, LOGIN_REFUSED, PASSWORD_BYTES_MAX, PasswordLogin,

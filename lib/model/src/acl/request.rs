@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::grant::{GrantReply, GrantRequest};
 use super::recheck::{RecheckReply, RecheckRequest};
+use super::team::{TeamMember, TeamRole};
 use super::user::{AclUser, AclUserInput, PasswordLogin, SignedText};
 use crate::id::{AclId, Name};
 use crate::row::{
@@ -75,6 +76,8 @@ pub enum AclRead {
     /// Fails if an instance with this name would take over a name of a service that the token may
     /// not write. The reply is an empty list of tokens. With older servers, agents skip this check.
     MayRegister { service: Name },
+    /// Lists the members of the team that has this namespace. Its owners need no `acl:read`.
+    Members { namespace: Name },
 }
 
 /// Selects tokens. At most one field may be set; the others are empty.
@@ -91,7 +94,7 @@ pub struct TokenFilter {
 }
 
 /// A write. `Bootstrap`, `Logout` and all kinds of logins need no permission; the others need
-/// `acl:write`.
+/// `acl:write`, unless their comment says otherwise.
 #[expect(missing_docs, reason = "the line above each variant says what its fields are")]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AclWrite {
@@ -143,6 +146,15 @@ pub enum AclWrite {
     UserUpdate(AclUserInput),
     /// Deletes a user and its token.
     UserDelete { name: Name },
+    /// Like `UserUpdate`, unless the user has other roles than those with these ids. The reply is
+    /// then `false`. Unlike an index, ids are the same in all datacenters.
+    UserUpdateIf { input: AclUserInput, roles: Vec<AclId> },
+    /// Replaces a user's password, and returns the user's token with a new secret. Needs only the old
+    /// password.
+    PasswordChange { login: PasswordLogin, new: SecretV1 },
+    /// Replaces the role of a user in the team that has this namespace, and returns its members.
+    /// Owners need no `acl:write` to choose publishers, editors and readers.
+    MemberSet { namespace: Name, user: Name, role: Option<TeamRole> },
 }
 
 impl AclWrite {
@@ -287,6 +299,8 @@ pub enum AclReply {
     Grants(GrantReply),
     /// For `Recheck`.
     Recheck(RecheckReply),
+    /// For `Members` and `MemberSet`.
+    Members(Vec<TeamMember>),
 }
 
 /// Names of policies and roles by id. Links whose id is missing here point to nothing, and clients

@@ -3,8 +3,8 @@
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use super::{
-    AclCommandV1, AclKeyV1, AclRowV1, CatalogWriteV1, Command, ConfigEntryCommandV1, KvCommandV1,
-    LeaseCommandV1, NodeWriteV1, PreparedQueryCommandV1, RegisterV1,
+    AclCommandV1, AclKeyV1, AclPutModeV1, AclRowV1, CatalogWriteV1, Command, ConfigEntryCommandV1,
+    KvCommandV1, LeaseCommandV1, NodeWriteV1, PreparedQueryCommandV1, RegisterV1,
 };
 use crate::appconfig::AppCommandV1;
 use crate::client_lease::ClientLeaseCommandV1;
@@ -163,6 +163,7 @@ impl AclCommandV1 {
     fn state_version(&self) -> u32 {
         let has_users = match self {
             Self::Bootstrap { .. } => false,
+            Self::Put(_, AclPutModeV1::UpdateAt(_)) => return Self::UPDATE_AT_STATE_VERSION,
             Self::Put(rows, _) => rows.iter().any(|row| matches!(row, AclRowV1::User(_))),
             Self::Delete(keys) => keys.iter().any(|key| matches!(key, AclKeyV1::User(_))),
         };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use model::acl::{
     AclIdentity, AclNames, AclRead, AclReply, AclUser, AclUserInput, AclWrite, GrantReply,
     GrantRequest, GrantTerms, NamePattern, PasswordLogin, RecheckReply, RecheckRequest,
-    SignedGrant, SignedText, TokenFingerprint, TokenVerdict,
+    SignedGrant, SignedText, TeamMember, TeamRole, TokenFingerprint, TokenVerdict,
 };
 use model::command::{
     AclCommandV1, AclKeyV1, AclPutModeV1, AclRowV1, Command, KvCommandV1, KvPutV1,
@@ -67,6 +67,23 @@ pub(super) fn ops() -> Vec<(&'static str, Op)> {
         ("acl user create", write(AclWrite::UserCreate(input()))),
         ("acl user update", write(AclWrite::UserUpdate(input()))),
         ("acl user delete", write(AclWrite::UserDelete { name: "u".into() })),
+        (
+            "acl user update if",
+            write(AclWrite::UserUpdateIf { input: input(), roles: vec![AclId([4; 16])] }),
+        ),
+        (
+            "acl password change",
+            write(AclWrite::PasswordChange { login: login(), new: secret("n") }),
+        ),
+        ("acl members", Op::AclRead(AclRead::Members { namespace: "n".into() })),
+        (
+            "acl member set",
+            write(AclWrite::MemberSet {
+                namespace: "n".into(),
+                user: "u".into(),
+                role: Some(TeamRole::Editor),
+            }),
+        ),
         ("etcd auth status", read(EtcdAuthRead::Status)),
         ("etcd own permissions", read(EtcdAuthRead::OwnPermissions)),
         ("etcd users", read(EtcdAuthRead::Users)),
@@ -102,6 +119,12 @@ pub(super) fn bodies() -> Vec<(&'static str, Body)> {
         ("acl users", Body::Acl(Box::new(AclReply::Users(users, AclNames::default())))),
         ("etcd auth status", EtcdAuthReply::Status(status).into()),
         ("etcd own permissions", EtcdAuthReply::OwnPermissions(Some(own)).into()),
+        (
+            "acl members",
+            Body::Acl(Box::new(AclReply::Members(
+                TeamRole::ALL.map(|role| TeamMember { user: "u".into(), role }).into(),
+            ))),
+        ),
         ("etcd names", EtcdAuthReply::Names(Some(vec!["u".into()])).into()),
         ("etcd permissions", EtcdAuthReply::Permissions(Some(vec![permission()])).into()),
         ("etcd token", EtcdAuthReply::Token(secret("t")).into()),
@@ -127,6 +150,10 @@ pub(super) fn commands() -> Vec<(&'static str, Command)> {
         (
             "acl user delete",
             Command::AclV1(AclCommandV1::Delete(vec![AclKeyV1::User(user().accessor)])),
+        ),
+        (
+            "acl update at",
+            Command::AclV1(AclCommandV1::Put(vec![], AclPutModeV1::UpdateAt(LogIndex(300)))),
         ),
         ("etcd password", Command::EtcdAuthV1(Box::new(password))),
         ("etcd auth enable", edit(Edit::Enable)),

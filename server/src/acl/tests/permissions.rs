@@ -277,7 +277,8 @@ fn expected_of_read(read: &AclRead) -> (Needs, Option<Op>) {
             (Needs::Read, AclRead::BindingRules { auth_method: "".into() })
         }
         AclRead::BindingRules { .. } => (Needs::Read, AclRead::User { name: text() }),
-        AclRead::User { .. } => (Needs::Read, AclRead::Users),
+        AclRead::User { .. } => (Needs::Read, AclRead::Members { namespace: "shop".into() }),
+        AclRead::Members { .. } => (Needs::Read, AclRead::Users),
         // The module `users` tests logins.
         AclRead::Users | AclRead::Login { .. } | AclRead::SigningToken { .. } => {
             (Needs::Read, AclRead::OidcMethods)

@@ -52,6 +52,9 @@ pub(crate) fn owner_of_write(
         | AclWrite::RoleDelete { .. }
         | AclWrite::UserCreate(_)
         | AclWrite::UserUpdate(_)
+        | AclWrite::UserUpdateIf { .. }
+        | AclWrite::PasswordChange { .. }
+        | AclWrite::MemberSet { .. }
         | AclWrite::UserDelete { .. } => false,
         AclWrite::AuthMethodPut(_)
         | AclWrite::AuthMethodDelete { .. }

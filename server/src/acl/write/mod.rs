@@ -37,7 +37,7 @@ pub(crate) use self::datacenter::{OwningDatacenter, owner_of_write};
 pub(crate) use self::login::{LoginKind, VerifiedLogin, log_in, log_out, method_of_login};
 pub(crate) use self::sizes::check_sizes;
 pub(crate) use self::token::empty_token;
-pub(crate) use self::user::{create_user, update_user};
+pub(crate) use self::user::{change_password, create_user, update_user};
 use super::read::lookup_id;
 use super::rejected;
 use crate::config::Config;
@@ -128,6 +128,9 @@ pub(crate) fn plan(write: &AclWrite, context: &WriteContext<'_>) -> Result<AclCh
         AclWrite::Bootstrap { .. }
         | AclWrite::UserCreate(_)
         | AclWrite::UserUpdate(_)
+        | AclWrite::UserUpdateIf { .. }
+        | AclWrite::PasswordChange { .. }
+        | AclWrite::MemberSet { .. }
         | AclWrite::Login { .. }
         | AclWrite::Logout
         | AclWrite::OidcStart(_)

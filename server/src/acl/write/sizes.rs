@@ -18,6 +18,7 @@ pub(crate) fn check_sizes(write: &AclWrite) -> Result<(), RpcError> {
         AclWrite::TokenCreate(token)
         | AclWrite::TokenUpdate(token)
         | AclWrite::UserCreate(AclUserInput { token, .. })
+        | AclWrite::UserUpdateIf { input: AclUserInput { token, .. }, .. }
         | AclWrite::UserUpdate(AclUserInput { token, .. }) => vec![
             ("Description", token.description.len()),
             datacenters(
@@ -45,6 +46,9 @@ pub(crate) fn check_sizes(write: &AclWrite) -> Result<(), RpcError> {
             ("BindName", rule.bind_name.len()),
             ("BindVars", map_bytes(&rule.bind_vars)),
         ],
+        AclWrite::MemberSet { namespace, user, .. } => {
+            vec![("Namespace", namespace.len()), ("User", user.len())]
+        }
         // The description of the new token contains this data.
         AclWrite::Login { meta, .. } => vec![("Meta", map_bytes(meta))],
         AclWrite::OidcCallback(callback) => vec![("Meta", map_bytes(&callback.meta))],
@@ -57,6 +61,7 @@ pub(crate) fn check_sizes(write: &AclWrite) -> Result<(), RpcError> {
         | AclWrite::AuthMethodDelete { .. }
         | AclWrite::BindingRuleDelete { .. }
         | AclWrite::UserDelete { .. }
+        | AclWrite::PasswordChange { .. }
         | AclWrite::Logout => Vec::new(),
     };
     sizes.into_iter().try_for_each(|(field, bytes)| check_size(field, bytes, TEXT_BYTES_MAX))

@@ -2,10 +2,11 @@
 
 use model::acl::{AclRead, AclTokenInput, AclUserInput, USER_NAME_BYTES_MAX};
 use model::command::{AclCommandV1, AclPutModeV1, AclRowV1};
-use model::row::{AclUserV1, SecretV1};
+use model::row::{AclTokenV1, AclUserV1, SecretV1};
 use model::rpc::RpcError;
 use model::text::duration::quote;
 use model::{LogIndex, Name};
+use rt::Rng;
 
 use super::{AclChange, WriteContext, new_secret, token};
 use crate::acl::rejected;
@@ -67,6 +68,20 @@ pub(crate) fn update_user(
     }
     rows.push(AclRowV1::Token(Box::new(token)));
     Ok(put(&user.name, rows, AclPutModeV1::Update))
+}
+
+/// Returns the command that gives a user another password, and its `token` another secret.
+pub(crate) fn change_password(
+    user: &AclUserV1,
+    token: &AclTokenV1,
+    password_hash: SecretV1,
+    rng: &Rng,
+) -> AclCommandV1 {
+    let (create_index, modify_index) = (LogIndex::ZERO, LogIndex::ZERO);
+    let (secret, mode) = (SecretV1(new_secret(rng)), AclPutModeV1::UpdateAt(token.modify_index));
+    let user = AclUserV1 { password_hash, create_index, modify_index, ..user.clone() };
+    let token = AclTokenV1 { secret, create_index, modify_index, ..token.clone() };
+    AclCommandV1::Put(vec![AclRowV1::User(Box::new(user)), AclRowV1::Token(Box::new(token))], mode)
 }
 
 /// Deletes the token of a user, and the user with it.

@@ -206,6 +206,11 @@ impl Endpoint {
                     }
                     return self.parts.datacenters.ask(&primary, request.clone()).await;
                 }
+                if let AclRead::Members { namespace } = read {
+                    self.confirm(confirm).await?;
+                    let members = Box::pin(self.read_members(request, namespace)).await?;
+                    return self.reply(LogIndex(1), Body::Acl(Box::new(members)));
+                }
                 if let Err(malformed) = acl::check_id(read) {
                     self.confirm(confirm).await?;
                     return self.authorize(request).await.and(Err(malformed));
@@ -279,7 +284,17 @@ impl Endpoint {
                 };
                 acl::log_in(&credentials, &self.write_context(request))?
             }
-            AclWrite::UserCreate(input) | AclWrite::UserUpdate(input) => {
+            AclWrite::PasswordChange { login, new } => {
+                drop(context);
+                return Box::pin(self.change_password(frame, request, login, new)).await;
+            }
+            AclWrite::MemberSet { namespace, user, role } => {
+                drop(context);
+                return Box::pin(self.set_member(frame, namespace, user, *role)).await;
+            }
+            AclWrite::UserCreate(input)
+            | AclWrite::UserUpdate(input)
+            | AclWrite::UserUpdateIf { input, .. } => {
                 let stored =
                     context.tables.user_named(&input.name).map(|it| it.password_hash.clone());
                 drop(context);
@@ -290,6 +305,12 @@ impl Endpoint {
                 match write {
                     AclWrite::UserCreate(_) => {
                         acl::create_user(input, hash, &self.write_context(request))?
+                    }
+                    AclWrite::UserUpdateIf { roles, .. } => {
+                        match self.update_user_if(request, input, hash, roles)? {
+                            Some(change) => change,
+                            None => return Ok((applied, Body::Bool(false))),
+                        }
                     }
                     _ => acl::update_user(input, hash, &self.write_context(request))?,
                 }
@@ -304,7 +325,10 @@ impl Endpoint {
                 Ok((self.propose(frame, command).await?.0, deleted(true)))
             }
             AclChange::Put(command, read) => {
-                let (index, _) = self.propose(frame, Command::AclV1(command)).await?;
+                let (index, outcome) = self.propose(frame, Command::AclV1(command)).await?;
+                if outcome == Body::Bool(false) {
+                    return Ok((index, outcome));
+                }
                 // Return the stored object. For a retry, it is the object of the first attempt,
                 // whose secret differs from the one in `command`.
                 let state = self.parts.consensus.state();
@@ -356,7 +380,7 @@ impl Endpoint {
         }
     }
 
-    fn write_context<'a>(&'a self, request: &'a Request) -> WriteContext<'a> {
+    pub(super) fn write_context<'a>(&'a self, request: &'a Request) -> WriteContext<'a> {
         WriteContext {
             config: &self.parts.config,
             tables: self.parts.consensus.state().acl(),
@@ -377,6 +401,9 @@ fn changes_token(write: &AclWrite) -> bool {
             | AclWrite::TokenDelete { .. }
             | AclWrite::UserCreate(_)
             | AclWrite::UserUpdate(_)
+            | AclWrite::UserUpdateIf { .. }
+            | AclWrite::PasswordChange { .. }
+            | AclWrite::MemberSet { .. }
             | AclWrite::UserDelete { .. }
             | AclWrite::Logout
     )

@@ -60,7 +60,7 @@ impl Endpoint {
         }
     }
 
-    async fn token_of_password(
+    pub(super) async fn token_of_password(
         &self,
         login: &PasswordLogin,
         accepts_secret: bool,

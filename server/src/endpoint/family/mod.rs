@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `acl` | permissions, tokens and policies, see [`crate::acl`] |
 //! | `login` | logins with a password or a signature |
+//! | `users` | changes of one's own password, and of the members of a team |
 //! | `etcd_auth` | etcd's users and roles |
 //! | `query` | prepared queries, see [`crate::query`] |
 //! | `search` | the search over services and files |
@@ -30,6 +31,7 @@ mod operator;
 pub(super) mod query;
 pub(super) mod range;
 mod search;
+mod users;
 mod znode_logins;
 mod znode_pipeline;
 mod znodes;

@@ -46,6 +46,17 @@ impl ApplyContext<'_> {
     pub(super) fn acl(&mut self, command: &AclCommandV1) -> Result<Outcome, Rejection> {
         match command {
             AclCommandV1::Bootstrap { token, reset } => self.put_first_token(token, *reset)?,
+            AclCommandV1::Put(rows, AclPutModeV1::UpdateAt(index)) => {
+                let tokens = &self.space.acl.tokens;
+                let has_changed = |row: &AclRowV1| {
+                    matches!(row, AclRowV1::Token(row)
+                        if tokens.get(row.accessor).is_none_or(|old| old.modify_index != *index))
+                };
+                if rows.iter().any(has_changed) {
+                    return Ok(Outcome::Bool(false));
+                }
+                self.put_acl_rows(rows, AclPutModeV1::Update)?;
+            }
             AclCommandV1::Put(rows, mode) => self.put_acl_rows(rows, *mode)?,
             AclCommandV1::Delete(keys) => keys.iter().for_each(|key| self.delete_acl_row(key)),
         }

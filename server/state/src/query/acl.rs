@@ -52,6 +52,7 @@ pub(super) fn tables_of(read: &AclRead) -> &'static [Table] {
         | AclRead::Grants(_)
         | AclRead::Recheck(_)
         | AclRead::MayRegister { .. }
+        | AclRead::Members { .. }
         | AclRead::SigningToken { .. } => &[],
     }
 }
@@ -103,6 +104,7 @@ pub(super) fn read(space: &Space, read: &AclRead) -> Option<QueryResult> {
         | AclRead::Grants(_)
         | AclRead::Recheck(_)
         | AclRead::MayRegister { .. }
+        | AclRead::Members { .. }
         | AclRead::Replication => return None,
     };
     let missing = !is_list(read) && is_empty(&reply);
@@ -136,6 +138,7 @@ fn is_empty(reply: &AclReply) -> bool {
         | AclReply::Replication(_)
         | AclReply::Grants(_)
         | AclReply::Recheck(_)
+        | AclReply::Members(_)
         | AclReply::Deleted(_)
         | AclReply::LoginUrl(_) => false,
     }

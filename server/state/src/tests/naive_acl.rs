@@ -141,6 +141,7 @@ impl NaiveAcl {
                 AclPutModeV1::Create => old(row).is_none(),
                 AclPutModeV1::Update => old(row).is_some(),
                 AclPutModeV1::Any => true,
+                AclPutModeV1::UpdateAt(_) => unreachable!("the random commands have no index"),
             });
         if accepted {
             self.rows = after;

@@ -3,7 +3,8 @@
 //! | module | endpoints |
 //! |---|---|
 //! | `token` | tokens |
-//! | `user` | users, and logins with a password |
+//! | `user`, `password` | users; logins with a password, and its change |
+//! | `team` | the members of a team |
 //! | `policy`, `role` | policies, roles |
 //! | `auth_method`, `binding_rule` | auth methods and their binding rules |
 //! | `login` | bootstrap, login, logout |
@@ -23,8 +24,10 @@ mod check;
 mod explain;
 mod login;
 mod oidc;
+mod password;
 mod policy;
 mod role;
+mod team;
 mod template;
 mod token;
 mod user;
@@ -55,8 +58,10 @@ pub(crate) fn routes() -> Vec<Route> {
         explain::routes(),
         in_any_namespace(login::routes()),
         in_any_namespace(oidc::routes()),
+        in_any_namespace(password::routes()),
         policy::routes(),
         role::routes(),
+        in_any_namespace(team::routes()),
         template::routes(),
         token::routes(),
         user::routes(),

@@ -1,14 +1,14 @@
-//! Users: `/v1/acl/users`, `/v1/acl/user` and `/v1/acl/login/password`.
+//! Users: `/v1/acl/users` and `/v1/acl/user`.
 
+use http::StatusCode;
 use model::acl::{AclRead, AclWrite};
 use model::api::acl::decode;
-use model::rpc::{Body, Consistency, Op};
+use model::rpc::{Body, Op};
 
-use super::login::without_token;
 use super::{body, delete, found, listing, only_object, written};
+use crate::http::api::clients::parameter;
 use crate::http::call::{Call, unexpected_reply};
 use crate::http::error::ApiError;
-use crate::http::request::options::Options;
 use crate::http::response::ApiResponse;
 use crate::http::route::Route;
 
@@ -23,7 +23,6 @@ pub(super) fn routes() -> Vec<Route> {
         Route::watch("/v1/acl/user/", read_one),
         Route::put("/v1/acl/user/", update),
         Route::delete("/v1/acl/user/", remove),
-        Route::post("/v1/acl/login/password", log_in).in_any_namespace(),
     ]
 }
 
@@ -47,25 +46,29 @@ async fn update(call: Call) -> Result<ApiResponse, ApiError> {
         return Err(ApiError::BadRequest("User name in URL and payload do not match".to_owned()));
     }
     user.name = name;
+    let ids = |text: &str| -> Option<Vec<_>> {
+        text.split_terminator(',').map(|id| id.parse().ok()).collect()
+    };
+    if let Some(roles) = parameter(&call, "if-roles", "ids with commas between them", &ids)? {
+        let write = Op::AclWrite(Box::new(AclWrite::UserUpdateIf { input: user.clone(), roles }));
+        match call.write(&call.write_options()?, write).await.map(|reply| reply.body) {
+            Ok(Body::Acl(reply)) => return only_object(&reply),
+            Ok(Body::Bool(false)) => {
+                let changed = ApiResponse::text("The user has changed: read it again");
+                return Ok(changed.status(StatusCode::CONFLICT));
+            }
+            Ok(_) => return Err(unexpected_reply()),
+            // Older servers have no teams, whose owners change roles.
+            Err(ApiError::Rpc(error)) if error.is_foreign() => {}
+            Err(error) => return Err(error),
+        }
+    }
     written(&call, AclWrite::UserUpdate(user)).await.map_err(needs_upgrade)
 }
 
 async fn remove(call: Call) -> Result<ApiResponse, ApiError> {
     let what = AclWrite::UserDelete { name: call.named(NO_NAME)? };
     delete(&call, what, "Cannot find user to delete").await.map_err(needs_upgrade)
-}
-
-async fn log_in(call: Call) -> Result<ApiResponse, ApiError> {
-    let login = Box::new(body(&call, "Failed to decode request body", decode::password_login)?);
-    // Any server can check a password, also without a leader.
-    let options = Options { consistency: Consistency::Stale, ..without_token(&call)? };
-    let op = Op::AclRead(AclRead::Login { login, accepts_secret: false });
-    let reply = call.write(&options, op).await.map_err(|error| match needs_upgrade(error) {
-        ApiError::Rpc(error) => ApiError::Rpc(error.for_login()),
-        other => other,
-    });
-    let Body::Acl(reply) = reply?.body else { return Err(unexpected_reply()) };
-    only_object(&reply)
 }
 
 fn needs_upgrade(error: ApiError) -> ApiError {

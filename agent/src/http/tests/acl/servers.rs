@@ -124,6 +124,7 @@ pub(super) fn servers(request: &Request) -> RpcResult {
             AclRead::Login { .. } | AclRead::SigningToken { .. } => tokens(true),
             AclRead::Recheck(_) => unreachable!("no route sends this"),
             AclRead::MayRegister { .. } => tokens(false),
+            AclRead::Members { .. } => AclReply::Members(Vec::new()),
             AclRead::Grants(_) => AclReply::Grants(Default::default()),
             AclRead::Identity => return identity(request),
             AclRead::Replication => AclReply::Replication(AclReplication::default()),
@@ -134,6 +135,7 @@ pub(super) fn servers(request: &Request) -> RpcResult {
             | AclWrite::TokenUpdate(_)
             | AclWrite::TokenClone { .. }
             | AclWrite::Login { .. }
+            | AclWrite::PasswordChange { .. }
             | AclWrite::OidcCallback(_) => tokens(true),
             AclWrite::PolicyCreate(_) | AclWrite::PolicyUpdate(_) => policies(true),
             AclWrite::RoleCreate(_) | AclWrite::RoleUpdate(_) => roles(true),
@@ -144,7 +146,8 @@ pub(super) fn servers(request: &Request) -> RpcResult {
             | AclWrite::RoleDelete { id }
             | AclWrite::BindingRuleDelete { id } => AclReply::Deleted(&**id == ID),
             AclWrite::AuthMethodDelete { name } => AclReply::Deleted(&**name == "m"),
-            AclWrite::UserCreate(_) | AclWrite::UserUpdate(_) => {
+            AclWrite::MemberSet { .. } => AclReply::Members(Vec::new()),
+            AclWrite::UserCreate(_) | AclWrite::UserUpdate(_) | AclWrite::UserUpdateIf { .. } => {
                 AclReply::Users(Vec::new(), names())
             }
             AclWrite::UserDelete { .. } => AclReply::Deleted(false),

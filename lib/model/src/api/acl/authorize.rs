@@ -86,6 +86,10 @@ impl AccessQuestion<'_> {
             (_, "write-some") if resource.has_names() => {
                 return Ok(authority.allows_some_below(resource, Access::Write, name));
             }
+            // The web UI asks this to find a namespace that the user may read.
+            (_, "read-some") if resource.has_names() => {
+                return Ok(authority.allows_some_below(resource, Access::Read, name));
+            }
             _ => {
                 let (resource, access) = (self.resource, self.access);
                 return Err(format!("Invalid access level for {resource} resource: {access}"));

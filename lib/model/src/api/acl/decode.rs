@@ -39,6 +39,15 @@ pub fn password_login(body: &Value) -> Result<PasswordLogin, InputError> {
     Ok(login)
 }
 
+/// Parses the body of `/v1/acl/password`: the login with the old password, and the new password.
+pub fn password_change(body: &Value) -> Result<(PasswordLogin, SecretV1), InputError> {
+    let mut object = ObjectReader::new(body, "ACLPasswordChange")?;
+    let login = name_and_password(&mut object)?;
+    let new = SecretV1(object.text(&["NewPassword"])?.into());
+    object.finish()?;
+    Ok((login, new))
+}
+
 fn name_and_password(object: &mut ObjectReader<'_>) -> Result<PasswordLogin, InputError> {
     let name = object.text(&["Name"])?.into();
     Ok(PasswordLogin { name, password: SecretV1(object.text(&["Password"])?.into()) })

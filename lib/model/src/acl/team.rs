@@ -1,0 +1,112 @@
+//! The roles of a team. Each is an ordinary role with one policy of the same name.
+//!
+//! Servers recognise them by their names and their exact rules, so neither may ever change.
+
+use serde::{Deserialize, Serialize};
+
+use super::authority::Resource;
+use super::rules::{AccessLevel, PolicyRules};
+use crate::id::Name;
+use crate::row::AclPolicyV1;
+
+/// What a member or an application of a team may do in the team's namespace.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TeamRole {
+    /// May do everything, and chooses the publishers, editors and readers.
+    Owner,
+    /// Publishes files.
+    Publisher,
+    /// Reads files, and writes their drafts.
+    Editor,
+    /// Reads files that are not secret.
+    Reader,
+    /// Registers and discovers services, and reads all files, through any protocol.
+    App,
+}
+
+/// A user who has a role of a team.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TeamMember {
+    /// Name of the user.
+    pub user: Name,
+    /// The role.
+    pub role: TeamRole,
+}
+
+impl TeamRole {
+    /// All roles.
+    pub const ALL: [Self; 5] =
+        [Self::Owner, Self::Publisher, Self::Editor, Self::Reader, Self::App];
+    /// The roles for people.
+    pub const OF_MEMBERS: [Self; 4] = [Self::Owner, Self::Publisher, Self::Editor, Self::Reader];
+
+    /// Returns the word for the role in commands and in the API.
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Owner => "owner",
+            Self::Publisher => "publisher",
+            Self::Editor => "editor",
+            Self::Reader => "reader",
+            Self::App => "app",
+        }
+    }
+
+    /// Returns the one of [`TeamRole::OF_MEMBERS`] that has this word.
+    pub fn of_member(word: &str) -> Option<Self> {
+        Self::OF_MEMBERS.into_iter().find(|role| role.word() == word)
+    }
+
+    /// Returns the name of the role and of its policy.
+    pub fn name(self, namespace: &str) -> String {
+        format!("{namespace}-{}", self.word())
+    }
+
+    /// Returns the level that the role has for all objects of each resource.
+    pub fn levels(self) -> &'static [(Resource, AccessLevel)] {
+        use AccessLevel::{Read, Write};
+        use Resource::{AppConfig, AppConfigDraft, AppConfigSecret, Key, Node, Service, Znode};
+        match self {
+            Self::Owner => &[
+                (AppConfig, Write),
+                (AppConfigDraft, Write),
+                (AppConfigSecret, Read),
+                (Service, Write),
+                (Node, Write),
+                (Key, Write),
+                (Znode, Write),
+            ],
+            Self::Publisher => &[(AppConfig, Write), (AppConfigDraft, Write)],
+            Self::Editor => &[(AppConfig, Read), (AppConfigDraft, Write)],
+            Self::Reader => &[(AppConfig, Read)],
+            // Clients of etcd and ZooKeeper register by writing keys and znodes.
+            Self::App => &[
+                (AppConfig, Read),
+                (AppConfigSecret, Read),
+                (Service, Write),
+                (Node, Write),
+                (Key, Write),
+                (Znode, Write),
+            ],
+        }
+    }
+
+    /// Returns the rules of the role's policy. `namespace` must be a valid name.
+    pub fn rules(self, namespace: &str) -> String {
+        let lines = self.levels().iter().map(|(resource, level)| {
+            format!("  {}_prefix \"\" {{ policy = \"{}\" }}\n", resource.word(), level.word())
+        });
+        format!("namespace \"{namespace}\" {{\n{}}}\n", lines.collect::<String>())
+    }
+
+    /// Whether a text has exactly the rules of this role, in any layout.
+    pub fn has_rules(self, namespace: &str, text: &str) -> bool {
+        PolicyRules::parse_stored(text) == PolicyRules::parse_stored(&self.rules(namespace))
+    }
+
+    /// Whether this is the role's policy: it has its name and its rules, in all datacenters.
+    pub fn is_policy(self, namespace: &str, policy: &AclPolicyV1) -> bool {
+        policy.name.eq_ignore_ascii_case(&self.name(namespace))
+            && policy.datacenters.is_empty()
+            && self.has_rules(namespace, &policy.rules)
+    }
+}

@@ -1,0 +1,207 @@
+//! `team create|members|grant|revoke`.
+
+use model::DEFAULT_NAMESPACE;
+use model::acl::TeamRole;
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use super::object::{POLICY, ROLE, USER};
+use super::{Command, CommandResult, Failure, password, required};
+use crate::client::{self, Agent, parse};
+use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
+use crate::console::out;
+use crate::namespace::name_and_meta;
+use crate::session::{FORMAT, indented, only, wants_json};
+
+const MEMBERS: &str = "/v1/acl/members";
+const NAMESPACE: &str = "/v1/namespace";
+
+static OWNER: Flag = flag("user", Kind::Value, "Name of the owner, who is created if necessary.");
+static MEMBER: Flag = flag("user", Kind::Value, "Name of an existing user.");
+static MEMBER_ROLE: Flag =
+    flag("role", Kind::Value, "reader, editor or publisher. With acl:write, also owner.");
+
+pub(super) const COMMANDS: [Command; 4] = [
+    Command {
+        name: "team create",
+        summary: "Gives a team its namespace, its roles, and its first user as owner.
+The roles are NAME-owner, NAME-publisher, NAME-editor, NAME-reader and NAME-app, each with a policy
+of the same name. The command creates only what is missing, and changes no password.
+
+    muster team create shop -user=ann",
+        arguments: "<name>",
+        flags: || vec![OWNER, password::FILE],
+        client: true,
+        run: create,
+    },
+    Command {
+        name: "team members",
+        summary: "Lists the members of a team.",
+        arguments: "<name>",
+        flags: || vec![FORMAT],
+        client: true,
+        run: |given| send(given, Method::GET, &[], None),
+    },
+    Command {
+        name: "team grant",
+        summary: "Lets a user read, edit or publish the files of a team.
+The role replaces the one that the user had in this team. The team's owner needs no acl:write.
+
+    muster team grant shop -user=bob -role=editor",
+        arguments: "<name>",
+        flags: || vec![MEMBER, MEMBER_ROLE, FORMAT],
+        client: true,
+        run: |given| {
+            let member = json!({"User": required(given, "user")?, "Role": required(given, "role")?});
+            send(given, Method::PUT, &[], Some(&member))
+        },
+    },
+    Command {
+        name: "team revoke",
+        summary: "Takes a user's role in a team away. Removing an owner needs acl:write.
+
+    muster team revoke shop -user=bob",
+        arguments: "<name>",
+        flags: || vec![MEMBER, FORMAT],
+        client: true,
+        run: revoke,
+    },
+];
+
+/// Returns a client without a namespace, because users and roles belong to none.
+fn connect(given: &ParsedArgs) -> Result<Agent, Failure> {
+    let mut agent = Agent::new(given)?;
+    agent.leave_namespace();
+    Ok(agent)
+}
+
+/// Sends a request about the members, and prints those that the team has afterwards.
+fn send(
+    given: &ParsedArgs,
+    method: Method,
+    query: &[(&str, &str)],
+    body: Option<&Value>,
+) -> CommandResult {
+    members_after(given, method, query, body).map(drop)
+}
+
+/// Like [`send`], and returns the members.
+fn members_after(
+    given: &ParsedArgs,
+    method: Method,
+    query: &[(&str, &str)],
+    body: Option<&Value>,
+) -> Result<Vec<Value>, Failure> {
+    let (is_json, id, agent) = (wants_json(given)?, only(given, "NAME")?, connect(given)?);
+    let path = client::path(MEMBERS, &agent.namespace_for(id)?);
+    let answer = agent.ok(method, &path, query, body.map(|body| body.to_string().into_bytes()))?;
+    let members: Vec<Value> = parse(&answer)?;
+    if is_json {
+        indented(&answer)?;
+    } else {
+        let row = |it: &Value| vec![text(&it["User"]).to_owned(), text(&it["Role"]).to_owned()];
+        out::print_table(&["User", "Role"], members.iter().map(row).collect());
+    }
+    Ok(members)
+}
+
+fn revoke(given: &ParsedArgs) -> CommandResult {
+    let user = required(given, "user")?;
+    let members = members_after(given, Method::DELETE, &[("user", user)], None)?;
+    if members.iter().any(|it| text(&it["User"]).to_lowercase() == user.to_lowercase()) {
+        return Err(format!("{user} is still an owner: removing one needs acl:write").into());
+    }
+    Ok(())
+}
+
+fn create(given: &ParsedArgs) -> CommandResult {
+    let (id, user, agent) = (only(given, "NAME")?, required(given, "user")?, connect(given)?);
+    let (name, meta) = name_and_meta(&agent, id)?;
+    if name == DEFAULT_NAMESPACE {
+        return Err("the namespace default has the agents, so it cannot belong to a team".into());
+    }
+    // Find all objections, and ask for the password, before the first change.
+    let mut missing: Vec<(&str, Value)> = Vec::new();
+    let is_new = find(&agent, &USER.path(user))?.is_none();
+    if find(&agent, &client::path(NAMESPACE, &name))?.is_none() {
+        missing.push((NAMESPACE, json!({"Name": name, "Meta": meta})));
+    }
+    for role in TeamRole::ALL {
+        missing.extend(missing_for(&agent, role, &name)?);
+    }
+    if is_new {
+        let new = json!({"Name": user, "Password": password::read(given, true)?});
+        missing.insert(0, (USER.one, new));
+    }
+    for (path, object) in missing {
+        agent.put(path, &[], Some(object.to_string().into_bytes()))?;
+        let kind = path.rsplit('/').next().unwrap_or_default();
+        out::line(format!("Created {kind} {}", text(&object["Name"])));
+    }
+    let owner = json!({"User": user, "Role": TeamRole::Owner.word()}).to_string();
+    agent.put(&client::path(MEMBERS, &name), &[], Some(owner.into_bytes()))?;
+    let (app, password) = (TeamRole::App.name(&name), if is_new { "" } else { ", and keeps the password" });
+    let next = format!(
+        "{user} owns the namespace {name}{password}.
+
+Next, create a login for the team's applications, and users for its people:
+  muster acl user create -name={app} -role-name={app}
+  muster acl user create -name=USER
+{user} then gives them roles, in the web UI under Namespaces, or with:
+  muster login -user={user} -token-sink-file=token
+  muster team grant {name} -user=USER -role=editor -token-file=token"
+    );
+    out::lines(next.lines());
+    Ok(())
+}
+
+/// Returns the requests that create a role and its policy, as far as they do not exist. Fails if one
+/// exists with other permissions, which the team must not get by accident.
+fn missing_for(
+    agent: &Agent,
+    role: TeamRole,
+    namespace: &str,
+) -> Result<Vec<(&'static str, Value)>, Failure> {
+    let name = role.name(namespace);
+    let description = format!("For the {}s of the team {namespace}", role.word());
+    let differs = |kind: &str| {
+        Failure::from(format!(
+            "the {kind} {name} exists with other permissions than the team needs: rename or delete \
+             it, and repeat this command"
+        ))
+    };
+    let is_empty = |list: &Value| list.as_array().is_none_or(Vec::is_empty);
+    let mut missing = Vec::new();
+    match find(agent, &format!("{}/name/{name}", POLICY.one))? {
+        Some(it) if role.has_rules(namespace, text(&it["Rules"])) && is_empty(&it["Datacenters"]) => {}
+        Some(_) => return Err(differs("policy")),
+        None => {
+            let rules = role.rules(namespace);
+            missing.push((POLICY.one, json!({"Name": name, "Description": description, "Rules": rules})));
+        }
+    }
+    let is_unchanged = |found: &Value| {
+        let others = ["ServiceIdentities", "NodeIdentities", "TemplatedPolicies"];
+        text(&found["Policies"][0]["Name"]).eq_ignore_ascii_case(&name)
+            && found["Policies"][1].is_null()
+            && others.into_iter().all(|field| is_empty(&found[field]))
+    };
+    match find(agent, &format!("{}/name/{name}", ROLE.one))? {
+        Some(found) if is_unchanged(&found) => {}
+        Some(_) => return Err(differs("role")),
+        None => {
+            let policies = [json!({"Name": name})];
+            missing.push((ROLE.one, json!({"Name": name, "Description": description, "Policies": policies})));
+        }
+    }
+    Ok(missing)
+}
+
+/// Reads an object, if it exists.
+fn find(agent: &Agent, path: &str) -> Result<Option<Value>, String> {
+    agent.call(Method::GET, path, &[], None)?.found()?.map(parse).transpose()
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
