@@ -626,6 +626,20 @@ interface AclToken extends AclGrants {
   ModifyIndex: number;
 }
 
+/** A name and a password for a token. */
+interface AclUser extends AclGrants {
+  Name: string;
+  AccessorID: string;
+  Description: string;
+}
+
+type UserDefinition = AclGrants & { Name: string; Description: string; Password: string };
+
+interface TeamMember {
+  User: string;
+  Role: 'reader' | 'editor' | 'publisher' | 'owner';
+}
+
 /** A token with everything that gives it permissions. */
 interface ExpandedToken extends AclToken {
   ExpandedPolicies?: AclPolicy[] | null;
@@ -746,6 +760,7 @@ interface Reads {
   '/v1/acl/auth-methods': AuthMethod[];
   '/v1/acl/binding-rule/': BindingRule;
   '/v1/acl/binding-rules': BindingRule[];
+  '/v1/acl/members/': TeamMember[];
   '/v1/acl/policies': AclPolicy[];
   '/v1/acl/policy/': AclPolicy;
   '/v1/acl/role/': AclRole;
@@ -754,6 +769,8 @@ interface Reads {
   '/v1/acl/token/': ExpandedToken;
   '/v1/acl/token/self': AclToken;
   '/v1/acl/tokens': AclToken[];
+  '/v1/acl/user/': AclUser;
+  '/v1/acl/users': AclUser[];
   '/v1/agent/containers': { Enabled: boolean; Socket: string; Error: string; Containers: ContainerStatus[] };
   '/v1/agent/gossip': { Members: MemberDetails[] };
   /** `null` with `?wan` from an agent that is no server. */
@@ -779,6 +796,7 @@ interface Reads {
   '/v1/coordinate/datacenters': DatacenterCoordinates[];
   '/v1/coordinate/nodes': NodeCoordinate[];
   '/v1/catalog/instances/': RegisteredInstance[];
+  '/v1/catalog/metadata/': Record<string, string>;
   '/v1/event/list': UserEvent[];
   '/v1/health/node/': HealthCheck[];
   '/v1/health/service/': ServiceInstance[];
@@ -816,6 +834,8 @@ interface Writes {
   '/v1/acl/binding-rule': { body: Omit<BindingRule, 'ID' | 'ModifyIndex'>; answer: BindingRule };
   '/v1/acl/binding-rule/': { body: Omit<BindingRule, 'ID' | 'ModifyIndex'>; answer: BindingRule };
   '/v1/acl/bootstrap': { body: undefined; answer: AclToken };
+  '/v1/acl/members/': { body: { User: string; Role: string }; answer: TeamMember[] };
+  '/v1/acl/password': { body: { Name: string; Password: string; NewPassword: string }; answer: AclToken };
   '/v1/acl/policy': { body: PolicyDefinition; answer: AclPolicy };
   '/v1/acl/policy/': { body: PolicyDefinition; answer: AclPolicy };
   '/v1/acl/role': { body: RoleDefinition; answer: AclRole };
@@ -823,6 +843,8 @@ interface Writes {
   '/v1/acl/token': { body: TokenDefinition; answer: AclToken };
   /** Also creates a copy of a token, if the name ends with `/clone`. */
   '/v1/acl/token/': { body: TokenDefinition; answer: AclToken };
+  '/v1/acl/user': { body: UserDefinition; answer: AclUser };
+  '/v1/acl/user/': { body: UserDefinition; answer: AclUser };
   '/v1/agent/force-leave/': { body: undefined; answer: null };
   '/v1/agent/maintenance': { body: undefined; answer: null };
   '/v1/agent/service/deregister/': { body: undefined; answer: null };
@@ -839,6 +861,7 @@ interface Writes {
   '/v1/appconfig/rollback/': { body: undefined; answer: ReleaseOutcome | BatchOutcome };
   '/v1/appconfig/tag/': { body: undefined; answer: boolean | BatchOutcome };
   '/v1/catalog/deregister': { body: CatalogDeregistration; answer: true };
+  '/v1/catalog/metadata/': { body: Record<string, string>; answer: boolean };
   '/v1/catalog/override': { body: { Node: string; ServiceID: string; TakenOut?: boolean | null; Weight?: number | null }; answer: true };
   '/v1/catalog/register': { body: CatalogRegistration; answer: true };
   '/v1/event/fire/': { body: string; answer: UserEvent };
@@ -873,6 +896,7 @@ interface Posts {
 /** Paths of `DELETE`. */
 type Deletes =
   | '/v1/acl/auth-method/' | '/v1/acl/binding-rule/' | '/v1/acl/policy/' | '/v1/acl/role/' | '/v1/acl/token/'
+  | '/v1/acl/members/' | '/v1/acl/user/'
   | '/v1/appconfig/draft/' | '/v1/appconfig/file/' | '/v1/appconfig/grey/' | '/v1/appconfig/tag/'
   | '/v1/connect/intentions/exact' | '/v1/kv/' | '/v1/namespace/' | '/v1/query/';
 

@@ -1,23 +1,42 @@
 /** The namespaces that the user can choose. */
 
 import { agent } from './agent.js';
-import { ApiError, get } from './api.js';
+import { ApiError, get, post } from './api.js';
 import { redraw } from './dom.js';
 
 /** The namespace that always exists. Addresses do not name it. */
 export const DEFAULT_NAMESPACE = 'default';
 
-/** The datacenter that was last asked for its namespaces, and their names. */
-let known = { datacenter: '', names: [DEFAULT_NAMESPACE] };
+/** The datacenter that was last asked for its namespaces, their names, and what Nacos calls them. */
+let known = { datacenter: '', names: [DEFAULT_NAMESPACE], titles: /** @type {Map<string, string>} */ (new Map()) };
+
+/** Maximum number of namespaces that are tried after signing in. */
+const TRIED_MAX = 8;
+
+/** The sections that show the objects of a namespace, each with its resource. */
+const RESOURCES = { services: 'service', appconfig: 'appconfig', kv: 'key', znodes: 'znode' };
 
 /** Returns the names of the namespaces, beginning with `default`. */
 export function namespaceNames() {
   return known.names;
 }
 
+/**
+ * Returns what people call a namespace: its display name or id in Nacos, or else its name.
+ *
+ * @param {string} name
+ */
+export function namespaceTitle(name) {
+  return known.titles.get(name) ?? name;
+}
+
 /** @param {Namespace[]} all those of the current datacenter */
 export function setNamespaces(all) {
   known.names = [...new Set([DEFAULT_NAMESPACE, ...all.map(({ Name }) => Name)])];
+  const byTitle = Map.groupBy(all, ({ Name, Meta }) => Meta?.['nacos-name']?.trim() || Meta?.['nacos-id'] || Name);
+  // Display names need not be unique, but two namespaces must never look alike.
+  known.titles = new Map([...byTitle].flatMap(([title, alike]) =>
+    alike.map(({ Name }) => [Name, alike.length > 1 && title !== Name ? `${title} (${Name})` : title])));
   redraw();
 }
 
@@ -28,11 +47,35 @@ export function setNamespaces(all) {
  * @param {AbortSignal} signal
  */
 export async function loadNamespaces(datacenter, signal) {
-  if (datacenter !== known.datacenter) known = { datacenter, names: [DEFAULT_NAMESPACE] };
+  if (datacenter !== known.datacenter) known = { datacenter, names: [DEFAULT_NAMESPACE], titles: new Map() };
   try {
     const query = { stale: true, dc: datacenter === agent.datacenter ? undefined : datacenter };
     setNamespaces((await get('/v1/namespaces', { query, signal })).data);
   } catch (error) {
     if (error instanceof ApiError && error.status === 403) setNamespaces([]);
   }
+}
+
+/**
+ * Finds a namespace in which the user may read something, and the sections that show it. Returns
+ * `undefined` if there is none, or if the agent cannot tell.
+ *
+ * @param {string} datacenter
+ * @param {string} preferred
+ */
+export async function readableNamespace(datacenter, preferred) {
+  await loadNamespaces(datacenter, new AbortController().signal);
+  const body = Object.values(RESOURCES).map((Resource) => ({ Resource, Segment: '', Access: 'read-some' }));
+  const dc = datacenter === agent.datacenter ? undefined : datacenter;
+  const names = [...known.names.filter((name) => name === preferred), ...known.names.filter((name) => name !== preferred)];
+  try {
+    for (const name of names.slice(0, TRIED_MAX)) {
+      const { data } = await post('/v1/internal/acl/authorize', { body, query: { dc, ns: name === DEFAULT_NAMESPACE ? undefined : name } });
+      const sections = Object.keys(RESOURCES).filter((_, i) => data[i]?.Allow);
+      if (sections.length > 0) return { name, sections };
+    }
+  } catch (error) {
+    if (!(error instanceof ApiError)) throw error;
+  }
+  return undefined;
 }

@@ -17,7 +17,7 @@ import { agent } from './agent.js';
 import * as api from './api.js';
 import { ChangeStream, subjectOf } from './changes.js';
 import { showDialog } from './components/dialog.js';
-import { DEFAULT_NAMESPACE } from './namespaces.js';
+import { DEFAULT_NAMESPACE, namespaceNames, namespaceTitle } from './namespaces.js';
 import { Permissions } from './permissions.js';
 import { NAMESPACED } from './routes.js';
 import { Watch } from './watch.js';
@@ -78,7 +78,7 @@ export class Page {
 
   /** @param {string} text */
   set title(text) {
-    document.title = [text, ...this.namespace === DEFAULT_NAMESPACE ? [] : [this.namespace], this.datacenter, 'Muster'].join(' · ');
+    document.title = [text, ...this.namespace === DEFAULT_NAMESPACE ? [] : [namespaceTitle(this.namespace)], this.datacenter, 'Muster'].join(' · ');
   }
 
   /**
@@ -250,9 +250,11 @@ export class Page {
    * @template Result
    * @param {string} title
    * @param {(close: (result?: Result) => void) => Child} view describes the content
+   * @param {string} [namespace] the one that the dialog changes. It is shown if there are several
    * @returns {Promise<Result | undefined>} `undefined` if the user has cancelled the dialog
    */
-  dialog(title, view) {
-    return showDialog(title, view, this.signal);
+  dialog(title, view, namespace = this.namespace) {
+    const isNamed = NAMESPACED.includes(this.section) && (namespace !== DEFAULT_NAMESPACE || namespaceNames().length > 1);
+    return showDialog(title, view, this.signal, isNamed ? namespaceTitle(namespace) : '');
   }
 }

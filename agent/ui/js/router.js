@@ -99,7 +99,7 @@ async function load(path) {
 }
 
 /** @param {string} path */
-function placeOf(path) {
+export function placeOf(path) {
   const all = partsOf(path);
   const namespace = (all[0]?.startsWith('~') && all.shift()?.slice(1).toLowerCase()) || DEFAULT_NAMESPACE;
   const [datacenter = agent.datacenter, ...parts] = all;

@@ -15,6 +15,11 @@ export function secret() {
   return read(NAME, 'tab') ?? read(NAME);
 }
 
+/** Whether the secret is kept for this tab only. */
+export function isForTab() {
+  return read(NAME, 'tab') !== undefined;
+}
+
 /**
  * @param {string} value
  * @param {import('./stored.js').Scope} scope

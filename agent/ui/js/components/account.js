@@ -1,19 +1,23 @@
 /** Who the user is, and the menu of the account. */
 
-import { pathOf } from '../address.js';
+import { pathOf, replaceAddress } from '../address.js';
 import { agent } from '../agent.js';
 import { ApiError, get, post } from '../api.js';
 import { h, redraw } from '../dom.js';
+import { readableNamespace } from '../namespaces.js';
 import { outage } from '../outage.js';
-import { reopen } from '../router.js';
+import { placeOf, reopen } from '../router.js';
+import { NAMESPACED } from '../routes.js';
 import { read, write } from '../stored.js';
 import { say } from '../text/shell.js';
-import { forget, keep, onChange, secret } from '../token.js';
+import { say as sayUsers } from '../text/users.js';
+import { forget, isForTab, keep, onChange, secret } from '../token.js';
 import { forgetAnswers } from '../watch.js';
 import { copyable } from './copy.js';
 import { icon } from './icon.js';
 import { action, menu } from './menu.js';
 import { pairs } from './pairs.js';
+import { askForNewPassword } from './password.js';
 import { returnedFromProvider } from './provider.js';
 import { askForToken } from './sign-in.js';
 import { failure } from './state.js';
@@ -22,6 +26,9 @@ import { titleOf } from './token-title.js';
 
 /** Name under which the browser keeps the accessor id of a token that only exists for this login. */
 const LOGIN = 'login';
+
+/** Name under which the browser keeps the name of a user who has signed in with a password. */
+const USER = 'user';
 
 /**
  * The token that the agent uses for our requests; `undefined` for anonymous ones.
@@ -53,6 +60,26 @@ export async function signIn() {
   const result = await askForToken();
   if (!result) return;
   use(result);
+  await moveToReadable();
+  await showAgain();
+}
+
+/** Changes the address if the user may read nothing in its namespace, but something in another one. */
+async function moveToReadable() {
+  const { datacenter, namespace, parts: [section = ''] } = placeOf(location.pathname);
+  // Other sections, such as access control, are the same in all namespaces.
+  if (outage() || !['', 'overview', ...NAMESPACED].includes(section)) return;
+  const found = await readableNamespace(datacenter, namespace);
+  if (!found || found.name === namespace) return;
+  replaceAddress(pathOf(datacenter, found.sections.includes(section) ? [section] : found.sections.slice(0, 1), found.name));
+}
+
+/** @param {string} user */
+async function changePassword(user) {
+  const changed = await askForNewPassword(user);
+  if (!changed) return;
+  use({ token: changed, stays: !isForTab(), isLogin: false, user });
+  toast(sayUsers.passwordChanged);
   await showAgain();
 }
 
@@ -60,7 +87,9 @@ export async function signIn() {
 export async function completeSignIn() {
   try {
     const result = await returnedFromProvider();
-    if (result) use(result);
+    if (!result) return;
+    use(result);
+    await moveToReadable();
   } catch (error) {
     const isOurs = error instanceof Error && !(error instanceof ApiError);
     toast(isOurs ? error.message : failure(error), { isError: true });
@@ -70,12 +99,15 @@ export async function completeSignIn() {
 /** @param {import('./sign-in.js').SignedIn} result */
 function use(result) {
   token = result.token;
-  keep(token.SecretID, result.stays ? 'browser' : 'tab');
+  const scope = result.stays ? 'browser' : 'tab';
+  write(USER, result.user, scope);
+  keep(token.SecretID, scope);
   write(LOGIN, result.isLogin ? token.AccessorID : undefined);
 }
 
 async function signOut() {
   if (token && token.AccessorID === read(LOGIN)) await logOut();
+  write(USER, undefined, isForTab() ? 'tab' : 'browser');
   write(LOGIN, undefined);
   forget();
   token = undefined;
@@ -114,6 +146,7 @@ export function accountMenu() {
   if (!token) return h('button', { type: 'button', onclick: signIn }, say.signIn);
   const names = (/** @type {AclLink[] | null | undefined} */ links) => links?.map(({ Name }) => Name).join(', ');
   const title = titleOf(token);
+  const user = secret() && read(USER, isForTab() ? 'tab' : 'browser');
   return menu({ name: 'account', label: say.account, class: 'quiet', button: [icon('user'), h('span.wide', title)] }, [
     h('div.menu-text',
       h('strong', secret() ? title : say.defaultToken),
@@ -123,6 +156,7 @@ export function accountMenu() {
         [say.roles, names(token.Roles)],
       ])),
     h('a.button.menu-item', { href: pathOf(agent.datacenter, ['acls', 'tokens', 'self']) }, say.ownAccess),
+    user && action(`${sayUsers.changePassword}…`, () => changePassword(user)),
     secret() ? action(say.signOut, signOut) : action(say.signIn, signIn),
   ]);
 }

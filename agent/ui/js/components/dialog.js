@@ -8,6 +8,7 @@ import { icon } from './icon.js';
  * @typedef {object} Dialog
  * @property {number} id
  * @property {string} title
+ * @property {string} namespace
  * @property {() => Child} view
  * @property {HTMLDialogElement | undefined} element
  * @property {() => void} cancel
@@ -26,9 +27,10 @@ let lastId = 0;
  * @param {string} title
  * @param {(close: (result?: Result) => void) => Child} view describes the content
  * @param {AbortSignal} [end] closes the dialog
+ * @param {string} [namespace] shown next to the title
  * @returns {Promise<Result | undefined>} `undefined` if the user has cancelled the dialog
  */
-export function showDialog(title, view, end) {
+export function showDialog(title, view, end, namespace = '') {
   return new Promise((resolve) => {
     /** @type {Result | undefined} */
     let result;
@@ -41,6 +43,7 @@ export function showDialog(title, view, end) {
     const dialog = {
       id: (lastId += 1),
       title,
+      namespace,
       view: () => view(close),
       element: undefined,
       cancel: () => close(),
@@ -74,6 +77,7 @@ export function dialogs() {
   },
   h('header.dialog-head',
     h('h2', { id: `dialog-${dialog.id}` }, dialog.title),
+    dialog.namespace && h('span.tag', { title: dialog.namespace }, `${say.namespace} ${dialog.namespace}`),
     h('button.quiet.square', { type: 'button', 'aria-label': say.close, onclick: dialog.cancel }, icon('close'))),
   h('div.dialog-body', dialog.view())));
 }

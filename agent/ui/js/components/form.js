@@ -55,7 +55,7 @@ export class Form {
     const values = {};
     for (const [name, value] of new FormData(element)) {
       // A password may begin or end with a space.
-      if (typeof value === 'string') values[name] = name === 'password' ? value : value.trim();
+      if (typeof value === 'string') values[name] = name.endsWith('password') ? value : value.trim();
     }
     try {
       const empty = [...element.elements].find(isMissing);

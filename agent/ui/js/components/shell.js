@@ -4,7 +4,7 @@ import { navigate, pathOf } from '../address.js';
 import { agent } from '../agent.js';
 import { ApiError, get } from '../api.js';
 import { h, redraw } from '../dom.js';
-import { DEFAULT_NAMESPACE, namespaceNames } from '../namespaces.js';
+import { DEFAULT_NAMESPACE, namespaceNames, namespaceTitle } from '../namespaces.js';
 import { UNKNOWN, current } from '../router.js';
 import { NAMESPACED, sections } from '../routes.js';
 import { say } from '../text/shell.js';
@@ -62,7 +62,8 @@ export function shell() {
     }, sections.map(({ path, icon: name, title }) => h('a', {
       href: pathOf(datacenter, [path], namespace),
       'aria-current': path === section ? 'page' : undefined,
-    }, icon(name), title()))),
+    }, icon(name), title())),
+    !agent.hasAcl && h('a.unprotected', { href: pathOf(datacenter, ['acls'], namespace) }, icon('warning'), say.unprotected)),
     // The styles of a section apply only inside this element.
     h('div.section', { 'data-section': section },
       h('main', { id: 'main', tabindex: -1, key: current.path }, outageBanner(current.page), content()),
@@ -101,7 +102,7 @@ function namespaceChoice(page) {
     value: selectedNamespace,
     // Environments usually have the same apps, so stay with the app.
     onchange: (event) => page.select(event.currentTarget.value, params.app ? [section, params.app] : [section]),
-  }, names.map((name) => h('option', { key: name, value: name }, name)));
+  }, names.map((name) => h('option', { key: name, value: name }, namespaceTitle(name))));
 }
 
 /** @param {string} href */

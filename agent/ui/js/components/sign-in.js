@@ -10,6 +10,7 @@ import { say } from '../text/sign-in.js';
 import { copyable } from './copy.js';
 import { showDialog } from './dialog.js';
 import { FieldError, askForm, checkbox, field } from './form.js';
+import { passwordError } from './password.js';
 import { openProvider, providerMethods } from './provider.js';
 
 /**
@@ -76,6 +77,7 @@ const withFirstToken = {
  * @property {AclToken} token
  * @property {boolean} stays whether the browser keeps the secret for all tabs
  * @property {boolean} isLogin whether an auth method has created the token just now
+ * @property {string | undefined} [user] the name, after a login with a password
  */
 
 /**
@@ -94,7 +96,7 @@ export async function askForToken() {
   });
   /** @type {SignedIn | undefined} */
   let result;
-  await askForm({ dialog: showDialog }, {
+  await askForm({ dialog: (title, view) => showDialog(title, view) }, {
     title: common.signIn,
     action: common.signIn,
     fields: (form) => [
@@ -112,7 +114,7 @@ export async function askForToken() {
     ],
     submit: async (values) => {
       const token = await chosen.getToken(values);
-      result = { token, stays: Boolean(values.stay), isLogin: chosen.name === 'method' };
+      result = { token, stays: Boolean(values.stay), isLogin: chosen.name === 'method', user: values.user };
     },
   });
   if (result && chosen === withFirstToken) await showSecret(result.token.SecretID);
@@ -155,8 +157,7 @@ async function logInWithPassword({ user: Name = '', password: Password = '' }) {
   try {
     return (await post('/v1/acl/login/password', { body: { Name, Password } })).data;
   } catch (error) {
-    if (!(error instanceof ApiError) || ![403, 429].includes(error.status)) throw error;
-    throw new FieldError('password', error.status === 403 ? say.wrongPassword : say.tooManyAttempts);
+    throw passwordError(error, say.wrongPassword);
   }
 }
 

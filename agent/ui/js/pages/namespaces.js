@@ -1,6 +1,8 @@
 /** The namespaces of a datacenter. */
 
 import { pathOf } from '../address.js';
+import { agent } from '../agent.js';
+import { account } from '../components/account.js';
 import { FieldError, askForm, confirm, field } from '../components/form.js';
 import { heading } from '../components/heading.js';
 import { icon } from '../components/icon.js';
@@ -9,7 +11,7 @@ import { permitted } from '../components/permitted.js';
 import { loaded } from '../components/state.js';
 import { toast } from '../components/toast.js';
 import { cached, h } from '../dom.js';
-import { DEFAULT_NAMESPACE, setNamespaces } from '../namespaces.js';
+import { DEFAULT_NAMESPACE, namespaceTitle, setNamespaces } from '../namespaces.js';
 import { say } from '../text/namespaces.js';
 import { say as common } from '../text/shell.js';
 
@@ -21,16 +23,21 @@ export default function namespaces(page) {
   /** @param {Namespace} [known] the namespace to change */
   async function edit(known) {
     const isDone = await askForm(page, {
-      title: known ? say.editTitle(known.Name) : say.create,
+      title: known ? say.editTitle(namespaceTitle(known.Name)) : say.create,
       action: known ? say.save : say.create,
       fields: (form) => [
         !known && field(form, { name: 'name', label: say.name, hint: say.nameHint, required: true, isCode: true }),
+        field(form, { name: 'title', label: say.title, value: known?.Meta?.['nacos-name'] ?? '' }),
         field(form, { name: 'description', label: say.description, value: known?.Description ?? '' }),
       ],
-      submit: async ({ name: Name = '', description: Description = '' }) => {
-        if (known) return page.put('/v1/namespace/', { name: known.Name, body: { Name: known.Name, Meta: known.Meta, Description } });
-        if (list.answer?.data.some((other) => other.Name === Name.toLowerCase())) throw new FieldError('name', say.exists);
-        return page.put('/v1/namespace', { body: { Name, Description } });
+      submit: async ({ name: Name = '', title = '', description: Description = '' }) => {
+        const { 'nacos-name': _, ...others } = known?.Meta ?? {};
+        const Meta = title ? { ...others, 'nacos-name': title } : others;
+        if (known) return page.put('/v1/namespace/', { name: known.Name, body: { Name: known.Name, Meta, Description } });
+        // Clients of Nacos would not find the namespace under the id that the user has typed.
+        if (!/^[a-z0-9-]+$/.test(Name)) throw new FieldError('name', say.notAName);
+        if (list.answer?.data.some((other) => other.Name === Name)) throw new FieldError('name', say.exists);
+        return page.put('/v1/namespace', { body: { Name, Meta, Description } });
       },
     });
     if (isDone) list.refresh();
@@ -39,7 +46,7 @@ export default function namespaces(page) {
   /** @param {string} name */
   async function remove(name) {
     const isDone = await confirm(page, {
-      title: say.removeTitle(name),
+      title: say.removeTitle(namespaceTitle(name)),
       text: say.removeText,
       action: say.remove,
       typed: name,
@@ -53,18 +60,23 @@ export default function namespaces(page) {
 
   /** @param {Namespace} namespace */
   function row(namespace) {
-    const { Name, Description } = namespace;
+    const { Name, Description, Meta } = namespace;
+    const shown = namespaceTitle(Name);
+    const isOwner = account()?.Roles?.some((role) => role.Name === `${Name}-owner`);
+    const hasMembers = agent.hasAcl && Name !== DEFAULT_NAMESPACE && (isOwner || page.may('acl', '', 'read'));
     const link = (/** @type {string} */ section, /** @type {string} */ title) => h('a', { href: pathOf(page.datacenter, [section], Name) }, title);
     return h('li', { key: Name },
       h('header.title-line',
-        h('div.title', h('h2', Name), Name === page.selectedNamespace && h('span.tag', say.selected)),
+        h('div.title', h('h2', shown), Name === page.selectedNamespace && h('span.tag', say.selected)),
         h('div.actions', Name !== DEFAULT_NAMESPACE && page.may('operator')
-          && menu({ name: `namespace-${Name}`, label: say.more(Name), class: 'quiet square', button: icon('more') }, [
+          && menu({ name: `namespace-${Name}`, label: say.more(shown), class: 'quiet square', button: icon('more') }, [
             action(`${say.edit}…`, () => edit(namespace)),
             action(`${say.remove}…`, () => remove(Name), { isDangerous: true }),
           ]))),
+      shown !== Name && h('p.muted', h('code', Name), Meta?.['nacos-id'] && [` · ${say.nacosId} `, h('code', Meta['nacos-id'])]),
       Description && h('p.muted', Description),
-      h('p.links', link('appconfig', common.appconfig), link('kv', common.keys), link('services', common.services)));
+      h('p.links', link('appconfig', common.appconfig), link('kv', common.keys), link('services', common.services),
+        hasMembers && h('a', { href: page.link('namespaces', Name) }, say.members)));
   }
 
   return () => [

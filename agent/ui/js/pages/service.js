@@ -5,7 +5,7 @@
  * ones show the details instead of the list once an instance is selected.
  */
 
-import { URGENCY, badge, healthFilter, healthOf } from '../components/health.js';
+import { URGENCY, healthFilter, healthOf } from '../components/health.js';
 import { heading } from '../components/heading.js';
 import { icon } from '../components/icon.js';
 import { permitted } from '../components/permitted.js';
@@ -16,8 +16,9 @@ import { cached, h } from '../dom.js';
 import { compareNames } from '../i18n.js';
 import { say } from '../text/services.js';
 import { addressOf, instanceDetails } from './service/instance.js';
+import { serviceMetadata } from './service/metadata.js';
 import { registerService } from './service/register.js';
-import { registrations } from './service/registration.js';
+import { instanceBadge, registrations, weightOf } from './service/registration.js';
 
 /** Minimum number of instances for which the search field and the filter are shown. */
 const MANY = 6;
@@ -26,7 +27,8 @@ const MANY = 6;
 export default function service(page) {
   const { name = '' } = page.params;
   const instances = page.watch('/v1/health/service/', { name });
-  const registrationOf = registrations(page);
+  const registrationOf = registrations(page, name, instances);
+  const metadata = serviceMetadata(page, name);
 
   // Consul's addresses of an instance continue with `instances/<node>/<id>`.
   const [part, node, id] = page.rest;
@@ -41,7 +43,8 @@ export default function service(page) {
     columns: [
       { name: 'instance', title: () => say.instance, width: 'minmax(0, 3fr)', cell: instanceCell, compare: byId },
       { name: 'node', title: () => say.node, width: 'minmax(0, 2fr)', cell: ({ Node }) => h('span', { title: Node.Node }, Node.Node), compare: byNode, narrow: 'below' },
-      { name: 'health', title: () => say.health, width: '8rem', cell: ({ Checks }) => badge(healthOf(Checks)), compare: byHealth, narrow: 'side' },
+      { name: 'weight', title: () => say.weight, width: '3.5rem', cell: (instance) => String(weightOf(instance, registrationOf(instance)) ?? ''), narrow: 'hidden' },
+      { name: 'health', title: () => say.health, width: '8rem', cell: (instance) => instanceBadge(instance, registrationOf(instance)), compare: byHealth, narrow: 'side' },
     ],
   });
 
@@ -62,7 +65,8 @@ export default function service(page) {
     return h('div.split', { class: chosen && 'has-choice' },
       h('section.split-list', { 'aria-label': say.instances },
         all.length >= MANY && h('div.filters', search(page, say.searchInstances), filter),
-        shown.length > 0 ? rows(shown, selected && keyOf(selected)) : empty(say.noMatches)),
+        shown.length > 0 ? rows(shown, selected && keyOf(selected)) : empty(say.noMatches),
+        all.some((instance) => registrationOf(instance)?.Protocol === 'nacos') && metadata()),
       selected && h('section.split-details', { 'aria-label': say.details, key: keyOf(selected) },
         h('a.back', { href: page.linkTo({ instance: '' }) }, icon('back'), say.allInstances),
         instanceDetails(page, selected, instances, registrationOf(selected))));

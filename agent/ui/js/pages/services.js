@@ -15,6 +15,11 @@ import { say as common } from '../text/shell.js';
 import { say } from '../text/services.js';
 import { registerService } from './service/register.js';
 
+/** Number of characters at the end of a long name that are always shown. */
+const KEPT_END = 24;
+/** Number of characters from which a name needs the space of the tags. */
+const LONG_NAME = 36;
+
 /** @param {import('../page.js').Page} page */
 export default function services(page) {
   const list = page.watch('/v1/internal/ui/services');
@@ -25,9 +30,9 @@ export default function services(page) {
     href: ({ Name }) => page.link('services', Name),
     sort: 'name',
     columns: [
-      { name: 'name', title: () => say.service, width: 'minmax(0, 2fr)', cell: nameOf, compare: byName },
-      { name: 'health', title: () => say.instances, width: '13rem', cell: healthCounts, compare: byHealth, narrow: 'side' },
-      { name: 'tags', title: () => say.tags, width: 'minmax(0, 3fr)', cell: ({ Tags }) => tags(Tags ?? []), narrow: 'below' },
+      { name: 'name', title: () => say.service, width: 'minmax(0, 1fr)', cell: nameOf, compare: byName },
+      { name: 'health', title: () => say.instances, width: 'var(--health)', cell: healthCounts, compare: byHealth, narrow: 'side' },
+      { name: 'tags', title: () => say.tags, width: 'var(--tags)', cell: ({ Tags }) => tags(Tags ?? []), narrow: 'below' },
     ],
   });
 
@@ -51,7 +56,7 @@ export default function services(page) {
       const reset = () => h('a.button', { href: page.linkTo({ q: '', health: '' }) }, say.showAll);
       return [
         h('div.filters', search(page, say.search), filter),
-        shown.length > 0 ? rows(shown) : empty(say.noMatches, '', reset()),
+        shown.length > 0 ? h('div.service-list', { class: shown.some(hasLongName) && 'has-long-names' }, rows(shown)) : empty(say.noMatches, '', reset()),
       ];
     }),
   ];
@@ -102,8 +107,17 @@ function byHealth(a, b) {
 }
 
 /** @param {ServiceSummary} service */
+function hasLongName({ Name }) {
+  return Name.length >= LONG_NAME;
+}
+
+/** @param {ServiceSummary} service */
 function nameOf({ Name, Kind }) {
-  return [h('span', { title: Name }, Name), Kind && h('small', Kind)];
+  // Names of Dubbo differ at their ends, so a name that does not fit loses its middle.
+  const [start, end] = [Name.slice(0, -KEPT_END), Name.slice(-KEPT_END)];
+  return [Name.length >= LONG_NAME && /^[ -~]*$/.test(Name)
+    ? h('span.long-name', { title: Name, role: 'img', 'aria-label': Name }, h('span', start), h('span', end))
+    : h('span', { title: Name }, Name), Kind && h('small', Kind)];
 }
 
 /** @param {ServiceSummary} service */

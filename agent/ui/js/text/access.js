@@ -5,6 +5,7 @@ import { number, plural, texts } from '../i18n.js';
 
 export const parts = texts({
   tokens: { en: 'Tokens', zh: '令牌' },
+  users: { en: 'Users', zh: '用户' },
   policies: { en: 'Policies', zh: '策略' },
   roles: { en: 'Roles', zh: '角色' },
   'auth-methods': { en: 'Auth methods', zh: '认证方法' },

@@ -48,6 +48,10 @@ export const say = texts({
     zh: number(Passing) + (Passing === Warning ? '' : `；警告时为 ${number(Warning)}`),
   }),
   metadata: { en: 'Metadata', zh: '元数据' },
+  serviceMetadata: { en: 'Metadata of the service', zh: '服务元数据' },
+  noMetadata: { en: 'None', zh: '无' },
+  drained: { en: 'No calls', zh: '无流量' },
+  drainedText: { en: 'It is healthy, but its weight is 0', zh: '实例健康，但权重为 0' },
 
   // Instances of Nacos and Eureka
   registration: { en: 'Registration', zh: '注册信息' },

@@ -18,6 +18,7 @@ export const say = texts({
   intentions: { en: 'Intentions', zh: '服务意图' },
   namespaces: { en: 'Namespaces', zh: '命名空间' },
   namespace: { en: 'Namespace', zh: '命名空间' },
+  unprotected: { en: 'No access control', zh: '未启用访问控制' },
   notNamespaced: { en: 'This page is the same in all namespaces', zh: '此页面在所有命名空间中均相同' },
   access: { en: 'Access', zh: '访问控制' },
   nodes: { en: 'Nodes', zh: '节点' },

@@ -5,10 +5,10 @@ import { texts } from '../i18n.js';
 
 export const say = texts({
   title: { en: 'Traffic', zh: '流量' },
-  noRules: { en: 'This service has no traffic rules', zh: '该服务没有流量规则' },
+  noRules: { en: 'This service has no traffic rules.', zh: '该服务没有流量规则。' },
   noRulesText: (/** @type {string} */ name) => ({
-    en: ['Callers get all its healthy instances. Add rules with ', h('code', `muster traffic write ${name} rules.hcl`), '.'],
-    zh: ['调用方会得到其全部健康实例。可使用 ', h('code', `muster traffic write ${name} rules.hcl`), ' 添加规则。'],
+    en: ['Its healthy instances share the calls by weight. Add rules with ', h('code', `muster traffic write ${name} rules.hcl`), '.'],
+    zh: ['健康实例按权重分担调用。可使用 ', h('code', `muster traffic write ${name} rules.hcl`), ' 添加规则。'],
   }),
   labels: { en: 'Labels of the caller', zh: '调用方的标签' },
   callerText: {

@@ -11,7 +11,7 @@ import { copyable } from '../../components/copy.js';
 import { icon } from '../../components/icon.js';
 import { pairs } from '../../components/pairs.js';
 import { h } from '../../dom.js';
-import { DEFAULT_NAMESPACE, namespaceNames } from '../../namespaces.js';
+import { DEFAULT_NAMESPACE, namespaceNames, namespaceTitle } from '../../namespaces.js';
 import { accesses as accessTexts, resources, say } from '../../text/policies.js';
 import { say as common } from '../../text/shell.js';
 import { colored } from './rules/colors.js';
@@ -140,7 +140,7 @@ export function permissionCheck(page) {
         title: common.namespace,
         value: namespace,
         onchange: (event) => (namespace = event.currentTarget.value),
-      }, namespaceNames().map((value) => h('option', { key: value, value }, value)))),
+      }, namespaceNames().map((value) => h('option', { key: value, value }, namespaceTitle(value))))),
     h('div.answer', { role: 'status' }, result(examined)));
 }
 

@@ -10,7 +10,7 @@ import { empty, whenAnswered } from '../../components/state.js';
 import { table } from '../../components/table.js';
 import { cached, h } from '../../dom.js';
 import { compareNames } from '../../i18n.js';
-import { namespaceNames } from '../../namespaces.js';
+import { namespaceNames, namespaceTitle } from '../../namespaces.js';
 import { say } from '../../text/appconfig.js';
 import { say as common } from '../../text/shell.js';
 import { labelOf, partsOf } from './address.js';
@@ -53,7 +53,7 @@ export default function compare(page) {
   ]));
 
   const stateText = (/** @type {FilePair} */ { state }) => (state === 'onlyHere' || state === 'onlyThere'
-    ? h('span.maintenance', say.onlyIn(state === 'onlyHere' ? here : other()))
+    ? h('span.maintenance', say.onlyIn(namespaceTitle(state === 'onlyHere' ? here : other())))
     : h('span', { class: state === 'differs' ? 'warning' : 'muted' }, say[state]));
   const rows = table(page, {
     label: () => say.files,
@@ -73,12 +73,12 @@ export default function compare(page) {
    */
   function copy(file, bytes) {
     const ns = other();
-    return askForm(page, {
-      title: say.copyTo(ns),
+    return askForm({ dialog: (title, view) => page.dialog(title, view, ns) }, {
+      title: say.copyTo(namespaceTitle(ns)),
       action: say.saveDraft,
-      fields: () => h('p', say.copyText(labelOf(file), ns)),
+      fields: () => h('p', say.copyText(labelOf(file), namespaceTitle(ns))),
       submit: async () => {
-        if ((await readFile(page, file, ns))?.Draft) throw new ApiError(409, say.hasDraft(ns));
+        if ((await readFile(page, file, ns))?.Draft) throw new ApiError(409, say.hasDraft(namespaceTitle(ns)));
         const query = { ns, cas: 0, format: file.Format, secret: file.Secret || undefined };
         await explained(page.put('/v1/appconfig/draft/', { ...about(file, query), body: new Blob([bytes]) }));
         page.select(ns, partsOf(file));
@@ -97,9 +97,9 @@ export default function compare(page) {
     return [
       h('a.back', { href: page.linkTo({ file: '' }) }, icon('back'), say.files),
       subheading(labelOf(file), '', ours && bytes && pair.state !== 'equal' && mayCopy
-        && h('button', { type: 'button', onclick: () => copy(ours, bytes) }, `${say.copyTo(other())}…`)),
+        && h('button', { type: 'button', onclick: () => copy(ours, bytes) }, `${say.copyTo(namespaceTitle(other()))}…`)),
       contents
-        ? whenAnswered(contents, ([a, b]) => difference({ title: title(other(), theirs), bytes: a.bytes }, { title: title(here, ours), bytes: b.bytes }, file.Format))
+        ? whenAnswered(contents, ([a, b]) => difference({ title: title(namespaceTitle(other()), theirs), bytes: a.bytes }, { title: title(namespaceTitle(here), ours), bytes: b.bytes }, file.Format))
         : secretCover(true, () => (revealed = pair)),
     ];
   }
@@ -121,7 +121,7 @@ export default function compare(page) {
    */
   const select = (name, label, value, values) => h('label.inline', label,
     h('select', { value, onchange: (event) => page.setState({ [name]: event.currentTarget.value, file: '' }) },
-      [...new Set([...values, value])].map((one) => h('option', { key: one, value: one }, one))));
+      [...new Set([...values, value])].map((one) => h('option', { key: one, value: one }, name === 'with' ? namespaceTitle(one) : one))));
 
   return () => {
     const apps = appsOf(other());
@@ -129,7 +129,7 @@ export default function compare(page) {
     return [
       heading(page, { title: say.compareNamespaces, parents: [{ title: common.appconfig, href: page.link('appconfig') }] }),
       h('div.filters',
-        select('with', say.compareWith(here), other(), namespaceNames().filter((name) => name !== here)),
+        select('with', say.compareWith(namespaceTitle(here)), other(), namespaceNames().filter((name) => name !== here)),
         app && select('app', say.app, app, apps.latest ?? [])),
       whenAnswered(apps, () => (app ? whenAnswered(pairsOf(other(), app), result) : empty(say.noApps))),
     ];

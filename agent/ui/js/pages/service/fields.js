@@ -35,7 +35,7 @@ export function labelFields(form, current) {
 export function readLabels({ tags = '', meta = '', passing = '', warning = '' }, current) {
   return {
     Tags: tags === tagText(current) ? current.Tags : lines(tags),
-    Meta: meta === metaText(current) ? current.Meta : Object.fromEntries(lines(meta).map(pair)),
+    Meta: readMeta(meta, current),
     Weights: {
       Passing: readNumber('passing', passing, 1, say.weightRange),
       Warning: readNumber('warning', warning, 0, say.weightRange),
@@ -48,8 +48,16 @@ function tagText({ Tags }) {
   return Tags.join('\n');
 }
 
-/** @param {Labels} labels */
-function metaText({ Meta }) {
+/**
+ * @param {string} text
+ * @param {Pick<Labels, 'Meta'>} current
+ */
+export function readMeta(text, current) {
+  return text === metaText(current) ? current.Meta : Object.fromEntries(lines(text).map(pair));
+}
+
+/** @param {Pick<Labels, 'Meta'>} labels */
+export function metaText({ Meta }) {
   return Object.entries(Meta ?? {}).map(([key, value]) => `${key}=${value}`).join('\n');
 }
 

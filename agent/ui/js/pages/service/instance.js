@@ -1,7 +1,7 @@
 /** The details of an instance: its checks with their output, its settings, and what can be done. */
 
 import { copyable } from '../../components/copy.js';
-import { badge, healthOf, isMaintenance } from '../../components/health.js';
+import { isMaintenance } from '../../components/health.js';
 import { subheading } from '../../components/heading.js';
 import { icon } from '../../components/icon.js';
 import { action, menu } from '../../components/menu.js';
@@ -12,7 +12,7 @@ import { h } from '../../dom.js';
 import { say } from '../../text/services.js';
 import { deregister, endMaintenance, managerOf, startMaintenance } from './actions.js';
 import { editInstance } from './edit.js';
-import { changeWeight, registrationDetails, takeOut } from './registration.js';
+import { changeWeight, instanceBadge, registrationDetails, takeOut } from './registration.js';
 
 /** The service that the leader registers for each server. It comes back if somebody removes it. */
 export const SERVERS = 'consul';
@@ -30,7 +30,7 @@ export function instanceDetails(page, instance, watch, registered) {
   const ofNode = maintenance?.ServiceID === '';
   const checks = Checks.filter((check) => !isMaintenance(check));
   return [
-    subheading(Service.ID, badge(healthOf(Checks)),
+    subheading(Service.ID, instanceBadge(instance, registered),
       Service.Service !== SERVERS && registered !== undefined
         && actions(page, instance, watch, maintenance !== undefined && !ofNode, registered)),
     maintenance && notice(ofNode && [say.nodeMaintenance(Node.Node), ' '], maintenance.Notes),

@@ -2,6 +2,8 @@
 
 import { asked } from '../../asked.js';
 import { FieldError, askForm, field } from '../../components/form.js';
+import { badge, healthOf } from '../../components/health.js';
+import { icon } from '../../components/icon.js';
 import { pairs } from '../../components/pairs.js';
 import { relativeTime } from '../../components/time.js';
 import { toast } from '../../components/toast.js';
@@ -21,18 +23,46 @@ const PROTOCOLS = { consul: 'Consul', nacos: 'Nacos', eureka: 'Eureka', zookeepe
  * of Consul's API, and `undefined` until the agent has answered.
  *
  * @param {Page} page
+ * @param {string} name of the service
+ * @param {InstanceWatch} watch
  */
-export function registrations(page) {
-  const ask = asked(page, (/** @type {string} */ name, /** @type {string} */ node, /** @type {string} */ id, /** @type {number} */ _index) =>
-    page.get('/v1/catalog/instances/', { name, query: { node, id } }));
+export function registrations(page, name, watch) {
+  const ask = asked(page, async (/** @type {number | undefined} */ _index) => {
+    const all = await page.get('/v1/catalog/instances/', { name, query: { stale: true } });
+    return new Map(all.map((instance) => [`${instance.Node}/${instance.ServiceID}`, instance]));
+  });
   return (/** @type {ServiceInstance} */ { Node: { Node }, Service }) => {
     if (!Node.startsWith('external-')) return null;
-    // Each change of the registration or the override raises the index of the service.
-    const { data, latest, error } = ask(Service.Service, Node, Service.ID, Service.ModifyIndex ?? 0);
-    const found = latest?.find((instance) => instance.Node === Node && instance.ServiceID === Service.ID);
+    // Each change of a registration or an override raises the index of the service.
+    const { data, latest, error } = ask(watch.answer?.index);
+    const found = latest?.get(`${Node}/${Service.ID}`);
     if (found?.Registration) return found;
     return data || error ? null : undefined;
   };
+}
+
+/**
+ * Returns the weight that callers use for an instance; `undefined` while that is unknown.
+ *
+ * @param {ServiceInstance} instance
+ * @param {RegisteredInstance | null | undefined} registered
+ */
+export function weightOf({ Service: { Weights }, Checks }, registered) {
+  if (registered !== null) return registered?.Weight;
+  return healthOf(Checks) === 'warning' ? Weights.Warning : Weights.Passing;
+}
+
+/**
+ * Shows the health of an instance, or that it is healthy and still gets no calls.
+ *
+ * @param {ServiceInstance} instance
+ * @param {RegisteredInstance | null | undefined} registered
+ */
+export function instanceBadge(instance, registered) {
+  const health = healthOf(instance.Checks);
+  return health === 'passing' && weightOf(instance, registered) === 0
+    ? h('span.badge.maintenance', { title: say.drainedText }, icon('maintenance'), say.drained)
+    : badge(health);
 }
 
 /** @param {RegisteredInstance} instance */

@@ -51,7 +51,7 @@ export default function traffic(page) {
 
   /** @param {TrafficExplanation} plain the explanation for a caller without labels of its own */
   function view(plain) {
-    if (!plain.HasRules) return empty(say.noRules, say.noRulesText(name));
+    if (!plain.HasRules) return h('div.traffic', h('p.muted', h('strong', say.noRules), ' ', say.noRulesText(name)), result(plain));
     const typed = page.state('labels');
     const rules = allRules.answer?.data.find(({ Service }) => Service.toLowerCase() === name.toLowerCase());
     const { latest, error } = typed ? explained(typed, `${unlabelled.answer?.index}/${rules?.ModifyIndex}`) : { latest: plain, error: undefined };

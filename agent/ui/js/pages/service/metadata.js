@@ -1,0 +1,41 @@
+/** The metadata that a service has in Nacos, as opposed to that of its instances. */
+
+import { askForm, field } from '../../components/form.js';
+import { subheading } from '../../components/heading.js';
+import { pairs } from '../../components/pairs.js';
+import { toast } from '../../components/toast.js';
+import { h } from '../../dom.js';
+import { say } from '../../text/services.js';
+import { metaText, readMeta } from './fields.js';
+
+/**
+ * Returns the function that describes the metadata. It is read when that is first called.
+ *
+ * @param {import('../../page.js').Page} page
+ * @param {string} name of the service
+ */
+export function serviceMetadata(page, name) {
+  /** @type {import('../../watch.js').Watch<Record<string, string>> | undefined} */
+  let watch;
+
+  async function edit() {
+    const current = { Meta: await page.get('/v1/catalog/metadata/', { name }) };
+    const isDone = await askForm(page, {
+      title: say.serviceMetadata,
+      action: say.save,
+      fields: (form) => field(form, { name: 'meta', label: say.metadata, type: 'textarea', value: metaText(current), hint: say.metadataHint, isCode: true }),
+      submit: ({ meta = '' }) => page.put('/v1/catalog/metadata/', { name, body: readMeta(meta, current) ?? {} }),
+    });
+    if (!isDone) return;
+    toast(say.saved);
+    watch?.refresh();
+  }
+
+  return () => {
+    watch ??= page.watch('/v1/catalog/metadata/', { name });
+    const entries = watch.answer && Object.entries(watch.answer.data);
+    return entries && h('section.service-metadata', { 'aria-label': say.serviceMetadata },
+      subheading(say.serviceMetadata, '', page.may('service', name) && h('button', { type: 'button', onclick: edit }, `${say.edit}…`)),
+      entries.length > 0 ? pairs(entries) : h('p.muted', say.noMetadata));
+  };
+}

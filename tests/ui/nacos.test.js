@@ -1,0 +1,79 @@
+/** What users of Nacos look for: display names, weights, long names, and the metadata of a service. */
+
+import assert from 'node:assert/strict';
+import { before, test } from 'node:test';
+
+import { Agent, eventually, open, retype } from './support.js';
+
+const MARKUP = '<b>生产</b>';
+
+/** @type {Agent} */
+let agent;
+
+async function nacos(method, path, query) {
+  const response = await fetch(`${agent.url.replace(':8500', ':8848')}/nacos/v1/${path}?${new URLSearchParams(query)}`, { method });
+  assert.equal(response.status, 200);
+  return response;
+}
+
+const register = (serviceName, ip, weight) => nacos('POST', 'ns/instance', { serviceName, ip, port: 80, weight });
+
+before(async () => {
+  agent = await Agent.start('s1', { ports: { nacos: 8848 } });
+  await eventually('the adapter', () => register('first', '127.0.0.1', 1));
+});
+
+test('a namespace has its display name in the selector, the list, the comparison and the dialog', async (t) => {
+  for (const [customNamespaceId, namespaceName] of [['7f3c', MARKUP], ['a1', 'Test'], ['a2', 'Test']]) {
+    await nacos('POST', 'console/namespaces', { customNamespaceId, namespaceName });
+  }
+  await agent.request('PUT', '/v1/appconfig/file/shop/a.txt?ns=7f3c', '1');
+  const page = await open(t, agent, '/ui/dc1/namespaces');
+  await page.getByRole('heading', { name: MARKUP }).waitFor();
+  assert.deepEqual(await page.getByRole('banner').getByRole('option').allTextContents(), ['default', MARKUP, 'Test (a1)', 'Test (a2)']);
+  await page.getByRole('link', { name: 'No access control' }).waitFor();
+  await page.getByRole('button', { name: 'Create namespace' }).click();
+  await page.getByRole('dialog').getByLabel('Name').fill('UAT');
+  await page.keyboard.press('Enter');
+  await page.getByText('Use lower-case letters').waitFor();
+
+  await page.goto(`${agent.url}/ui/~7f3c/dc1/appconfig/~compare`);
+  await page.getByText(`only in ${MARKUP}`).waitFor();
+  await page.goto(`${agent.url}/ui/~7f3c/dc1/appconfig/shop/a.txt`);
+  await retype(page.getByRole('textbox', { name: 'Content', exact: true }), '2');
+  await page.getByRole('button', { name: 'Publish' }).click();
+  await page.getByRole('dialog').getByText(`Namespace ${MARKUP}`).waitFor();
+});
+
+test('long names are shown whole, or with their ends', async (t) => {
+  const name = 'providers:com.example.mall.order.api.facade.OrderQueryService:1.0.0:';
+  await register(name, '127.0.0.1', 1);
+  const page = await open(t, agent, '/ui/dc1/services', { viewport: { width: 1366, height: 768 } });
+  const parts = page.getByRole('link', { name }).locator('.long-name > span');
+  await parts.first().waitFor();
+  const areCut = () => parts.evaluateAll((all) => all.map((part) => part.scrollWidth > part.clientWidth));
+  assert.deepEqual(await areCut(), [false, false]);
+  await page.setViewportSize({ width: 400, height: 768 });
+  assert.deepEqual(await areCut(), [true, false]);
+});
+
+test('a service shows the weights, its traffic without rules, and its metadata', async (t) => {
+  await register('pay', '127.0.0.2', 0.5);
+  await register('pay', '127.0.0.3', 0);
+  await nacos('PUT', 'ns/service', { serviceName: 'pay', protectThreshold: 0.25, metadata: '{"a":"1"}' });
+  const page = await open(t, agent, '/ui/dc1/services/pay');
+  await page.getByRole('row', { name: /127.0.0.2.* 0.5 Healthy/ }).waitFor();
+  await page.getByRole('row', { name: /127.0.0.3.* 0 No calls/ }).waitFor();
+
+  const metadata = page.getByRole('region', { name: 'Metadata of the service' });
+  await metadata.getByRole('button', { name: 'Edit' }).press('Enter');
+  await page.getByRole('dialog').getByRole('textbox').fill(`a=2\nteam.name=${MARKUP}`);
+  await page.getByRole('button', { name: 'Save' }).press('Enter');
+  await metadata.getByText(MARKUP).waitFor();
+  const found = await (await nacos('GET', 'ns/service', { serviceName: 'pay' })).json();
+  assert.deepEqual([found.metadata, found.protectThreshold], [{ a: '2', 'team.name': MARKUP }, 0.25]);
+
+  await page.getByRole('link', { name: 'Traffic' }).click();
+  await page.getByText('This service has no traffic rules').waitFor();
+  await page.getByRole('row', { name: /127.0.0.2.*%/ }).waitFor();
+});
