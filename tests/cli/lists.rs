@@ -17,10 +17,17 @@ fn listed(dev: &Muster, name: &str, rest: &[&str]) -> Result<Value, String> {
 #[test]
 fn every_list_is_printed_as_json() {
     let acl = r#"-hcl=acl { enabled = true, default_policy = "allow", tokens { initial_management = "root" } }"#;
-    let (_dir, dev) = dev_with(&[acl, "-encrypt=AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="]);
+    let (dir, dev) = dev_with(&[acl, "-encrypt=AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="]);
     eventually("the first token", || listed(&dev, "acl token list", &["-token=root"]));
     dev.put("/v1/kv/bound/key", "");
     dev.put("/v1/appconfig/policy/app?token=root", r#"{"Prefix": "bound/"}"#);
+    let password = dir.path().join("password");
+    std::fs::write(&password, "first").expect("written");
+    let password = format!("-password-file={}", password.display());
+    assert_eq!(
+        run(&dev, &["team", "create"], &["shop", "-user=ann", "-token=root", &password]).0,
+        0
+    );
     let mut lists: Vec<(&str, &[&str])> = vec![
         ("appconfig grey list", &["app/key"]),
         ("appconfig history", &["app/key"]),
@@ -37,6 +44,7 @@ fn every_list_is_printed_as_json() {
         ("members", &["-debug"]),
         ("operator usage instances", &[]),
         ("session node", &["n"]),
+        ("team members", &["shop"]),
     ];
     let help = cli(&["help", "all"]).1;
     for (name, summary) in help.lines().filter_map(|line| line.trim().split_once("  ")) {
