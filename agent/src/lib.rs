@@ -11,6 +11,7 @@
 //! |---|---|
 //! | `run` | starts the other modules and connects them |
 //! | [`http`] | Consul's HTTP API and the web UI |
+//! | `doctor` | judges whether the cluster is healthy and safe, and why a service gets no calls |
 //! | [`dns`] | the DNS server |
 //! | [`events`] | user events that this node has received |
 //! | `remote_exec` | runs programs for `muster exec` |
@@ -34,6 +35,7 @@ pub mod config;
 mod containers;
 pub mod definition;
 pub mod dns;
+mod doctor;
 pub mod events;
 mod exact_weights;
 #[cfg(test)]

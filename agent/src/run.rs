@@ -52,6 +52,8 @@ pub struct AgentDependencies {
     pub metrics: Arc<Telemetry>,
     /// The log of this process.
     pub log: Arc<dyn LogSource>,
+    /// The facts of the process for `muster doctor`.
+    pub facts: model::diagnosis::AgentFactsSource,
     /// Clock.
     pub clock: Clock,
     /// Random number generator.
@@ -101,6 +103,7 @@ pub async fn start(
     tasks: &Tasks,
 ) -> Result<Agent, StartError> {
     let AgentDependencies {
+        facts,
         gossip,
         backend,
         certificate_pool,
@@ -271,7 +274,7 @@ pub async fn start(
         metrics,
         log,
     };
-    let routes = http::node_routes(&local, &events, containers, templates);
+    let routes = http::node_routes(&local, &events, containers, templates, facts);
     let http_connections = http::start(context, routes, http_listeners, tasks);
     let agent = Agent {
         config,

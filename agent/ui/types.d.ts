@@ -444,6 +444,16 @@ interface StatusCounts {
   Critical: number;
 }
 
+/** A result of `muster doctor`. */
+interface Finding {
+  Level: 'ok' | 'unknown' | 'warning' | 'failure';
+  Subject: string;
+  Code: string;
+  Message: string;
+  Advice: string;
+  Arguments: Record<string, string>;
+}
+
 interface CatalogOverview {
   /** Checks with each name. */
   Checks: (StatusCounts & { Name: string })[];
@@ -797,6 +807,7 @@ interface Reads {
   '/v1/coordinate/nodes': NodeCoordinate[];
   '/v1/catalog/instances/': RegisteredInstance[];
   '/v1/catalog/metadata/': Record<string, string>;
+  '/v1/doctor/cluster': { Findings: Finding[] };
   '/v1/event/list': UserEvent[];
   '/v1/health/node/': HealthCheck[];
   '/v1/health/service/': ServiceInstance[];

@@ -94,14 +94,39 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A certificate of {{ $labels.instance }}, or its authority, must be replaced soon.
-          description: The log of this agent names the file and the date. Replace the file, and run "muster reload".
+          description: The log of this agent names the file and the date. Replace the file, and run "systemctl reload muster".
 
       - alert: MusterCertificateExpired
         expr: consul_agent_tls_cert_expiry <= 0 or muster_tls_authority_expiry_seconds <= 0
         labels: {severity: critical}
         annotations:
           summary: A certificate of {{ $labels.instance }}, or its authority, has expired. New connections may fail.
-          description: The log of this agent names the file. Replace it, and run "muster reload".
+          description: The log of this agent names the file. Replace it, and run "systemctl reload muster".
+
+      - alert: MusterSnapshotsFailing
+        expr: muster_snapshot_schedule_failing > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} cannot save scheduled snapshots.'
+          description: '"muster doctor" has the reason.'
+
+      # Each server reports the newest snapshot in its own folder. "> 0" and ">= 0" leave out NaN.
+      - alert: MusterSnapshotOld
+        expr: min by (job) (muster_snapshot_age_seconds >= 0) > 2 * max by (job) (muster_snapshot_interval_seconds > 0)
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: The last scheduled snapshot of {{ $labels.job }} is {{ $value | humanizeDuration }} old.
+          description: '"muster doctor" has the reason.'
+
+      - alert: MusterMasterKeyMissing
+        expr: muster_appconfig_unavailable_keys > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} lacks a master key, and cannot read some secret files.'
+          description: '"muster doctor" names the key. Add it to the file of master keys, and run "systemctl reload muster".'
 
       - alert: MusterSyncFailing
         expr: muster_sync_failing > 0

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::acl::DownPolicy;
+use model::diagnosis::AgentFactsSource;
 use model::row::{AutopilotV1, SecretV1};
 use model::{Name, NodeId};
 use rt::Tunable;
@@ -89,6 +90,8 @@ pub struct Config {
     pub tls: RpcTlsSource,
     /// Gets the lines of the audit log. `None` turns it off.
     pub audit: Option<Arc<dyn AuditSink>>,
+    /// The facts of this process for `muster doctor`.
+    pub agent_facts: AgentFactsSource,
 }
 
 /// The destination of the audit log.

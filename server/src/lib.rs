@@ -37,6 +37,7 @@
 mod acl;
 mod appconfig;
 mod audit;
+mod backups;
 mod bootstrap;
 mod client_limits;
 pub mod config;
@@ -44,6 +45,7 @@ mod config_entry;
 pub mod consensus;
 mod datacenters;
 pub mod delays;
+mod diagnosis;
 mod endpoint;
 mod expression;
 mod flood_join;
@@ -65,6 +67,7 @@ mod start;
 pub mod tree_captures;
 mod watched;
 
+pub use backups::check_snapshot_folder;
 pub use client_limits::{ClientLimitSettings, ClientLimits, LimitMode};
 pub use config::{
     AclConfig, AuditSink, BootstrapMode, Config, ConfigEntrySource, ConnectCaSettings,

@@ -58,6 +58,11 @@ impl MasterKeys {
         self.0.load().last().cloned()
     }
 
+    /// Returns the ids of all keys, the newest last.
+    pub(crate) fn ids(&self) -> Vec<Name> {
+        self.0.load().iter().map(|key| Name::clone(&key.id)).collect()
+    }
+
     pub(crate) fn get(&self, id: &str) -> Option<MasterKey> {
         self.0.load().iter().find(|key| &*key.id == id).cloned()
     }

@@ -19,7 +19,7 @@ use crate::endpoint::{Endpoint, EndpointParts, Federation, LocalBackend, RpcHand
 use crate::leader::{self, LeaderState};
 use crate::peers::NetPeers;
 use crate::raft::{self, Raft, RaftConfig, RaftTransport};
-use crate::{bootstrap, flood_join, gauges, leaderless};
+use crate::{backups, bootstrap, flood_join, gauges, leaderless};
 
 /// Why a server does not start. Each text is one line with the problem, the cause and a remedy.
 #[derive(Debug, thiserror::Error)]
@@ -103,6 +103,8 @@ pub async fn start(
         config.master_keys.clone(),
     );
     tasks.spawn_until_stop("server gauges", measuring);
+    let (schedule, consensus) = (config.snapshot_schedule.clone(), Arc::clone(&raft));
+    tasks.spawn_until_stop("snapshot gauges", backups::measure(schedule, consensus, clock.clone()));
     let (identity, limits) = (identity(&config), limits(&config));
     let connections = config.client_limits.connections();
     tasks.spawn_until_stop("probe hints", hint(pool.clone(), Arc::clone(&gossip)));

@@ -15,6 +15,7 @@ mod connect;
 pub mod console;
 mod control;
 mod debug;
+pub mod doctor;
 pub mod escape;
 mod exec;
 mod exports;
@@ -115,7 +116,7 @@ pub fn commands() -> Vec<Command> {
     commands.extend(tls::COMMANDS);
     commands.extend(traffic::COMMANDS);
     commands.push(control::containers::COMMAND);
-    commands.push(top::COMMAND);
+    commands.extend([top::COMMAND, doctor::COMMAND]);
     commands.extend(transfer::COMMANDS);
     commands
 }

@@ -105,8 +105,9 @@ impl Reloader {
         Ok(ReloadedConfig { settings, tree, changes, certificates: renewed, warnings })
     }
 
-    /// Records that a new configuration was applied, and logs the differences.
-    pub(crate) fn applied(&self, reloaded: ReloadedConfig) {
+    /// Records that a new configuration was applied, and logs the differences. Returns the settings
+    /// that need a restart.
+    pub(crate) fn applied(&self, reloaded: ReloadedConfig) -> Vec<&'static str> {
         let ReloadedConfig { tree, changes, certificates, warnings, .. } = reloaded;
         let mut running = rt::lock(&self.running);
         for warning in warnings.iter().filter(|text| !running.warnings.contains(text)) {
@@ -117,6 +118,8 @@ impl Reloader {
         for path in certificates {
             tracing::info!(path, "certificate file read again, because it has changed");
         }
+        let waiting = changes.iter().filter(|change| change.effect == ChangeEffect::NeedsRestart);
+        let waiting = waiting.map(|change| change.path).collect();
         for SettingChange { path, before, after, effect } in changes {
             match effect {
                 ChangeEffect::Applied => {
@@ -137,6 +140,7 @@ impl Reloader {
                 ),
             }
         }
+        waiting
     }
 
     /// Looks at the files of the configuration. Returns whether they have changed and should be

@@ -6,6 +6,7 @@ mod announce;
 mod auto_encrypt;
 mod detours;
 mod expiry;
+mod facts;
 mod metrics;
 pub(super) mod notify;
 mod readiness;
@@ -181,11 +182,13 @@ async fn start(
     if let Some(wan) = &wan {
         gossip.set_wan(Arc::clone(wan));
     }
+    let (rpc_tls, listeners) = (settings.rpc_tls.clone(), lifetimes.subscribe());
+    let agent_facts = facts::source(&config, &gossip, rpc_tls, listeners, clock.clone());
     let boot_id = NodeId::from_random(rng.bytes16());
     let mut certificate_pool = None;
     let backend: Arc<dyn Backend> = match server {
         Some(server) => server::start(
-            server::Config { tls: settings.rpc_tls, ..server },
+            server::Config { tls: settings.rpc_tls, agent_facts: agent_facts.clone(), ..server },
             Arc::clone(&gossip) as Arc<dyn Membership>,
             Some(Arc::new(agent::InstanceProbes::default())),
             clock.clone(),
@@ -219,6 +222,7 @@ async fn start(
         control,
         metrics: Arc::clone(&metrics),
         log: Arc::new(LogMonitor),
+        facts: agent_facts,
         clock: clock.clone(),
         rng: rng.clone(),
     };

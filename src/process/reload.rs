@@ -61,16 +61,17 @@ impl LiveSettings {
 }
 
 impl RunningProcess {
-    /// Reads the settings again and applies them. Logs the result.
+    /// Reads the settings again and applies them. Logs the result, and returns the settings that
+    /// need a restart.
     pub(super) async fn reload_now(
         &self,
         log: &LogHandle,
         reloader: &Reloader,
         trigger: ReloadTrigger,
-    ) -> Result<(), String> {
+    ) -> Result<Vec<&'static str>, String> {
         let reloaded = self.apply_settings(log, reloader, trigger).await;
         match &reloaded {
-            Ok(()) => tracing::info!("configuration reloaded"),
+            Ok(_) => tracing::info!("configuration reloaded"),
             Err(error) => tracing::error!(%error, "reload failed, keeping the old settings"),
         }
         reloaded
@@ -83,7 +84,7 @@ impl RunningProcess {
         log: &LogHandle,
         reloader: &Reloader,
         trigger: ReloadTrigger,
-    ) -> Result<(), String> {
+    ) -> Result<Vec<&'static str>, String> {
         let reloaded = tokio::task::block_in_place(|| reloader.read(trigger))?;
         let new = &reloaded.settings;
         let agent = new.agent.reloadable.clone();
@@ -112,8 +113,7 @@ impl RunningProcess {
         }
         log.set_level(&new.agent.reloadable.log_level);
         log.set_outputs(&new.log_outputs);
-        reloader.applied(reloaded);
-        Ok(())
+        Ok(reloader.applied(reloaded))
     }
 
     /// Reads the settings again if their files have changed.

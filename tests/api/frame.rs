@@ -54,7 +54,7 @@ fn every_route_has_its_methods_and_no_others() {
              appconfig/check appconfig/watch acl/login/password agent/connect/authorize \
              appconfig/properties",
         ),
-        ("GET", "traffic/rules traffic/explain/x traffic/breakers"),
+        ("GET", "traffic/rules traffic/explain/x traffic/breakers doctor/cluster doctor/service/x"),
         ("PUT", "traffic/report/x traffic/quota/x"),
         ("GET,PUT,DELETE", "traffic/rules/x"),
         ("GET", "internal/nacos/instances/x"),

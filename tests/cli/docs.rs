@@ -370,6 +370,11 @@ fn the_page_on_the_history_is_true() {
 }
 
 #[test]
+fn the_page_on_troubleshooting_is_true() {
+    follow("docs/operating/troubleshooting.md", 3);
+}
+
+#[test]
 fn the_page_on_backups_is_true() {
     follow("docs/operating/backup.md", 7);
 }

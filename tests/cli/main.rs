@@ -7,6 +7,7 @@ mod certificates;
 mod config;
 mod config_files;
 mod docs;
+mod doctor;
 mod escapes;
 mod exec;
 mod hints;

@@ -393,7 +393,7 @@ fn a_leader_writes_what_its_schedule_says_and_it_can_be_restored() {
     let file = format!("-config-file={}", file.display());
     let server = Muster::member(dir.path(), &network, 1, "s1", &["-server", "-bootstrap", &file]);
     server.wait_for_leader();
-    server.put("/v1/kv/a/1", "later");
+    server.put("/v1/kv/a/1", "an empty cluster saves nothing");
     let archive = eventually("the first archive", || {
         let entries = std::fs::read_dir(&path).map_err(|error| error.to_string())?;
         let mut names = entries.map(|entry| entry.expect("an entry").path());

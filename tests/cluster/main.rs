@@ -10,6 +10,7 @@ mod damage;
 mod data;
 mod datacenters;
 mod disk;
+mod doctor;
 mod elections;
 mod encryption;
 mod events;

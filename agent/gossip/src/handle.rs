@@ -70,6 +70,8 @@ pub(crate) struct SharedState {
     pub(crate) open: Notify,
     /// Statistics for operators, updated by the gossip thread.
     pub(crate) stats: Mutex<BTreeMap<String, String>>,
+    /// See [`Gossip::key_ids`]. Updated together with the statistics.
+    pub(crate) key_ids: Mutex<Vec<u32>>,
     /// Our coordinate, updated together with the statistics.
     pub(crate) coordinate: Mutex<CoordinateV1>,
     /// In a WAN pool: the latest known coordinates of all members.
@@ -175,6 +177,11 @@ impl Gossip {
     /// Starts to answer packets and streams of other nodes.
     pub fn open(&self) {
         self.link.open.notify_one();
+    }
+
+    /// Returns the public ids by which datagrams name our keys, first that of the primary key.
+    pub fn key_ids(&self) -> Vec<u32> {
+        rt::lock(&self.link.key_ids).clone()
     }
 
     /// Connects the LAN pool of a server with the WAN pool of the same server. The WAN pool then

@@ -74,8 +74,8 @@ pub trait LogSource: Send + Sync {
 pub enum AgentCommand {
     /// Leave the cluster and stop.
     Leave(oneshot::Sender<Result<(), String>>),
-    /// Read the configuration again.
-    Reload(oneshot::Sender<Result<(), String>>),
+    /// Read the configuration again. The result lists the changed settings that need a restart.
+    Reload(oneshot::Sender<Result<Vec<&'static str>, String>>),
 }
 
 /// Permission that a route requires of the caller's token.

@@ -95,6 +95,17 @@ impl TemplateStatuses {
         rt::lock(&self.0).values().map(|status| status.json(is_outage)).collect()
     }
 
+    /// Returns the destination and the error of each template that has failed or lacks data.
+    pub(crate) fn problems(&self) -> Vec<(String, String)> {
+        let problem = |(path, status): (&PathBuf, &TemplateStatus)| match &status.state {
+            TemplateState::Failed(cause) | TemplateState::Waiting(cause) if !cause.is_empty() => {
+                Some((path.display().to_string(), cause.clone()))
+            }
+            _ => None,
+        };
+        rt::lock(&self.0).iter().filter_map(problem).collect()
+    }
+
     /// Replaces the status of one template.
     pub(super) fn publish(&self, status: &TemplateStatus) {
         let mut all = rt::lock(&self.0);

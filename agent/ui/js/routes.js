@@ -80,4 +80,4 @@ export const sections = [
 ];
 
 /** The sections whose data belongs to a namespace. All others show the same in every namespace. */
-export const NAMESPACED = ['services', 'nodes', 'appconfig', 'kv', 'znodes', 'search', 'connect'];
+export const NAMESPACED = ['overview', 'services', 'nodes', 'appconfig', 'kv', 'znodes', 'search', 'connect'];

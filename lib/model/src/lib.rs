@@ -35,6 +35,7 @@
 //! | [`znode`] | ZooKeeper's znodes and sessions: their command, requests, ACLs and events |
 //! | [`history`] | reads of recent changes, and the settings for keeping them |
 //! | [`query`] | requests to write and run prepared queries |
+//! | [`diagnosis`] | the facts that `muster doctor` judges |
 //! | [`rpc`] | requests and replies between agents and servers |
 //! | [`backend`] | the interface of agents to the servers |
 //! | [`text`] | parsers and formats of the text that users write |
@@ -50,6 +51,7 @@ pub mod client_lease;
 pub mod command;
 pub mod config_entry;
 pub mod connect;
+pub mod diagnosis;
 pub mod etcd_auth;
 pub mod gossip;
 pub mod history;

@@ -24,6 +24,7 @@ use crate::client_lease::LeaseOp;
 use crate::command::{NamespaceCommandV1, RetryV1};
 use crate::config_entry::{ConfigEntryRead, ConfigEntryWrite};
 use crate::connect::ConnectOp;
+use crate::diagnosis::DiagnosisOp;
 use crate::etcd_auth::EtcdAuthOp;
 use crate::gossip::event::UserEvent;
 use crate::history::HistoryOp;
@@ -354,6 +355,8 @@ pub enum Op {
         #[serde(deserialize_with = "inner")]
         op: Box<Op>,
     },
+    /// Collects facts for `muster doctor`. There is no fallback for older servers.
+    Diagnosis(DiagnosisOp),
 }
 
 /// Decodes the operations inside another operation. They cannot contain further operations, so that

@@ -30,7 +30,7 @@ pub struct CertificateLifetime {
     /// End of the period, since the Unix epoch.
     pub ends: Duration,
     /// Where the certificate is, such as `in /etc/muster/agent.pem`.
-    place: String,
+    pub place: String,
 }
 
 /// A certificate with the place where it is, such as `in /etc/muster/agent.pem`.

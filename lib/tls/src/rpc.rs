@@ -136,6 +136,11 @@ impl RpcTls {
         self.accept_newcomer.as_ref()
     }
 
+    /// Returns the settings from which this was loaded.
+    pub fn settings(&self) -> &Settings {
+        &self.settings
+    }
+
     /// Whether connections without TLS are rejected.
     pub fn rejects_plain(&self) -> bool {
         self.settings.verify_incoming

@@ -183,7 +183,7 @@ pub(crate) fn filter(
         | Body::AgentCertificate(_)
         | Body::Lease(_) => false,
         // The filter of these needs the state, so the endpoint calls it by itself.
-        Body::AppConfig(_) => false,
+        Body::AppConfig(_) | Body::Diagnosis(_) => false,
         // The endpoint filters intentions while it takes them from their entries.
         Body::Connect(_) => false,
     };

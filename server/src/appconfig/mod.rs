@@ -27,7 +27,7 @@ mod subscribers;
 
 pub(crate) use self::check::FormatChecks;
 pub(crate) use self::labels::keep_labels;
-pub(crate) use self::monitor::FileMonitor;
+pub(crate) use self::monitor::{FileMonitor, missing_master_keys};
 pub(crate) use self::reveal::reveal;
 pub(crate) use self::seal::UnsealedChanges;
 pub(crate) use self::store::AppStore;

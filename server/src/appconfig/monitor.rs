@@ -62,8 +62,8 @@ impl FileMonitor {
         for error in key_errors.difference(&self.key_errors) {
             tracing::warn!(%error, "this server cannot decrypt some secret files");
         }
+        metrics::gauge!("muster.appconfig.unavailable_keys").set(unavailable);
         if !self.namespaces.is_empty() || !before.is_empty() {
-            metrics::gauge!("muster.appconfig.unavailable_keys").set(unavailable);
             if counts_keys {
                 metrics::gauge!("muster.appconfig.plain_keys").set(plain_keys as f64);
             }
@@ -72,6 +72,18 @@ impl FileMonitor {
         before.keys().for_each(|emptied| set_gauges(emptied, AppUsage::default()));
         self.key_errors = key_errors;
     }
+}
+
+/// Returns the id of the master key of each data key that this server cannot decrypt.
+pub(crate) fn missing_master_keys<'a>(
+    state: &'a State,
+    master_keys: &'a MasterKeys,
+) -> impl Iterator<Item = Name> + 'a {
+    state.namespaces().flat_map(move |namespace| {
+        let rows = state.appconfig(namespace).data_keys();
+        let closed = rows.filter(move |row| DataKey::open(row, namespace, master_keys).is_err());
+        closed.map(|row| Name::clone(&row.master_key))
+    })
 }
 
 fn set_gauges(namespace: &str, usage: AppUsage) {

@@ -181,6 +181,7 @@ pub(super) fn describe(op: &Op) -> AuditedOperation {
         Op::StatusLeader
         | Op::StatusPeers
         | Op::ServerStatus
+        | Op::Diagnosis(_)
         | Op::Datacenters
         | Op::CoordinateMaps
         | Op::ConnectRoots => ("status.read", Vec::new()),

@@ -59,6 +59,7 @@ pub(crate) fn config() -> Config {
         autopilot: AutopilotV1::default(),
         connect: None,
         snapshot_schedule: None,
+        agent_facts: Default::default(),
         znode_services: Vec::new(),
         grpc_port: None,
         acl: crate::config::AclConfig::default(),

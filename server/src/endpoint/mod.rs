@@ -56,6 +56,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::admission::{AdmittedRequest, RequestAdmission, RequestClass};
 use self::family::certificate::NO_CONNECT;
+use self::family::diagnosis::RecentFacts;
 use self::meters::RequestMetrics;
 use self::read::rounds::ConfirmationRounds;
 use self::read::wakes::WakeCounters;
@@ -124,6 +125,7 @@ pub(crate) struct Endpoint {
     global_buckets: GlobalBuckets,
     oidc_logins: OidcLogins,
     passwords: PasswordChecker,
+    recent_facts: RecentFacts,
     /// Has a permit for each check of a large file's format that may run.
     format_checks: Arc<Semaphore>,
     searches: SearchQueue,
@@ -164,6 +166,7 @@ impl Endpoint {
             global_buckets: GlobalBuckets::default(),
             oidc_logins: OidcLogins::default(),
             passwords,
+            recent_facts: RecentFacts::default(),
             format_checks: Arc::new(Semaphore::new(FORMAT_CHECKS_MAX)),
             searches: SearchQueue::default(),
             signatures: RateLimit::default(),
@@ -380,6 +383,9 @@ impl Endpoint {
                 {
                     self.confirm(confirm).await?;
                     return Box::pin(self.search(request, query)).await;
+                }
+                if let Op::Diagnosis(op) = &request.op {
+                    return Box::pin(self.diagnose(request, op)).await;
                 }
                 match rule.target {
                     table::OpLocation::Tables if crate::query::runs(&request.op) => {

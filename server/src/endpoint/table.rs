@@ -7,6 +7,7 @@ use model::appconfig::AppOp;
 use model::client_lease::LeaseOp;
 use model::config_entry::ConfigEntryRead;
 use model::connect::ConnectOp;
+use model::diagnosis::DiagnosisOp;
 use model::etcd_auth::{EtcdAuthOp, EtcdAuthRead};
 use model::history::HistoryOp;
 use model::rpc::{KvWrite, LockHolders, Op};
@@ -168,6 +169,8 @@ pub(crate) fn rule(op: &Op) -> OpRule {
         | Op::Datacenters
         | Op::CoordinateMaps
         | Op::AgentCertificate(_) => OpRule::here(),
+        Op::Diagnosis(DiagnosisOp::Report) => OpRule::here(),
+        Op::Diagnosis(_) => OpRule { target: OpLocation::Here, ..OpRule::read() },
         Op::RaftConfiguration => {
             OpRule { target: OpLocation::LeaderUnlessStale, ..OpRule::read().exempt() }
         }
@@ -317,6 +320,9 @@ pub(crate) fn need(op: &Op) -> RequiredPermission<'_> {
         | Op::CatalogHealth
         | Op::AutopilotState
         | Op::RaftConfiguration => operator(Access::Read),
+        Op::Diagnosis(DiagnosisOp::Report) => operator(Access::Read),
+        // The reply has only what the token may read.
+        Op::Diagnosis(_) => RequiredPermission::ValidToken,
         Op::NamespaceWrite(_) => operator(Access::Write),
         Op::AutopilotConfigure { .. } | Op::TransferLeader { .. } | Op::RemovePeer { .. } => {
             operator(Access::Write)

@@ -118,6 +118,8 @@ pub(crate) struct LeaderState {
     pub(crate) config_changes: ConfigEntryLock,
     /// The clients that watch files of the configuration centre.
     pub(crate) subscribers: SubscriberReports,
+    /// Why the last scheduled snapshot has failed, while this server leads.
+    pub(crate) snapshot_error: std::sync::Mutex<Option<model::Name>>,
     /// Checks persistent instances. `None` in simulations, which have no sockets.
     pub(crate) prober: Option<Arc<dyn InstanceProber>>,
 }

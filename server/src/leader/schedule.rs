@@ -1,6 +1,6 @@
 //! Scheduled snapshots. The leader writes an archive of the state whenever the newest archive in
 //! the directory is older than the interval. After that, it deletes the oldest archives if there
-//! are too many.
+//! are too many. [`backups::pause`] says when it writes none.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
@@ -10,40 +10,34 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use model::backend::ByteStream;
+use model::diagnosis::BackupPause;
 use model::rpc::ARCHIVE_TIME_MAX;
 use tokio::time::{sleep, timeout};
 
-use super::LeaderContext;
+use super::{LeaderContext, LeaderState};
+use crate::backups::{self, ArchiveName};
 use crate::config::SnapshotSchedule;
 
 /// Maximum pause before the next attempt, if an archive could not be written.
 const RETRY_PAUSE: Duration = Duration::from_secs(60);
-/// Suffixes of file names. The first is for an archive that is still being written, the second for
-/// a complete one.
+/// Time between two looks at a state that must not be saved yet.
+const LOOK_EVERY: Duration = Duration::from_secs(2);
+/// Suffix of an archive that is still being written.
 const PARTIAL: &str = ".tmp";
-const WHOLE: &str = ".snap";
-const BEGIN: &str = "muster-";
 
-/// File name of an archive. It contains the time when the archive was written, and the index of the
-/// last log entry in it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct ArchiveName {
-    wall_ms: u64,
-    index: u64,
+/// Publishes why the last attempt has failed, and withdraws that when the leadership ends.
+struct LastError<'a>(&'a LeaderState);
+
+impl LastError<'_> {
+    fn set(&self, error: Option<&str>) {
+        backups::failing_gauge().set(f64::from(u8::from(error.is_some())));
+        *rt::lock(&self.0.snapshot_error) = error.map(Into::into);
+    }
 }
 
-impl ArchiveName {
-    fn text(self) -> String {
-        format!("{BEGIN}{}-{}{WHOLE}", self.wall_ms, self.index)
-    }
-
-    /// Parses a file name. Accepts only names that this module itself writes, because other files
-    /// in the directory must not be touched.
-    fn parse(text: &str) -> Option<Self> {
-        let rest = text.strip_prefix(BEGIN)?.strip_suffix(WHOLE)?;
-        let (wall_ms, index) = rest.split_once('-')?;
-        let name = Self { wall_ms: wall_ms.parse().ok()?, index: index.parse().ok()? };
-        (name.text() == text).then_some(name)
+impl Drop for LastError<'_> {
+    fn drop(&mut self) {
+        self.set(None);
     }
 }
 
@@ -64,20 +58,27 @@ fn surplus(mut names: Vec<ArchiveName>, retain: usize) -> Vec<ArchiveName> {
 
 pub(super) async fn run(context: LeaderContext) {
     let Some(schedule) = context.config.snapshot_schedule.clone() else { return };
+    let last_error = LastError(&context.duties);
+    let mut restores = context.consensus.epoch();
     loop {
-        let pause = match round(&context, &schedule).await {
-            Ok(pause) => pause,
-            Err(error) => {
-                tracing::warn!(
-                    path = %schedule.path.display(),
-                    %error,
-                    "scheduled snapshot failed; check that the directory is writable and has free \
-                     space; retrying within a minute"
-                );
-                schedule.interval.min(RETRY_PAUSE)
-            }
-        };
-        sleep(pause).await;
+        restores.get_new();
+        let result = round(&context, &schedule).await;
+        last_error.set(result.as_ref().err().map(String::as_str));
+        let pause = result.unwrap_or_else(|error| {
+            tracing::warn!(
+                path = %schedule.path.display(),
+                %error,
+                "scheduled snapshot failed; check that the directory is writable and has free \
+                 space; retrying within a minute"
+            );
+            schedule.interval.min(RETRY_PAUSE)
+        });
+        // A restore ends the wait for one.
+        tokio::select! {
+            biased;
+            Ok(_) = restores.changed() => {}
+            () = sleep(pause) => {}
+        }
     }
 }
 
@@ -93,6 +94,15 @@ async fn round(context: &LeaderContext, schedule: &SnapshotSchedule) -> Result<D
     }
     // Confirm leadership, so that a leader without a quorum writes no archive.
     context.consensus.read_index().await.map_err(|error| error.to_string())?;
+    match backups::pause(&context.consensus.state(), newest) {
+        None => {}
+        Some(BackupPause::Empty) => return Ok(LOOK_EVERY),
+        Some(BackupPause::AwaitsRestore) => {
+            return Err("the directory has snapshots of an earlier cluster; restore one, or move \
+                        them away"
+                .to_owned());
+        }
+    }
     let (index, archive) = context.consensus.archive().map_err(|error| error.to_string())?;
     // Never use an earlier time than that of the newest archive, even if the clock was set back.
     // This way, sorting the archives by name always gives the order in which they were written.
@@ -177,12 +187,13 @@ mod tests {
     use std::sync::Arc;
     use std::sync::atomic::{AtomicU64, Ordering};
 
+    use model::command::{Command, KvCommandV1, KvPutV1};
     use model::gossip::members::MemberState;
     use rt::{Clock, Rng, Tasks};
 
     use super::*;
+    use crate::consensus::Proposal;
     use crate::endpoint::fake::{self, FakeConsensus, FakeMembership, member};
-    use crate::leader::LeaderState;
 
     const HOUR: Duration = Duration::from_secs(3_600);
     const HOUR_MS: u64 = 3_600_000;
@@ -233,6 +244,15 @@ mod tests {
 
     fn stage(path: &Path) -> Stage {
         let (consensus, tasks) = (FakeConsensus::new(), Tasks::new());
+        // An empty state is not saved.
+        let put = KvPutV1 { key: "a".into(), value: "1".into(), flags: 0 };
+        consensus.apply(Proposal {
+            namespace: model::DEFAULT_NAMESPACE.into(),
+            retry: None,
+            actor: "".into(),
+            reason: "".into(),
+            command: Command::KvV1(KvCommandV1::Set(put)),
+        });
         let wall = Arc::new(AtomicU64::new(START_MS));
         let mut config = fake::config();
         config.snapshot_schedule =

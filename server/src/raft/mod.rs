@@ -97,6 +97,7 @@ use self::replication::inbound::RaftRequestHandler;
 use self::replication::network::ServerAddresses;
 use self::replication::proposer::Proposer;
 pub(crate) use self::replication::transport::RaftTransport;
+pub(crate) use self::storage::disk_space::free_bytes;
 use self::storage::log::{LogHandle, LogLocation, ThreadMode};
 use self::storage::machine::{PublishedState, StateMachine};
 pub(crate) use self::storage::policy::LAG_BYTES_MAX;

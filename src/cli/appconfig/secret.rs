@@ -6,8 +6,10 @@ use serde_json::Value;
 use super::api::{self, AppConfigApi, Release};
 use super::arguments::{FILE, FileName, arguments};
 use super::{COMMENT, OVERRIDE, VARIANT, YES, confirm, display, will_ask};
+use crate::client::Agent;
 use crate::console::flags::{Kind, ParsedArgs, flag};
 use crate::console::{input, out};
+use crate::doctor::warn_of_missing_master_keys;
 use crate::session::FORMAT;
 use crate::{Command, CommandResult, Failure};
 
@@ -40,7 +42,8 @@ The current release stays, and so do those that a tag or a grey rule names.",
     },
     Command {
         name: "appconfig key list",
-        summary: "Lists the data keys that encrypt secret files, without the keys themselves.",
+        summary: "Lists the data keys that encrypt secret files, without the keys themselves.
+It warns of servers that lack one of their master keys. This check needs operator:read.",
         arguments: "",
         flags: || vec![FORMAT],
         client: true,
@@ -148,6 +151,14 @@ fn prune(given: &ParsedArgs) -> CommandResult {
 
 fn keys(given: &ParsedArgs, method: Method, query: &api::QueryParams) -> CommandResult {
     let ([], api) = (arguments(given, [])?, AppConfigApi::new(given)?);
-    let keys = api::json(api.call(method, ("keys", ""), query, None)?)?;
-    display::list(given, keys, &["ID", "MasterKey", "Active", "Contents", "Time"], |_| {})
+    let keys: Vec<Value> = api::json(api.call(method, ("keys", ""), query, None)?)?;
+    display::list(given, keys.clone(), &["ID", "MasterKey", "Active", "Contents", "Time"], |_| {})?;
+    let is_listed = |id: &str| keys.iter().any(|key| key["MasterKey"] == id);
+    let is_list = query.is_empty() && !keys.is_empty();
+    if is_list && !warn_of_missing_master_keys(&Agent::new(given)?, is_listed) {
+        out::error(
+            "warning: not all servers were checked for these master keys; see muster doctor",
+        );
+    }
+    Ok(())
 }

@@ -191,6 +191,11 @@ impl Agent {
         self.query.retain(|(parameter, _)| parameter != "dc" && parameter != "stale");
     }
 
+    /// Returns whether requests have the value of `-stale`.
+    pub(crate) fn is_stale(&self) -> bool {
+        self.query.iter().any(|(parameter, _)| parameter == "stale")
+    }
+
     /// Returns whether requests carry a token.
     pub fn has_token(&self) -> bool {
         self.token.is_some()

@@ -1,5 +1,7 @@
 //! `join`, `leave`, `force-leave` and `reload`: control the agent.
 
+use reqwest::Method;
+
 use crate::client::{self, Agent};
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::out;
@@ -89,7 +91,11 @@ fn force_leave(given: &ParsedArgs) -> CommandResult {
 
 fn reload(given: &ParsedArgs) -> CommandResult {
     no_arguments(given)?;
-    Agent::new(given)?.put("/v1/agent/reload", &[], None)?;
+    let response = Agent::new(given)?.call(Method::PUT, "/v1/agent/reload", &[], Some(Vec::new()));
+    let response = response?.accepted()?;
     out::line("Configuration reload triggered");
+    if let Some(settings) = response.header("X-Muster-Needs-Restart") {
+        out::error(format!("warning: these settings take effect only after a restart: {settings}"));
+    }
     Ok(())
 }

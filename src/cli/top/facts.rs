@@ -9,6 +9,7 @@ use tokio::time::Instant;
 use super::super::client::parse;
 use super::changes::{ChangedObject, ObservedChange, ObservedState, RecentChanges};
 use crate::control::members::status_name;
+use crate::doctor::{self, DoctorReport};
 
 /// Part of the error that servers return while they have no leader.
 const NO_LEADER: &str = "No cluster leader";
@@ -22,11 +23,19 @@ pub(super) enum DataSource {
     Catalog,
     Sessions,
     Metrics,
+    Findings,
 }
 
 impl DataSource {
-    pub(super) const ALL: [Self; 6] =
-        [Self::Agent, Self::Members, Self::Servers, Self::Catalog, Self::Sessions, Self::Metrics];
+    pub(super) const ALL: [Self; 7] = [
+        Self::Agent,
+        Self::Members,
+        Self::Servers,
+        Self::Catalog,
+        Self::Sessions,
+        Self::Metrics,
+        Self::Findings,
+    ];
 
     pub(super) fn path(self) -> &'static str {
         match self {
@@ -36,6 +45,7 @@ impl DataSource {
             Self::Catalog => "/v1/internal/ui/nodes",
             Self::Sessions => "/v1/session/list",
             Self::Metrics => "/v1/agent/metrics",
+            Self::Findings => doctor::CLUSTER,
         }
     }
 
@@ -53,6 +63,7 @@ impl DataSource {
             Self::Catalog => "services",
             Self::Sessions => "sessions",
             Self::Metrics => "requests",
+            Self::Findings => "findings",
         }
     }
 }
@@ -210,6 +221,9 @@ pub(super) struct ClusterFacts {
     pub(super) agent: AgentConfig,
     /// The datacenter that is shown, if it is not the agent's.
     pub(super) elsewhere: Option<String>,
+    /// The namespace that is shown, unless it is `default`.
+    pub(super) chosen_namespace: Option<String>,
+    pub(super) doctor: DoctorReport,
     pub(super) members: Vec<Member>,
     pub(super) servers: Autopilot,
     pub(super) nodes: Vec<Node>,
@@ -264,6 +278,7 @@ impl ClusterFacts {
             }
             DataSource::Sessions => self.sessions = list(body)?,
             DataSource::Metrics => self.metrics = parse(body)?,
+            DataSource::Findings => self.doctor = parse(body)?,
         }
         Ok(())
     }
@@ -285,6 +300,11 @@ impl ClusterFacts {
     /// Returns the datacenter that is shown.
     pub(super) fn datacenter(&self) -> &str {
         self.elsewhere.as_deref().unwrap_or(&self.agent.datacenter)
+    }
+
+    /// Returns the namespace whose services are shown.
+    pub(super) fn namespace(&self) -> &str {
+        self.chosen_namespace.as_deref().unwrap_or(model::DEFAULT_NAMESPACE)
     }
 
     pub(super) fn changes(&self) -> impl Iterator<Item = &ObservedChange> {

@@ -36,7 +36,8 @@ fn sources(agent: &Agent) -> impl Iterator<Item = DataSource> {
 ///
 /// `datacenter` is the one that the user wants to see.
 pub(super) async fn load(agent: &Agent, datacenter: Option<&str>) -> Result<ClusterFacts, Failure> {
-    let mut facts = ClusterFacts::default();
+    let chosen_namespace = agent.namespace().map(str::to_ascii_lowercase);
+    let mut facts = ClusterFacts { chosen_namespace, ..ClusterFacts::default() };
     read_into(&mut facts, agent, DataSource::Agent).await;
     facts.elsewhere =
         datacenter.filter(|wanted| *wanted != facts.agent.datacenter).map(str::to_owned);

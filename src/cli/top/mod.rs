@@ -6,6 +6,7 @@
 //! | `facts` | the last responses of the agent |
 //! | `changes` | finds the differences between two responses |
 //! | `tables`, `summary` | what is shown, as rows and numbers |
+//! | `findings` | the same for the findings of `muster doctor` |
 //! | `table` | filters, sorts and writes a table |
 //! | `view` | what the user has selected, and the keys of the keyboard that change it |
 //! | `screen`, `text` | draw the screen as lines |
@@ -17,6 +18,7 @@
 
 mod changes;
 mod facts;
+mod findings;
 mod live;
 mod screen;
 mod summary;
@@ -56,8 +58,9 @@ pub(super) const COMMAND: Command = Command {
     name: "top",
     summary: "Shows the state of the cluster and keeps it current.
 It shows members, the leader and how far the other servers are behind, the health of services, sessions,
-locked keys, requests of the last 10 s, and what changed last. The numbers of requests are those of the
-agent that responds. Press ? for a list of all keys, and q to quit.
+locked keys, requests of the last 10 s, what changed last, the last backup, and the findings of doctor.
+The services are those of one namespace, with the numbers of unhealthy ones in the others. The numbers
+of requests are those of the agent that responds. Press ? for a list of all keys, and q to quit.
 
     muster top
     muster top -once | grep critical

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::facts::{ClusterFacts, DataSource};
+use super::findings;
 use super::table::shown_number;
 use super::tables::{HTTP, SLOW, health, per_second};
 use super::text::{TextStyle, clean};
@@ -75,8 +76,11 @@ impl<'a> ClusterSummary<'a> {
             ("Members", self.members()),
             ("Leader", self.leader()),
             ("Services", self.services()),
+            ("Namespace", self.namespaces()),
             ("Sessions", self.sessions()),
             ("Requests", self.requests()),
+            ("Backup", findings::backup(self.facts)),
+            ("Findings", findings::counts(self.facts)),
         ]
     }
 
@@ -129,6 +133,11 @@ impl<'a> ClusterSummary<'a> {
         parts
     }
 
+    fn namespaces(&self) -> Vec<(String, TextStyle)> {
+        let shown = (format!("{} is shown", clean(self.facts.namespace())), TextStyle::Plain);
+        std::iter::once(shown).chain(findings::other_namespaces(self.facts)).collect()
+    }
+
     fn sessions(&self) -> Vec<(String, TextStyle)> {
         let mut parts = vec![(self.facts.sessions.len().to_string(), TextStyle::Plain)];
         if let Some(locks) = self.locks {
@@ -153,6 +162,7 @@ impl<'a> ClusterSummary<'a> {
         let servers = &self.facts.servers;
         json!({
             "Datacenter": self.facts.datacenter(),
+            "Namespace": self.facts.namespace(),
             "Agent": self.facts.agent.node_name,
             "Leader": servers.leader().map(|leader| &leader.name),
             "FailureTolerance": servers.failure_tolerance,

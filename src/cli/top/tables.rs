@@ -20,11 +20,18 @@ pub(super) enum Tab {
     Requests,
     Sessions,
     Changes,
+    Findings,
 }
 
 impl Tab {
-    pub(super) const ALL: [Self; 5] =
-        [Self::Services, Self::Members, Self::Requests, Self::Sessions, Self::Changes];
+    pub(super) const ALL: [Self; 6] = [
+        Self::Services,
+        Self::Members,
+        Self::Requests,
+        Self::Sessions,
+        Self::Changes,
+        Self::Findings,
+    ];
 
     pub(super) fn title(self) -> &'static str {
         match self {
@@ -33,6 +40,7 @@ impl Tab {
             Self::Requests => "Requests",
             Self::Sessions => "Sessions",
             Self::Changes => "Changes",
+            Self::Findings => "Findings",
         }
     }
 
@@ -44,6 +52,7 @@ impl Tab {
             Self::Requests => requests(facts),
             Self::Sessions => sessions(facts),
             Self::Changes => changes(facts, now),
+            Self::Findings => super::findings::table(facts),
         }
     }
 }

@@ -110,8 +110,11 @@ fn summary_counts_everything() {
         "2 alive, 1 failed",
         "s1, 2 of 2 servers healthy, 0 can fail, s2 is 30 entries behind",
         "0 passing, 0 warning, 1 critical, 2 instances",
+        "default is shown, other namespaces unknown",
         "0, 3 locked keys",
         "52.1/s HTTP, 0/s DNS, 2 slow",
+        "unknown",
+        "unknown",
     ];
     assert_eq!(lines, wanted);
     assert_eq!(summary.json()["LockedKeys"], json!(3));
@@ -158,7 +161,7 @@ fn screen_fits_every_terminal() {
     for columns in [1, 20, 80, 200] {
         for rows in [1, 8, 24, 50] {
             let (mut view, mut extent) = (TableView::default(), TableSize::default());
-            for key in ['1', '2', '3', '4', '5', '?'] {
+            for key in ['1', '2', '3', '4', '5', '6', '?'] {
                 let size = TerminalSize { columns, rows, colours: false };
                 view.on_key(KeyPress::Char(key), extent);
                 let lines;

@@ -25,7 +25,7 @@ pub(super) enum KeyPress {
 
 /// All keys with their effects, for the help.
 pub(super) const HELP: &[(&str, &str)] = &[
-    ("1 to 5", "show services, members, requests, sessions or changes"),
+    ("1 to 6", "show services, members, requests, sessions, changes or findings"),
     ("Tab, ← →", "show the next or the previous table"),
     ("↑ ↓, j k", "scroll by one row"),
     ("Page Up, Page Down", "scroll by one page"),

@@ -181,13 +181,18 @@ fn change(given: &ParsedArgs, service: &str, body: Option<Vec<u8>>) -> CommandRe
     }
 }
 
-fn explain(given: &ParsedArgs) -> CommandResult {
-    let (service, json) = (only(given, "service")?, wants_json(given)?);
+/// Returns the values of `-label` in the form of the API.
+pub(crate) fn labels(given: &ParsedArgs) -> Result<Vec<String>, String> {
     let label = |pair: &String| match pair.find(['=', ':']) {
         Some(at) => Ok(format!("{}:{}", &pair[..at], &pair[at + 1..])),
         None => Err(format!("-label {pair:?} must have the form key=value")),
     };
-    let labels = given.list("label").iter().map(label).collect::<Result<Vec<_>, _>>()?;
+    given.list("label").iter().map(label).collect()
+}
+
+fn explain(given: &ParsedArgs) -> CommandResult {
+    let (service, json) = (only(given, "service")?, wants_json(given)?);
+    let labels = labels(given)?;
     let mut query: Vec<(&str, &str)> = labels.iter().map(|it| ("label", it.as_str())).collect();
     query.extend(given.list("tag").iter().map(|tag| ("tag", tag.as_str())));
     query.extend(given.is("connect").then_some(("connect", "true")));

@@ -44,7 +44,7 @@ const TOPICS: [(&str, &[&str]); 6] = [
     ),
     ("Operations", &["join", "leave", "force-leave", "maint", "reload", "snapshot", "operator"]),
     ("Security", &["acl", "login", "logout", "tls", "keygen", "keyring", "connect", "intention"]),
-    ("Diagnosis", &["info", "monitor", "debug", "rtt", "containers"]),
+    ("Diagnosis", &["doctor", "info", "monitor", "debug", "rtt", "containers"]),
     ("This program", &["help", "version", "completion", "man"]),
 ];
 

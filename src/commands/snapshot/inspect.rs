@@ -33,6 +33,9 @@ struct Report {
     total_size: u64,
     #[serde(rename = "TotalSizeKV")]
     total_size_kv: u64,
+    /// Ids of the master keys that the secret files need.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    master_keys: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -105,6 +108,7 @@ fn report(contents: &ArchiveContents, keys: Option<Vec<RowStats>>) -> Report {
         total_size_kv: keys.as_deref().map_or(0, total),
         stats,
         stats_kv: keys,
+        master_keys: contents.master_keys(),
     }
 }
 
@@ -145,6 +149,10 @@ fn lines(report: &Report) -> Vec<String> {
         vec![out::table_with_gap(&head, GAP), table("Type", &report.stats, report.total_size)];
     if let Some(keys) = &report.stats_kv {
         blocks.push(table("Key Name", keys, report.total_size_kv));
+    }
+    if !report.master_keys.is_empty() {
+        let ids = report.master_keys.join(", ");
+        blocks.push(vec![format!(" Secret files need the master keys: {ids}")]);
     }
     blocks.join(&String::new())
 }
@@ -221,6 +229,7 @@ mod tests {
             stats_kv: Some(vec![sort("a/b", 1_536, 3)]),
             total_size: 1_736,
             total_size_kv: 1_536,
+            master_keys: Vec::new(),
         };
         let said = " ID           2-9-17\n Size         700\n Index        9\n Term         2\n \
                     Version      1\n\n Type       Count      Size\n ----       ----       ----\n \

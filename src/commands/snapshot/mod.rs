@@ -43,7 +43,8 @@ pub(super) const COMMANDS: [Command; 4] = [
     },
     Command {
         name: "snapshot restore",
-        summary: "Replaces the cluster's entire state with a snapshot.",
+        summary: "Replaces the cluster's entire state with a snapshot.
+It warns of servers that lack a master key for the snapshot's secret files.",
         arguments: "<file | ->",
         flags: Vec::new,
         client: true,
@@ -294,9 +295,29 @@ fn restore(given: &ParsedArgs) -> CommandResult {
     let file = File::open(&path).map_err(failed)?;
     let beginning = input::beginning(&file, archive::BEGINNING_BYTES).map_err(failed)?;
     archive::check_beginning(&beginning).map_err(|error| unusable(&path, &error))?;
-    Agent::new(given)?.upload(Method::PUT, ARCHIVE, beginning, file)?;
+    let agent = Agent::new(given)?;
+    agent.upload(Method::PUT, ARCHIVE, beginning, file)?;
     out::line("Restored snapshot");
+    if !cli::doctor::warn_of_missing_master_keys(&agent, |_| true) {
+        warn_of_unchecked_keys(&path);
+    }
     Ok(())
+}
+
+/// Says which master keys the servers need, if they could not be asked. That is usual, because the
+/// restore has replaced all tokens.
+fn warn_of_unchecked_keys(path: &Path) {
+    // A pipe cannot be read a second time.
+    let read = path.is_file().then(|| contents(path).ok()).flatten();
+    let needed = match read.map(|contents| contents.master_keys()) {
+        Some(ids) if ids.is_empty() => return,
+        Some(ids) => format!("the master keys {}", ids.join(", ")),
+        None => "their master keys".to_owned(),
+    };
+    out::error(format!(
+        "warning: secret files of the snapshot need {needed}, and not all servers could be checked \
+         for these; run muster doctor with a token from the snapshot"
+    ));
 }
 
 #[cfg(test)]

@@ -45,6 +45,17 @@ pub(super) fn read(tree: &SettingsTree, server: bool) -> Result<Option<SnapshotS
     Ok(Some(SnapshotSchedule { interval, retain, path: PathBuf::from(path) }))
 }
 
+/// Returns a warning if the folder cannot be written. It is no error, because the server is useful
+/// without snapshots, and `validate` may run as another user.
+pub(super) fn folder_warning(schedule: &SnapshotSchedule) -> Option<String> {
+    let error = server::check_snapshot_folder(&schedule.path).err()?;
+    Some(format!(
+        "snapshot_schedule.path {} cannot be written by this process: {error}; under systemd, a \
+         folder outside of /var/lib/muster needs ReadWritePaths",
+        schedule.path.display()
+    ))
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};

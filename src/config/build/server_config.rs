@@ -34,6 +34,7 @@ pub(super) fn read(
     let raft_multiplier = raft_multiplier(tree)?;
     let session_grace_period = session_grace_period(tree)?;
     let snapshot_schedule = schedule::read(tree, role.server)?;
+    warnings.extend(snapshot_schedule.as_ref().and_then(schedule::folder_warning));
     let znode_services = znode_services::read(tree, role.server)?;
     let connect = connect::read(tree, warnings)?;
     if !role.server {
@@ -74,6 +75,7 @@ pub(super) fn read(
         // Placeholders. The process replaces them when it starts.
         tls: tls::RpcTls::off(),
         audit: None,
+        agent_facts: Default::default(),
     }))
 }
 

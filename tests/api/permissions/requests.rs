@@ -96,6 +96,8 @@ pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
     ),
     ("GET /v1/traffic/rules", "", ""),
     ("GET /v1/traffic/rules/<service>", "db", ""),
+    ("GET /v1/doctor/cluster", "", ""),
+    ("GET /v1/doctor/service/<service>", "db", ""),
     ("GET /v1/traffic/explain/<service>", "db", ""),
     ("PUT /v1/traffic/quota/<service>", "db", ""),
     (

@@ -271,6 +271,7 @@ impl World {
             audit: None,
             master_keys: Default::default(),
             snapshot_schedule: None,
+            agent_facts: Default::default(),
             znode_services: Vec::new(),
         }
     }

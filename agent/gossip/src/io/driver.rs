@@ -526,6 +526,8 @@ impl Driver {
             self.core.measure();
             let stats = self.core.stats();
             *rt::lock(&self.link.stats) = stats;
+            let keys = self.core.context.seal.ring().iter().map(|key| key.print.short()).collect();
+            *rt::lock(&self.link.key_ids) = keys;
             let coordinate = *self.core.context.rtts.coordinate();
             *rt::lock(&self.link.coordinate) = coordinate;
             if let Some(all) = self.core.context.rtts.coordinates(self.core.context.config.node_id)

@@ -15,6 +15,7 @@
 //! | `/v1/connect` | `connect` |
 //! | `/v1/coordinate` | `coordinate` |
 //! | `/v1/discovery-chain` | `discovery_chain` |
+//! | `/v1/doctor` | `doctor` |
 //! | `/v1/event` | `event` |
 //! | `/v1/internal/nacos` | `nacos_copies` |
 //! | `/v1/namespace` | `namespace` |
@@ -36,6 +37,7 @@ mod connect;
 mod coordinate;
 mod discovery;
 mod discovery_chain;
+mod doctor;
 pub mod event;
 mod health;
 mod history;
@@ -61,6 +63,8 @@ mod ui;
 mod znodes;
 
 use std::sync::Arc;
+
+use model::diagnosis::AgentFactsSource;
 
 use super::route::Route;
 use crate::config::Config;
@@ -115,10 +119,12 @@ pub(crate) fn node_routes(
     events: &Arc<RecentUserEvents>,
     containers: Containers,
     templates: TemplateStatuses,
+    facts: AgentFactsSource,
 ) -> Vec<Route> {
+    let doctor = doctor::routes(facts, templates.clone());
     let containers = in_any_namespace(agent::container_routes(containers));
     let templates = in_any_namespace(agent::template_routes(templates));
-    [agent::routes(local), event::routes(events), containers, templates].concat()
+    [agent::routes(local), event::routes(events), containers, templates, doctor].concat()
 }
 
 /// Applies [`Route::namespaced`] to all routes of a family.

@@ -20,7 +20,13 @@ async fn routes() -> Vec<Route> {
     let own = vec![openapi::route(&[])];
     [
         api::routes(&config),
-        api::node_routes(&local, &Arc::default(), Default::default(), Default::default()),
+        api::node_routes(
+            &local,
+            &Arc::default(),
+            Default::default(),
+            Default::default(),
+            Default::default(),
+        ),
         own,
     ]
     .concat()

@@ -1,4 +1,4 @@
-/** The start page: what is wrong in the datacenter, its servers, and what has changed lately. */
+/** The start page: what is wrong in the namespace and in the datacenter, its servers, and what has changed lately. */
 
 import { heading } from '../components/heading.js';
 import { emptyList } from '../components/state.js';
@@ -9,6 +9,7 @@ import { say } from '../text/overview.js';
 import { FAILED, MemberHistory, OTHER_RELEASE, releaseNotice, withFailedMembers } from './node/members.js';
 import { AGENT_CHECK } from './node/reason.js';
 import { recentChanges } from './overview/changes.js';
+import { findingPanel } from './overview/findings.js';
 import { problemList, problemsOf } from './overview/problems.js';
 import { serverList } from './overview/servers.js';
 import { syncPanel } from './overview/syncs.js';
@@ -23,9 +24,10 @@ export default function overview(page) {
   // Read only the servers, the failed agents and those with another release. There may be thousands
   // of other members.
   const members = page.isLocal
-    ? page.watch('/v1/agent/members', { query: { filter: `Tags.role == "consul" or Status == ${FAILED} or ${OTHER_RELEASE}` } })
+    ? page.watch('/v1/agent/members', { query: { ns: undefined, filter: `Tags.role == "consul" or Status == ${FAILED} or ${OTHER_RELEASE}` } })
     : undefined;
   const servers = serverList(page, members);
+  const findings = findingPanel(page);
   const syncs = syncPanel(page);
   const history = new MemberHistory(page);
   const changes = recentChanges(page);
@@ -41,19 +43,25 @@ export default function overview(page) {
    * @param {CatalogNode[]} list
    */
   function view(all, reported, list) {
-    if (all.length === 0 && list.length === 0) return emptyList(services, 'service:read', '');
+    if (all.length === 0 && list.length === 0) {
+      return emptyList(services, 'service:read', [h('p.muted', say.emptyNamespace(page.namespace)), findings.view()]);
+    }
     const isOutdated = outage() !== undefined || [services, failing, nodes].some((watch) => watch.isOutdated);
-    const bad = isOutdated ? completed(reported, members?.answer?.data) : reported;
+    const bad = isOutdated && page.hasOwnAgent ? completed(reported, members?.answer?.data) : reported;
     const byNode = healthOfNodes(list, bad);
     const dead = bad.filter(({ CheckID }) => CheckID === AGENT_CHECK).map(({ Node }) => Node);
     const known = history.members(dead.join());
     const oldest = Math.min(...[services, failing, nodes].map(({ answer }) => answer?.time.getTime() ?? Infinity));
     changes.observe(all, byNode, servers.leader(), new Date(oldest));
+    // Say that all is healthy only if this holds for the other namespaces too.
+    const only = findings.areOthersHealthy() ? '' : page.namespace;
     return [
       releaseNotice(page, members?.answer?.data ?? []),
-      totals(page, counts(all, byNode, bad), checks, isOutdated),
+      totals(page, counts(all, byNode, bad), checks, isOutdated, only),
       h('div.overview',
-        h('section.panel.attention', h('h2', say.attention), problemList(page, problems(all, bad), known, isOutdated)),
+        h('div.attention',
+          h('section.panel', h('h2', say.attention), problemList(page, problems(all, bad), known, isOutdated, only)),
+          findings.view()),
         h('div.sidebar-panels', serverPanel(), syncs(all)),
         h('section.panel.changes', h('h2', say.changes), changes.view(known, history.missing))),
     ];
@@ -65,6 +73,6 @@ export default function overview(page) {
     heading(page, { title: say.title }),
     loadedTogether([services, failing, nodes], view),
     // Gossip knows the servers even if the agent has no data of the catalog.
-    outage() && members && [services, failing, nodes].some(({ answer }) => !answer) && serverPanel(),
+    outage() && members && [services, failing, nodes].some(({ answer }) => !answer) && [serverPanel(), findings.view()],
   ];
 }

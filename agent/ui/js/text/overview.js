@@ -16,6 +16,7 @@ export const say = texts({
   nodes: { en: 'Nodes', zh: '节点' },
   checks: { en: 'Health checks', zh: '健康检查' },
   allHealthy: { en: 'All healthy', zh: '全部正常' },
+  healthyHere: { en: 'Healthy here', zh: '此处正常' },
   wereHealthy: { en: 'Last seen healthy', zh: '最后已知正常' },
   count: (/** @type {number} */ count, /** @type {string} */ health) => ({
     en: `${number(count)} ${health.toLowerCase()}`,
@@ -25,6 +26,14 @@ export const say = texts({
   // Problems
   attention: { en: 'Needs attention', zh: '需要关注' },
   allWell: { en: 'All services and nodes are healthy.', zh: '所有服务和节点均正常。' },
+  wellOnlyIn: (/** @type {string} */ namespace) => ({
+    en: `No problem in the namespace ${namespace}. For the others, see below.`,
+    zh: `命名空间 ${namespace} 中没有问题。其他命名空间见下文。`,
+  }),
+  emptyNamespace: (/** @type {string} */ namespace) => ({
+    en: `The namespace ${namespace} has no services or nodes.`,
+    zh: `命名空间 ${namespace} 中没有服务或节点。`,
+  }),
   noKnownProblem: {
     en: 'The last known data shows no problem. Newer failures are not known.',
     zh: '最后已知的数据中没有问题，此后的故障无法得知。',

@@ -100,6 +100,7 @@ impl Op {
             | Op::StatusLeader
             | Op::StatusPeers
             | Op::ServerStatus
+            | Op::Diagnosis(_)
             | Op::RaftConfiguration
             | Op::AutopilotConfiguration
             | Op::AutopilotState

@@ -11,6 +11,7 @@ use crate::catalog::delta::InstanceDelta;
 use crate::catalog::overview::{CatalogHealth, FullNode};
 use crate::client_lease::LeaseReply;
 use crate::connect::ConnectReply;
+use crate::diagnosis::DiagnosisReply;
 use crate::etcd_auth::EtcdAuthReply;
 use crate::history::{ChangeBatch, HistoryStatus};
 use crate::id::{LogIndex, Name, NodeId, QueryId, SessionId};
@@ -201,6 +202,8 @@ pub enum Body {
     QuotaGrants(Vec<QuotaGrant>),
     /// The changed parts of a list of instances.
     InstanceDelta(Box<InstanceDelta>),
+    /// `Diagnosis`.
+    Diagnosis(Box<DiagnosisReply>),
 }
 
 /// The holder of a lock, and the sessions that wait for it.

@@ -36,6 +36,7 @@ mod appconfig;
 mod clients;
 mod config_entry;
 mod connect;
+mod diagnosis;
 mod namespace;
 mod range;
 mod traffic;
@@ -450,6 +451,7 @@ fn written() -> BTreeMap<String, Vec<u8>> {
         .chain(connect::ops())
         .chain(namespace::ops())
         .chain(traffic::ops())
+        .chain(diagnosis::ops())
         .chain(clients::ops())
         .chain(znodes::ops())
         .chain(range::ops())
@@ -476,6 +478,7 @@ fn written() -> BTreeMap<String, Vec<u8>> {
         .chain(connect::bodies())
         .chain(namespace::bodies())
         .chain(traffic::bodies())
+        .chain(diagnosis::bodies())
         .chain(clients::bodies())
         .chain(znodes::bodies())
         .chain(range::bodies())

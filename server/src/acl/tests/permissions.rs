@@ -5,6 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use futures_util::stream;
 use model::acl::{AclPolicyInput, AclRead};
 use model::config_entry::{ConfigEntryRead, ConfigEntryWrite};
+use model::diagnosis::DiagnosisOp;
 use model::etcd_auth::{EtcdAuthEditV1, EtcdAuthOp};
 use model::gossip::event::UserEvent;
 use model::query::{QueryExecution, QueryWrite, RemoteExecution};
@@ -112,7 +113,10 @@ fn expected(op: &Op) -> (Needs, Option<Op>) {
         Op::HealthState { .. } => (Needs::Token, Op::StatusLeader),
         Op::StatusLeader => (Needs::Nothing, Op::StatusPeers),
         Op::StatusPeers => (Needs::Nothing, Op::ServerStatus),
-        Op::ServerStatus => (Needs::Nothing, Op::Datacenters),
+        Op::ServerStatus => (Needs::Nothing, DiagnosisOp::Survey.into()),
+        Op::Diagnosis(DiagnosisOp::Survey) => (Needs::Token, DiagnosisOp::Namesakes(text()).into()),
+        Op::Diagnosis(DiagnosisOp::Namesakes(_)) => (Needs::Token, DiagnosisOp::Report.into()),
+        Op::Diagnosis(DiagnosisOp::Report) => (Needs::Read, Op::Datacenters),
         Op::Datacenters => (Needs::Nothing, Op::RaftConfiguration),
         Op::RaftConfiguration => (Needs::Read, Op::Register(Box::new(registration()))),
         Op::Register(_) => {

@@ -17,12 +17,14 @@
 //! | `archive` | operations with bodies: saving and restoring the state |
 //! | `certificate` | the certificate authority, for agents and services |
 //! | `connect` | reads and writes of the authority and of intentions |
+//! | `diagnosis` | the facts for `muster doctor`, see [`crate::diagnosis`] |
 //! | `operator` | status, Raft configuration, peers, events |
 
 pub(super) mod acl;
 pub(super) mod archive;
 pub(super) mod certificate;
 mod connect;
+pub(super) mod diagnosis;
 mod etcd_auth;
 mod import;
 mod login;

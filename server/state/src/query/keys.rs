@@ -127,6 +127,7 @@ fn watched(op: &Op) -> Vec<WatchedData> {
         | Op::StatusLeader
         | Op::StatusPeers
         | Op::ServerStatus
+        | Op::Diagnosis(_)
         | Op::Datacenters
         | Op::RaftConfiguration
         | Op::Register(_)

@@ -126,6 +126,7 @@ pub fn query(state: &State, namespace: &str, op: &Op) -> Option<QueryResult> {
         Op::StatusLeader
         | Op::StatusPeers
         | Op::ServerStatus
+        | Op::Diagnosis(_)
         | Op::Datacenters
         | Op::RaftConfiguration
         | Op::Register(_)

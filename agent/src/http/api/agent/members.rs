@@ -102,22 +102,18 @@ async fn join(call: Call) -> Result<ApiResponse, ApiError> {
 
 async fn leave(call: Call) -> Result<ApiResponse, ApiError> {
     call.check_namespace()?;
-    send_control(&call, AgentCommand::Leave).await
+    send_control(&call, AgentCommand::Leave).await.map(|()| ApiResponse::empty())
 }
 
 /// Sends a command to the agent and waits until it has been carried out.
-pub(super) async fn send_control(
+pub(super) async fn send_control<T>(
     call: &Call,
-    make: impl FnOnce(oneshot::Sender<Result<(), String>>) -> AgentCommand,
-) -> Result<ApiResponse, ApiError> {
+    make: impl FnOnce(oneshot::Sender<Result<T, String>>) -> AgentCommand,
+) -> Result<T, ApiError> {
     let stopping = || ApiError::Internal("the agent is stopping".into());
     let (done, answer) = oneshot::channel();
     call.context.control.send(make(done)).await.map_err(|_| stopping())?;
-    match answer.await {
-        Ok(Ok(())) => Ok(ApiResponse::empty()),
-        Ok(Err(text)) => Err(ApiError::Internal(text)),
-        Err(_) => Err(stopping()),
-    }
+    answer.await.map_err(|_| stopping())?.map_err(ApiError::Internal)
 }
 
 /// Marks a failed member as left in both pools, or only in the WAN pool. Names in the WAN pool end

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use http::header::{HeaderName, HeaderValue};
 use model::api::json::{Json, ObjectWriter};
 use model::api::{self};
 
@@ -245,7 +246,14 @@ impl HostInfo {
 
 async fn reload(call: Call) -> Result<ApiResponse, ApiError> {
     call.check_namespace()?;
-    members::send_control(&call, AgentCommand::Reload).await
+    // The body stays empty, as Consul's clients expect.
+    let settings = members::send_control(&call, AgentCommand::Reload).await?.join(", ");
+    Ok(match HeaderValue::from_str(&settings) {
+        Ok(value) if !settings.is_empty() => {
+            ApiResponse::empty().header(HeaderName::from_static("x-muster-needs-restart"), value)
+        }
+        _ => ApiResponse::empty(),
+    })
 }
 
 async fn maintenance(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, ApiError> {

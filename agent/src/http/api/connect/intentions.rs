@@ -206,6 +206,17 @@ pub(in crate::http) async fn all_intentions(
     intentions(call, &reply).map(|(all, default)| (all, default.allows()))
 }
 
+/// Like [`all_intentions`], for those that apply to calls of one service.
+pub(in crate::http) async fn intentions_for(
+    call: &Call,
+    options: &Options,
+    service: &Name,
+) -> Result<(Arc<[Intention]>, bool), ApiError> {
+    let wanted = op(IntentionRead::ByDestinations(vec![Name::clone(service)]));
+    let (reply, _) = call.discover(options, wanted).await?;
+    intentions(call, &reply).map(|(all, default)| (all, default.allows()))
+}
+
 /// Returns the intentions of a reply, and the default policy. This agent's settings can only make
 /// that of the servers stricter.
 fn intentions(

@@ -8,7 +8,7 @@
 mod authority;
 mod intentions;
 
-pub(super) use self::intentions::all_intentions;
+pub(super) use self::intentions::{all_intentions, intentions_for};
 use crate::http::route::Route;
 
 pub(crate) fn routes() -> Vec<Route> {

@@ -47,10 +47,10 @@ const USUAL = 90_000;
  */
 
 /**
- * What was observed with one token in one datacenter.
+ * What was observed with one token in one namespace of a datacenter.
  *
  * @typedef {object} Log
- * @property {string} datacenter
+ * @property {string} scope
  * @property {string | undefined} token
  * @property {Map<string, Known>} [states]
  * @property {string} [leader]
@@ -62,16 +62,16 @@ const USUAL = 90_000;
 let last;
 
 /**
- * Returns the log for this datacenter. After another user has signed in, returns an empty log,
+ * Returns the log for this datacenter and namespace. After another user has signed in, returns an empty log,
  * because this user may have fewer permissions.
  *
- * @param {string} datacenter
+ * @param {string} scope
  * @returns {Log}
  */
-function logOf(datacenter) {
+function logOf(scope) {
   const token = secret();
-  if (last?.datacenter !== datacenter || last.token !== token) {
-    last = { datacenter, token, time: new Date(), changes: [] };
+  if (last?.scope !== scope || last.token !== token) {
+    last = { scope, token, time: new Date(), changes: [] };
   }
   return last;
 }
@@ -82,7 +82,7 @@ export function recentChanges(page) {
   let entries = [];
 
   const compare = cached((/** @type {ServiceSummary[]} */ services, /** @type {Map<string, Health>} */ nodes) => {
-    const log = logOf(page.datacenter);
+    const log = logOf(page.scope);
     const states = statesOf(services, nodes);
     if (log.states) {
       const times = { time: new Date(), after: log.time };
@@ -113,7 +113,7 @@ export function recentChanges(page) {
      */
     observe(services, nodes, leader, time) {
       compare(services, nodes);
-      const log = logOf(page.datacenter);
+      const log = logOf(page.scope);
       if (leader && log.leader && leader !== log.leader) {
         log.changes.unshift({ what: 'leader', section: 'nodes', name: leader, time: new Date(), after: log.time });
       }
@@ -126,7 +126,7 @@ export function recentChanges(page) {
      * @param {ApiError['permission']} missing the permission without which `members` is empty
      */
     view(members, missing) {
-      const { changes } = logOf(page.datacenter);
+      const { changes } = logOf(page.scope);
       const timed = [...changes.filter((change) => !isOfMember(change, members)), ...statusChanges(members)]
         .sort((a, b) => b.time.getTime() - a.time.getTime())
         .slice(0, SHOWN);

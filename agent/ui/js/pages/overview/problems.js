@@ -83,9 +83,11 @@ function newest({ checks }) {
  * @param {Problem[]} problems
  * @param {Map<string, import('../node/members.js').KnownMember>} members
  * @param {boolean} isOutdated whether anything may have failed since the data was read
+ * @param {string} only the namespace, unless all others are known to be healthy
  */
-export function problemList(page, problems, members, isOutdated) {
+export function problemList(page, problems, members, isOutdated, only) {
   if (problems.length === 0 && isOutdated) return h('p.muted', say.noKnownProblem);
+  if (problems.length === 0 && only) return h('p.muted', say.wellOnlyIn(only));
   if (problems.length === 0) {
     return h('p.all-well', h('span.passing', icon('passing')), say.allWell);
   }

@@ -1,5 +1,6 @@
 /** The servers of the datacenter: who leads, who votes, and how far each one is. */
 
+import { pathOf } from '../../address.js';
 import { icon } from '../../components/icon.js';
 import { skeleton } from '../../components/state.js';
 import { cached, h } from '../../dom.js';
@@ -24,6 +25,9 @@ export function serverList(page, members) {
   const leaderAddress = cached(() => page.watch('/v1/status/leader'));
   const peers = cached(() => page.watch('/v1/status/peers'));
 
+  // The nodes of servers are in the namespace `default`.
+  const link = (/** @type {string} */ name) => pathOf(page.datacenter, ['nodes', name]);
+
   /** @param {AutopilotState} state */
   function details({ Servers, FailureTolerance }) {
     const all = Object.values(Servers).sort((a, b) => ROLES.indexOf(a.Status) - ROLES.indexOf(b.Status) || compareNames(a.Name, b.Name));
@@ -35,7 +39,7 @@ export function serverList(page, members) {
         const release = releaseOf(members?.answer?.data.find(({ Tags }) => Tags.id === server.ID));
         return h('li', { key: server.ID },
           h(`span.${health}`, { title: common[health] }, icon(health)),
-          h('a', { href: page.link('nodes', server.Name) }, server.Name),
+          h('a', { href: link(server.Name) }, server.Name),
           server.Status !== 'voter' && h('span.tag', say.serverRole(server.Status)),
           h('small', { title: server.Address }, release),
           h('p.muted', server.Status === 'leader' ? '' : progress(server, last - server.LastIndex)));
@@ -58,7 +62,7 @@ export function serverList(page, members) {
         const health = member?.Status === ALIVE ? 'passing' : 'critical';
         return h('li', { key: address },
           member && h(`span.${health}`, { title: common[health] }, icon(health)),
-          member ? h('a', { href: page.link('nodes', member.Name) }, member.Name) : h('code', address),
+          member ? h('a', { href: link(member.Name) }, member.Name) : h('code', address),
           address === leader && h('span.tag', say.serverRole('leader')),
           h('small', releaseOf(member)),
           h('p.muted', health === 'critical' && member && say.notAlive));

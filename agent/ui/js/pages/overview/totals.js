@@ -48,20 +48,22 @@ export function countAll(services, nodes, failing) {
  * @param {ReturnType<typeof countAll>} counts
  * @param {import('../../watch.js').Watch<CatalogOverview>} checks
  * @param {boolean} isOutdated whether anything may have failed since the data was read
+ * @param {string} only the namespace, unless all others are known to be healthy
  */
-export function totals(page, counts, { answer, error }, isOutdated) {
+export function totals(page, counts, { answer, error }, isOutdated, only) {
+  const healthy = isOutdated ? () => [icon('waiting'), say.wereHealthy] : () => [icon('passing'), only ? say.healthyHere : say.allHealthy];
   const needs = error?.permission;
   const all = answer?.data.Checks.reduce((sum, { Total }) => sum + Total, 0) ?? 0;
   const failing = URGENCY.reduce((sum, health) => sum + counts.checks[health], 0);
   // The two numbers come from answers of different times, so the difference could be negative.
   const ofChecks = { ...counts.checks, passing: Math.max(0, all - failing) };
   return h('div.totals', { class: isOutdated && 'is-outdated' },
-    total(say.services, counts.services, isOutdated, (health) => link(page, 'services', health)),
-    total(say.instances, counts.instances, isOutdated),
-    total(say.nodes, counts.nodes, isOutdated, (health) => link(page, 'nodes', health)),
+    total(say.services, counts.services, healthy, (health) => link(page, 'services', health)),
+    total(say.instances, counts.instances, healthy),
+    total(say.nodes, counts.nodes, healthy, (health) => link(page, 'nodes', health)),
     needs
-      ? total(say.checks, counts.checks, isOutdated, undefined, [icon('lock'), h('code', needs.rule)])
-      : total(say.checks, ofChecks, isOutdated, undefined, answer ? undefined : ''));
+      ? total(say.checks, counts.checks, healthy, undefined, [icon('lock'), h('code', needs.rule)])
+      : total(say.checks, ofChecks, healthy, undefined, answer ? undefined : ''));
 }
 
 /** @returns {Counts} */
@@ -92,12 +94,12 @@ function link(page, section, health) {
 /**
  * @param {string} title
  * @param {Counts} counts
- * @param {boolean} isOutdated
+ * @param {() => Child} healthy describes that all are healthy
  * @param {(health: Health | '') => string} [linkTo] returns the address of the list
  * @param {Child} [missing] shown instead of the sum if the sum is not known: the missing
  *   permission, or an empty text while the page loads
  */
-function total(title, counts, isOutdated, linkTo, missing) {
+function total(title, counts, healthy, linkTo, missing) {
   const sum = URGENCY.reduce((all, health) => all + counts[health], 0);
   const shown = URGENCY.filter((health) => counts[health] > 0 && (health !== 'passing' || sum === counts.passing));
   return h('section.panel.total',
@@ -106,8 +108,7 @@ function total(title, counts, isOutdated, linkTo, missing) {
     h('div.shares', { 'aria-hidden': 'true' }, URGENCY.map((health) =>
       missing === undefined && counts[health] > 0 && h(`span.${health}`, { style: { 'flex-grow': String(counts[health]) } }))),
     h('div.total-counts', shown.map((health) => {
-      const allHealthy = isOutdated ? [icon('waiting'), say.wereHealthy] : [icon('passing'), say.allHealthy];
-      const text = health === 'passing' ? allHealthy : [icon(health), say.count(counts[health], common[health])];
+      const text = health === 'passing' ? healthy() : [icon(health), say.count(counts[health], common[health])];
       return linkTo && health !== 'passing'
         ? h(`a.${health}`, { key: health, href: linkTo(health) }, text)
         : h(`span.${health}`, { key: health }, text);

@@ -124,6 +124,13 @@ impl ArchiveContents {
         state::snapshot::keys(&self.state)
     }
 
+    /// Returns the ids of the master keys that the secret files need, in order.
+    pub fn master_keys(&self) -> Vec<String> {
+        let rows = self.state.namespaces().flat_map(|name| self.state.appconfig(name).data_keys());
+        let ids: std::collections::BTreeSet<&str> = rows.map(|row| &*row.master_key).collect();
+        ids.into_iter().map(str::to_owned).collect()
+    }
+
     /// Runs a read operation on the archived state. Returns `None` if the operation reads no
     /// tables.
     pub fn table(&self, namespace: &str, read: &Op) -> Option<Body> {

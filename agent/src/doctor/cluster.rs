@@ -1,0 +1,237 @@
+//! Judges whether the cluster is healthy and safe.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::Name;
+use model::diagnosis::{
+    AgentFacts, BackupFacts, BackupPause, ClusterSurvey, ServerFacts, ServiceSample, SurveyedServer,
+};
+use model::row::Status;
+use model::rpc::RpcError;
+use model::text::duration::GoDuration;
+
+use super::agents::{ReportingAgent, is_dev, judge_agents};
+use super::finding::{Finding, listed};
+use super::kinds::*;
+
+/// A disk is low below this many times its reserve, which is 1 GiB with the default reserve.
+const LOW_RESERVES: u64 = 8;
+/// The same for small disks, whose reserve is a tenth of their size.
+const LOW_RESERVES_IF_SMALL: u64 = 2;
+const USUAL_RESERVE: u64 = 128 << 20;
+/// Maximum number of failed members, and of templates, that are named.
+const NAMED_MAX: usize = 10;
+
+/// All that the token may know about the cluster.
+pub(crate) struct ClusterEvidence {
+    pub(crate) survey: Result<ClusterSurvey, RpcError>,
+    /// The facts of this agent, or why the token may not have them. `None` if the question is about
+    /// another datacenter.
+    pub(crate) local: Option<Result<LocalEvidence, String>>,
+    /// The client agents that gossip has marked as failed.
+    pub(crate) failed_members: Vec<Name>,
+}
+
+/// The facts of the agent that was asked.
+pub(crate) struct LocalEvidence {
+    pub(crate) node: Name,
+    pub(crate) is_server: bool,
+    pub(crate) facts: AgentFacts,
+    /// Destination and error of each template that is not current.
+    pub(crate) templates: Vec<(String, String)>,
+}
+
+/// A server that has reported its facts.
+type ReportingServer<'a> = (&'a Name, &'a ServerFacts);
+
+/// Returns all findings. A finding says that something is fine only if all servers have reported.
+pub(crate) fn judge_cluster(evidence: &ClusterEvidence) -> Vec<Finding> {
+    let mut found = Vec::new();
+    let mut servers: Vec<&SurveyedServer> = Vec::new();
+    match &evidence.survey {
+        Ok(survey) => {
+            found.extend((!survey.has_leader).then(|| NO_LEADER.found()));
+            found.extend(survey.servers.is_none().then(|| SERVERS_HIDDEN.found()));
+            servers.extend(survey.servers.iter().flatten());
+            servers.sort_by_key(|server| &server.name);
+            quorum(&servers, survey.has_leader, &mut found);
+            services(survey, &mut found);
+        }
+        Err(error) => found.extend(without_survey(error)),
+    }
+    let reports: Vec<ReportingServer<'_>> = servers
+        .iter()
+        .filter_map(|server| Some((&server.name, &**server.facts.as_ref()?.as_ref().ok()?)))
+        .collect();
+    let is_complete = !reports.is_empty() && reports.len() == servers.len();
+    disks(&reports, is_complete, &mut found);
+    master_keys(&reports, is_complete, &mut found);
+    backups(&reports, is_complete, &mut found);
+
+    let mut agents: Vec<ReportingAgent<'_>> = reports
+        .iter()
+        .map(|&(node, facts)| ReportingAgent { node, is_server: true, facts: &facts.agent })
+        .collect();
+    match &evidence.local {
+        Some(Ok(local)) => {
+            let LocalEvidence { node, is_server, facts, .. } = local;
+            if agents.iter().all(|agent| agent.node != &**node) {
+                agents.push(ReportingAgent { node, is_server: *is_server, facts });
+            }
+            templates(local, &mut found);
+        }
+        Some(Err(reason)) => found.push(AGENT_UNKNOWN.with("reason", reason)),
+        None => {}
+    }
+    judge_agents(&agents, is_complete, &mut found);
+    if let failed @ [_, ..] = &evidence.failed_members[..] {
+        let nodes = listed(failed.iter().take(NAMED_MAX));
+        found.push(MEMBERS_FAILED.with("count", failed.len()).with("nodes", nodes));
+    }
+    found
+}
+
+fn without_survey(error: &RpcError) -> Vec<Finding> {
+    let unknown = |reason: &str| CLUSTER_UNKNOWN.with("reason", reason);
+    if error.is_foreign() {
+        vec![unknown("the release of the server that was asked is too old")]
+    } else if error.is_temporary() && !error.is_limited() {
+        vec![NO_SERVERS.with("error", error), unknown("no server answers")]
+    } else {
+        vec![unknown(&error.to_string())]
+    }
+}
+
+fn quorum(servers: &[&SurveyedServer], has_leader: bool, found: &mut Vec<Finding>) {
+    let reports = || servers.iter().filter_map(|server| server.facts.as_ref()?.as_ref().ok());
+    let behind: BTreeSet<_> = reports().flat_map(|facts| &facts.unhealthy_servers).collect();
+    for server in servers {
+        let name = &server.name;
+        let unknown = |reason: &str| SERVER_UNKNOWN.with("server", name).with("reason", reason);
+        match &server.facts {
+            None => found.extend([SERVER_DOWN.with("server", name), unknown("it is down")]),
+            Some(Err(error)) if error.is_foreign() => found.push(SERVER_TOO_OLD.with("server", name)),
+            // This is the error for a connection that cannot be opened.
+            Some(Err(RpcError::NoLeader)) => found.push(unknown("it cannot be reached")),
+            Some(Err(error)) => found.push(unknown(&error.to_string())),
+            Some(Ok(_)) if behind.contains(&server.id) => {
+                found.push(SERVER_BEHIND.with("server", name));
+            }
+            Some(Ok(_)) => {}
+        }
+    }
+    let count = |test: &dyn Fn(&SurveyedServer) -> bool| {
+        servers.iter().filter(|server| server.is_voter && test(server)).count()
+    };
+    let (voters, alive) = (count(&|_| true), count(&|server| server.facts.is_some()));
+    let sound = count(&|it| matches!(it.facts, Some(Ok(_))) && !behind.contains(&it.id));
+    let needed = voters / 2 + 1;
+    if !has_leader || voters == 0 || reports().any(|facts| is_dev(&facts.agent)) {
+        return;
+    }
+    if alive <= needed && alive < voters {
+        found.push(QUORUM_AT_RISK.with("alive", alive).with("voters", voters));
+    } else if voters == needed {
+        found.push(FEW_SERVERS.with("voters", voters));
+    } else if sound > needed {
+        found.push(QUORUM_OK.with("tolerance", sound - needed).with("voters", voters));
+    }
+}
+
+fn services(survey: &ClusterSurvey, found: &mut Vec<Finding>) {
+    let before = found.len();
+    for health in &survey.namespaces {
+        let both = [(&SERVICES_DOWN, &health.down), (&SERVICES_DEGRADED, &health.degraded)];
+        for (kind, ServiceSample { count, names }) in both.into_iter().filter(|it| it.1.count > 0) {
+            let more = (*count > names.len() as u64).then_some("…");
+            let names = listed(names.iter().map(|name| &**name).chain(more));
+            let finding = kind.with("namespace", &health.name).with("count", count);
+            found.push(finding.with("services", names));
+        }
+    }
+    for sync in &survey.syncs {
+        let kind = if sync.status == Status::Critical { &SYNC_FAILING } else { &SYNC_INCOMPLETE };
+        found.push(kind.with("sync", &sync.name));
+    }
+    found.extend((!survey.has_leader || !survey.is_caught_up).then(|| SERVICES_OUTDATED.found()));
+    found.extend((!survey.reads_all_services).then(|| SERVICES_HIDDEN.found()));
+    if found.len() == before {
+        found.push(SERVICES_OK.found());
+    }
+}
+
+fn disks(reports: &[ReportingServer<'_>], is_complete: bool, found: &mut Vec<Finding>) {
+    let before = found.len();
+    for (name, facts) in reports {
+        match &facts.disk {
+            Some(Ok(disk)) => {
+                let is_small = disk.reserve < USUAL_RESERVE;
+                let times = if is_small { LOW_RESERVES_IF_SMALL } else { LOW_RESERVES };
+                let kind = if disk.free <= disk.reserve { &DISK_FULL } else { &DISK_LOW };
+                if disk.free <= disk.reserve.saturating_mul(times) {
+                    let finding = kind.with("server", name).with("free", disk.free >> 20);
+                    found.push(finding.with("reserve", disk.reserve >> 20));
+                }
+            }
+            Some(Err(error)) => found.push(DISK_UNKNOWN.with("server", name).with("reason", error)),
+            None => {}
+        }
+    }
+    if is_complete && found.len() == before && reports.iter().all(|it| it.1.disk.is_some()) {
+        found.push(DISKS_OK.found());
+    }
+}
+
+fn master_keys(reports: &[ReportingServer<'_>], is_complete: bool, found: &mut Vec<Finding>) {
+    let mut lacking: BTreeMap<&Name, Vec<&Name>> = BTreeMap::new();
+    for &(name, facts) in reports {
+        for key in &facts.missing_master_keys {
+            lacking.entry(key).or_default().push(name);
+        }
+    }
+    found.extend((is_complete && lacking.is_empty()).then(|| MASTER_KEYS_OK.found()));
+    for (key, nodes) in lacking {
+        found.push(MASTER_KEY_MISSING.with("key", key).with("nodes", listed(nodes)));
+    }
+}
+
+/// Each leader writes to its own folder, so the newest snapshot may be on any server.
+fn backups(reports: &[ReportingServer<'_>], is_complete: bool, found: &mut Vec<Finding>) {
+    let scheduled: Vec<(&Name, &BackupFacts)> =
+        reports.iter().filter_map(|&(name, facts)| Some((name, facts.backups.as_ref()?))).collect();
+    if scheduled.is_empty() {
+        found.extend(is_complete.then(|| BACKUPS_OFF.found()));
+        return;
+    }
+    for (name, facts) in &scheduled {
+        if facts.pause == Some(BackupPause::AwaitsRestore) {
+            found.push(BACKUP_AWAITS_RESTORE.with("server", name));
+        } else if let Some(error) = &facts.error {
+            found.push(BACKUP_FAILING.with("server", name).with("error", error));
+        }
+    }
+    let interval_ms = scheduled.iter().map(|(_, facts)| facts.interval_ms).max().unwrap_or(0);
+    let own = scheduled.iter().filter(|(_, it)| it.pause != Some(BackupPause::AwaitsRestore));
+    let newest = own.filter_map(|&(name, facts)| Some((facts.age_ms?, name))).min();
+    let is_empty = scheduled.iter().all(|(_, facts)| facts.pause == Some(BackupPause::Empty));
+    let shown = |ms: u64| GoDuration::from_millis(ms - ms % 1_000);
+    found.extend(match newest {
+        Some((age_ms, name)) if age_ms <= interval_ms.saturating_mul(2) => {
+            Some(BACKUP_OK.with("age", shown(age_ms)).with("server", name))
+        }
+        // A server that has not reported may have a newer one.
+        _ if !is_complete => None,
+        _ if is_empty => Some(BACKUP_EMPTY.found()),
+        Some((age_ms, _)) => {
+            Some(BACKUP_OLD.with("age", shown(age_ms)).with("interval", shown(interval_ms)))
+        }
+        None => Some(BACKUP_NONE.found()),
+    });
+}
+
+fn templates(local: &LocalEvidence, found: &mut Vec<Finding>) {
+    found.extend(local.templates.is_empty().then(|| TEMPLATES_OK.with("node", &local.node)));
+    for (file, error) in local.templates.iter().take(NAMED_MAX) {
+        found.push(TEMPLATE_FAILING.with("file", file).with("node", &local.node).with("error", error));
+    }
+}

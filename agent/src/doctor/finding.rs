@@ -1,0 +1,107 @@
+//! A finding: its level, what is wrong, and what to do.
+
+use std::fmt::Display;
+
+use serde_json::{Map, Value, json};
+
+/// Maximum length of an argument in characters. Outputs of checks and errors of templates can be
+/// much longer.
+const ARGUMENT_CHARS_MAX: usize = 400;
+
+/// How bad a finding is, from the best to the worst.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum FindingLevel {
+    Fine,
+    /// Something could not be checked.
+    Unknown,
+    Warning,
+    Failure,
+}
+
+impl FindingLevel {
+    fn word(self) -> &'static str {
+        match self {
+            Self::Fine => "ok",
+            Self::Unknown => "unknown",
+            Self::Warning => "warning",
+            Self::Failure => "failure",
+        }
+    }
+}
+
+/// What all findings with one code share. In the texts, `{name}` stands for an argument.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct FindingKind {
+    pub(super) code: &'static str,
+    pub(super) level: FindingLevel,
+    pub(super) subject: &'static str,
+    pub(super) message: &'static str,
+    pub(super) advice: &'static str,
+}
+
+/// One result of a diagnosis.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Finding {
+    pub(super) kind: &'static FindingKind,
+    arguments: Vec<(&'static str, String)>,
+}
+
+impl FindingKind {
+    /// Returns a finding of this kind without arguments.
+    pub(super) fn found(&'static self) -> Finding {
+        Finding { kind: self, arguments: Vec::new() }
+    }
+
+    /// Returns a finding of this kind with its first argument.
+    pub(super) fn with(&'static self, name: &'static str, value: impl Display) -> Finding {
+        self.found().with(name, value)
+    }
+}
+
+impl Finding {
+    /// Adds an argument, as one line of limited length.
+    pub(super) fn with(mut self, name: &'static str, value: impl Display) -> Self {
+        let mut text = value.to_string().split_whitespace().collect::<Vec<_>>().join(" ");
+        if let Some((end, _)) = text.char_indices().nth(ARGUMENT_CHARS_MAX) {
+            text.replace_range(end.., "…");
+        }
+        self.arguments.push((name, text));
+        self
+    }
+
+    /// Inserts the arguments into a text. Braces in their values stay as they are.
+    fn filled(&self, text: &str) -> String {
+        let mut parts = text.split('{');
+        let mut filled = parts.next().unwrap_or_default().to_owned();
+        for part in parts {
+            let (name, rest) = part.split_once('}').unwrap_or(("", part));
+            let value = self.arguments.iter().find(|(known, _)| *known == name);
+            filled.extend([value.map_or("?", |(_, value)| value.as_str()), rest]);
+        }
+        filled
+    }
+
+    fn json(&self) -> Value {
+        let argument = |(name, value): &(&str, String)| ((*name).to_owned(), json!(value));
+        json!({
+            "Level": self.kind.level.word(),
+            "Subject": self.kind.subject,
+            "Code": self.kind.code,
+            "Message": self.filled(self.kind.message),
+            "Advice": self.filled(self.kind.advice),
+            "Arguments": self.arguments.iter().map(argument).collect::<Map<_, _>>(),
+        })
+    }
+}
+
+/// Returns the response with these findings, the worst first.
+pub(crate) fn report(mut findings: Vec<Finding>) -> Value {
+    findings.sort_by_key(|finding| std::cmp::Reverse(finding.kind.level));
+    let worst = findings.first().map_or(FindingLevel::Unknown, |finding| finding.kind.level);
+    json!({"Level": worst.word(), "Findings": findings.iter().map(Finding::json).collect::<Value>()})
+}
+
+/// Joins names with commas.
+pub(super) fn listed(names: impl IntoIterator<Item: AsRef<str>>) -> String {
+    names.into_iter().map(|name| name.as_ref().to_owned()).collect::<Vec<_>>().join(", ")
+}

@@ -1,0 +1,410 @@
+//! All kinds of findings. Scripts and the web UI rely on the codes and on the names of the
+//! arguments, so these never change. `agent/ui/js/text/findings.js` has the Chinese texts.
+
+use super::finding::FindingLevel::{Failure, Fine, Unknown, Warning};
+use super::finding::{FindingKind, FindingLevel};
+
+const fn problem(
+    (code, level, subject): (&'static str, FindingLevel, &'static str),
+    message: &'static str,
+    advice: &'static str,
+) -> FindingKind {
+    FindingKind { code, level, subject, message, advice }
+}
+
+const fn fine(code: &'static str, subject: &'static str, message: &'static str) -> FindingKind {
+    problem((code, Fine, subject), message, "")
+}
+
+// Findings about the cluster.
+
+pub(super) static NO_SERVERS: FindingKind = problem(
+    ("no-servers", Failure, "servers"),
+    "No server answers: {error}",
+    "Start the servers, and check the network with `muster members`. Until then, only this \
+     agent is checked.",
+);
+pub(super) static CLUSTER_UNKNOWN: FindingKind = problem(
+    ("cluster-unknown", Unknown, "servers"),
+    "Servers, backups and services were not checked: {reason}",
+    "Remove this cause, and try again.",
+);
+pub(super) static NO_LEADER: FindingKind = problem(
+    ("no-leader", Failure, "servers"),
+    "The cluster has no leader, so nothing can be changed.",
+    "Start more than half of the voting servers. Their logs name the missing ones.",
+);
+pub(super) static SERVERS_HIDDEN: FindingKind = problem(
+    ("servers-hidden", Unknown, "servers"),
+    "The servers, their security and their backups were not checked.",
+    "Use a token with operator:read.",
+);
+pub(super) static SERVER_DOWN: FindingKind = problem(
+    ("server-down", Warning, "servers"),
+    "The server {server} has failed or left.",
+    "Start it. If it will not return, run `muster force-leave {server}`.",
+);
+pub(super) static SERVER_UNKNOWN: FindingKind = problem(
+    ("server-unknown", Unknown, "servers"),
+    "Disk, settings, keys and snapshots of {server} were not checked: {reason}",
+    "Run `muster doctor` on that server, and read its log.",
+);
+pub(super) static SERVER_TOO_OLD: FindingKind = problem(
+    ("server-too-old", Unknown, "servers"),
+    "The release of {server} cannot report its disk, settings, keys and snapshots.",
+    "Upgrade this server.",
+);
+pub(super) static SERVER_BEHIND: FindingKind = problem(
+    ("server-behind", Warning, "servers"),
+    "The server {server} does not keep up with the leader.",
+    "See `muster operator autopilot state`, and check its disk and network.",
+);
+pub(super) static QUORUM_AT_RISK: FindingKind = problem(
+    ("quorum-at-risk", Failure, "servers"),
+    "Only {alive} of {voters} voting servers run. If another fails, nothing can be changed.",
+    "Start or replace the missing servers now.",
+);
+pub(super) static FEW_SERVERS: FindingKind = problem(
+    ("few-servers", Warning, "servers"),
+    "No server may fail, because the number of voters is {voters}.",
+    "Run three or five servers.",
+);
+pub(super) static QUORUM_OK: FindingKind = fine(
+    "quorum-ok",
+    "servers",
+    "There is a leader, and {tolerance} of {voters} voting servers may fail.",
+);
+pub(super) static MEMBERS_FAILED: FindingKind = problem(
+    ("members-failed", Warning, "servers"),
+    "Client agents have failed ({count}): {nodes}",
+    "Start them. `muster force-leave` removes one that will not return.",
+);
+pub(super) static DISK_FULL: FindingKind = problem(
+    ("disk-full", Failure, "disks"),
+    "The disk of {server} has only {free} MiB free. As the leader, it refuses writes.",
+    "Free up space on the disk of its data directory.",
+);
+pub(super) static DISK_LOW: FindingKind = problem(
+    ("disk-low", Warning, "disks"),
+    "The disk of {server} has only {free} MiB free.",
+    "Free up space. Writes are refused below {reserve} MiB.",
+);
+pub(super) static DISK_UNKNOWN: FindingKind = problem(
+    ("disk-unknown", Unknown, "disks"),
+    "The disk of {server} was not checked: {reason}",
+    "Check its data directory.",
+);
+pub(super) static DISKS_OK: FindingKind = fine(
+    "disks-ok",
+    "disks",
+    "All servers have enough free space.",
+);
+pub(super) static VERSIONS_DIFFER: FindingKind = problem(
+    ("versions-differ", Warning, "versions"),
+    "Different releases run: {values}",
+    "Finish the upgrade.",
+);
+pub(super) static VERSIONS_OK: FindingKind = fine(
+    "versions-ok",
+    "versions",
+    "All servers run {version}.",
+);
+pub(super) static SETTING_DIFFERS: FindingKind = problem(
+    ("setting-differs", Warning, "settings"),
+    "The setting {setting} differs: {values}",
+    "Give it the same value on these nodes, and restart those that you have changed.",
+);
+pub(super) static SETTINGS_OK: FindingKind = fine(
+    "settings-ok",
+    "settings",
+    "The servers agree on their settings.",
+);
+pub(super) static DEV_MODE: FindingKind = problem(
+    ("dev-mode", Warning, "security"),
+    "{nodes} runs with -dev: without encryption, and with its data only in memory.",
+    "For production, create a cluster with `muster init`.",
+);
+pub(super) static ACLS_OFF: FindingKind = problem(
+    ("acls-off", Warning, "security"),
+    "Access control is off on {nodes}: every client may read and change everything.",
+    "Set acl.enabled, with default_policy = \"deny\".",
+);
+pub(super) static ACLS_ALLOW: FindingKind = problem(
+    ("acls-allow", Warning, "security"),
+    "On {nodes}, access control allows all that no rule forbids.",
+    "Give the clients tokens, then set acl.default_policy = \"deny\".",
+);
+pub(super) static TLS_INCOMPLETE: FindingKind = problem(
+    ("tls-incomplete", Warning, "security"),
+    "RPC of {nodes} is not fully protected by TLS. These settings are off: {settings}",
+    "Turn them on in tls.internal_rpc. `muster tls` creates the certificates.",
+);
+pub(super) static HTTP_EXPOSED: FindingKind = problem(
+    ("http-exposed", Warning, "security"),
+    "{nodes} accepts plain HTTP from other machines, so tokens can be overheard.",
+    "Use HTTPS, and let HTTP listen only on 127.0.0.1.",
+);
+pub(super) static GOSSIP_PLAIN: FindingKind = problem(
+    ("gossip-plain", Warning, "security"),
+    "Gossip of {nodes} sends or accepts messages without encryption.",
+    "Set encrypt to a key from `muster keygen`, and leave encrypt_verify_incoming and \
+     encrypt_verify_outgoing on.",
+);
+pub(super) static GOSSIP_ROTATION: FindingKind = problem(
+    ("gossip-rotation", Warning, "security"),
+    "A change of the gossip key is not finished on {nodes}.",
+    "See `muster keyring -list`. Use one key everywhere, and remove the others.",
+);
+pub(super) static AUDIT_OFF: FindingKind = problem(
+    ("audit-off", Warning, "security"),
+    "No audit log is written on {nodes}.",
+    "Set audit.enabled on all servers.",
+);
+pub(super) static SECURITY_OK: FindingKind = fine(
+    "security-ok",
+    "security",
+    "The servers use access control, TLS, encrypted gossip and an audit log.",
+);
+pub(super) static CERTIFICATE_INVALID: FindingKind = problem(
+    ("certificate-invalid", Failure, "certificates"),
+    "The certificate {place} of {nodes} is valid only from {begins} to {ends}.",
+    "Check the clock. Otherwise replace it, and reload the agent.",
+);
+pub(super) static CERTIFICATE_EXPIRES: FindingKind = problem(
+    ("certificate-expires", Warning, "certificates"),
+    "The certificate {place} of {nodes} expires at {ends}.",
+    "Replace it before then, and reload the agent.",
+);
+pub(super) static CERTIFICATES_OK: FindingKind = fine(
+    "certificates-ok",
+    "certificates",
+    "No certificate of a server expires soon.",
+);
+pub(super) static MASTER_KEY_MISSING: FindingKind = problem(
+    ("master-key-missing", Failure, "master keys"),
+    "The master key {key} is missing on {nodes}, so secret files cannot be read there.",
+    "Add the key to the file in appconfig.master_key_file, and reload these servers.",
+);
+pub(super) static MASTER_KEYS_OK: FindingKind = fine(
+    "master-keys-ok",
+    "master keys",
+    "No server lacks a master key.",
+);
+pub(super) static BACKUPS_OFF: FindingKind = problem(
+    ("backups-off", Warning, "backups"),
+    "No snapshots are scheduled.",
+    "Set snapshot_schedule on all servers, unless another program runs `muster snapshot save`.",
+);
+pub(super) static BACKUP_FAILING: FindingKind = problem(
+    ("backup-failing", Failure, "backups"),
+    "{server} cannot save scheduled snapshots: {error}",
+    "Make snapshot_schedule.path a writable folder with free space. Under systemd, see \
+     ReadWritePaths.",
+);
+pub(super) static BACKUP_AWAITS_RESTORE: FindingKind = problem(
+    ("backup-awaits-restore", Failure, "backups"),
+    "{server} saves no snapshots, because its folder has those of an earlier cluster.",
+    "Restore one with `muster snapshot restore`, or move them to another folder.",
+);
+pub(super) static BACKUP_OLD: FindingKind = problem(
+    ("backup-old", Failure, "backups"),
+    "The last scheduled snapshot is {age} old, but one is due every {interval}.",
+    "Look for \"scheduled snapshot failed\" in the leader's log.",
+);
+pub(super) static BACKUP_NONE: FindingKind = problem(
+    ("backup-none", Warning, "backups"),
+    "No scheduled snapshot was found.",
+    "If this stays so, look for \"scheduled snapshot failed\" in the leader's log.",
+);
+pub(super) static BACKUP_EMPTY: FindingKind = fine(
+    "backup-empty",
+    "backups",
+    "The cluster has no data to save yet.",
+);
+pub(super) static BACKUP_OK: FindingKind = fine(
+    "backup-ok",
+    "backups",
+    "The last scheduled snapshot is {age} old, on {server}.",
+);
+pub(super) static OPEN_FILES_HIGH: FindingKind = problem(
+    ("open-files-high", Warning, "limits"),
+    "{node} has {used} open files, and refuses new HTTP connections at {max}.",
+    "Raise LimitNOFILE of its service.",
+);
+pub(super) static BUDGET_HIGH: FindingKind = problem(
+    ("budget-high", Warning, "limits"),
+    "The configuration files of the namespace {namespace} use {used} of {max} bytes.",
+    "Remove old releases with `muster appconfig prune`, or raise the limit with `muster \
+     namespace update`.",
+);
+pub(super) static LIMIT_HIGH: FindingKind = problem(
+    ("limit-high", Warning, "limits"),
+    "The limit {limit} is nearly reached: {used} of {max}.",
+    "It cannot be raised. Remove what is no longer needed.",
+);
+pub(super) static LIMITS_OK: FindingKind = fine(
+    "limits-ok",
+    "limits",
+    "No limit of files, namespaces or sessions of ZooKeeper is nearly reached.",
+);
+pub(super) static SERVICES_DOWN: FindingKind = problem(
+    ("services-down", Failure, "services"),
+    "Services without a healthy instance in the namespace {namespace} ({count}): {services}",
+    "Run `muster doctor -namespace={namespace} SERVICE`.",
+);
+pub(super) static SERVICES_DEGRADED: FindingKind = problem(
+    ("services-degraded", Warning, "services"),
+    "Services with unhealthy instances in the namespace {namespace} ({count}): {services}",
+    "Run `muster doctor -namespace={namespace} SERVICE`.",
+);
+pub(super) static SERVICES_OUTDATED: FindingKind = problem(
+    ("services-outdated", Unknown, "services"),
+    "The health of services may be outdated, because no server with current data has answered.",
+    "Try again when the cluster has a leader.",
+);
+pub(super) static SERVICES_HIDDEN: FindingKind = problem(
+    ("services-hidden", Unknown, "services"),
+    "Services and syncs that the token may not read were not checked.",
+    "Use a token with service:read and node:read in all namespaces.",
+);
+pub(super) static SERVICES_OK: FindingKind = fine(
+    "services-ok",
+    "services",
+    "All services in all namespaces are healthy, and no sync fails.",
+);
+pub(super) static SYNC_FAILING: FindingKind = problem(
+    ("sync-failing", Failure, "syncs"),
+    "The sync {sync} fails or has stopped.",
+    "`muster sync status` has the reason.",
+);
+pub(super) static SYNC_INCOMPLETE: FindingKind = problem(
+    ("sync-incomplete", Warning, "syncs"),
+    "The sync {sync} does not fully succeed.",
+    "`muster sync status` has the reason.",
+);
+pub(super) static AGENT_UNKNOWN: FindingKind = problem(
+    ("agent-unknown", Unknown, "agent"),
+    "Templates, settings and certificates of this agent were not checked: {reason}",
+    "Use a token with agent:read.",
+);
+pub(super) static TEMPLATE_FAILING: FindingKind = problem(
+    ("template-failing", Failure, "templates"),
+    "The template for {file} on {node} is not current: {error}",
+    "Correct the template, its command or its data. Only this agent's templates were checked.",
+);
+pub(super) static TEMPLATES_OK: FindingKind = fine(
+    "templates-ok",
+    "templates",
+    "No template fails on {node}. Other agents' templates were not checked.",
+);
+
+// Findings about one service.
+
+pub(super) static INSTANCES_UNKNOWN: FindingKind = problem(
+    ("instances-unknown", Unknown, "instances"),
+    "The instances could not be read: {reason}",
+    "Run `muster doctor` without a service.",
+);
+pub(super) static INSTANCES_OUTDATED: FindingKind = problem(
+    ("instances-outdated", Unknown, "instances"),
+    "No leader has confirmed this answer, so it may be outdated.",
+    "Run `muster doctor` without a service.",
+);
+pub(super) static INSTANCES_HIDDEN: FindingKind = problem(
+    ("instances-hidden", Unknown, "instances"),
+    "The token may not read all nodes, and sees no instances on the others.",
+    "A caller with this token does not find them either. Give it node:read.",
+);
+pub(super) static NO_INSTANCES: FindingKind = problem(
+    ("no-instances", Failure, "instances"),
+    "{service} has no instances in the namespace {namespace}.",
+    "Check the name and the tags. The program that registers it needs service:write.",
+);
+pub(super) static NO_CALLS: FindingKind = problem(
+    ("no-calls", Failure, "instances"),
+    "No instance of {service} gets calls, of {all}.",
+    "Remove one of the reasons below.",
+);
+pub(super) static GETS_CALLS: FindingKind = fine(
+    "gets-calls",
+    "instances",
+    "Instances that get calls from this caller: {included} of {all}.",
+);
+pub(super) static CHECK_FAILING: FindingKind = problem(
+    ("check-failing", Warning, "checks"),
+    "{instance} on {node} fails the check {check}: {output}",
+    "Repair the instance, or correct the check.",
+);
+pub(super) static IN_MAINTENANCE: FindingKind = problem(
+    ("in-maintenance", Warning, "maintenance"),
+    "{instance} on {node} is taken out: {reason}",
+    "End this with `muster maint -disable` on its node, or on the service's page in the web UI.",
+);
+pub(super) static WEIGHT_ZERO: FindingKind = problem(
+    ("weight-zero", Warning, "weight"),
+    "{instance} on {node} has the weight 0.",
+    "Raise its weight, or remove the override.",
+);
+pub(super) static BREAKER_OPEN: FindingKind = problem(
+    ("breaker-open", Warning, "breakers"),
+    "The calls of {instance} on {node} have failed, so this agent's breaker is open.",
+    "Repair the instance. It returns after the breaker's pause.",
+);
+pub(super) static NOT_ROUTED: FindingKind = problem(
+    ("not-routed", Warning, "routes"),
+    "{instance} on {node} is left out by the route {route}: {reason}.",
+    "Compare `muster traffic read {service}` with its metadata. -label gives the caller's labels.",
+);
+pub(super) static NOT_NEARBY: FindingKind = problem(
+    ("not-nearby", Warning, "routes"),
+    "{instance} on {node} is too far from the caller.",
+    "It gets calls from its own zone, or when too few nearer instances are healthy.",
+);
+pub(super) static MORE_INSTANCES: FindingKind = problem(
+    ("more-instances", Warning, "instances"),
+    "Further instances have such problems: {count}.",
+    "`muster traffic explain {service}` lists all.",
+);
+pub(super) static PROXIES_DOWN: FindingKind = problem(
+    ("proxies-down", Failure, "proxies"),
+    "No sidecar proxy of {service} is healthy.",
+    "Start `muster connect proxy -sidecar-for` next to each instance.",
+);
+pub(super) static INTENTION_DENIES: FindingKind = problem(
+    ("intention-denies", Failure, "intentions"),
+    "The proxies of {service} refuse calls from {callers}.",
+    "Allow a caller with `muster intention create -replace CALLER {service}`.",
+);
+pub(super) static INTENTION_LIMITS: FindingKind = problem(
+    ("intention-limits", Warning, "intentions"),
+    "Intentions deny calls of {service} from {callers}. Only proxies enforce this.",
+    "Check one caller with -from, and allow it with `muster intention create -replace CALLER \
+     {service}`.",
+);
+pub(super) static INTENTIONS_UNKNOWN: FindingKind = problem(
+    ("intentions-unknown", Unknown, "intentions"),
+    "The intentions were not checked: {reason}",
+    "Use a token that may read the intentions of {service}.",
+);
+pub(super) static INTENTIONS_OK: FindingKind = fine(
+    "intentions-ok",
+    "intentions",
+    "Intentions allow calls from {callers}.",
+);
+pub(super) static NAMESAKE_INSTEAD: FindingKind = problem(
+    ("namesake-instead", Warning, "namespaces"),
+    "There is a service {other} in the namespace {namespace}.",
+    "A caller finds only the exact name in its own namespace. Correct the caller or the \
+     registration.",
+);
+pub(super) static NAMESAKE_TOO: FindingKind = fine(
+    "namesake-too",
+    "namespaces",
+    "There is also a service {other} in the namespace {namespace}. Its callers do not find \
+     these instances.",
+);
+pub(super) static NAMESAKES_UNKNOWN: FindingKind = problem(
+    ("namesakes-unknown", Unknown, "namespaces"),
+    "Other namespaces were not searched: {reason}",
+    "Run `muster doctor` without a service.",
+);

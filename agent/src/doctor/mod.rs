@@ -1,0 +1,23 @@
+//! Judges facts without I/O: whether the cluster is healthy and safe, and why a service gets no
+//! calls. `/v1/doctor` collects the facts. `muster doctor`, `muster top` and the start page show the
+//! findings.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `finding` | a finding, its level and its JSON |
+//! | `kinds` | all kinds of findings, with their codes and texts |
+//! | `cluster` | servers, backups, services, syncs and templates |
+//! | `agents` | settings, keys, certificates and limits of the servers and of this agent |
+//! | `service` | the calls of one service |
+
+mod agents;
+mod cluster;
+mod finding;
+mod kinds;
+mod service;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use self::cluster::{ClusterEvidence, LocalEvidence, judge_cluster};
+pub(crate) use self::finding::report;
+pub(crate) use self::service::{InstanceEvidence, IntentionsWithDefault, ServiceEvidence, judge_service};

@@ -1,0 +1,146 @@
+//! Judges why a service gets no calls.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use cluster::traffic::ExclusionReason;
+use model::Name;
+use model::catalog::protection::is_maintenance_check;
+use model::connect::{Intention, WILDCARD, decide};
+use model::row::Status;
+use model::rpc::Instance;
+use model::text::case;
+
+use super::finding::{Finding, FindingKind, listed};
+use super::kinds::*;
+
+/// Maximum number of instances that get a finding of their own.
+const NAMED_MAX: usize = 20;
+
+/// Intentions, and whether calls without one are allowed.
+pub(crate) type IntentionsWithDefault = (Arc<[Intention]>, bool);
+
+/// All that the token may know about a service. Each error is the reason why a part is unknown.
+pub(crate) struct ServiceEvidence {
+    pub(crate) service: Name,
+    pub(crate) namespace: Name,
+    /// The calling service, if the question names one.
+    pub(crate) caller: Option<Name>,
+    pub(crate) instances: Result<Vec<InstanceEvidence>, String>,
+    /// Name of the route that applies to the caller; empty if none does.
+    pub(crate) route: Name,
+    pub(crate) is_outdated: bool,
+    pub(crate) reads_all_nodes: bool,
+    /// The sidecar proxies, or the instances that check intentions by themselves.
+    pub(crate) proxies: Arc<[Instance]>,
+    /// `None` in other namespaces than `default`, which have no intentions.
+    pub(crate) intentions: Option<Result<IntentionsWithDefault, String>>,
+    /// Pairs of namespace and name of the services with the same name.
+    pub(crate) namesakes: Result<Vec<(Name, Name)>, String>,
+}
+
+/// An instance, with what routing has decided about it.
+pub(crate) struct InstanceEvidence {
+    pub(crate) rows: Instance,
+    pub(crate) weight: f64,
+    pub(crate) exclusion: Option<ExclusionReason>,
+}
+
+/// Returns all findings.
+pub(crate) fn judge_service(evidence: &ServiceEvidence) -> Vec<Finding> {
+    let mut found = Vec::new();
+    match &evidence.instances {
+        Ok(all) => instances(evidence, all, &mut found),
+        Err(reason) => found.push(INSTANCES_UNKNOWN.with("reason", reason)),
+    }
+    let is_up = |it: &Instance| it.checks.iter().all(|check| check.status != Status::Critical);
+    if !evidence.proxies.is_empty() && !evidence.proxies.iter().any(is_up) {
+        found.push(PROXIES_DOWN.found());
+    }
+    match &evidence.intentions {
+        Some(Ok((all, by_default))) => found.extend(intentions(evidence, all, *by_default)),
+        Some(Err(reason)) => found.push(INTENTIONS_UNKNOWN.with("reason", reason)),
+        None => {}
+    }
+    match &evidence.namesakes {
+        Ok(all) => {
+            let is_missing = evidence.instances.as_ref().is_ok_and(Vec::is_empty);
+            let kind = if is_missing { &NAMESAKE_INSTEAD } else { &NAMESAKE_TOO };
+            for (namespace, name) in all {
+                if *namespace != evidence.namespace || !case::same(name, &evidence.service) {
+                    found.push(kind.with("other", name).with("namespace", namespace));
+                }
+            }
+        }
+        Err(reason) => found.push(NAMESAKES_UNKNOWN.with("reason", reason)),
+    }
+    found.into_iter().map(|finding| finding.with("service", &evidence.service)).collect()
+}
+
+fn instances(evidence: &ServiceEvidence, all: &[InstanceEvidence], found: &mut Vec<Finding>) {
+    let included = all.iter().filter(|instance| instance.exclusion.is_none()).count();
+    found.push(match (all.len(), included) {
+        (0, _) => NO_INSTANCES.with("namespace", &evidence.namespace),
+        (all, 0) => NO_CALLS.with("all", all),
+        (all, _) => GETS_CALLS.with("included", included).with("all", all),
+    });
+    found.extend(evidence.is_outdated.then(|| INSTANCES_OUTDATED.found()));
+    found.extend((!evidence.reads_all_nodes).then(|| INSTANCES_HIDDEN.found()));
+    let mut problems = all.iter().filter_map(|instance| problem(instance, &evidence.route));
+    found.extend(problems.by_ref().take(NAMED_MAX));
+    if let count @ 1.. = problems.count() {
+        found.push(MORE_INSTANCES.with("count", count));
+    }
+}
+
+/// Returns why an instance is left out. Also names a failing check or the weight 0 of one that is
+/// only included because there is no better one.
+fn problem(instance: &InstanceEvidence, route: &str) -> Option<Finding> {
+    let Instance { node, service, checks } = &instance.rows;
+    let about = |kind: &'static FindingKind| kind.with("instance", &service.id).with("node", &node.name);
+    let unrouted = |reason: &str| about(&NOT_ROUTED).with("route", route).with("reason", reason);
+    let or = |text: &Name, other: &Name| Name::clone(if text.is_empty() { other } else { text });
+    let failing = || checks.iter().filter(|check| check.status != Status::Passing);
+    if let Some(check) = failing().find(|check| is_maintenance_check(&check.id)) {
+        return Some(about(&IN_MAINTENANCE).with("reason", or(&check.notes, &check.name)));
+    }
+    if let Some(check) = failing().max_by_key(|check| check.status) {
+        let output = or(&check.output, &"it has no output".into());
+        let finding = about(&CHECK_FAILING).with("check", or(&check.name, &check.id));
+        return Some(finding.with("output", output));
+    }
+    if instance.weight <= 0.0 {
+        return Some(about(&WEIGHT_ZERO));
+    }
+    match instance.exclusion? {
+        ExclusionReason::Unhealthy | ExclusionReason::NoWeight => None,
+        ExclusionReason::BreakerOpen => Some(about(&BREAKER_OPEN)),
+        ExclusionReason::NotInRoute => Some(unrouted("it is in no group")),
+        ExclusionReason::Isolated => Some(unrouted("its group has the weight 0")),
+        ExclusionReason::LowerPriority => Some(unrouted("a group with a better priority has instances")),
+        ExclusionReason::NotNearby => Some(about(&NOT_NEARBY)),
+    }
+}
+
+/// Without proxies nothing enforces intentions, so the default policy is not worth a finding then.
+fn intentions(evidence: &ServiceEvidence, all: &[Intention], by_default: bool) -> Vec<Finding> {
+    let has_proxies = !evidence.proxies.is_empty();
+    let callers: BTreeSet<&str> = match &evidence.caller {
+        Some(caller) => BTreeSet::from([&**caller]),
+        None => all.iter().map(|it| &*it.source).chain([WILDCARD]).collect(),
+    };
+    let others = if callers.len() > 1 { "all other services" } else { "all services" };
+    let (mut allowed, mut denied) = (Vec::new(), Vec::new());
+    // The wildcard sorts first, and is named last.
+    for caller in callers.into_iter().rev() {
+        let decision = decide(all, caller, &evidence.service, by_default);
+        if has_proxies || decision.intention.is_some() {
+            let list = if decision.is_allowed { &mut allowed } else { &mut denied };
+            list.push(if caller == WILDCARD { others } else { caller });
+        }
+    }
+    let refusal = if has_proxies && allowed.is_empty() { &INTENTION_DENIES } else { &INTENTION_LIMITS };
+    let both = [(refusal, denied), (&INTENTIONS_OK, allowed)];
+    let named = both.into_iter().filter(|(_, callers)| !callers.is_empty());
+    named.map(|(kind, callers)| kind.with("callers", listed(callers))).collect()
+}

@@ -1,0 +1,183 @@
+//! `/v1/doctor`: collects the facts that [`crate::doctor`] judges. Consul has no such endpoints.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use cluster::acl::Caller;
+use model::acl::{Access, Resource};
+use model::diagnosis::{AgentFactsSource, DiagnosisOp, DiagnosisReply};
+use model::gossip::members::MemberState;
+use model::row::NameMap;
+use model::rpc::{Body, Instance, Op, RpcError};
+use model::{DEFAULT_NAMESPACE, Name};
+use tokio::time::timeout;
+
+use super::connect::intentions_for;
+use super::discovery::{instances, shown_dc};
+use super::traffic::selection::InstanceSelection;
+use crate::doctor::{
+    ClusterEvidence, InstanceEvidence, IntentionsWithDefault, LocalEvidence, ServiceEvidence, judge_cluster,
+    judge_service, report,
+};
+use crate::http::call::Call;
+use crate::http::context::RoutePermission;
+use crate::http::error::ApiError;
+use crate::http::reads::cached::CacheStatus;
+use crate::http::request::options::Options;
+use crate::http::response::ApiResponse;
+use crate::http::route::Route;
+use crate::templates::TemplateStatuses;
+
+/// How long a request looks for a server. It exceeds the time for which that server waits for the
+/// others.
+const HOLD: Duration = Duration::from_secs(3);
+/// Maximum time for each of the steps, which run at the same time.
+const STEP_MAX: Duration = Duration::from_secs(4);
+
+pub(super) fn routes(facts: AgentFactsSource, templates: TemplateStatuses) -> Vec<Route> {
+    let whole = move |call: Call| whole_cluster(call, facts.clone(), templates.clone());
+    vec![
+        Route::get("/v1/doctor/cluster", whole).in_any_namespace(),
+        Route::get("/v1/doctor/service/", service).namespaced().needs(RoutePermission::ByHandler),
+    ]
+}
+
+async fn in_time<T>(step: impl Future<Output = Result<T, ApiError>>) -> Result<T, ApiError> {
+    let late = |_| Err(RpcError::Broken("no server has answered in time".to_owned()).into());
+    timeout(STEP_MAX, step).await.unwrap_or_else(late)
+}
+
+async fn diagnose(
+    call: &Call,
+    options: &Options,
+    op: DiagnosisOp,
+) -> Result<DiagnosisReply, ApiError> {
+    let options = Options { namespace: DEFAULT_NAMESPACE.into(), ..options.clone() };
+    match in_time(call.write(&options, op.into())).await?.body {
+        Body::Diagnosis(reply) => Ok(*reply),
+        _ => Err(RpcError::unexpected_reply().into()),
+    }
+}
+
+async fn whole_cluster(
+    call: Call,
+    facts: AgentFactsSource,
+    templates: TemplateStatuses,
+) -> Result<ApiResponse, ApiError> {
+    let options = Options { hold: HOLD, ..call.options()? };
+    let (survey, caller) =
+        tokio::join!(diagnose(&call, &options, DiagnosisOp::Survey), in_time(call.caller()));
+    let survey = match survey {
+        Ok(DiagnosisReply::Survey(survey)) => Ok(survey),
+        Ok(_) => Err(RpcError::unexpected_reply()),
+        Err(ApiError::Rpc(error)) if !error.is_denied() && error != RpcError::NoPathToDatacenter => {
+            Err(error)
+        }
+        Err(error) => return Err(error),
+    };
+    let mut evidence = ClusterEvidence { survey, local: None, failed_members: Vec::new() };
+    if options.dc.is_empty() {
+        if let Ok(caller) = &caller {
+            evidence.failed_members = failed_members(&call, caller);
+        }
+        let local = async { local(&call, &*caller?, facts, &templates).await };
+        evidence.local = Some(local.await.map_err(|error| error.to_string()));
+    }
+    Ok(ApiResponse::json(report(judge_cluster(&evidence)).to_string()))
+}
+
+fn failed_members(call: &Call, caller: &Caller) -> Vec<Name> {
+    let members = call.context.gossip.members();
+    let failed = members.list.iter().filter(|it| it.state == MemberState::Failed && !it.is_server());
+    let readable = failed.filter(|it| caller.allows(Resource::Node, Access::Read, &it.name));
+    readable.map(|member| Name::clone(&member.name)).collect()
+}
+
+async fn local(
+    call: &Call,
+    caller: &Caller,
+    source: AgentFactsSource,
+    templates: &TemplateStatuses,
+) -> Result<LocalEvidence, ApiError> {
+    let config = &call.context.config;
+    if !caller.allows(Resource::Agent, Access::Read, &config.node_name) {
+        // The usual text would reveal the name of the node.
+        return Err(ApiError::Forbidden("Permission denied".to_owned()));
+    }
+    Ok(LocalEvidence {
+        node: config.node_name.as_str().into(),
+        is_server: config.server,
+        facts: call.computed(move || (source.0)()).await?,
+        templates: templates.problems(),
+    })
+}
+
+async fn service(call: Call) -> Result<ApiResponse, ApiError> {
+    let options = Options { hold: HOLD, ..call.discovery_options()? };
+    let selection = InstanceSelection::parse(&call, false)?;
+    let service = &selection.service;
+    let caller = in_time(call.caller()).await?;
+    caller.require(Resource::Service, Access::Read, Some(service))?;
+    let mesh = async {
+        let is_default = &*options.namespace == DEFAULT_NAMESPACE;
+        if is_default { Some(in_time(mesh(&call, &options, service)).await) } else { None }
+    };
+    let (read, mesh, namesakes) = tokio::join!(
+        in_time(Box::pin(selection.read(&call, &options))),
+        Box::pin(mesh),
+        diagnose(&call, &options, DiagnosisOp::Namesakes(Name::clone(service))),
+    );
+    let from = call.params.text("from");
+    let mut evidence = ServiceEvidence {
+        service: Name::clone(service),
+        namespace: Name::clone(&options.namespace),
+        caller: (!from.is_empty()).then(|| Name::from(&*from)),
+        instances: Ok(Vec::new()),
+        route: Name::default(),
+        is_outdated: false,
+        reads_all_nodes: caller.authority().allows_read_all(Resource::Node),
+        proxies: Arc::default(),
+        intentions: None,
+        namesakes: match namesakes {
+            Ok(DiagnosisReply::Namesakes(all)) => Ok(all),
+            Ok(_) => Err(RpcError::unexpected_reply().to_string()),
+            Err(error) => Err(error.or_needs_upgrade("this search").to_string()),
+        },
+    };
+    match mesh {
+        Some(Ok((proxies, intentions))) => {
+            (evidence.proxies, evidence.intentions) = (proxies, Some(Ok(intentions)));
+        }
+        Some(Err(error)) => evidence.intentions = Some(Err(error.to_string())),
+        None => {}
+    }
+    match read {
+        Ok(read) => {
+            let routing = read.watch.routing().cloned().unwrap_or_default();
+            let choice = routing.choose(&selection.labels);
+            let (dc, threshold) = (shown_dc(&call, &options), call.context.protection_threshold());
+            let candidates = selection.candidates(&read, dc, threshold);
+            let list = routing.route(&choice, candidates.iter().copied());
+            // Routing replaces the weights if all are 0, so take those of the candidates.
+            let decided = candidates.iter().zip(&list.entries).map(|(it, (_, decision))| {
+                let (rows, weight) = (it.rows.clone(), it.weight);
+                InstanceEvidence { rows, weight, exclusion: decision.exclusion }
+            });
+            evidence.instances = Ok(decided.collect());
+            evidence.route = routing.route_name(&choice).cloned().unwrap_or_default();
+            evidence.is_outdated =
+                !read.meta.known_leader || matches!(read.source, CacheStatus::LastKnown { .. });
+        }
+        Err(error) => evidence.instances = Err(error.to_string()),
+    }
+    Ok(ApiResponse::json(report(judge_service(&evidence)).to_string()))
+}
+
+/// Returns the proxies and the intentions of a service.
+async fn mesh(call: &Call, options: &Options, service: &Name) -> Result<(Arc<[Instance]>, IntentionsWithDefault), ApiError> {
+    let (tags, meta) = (Vec::new(), NameMap::new());
+    let proxies = Op::HealthService { service: Name::clone(service), tags, meta, connect: true };
+    let ((reply, _), intentions) =
+        tokio::try_join!(call.discover(options, proxies), intentions_for(call, options, service))?;
+    Ok((instances(reply.body)?, intentions))
+}

@@ -1,0 +1,81 @@
+/** Texts of the findings of `muster doctor`. The agent sends the English ones. */
+
+import { texts } from '../i18n.js';
+
+/**
+ * Message and advice in Chinese, by the codes in `agent/src/doctor/kinds.rs`.
+ *
+ * @type {Record<string, [string, string]>}
+ */
+const CHINESE = {
+  'no-servers': ['没有 Server 响应：{error}', '请启动 Server，并用 `muster members` 检查网络。在此之前只检查本 Agent。'],
+  'cluster-unknown': ['未检查 Server、备份和服务：{reason}', '请排除该原因后重试。'],
+  'no-leader': ['集群没有 Leader，无法进行任何更改。', '请启动超过半数的投票 Server。其日志会指出缺少哪些 Server。'],
+  'servers-hidden': ['未检查 Server 及其安全设置和备份。', '请使用具有 operator:read 权限的令牌。'],
+  'server-down': ['Server {server} 已故障或已离开。', '请启动它。如果它不再恢复，请运行 `muster force-leave {server}`。'],
+  'server-unknown': ['未检查 {server} 的磁盘、设置、密钥和快照：{reason}', '请在该 Server 上运行 `muster doctor` 并查看其日志。'],
+  'server-too-old': ['{server} 的版本无法报告其磁盘、设置、密钥和快照。', '请升级该 Server。'],
+  'server-behind': ['Server {server} 跟不上 Leader。', '请查看 `muster operator autopilot state`，并检查其磁盘和网络。'],
+  'quorum-at-risk': ['{voters} 个投票 Server 中只有 {alive} 个在运行。再有一个故障将无法进行任何更改。', '请立即启动或替换缺少的 Server。'],
+  'few-servers': ['投票 Server 只有 {voters} 个，不能容忍任何故障。', '请运行三个或五个 Server。'],
+  'members-failed': ['有 {count} 个 Client Agent 故障：{nodes}', '请启动它们。不再恢复的可用 `muster force-leave` 移除。'],
+  'disk-full': ['{server} 的磁盘仅剩 {free} MiB，作为 Leader 时会拒绝写入。', '请释放其数据目录所在磁盘的空间。'],
+  'disk-low': ['{server} 的磁盘仅剩 {free} MiB。', '请释放空间。低于 {reserve} MiB 时将拒绝写入。'],
+  'disk-unknown': ['未检查 {server} 的磁盘：{reason}', '请检查其数据目录。'],
+  'versions-differ': ['正在运行不同的版本：{values}', '请完成升级。'],
+  'setting-differs': ['设置 {setting} 不一致：{values}', '请在这些节点上使用相同的值，并重启修改过的节点。'],
+  'dev-mode': ['{nodes} 以 -dev 模式运行：没有加密，数据仅保存在内存中。', '生产环境请用 `muster init` 创建集群。'],
+  'acls-off': ['{nodes} 未启用访问控制：任何客户端都可以读取和更改所有内容。', '请设置 acl.enabled，并使用 default_policy = "deny"。'],
+  'acls-allow': ['{nodes} 的访问控制默认允许所有未被规则禁止的操作。', '请先为客户端分配令牌，再设置 acl.default_policy = "deny"。'],
+  'tls-incomplete': ['{nodes} 的 RPC 未受 TLS 完整保护。以下设置未开启：{settings}', '请在 tls.internal_rpc 中开启。`muster tls` 可创建证书。'],
+  'http-exposed': ['{nodes} 接受来自其他机器的明文 HTTP，令牌可能被窃听。', '请使用 HTTPS，并让 HTTP 只监听 127.0.0.1。'],
+  'gossip-plain': ['{nodes} 的 Gossip 会发送或接受未加密的消息。', '请将 encrypt 设为 `muster keygen` 生成的密钥，并保持 encrypt_verify_incoming 和 encrypt_verify_outgoing 开启。'],
+  'gossip-rotation': ['{nodes} 的 Gossip 密钥更换尚未完成。', '请查看 `muster keyring -list`，统一使用一个密钥并删除其余密钥。'],
+  'audit-off': ['{nodes} 未记录审计日志。', '请在所有 Server 上设置 audit.enabled。'],
+  'certificate-invalid': ['{nodes} 的证书 {place} 仅在 {begins} 至 {ends} 期间有效。', '请检查时钟；否则请更换证书并重新加载 Agent。'],
+  'certificate-expires': ['{nodes} 的证书 {place} 将于 {ends} 过期。', '请在此之前更换证书并重新加载 Agent。'],
+  'master-key-missing': ['{nodes} 缺少主密钥 {key}，无法在其上读取机密文件。', '请将该密钥加入 appconfig.master_key_file 指定的文件，并重新加载这些 Server。'],
+  'backups-off': ['未配置定时快照。', '除非已有其他程序运行 `muster snapshot save`，否则请在所有 Server 上设置 snapshot_schedule。'],
+  'backup-failing': ['{server} 无法保存定时快照：{error}', '请确保 snapshot_schedule.path 是可写且有空间的目录。使用 systemd 时请检查 ReadWritePaths。'],
+  'backup-awaits-restore': ['{server} 的目录中有先前集群的快照，因此不保存新快照。', '请用 `muster snapshot restore` 恢复其中之一，或将它们移到其他目录。'],
+  'backup-old': ['上次定时快照已是 {age} 之前，而间隔应为 {interval}。', '请在 Leader 的日志中查找 "scheduled snapshot failed"。'],
+  'backup-none': ['未找到定时快照。', '如果持续如此，请在 Leader 的日志中查找 "scheduled snapshot failed"。'],
+  'open-files-high': ['{node} 已打开 {used} 个文件，达到 {max} 时将拒绝新的 HTTP 连接。', '请调高其服务的 LimitNOFILE。'],
+  'budget-high': ['命名空间 {namespace} 的配置文件已使用 {used} / {max} 字节。', '请用 `muster appconfig prune` 删除旧版本，或用 `muster namespace update` 调高上限。'],
+  'limit-high': ['即将达到上限 {limit}：{used} / {max}。', '该上限无法调高，请删除不再需要的内容。'],
+  'services-down': ['命名空间 {namespace} 中有 {count} 个服务没有正常的实例：{services}', '请运行 `muster doctor -namespace={namespace} SERVICE`。'],
+  'services-degraded': ['命名空间 {namespace} 中有 {count} 个服务存在不正常的实例：{services}', '请运行 `muster doctor -namespace={namespace} SERVICE`。'],
+  'services-outdated': ['没有持有最新数据的 Server 响应，服务的健康状态可能已过时。', '请在集群选出 Leader 后重试。'],
+  'services-hidden': ['未检查该令牌无权读取的服务和同步任务。', '请使用在所有命名空间具有 service:read 和 node:read 权限的令牌。'],
+  'sync-failing': ['同步任务 {sync} 失败或已停止。', '原因见 `muster sync status`。'],
+  'sync-incomplete': ['同步任务 {sync} 未完全成功。', '原因见 `muster sync status`。'],
+  'agent-unknown': ['未检查本 Agent 的模板、设置和证书：{reason}', '请使用具有 agent:read 权限的令牌。'],
+  'template-failing': ['{node} 上 {file} 的模板不是最新的：{error}', '请修正模板、其命令或其数据。只检查了本 Agent 的模板。'],
+};
+
+/**
+ * @param {string | undefined} text has `{name}` in place of each argument
+ * @param {Finding} finding
+ */
+function filled(text, { Arguments }) {
+  return text?.replace(/\{(\w+)\}/g, (_, name) => Arguments[name] ?? '');
+}
+
+export const say = texts({
+  title: { en: 'Health and safety of the cluster', zh: '集群健康与安全' },
+  message: (/** @type {Finding} */ finding) => ({
+    en: finding.Message,
+    zh: filled(CHINESE[finding.Code]?.[0], finding) ?? finding.Message,
+  }),
+  advice: (/** @type {Finding} */ finding) => ({
+    en: finding.Advice,
+    zh: filled(CHINESE[finding.Code]?.[1], finding) ?? finding.Advice,
+  }),
+  level: (/** @type {Finding['Level']} */ level) => ({
+    en: { ok: 'OK', unknown: 'Unknown', warning: 'Warning', failure: 'Failure' }[level],
+    zh: { ok: '正常', unknown: '未知', warning: '警告', failure: '故障' }[level],
+  }),
+  open: (/** @type {string} */ namespace) => ({ en: `Open ${namespace}`, zh: `打开 ${namespace}` }),
+  none: { en: 'No further problem was found.', zh: '未发现其他问题。' },
+  notChecked: (/** @type {string} */ reason) => ({ en: `The cluster was not checked: ${reason}`, zh: `未检查集群：${reason}` }),
+});

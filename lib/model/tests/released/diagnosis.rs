@@ -1,0 +1,61 @@
+//! Examples of the requests and replies of `muster doctor`.
+
+use std::sync::Arc;
+
+use model::NodeId;
+use model::diagnosis::{
+    AgentFacts, BackupFacts, BackupPause, ClusterSurvey, DiagnosisOp, DiagnosisReply, DiskFacts,
+    ExpiringCertificate, FailingSync, LimitUsage, NamespaceHealth, ServerFacts, ServiceSample,
+    SurveyedServer,
+};
+use model::row::Status;
+use model::rpc::{Body, Op};
+
+pub(super) fn ops() -> Vec<(&'static str, Op)> {
+    vec![
+        ("diagnosis survey", DiagnosisOp::Survey.into()),
+        ("diagnosis report", DiagnosisOp::Report.into()),
+        ("diagnosis namesakes", DiagnosisOp::Namesakes("web".into()).into()),
+    ]
+}
+
+pub(super) fn bodies() -> Vec<(&'static str, Body)> {
+    let certificate = ExpiringCertificate { place: "a.pem".into(), begins_ms: 2, ends_ms: 3 };
+    let usage = LimitUsage { limit: "l".into(), namespace: "prod".into(), used: 4, max: 5 };
+    let facts = Arc::new(ServerFacts {
+        agent: AgentFacts {
+            version: "0.3.0".into(),
+            now_ms: 1,
+            settings: [("domain".into(), "consul".into())].into(),
+            gossip_keys: vec![9],
+            has_exposed_http: true,
+            expiring_certificates: vec![certificate],
+            limits: vec![usage],
+        },
+        disk: Some(Ok(DiskFacts { free: 6, reserve: 7 })),
+        missing_master_keys: vec!["k".into()],
+        backups: Some(BackupFacts {
+            interval_ms: 8,
+            age_ms: Some(9),
+            error: Some("full".into()),
+            pause: Some(BackupPause::AwaitsRestore),
+        }),
+        unhealthy_servers: vec![NodeId([1; 16])],
+    });
+    let (id, answer) = (NodeId([2; 16]), Some(Ok(Arc::clone(&facts))));
+    let down = ServiceSample { count: 1, names: vec!["web".into()] };
+    let survey = ClusterSurvey {
+        has_leader: true,
+        is_caught_up: false,
+        servers: Some(vec![SurveyedServer { id, name: "s1".into(), is_voter: true, facts: answer }]),
+        namespaces: vec![NamespaceHealth { name: "prod".into(), down, ..Default::default() }],
+        reads_all_services: true,
+        syncs: vec![FailingSync { name: "old".into(), status: Status::Critical }],
+    };
+    let namesakes = vec![("prod".into(), "web".into())];
+    vec![
+        ("diagnosis survey", DiagnosisReply::Survey(survey).into()),
+        ("diagnosis report", DiagnosisReply::Report(facts).into()),
+        ("diagnosis namesakes", DiagnosisReply::Namesakes(namesakes).into()),
+    ]
+}

@@ -1,0 +1,117 @@
+//! Finds the services that are not healthy, and those with a certain name, in all namespaces.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use model::acl::Resource;
+use model::catalog::protection::in_maintenance;
+use model::diagnosis::{ClusterSurvey, FailingSync, LISTED_MAX, NamespaceHealth};
+use model::row::{NameMap, Status};
+use model::rpc::{Body, Instance, Op};
+use model::text::case;
+use model::{DEFAULT_NAMESPACE, Name};
+use state::State;
+
+use crate::acl::AclSubject;
+
+/// The service whose instances report the state of `muster sync`.
+const SYNC_SERVICE: &str = "muster-sync";
+
+/// For each namespace, all instances of each service that has one that is not passing. It is the
+/// same for all tokens, so that they can share one pass over the catalog.
+pub(crate) struct UnhealthyServices(Vec<(Name, Vec<Arc<[Instance]>>)>);
+
+impl UnhealthyServices {
+    /// Visits all instances.
+    pub(crate) fn find(state: &State) -> Self {
+        let in_namespace = |namespace: &Name| {
+            let mut seen = BTreeSet::new();
+            let names = state.service_names(namespace).filter(|it| seen.insert(it.to_lowercase()));
+            let lists = names.filter_map(|name| instances(state, namespace, name));
+            let unhealthy = lists.filter(|all| all.iter().any(|it| worst(it) != Status::Passing));
+            (Name::clone(namespace), unhealthy.collect())
+        };
+        Self(namespaces(state).iter().map(in_namespace).collect())
+    }
+
+    /// Returns a survey that has only what the token may read of the catalog.
+    pub(crate) fn survey(&self, token: &AclSubject) -> ClusterSurvey {
+        let mut survey = ClusterSurvey { reads_all_services: true, ..ClusterSurvey::default() };
+        for (namespace, services) in &self.0 {
+            let token = token.clone().in_namespace(namespace);
+            survey.reads_all_services &=
+                token.reads_all(Resource::Service) && token.reads_all(Resource::Node);
+            let mut health =
+                NamespaceHealth { name: Name::clone(namespace), ..NamespaceHealth::default() };
+            for all in services {
+                let visible: Vec<&Instance> = all.iter().filter(|it| reads(&token, it)).collect();
+                let Some(name) = visible.first().map(|it| &it.service.name) else { continue };
+                if &**namespace == DEFAULT_NAMESPACE && &**name == SYNC_SERVICE {
+                    survey.syncs = visible.into_iter().filter_map(sync).take(LISTED_MAX).collect();
+                    continue;
+                }
+                // An operator has taken the others out on purpose.
+                let wanted = visible.iter().filter(|it| !in_maintenance(it)).map(|it| worst(it));
+                match (wanted.clone().min(), wanted.max()) {
+                    (Some(Status::Critical), _) => health.down.add(name),
+                    (_, Some(Status::Passing)) => {}
+                    _ => health.degraded.add(name),
+                }
+            }
+            if health.down.count + health.degraded.count > 0 {
+                survey.namespaces.push(health);
+            }
+        }
+        survey
+    }
+}
+
+/// Returns namespace and name of the services that the token can see, and that have this name,
+/// apart from a group of Nacos in front of it.
+pub(crate) fn namesakes(state: &State, token: &AclSubject, service: &str) -> Vec<(Name, Name)> {
+    fn without_group(name: &str) -> &str {
+        name.split_once("@@").map_or(name, |(_, rest)| rest)
+    }
+    let mut found = Vec::new();
+    for namespace in namespaces(state) {
+        let token = token.clone().in_namespace(&namespace);
+        let is_visible = |name: &Name| {
+            let all = instances(state, &namespace, name);
+            all.is_some_and(|all| all.iter().any(|it| reads(&token, it)))
+        };
+        let names = state.service_names(&namespace).filter(|name| {
+            case::same(without_group(name), without_group(service)) && is_visible(name)
+        });
+        let names = names.take(LISTED_MAX - found.len());
+        found.extend(names.map(|name| (Name::clone(&namespace), Name::clone(name))));
+    }
+    found
+}
+
+fn namespaces(state: &State) -> BTreeSet<Name> {
+    state.namespaces().cloned().chain([DEFAULT_NAMESPACE.into()]).collect()
+}
+
+fn instances(state: &State, namespace: &str, service: &Name) -> Option<Arc<[Instance]>> {
+    let (service, tags, meta) = (Name::clone(service), Vec::new(), NameMap::new());
+    let read = Op::HealthService { service, tags, meta, connect: false };
+    match state::query(state, namespace, &read)?.body {
+        Body::Instances(all) => Some(all),
+        _ => None,
+    }
+}
+
+fn reads(token: &AclSubject, instance: &Instance) -> bool {
+    token.reads(Resource::Service, &instance.service.name)
+        && token.reads(Resource::Node, &instance.node.name)
+}
+
+fn worst(instance: &Instance) -> Status {
+    instance.checks.iter().map(|check| check.status).max().unwrap_or(Status::Passing)
+}
+
+fn sync(instance: &Instance) -> Option<FailingSync> {
+    let name = instance.service.meta.as_ref().and_then(|meta| meta.get("name"));
+    let (name, status) = (Name::clone(name.unwrap_or(&instance.service.id)), worst(instance));
+    (status != Status::Passing).then_some(FailingSync { name, status })
+}

@@ -1,0 +1,90 @@
+//! The facts that a server reports about itself.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use model::Name;
+use model::appconfig::limits::NAMESPACE_FILES_MAX;
+use model::diagnosis::{DiskFacts, ExpiringCertificate, LimitUsage, ServerFacts};
+use model::namespace::NAMESPACES_MAX;
+use model::text::duration::GoDuration;
+use model::znode::SESSIONS_MAX;
+use state::State;
+
+use crate::appconfig::missing_master_keys;
+use crate::backups;
+use crate::config::Config;
+use crate::raft::free_bytes;
+
+/// The root certificate of services is reported this long before it expires.
+const ROOT_WARNING_MS: u64 = 30 * 24 * 3_600_000;
+
+/// Returns all facts except those that only a leader has. Blocks the thread.
+pub(crate) fn own_facts(config: &Config, state: &State) -> ServerFacts {
+    let mut agent = (config.agent_facts.0)();
+    let now_ms = agent.now_ms;
+    agent.settings.extend(settings(config).map(|(name, value)| (name.into(), value.into())));
+    agent.limits.extend(limits(state).into_iter().filter(LimitUsage::is_high));
+    let authority = state.connect();
+    let roots = authority.iter().flat_map(|authority| &authority.roots);
+    let ending =
+        roots.filter(|it| it.active && it.not_after_ms < now_ms.saturating_add(ROOT_WARNING_MS));
+    agent.expiring_certificates.extend(ending.map(|root| ExpiringCertificate {
+        place: "connect ca".into(),
+        begins_ms: root.not_before_ms,
+        ends_ms: root.not_after_ms,
+    }));
+    let disk = config.data_dir.as_deref().map(|dir| match free_bytes(dir) {
+        Ok(free) => Ok(DiskFacts { free, reserve: config.disk_reserve_bytes }),
+        Err(error) => Err(error.to_string().into()),
+    });
+    let missing: BTreeSet<Name> = missing_master_keys(state, &config.master_keys).collect();
+    ServerFacts {
+        agent,
+        disk,
+        missing_master_keys: missing.into_iter().collect(),
+        backups: config.snapshot_schedule.as_ref().map(|it| backups::facts(it, state, now_ms)),
+        unhealthy_servers: Vec::new(),
+    }
+}
+
+/// Returns the settings by which a request would have another result after a change of the leader.
+fn settings(config: &Config) -> [(&'static str, String); 11] {
+    let duration = |time: Duration| GoDuration::from_millis(rt::millis(time)).to_string();
+    let acl = &config.acl;
+    let intentions = acl.default_intention_allow.map(|it| if it { "allow" } else { "deny" });
+    let interval = config.snapshot_schedule.as_ref().map(|it| duration(it.interval));
+    [
+        ("acl.enable_key_list_policy", acl.key_list_policy.to_string()),
+        ("acl.enable_token_replication", acl.replicate_tokens.to_string()),
+        ("appconfig.master_key_file", config.master_keys.ids().join(" ")),
+        ("audit.enabled", config.audit.is_some().to_string()),
+        ("connect.enabled", config.connect.is_some().to_string()),
+        ("default_intention_policy", intentions.unwrap_or_default().to_owned()),
+        ("limits.kv_max_value_size", config.kv_value_bytes_max.to_string()),
+        ("performance.raft_multiplier", config.raft_multiplier.to_string()),
+        ("session_grace_period", duration(config.session_grace_period)),
+        ("session_ttl_min", duration(config.session_ttl_min)),
+        ("snapshot_schedule.interval", interval.unwrap_or_default()),
+    ]
+}
+
+fn limits(state: &State) -> Vec<LimitUsage> {
+    let usage = |limit: &str, namespace: &str, used: u64, max: u64| LimitUsage {
+        limit: limit.into(),
+        namespace: namespace.into(),
+        used,
+        max,
+    };
+    let mut all =
+        vec![usage("namespaces", "", state.namespace_count() as u64, NAMESPACES_MAX as u64)];
+    for name in state.namespaces() {
+        let (files, znodes) = (state.appconfig(name).usage(), state.znodes(name).totals());
+        all.extend([
+            usage("appconfig-bytes", name, files.bytes, files.budget),
+            usage("appconfig-files", name, files.files as u64, NAMESPACE_FILES_MAX as u64),
+            usage("zookeeper-sessions", name, znodes.sessions, SESSIONS_MAX as u64),
+        ]);
+    }
+    all
+}

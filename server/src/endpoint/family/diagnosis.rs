@@ -1,0 +1,180 @@
+//! Answers the requests of `muster doctor`, and asks the other servers for their facts.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use futures_util::future::{Shared, join, join_all};
+use model::acl::{Access, Resource};
+use model::backend::BoxFuture;
+use model::diagnosis::{ClusterSurvey, DiagnosisOp, DiagnosisReply, ServerFacts, SurveyedServer};
+use model::gossip::members::MemberState;
+use model::rpc::{Body, Consistency, RaftServer, Request, RpcError, RpcResult};
+use model::{LogIndex, Name};
+use tokio::time::{Instant, timeout};
+
+use crate::acl::AclSubject;
+use crate::diagnosis::{UnhealthyServices, namesakes, own_facts};
+use crate::endpoint::route::ReadConfirmation;
+use crate::endpoint::{Endpoint, rejected};
+
+/// How long requests share the collected facts. Start pages and `top` ask every few seconds.
+const SHARED_FOR: Duration = Duration::from_secs(2);
+/// Maximum wait for the facts of a server.
+const REPORT_TIME_MAX: Duration = Duration::from_secs(2);
+/// Maximum wait for the leader's newest log entries.
+const CATCH_UP_MAX: Duration = Duration::from_millis(700);
+
+/// The facts that were collected last.
+#[derive(Default)]
+pub(in crate::endpoint) struct RecentFacts {
+    catalog: RecentResult<Result<Arc<UnhealthyServices>, RpcError>>,
+    servers: RecentResult<Vec<SurveyedServer>>,
+}
+
+type SharedWork<T> = Shared<BoxFuture<'static, T>>;
+
+/// Running or finished work, with the time of its start and the key of those who may share it.
+struct RecentResult<T>(Mutex<Option<(Instant, Name, SharedWork<T>)>>);
+
+impl<T> Default for RecentResult<T> {
+    fn default() -> Self {
+        Self(Mutex::new(None))
+    }
+}
+
+impl<T: Clone> RecentResult<T> {
+    /// Returns the last work if it has this key and is younger than `age_max`, and else new work.
+    fn get(
+        &self,
+        (now, age_max): (Instant, Duration),
+        key: &str,
+        start: impl FnOnce() -> BoxFuture<'static, T>,
+    ) -> SharedWork<T> {
+        let mut last = rt::lock(&self.0);
+        match &*last {
+            Some((at, known, work)) if now - *at < age_max && **known == *key => work.clone(),
+            _ => last.insert((now, key.into(), start().shared())).2.clone(),
+        }
+    }
+}
+
+impl Endpoint {
+    pub(in crate::endpoint) async fn diagnose(
+        &self,
+        request: &Request,
+        op: &DiagnosisOp,
+    ) -> RpcResult {
+        let token = self.authorize(request).await?;
+        if request.consistency == Consistency::Consistent {
+            let is_leader = self.leadership.get().is_leader;
+            let way = if is_leader { ReadConfirmation::Lease } else { ReadConfirmation::AskLeader };
+            // Without a leader, older facts are better than none.
+            let _ = timeout(CATCH_UP_MAX, self.confirm(way)).await;
+        }
+        let reply = match op {
+            DiagnosisOp::Survey => DiagnosisReply::Survey(self.survey(request, &token).await?),
+            DiagnosisOp::Report => DiagnosisReply::Report(self.report().await?),
+            DiagnosisOp::Namesakes(service) => {
+                let (state, service) = (self.parts.consensus.state(), Name::clone(service));
+                let search = move || namesakes(&state, &token, &service);
+                DiagnosisReply::Namesakes(on_thread(search).await?)
+            }
+        };
+        self.reply(LogIndex::ZERO, reply.into())
+    }
+
+    async fn survey(&self, request: &Request, token: &AclSubject) -> Result<ClusterSurvey, RpcError> {
+        let is_fresh = request.consistency == Consistency::Consistent;
+        let age = (self.now(), if is_fresh { Duration::ZERO } else { SHARED_FOR });
+        let catalog = self.recent_facts.catalog.get(age, "", || {
+            let state = self.parts.consensus.state();
+            Box::pin(on_thread(move || Arc::new(UnhealthyServices::find(&state))))
+        });
+        let servers = async {
+            token.require(Resource::Operator, Access::Read, b"").ok()?;
+            // Without ACLs, this server has not checked the token, but others may demand one.
+            let key = if token.is_unlimited() { &*request.token } else { "" };
+            Some(self.recent_facts.servers.get(age, key, || self.ask_servers(request)).await)
+        };
+        let (catalog, servers) = join(catalog, servers).await;
+        Ok(ClusterSurvey {
+            has_leader: self.leadership.get().leader.is_some(),
+            is_caught_up: self.parts.consensus.ready(),
+            servers,
+            ..catalog?.survey(token)
+        })
+    }
+
+    /// Asks all servers of the Raft configuration at once, with the token of the request.
+    fn ask_servers(&self, request: &Request) -> BoxFuture<'static, Vec<SurveyedServer>> {
+        let members = self.parts.gossip.members();
+        let question = Request {
+            token: Name::clone(&request.token),
+            consistency: request.consistency,
+            hold_ms: rt::millis(REPORT_TIME_MAX),
+            trace_id: request.trace_id,
+            ..Request::new(DiagnosisOp::Report.into())
+        };
+        let ask = |server: RaftServer| {
+            let member = members.list.iter().find(|member| member.id == server.id);
+            let name = Name::clone(member.map_or(&server.address, |member| &member.name));
+            let is_gone =
+                member.is_some_and(|it| matches!(it.state, MemberState::Failed | MemberState::Left));
+            let answer = if server.id == self.parts.config.node_id {
+                Some(self.report())
+            } else {
+                (!is_gone).then(|| self.report_of(&server, question.clone()))
+            };
+            async move {
+                let late = |_| Err(RpcError::Broken("no answer in time".to_owned()));
+                let facts = match answer {
+                    Some(answer) => Some(timeout(REPORT_TIME_MAX, answer).await.unwrap_or_else(late)),
+                    None => None,
+                };
+                SurveyedServer { id: server.id, name, is_voter: server.voter, facts }
+            }
+        };
+        let (_, servers) = self.parts.consensus.configuration();
+        Box::pin(join_all(servers.into_iter().map(ask)))
+    }
+
+    fn report_of(
+        &self,
+        server: &RaftServer,
+        question: Request,
+    ) -> BoxFuture<'static, Result<Arc<ServerFacts>, RpcError>> {
+        let address = server.address.parse().map_err(|_| rejected("its address is not valid"));
+        let answer = address.map(|at| self.parts.peers.ask(at, question, REPORT_TIME_MAX));
+        Box::pin(async move {
+            if let Body::Diagnosis(reply) = answer?.await?.body
+                && let DiagnosisReply::Report(facts) = *reply
+            {
+                return Ok(facts);
+            }
+            Err(RpcError::unexpected_reply())
+        })
+    }
+
+    fn report(&self) -> BoxFuture<'static, Result<Arc<ServerFacts>, RpcError>> {
+        let (config, state) = (Arc::clone(&self.parts.config), self.parts.consensus.state());
+        let duties = &self.parts.duties;
+        let autopilot = duties.autopilot.state().filter(|_| self.leadership.get().is_leader);
+        let snapshot_error = rt::lock(&duties.snapshot_error).clone();
+        Box::pin(on_thread(move || {
+            let mut facts = own_facts(&config, &state);
+            let servers = autopilot.iter().flat_map(|state| &state.servers);
+            facts.unhealthy_servers = servers.filter(|it| !it.healthy).map(|it| it.id).collect();
+            if let Some(backups) = &mut facts.backups {
+                backups.error = backups.error.take().or(snapshot_error);
+            }
+            Arc::new(facts)
+        }))
+    }
+}
+
+async fn on_thread<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, RpcError> {
+    tokio::task::spawn_blocking(work).await.map_err(|error| rejected(error.to_string()))
+}
