@@ -126,13 +126,13 @@ pub(crate) async fn measure(
     let interval = metrics::gauge!("muster.snapshot.interval_seconds");
     // Export it from the start, also on servers that never lead.
     failing_gauge().increment(0.0);
-    loop {
-        let (schedule, state, now_ms) = (schedule.clone(), consensus.state(), clock.wall_ms());
-        let look = move || schedule.map(|schedule| facts(&schedule, &state, now_ms));
-        let found = tokio::task::spawn_blocking(look).await.ok().flatten();
-        let seconds = |ms: Option<u64>| ms.map_or(f64::NAN, |ms| (ms / 1_000) as f64);
-        interval.set(seconds(found.as_ref().map(|facts| facts.interval_ms)));
-        let due = found.filter(|facts| facts.pause != Some(BackupPause::Empty));
+    let seconds = |ms: Option<u64>| ms.map_or(f64::NAN, |ms| (ms / 1_000) as f64);
+    interval.set(seconds(schedule.as_ref().map(|schedule| rt::millis(schedule.interval))));
+    age.set(seconds(None));
+    while let Some(schedule) = schedule.clone() {
+        let (state, now_ms) = (consensus.state(), clock.wall_ms());
+        let found = tokio::task::spawn_blocking(move || facts(&schedule, &state, now_ms)).await;
+        let due = found.ok().filter(|facts| facts.pause != Some(BackupPause::Empty));
         age.set(seconds(due.and_then(|facts| facts.age_ms)));
         tokio::time::sleep(MEASURE_EVERY).await;
     }
