@@ -71,7 +71,8 @@ impl Finding {
 impl DoctorReport {
     /// Asks the agent. If it sends no findings, the only finding is the reason.
     fn read(agent: &Agent, path: &str, query: &[(&str, &str)]) -> Self {
-        let unknown = |message: String, advice| Self::only("unknown", "agent-refuses", message, advice);
+        let unknown =
+            |message: String, advice| Self::only("unknown", "agent-refuses", message, advice);
         // Build the request inside the runtime, which its timer needs.
         match agent.run(async { agent.send(Method::GET, path, query, None, ANSWER_MAX).await }) {
             Ok(response) if response.status == StatusCode::NOT_FOUND => {
@@ -79,11 +80,15 @@ impl DoctorReport {
             }
             Ok(response) => {
                 let advice = match response.status {
-                    StatusCode::FORBIDDEN => "Give a valid token with this permission in MUSTER_HTTP_TOKEN.",
+                    StatusCode::FORBIDDEN => {
+                        "Give a valid token with this permission in MUSTER_HTTP_TOKEN."
+                    }
                     _ => "Remove this cause, and try again.",
                 };
                 let report = response.accepted().and_then(|response| parse(&response.body));
-                report.unwrap_or_else(|error| unknown(format!("Nothing was checked: {error}"), advice))
+                report.unwrap_or_else(|error| {
+                    unknown(format!("Nothing was checked: {error}"), advice)
+                })
             }
             Err(error) => Self::only(
                 "failure",

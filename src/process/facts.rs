@@ -28,7 +28,8 @@ pub(super) fn source(
         facts.now_ms = rt::millis(now);
         facts.gossip_keys = gossip.upgrade().map(|gossip| gossip.key_ids()).unwrap_or_default();
         let tls = rpc.settings();
-        let uses_tls = tls.verify_outgoing || tls.verify_server_hostname || tls.requests_certificate;
+        let uses_tls =
+            tls.verify_outgoing || tls.verify_server_hostname || tls.requests_certificate;
         for (name, value) in [
             ("tls.internal_rpc.verify_incoming", tls.verify_incoming),
             ("tls.internal_rpc.verify_outgoing", uses_tls),
@@ -61,7 +62,10 @@ fn fixed_facts(config: &Config) -> AgentFacts {
         ("domain", config.domain.clone()),
         ("encrypt_verify_incoming", gossip.verify_incoming.to_string()),
         ("encrypt_verify_outgoing", gossip.verify_outgoing.to_string()),
-        ("primary_datacenter", if primary.is_empty() { &config.datacenter } else { primary }.clone()),
+        (
+            "primary_datacenter",
+            if primary.is_empty() { &config.datacenter } else { primary }.clone(),
+        ),
     ];
     let is_exposed =
         |listen: &HttpListen| matches!(listen, HttpListen::Tcp(at) if !at.ip().is_loopback());

@@ -13,8 +13,9 @@ fn finds(dev: &Muster, args: &[&str], code: &str, part: &str) -> i32 {
     eventually(code, || {
         let (exit, out, _) = run(dev, &["doctor", "-format=json"], args);
         let report: Value = serde_json::from_str(&out).expect("JSON");
-        let is_wanted =
-            |it: &Value| it["Code"] == code && it["Message"].as_str().is_some_and(|it| it.contains(part));
+        let is_wanted = |it: &Value| {
+            it["Code"] == code && it["Message"].as_str().is_some_and(|it| it.contains(part))
+        };
         let all = report["Findings"].as_array().expect("findings");
         if all.iter().any(is_wanted) { Ok(exit) } else { Err(out) }
     })
@@ -23,7 +24,10 @@ fn finds(dev: &Muster, args: &[&str], code: &str, part: &str) -> i32 {
 /// Registers an instance on the node `x`. `fields` replace those of the service.
 fn register(dev: &Muster, query: &str, name: &str, status: &str, fields: &Value) {
     let mut service = json!({"ID": name, "Service": name, "Port": 80});
-    service.as_object_mut().expect("an object").extend(fields.as_object().cloned().unwrap_or_default());
+    service
+        .as_object_mut()
+        .expect("an object")
+        .extend(fields.as_object().cloned().unwrap_or_default());
     let id = &service["ID"];
     let check = json!({"CheckID": id, "ServiceID": id, "Name": "alive", "Status": status, "Output": "no\nroute"});
     let body = json!({"Node": "x", "Address": "10.0.0.1", "Service": service, "Check": check});
@@ -73,8 +77,9 @@ fn weight_zero_of_nacos_is_named() {
     let (_dir, dev) = dev_with(&["-nacos-port=8848"]);
     let nacos = dev.address().replace(":8500", ":8848");
     for (ip, weight) in [("10.0.0.1", 1), ("10.0.0.2", 0)] {
-        let path =
-            format!("/nacos/v1/ns/instance?serviceName=c&ip={ip}&port=80&ephemeral=false&weight={weight}");
+        let path = format!(
+            "/nacos/v1/ns/instance?serviceName=c&ip={ip}&port=80&ephemeral=false&weight={weight}"
+        );
         assert_eq!(support::http::http(&nacos, "POST", &path, b"").expect("an answer").status, 200);
     }
     assert_eq!(finds(&dev, &["c"], "weight-zero", "10.0.0.2"), 1);
@@ -100,7 +105,9 @@ fn intentions_and_proxies_are_checked() {
 fn doctor_and_top_show_other_namespaces_syncs_templates_and_limits() {
     let folder = tempfile::tempdir().expect("a directory");
     let file = folder.path().join("out");
-    let template = format!("-hcl=template {{ contents = \"{{{{ key \\\"none\\\" }}}}\" destination = {file:?} }}");
+    let template = format!(
+        "-hcl=template {{ contents = \"{{{{ key \\\"none\\\" }}}}\" destination = {file:?} }}"
+    );
     let (_dir, dev) = dev_with(&[&template]);
     finds(&dev, &[], "acls-off", "Access control is off on n");
     assert_eq!(finds(&dev, &[], "template-failing", "none"), 2);

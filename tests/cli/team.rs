@@ -108,7 +108,11 @@ fn an_owner_gives_and_takes_rights_that_apply_at_the_port_for_nacos() {
     let again = run(&agent, ROOT, "team create shop -user=ann").expect("repeated");
     assert!(again.starts_with("ann owns") && again.contains("-role-name=shop-app"), "{again}");
     assert_eq!(token_of(&agent, "ann"), ann);
-    put(&agent, "user", &json!({"Name": "app", "Password": "first", "Roles": [{"Name": "shop-app"}]}));
+    put(
+        &agent,
+        "user",
+        &json!({"Name": "app", "Password": "first", "Roles": [{"Name": "shop-app"}]}),
+    );
     add_user(&agent, "bob", "");
 
     let [owner, app, bob] = ["ann", "app", "bob"].map(|name| nacos_session(&agent, name));
@@ -119,7 +123,8 @@ fn an_owner_gives_and_takes_rights_that_apply_at_the_port_for_nacos() {
     assert_eq!(app("POST", &instance.replace("shop", "public")), 403);
 
     let draft = format!("/v1/appconfig/draft/a/b?ns=shop&token={}", token_of(&agent, "bob"));
-    let rights = || [bob("GET", config), agent.http("PUT", &draft, "1").status, bob("POST", config)];
+    let rights =
+        || [bob("GET", config), agent.http("PUT", &draft, "1").status, bob("POST", config)];
     assert_eq!(rights(), [403; 3]);
     for (role, wanted) in
         [("publisher", [200; 3]), ("editor", [200, 200, 403]), ("reader", [200, 403, 403])]
@@ -181,7 +186,11 @@ fn an_owner_hands_out_nothing_else() {
     refused(run(&agent, &token_of(&agent, "limited"), "team members shop"), "does not own");
 
     // Names alone make no owner, and no role that an owner may hand out.
-    add_user(&agent, "ads-owner", r#"namespace "ads" { appconfig_prefix "" { policy = "write" } }"#);
+    add_user(
+        &agent,
+        "ads-owner",
+        r#"namespace "ads" { appconfig_prefix "" { policy = "write" } }"#,
+    );
     refused(run(&agent, &token_of(&agent, "ads-owner"), "team members ads"), "does not own");
     refused(as_root("team create ads -user=ann"), "policy ads-owner exists");
     for (kind, change, undo) in [
@@ -190,7 +199,10 @@ fn an_owner_hands_out_nothing_else() {
         ("policy", "-rules=acl=\"write\"", ""),
     ] {
         let found = agent.json(&format!("/v1/acl/{kind}/name/shop-reader?token={ROOT}"));
-        let update = format!("acl {kind} update -name=shop-reader -id={}", found["ID"].as_str().expect("an id"));
+        let update = format!(
+            "acl {kind} update -name=shop-reader -id={}",
+            found["ID"].as_str().expect("an id")
+        );
         as_ann("team members shop").expect("listed");
         as_root(&format!("{update} {change}")).expect("changed");
         refused(as_ann("team grant shop -user=ann -role=reader"), "role shop-reader is not as");
@@ -213,7 +225,9 @@ fn concurrent_changes_of_one_user_all_take_effect() {
         std::thread::scope(|scope| {
             for team in teams {
                 let member = json!({"User": "bob", "Role": role}).to_string();
-                scope.spawn(move || agent.put(&format!("/v1/acl/members/{team}?token={ann}"), member));
+                scope.spawn(move || {
+                    agent.put(&format!("/v1/acl/members/{team}?token={ann}"), member)
+                });
             }
         });
         let roles = agent.json(&user)["Roles"].to_string();
@@ -232,7 +246,8 @@ fn a_user_changes_the_password_and_logs_in_without_servers() {
     let old = create_team(&agent, dir.path(), "shop");
     let change = |old: &str, new: &str| {
         let [old, new] = [old, new].map(|password| file(dir.path(), password));
-        let line = format!("acl user password -name=ann -old-password-file={old} -password-file={new}");
+        let line =
+            format!("acl user password -name=ann -old-password-file={old} -password-file={new}");
         run(&agent, "", &line)
     };
     refused(change("wrong", "second"), "invalid name or credentials");

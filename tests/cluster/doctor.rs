@@ -62,7 +62,8 @@ fn a_safe_cluster_is_fine_until_servers_differ_fail_and_vanish() {
         "ca_file": authority.file, "cert_file": own.certificate, "key_file": own.key,
         "verify_incoming": true, "verify_outgoing": true, "verify_server_hostname": true}}});
     let mut cluster = Cluster::start_as(3, Network::new(), |_, server| {
-        let [keys, audit, folder] = ["keys", "audit", "backups"].map(|end| server.log.with_extension(end));
+        let [keys, audit, folder] =
+            ["keys", "audit", "backups"].map(|end| server.log.with_extension(end));
         write_keys(&keys, MASTER_KEY);
         let mut settings = shared.clone();
         settings["appconfig"] = json!({"master_key_file": keys});
@@ -76,7 +77,8 @@ fn a_safe_cluster_is_fine_until_servers_differ_fail_and_vanish() {
     let mut client = with_settings(client, &shared);
     client.start();
     manage(&client, &["appconfig", "publish"], &["-secret", "shop/db.yml", "password: x"]);
-    let fine = ["1 of 3 voting servers may fail", "The last scheduled snapshot is", "use access control"];
+    let fine =
+        ["1 of 3 voting servers may fail", "The last scheduled snapshot is", "use access control"];
     shows(&client, ROOT, &[], 0, &fine);
     assert!(manage(&client, &["top"], &[]).0.contains("The last scheduled snapshot is"));
 
@@ -93,11 +95,16 @@ fn a_safe_cluster_is_fine_until_servers_differ_fail_and_vanish() {
         namespace "prod" { service "pay" { policy = "read" } node_prefix "" { policy = "read" } }"#;
     manage(&client, &["acl", "policy", "create"], &["-name=team", rules]);
     let weak = "7c1d2e3f-0b7d-4c52-9a61-2d8e4f7b6a10";
-    manage(&client, &["acl", "token", "create"], &["-policy-name=team", &format!("-secret={weak}")]);
+    manage(
+        &client,
+        &["acl", "token", "create"],
+        &["-policy-name=team", &format!("-secret={weak}")],
+    );
     let seen = [
         shows(&client, weak, &[], 2, &["prod (1): pay", "operator:read", "agent:read"]),
         shows(&client, weak, &["pay"], 2, &["pay in the namespace prod", "Give it node:read"]),
-        shows(&client, weak, &["-namespace=prod", "vault"], 1, &["Permission denied"]).replace("vault", ""),
+        shows(&client, weak, &["-namespace=prod", "vault"], 1, &["Permission denied"])
+            .replace("vault", ""),
         shows(&client, "", &[], 1, &["operator:read"]),
     ];
     for hidden in ["vault", "private", "s1", "c11", "k1", "ok  "] {
@@ -108,7 +115,8 @@ fn a_safe_cluster_is_fine_until_servers_differ_fail_and_vanish() {
     // One server comes back with another setting and another master key.
     let mut third = cluster.servers.pop().expect("three servers");
     third.kill();
-    let down = shows(&client, ROOT, &[], 2, &["s3 has failed", "Only 2 of 3", "of s3 were not checked"]);
+    let down =
+        shows(&client, ROOT, &[], 2, &["s3 has failed", "Only 2 of 3", "of s3 were not checked"]);
     assert!(!down.contains("No server lacks"), "{down}");
     write_keys(&third.log.with_extension("keys"), &MASTER_KEY.replace("k1", "k2"));
     let mut third = third.argument("-hcl=session_ttl_min = \"1s\"");
@@ -189,9 +197,11 @@ fn a_new_cluster_keeps_the_old_snapshots_and_a_restore_names_missing_master_keys
     fs::remove_dir_all(&folder).expect("removed");
     fs::write(&folder, "a file is in the way").expect("written");
     let guarded = start("guarded", json!({"acl": {"enabled": true, "default_policy": "deny"}}));
-    let (first, _) = eventually("the first token", || match run(&guarded, "", &["acl", "bootstrap"], &["-format=json"]) {
-        (0, out, err) => Ok((out, err)),
-        (_, _, err) => Err(err),
+    let (first, _) = eventually("the first token", || {
+        match run(&guarded, "", &["acl", "bootstrap"], &["-format=json"]) {
+            (0, out, err) => Ok((out, err)),
+            (_, _, err) => Err(err),
+        }
     });
     let first: Value = serde_json::from_str(&first).expect("JSON");
     let token = first["SecretID"].as_str().expect("a secret");

@@ -82,7 +82,9 @@ fn security(agents: &[ReportingAgent<'_>]) -> Vec<Finding> {
     };
     check(&ACLS_OFF, &|it| it.is_off("acl.enabled"));
     check(&ACLS_ALLOW, &|it| {
-        it.is_server && !it.is_off("acl.enabled") && it.setting("acl.default_policy") == Some("allow")
+        it.is_server
+            && !it.is_off("acl.enabled")
+            && it.setting("acl.default_policy") == Some("allow")
     });
     check(&HTTP_EXPOSED, &|it| it.facts.has_exposed_http);
     // This finding stands for the following ones, which every such agent would have.
@@ -91,7 +93,8 @@ fn security(agents: &[ReportingAgent<'_>]) -> Vec<Finding> {
         let is_lax = it.is_off("encrypt_verify_incoming") || it.is_off("encrypt_verify_outgoing");
         !is_dev(it.facts) && (it.facts.gossip_keys.is_empty() || is_lax)
     });
-    let primary: BTreeSet<&u32> = agents.iter().filter_map(|it| it.facts.gossip_keys.first()).collect();
+    let primary: BTreeSet<&u32> =
+        agents.iter().filter_map(|it| it.facts.gossip_keys.first()).collect();
     check(&GOSSIP_ROTATION, &|it| it.facts.gossip_keys.len() > 1 || primary.len() > 1);
     check(&AUDIT_OFF, &|it| !is_dev(it.facts) && it.is_off("audit.enabled"));
 

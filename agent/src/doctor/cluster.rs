@@ -110,7 +110,9 @@ fn quorum(servers: &[&SurveyedServer], has_leader: bool, found: &mut Vec<Finding
         let unknown = |reason: &str| SERVER_UNKNOWN.with("server", name).with("reason", reason);
         match &server.facts {
             None => found.extend([SERVER_DOWN.with("server", name), unknown("it is down")]),
-            Some(Err(error)) if error.is_foreign() => found.push(SERVER_TOO_OLD.with("server", name)),
+            Some(Err(error)) if error.is_foreign() => {
+                found.push(SERVER_TOO_OLD.with("server", name))
+            }
             // This is the error for a connection that cannot be opened.
             Some(Err(RpcError::NoLeader)) => found.push(unknown("it cannot be reached")),
             Some(Err(error)) => found.push(unknown(&error.to_string())),
@@ -232,6 +234,8 @@ fn backups(reports: &[ReportingServer<'_>], is_complete: bool, found: &mut Vec<F
 fn templates(local: &LocalEvidence, found: &mut Vec<Finding>) {
     found.extend(local.templates.is_empty().then(|| TEMPLATES_OK.with("node", &local.node)));
     for (file, error) in local.templates.iter().take(NAMED_MAX) {
-        found.push(TEMPLATE_FAILING.with("file", file).with("node", &local.node).with("error", error));
+        found.push(
+            TEMPLATE_FAILING.with("file", file).with("node", &local.node).with("error", error),
+        );
     }
 }

@@ -94,31 +94,22 @@ pub(super) static DISK_UNKNOWN: FindingKind = problem(
     "The disk of {server} was not checked: {reason}",
     "Check its data directory.",
 );
-pub(super) static DISKS_OK: FindingKind = fine(
-    "disks-ok",
-    "disks",
-    "All servers have enough free space.",
-);
+pub(super) static DISKS_OK: FindingKind =
+    fine("disks-ok", "disks", "All servers have enough free space.");
 pub(super) static VERSIONS_DIFFER: FindingKind = problem(
     ("versions-differ", Warning, "versions"),
     "Different releases run: {values}",
     "Finish the upgrade.",
 );
-pub(super) static VERSIONS_OK: FindingKind = fine(
-    "versions-ok",
-    "versions",
-    "All servers run {version}.",
-);
+pub(super) static VERSIONS_OK: FindingKind =
+    fine("versions-ok", "versions", "All servers run {version}.");
 pub(super) static SETTING_DIFFERS: FindingKind = problem(
     ("setting-differs", Warning, "settings"),
     "The setting {setting} differs: {values}",
     "Give it the same value on these nodes, and restart those that you have changed.",
 );
-pub(super) static SETTINGS_OK: FindingKind = fine(
-    "settings-ok",
-    "settings",
-    "The servers agree on their settings.",
-);
+pub(super) static SETTINGS_OK: FindingKind =
+    fine("settings-ok", "settings", "The servers agree on their settings.");
 pub(super) static DEV_MODE: FindingKind = problem(
     ("dev-mode", Warning, "security"),
     "{nodes} runs with -dev: without encryption, and with its data only in memory.",
@@ -175,21 +166,15 @@ pub(super) static CERTIFICATE_EXPIRES: FindingKind = problem(
     "The certificate {place} of {nodes} expires at {ends}.",
     "Replace it before then, and reload the agent.",
 );
-pub(super) static CERTIFICATES_OK: FindingKind = fine(
-    "certificates-ok",
-    "certificates",
-    "No certificate of a server expires soon.",
-);
+pub(super) static CERTIFICATES_OK: FindingKind =
+    fine("certificates-ok", "certificates", "No certificate of a server expires soon.");
 pub(super) static MASTER_KEY_MISSING: FindingKind = problem(
     ("master-key-missing", Failure, "master keys"),
     "The master key {key} is missing on {nodes}, so secret files cannot be read there.",
     "Add the key to the file in appconfig.master_key_file, and reload these servers.",
 );
-pub(super) static MASTER_KEYS_OK: FindingKind = fine(
-    "master-keys-ok",
-    "master keys",
-    "No server lacks a master key.",
-);
+pub(super) static MASTER_KEYS_OK: FindingKind =
+    fine("master-keys-ok", "master keys", "No server lacks a master key.");
 pub(super) static BACKUPS_OFF: FindingKind = problem(
     ("backups-off", Warning, "backups"),
     "No snapshots are scheduled.",
@@ -216,16 +201,10 @@ pub(super) static BACKUP_NONE: FindingKind = problem(
     "No scheduled snapshot was found.",
     "If this stays so, look for \"scheduled snapshot failed\" in the leader's log.",
 );
-pub(super) static BACKUP_EMPTY: FindingKind = fine(
-    "backup-empty",
-    "backups",
-    "The cluster has no data to save yet.",
-);
-pub(super) static BACKUP_OK: FindingKind = fine(
-    "backup-ok",
-    "backups",
-    "The last scheduled snapshot is {age} old, on {server}.",
-);
+pub(super) static BACKUP_EMPTY: FindingKind =
+    fine("backup-empty", "backups", "The cluster has no data to save yet.");
+pub(super) static BACKUP_OK: FindingKind =
+    fine("backup-ok", "backups", "The last scheduled snapshot is {age} old, on {server}.");
 pub(super) static OPEN_FILES_HIGH: FindingKind = problem(
     ("open-files-high", Warning, "limits"),
     "{node} has {used} open files, and refuses new HTTP connections at {max}.",
@@ -386,11 +365,8 @@ pub(super) static INTENTIONS_UNKNOWN: FindingKind = problem(
     "The intentions were not checked: {reason}",
     "Use a token that may read the intentions of {service}.",
 );
-pub(super) static INTENTIONS_OK: FindingKind = fine(
-    "intentions-ok",
-    "intentions",
-    "Intentions allow calls from {callers}.",
-);
+pub(super) static INTENTIONS_OK: FindingKind =
+    fine("intentions-ok", "intentions", "Intentions allow calls from {callers}.");
 pub(super) static NAMESAKE_INSTEAD: FindingKind = problem(
     ("namesake-instead", Warning, "namespaces"),
     "There is a service {other} in the namespace {namespace}.",

@@ -20,4 +20,6 @@ mod tests;
 
 pub(crate) use self::cluster::{ClusterEvidence, LocalEvidence, judge_cluster};
 pub(crate) use self::finding::report;
-pub(crate) use self::service::{InstanceEvidence, IntentionsWithDefault, ServiceEvidence, judge_service};
+pub(crate) use self::service::{
+    InstanceEvidence, IntentionsWithDefault, ServiceEvidence, judge_service,
+};

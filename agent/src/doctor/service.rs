@@ -97,7 +97,8 @@ fn instances(evidence: &ServiceEvidence, all: &[InstanceEvidence], found: &mut V
 /// only included because there is no better one.
 fn problem(instance: &InstanceEvidence, route: &str) -> Option<Finding> {
     let Instance { node, service, checks } = &instance.rows;
-    let about = |kind: &'static FindingKind| kind.with("instance", &service.id).with("node", &node.name);
+    let about =
+        |kind: &'static FindingKind| kind.with("instance", &service.id).with("node", &node.name);
     let unrouted = |reason: &str| about(&NOT_ROUTED).with("route", route).with("reason", reason);
     let or = |text: &Name, other: &Name| Name::clone(if text.is_empty() { other } else { text });
     let failing = || checks.iter().filter(|check| check.status != Status::Passing);
@@ -117,7 +118,9 @@ fn problem(instance: &InstanceEvidence, route: &str) -> Option<Finding> {
         ExclusionReason::BreakerOpen => Some(about(&BREAKER_OPEN)),
         ExclusionReason::NotInRoute => Some(unrouted("it is in no group")),
         ExclusionReason::Isolated => Some(unrouted("its group has the weight 0")),
-        ExclusionReason::LowerPriority => Some(unrouted("a group with a better priority has instances")),
+        ExclusionReason::LowerPriority => {
+            Some(unrouted("a group with a better priority has instances"))
+        }
         ExclusionReason::NotNearby => Some(about(&NOT_NEARBY)),
     }
 }
@@ -139,7 +142,8 @@ fn intentions(evidence: &ServiceEvidence, all: &[Intention], by_default: bool) -
             list.push(if caller == WILDCARD { others } else { caller });
         }
     }
-    let refusal = if has_proxies && allowed.is_empty() { &INTENTION_DENIES } else { &INTENTION_LIMITS };
+    let refusal =
+        if has_proxies && allowed.is_empty() { &INTENTION_DENIES } else { &INTENTION_LIMITS };
     let both = [(refusal, denied), (&INTENTIONS_OK, allowed)];
     let named = both.into_iter().filter(|(_, callers)| !callers.is_empty());
     named.map(|(kind, callers)| kind.with("callers", listed(callers))).collect()

@@ -42,7 +42,8 @@ impl Team<'_> {
                 resources.into_iter().all(|resource| authority.allows_write_below(resource, b""))
             })
         };
-        let is_owners = |policy: &Arc<AclPolicyV1>| TeamRole::Owner.is_policy(self.namespace, policy);
+        let is_owners =
+            |policy: &Arc<AclPolicyV1>| TeamRole::Owner.is_policy(self.namespace, policy);
         if policies.iter().any(is_owners) && has_all_rights() {
             return Ok(());
         }
@@ -56,7 +57,8 @@ impl Team<'_> {
         for user in self.tables.users() {
             let Some(token) = self.valid_token(user.accessor) else { continue };
             let held = roles.iter().filter(|(_, id)| token.roles.contains(id));
-            members.extend(held.map(|&(role, _)| TeamMember { user: Name::clone(&user.name), role }));
+            members
+                .extend(held.map(|&(role, _)| TeamMember { user: Name::clone(&user.name), role }));
         }
         Ok(members)
     }
@@ -105,7 +107,8 @@ impl Team<'_> {
     fn overrules(&self, role: TeamRole, token: &AclTokenV1) -> bool {
         self.policies_of(token).iter().any(|policy| {
             let Ok(rules) = PolicyRules::parse_stored(&policy.rules) else { return true };
-            let covers = |(name, is_prefix): (&str, bool)| is_prefix && self.namespace.starts_with(name);
+            let covers =
+                |(name, is_prefix): (&str, bool)| is_prefix && self.namespace.starts_with(name);
             let mut covering = rules.list().filter(|rule| rule.namespace.is_some_and(covers));
             covering.any(|rule| {
                 let mut levels = role.levels().iter();
@@ -138,7 +141,8 @@ impl Team<'_> {
     }
 
     fn is_unchanged(&self, role: TeamRole, row: &AclRoleV1) -> bool {
-        let policies: Vec<_> = row.policies.iter().filter_map(|id| self.tables.policy(*id)).collect();
+        let policies: Vec<_> =
+            row.policies.iter().filter_map(|id| self.tables.policy(*id)).collect();
         matches!(&policies[..], [policy] if role.is_policy(self.namespace, policy))
             && row.service_identities.is_empty()
             && row.node_identities.is_empty()

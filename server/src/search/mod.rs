@@ -12,11 +12,13 @@ mod queue;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use model::Name;
 use model::acl::{Access, Resource};
-use model::appconfig::{FileMatch, InstanceMatch, SearchQuery, SearchResults, ServiceMatch, labels};
+use model::appconfig::{
+    FileMatch, InstanceMatch, SearchQuery, SearchResults, ServiceMatch, labels,
+};
 use model::row::{AppFileIdV1, AppReleaseV1};
 use model::rpc::{Body, Instance, Op, RpcError};
-use model::Name;
 use state::State;
 
 use self::pattern::SearchPattern;
@@ -95,7 +97,8 @@ impl Search {
                 continue;
             }
             let labels = labels::read(release.info.adapter_data.as_deref());
-            if !wanted_label.is_empty() && !labels.iter().any(|it| it.to_lowercase() == wanted_label)
+            if !wanted_label.is_empty()
+                && !labels.iter().any(|it| it.to_lowercase() == wanted_label)
             {
                 continue;
             }

@@ -52,7 +52,8 @@ The role replaces the one that the user had in this team. The team's owner needs
         flags: || vec![MEMBER, MEMBER_ROLE, FORMAT],
         client: true,
         run: |given| {
-            let member = json!({"User": required(given, "user")?, "Role": required(given, "role")?});
+            let member =
+                json!({"User": required(given, "user")?, "Role": required(given, "role")?});
             send(given, Method::PUT, &[], Some(&member))
         },
     },
@@ -140,7 +141,8 @@ fn create(given: &ParsedArgs) -> CommandResult {
     }
     let owner = json!({"User": user, "Role": TeamRole::Owner.word()}).to_string();
     agent.put(&client::path(MEMBERS, &name), &[], Some(owner.into_bytes()))?;
-    let (app, password) = (TeamRole::App.name(&name), if is_new { "" } else { ", and keeps the password" });
+    let (app, password) =
+        (TeamRole::App.name(&name), if is_new { "" } else { ", and keeps the password" });
     let next = format!(
         "{user} owns the namespace {name}{password}.
 
@@ -173,11 +175,15 @@ fn missing_for(
     let is_empty = |list: &Value| list.as_array().is_none_or(Vec::is_empty);
     let mut missing = Vec::new();
     match find(agent, &format!("{}/name/{name}", POLICY.one))? {
-        Some(it) if role.has_rules(namespace, text(&it["Rules"])) && is_empty(&it["Datacenters"]) => {}
+        Some(it)
+            if role.has_rules(namespace, text(&it["Rules"])) && is_empty(&it["Datacenters"]) => {}
         Some(_) => return Err(differs("policy")),
         None => {
             let rules = role.rules(namespace);
-            missing.push((POLICY.one, json!({"Name": name, "Description": description, "Rules": rules})));
+            missing.push((
+                POLICY.one,
+                json!({"Name": name, "Description": description, "Rules": rules}),
+            ));
         }
     }
     let is_unchanged = |found: &Value| {
@@ -191,7 +197,10 @@ fn missing_for(
         Some(_) => return Err(differs("role")),
         None => {
             let policies = [json!({"Name": name})];
-            missing.push((ROLE.one, json!({"Name": name, "Description": description, "Policies": policies})));
+            missing.push((
+                ROLE.one,
+                json!({"Name": name, "Description": description, "Policies": policies}),
+            ));
         }
     }
     Ok(missing)

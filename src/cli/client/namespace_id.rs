@@ -38,7 +38,8 @@ impl Agent {
 
     fn list_namespaces(&self) -> Result<Vec<Value>, String> {
         let query = [("stale", "")];
-        let asking = async { self.send(Method::GET, "/v1/namespaces", &query, None, LIST_TIME_MAX).await };
+        let asking =
+            async { self.send(Method::GET, "/v1/namespaces", &query, None, LIST_TIME_MAX).await };
         parse(&self.run(asking)?.accepted()?.body)
     }
 }

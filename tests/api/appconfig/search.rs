@@ -73,7 +73,8 @@ fn names_addresses_and_lines_are_found() {
 
     let address = format!("-http-addr={}", centre.agent.address());
     let (_, output, _) = cli(&["search", &address, "10.1.2.3"]);
-    let lines = "service orders: 10.1.2.3:80 on far\nfile shop/a.yml:3: url: jdbc://10.1.2.3/Orders\n";
+    let lines =
+        "service orders: 10.1.2.3:80 on far\nfile shop/a.yml:3: url: jdbc://10.1.2.3/Orders\n";
     assert_eq!(output, lines);
 }
 

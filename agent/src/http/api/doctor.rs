@@ -16,8 +16,8 @@ use super::connect::intentions_for;
 use super::discovery::{instances, shown_dc};
 use super::traffic::selection::InstanceSelection;
 use crate::doctor::{
-    ClusterEvidence, InstanceEvidence, IntentionsWithDefault, LocalEvidence, ServiceEvidence, judge_cluster,
-    judge_service, report,
+    ClusterEvidence, InstanceEvidence, IntentionsWithDefault, LocalEvidence, ServiceEvidence,
+    judge_cluster, judge_service, report,
 };
 use crate::http::call::Call;
 use crate::http::context::RoutePermission;
@@ -70,7 +70,9 @@ async fn whole_cluster(
     let survey = match survey {
         Ok(DiagnosisReply::Survey(survey)) => Ok(survey),
         Ok(_) => Err(RpcError::unexpected_reply()),
-        Err(ApiError::Rpc(error)) if !error.is_denied() && error != RpcError::NoPathToDatacenter => {
+        Err(ApiError::Rpc(error))
+            if !error.is_denied() && error != RpcError::NoPathToDatacenter =>
+        {
             Err(error)
         }
         Err(error) => return Err(error),
@@ -88,7 +90,8 @@ async fn whole_cluster(
 
 fn failed_members(call: &Call, caller: &Caller) -> Vec<Name> {
     let members = call.context.gossip.members();
-    let failed = members.list.iter().filter(|it| it.state == MemberState::Failed && !it.is_server());
+    let failed =
+        members.list.iter().filter(|it| it.state == MemberState::Failed && !it.is_server());
     let readable = failed.filter(|it| caller.allows(Resource::Node, Access::Read, &it.name));
     readable.map(|member| Name::clone(&member.name)).collect()
 }
@@ -174,7 +177,11 @@ async fn service(call: Call) -> Result<ApiResponse, ApiError> {
 }
 
 /// Returns the proxies and the intentions of a service.
-async fn mesh(call: &Call, options: &Options, service: &Name) -> Result<(Arc<[Instance]>, IntentionsWithDefault), ApiError> {
+async fn mesh(
+    call: &Call,
+    options: &Options,
+    service: &Name,
+) -> Result<(Arc<[Instance]>, IntentionsWithDefault), ApiError> {
     let (tags, meta) = (Vec::new(), NameMap::new());
     let proxies = Op::HealthService { service: Name::clone(service), tags, meta, connect: true };
     let ((reply, _), intentions) =

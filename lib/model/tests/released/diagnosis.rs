@@ -47,7 +47,12 @@ pub(super) fn bodies() -> Vec<(&'static str, Body)> {
     let survey = ClusterSurvey {
         has_leader: true,
         is_caught_up: false,
-        servers: Some(vec![SurveyedServer { id, name: "s1".into(), is_voter: true, facts: answer }]),
+        servers: Some(vec![SurveyedServer {
+            id,
+            name: "s1".into(),
+            is_voter: true,
+            facts: answer,
+        }]),
         namespaces: vec![NamespaceHealth { name: "prod".into(), down, ..Default::default() }],
         reads_all_services: true,
         syncs: vec![FailingSync { name: "old".into(), status: Status::Critical }],

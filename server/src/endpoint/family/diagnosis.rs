@@ -84,7 +84,11 @@ impl Endpoint {
         self.reply(LogIndex::ZERO, reply.into())
     }
 
-    async fn survey(&self, request: &Request, token: &AclSubject) -> Result<ClusterSurvey, RpcError> {
+    async fn survey(
+        &self,
+        request: &Request,
+        token: &AclSubject,
+    ) -> Result<ClusterSurvey, RpcError> {
         let is_fresh = request.consistency == Consistency::Consistent;
         let age = (self.now(), if is_fresh { Duration::ZERO } else { SHARED_FOR });
         let catalog = self.recent_facts.catalog.get(age, "", || {
@@ -119,8 +123,8 @@ impl Endpoint {
         let ask = |server: RaftServer| {
             let member = members.list.iter().find(|member| member.id == server.id);
             let name = Name::clone(member.map_or(&server.address, |member| &member.name));
-            let is_gone =
-                member.is_some_and(|it| matches!(it.state, MemberState::Failed | MemberState::Left));
+            let is_gone = member
+                .is_some_and(|it| matches!(it.state, MemberState::Failed | MemberState::Left));
             let answer = if server.id == self.parts.config.node_id {
                 Some(self.report())
             } else {
@@ -129,7 +133,9 @@ impl Endpoint {
             async move {
                 let late = |_| Err(RpcError::Broken("no answer in time".to_owned()));
                 let facts = match answer {
-                    Some(answer) => Some(timeout(REPORT_TIME_MAX, answer).await.unwrap_or_else(late)),
+                    Some(answer) => {
+                        Some(timeout(REPORT_TIME_MAX, answer).await.unwrap_or_else(late))
+                    }
                     None => None,
                 };
                 SurveyedServer { id: server.id, name, is_voter: server.voter, facts }

@@ -5,9 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use model::acl::{
-    Access, AclNames, AclReply, AclUserInput, PasswordLogin, Resource, TeamRole,
-};
+use model::acl::{Access, AclNames, AclReply, AclUserInput, PasswordLogin, Resource, TeamRole};
 use model::command::{AclCommandV1, AclPutModeV1, Command};
 use model::row::SecretV1;
 use model::rpc::{Body, Request, RpcError};
@@ -76,11 +74,14 @@ impl Endpoint {
             let hash = self.passwords.hash(new, &self.parts.rng).await?;
             // Hashing takes a while. If the password has changed since, so has the secret.
             let tables = consensus.state().acl();
-            let found = tables.user_of(checked.accessor).zip(tables.token_by_secret(&checked.secret.0));
+            let found =
+                tables.user_of(checked.accessor).zip(tables.token_by_secret(&checked.secret.0));
             let (user, token) = found.ok_or_else(login_refused)?;
             let command = acl::change_password(&user, &token, hash, &self.parts.rng);
             match self.propose(frame, Command::AclV1(command)).await? {
-                (_, Body::Bool(false)) => return Err(rejected("the user has just changed: try again")),
+                (_, Body::Bool(false)) => {
+                    return Err(rejected("the user has just changed: try again"));
+                }
                 (index, _) => index,
             }
         };
@@ -127,7 +128,8 @@ impl Endpoint {
         frame: &WriteScope<'_>,
         command: AclCommandV1,
     ) -> Result<Option<LogIndex>, RpcError> {
-        let (index, outcome) = self.propose(&frame.without_retry(), Command::AclV1(command)).await?;
+        let (index, outcome) =
+            self.propose(&frame.without_retry(), Command::AclV1(command)).await?;
         Ok((outcome != Body::Bool(false)).then_some(index))
     }
 

@@ -56,9 +56,9 @@ async fn log_in_without_servers(
     };
     Ok(authorizer.resolve(&secret).await?.accessor().map(|accessor| {
         ApiResponse::json(Json::build_object(|fields| {
-                fields.name("AccessorID").plain(accessor);
-                fields.text("SecretID", &secret);
-                fields.text("Description", &format!("User {}", login.name));
+            fields.name("AccessorID").plain(accessor);
+            fields.text("SecretID", &secret);
+            fields.text("Description", &format!("User {}", login.name));
         }))
     }))
 }

@@ -17,7 +17,8 @@ pub(super) async fn edit(call: Call) -> Result<ApiResponse, ApiError> {
     let json = call.computed(move || {
         let changes: Vec<_> = changes.iter().map(change).collect();
         let file = PropertiesFile::parse(&content.0);
-        match file.and_then(|file| if changes.is_empty() { Ok(file) } else { file.edit(&changes) }) {
+        match file.and_then(|file| if changes.is_empty() { Ok(file) } else { file.edit(&changes) })
+        {
             Ok(file) => Ok(as_json(&file, !changes.is_empty())),
             Err(problem) => Err(encode::problems(&[problem])),
         }
@@ -45,4 +46,3 @@ fn as_json(file: &PropertiesFile, with_content: bool) -> Vec<u8> {
         }
     })
 }
-
