@@ -56,11 +56,15 @@ impl TokenArchive {
         true
     }
 
-    /// Stores a login. Its token must be stored already.
+    /// Stores a login that [`TokenArchive::on_login`] has recorded. Its token must be stored already.
     pub(super) async fn seal(&self, name: LoginName, passphrase: Name, token: Name) {
-        let (hash, own) = (secret_hash(&token), name.clone());
+        let (id, hash, own) = (login_id(&name, &passphrase), secret_hash(&token), name.clone());
         let sealed = self.derive(move || SealedSecret::new(&own, &passphrase, &token)).await;
-        self.with(|tokens| tokens.set_login(hash, name, sealed));
+        // The password may have been changed while its key was derived.
+        let logins = rt::lock(&self.logins);
+        if logins.get(&id).is_some_and(|tokens| tokens.contains(&hash)) {
+            self.with(|tokens| tokens.set_login(hash, name, sealed));
+        }
     }
 
     /// Removes a login that the servers no longer accept, unless it was stored before the start.
@@ -95,4 +99,27 @@ impl TokenArchive {
 fn login_id(name: &LoginName, passphrase: &str) -> [u8; 32] {
     let (LoginName::User(name) | LoginName::AccessKey(name)) = name;
     digest(&[name.as_bytes(), passphrase.as_bytes()])
+}
+
+#[cfg(test)]
+mod tests {
+    use model::AclId;
+
+    use super::*;
+    use crate::fake::identity;
+
+    #[tokio::test]
+    async fn a_login_that_is_refused_before_it_is_sealed_is_not_stored() {
+        let (archive, token) = (TokenArchive::new(StoredTokens::default()), Name::from("secret"));
+        archive.with(|stored| stored.put(&token, &identity(AclId([1; 16]), ""), 0));
+        let name = || LoginName::AccessKey("shop".into());
+        for (passphrase, is_refused) in [("old", true), ("new", false)] {
+            assert!(archive.on_login(&name(), passphrase, &token));
+            if is_refused {
+                archive.on_refusal(&name(), passphrase);
+            }
+            archive.seal(name(), passphrase.into(), token.clone()).await;
+            assert_eq!(archive.open(name(), passphrase.into()).await.is_empty(), is_refused);
+        }
+    }
 }
