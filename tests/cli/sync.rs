@@ -109,9 +109,13 @@ fn both_directions_follow_and_a_restart_writes_nothing() {
     assert_eq!(hosts(&there, "private"), "");
     there.put("/v1/catalog/register", instance("db", 1, "critical"));
     expect(&here, "db", "");
-    // A copy that is removed by hand comes back.
+    // Copies that are removed by hand come back, each service on its own.
     here.put("/v1/catalog/deregister", r#"{"Node": "10-0-0-1-via-old"}"#);
     expect(&here, "web", "1 2");
+    eventually("the failing copy is back", || match here.json("/v1/health/checks/db") {
+        checks if checks[0]["Status"] == "critical" => Ok(()),
+        checks => Err(checks.to_string()),
+    });
     expect_status(&here, "instances: 2 to import, 1 to export");
     assert!(command("-cleanup").2.contains("sync old is running"));
 
