@@ -10,6 +10,7 @@ use std::pin::Pin;
 use bytes::Bytes;
 use futures_core::Stream;
 
+use crate::NodeId;
 use crate::rpc::{Reply, Request, RpcError, RpcResult};
 
 /// A boxed future, the return type of the traits `Backend` and `Membership`. Dropping it cancels
@@ -40,6 +41,12 @@ pub trait Backend: Send + Sync + 'static {
     /// Returns as soon as [`ServerLinkState::leader_known`] is false. The default implementation never returns.
     fn leader_lost(&self) -> BoxFuture<'static, ()> {
         Box::pin(std::future::pending())
+    }
+
+    /// Asks the other servers for their leader, and returns those that answer and have none. Only a
+    /// server asks.
+    fn leaderless_servers(&self) -> BoxFuture<'static, Vec<NodeId>> {
+        Box::pin(std::future::ready(Vec::new()))
     }
 
     /// Prepares to leave the cluster. A server transfers leadership and leaves the Raft

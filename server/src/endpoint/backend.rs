@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use model::NodeId;
 use model::backend::{Backend, BoxFuture, ByteStream, ServerLinkState};
 use model::rpc::{Op, Reply, Request, RpcError, RpcResult};
@@ -12,11 +13,14 @@ use tokio::time::{Instant, timeout};
 
 use super::{Caller, Endpoint};
 use crate::config::BootstrapMode;
+use crate::peers::ServerInfoRequest;
 
 /// Maximum time for transferring leadership. Raft itself allows one second.
 const HAND_OVER_MAX: Duration = Duration::from_secs(3);
 /// Maximum time for the leader to remove this server; 5 s as in Consul.
 const REMOVAL_MAX: Duration = Duration::from_secs(5);
+/// Maximum time for another server to say whether it has a leader.
+const LEADER_QUESTION_MAX: Duration = Duration::from_secs(1);
 
 /// Backend of the agent in a server process. Clones share their state.
 #[derive(Clone)]
@@ -152,6 +156,21 @@ impl Backend for LocalBackend {
                     return std::future::pending().await;
                 }
             }
+        })
+    }
+
+    fn leaderless_servers(&self) -> BoxFuture<'static, Vec<NodeId>> {
+        let parts = &self.0.endpoint.parts;
+        let servers = parts.consensus.configuration().1;
+        let others = servers.iter().filter(|server| server.id != parts.config.node_id);
+        let answers = join_all(others.filter_map(|server| {
+            let question = ServerInfoRequest { bootstrap_promise: false };
+            let asking = parts.peers.info(server.address.parse().ok()?, question);
+            Some(timeout(LEADER_QUESTION_MAX, asking))
+        }));
+        Box::pin(async move {
+            let answers = answers.await.into_iter().flatten().flatten();
+            answers.filter(|info| info.leader.is_none()).map(|info| info.id).collect()
         })
     }
 

@@ -29,8 +29,14 @@ pub(super) enum PartitionRisk {
 }
 
 impl PartitionRisk {
-    /// Judges the members of an agent that has no leader.
-    fn of(own: NodeId, members: &Members, failures: &BTreeMap<NodeId, FailureKind>) -> Self {
+    /// Judges the members of an agent that has no leader. The servers in `leaderless` have just said
+    /// that they have none either, as they do when all disks are full.
+    fn of(
+        own: NodeId,
+        members: &Members,
+        failures: &BTreeMap<NodeId, FailureKind>,
+        leaderless: &[NodeId],
+    ) -> Self {
         let count = |is_counted: &dyn Fn(&Member) -> bool| {
             members.list.iter().filter(|it| it.id != own && is_counted(it)).count()
         };
@@ -41,8 +47,9 @@ impl PartitionRisk {
             let expected: usize = server.tag("expect").parse().unwrap_or(0);
             let all = expected.max(1 + count(&Member::is_server));
             let voters = all - count(&|it| it.is_server() && has_left(it));
-            let ended = count(&|it| it.is_server() && has_ended(it));
-            if voters.saturating_sub(1 + ended) > voters / 2 {
+            let is_leaderless = |it: &Member| leaderless.contains(&it.id) && !has_left(it);
+            let without = count(&|it| it.is_server() && (has_ended(it) || is_leaderless(it)));
+            if voters.saturating_sub(1 + without) > voters / 2 {
                 return Self::CutOffServer;
             }
         }
@@ -61,17 +68,21 @@ pub(super) async fn follow(
     backend: Arc<dyn Backend>,
     gossip: Arc<dyn Membership>,
 ) {
-    let (mut sequence, mut judged) = (None, PartitionRisk::Unlikely);
+    // The version of the members that is known to suggest no partition.
+    let (mut harmless, mut judged) = (None, PartitionRisk::Unlikely);
     loop {
         let (link, members) = (backend.link(), gossip.members());
         if link.leader_known {
-            (sequence, judged) = (None, PartitionRisk::Unlikely);
-        } else if link.since_ms >= LEADERLESS_MS
-            // The reason of a failure can arrive later than the failure.
-            && (sequence.replace(members.sequence) != Some(members.sequence)
-                || judged != PartitionRisk::Unlikely)
-        {
-            judged = PartitionRisk::of(own, &members, &gossip.failures().await);
+            (harmless, judged) = (None, PartitionRisk::Unlikely);
+        } else if link.since_ms >= LEADERLESS_MS && harmless != Some(members.sequence) {
+            // The reason of a failure can arrive later than the failure, so a risk is judged again.
+            let failures = gossip.failures().await;
+            judged = PartitionRisk::of(own, &members, &failures, &[]);
+            harmless = (judged == PartitionRisk::Unlikely).then_some(members.sequence);
+            if judged == PartitionRisk::CutOffServer {
+                let leaderless = backend.leaderless_servers().await;
+                judged = PartitionRisk::of(own, &members, &failures, &leaderless);
+            }
         }
         risk.send_if_modified(|old| std::mem::replace(old, judged) != judged);
         if link.leader_known {
@@ -88,12 +99,17 @@ mod tests {
 
     #[test]
     fn a_server_is_cut_off_while_the_others_may_have_a_majority() {
-        // The first member is the agent itself. Capitals are servers: alive, silent, ended or left.
+        // The first member is the agent itself. Capitals are servers: alive, alive with no leader,
+        // silent, ended or left.
         for (states, wanted) in [
             ("ASS", CutOffServer),
             ("AAAa", CutOffServer),
             ("AASSS", CutOffServer),
             ("A", CutOffServer),
+            ("ANSSS", CutOffServer),
+            ("ANN", Unlikely),
+            ("ANS", Unlikely),
+            ("ANESS", Unlikely),
             ("AEE", Unlikely),
             ("ALSa", Unlikely),
             ("AES", Isolated),
@@ -102,14 +118,16 @@ mod tests {
             ("aEEE", Unlikely),
         ] {
             let (mut members, mut failures) = (Members::default(), BTreeMap::new());
+            let mut leaderless = Vec::new();
             for (n, letter) in (0..).zip(states.chars()) {
                 let role = if letter.is_uppercase() { "consul" } else { "node" };
                 let state = match letter {
-                    'A' | 'a' => MemberState::Alive,
+                    'A' | 'N' | 'a' => MemberState::Alive,
                     'L' => MemberState::Left,
                     _ => MemberState::Failed,
                 };
                 failures.extend((letter == 'E').then_some((NodeId([n; 16]), FailureKind::Process)));
+                leaderless.extend((letter == 'N').then_some(NodeId([n; 16])));
                 members.list.push(Arc::new(Member {
                     id: NodeId([n; 16]),
                     generation: 1,
@@ -119,7 +137,8 @@ mod tests {
                     state,
                 }));
             }
-            assert_eq!(PartitionRisk::of(NodeId([0; 16]), &members, &failures), wanted, "{states}");
+            let judged = PartitionRisk::of(NodeId([0; 16]), &members, &failures, &leaderless);
+            assert_eq!(judged, wanted, "{states}");
         }
     }
 }
