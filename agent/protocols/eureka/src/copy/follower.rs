@@ -57,6 +57,8 @@ pub(super) struct CatalogFollower {
     /// Whether other callers use the copy too, so that the token must be able to read everything.
     pub(super) is_complete: bool,
     pub(super) rows: Mutex<CatalogRows>,
+    /// Whether the rows have once had all that peers say.
+    pub(super) has_heard_peers: watch::Sender<bool>,
 }
 
 impl CatalogFollower {
@@ -215,6 +217,9 @@ impl CatalogFollower {
             tokio::task::yield_now().await;
         };
         self.remove(&unseen, index);
+        if !was_loaded {
+            self.wait_for_peers().await;
+        }
         self.copy.registry().is_loaded = true;
         self.copy.on_handled(writes);
         self.copy.progress.send_modify(|it| it.loaded = Some(Ok(())));

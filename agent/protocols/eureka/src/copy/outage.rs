@@ -7,11 +7,14 @@ use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use model::rpc::RpcError;
 use model::{LogIndex, Name};
 use tokio::sync::watch;
+use tokio::time::timeout;
 
 use super::follower::CatalogFollower;
 
 /// Time between two looks at the permissions of the copy's token, which can expire.
 const TOKEN_INTERVAL: Duration = Duration::from_secs(5);
+/// Longest time that the first load of a copy waits for peers.
+const PEER_WAIT: Duration = Duration::from_secs(1);
 
 impl CatalogFollower {
     /// Follows the peers in each outage. Returns only if the token is no longer valid.
@@ -49,7 +52,8 @@ impl CatalogFollower {
             });
             loop {
                 self.apply(LogIndex::ZERO, &mut |rows| rows.merge());
-                if is_settled {
+                if is_settled && rt::lock(&self.rows).is_settled() {
+                    self.has_heard_peers.send_replace(true);
                     self.finish_load();
                 }
                 tokio::select! {
@@ -65,11 +69,20 @@ impl CatalogFollower {
         }
     }
 
+    /// Waits briefly until a new copy has what peers say. During an outage and just after it, the
+    /// catalog may have lost the old instances of a service before it gets the new ones.
+    pub(super) async fn wait_for_peers(&self) {
+        let source = self.context.agent.cluster.view.peers();
+        if source.is_some_and(|source| source.mode() != DiscoveryMode::Normal) {
+            _ = timeout(PEER_WAIT, self.has_heard_peers.subscribe().wait_for(|it| *it)).await;
+        }
+    }
+
     /// Lets requests use a copy that no server has filled, once the peers have spoken. An empty one
     /// would make clients forget all instances.
     fn finish_load(&self) {
         let has_failed = matches!(self.copy.progress.borrow().loaded, Some(Err(_)));
-        if has_failed && rt::lock(&self.rows).is_settled() && self.copy.registry().len() > 0 {
+        if has_failed && self.copy.registry().len() > 0 {
             self.copy.registry().is_loaded = true;
             self.copy.progress.send_modify(|progress| progress.loaded = Some(Ok(())));
         }

@@ -8,6 +8,7 @@ use adapter::{AdapterContext, Sender};
 use cluster::acl::Caller;
 use model::Name;
 use model::rpc::RpcError;
+use tokio::sync::watch;
 
 use super::follower::{CatalogFollower, reads_all};
 use super::shared::RegistryCopy;
@@ -54,6 +55,7 @@ impl CopyTable {
             copy: Arc::clone(&copy),
             is_complete: key.is_none(),
             rows: Mutex::default(),
+            has_heard_peers: watch::Sender::new(false),
         };
         let this = Arc::clone(self);
         self.context.tasks.spawn_until_stop("eureka registry", async move {
