@@ -38,6 +38,8 @@ pub struct BoundedCache<K, V> {
     entries: HashMap<K, CacheEntry<V>>,
     /// Number of reads and insertions so far.
     uses: u64,
+    /// Value of `uses` from which [`BoundedCache::sweep`] acts again.
+    next_sweep: u64,
     bytes: usize,
     bytes_max: usize,
     hits: Counter,
@@ -58,6 +60,7 @@ impl<K: Eq + Hash, V> BoundedCache<K, V> {
         Self {
             entries: HashMap::new(),
             uses: 0,
+            next_sweep: 0,
             bytes: 0,
             bytes_max: share.bytes(),
             hits: metrics::counter!("muster.cache.hits", "cache" => name),
@@ -105,6 +108,15 @@ impl<K: Eq + Hash, V> BoundedCache<K, V> {
         self.set_bytes(self.entries.values().map(|entry| entry.bytes).sum());
     }
 
+    /// Like [`BoundedCache::retain`], but acts so seldom that it can precede each insertion. Values
+    /// that no request can use again then do not fill the cache.
+    pub fn sweep(&mut self, is_usable: impl FnMut(&mut V) -> bool) {
+        if self.uses >= self.next_sweep {
+            self.retain(is_usable);
+            self.next_sweep = self.uses + self.entries.len() as u64;
+        }
+    }
+
     /// Drops the eighth of the entries that was used longest ago, so that few insertions have to look
     /// at all entries. Returns false if the cache was empty.
     pub fn evict(&mut self) -> bool {
@@ -138,6 +150,20 @@ mod tests {
             assert!((number.min(90)..=104).contains(&cache.entries.len()));
         }
         assert!(cache.get(&1).is_none());
+    }
+
+    #[test]
+    fn sweeps_keep_few_unusable_values_and_cost_little() {
+        let (mut cache, mut looks) = (BoundedCache::new("test", MemoryShare(1)), 0);
+        for number in 0..5_000 {
+            cache.sweep(|is_usable: &mut bool| {
+                looks += 1;
+                *is_usable
+            });
+            cache.put(number, number < 100, 0);
+            assert!(cache.entries.len() <= 200);
+        }
+        assert!(cache.get(&99).is_some() && looks <= 3 * 5_000, "{looks}");
     }
 
     #[test]

@@ -276,8 +276,10 @@ impl NamingService {
         let route = watch.routing().map(|routing| (routing, choice));
         let list = Arc::new(HostList::new(InstanceReply::of(&answer.reply.body)?, query, route));
         let source = (Arc::downgrade(answer), watch.version());
-        let bytes = LIST_OVERHEAD_BYTES + list.hosts.len();
-        rt::lock(&self.lists).put(key, (source, Arc::clone(&list)), bytes);
+        let bytes = LIST_OVERHEAD_BYTES + list.hosts.capacity();
+        let mut lists = rt::lock(&self.lists);
+        lists.sweep(|((answer, _), _)| answer.strong_count() > 0);
+        lists.put(key, (source, Arc::clone(&list)), bytes);
         Ok(list)
     }
 }

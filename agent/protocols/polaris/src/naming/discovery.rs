@@ -111,7 +111,9 @@ impl DiscoveryResponder {
                 let kept = Arc::new(KeptResponse::new(&question, &inputs)?);
                 let messages = kept.full.payload().len() + 2 * kept.unchanged.payload().len();
                 let bytes = RESPONSE_OVERHEAD_BYTES + question.token.len() + messages;
-                rt::lock(&self.responses).put(question, Arc::clone(&kept), bytes);
+                let mut responses = rt::lock(&self.responses);
+                responses.sweep(|it| it.inputs.0.as_ref().is_none_or(|it| it.strong_count() > 0));
+                responses.put(question, Arc::clone(&kept), bytes);
                 kept
             }
         };

@@ -128,7 +128,9 @@ impl PopularAnswers {
             answer.forms = Some(Arc::default());
             kept.answer = Some(answer.clone());
         }
-        rt::lock(&self.0).put(question, kept, bytes);
+        let mut answers = rt::lock(&self.0);
+        answers.sweep(|kept| kept.list.strong_count() > 0);
+        answers.put(question, kept, bytes);
         answer.into()
     }
 }
@@ -180,6 +182,24 @@ mod tests {
             let wanted = [made, made + 1, made + 1].map(|number| number.to_string());
             assert_eq!([(); 3].map(|()| body(&next, false, 0.0)), wanted);
         }
+    }
+
+    #[test]
+    fn answers_of_lists_that_are_gone_are_removed() {
+        let (answers, lasting) = (PopularAnswers::default(), list(1));
+        for service in 0..10 {
+            let stored = if service == 0 { Arc::clone(&lasting) } else { list(1) };
+            let _other_reference = Arc::clone(&stored);
+            let encode = || EncodedAnswer::new(Vec::new(), false);
+            answers.get_or_encode(
+                question(service, false),
+                &stored,
+                AnswerRules::default(),
+                encode,
+            );
+        }
+        let is_kept = |service| rt::lock(&answers.0).get(&question(service, false)).is_some();
+        assert_eq!([0, 1].map(is_kept), [true, false]);
     }
 
     #[test]
