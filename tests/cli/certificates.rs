@@ -8,6 +8,8 @@ use support::openssl::{AUTHORITY, KEY_TYPES, OpenSsl, SERVER};
 use support::process::cli;
 use support::{Muster, Network, eventually};
 
+use crate::doctor::finds;
+
 /// A running `openssl s_server`.
 struct OpenSslServer(Child);
 
@@ -103,7 +105,7 @@ fn one_self_signed_certificate_serves_agent_and_command_line() {
 }
 
 #[test]
-fn expiry_is_reported_by_validate_the_log_and_metrics() {
+fn expiry_is_reported_by_validate_doctor_the_log_and_metrics() {
     let (files, network) = (OpenSsl::new(), Network::new());
     let mut params = rcgen::CertificateParams::default();
     params.not_after = rcgen::date_time_ymd(2020, 1, 1);
@@ -146,7 +148,9 @@ fn expiry_is_reported_by_validate_the_log_and_metrics() {
         });
     };
     gauges_show(f64::MIN..0.0, 2.0);
+    assert_eq!(finds(&dev, &[], "certificate-invalid", "to 2020-01-01T00:00:00Z"), 2);
     files.certificate("own", "", &[AUTHORITY], "");
     dev.put("/v1/agent/reload", "");
     gauges_show(98.0..99.1, 0.0);
+    finds(&dev, &[], "certificates-ok", "");
 }

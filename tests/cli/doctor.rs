@@ -9,7 +9,7 @@ use crate::{Muster, dev, dev_with, eventually, run};
 /// Waits until `doctor` has a finding with this code and this part of a message. Returns the exit
 /// code.
 #[track_caller]
-fn finds(dev: &Muster, args: &[&str], code: &str, part: &str) -> i32 {
+pub(crate) fn finds(dev: &Muster, args: &[&str], code: &str, part: &str) -> i32 {
     eventually(code, || {
         let (exit, out, _) = run(dev, &["doctor", "-format=json"], args);
         let report: Value = serde_json::from_str(&out).expect("JSON");

@@ -12,7 +12,7 @@ use std::time::Duration;
 use support::disk::{Disk, Shim};
 use support::dns::addresses;
 use support::http::request;
-use support::process::{Muster, PATIENT};
+use support::process::{Muster, PATIENT, cli};
 use support::{Network, PATIENCE, eventually, http};
 
 use crate::faults::Registers;
@@ -225,6 +225,8 @@ fn writes_are_refused_and_reads_continue_while_the_disk_is_nearly_full() {
         "{refusal}"
     );
     server.get("/v1/kv/k?raw");
+    let (code, findings, _) = cli(&["doctor", &format!("-http-addr={}", server.address())]);
+    assert!(code == 2 && findings.contains("The disk of s1 has only"), "{findings}");
     assert_eq!(server.http("DELETE", "/v1/kv/other", "").text(), "true");
     assert_eq!(server.http("PUT", "/v1/session/create", "{}").status, 500);
     assert!(server.running());
