@@ -28,6 +28,8 @@ pub(super) const SERVICES: u64 = 100;
 const PER_CONNECTION: u64 = 100;
 /// Time that a server gets to release memory after the registrations.
 const SETTLE: Duration = Duration::from_secs(3);
+/// Pause before a client repeats a request that the server has not admitted.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
 pub(super) const FORM: &str = "Content-Type: application/x-www-form-urlencoded\r\n";
 
 pub(crate) async fn run(bench: &Bench<'_>, table: &mut Table) -> Result<(), String> {
@@ -171,7 +173,25 @@ pub(super) fn registration(service: u64, client: u64, weight: u64) -> Value {
 pub(super) async fn subscribe(connection: &NacosConnection, service: u64) -> Result<(), String> {
     let request = json!({"namespace": "public", "groupName": "DEFAULT_GROUP", "clusters": "",
         "serviceName": format!("web-{service}"), "subscribe": true});
-    connection.ok("SubscribeServiceRequest", &request).await.map(drop)
+    ask_until_admitted(connection, "SubscribeServiceRequest", &request).await
+}
+
+/// Repeats a request while the server is overloaded, as the libraries of Nacos do. All clients of the
+/// benchmark have one address, and so share its part of the agent's memory.
+async fn ask_until_admitted(
+    connection: &NacosConnection,
+    kind: &str,
+    request: &Value,
+) -> Result<(), String> {
+    let end = Instant::now() + PATIENCE;
+    loop {
+        match connection.ok(kind, request).await {
+            Err(error) if error.starts_with("gRPC status 14:") && Instant::now() < end => {
+                sleep(RETRY_PAUSE).await;
+            }
+            result => return result.map(drop),
+        }
+    }
 }
 
 /// Acknowledges pushes, so that the server keeps the connection.
@@ -232,7 +252,8 @@ async fn connect_all(
                 let (first, mut latencies) = (client / PER_CONNECTION * services, Vec::new());
                 for service in first..first + services {
                     let sent = Instant::now();
-                    connection.ok("InstanceRequest", &registration(service, client, 1)).await?;
+                    let request = registration(service, client, 1);
+                    ask_until_admitted(&connection, "InstanceRequest", &request).await?;
                     latencies.push(sent.elapsed());
                 }
                 if subscribes {
