@@ -19,6 +19,7 @@ pub mod doctor;
 pub mod escape;
 mod exec;
 mod exports;
+pub mod fields;
 pub mod init;
 mod kv;
 mod lock;

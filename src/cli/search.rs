@@ -6,6 +6,7 @@ use serde_json::Value;
 use crate::client::{self, Agent};
 use crate::console::flags::{Kind, ParsedArgs, flag};
 use crate::console::out;
+use crate::fields::{list, text};
 use crate::session::{FORMAT, wants_json};
 use crate::{Command, CommandResult};
 
@@ -65,27 +66,19 @@ fn lines(results: &Value) -> Vec<String> {
         true => lines.push(owner),
         false => lines.extend(details.iter().map(|detail| format!("{owner}{detail}"))),
     };
-    for service in items(&results["Services"]) {
+    for service in list(results, "Services") {
         let instance = |it: &Value| format!(": {} on {}", text(it, "Address"), text(it, "Node"));
-        let instances = items(&service["Instances"]).map(instance).collect();
+        let instances = list(service, "Instances").iter().map(instance).collect();
         add(format!("service {}", text(service, "Name")), instances);
     }
-    for file in items(&results["Files"]) {
+    for file in list(results, "Files") {
         let line = |it: &Value| {
             let parts = ["Before", "Match", "After"].map(|part| text(it, part));
             format!(":{}: {}", it["Line"], parts.concat())
         };
         let variant = file["Variant"].as_str().map(|it| format!(" ({it})")).unwrap_or_default();
         let name = format!("file {}/{}{variant}", text(file, "App"), text(file, "Name"));
-        add(name, items(&file["Lines"]).map(line).collect());
+        add(name, list(file, "Lines").iter().map(line).collect());
     }
     lines
-}
-
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
-}
-
-fn text<'a>(object: &'a Value, field: &str) -> &'a str {
-    object[field].as_str().unwrap_or_default()
 }

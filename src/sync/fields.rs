@@ -1,17 +1,8 @@
 //! Selects and compares fields of JSON objects. Releases of Consul, and Muster, differ in which
 //! empty fields they write, so comparisons ignore those.
 
+pub(crate) use cli::fields::{list, text};
 use serde_json::{Map, Value};
-
-/// Returns a text field, or `""` if it is missing.
-pub(crate) fn text<'a>(object: &'a Value, name: &str) -> &'a str {
-    object[name].as_str().unwrap_or_default()
-}
-
-/// Returns a list field, or no items if it is missing.
-pub(crate) fn list<'a>(object: &'a Value, name: &str) -> &'a [Value] {
-    object[name].as_array().map_or(&[], Vec::as_slice)
-}
 
 /// Returns an object with only these fields.
 pub(crate) fn only(object: &Value, names: &[&str]) -> Value {

@@ -14,6 +14,8 @@ use crate::rpc::{Body, Op, RpcError};
 pub const NAMED_SERVICES_MAX: usize = 5;
 /// Maximum number of syncs in a survey, and of services in [`DiagnosisReply::Namesakes`].
 pub const LISTED_MAX: usize = 100;
+/// The service whose instances report the state of `muster sync`. It is never copied.
+pub const SYNC_SERVICE: &str = "muster-sync";
 
 /// A request for facts. Any server answers it, also without a leader. In the mode `consistent`, the
 /// server first tries to catch up with the leader, and uses no cached facts.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use model::acl::Resource;
 use model::catalog::protection::in_maintenance;
-use model::diagnosis::{ClusterSurvey, FailingSync, LISTED_MAX, NamespaceHealth};
+use model::diagnosis::{ClusterSurvey, FailingSync, LISTED_MAX, NamespaceHealth, SYNC_SERVICE};
 use model::row::{NameMap, Status};
 use model::rpc::{Body, Instance, Op};
 use model::text::case;
@@ -13,9 +13,6 @@ use model::{DEFAULT_NAMESPACE, Name};
 use state::State;
 
 use crate::acl::AclSubject;
-
-/// The service whose instances report the state of `muster sync`.
-const SYNC_SERVICE: &str = "muster-sync";
 
 /// For each namespace, all instances of each service that has one that is not passing. It is the
 /// same for all tokens, so that they can share one pass over the catalog.

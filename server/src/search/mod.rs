@@ -15,9 +15,9 @@ use std::sync::Arc;
 use model::Name;
 use model::acl::{Access, Resource};
 use model::appconfig::{
-    FileMatch, InstanceMatch, SearchQuery, SearchResults, ServiceMatch, labels,
+    FileMatch, InstanceMatch, SearchQuery, SearchResults, ServiceMatch, has_cipher_prefix, labels,
 };
-use model::row::{AppFileIdV1, AppReleaseV1};
+use model::row::AppFileIdV1;
 use model::rpc::{Body, Instance, Op, RpcError};
 use state::State;
 
@@ -107,7 +107,7 @@ impl Search {
             // A release from before its file became secret is not encrypted.
             let secret = row.secret || tables.is_secret(id) || release.content.data_key.is_some();
             let has_room = has_name || by_name.len() + by_content.len() <= limit;
-            let lines = match has_room && !secret && !is_encrypted_by_client(release) {
+            let lines = match has_room && !secret && !has_cipher_prefix(&release.file.name) {
                 true => pattern.lines(&release.content.bytes),
                 false => Vec::new(),
             };
@@ -139,11 +139,6 @@ impl Search {
 
 fn name_of(file: &AppFileIdV1) -> String {
     format!("{}/{} {}", file.app, file.name, file.variant)
-}
-
-/// Nacos's clients can encrypt the files with this prefix themselves.
-fn is_encrypted_by_client(release: &AppReleaseV1) -> bool {
-    release.file.name.starts_with("cipher-")
 }
 
 fn address_of(Instance { node, service, .. }: &Instance) -> String {

@@ -1,7 +1,7 @@
 //! Lets one search run at a time, so that searches never take more than one processor.
 
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use model::rpc::RpcError;
@@ -42,22 +42,18 @@ impl SearchQueue {
     }
 
     fn enter(&self, client: Option<IpAddr>) -> Option<WaitingSearch<'_>> {
-        let mut waiting = self.waiting();
+        let mut waiting = rt::lock(&self.waiting);
         let own = waiting.iter().filter(|other| **other == client).count();
         (waiting.len() < WAITING_MAX && own < WAITING_OF_CLIENT_MAX).then(|| {
             waiting.push(client);
             WaitingSearch(self, client)
         })
     }
-
-    fn waiting(&self) -> MutexGuard<'_, Vec<Option<IpAddr>>> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Drop for WaitingSearch<'_> {
     fn drop(&mut self) {
-        let mut waiting = self.0.waiting();
+        let mut waiting = rt::lock(&self.0.waiting);
         if let Some(place) = waiting.iter().position(|client| *client == self.1) {
             waiting.swap_remove(place);
         }

@@ -10,6 +10,7 @@ use super::{Command, CommandResult, Failure, password, required};
 use crate::client::{self, Agent, parse};
 use crate::console::flags::{Flag, Kind, ParsedArgs, flag};
 use crate::console::out;
+use crate::fields::text;
 use crate::namespace::name_and_meta;
 use crate::session::{FORMAT, indented, only, wants_json};
 
@@ -100,7 +101,7 @@ fn members_after(
     if is_json {
         indented(&answer)?;
     } else {
-        let row = |it: &Value| vec![text(&it["User"]).to_owned(), text(&it["Role"]).to_owned()];
+        let row = |it: &Value| vec![text(it, "User").to_owned(), text(it, "Role").to_owned()];
         out::print_table(&["User", "Role"], members.iter().map(row).collect());
     }
     Ok(members)
@@ -109,7 +110,7 @@ fn members_after(
 fn revoke(given: &ParsedArgs) -> CommandResult {
     let user = required(given, "user")?;
     let members = members_after(given, Method::DELETE, &[("user", user)], None)?;
-    if members.iter().any(|it| text(&it["User"]).to_lowercase() == user.to_lowercase()) {
+    if members.iter().any(|it| text(it, "User").to_lowercase() == user.to_lowercase()) {
         return Err(format!("{user} is still an owner: removing one needs acl:write").into());
     }
     Ok(())
@@ -137,7 +138,7 @@ fn create(given: &ParsedArgs) -> CommandResult {
     for (path, object) in missing {
         agent.put(path, &[], Some(object.to_string().into_bytes()))?;
         let kind = path.rsplit('/').next().unwrap_or_default();
-        out::line(format!("Created {kind} {}", text(&object["Name"])));
+        out::line(format!("Created {kind} {}", text(&object, "Name")));
     }
     let owner = json!({"User": user, "Role": TeamRole::Owner.word()}).to_string();
     agent.put(&client::path(MEMBERS, &name), &[], Some(owner.into_bytes()))?;
@@ -176,7 +177,7 @@ fn missing_for(
     let mut missing = Vec::new();
     match find(agent, &format!("{}/name/{name}", POLICY.one))? {
         Some(it)
-            if role.has_rules(namespace, text(&it["Rules"])) && is_empty(&it["Datacenters"]) => {}
+            if role.has_rules(namespace, text(&it, "Rules")) && is_empty(&it["Datacenters"]) => {}
         Some(_) => return Err(differs("policy")),
         None => {
             let rules = role.rules(namespace);
@@ -188,7 +189,7 @@ fn missing_for(
     }
     let is_unchanged = |found: &Value| {
         let others = ["ServiceIdentities", "NodeIdentities", "TemplatedPolicies"];
-        text(&found["Policies"][0]["Name"]).eq_ignore_ascii_case(&name)
+        text(&found["Policies"][0], "Name").eq_ignore_ascii_case(&name)
             && found["Policies"][1].is_null()
             && others.into_iter().all(|field| is_empty(&found[field]))
     };
@@ -209,8 +210,4 @@ fn missing_for(
 /// Reads an object, if it exists.
 fn find(agent: &Agent, path: &str) -> Result<Option<Value>, String> {
     agent.call(Method::GET, path, &[], None)?.found()?.map(parse).transpose()
-}
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
 }

@@ -8,6 +8,7 @@ use cli::client::Agent;
 use cli::console::flags::ParsedArgs;
 use cli::console::out;
 use cli::{Command, CommandResult, FORMAT, Failure, no_arguments, wants_json};
+use model::diagnosis::SYNC_SERVICE;
 use model::text::date::{parse_rfc3339, rfc3339};
 use model::text::duration::GoDuration;
 use reqwest::Method;
@@ -17,9 +18,6 @@ use serde_json::{Value, json};
 use super::{SyncDriver, lock, request};
 use crate::fields::{list, text};
 
-/// The name of the service. It is never copied.
-pub(crate) const SERVICE: &str = "muster-sync";
-const HEALTH_PATH: &str = "/v1/health/service/muster-sync";
 /// Stands before the time in the output of the check.
 const LAST_SUCCESS: &str = "last success: ";
 const NEVER: &str = "never";
@@ -55,7 +53,7 @@ impl<'a> StatusService<'a> {
     }
 
     fn id(&self) -> String {
-        format!("{SERVICE}:{}", self.driver.title)
+        format!("{SYNC_SERVICE}:{}", self.driver.title)
     }
 
     /// Sends a heartbeat, and the report if it has changed.
@@ -69,7 +67,7 @@ impl<'a> StatusService<'a> {
         let is_known = beat().await?.is_some();
         if !is_known || self.registered.as_deref() != Some(notes) {
             let address = &address[..address.floor_char_boundary(512)];
-            let body = json!({"ID": self.id(), "Name": SERVICE,
+            let body = json!({"ID": self.id(), "Name": SYNC_SERVICE,
                 "Meta": {"name": title, "kind": kind, "address": address, "session": lock.session()},
                 "Check": {"CheckID": self.id(), "Name": format!("Sync {title}"), "Notes": notes,
                     "Status": status, "TTL": format!("{}s", lock::TTL.as_secs())}});
@@ -117,7 +115,8 @@ impl<'a> StatusService<'a> {
 }
 
 async fn instances(agent: &Agent) -> Result<Vec<Value>, String> {
-    match request(agent, Method::GET, HEALTH_PATH, &[], None).await? {
+    let path = format!("/v1/health/service/{SYNC_SERVICE}");
+    match request(agent, Method::GET, &path, &[], None).await? {
         Some(Value::Array(all)) => Ok(all),
         _ => Err("the agent has sent no list of instances".to_owned()),
     }

@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use model::Name;
 use model::acl::AclRead;
 use model::backend::{Backend, BoxFuture, ByteStream, ServerLinkState};
-use model::rpc::{ClientProtocol, Op, Reply, Request, RpcError, RpcResult};
+use model::rpc::{Op, Reply, Request, RpcError, RpcResult};
 
 use super::{Authorizer, TokenArchive};
 
@@ -51,13 +51,8 @@ impl Backend for GuardedBackend {
         let is_login = matches!(request.op, Op::AclRead(AclRead::Login { .. }));
         // Each cluster has an anonymous token, but not with the same policies.
         let is_anonymous = token.is_empty() && request.op == Op::AclRead(AclRead::Identity);
-        let is_of_instances = matches!(
-            (request.protocol, &request.op),
-            (
-                ClientProtocol::NACOS | ClientProtocol::EUREKA | ClientProtocol::POLARIS,
-                Op::ClientLease(_) | Op::ClientInstances(_)
-            )
-        );
+        let is_of_instances = request.protocol.has_instances()
+            && matches!(request.op, Op::ClientLease(_) | Op::ClientInstances(_));
         let asking = self.servers.ask(request);
         Box::pin(async move {
             let answer = asking.await;

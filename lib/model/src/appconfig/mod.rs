@@ -38,7 +38,10 @@ pub use command::{
     OldReleasesV1, PolicyUpdateV1, RuleUpdateV1, WrappedKeyV1,
 };
 pub use grey::AppClient;
-pub use names::{SHARED_APP, check_file_name, check_short_name, check_tag_name, file_name_hash};
+pub use names::{
+    SHARED_APP, check_file_name, check_short_name, check_tag_name, file_name_hash,
+    has_cipher_prefix,
+};
 pub use outcome::{AppOutcomeV1, AppRejectionV1, ConflictKindV1, FileOutcomeV1, FormatProblemV1};
 pub use reply::{
     AppReply, AppSummary, ContentBody, ContentView, DataKeySummary, DraftView, FileSummary,

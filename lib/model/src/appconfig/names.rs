@@ -70,6 +70,12 @@ fn shown(name: &str) -> String {
     }
 }
 
+/// Whether a file's name has the prefix by which Nacos marks it as encrypted. Its clients can encrypt
+/// such files themselves.
+pub fn has_cipher_prefix(name: &str) -> bool {
+    name.starts_with("cipher-")
+}
+
 impl AppFileIdV1 {
     /// Creates the identity of a file without a variant. Does not check the names.
     pub fn new(app: impl Into<Name>, name: impl Into<Name>) -> Self {

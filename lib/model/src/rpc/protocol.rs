@@ -25,6 +25,11 @@ impl ClientProtocol {
     /// The protocol of Polaris.
     pub const POLARIS: Self = Self(8);
 
+    /// Whether the clients of this protocol register instances and keep them with leases.
+    pub fn has_instances(self) -> bool {
+        matches!(self, Self::NACOS | Self::EUREKA | Self::POLARIS)
+    }
+
     /// Returns the name that users see.
     pub fn name(self) -> &'static str {
         match self {

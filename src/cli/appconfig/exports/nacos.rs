@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use model::appconfig::has_cipher_prefix;
 use model::row::AppFormatV1;
 
 use crate::appconfig::folder::ManifestEntry;
@@ -26,7 +27,7 @@ pub(super) fn describe(root: &Path, files: &mut [(PathBuf, ManifestEntry)]) -> R
         items.values().map(|item| ((item.get("group"), item.get("dataId")), item)).collect();
     for (_, entry) in files {
         // Nacos encrypts these files, but exports them in plain text.
-        entry.secret |= entry.file.name.starts_with("cipher-");
+        entry.secret |= has_cipher_prefix(&entry.file.name);
         let Some(item) = by_name.get(&(Some(&entry.file.app), Some(&entry.file.name))) else {
             continue;
         };

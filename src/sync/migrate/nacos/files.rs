@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use cli::client::path;
+use model::appconfig::has_cipher_prefix;
 use model::appconfig::limits::TEXT_BYTES_MAX;
 use model::row::{AppFileIdV1, AppFormatV1};
 use reqwest::Method;
@@ -123,7 +124,7 @@ fn batch_entry(id: &AppFileIdV1, file: &Value) -> Value {
     let description = file["desc"].as_str().filter(|it| (1..=TEXT_BYTES_MAX).contains(&it.len()));
     let mut entry = json!({"App": &*id.app, "Name": &*id.name, "Content": file["content"],
         "Format": format.map(AppFormatV1::as_str), "Description": description,
-        "Secret": id.name.starts_with("cipher-").then_some(true)});
+        "Secret": has_cipher_prefix(&id.name).then_some(true)});
     // Agents of release 0.2.0 refuse this field even if it is null.
     if let Some(attributes) = ::nacos::file_attributes(file) {
         entry["AdapterData"] = attributes.into();

@@ -10,13 +10,13 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use model::Name;
+use model::diagnosis::SYNC_SERVICE;
 use model::row::InstanceStatusV1;
 use rt::Backoff;
 use tokio::time::Instant;
 
 use super::connector::Connector;
 use super::record::{CopyMark, Instance, ObservedInstances, ServiceChange};
-use crate::driver::status;
 use crate::pattern::NamePatterns;
 
 /// Time for which copies stay if their source seems to have lost its instances in a restart. The
@@ -178,7 +178,7 @@ impl<'a, T: TargetRules + ?Sized> CopyPlanner<'a, T> {
     /// Whether a service of the source is copied.
     pub(crate) fn selects(&self, service: &str) -> bool {
         let is_internal = |name: &str| name.eq_ignore_ascii_case(service);
-        self.selection.matches(service) && !is_internal("consul") && !is_internal(status::SERVICE)
+        self.selection.matches(service) && !is_internal("consul") && !is_internal(SYNC_SERVICE)
     }
 
     /// Takes note of a service of the source. Returns a line for each instance that cannot be copied.

@@ -4,6 +4,7 @@ use adapter::Sender;
 use model::Name;
 use model::appconfig::{
     AppAttributesV1, AppChangeV1, AppRejectionV1, AppWrite, FileEditV1, PlainText, RuleUpdateV1,
+    has_cipher_prefix,
 };
 use model::command::Rejection;
 use model::row::{AppConditionV1, AppFileIdV1, AppFormatV1, AppNetworkV1};
@@ -123,7 +124,7 @@ impl PublishRequest<'_> {
             format: format.filter(|format| *format != AppFormatV1::Text),
             description: self.fields.text("desc").map(Name::from),
             public: None,
-            secret: (file.name.starts_with("cipher-") && !is_encrypted).then_some(true),
+            secret: (has_cipher_prefix(&file.name) && !is_encrypted).then_some(true),
             adapter_data,
         };
         Ok(FileEditV1::Publish { content, attributes, import: false, force: true, cas: None })

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use futures_util::stream;
 use http::header::ACCEPT;
 use model::api::json;
+use model::diagnosis::SYNC_SERVICE;
 use model::row::Status;
 use model::rpc::RpcError;
 use tokio::sync::Semaphore;
@@ -38,7 +39,7 @@ async fn metrics(local: Arc<LocalRegistry>, call: Call) -> Result<ApiResponse, A
     let telemetry = &call.context.metrics;
     telemetry.observe_machine().await;
     let checks = local.checks();
-    let syncs = checks.iter().filter(|check| &*check.service_name == "muster-sync");
+    let syncs = checks.iter().filter(|check| &*check.service_name == SYNC_SERVICE);
     let failing = syncs.filter(|check| check.status != Status::Passing).count();
     metrics::gauge!("muster.sync.failing").set(failing as f64);
     let accept = call.headers.get(ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
