@@ -4,7 +4,7 @@
  */
 
 import { ApiError, get, post, put } from '../api.js';
-import { h, redraw } from '../dom.js';
+import { drawNow, h, redraw } from '../dom.js';
 import { say as common } from '../text/shell.js';
 import { say } from '../text/sign-in.js';
 import { copyable } from './copy.js';
@@ -106,9 +106,12 @@ export async function askForToken() {
       h('div.other-ways', { key: 'ways' }, ways.filter((way) => way !== chosen).map((way) => h('button.quiet', {
         type: 'button',
         key: way.name,
-        onclick: () => {
+        onclick: ({ currentTarget: { form: element } }) => {
           chosen = way;
           form.error = undefined;
+          // This button disappears, so the focus moves to the first field.
+          drawNow();
+          element?.querySelector('input')?.focus();
         },
       }, way.title()))),
     ],

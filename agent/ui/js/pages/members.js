@@ -28,7 +28,7 @@ export default function members(page) {
     let role = member?.Role ?? 'reader';
     const choices = Object.fromEntries(Object.entries(teamRoles).filter(([key]) => mayChange(key)));
     const isDone = await askForm(page, {
-      title: member ? `${say.changeRole}: ${member.User}` : say.addMember,
+      title: member ? say.changeRoleTitle(member.User) : say.addMember,
       action: member ? access.save : say.addMember,
       fields: (form) => [
         !member && field(form, { name: 'user', label: say.user, hint: say.memberHint, required: true, isCode: true }),
@@ -51,13 +51,19 @@ export default function members(page) {
     if (await confirm(page, { title: say.removeMemberTitle(user), text: say.removeMemberText, action: say.removeMember, run })) list.refresh();
   }
 
-  /** @param {TeamMember} member */
-  function row(member) {
+  /**
+   * @param {TeamMember} member
+   * @param {number} position
+   * @param {TeamMember[]} all a user with several roles has a row for each
+   */
+  function row(member, position, all) {
     const { User, Role } = member;
-    return h('li', { key: `${User} ${Role}` },
+    // The key does not contain the role, so that the row keeps the focus when the role changes.
+    const key = `${all.slice(0, position).filter((other) => other.User === User).length}-${User}`;
+    return h('li', { key },
       h('header.title-line',
         h('div.title', h('h2', User), h('span.tag', teamRoles[Role])),
-        h('div.actions', mayChange(Role) && menu({ name: `${Role}-${User}`, label: say.actionsFor(User), class: 'quiet square', button: icon('more') }, [
+        h('div.actions', mayChange(Role) && menu({ name: key, label: say.actionsFor(User), class: 'quiet square', button: icon('more') }, [
           action(`${say.changeRole}…`, () => edit(member)),
           action(`${say.removeMember}…`, () => remove(User), { isDangerous: true }),
         ]))),

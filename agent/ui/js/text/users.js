@@ -52,6 +52,7 @@ export const say = texts({
     zh: '该用户不存在，或者只有管理员才能为其授予此角色。',
   },
   changeRole: { en: 'Change role', zh: '修改角色' },
+  changeRoleTitle: (/** @type {string} */ name) => ({ en: `Change the role of ${name}`, zh: `修改 ${name} 的角色` }),
   removeMember: { en: 'Remove', zh: '移除' },
   removeMemberTitle: (/** @type {string} */ name) => ({ en: `Remove ${name}`, zh: `移除 ${name}` }),
   removeMemberText: { en: 'The user loses this role, and keeps all other permissions.', zh: '该用户将失去此角色，其他权限不受影响。' },
