@@ -3,9 +3,11 @@
 import assert from 'node:assert/strict';
 import { before, test } from 'node:test';
 
-import { Agent, eventually, open, retype } from './support.js';
+import { Agent, eventually, inEachLanguage, open, retype } from './support.js';
 
 const MARKUP = '<b>生产</b>';
+
+const testInEachLanguage = inEachLanguage('services', 'traffic', 'shell');
 
 /** @type {Agent} */
 let agent;
@@ -57,23 +59,25 @@ test('long names are shown whole, or with their ends', async (t) => {
   assert.deepEqual(await areCut(), [true, false]);
 });
 
-test('a service shows the weights, its traffic without rules, and its metadata', async (t) => {
-  await register('pay', '127.0.0.2', 0.5);
-  await register('pay', '127.0.0.3', 0);
-  await nacos('PUT', 'ns/service', { serviceName: 'pay', protectThreshold: 0.25, metadata: '{"a":"1"}' });
-  const page = await open(t, agent, '/ui/dc1/services/pay');
-  await page.getByRole('row', { name: /127.0.0.2.* 0.5 Healthy/ }).waitFor();
-  await page.getByRole('row', { name: /127.0.0.3.* 0 No calls/ }).waitFor();
+testInEachLanguage('a service shows the weights, its traffic without rules, and its metadata', async (t, { language, locale, say }) => {
+  const serviceName = `pay-${language}`;
+  await register(serviceName, '127.0.0.2', 0.5);
+  await register(serviceName, '127.0.0.3', 0);
+  await nacos('PUT', 'ns/service', { serviceName, protectThreshold: 0.25, metadata: '{"a":"1"}' });
+  const page = await open(t, agent, `/ui/dc1/services/${serviceName}`, { locale });
+  await page.getByRole('row', { name: new RegExp(`127.0.0.2.* 0.5 ${say('Healthy')}`) }).waitFor();
+  await page.getByRole('row', { name: new RegExp(`127.0.0.3.* 0 ${say('No calls')}`) }).waitFor();
 
-  const metadata = page.getByRole('region', { name: 'Metadata of the service' });
-  await metadata.getByRole('button', { name: 'Edit' }).press('Enter');
-  await page.getByRole('dialog').getByRole('textbox').fill(`a=2\nteam.name=${MARKUP}`);
-  await page.getByRole('button', { name: 'Save' }).press('Enter');
+  const metadata = page.getByRole('region', { name: say('Metadata of the service') });
+  await metadata.getByRole('button', { name: say('Edit') }).press('Enter');
+  await retype(page.getByRole('dialog').getByRole('textbox'), `a=2\nteam.name=${MARKUP}`);
+  await page.getByRole('button', { name: say('Save') }).press('Enter');
+  await page.getByRole('dialog').waitFor({ state: 'detached' });
   await metadata.getByText(MARKUP).waitFor();
-  const found = await (await nacos('GET', 'ns/service', { serviceName: 'pay' })).json();
+  const found = await (await nacos('GET', 'ns/service', { serviceName })).json();
   assert.deepEqual([found.metadata, found.protectThreshold], [{ a: '2', 'team.name': MARKUP }, 0.25]);
 
-  await page.getByRole('link', { name: 'Traffic' }).click();
-  await page.getByText('This service has no traffic rules').waitFor();
+  await page.getByRole('link', { name: say('Traffic'), exact: true }).press('Enter');
+  await page.getByText(say('This service has no traffic rules.')).waitFor();
   await page.getByRole('row', { name: /127.0.0.2.*%/ }).waitFor();
 });

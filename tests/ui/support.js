@@ -7,7 +7,7 @@ import { createServer } from 'node:net';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after } from 'node:test';
+import { after, test } from 'node:test';
 
 const { MUSTER_BINARY, MUSTER_UI_DIR, MUSTER_UI_TOOLS, MUSTER_UI_NETWORK, CHROMIUM } = process.env;
 const { chromium } = createRequire(`${MUSTER_UI_TOOLS}/`)('playwright-core');
@@ -86,7 +86,7 @@ export class Agent {
       await ended;
       await rm(dir, { recursive: true, force: true });
     });
-    const agent = new Agent(ip, node);
+    const agent = new Agent(ip, node, settings.ports?.http);
     agent.crash = () => child.kill('SIGKILL');
     agent.signal = (name) => child.kill(name);
     agent.token = settings.acl?.tokens?.initial_management ?? '';
@@ -95,8 +95,8 @@ export class Agent {
     return agent;
   }
 
-  constructor(ip, node) {
-    this.url = `http://${ip}:8500`;
+  constructor(ip, node, port = 8500) {
+    this.url = `http://${ip}:${port}`;
     this.node = node;
     this.token = '';
     /** Kills the process, so that it cannot leave the cluster first. */
@@ -177,13 +177,88 @@ export async function open(test, agent, path, options = {}) {
   return page;
 }
 
+/** The browser's locale for each language of the UI. */
+const LOCALES = { en: 'en-US', zh: 'zh-CN' };
+
+/**
+ * The language of one run of a test.
+ *
+ * @typedef {object} TestLanguage
+ * @property {string} language `en` or `zh`, for names of data that must differ between the runs
+ * @property {string} locale the option for `open`
+ * @property {(english: string, ...values: unknown[]) => string} say translates a whole text of the UI.
+ *   A text with values needs them again: `say('Line 7', 7)`
+ */
+
+/**
+ * Returns a function like `test` that runs its body once in each language.
+ *
+ * @param {...string} files names in `agent/ui/js/text/`. If several have an English text, the first one translates it
+ * @returns {(name: string, body: (t: import('node:test').TestContext, run: TestLanguage) => Promise<void>) => void}
+ */
+export function inEachLanguage(...files) {
+  return (name, body) => {
+    for (const [language, locale] of Object.entries(LOCALES)) {
+      test(`${name} (${language})`, async (t) => body(t, { language, locale, say: await translator(files, language) }));
+    }
+  };
+}
+
+/**
+ * Returns a function that translates English texts with the UI's own tables. It fails if there is no translation.
+ *
+ * @param {string[]} files
+ * @param {string} language
+ * @returns {Promise<TestLanguage['say']>}
+ */
+async function translator(files, language) {
+  // `i18n.js` needs these two from a browser.
+  globalThis.navigator ??= { languages: [] };
+  globalThis.requestAnimationFrame ??= () => 0;
+  const { setLanguage } = await import('../../agent/ui/js/i18n.js');
+  const modules = await Promise.all(files.map((file) => import(`../../agent/ui/js/text/${file}.js`)));
+  const tables = modules.flatMap((module) => Object.values(module));
+  const textsIn = (/** @type {string} */ chosen, /** @type {unknown[]} */ values) => {
+    setLanguage(chosen);
+    return tables.flatMap((table) => Object.values(table)).map((phrase) => {
+      try {
+        return typeof phrase === 'function' ? phrase(...values) : phrase;
+      } catch {
+        // This phrase takes other values.
+        return undefined;
+      }
+    });
+  };
+  return (english, ...values) => {
+    // Pages add the dots to actions that open a dialog.
+    const dots = english.endsWith('…') ? '…' : '';
+    const text = textsIn(language, values)[textsIn('en', values).indexOf(english.replace(/…$/, ''))];
+    assert.ok(text && (language === 'en' || text + dots !== english), `"${english}" has no text for ${language} in ${files}`);
+    return text + dots;
+  };
+}
+
 /** A phone, 400 pixels wide. */
 export const PHONE = { viewport: { width: 400, height: 800 }, isMobile: true, hasTouch: true };
 
-/** Replaces the text in an editor. `fill` would type before the editor has noticed what it has selected. */
+/** Replaces the text in a field or editor. `fill` would type before an editor has noticed what it has selected. */
 export async function retype(editor, text) {
   await editor.press('Control+a');
   await editor.page().keyboard.insertText(text);
+}
+
+/**
+ * Chooses an option of a `<select>` with the arrow keys.
+ *
+ * @param {import('playwright-core').Locator} select
+ * @param {string} text of the option
+ * @returns {Promise<void>}
+ */
+export async function choose(select, text) {
+  await select.press('Home');
+  const options = await select.getByRole('option').allTextContents();
+  assert.ok(options.includes(text), `${text} is not among ${options}`);
+  for (let i = 0; i < options.indexOf(text); i += 1) await select.press('ArrowDown');
 }
 
 /** Returns the text in an editor. It must be short, because an editor draws only the visible lines. */

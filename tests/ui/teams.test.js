@@ -2,12 +2,14 @@
 
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { before, test } from 'node:test';
+import { before } from 'node:test';
 
-import { Agent, eventually, open } from './support.js';
+import { Agent, choose, eventually, inEachLanguage, open, retype } from './support.js';
 
 const ROOT = '11111111-1111-1111-1111-111111111111';
 const MARKUP = '<img src=x onerror=alert(1)>';
+
+const testInEachLanguage = inEachLanguage('users', 'sign-in', 'shell', 'namespaces', 'access');
 
 /** @type {Agent} */
 let agent;
@@ -33,83 +35,97 @@ async function type(page, ...texts) {
 const press = (page, name) => page.getByRole('button', { name, exact: true }).last().press('Enter');
 const closed = (page) => page.getByRole('dialog').waitFor({ state: 'detached' });
 
-async function signIn(page, user, password, [open, way, label] = ['Sign in', 'Use a name and password', 'User name']) {
-  await page.getByRole('banner').getByRole('button', { name: open }).press('Enter');
-  await press(page, way);
-  await page.getByLabel(label).focus();
+async function signIn(page, say, user, password) {
+  await page.getByRole('banner').getByRole('button', { name: say('Sign in') }).press('Enter');
+  await press(page, say('Use a name and password'));
+  await page.getByLabel(say('User name')).and(page.locator(':focus')).waitFor();
   await type(page, user, password);
   await closed(page);
 }
 
-test('an administrator creates, changes and deletes a user', async (t) => {
-  const page = await open(t, agent, '/ui/dc1/acls/users');
-  await page.getByRole('banner').getByRole('button', { name: 'Sign in' }).press('Enter');
+/** Chooses an action from the menu of a user. */
+async function act(page, say, user, action) {
+  await press(page, say(`Actions for ${user}`, user));
+  await press(page, say(action));
+}
+
+testInEachLanguage('an administrator creates, changes and deletes a user', async (t, { language, locale, say }) => {
+  const carl = `carl-${language}`;
+  const page = await open(t, agent, '/ui/dc1/acls/users', { locale });
+  await page.getByRole('banner').getByRole('button', { name: say('Sign in') }).press('Enter');
   await type(page, ROOT);
-  await press(page, 'Create user');
-  await type(page, 'carl', MARKUP, ' a b ', 'other');
-  await page.getByText('The passwords differ.').waitFor();
+  await closed(page);
+  await press(page, say('Create user'));
+  await type(page, carl, MARKUP, ' a b ', 'other');
+  await page.getByText(say('The passwords differ.')).waitFor();
   await type(page, ' a b ');
-  await page.getByRole('row', { name: 'carl' }).getByText(MARKUP).waitFor();
-  await agent.request('POST', '/v1/acl/login/password', JSON.stringify({ Name: 'carl', Password: ' a b ' }));
+  await closed(page);
+  await page.getByRole('row', { name: carl }).getByText(MARKUP).waitFor();
+  await agent.request('POST', '/v1/acl/login/password', JSON.stringify({ Name: carl, Password: ' a b ' }));
 
   // A role that the user gets while the dialog is open stays.
-  await press(page, 'Actions for carl');
-  await press(page, 'Edit…');
-  await page.getByRole('dialog').getByLabel('Name', { exact: true }).fill('builtin/global-read-only');
-  await agent.put('/v1/acl/members/shop', { User: 'carl', Role: 'editor' });
-  await press(page, 'Save');
+  await act(page, say, carl, 'Edit…');
+  await retype(page.getByRole('dialog').getByLabel(say('Name'), { exact: true }), 'builtin/global-read-only');
+  await agent.put('/v1/acl/members/shop', { User: carl, Role: 'editor' });
+  await press(page, say('Save'));
   await closed(page);
-  const { Policies, Roles } = await agent.get('/v1/acl/user/carl');
+  const { Policies, Roles } = await agent.get(`/v1/acl/user/${carl}`);
   assert.deepEqual([...Policies, ...Roles].map(({ Name }) => Name), ['builtin/global-read-only', 'shop-editor']);
 
-  await press(page, 'Actions for carl');
-  await press(page, 'Delete…');
-  await type(page, 'carl');
-  await page.getByRole('row', { name: 'carl' }).waitFor({ state: 'detached' });
+  await act(page, say, carl, 'Delete…');
+  await type(page, carl);
+  await page.getByRole('row', { name: carl }).waitFor({ state: 'detached' });
 });
 
-test('an owner lands in her namespace, and chooses its members', async (t) => {
-  await agent.put('/v1/acl/user', { Name: 'bob', Password: 'first' });
-  const page = await open(t, agent, '/ui/');
-  await signIn(page, 'ann', 'first');
+testInEachLanguage('an owner lands in her namespace, and chooses its members', async (t, { language, locale, say }) => {
+  const bob = `bob-${language}`;
+  await agent.put('/v1/acl/user', { Name: bob, Password: 'first' });
+  const page = await open(t, agent, '/ui/', { locale });
+  await signIn(page, say, 'ann', 'first');
   await page.waitForURL('**/ui/~shop/dc1/services');
-  await page.getByRole('link', { name: 'Namespaces' }).press('Enter');
-  await page.getByRole('link', { name: 'Members' }).press('Enter');
-  await page.getByRole('heading', { name: `Members of ${MARKUP}` }).waitFor();
-  await press(page, 'Add member');
-  assert.deepEqual(await page.getByLabel('Role').getByRole('option').allTextContents(), ['Reader', 'Editor', 'Publisher']);
+  await page.getByRole('link', { name: say('Namespaces') }).press('Enter');
+  await page.getByRole('link', { name: say('Members') }).press('Enter');
+  await page.getByRole('heading', { name: say(`Members of ${MARKUP}`, MARKUP) }).waitFor();
+  await press(page, say('Add member'));
+  const role = page.getByRole('dialog').getByLabel(say('Role'), { exact: true });
+  await role.waitFor();
+  assert.deepEqual(await role.getByRole('option').allTextContents(), [say('Reader'), say('Editor'), say('Publisher')]);
   await type(page, MARKUP);
-  await page.getByText('There is no such user').waitFor();
-  await type(page, 'bob');
-  await press(page, 'Actions for bob');
-  await press(page, 'Change role…');
-  await page.getByRole('dialog').getByLabel('Role').selectOption('publisher');
-  await press(page, 'Save');
-  await page.getByRole('listitem').filter({ hasText: 'bob' }).getByText('Publisher').waitFor();
-  assert.equal(await page.getByRole('button', { name: 'Actions for ann' }).count(), 0);
+  await page.getByText(say('There is no such user, or only an administrator can give this role to that user.')).waitFor();
+  await type(page, bob);
+  await closed(page);
+  await act(page, say, bob, 'Change role…');
+  await choose(role, say('Publisher'));
+  await press(page, say('Save'));
+  await closed(page);
+  await page.getByRole('listitem').filter({ hasText: bob }).getByText(say('Publisher'), { exact: true }).waitFor();
+  await page.getByRole('button', { name: say(`Actions for ${bob}`, bob) }).and(page.locator(':focus')).waitFor();
+  assert.equal(await page.getByRole('button', { name: say('Actions for ann', 'ann') }).count(), 0);
 
-  const other = await open(t, agent, '/ui/', { locale: 'zh-CN' });
-  await signIn(other, 'bob', 'first', ['登录', '使用用户名和密码登录', '用户名']);
+  const other = await open(t, agent, '/ui/', { locale });
+  await signIn(other, say, bob, 'first');
   await other.waitForURL('**/ui/~shop/dc1/appconfig');
 
-  await press(page, 'Actions for bob');
-  await press(page, 'Remove…');
-  await page.getByRole('dialog').getByRole('button', { name: 'Remove' }).press('Enter');
-  await page.getByRole('heading', { name: 'bob', exact: true }).waitFor({ state: 'detached' });
+  await act(page, say, bob, 'Remove…');
+  await page.getByRole('dialog').getByRole('button', { name: say('Remove') }).press('Enter');
+  await page.getByRole('heading', { name: bob, exact: true }).waitFor({ state: 'detached' });
   assert.deepEqual(await agent.get('/v1/acl/members/shop'), [{ User: 'ann', Role: 'owner' }]);
 });
 
-test('a user changes the password, and stays signed in', async (t) => {
-  await agent.put('/v1/acl/user', { Name: 'dora', Password: 'first', Roles: [{ Name: 'shop-owner' }] });
-  const page = await open(t, agent, '/ui/dc1/namespaces/shop', { locale: 'zh-CN' });
-  await signIn(page, 'dora', 'first', ['登录', '使用用户名和密码登录', '用户名']);
-  await page.locator('[popovertarget=menu-account]').press('Enter');
-  await press(page, '修改密码…');
+testInEachLanguage('a user changes the password, and stays signed in', async (t, { language, locale, say }) => {
+  const dora = `dora-${language}`;
+  await agent.put('/v1/acl/user', { Name: dora, Password: 'first', Roles: [{ Name: 'shop-owner' }] });
+  const page = await open(t, agent, '/ui/dc1/namespaces/shop', { locale });
+  await signIn(page, say, dora, 'first');
+  const ownRole = page.getByRole('listitem').filter({ hasText: dora }).getByText(say('Owner'), { exact: true });
+  await ownRole.waitFor();
+  await press(page, say('Account'));
+  await press(page, say('Change password…'));
   await type(page, 'wrong', MARKUP, MARKUP);
-  await page.getByText('旧密码错误。').waitFor();
+  await page.getByText(say('The old password is wrong.')).waitFor();
   await type(page, 'first');
-  await page.getByText('密码已修改').waitFor();
+  await page.getByText(say('Password changed')).waitFor();
   await page.reload();
-  await page.getByRole('listitem').filter({ hasText: 'dora' }).getByText('负责人').waitFor();
-  await agent.request('POST', '/v1/acl/login/password', JSON.stringify({ Name: 'dora', Password: MARKUP }));
+  await ownRole.waitFor();
+  await agent.request('POST', '/v1/acl/login/password', JSON.stringify({ Name: dora, Password: MARKUP }));
 });
