@@ -10,11 +10,24 @@ use support::process::Cluster;
 use super::*;
 use crate::harness::{ACL, PortClient, token, wait_until_ready};
 
+/// Returns the id of the cluster. The first leader writes it a moment after its election.
+fn cluster_id(server: &Muster) -> String {
+    eventually("the id of the cluster", || {
+        let roots = server.http("GET", "/v1/connect/ca/roots", "").try_json()?;
+        let id = roots["TrustDomain"].as_str().and_then(|name| name.strip_suffix(".consul"));
+        id.filter(|id| !id.is_empty()).map(str::to_owned).ok_or_else(|| roots.to_string())
+    })
+}
+
+/// Returns a snapshot that has the id of the cluster, by which agents recognise its restore.
+pub(crate) fn snapshot_of(server: &Muster) -> Vec<u8> {
+    cluster_id(server);
+    admin(server).get("/v1/snapshot").body
+}
+
 /// Replaces the server by an empty one, once the client agent has stored the id of the cluster.
 pub(crate) fn empty_server(agents: &mut ServerAndClient) {
-    let roots = agents.server.json("/v1/connect/ca/roots");
-    let id = roots["TrustDomain"].as_str().expect("a name").trim_end_matches(".consul");
-    until_stored(agents, "c2/last-known-permissions", id);
+    until_stored(agents, "c2/last-known-permissions", &cluster_id(&agents.server));
     agents.server.kill();
     until_mode(&agents.client, "peers");
     std::fs::remove_dir_all(agents.dir.path().join("s1")).expect("removed");
@@ -68,7 +81,7 @@ fn shorter_lists_of_empty_servers_keep_the_lost_rows_until_the_restore() {
     };
     let keys = || api.get("/v1/kv/config/?keys").json();
     add(1);
-    let snapshot = root.get("/v1/snapshot").body;
+    let snapshot = snapshot_of(&agents.server);
     add(2);
     assert_eq!(found(&api, WEB), "127.0.0.1 127.0.0.2");
     assert_eq!(keys(), json!(["config/1", "config/2"]));
@@ -95,7 +108,7 @@ fn cached_list_loses_the_lost_rows_with_the_restore() {
     };
     let resolved = || addresses(&ip, "web.service.consul").1.len().to_string();
     add(1);
-    let snapshot = root.get("/v1/snapshot").body;
+    let snapshot = snapshot_of(&agents.server);
     add(2);
     until("2", resolved);
     empty_server(&mut agents);
@@ -123,7 +136,7 @@ fn deployment_that_waits_with_empty_servers_outlasts_the_restore() {
     };
     change("POST", 1);
     until("127.0.0.1 127.0.0.1", || listed(&api, ""));
-    let snapshot = root.get("/v1/snapshot").body;
+    let snapshot = snapshot_of(&agents.server);
     empty_server(&mut agents);
     change("POST", 2);
     change("DELETE", 1);
@@ -159,7 +172,7 @@ fn tokens_outlast_empty_servers_until_the_restore() {
             + "\nports { nacos = 8848 }"),
     );
     let root = admin(&agents.server);
-    let snapshot = root.get("/v1/snapshot").body;
+    let snapshot = snapshot_of(&agents.server);
     let secret = token(&agents.server, WRITER);
     let app = AppClient::of(&agents.client).with("X-Consul-Token", &secret);
     register(&app, 1);

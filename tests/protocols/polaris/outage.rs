@@ -5,7 +5,7 @@ use support::eventually;
 
 use super::client::*;
 use crate::harness::{ACL, ROOT, ServerAndClient, admin, wait_until_ready};
-use crate::outages::servers::empty_server;
+use crate::outages::servers::{empty_server, snapshot_of};
 
 #[test]
 fn clients_keep_working_without_servers() {
@@ -47,7 +47,7 @@ fn deployment_in_a_namespace_outlasts_empty_servers() {
     let [old, new] = [1, 2].map(|n| instance("dev/web", n, Some(60)));
     client.register(&old);
     client.expect_hosts("dev/web", "10.0.0.1");
-    let snapshot = admin(&pair.server).get("/v1/snapshot").body;
+    let snapshot = snapshot_of(&pair.server);
     empty_server(&mut pair);
     client.register(&new);
     assert_eq!(client.send("DeregisterInstance", &old), SUCCESS);
