@@ -196,6 +196,13 @@ impl ProvisionalChanges {
         Some(ttl)
     }
 
+    /// Whether the catalog has yet to learn of a removal in a service. Its new instances must then
+    /// not get lost, or the service would be left without any.
+    pub(super) fn has_unwritten_removal(&self, service: &ServiceKey) -> bool {
+        let mut changes = self.services.get(service).into_iter().flat_map(BTreeMap::values);
+        changes.any(|it| !it.is_written && !it.removed.is_empty())
+    }
+
     /// Whether there are changes of a service, and whether some of them are not written yet.
     pub(super) fn state_of(&self, service: &ServiceKey) -> (bool, bool) {
         let changes = self.services.get(service);
@@ -217,7 +224,7 @@ impl ProvisionalChanges {
     }
 
     /// Like [`ProvisionalChanges::unwritten`], with all that is needed to accept them again. Leaves out
-    /// those whose tokens need not be stored, because their clients will send them again.
+    /// those whose tokens need not be stored, because their clients will send them again in time.
     pub(super) fn to_save(&self) -> Vec<SavedChange> {
         let saved = |UnwrittenChange { service, key, scope, change, .. }: UnwrittenChange| {
             let AcceptedChange { removed, accepted_ms, .. } = &self.services[&service][&key];
@@ -225,12 +232,14 @@ impl ProvisionalChanges {
             let replaced = removed.iter().map(|it| it.key.clone()).collect();
             SavedChange { scope, change, service, replaced, accepted_ms: *accepted_ms }
         };
-        let comes_again = |it: &SavedChange| {
+        let shrinking: BTreeSet<&ServiceKey> =
+            self.services.keys().filter(|service| self.has_unwritten_removal(service)).collect();
+        let comes_again = |it: &UnwrittenChange| {
             matches!(&it.change, InstanceChangeV1::Register(new) if new.lease.is_some())
-                && it.replaced.is_empty()
+                && !shrinking.contains(&it.service)
         };
-        let all = self.unwritten().into_iter().map(saved);
-        all.filter(|it| it.scope.token.is_empty() || !comes_again(it)).collect()
+        let all = self.unwritten().into_iter();
+        all.filter(|it| it.scope.token.is_empty() || !comes_again(it)).map(saved).collect()
     }
 
     /// Records the leader's answer to a change. A refused one is forgotten by the next
@@ -419,6 +428,21 @@ mod tests {
         assert_eq!(changes.renew(&web, lease(3), start + TTL / 2), None);
         changes.expire(start + TTL);
         assert_eq!((offered(&mut changes).as_str(), changes.unwritten_count()), ("+a-c", 2));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_removal_is_saved_with_the_new_instances_of_its_service() {
+        let (mut changes, now) = (ProvisionalChanges::default(), (Instant::now(), 7));
+        let scope = ClientScope { token: "secret".into(), ..scope() };
+        let target = ChangeTarget { service: "Web".into(), ..ChangeTarget::default() };
+        let (new, removal) =
+            (register(1, &["new"]), InstanceChangeV1::Deregister(instance("a").key));
+        let mut saved_after = |change: &InstanceChangeV1| {
+            changes.accept(&scope, change.clone(), &target, now).expect("there is room");
+            Vec::from_iter(changes.to_save().into_iter().map(|it| it.change))
+        };
+        assert_eq!(saved_after(&new), []);
+        assert_eq!(saved_after(&removal), [new, removal]);
     }
 
     #[tokio::test(start_paused = true)]

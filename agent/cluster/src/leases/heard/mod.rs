@@ -17,14 +17,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{Semaphore, watch};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 pub use self::lease::override_edits;
 pub(super) use self::table::{HeardLeases, SavedLease};
 
 use self::follower::ServiceFollower;
 use self::lease::OutageTimes;
-use super::offers::InstanceOffers;
+use super::offers::{InstanceOffers, OutageInstances};
 use super::partition::PartitionRisk;
 use crate::merge::DiscoveryMode;
 
@@ -63,6 +63,9 @@ pub(super) async fn run(offers: Arc<InstanceOffers>, risk: watch::Receiver<Parti
                 (DiscoveryMode::Normal, old) => old.filter(|_| !has_leader),
             };
             it.heard.on_time(now, outage);
+            if is_doubtful {
+                keep_successors(it, now);
+            }
             let is_empty = it.heard.services.is_empty() && outage.is_none();
             (std::mem::take(&mut it.heard.added), is_empty)
         });
@@ -75,6 +78,16 @@ pub(super) async fn run(offers: Arc<InstanceOffers>, risk: watch::Receiver<Parti
             _ = modes.changed() => {}
             () = offers.new_service.notified(), if is_empty => {}
             () = sleep(LOOK), if !is_empty => {}
+        }
+    }
+}
+
+/// Keeps the restored registrations whose services wait for a removal. A server that restarts without
+/// a leader cannot check tokens, so it misses their heartbeats.
+fn keep_successors(OutageInstances { heard, provisional, .. }: &mut OutageInstances, now: Instant) {
+    for (service, leases) in heard.unheard() {
+        if provisional.has_unwritten_removal(service) {
+            leases.into_iter().for_each(|lease| _ = provisional.renew(service, lease, now));
         }
     }
 }

@@ -244,6 +244,14 @@ impl HeardLeases {
         }
     }
 
+    /// Returns the running leases that have had no heartbeat since they were restored or released.
+    pub(super) fn unheard(&self) -> impl Iterator<Item = (&ServiceKey, Vec<LeaseKeyV1>)> {
+        self.services.iter().map(|(name, service)| {
+            let all = service.leases.iter().filter(|(_, it)| it.token.is_none() && it.is_running());
+            (name, all.map(|(key, _)| *key).collect())
+        })
+    }
+
     /// Whether the driver has work that it does not know of.
     pub(in crate::leases) fn has_new_services(&self) -> bool {
         !self.added.is_empty()
