@@ -58,7 +58,7 @@ pub(crate) struct ServerAndClient {
     pub(crate) server: Muster,
     pub(crate) client: Muster,
     pub(crate) dir: tempfile::TempDir,
-    network: Network,
+    pub(crate) network: Network,
 }
 
 impl ServerAndClient {

@@ -98,6 +98,32 @@ fn shorter_lists_of_empty_servers_keep_the_lost_rows_until_the_restore() {
 }
 
 #[test]
+fn other_datacenter_stays_in_answers_until_it_finds_the_restored_servers() {
+    let mut agents = ServerAndClient::start("log_level = \"info\"");
+    let (root, api) = (admin(&agents.server), admin(&agents.client));
+    let join = format!("-retry-join-wan={}", agents.server.ip);
+    let flags = ["-server", "-bootstrap", "-datacenter=dc2", &join];
+    let mut far = Muster::member(agents.dir.path(), &agents.network, 3, "far", &flags);
+    wait_until_ready(&far);
+    let web = json!({"Service": "web", "Address": "127.0.0.7"});
+    let web = json!({"Node": "x", "Address": "127.0.0.7", "Service": web});
+    put(&admin(&far), "/v1/catalog/register", &web.to_string());
+    let (remote, keys) = (format!("{WEB}&dc=dc2"), || api.get("/v1/kv/config/?keys").text());
+    until("200", || api.get(&remote).status.to_string());
+    until("127.0.0.7", || found(&api, &remote));
+    put(&root, "/v1/kv/config/old", "");
+    let snapshot = snapshot_of(&agents.server);
+    put(&root, "/v1/kv/config/lost", "");
+    assert!(keys().contains("lost"));
+
+    far.kill();
+    empty_server(&mut agents);
+    assert_eq!(root.send("PUT", "/v1/snapshot", snapshot).status, 200);
+    until("false", || keys().contains("lost").to_string());
+    assert_eq!(found(&api, &remote), "127.0.0.7");
+}
+
+#[test]
 fn cached_list_loses_the_lost_rows_with_the_restore() {
     let mut agents = ServerAndClient::start("log_level = \"info\"");
     let (root, ip) = (admin(&agents.server), agents.client.ip.clone());

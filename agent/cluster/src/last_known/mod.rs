@@ -41,7 +41,7 @@ mod writer;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::future::Future;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -155,6 +155,8 @@ pub struct LastKnown {
     namespaces: Mutex<BTreeMap<Name, LogIndex>>,
     /// For the stored lists of a replaced cluster, by their keys.
     recreated: Mutex<BTreeMap<Arc<[u8]>, RecreatedRows>>,
+    /// When the agent last noticed the restore of its cluster, in Unix milliseconds; 0 if never.
+    restored_ms: AtomicU64,
     /// Whether the answers of earlier runs have been read from disk.
     loaded: watch::Sender<bool>,
     /// Wakes the writer.
@@ -208,6 +210,7 @@ impl OutagePolicy {
             file: Arc::new(AnswerFile::new(path)),
             namespaces: Mutex::default(),
             recreated: Mutex::default(),
+            restored_ms: AtomicU64::new(0),
             loaded: watch::Sender::new(false),
             unsaved: Notify::new(),
         });
@@ -254,7 +257,9 @@ impl LastKnown {
     }
 
     fn is_returning(&self) -> bool {
-        self.lost_ms().is_some() || self.look(Duration::ZERO) != ServerContact::Normal
+        self.lost_ms().is_some()
+            || self.is_just_restored()
+            || self.look(Duration::ZERO) != ServerContact::Normal
     }
 
     /// Whether a server has answered although it knows less than this agent. This happens in two

@@ -1,6 +1,7 @@
 //! Keeps what the servers lack while they are a new cluster that waits for a restore.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use model::acl::RecheckRequest;
 use model::rpc::{Consistency, Meta, Reply, RpcError, RpcResult};
@@ -9,6 +10,10 @@ use super::stored_answers::AnswerInfo;
 use super::{LastKnown, ReadKey, is_refusal, rows};
 use crate::acl::{OriginCluster, TokenArchive};
 use crate::link;
+
+/// Time in which other datacenters find the servers of a restored cluster, in milliseconds. A snapshot
+/// has no addresses of them, and their gossip needs a minute or two to miss the old servers.
+const REJOIN_TIME_MS: u64 = 300_000;
 
 impl LastKnown {
     /// Stores the answer that the servers gave to a read, and returns it. If the last known answer
@@ -38,6 +43,12 @@ impl LastKnown {
         self.authorizer.archive.get()?.with(|stored| stored.origin.lost_ms)
     }
 
+    /// Whether the servers were restored so recently that they may lack other datacenters.
+    pub(super) fn is_just_restored(&self) -> bool {
+        let restored_ms = self.restored_ms.load(Ordering::Relaxed);
+        restored_ms > 0 && self.clock.wall_ms().abs_diff(restored_ms) < REJOIN_TIME_MS
+    }
+
     pub(super) fn change_origin<T>(
         &self,
         archive: &TokenArchive,
@@ -47,6 +58,9 @@ impl LastKnown {
             let before = stored.origin.clone();
             let result = change(&mut stored.origin, self.clock.wall_ms());
             stored.is_unsaved |= stored.origin != before;
+            if before.is_replaced() && !stored.origin.is_replaced() {
+                self.restored_ms.store(self.clock.wall_ms(), Ordering::Relaxed);
+            }
             result
         })
     }
