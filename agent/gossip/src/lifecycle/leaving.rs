@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use model::NodeId;
 use model::gossip::members::{MemberState, MembershipError};
 
 use crate::context::{CoreContext, DriverAction};
@@ -138,6 +139,16 @@ impl MemberLifecycle {
         if intent.prune && !live {
             prune(ctx, intent);
         }
+    }
+}
+
+/// Repeats the forced leave of a member that is up again. It was cut off and has missed the intent, so
+/// it would count as leaving for ever. With the intent, it takes a new generation.
+pub(super) fn repeat_forced_leave(ctx: &mut CoreContext, node: &NodeId) {
+    let leaving = ctx.table.get(node).filter(|entry| entry.leaves());
+    if let Some(intent) = leaving.and_then(MemberEntry::intent).copied().filter(|it| !it.by_itself)
+    {
+        spread_intent(ctx, &intent);
     }
 }
 

@@ -51,5 +51,6 @@ impl MemberLifecycle {
     pub(crate) fn on_member_up(&mut self, ctx: &mut CoreContext, node: &NodeId) {
         self.votes.remove(node);
         self.saved.save_soon(ctx);
+        leaving::repeat_forced_leave(ctx, node);
     }
 }

@@ -219,6 +219,21 @@ fn a_live_member_that_was_removed_while_it_was_cut_off_comes_back() {
     assert_eq!(sim.history.len(), before, "and it stays");
 }
 
+#[test]
+fn a_live_member_that_has_missed_its_forced_leave_comes_back() {
+    for seed in 0..10 {
+        let mut sim = Sim::joined(seed, 3);
+        sim.cut = [2].into();
+        sim.run_until(SECOND * 20, "failed", |sim| sim.state(0, 2) == Some(MemberState::Failed));
+        assert_eq!(sim.with(0, |core, now| core.force_leave(now, "n2", false)), Ok(()));
+        sim.run(SECOND * 5);
+        sim.cut.clear();
+        // Once it has refuted its failure, all digests are equal, and no tables are compared.
+        sim.with(2, |core, _| core.context.refute(Some(0)));
+        sim.run_until(SECOND * 20, "back", |sim| sim.all_hold(2, MemberState::Alive));
+    }
+}
+
 /// Something that this node learns about one of two members.
 #[derive(Debug, Clone)]
 enum Step {
