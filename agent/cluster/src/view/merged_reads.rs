@@ -232,7 +232,12 @@ impl View {
         };
         let has_order = !execution.near.is_empty()
             || definition.is_none_or(|query| !query.service.near.is_empty());
+        // The rows of a member that has just returned are left out until it has spoken.
+        let may_return = !merged.is_settled && source.mode() == DiscoveryMode::Returning;
         if let Body::PreparedQueryOutcome(found) = &mut merged.body {
+            if may_return && found.instances.is_empty() && !outcome.instances.is_empty() {
+                return Ok(ViewAnswer::of_servers(known));
+            }
             if let Some(query) = definition.filter(|_| is_local)
                 && !found.instances.iter().any(|row| query.service.is_healthy(row))
             {

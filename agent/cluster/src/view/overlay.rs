@@ -168,7 +168,10 @@ impl CacheEntry {
                 // A leader without disk space takes removals and refuses registrations.
                 let is_refusing = source.mode() == DiscoveryMode::Outage
                     && known.is_some_and(|it| it.meta.known_leader);
-                is_refusing && is_empty(&merged.body)
+                // The rows of a member that has just returned are left out until it has spoken.
+                let may_return = source.mode() == DiscoveryMode::Returning
+                    && known_body.is_some_and(|body| !is_empty(body));
+                (is_refusing || may_return) && is_empty(&merged.body)
                     || source.is_resuming() && !parts.has_checked_token
             });
             if !is_settled && (known.is_none() || !parts.is_impatient || must_wait) {
