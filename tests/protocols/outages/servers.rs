@@ -109,7 +109,6 @@ fn other_datacenter_stays_in_answers_until_it_finds_the_restored_servers() {
     let web = json!({"Node": "x", "Address": "127.0.0.7", "Service": web});
     put(&admin(&far), "/v1/catalog/register", &web.to_string());
     let (remote, keys) = (format!("{WEB}&dc=dc2"), || api.get("/v1/kv/config/?keys").text());
-    until("200", || api.get(&remote).status.to_string());
     until("127.0.0.7", || found(&api, &remote));
     put(&root, "/v1/kv/config/old", "");
     let snapshot = snapshot_of(&agents.server);
@@ -119,7 +118,7 @@ fn other_datacenter_stays_in_answers_until_it_finds_the_restored_servers() {
     far.kill();
     empty_server(&mut agents);
     assert_eq!(root.send("PUT", "/v1/snapshot", snapshot).status, 200);
-    until("false", || keys().contains("lost").to_string());
+    until(r#"["config/old"]"#, keys);
     assert_eq!(found(&api, &remote), "127.0.0.7");
 }
 
