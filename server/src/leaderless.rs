@@ -7,9 +7,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use model::gossip::members::Membership;
-use model::rpc::{RaftServer, RpcError};
+use model::rpc::RaftServer;
 use model::{Name, NodeId};
 use rt::Clock;
 use tokio::time::{Instant, sleep};
@@ -18,7 +17,8 @@ use crate::config::{BootstrapMode, Config};
 use crate::consensus::{Consensus, Leadership};
 use crate::delays::DelayCause;
 use crate::leader::LeaderState;
-use crate::peers::{Peers, ServerInfo, ServerInfoRequest};
+use crate::leader_search::ask_servers;
+use crate::peers::{Peers, ServerInfo};
 
 /// Time without a leader before the first warning, in addition to [`ELECTION_MAX`]. By then, a
 /// normal start or election is over.
@@ -157,8 +157,8 @@ enum Cause {
 
 impl LeaderlessContext {
     async fn cause(&self) -> Cause {
-        let (_, servers) = self.consensus.configuration();
-        if servers.is_empty() {
+        let answers = ask_servers(&self.config, &*self.consensus, &*self.peers).await;
+        if answers.servers.is_empty() {
             let (us, datacenter) = (self.config.node_id, &*self.config.datacenter);
             let members = self.gossip.members();
             let others = members.alive().filter(|member| {
@@ -166,17 +166,7 @@ impl LeaderlessContext {
             });
             return Cause::NoCluster { bootstrap: self.config.bootstrap, others: others.count() };
         }
-        let us = self.config.node_id;
-        let others = servers.iter().filter(|server| server.id != us);
-        let asked = others.map(|server| async {
-            let Ok(address) = server.address.parse() else { return (server.id, None) };
-            let answer: Result<ServerInfo, RpcError> =
-                self.peers.info(address, ServerInfoRequest { bootstrap_promise: false }).await;
-            (server.id, answer.ok().filter(|info| info.id == server.id))
-        });
-        let answers = join_all(asked).await.into_iter();
-        let answers = answers.filter_map(|(id, info)| Some((id, info?))).collect();
-        judge(us, self.config.rpc_advertise, &servers, &answers)
+        judge(self.config.node_id, self.config.rpc_advertise, &answers.servers, &answers.infos)
     }
 }
 

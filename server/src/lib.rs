@@ -23,6 +23,7 @@
 //! | `flood_join` | brings all servers of this datacenter into the WAN pool |
 //! | `gauges` | metrics that are measured at regular intervals |
 //! | `leader` | the tasks of the leader |
+//! | `leader_search` | asks the other servers while the leader is out of reach |
 //! | `leaderless` | metrics and warnings while there is no leader |
 //! | [`consensus`] | the interface to Raft |
 //! | [`raft`] | Raft |
@@ -54,6 +55,7 @@ pub mod fuzz;
 mod gauges;
 mod intentions;
 mod leader;
+mod leader_search;
 mod leaderless;
 mod master_keys;
 mod peers;

@@ -1,5 +1,6 @@
 //! Requests between servers, apart from Raft messages.
 
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,6 +41,14 @@ pub(crate) trait Peers: Send + Sync + 'static {
         limit: Duration,
     ) -> BoxFuture<'static, RpcResult>;
 
+    /// Sends a request as a client agent does, so that the server finds the leader for it.
+    fn relay(
+        &self,
+        server: SocketAddr,
+        request: Request,
+        limit: Duration,
+    ) -> BoxFuture<'static, RpcResult>;
+
     /// Forwards a request that has a body or whose reply has one.
     fn exchange(
         &self,
@@ -58,6 +67,19 @@ pub(crate) trait Peers: Send + Sync + 'static {
         server: SocketAddr,
         question: ServerInfoRequest,
     ) -> BoxFuture<'static, Result<ServerInfo, RpcError>>;
+
+    /// Like [`Peers::info`] without a promise, and tells why a server does not answer.
+    fn status(&self, server: SocketAddr, limit: Duration) -> BoxFuture<'static, ServerStatus>;
+}
+
+/// The result of [`Peers::status`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum ServerStatus {
+    Running(ServerInfo),
+    /// Its machine refuses connections to the port, so the process does not run.
+    Stopped,
+    /// It may be down, or only out of reach.
+    Silent,
 }
 
 /// Body of a `SERVER_INFO` request.
@@ -113,6 +135,19 @@ impl NetPeers {
         let call = self.0.call(server, Channel::Rpc, method, body, limit);
         Box::pin(async move { read_message(&call.await?) })
     }
+
+    fn send(
+        &self,
+        server: SocketAddr,
+        request: Bytes,
+        limit: Duration,
+    ) -> BoxFuture<'static, RpcResult> {
+        let call = self.0.call(server, Channel::Rpc, method::ASK, request, limit);
+        Box::pin(async move {
+            let bytes = call.await.map_err(unsent)?;
+            decode_answer(&bytes)
+        })
+    }
 }
 
 impl Peers for NetPeers {
@@ -131,12 +166,16 @@ impl Peers for NetPeers {
         request: Request,
         limit: Duration,
     ) -> BoxFuture<'static, RpcResult> {
-        let body = encode_request(&request, true);
-        let call = self.0.call(server, Channel::Rpc, method::ASK, body, limit);
-        Box::pin(async move {
-            let bytes = call.await.map_err(unsent)?;
-            decode_answer(&bytes)
-        })
+        self.send(server, encode_request(&request, true), limit)
+    }
+
+    fn relay(
+        &self,
+        server: SocketAddr,
+        request: Request,
+        limit: Duration,
+    ) -> BoxFuture<'static, RpcResult> {
+        self.send(server, encode_request(&request, false), limit)
     }
 
     fn exchange(
@@ -162,6 +201,24 @@ impl Peers for NetPeers {
         question: ServerInfoRequest,
     ) -> BoxFuture<'static, Result<ServerInfo, RpcError>> {
         self.call(server, method::SERVER_INFO, message(&question), INFO_TIMEOUT)
+    }
+
+    fn status(&self, server: SocketAddr, limit: Duration) -> BoxFuture<'static, ServerStatus> {
+        let question = message(&ServerInfoRequest { bootstrap_promise: false });
+        let call = self.0.call(server, Channel::Rpc, method::SERVER_INFO, question, limit);
+        Box::pin(async move {
+            match call.await {
+                Ok(bytes) => {
+                    read_message(&bytes).map_or(ServerStatus::Silent, ServerStatus::Running)
+                }
+                Err(NetError::Connect { cause, .. })
+                    if cause.kind() == ErrorKind::ConnectionRefused =>
+                {
+                    ServerStatus::Stopped
+                }
+                Err(_) => ServerStatus::Silent,
+            }
+        })
     }
 }
 

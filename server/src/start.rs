@@ -17,6 +17,7 @@ use crate::consensus::Consensus;
 use crate::datacenters::Datacenters;
 use crate::endpoint::{Endpoint, EndpointParts, Federation, LocalBackend, RpcHandler};
 use crate::leader::{self, LeaderState};
+use crate::leader_search::{LeaderSearch, SearchContext};
 use crate::peers::NetPeers;
 use crate::raft::{self, Raft, RaftConfig, RaftTransport};
 use crate::{backups, bootstrap, flood_join, gauges, leaderless};
@@ -183,11 +184,13 @@ pub(crate) fn assemble(
     let (known, asked) = (Arc::clone(&gossip), peers.clone());
     let datacenters: Arc<dyn Datacenters> =
         Arc::new(Federation::new(Arc::clone(&config), known, asked, clock.clone()));
+    let search = Arc::new(LeaderSearch::default());
     let endpoint = Endpoint::new(EndpointParts {
         config: Arc::clone(&config),
         consensus: Arc::clone(&consensus),
         gossip: Arc::clone(&gossip),
         peers: peers.clone(),
+        search: Arc::clone(&search),
         datacenters: Arc::clone(&datacenters),
         duties: Arc::clone(&duties),
         clock: clock.clone(),
@@ -221,6 +224,14 @@ pub(crate) fn assemble(
         clock: clock.clone(),
     };
     tasks.spawn_until_stop("leaderless watch", leaderless::run(context));
+    let context = SearchContext {
+        search,
+        config: Arc::clone(&config),
+        consensus: Arc::clone(&consensus),
+        peers: peers.clone(),
+        clock: clock.clone(),
+    };
+    tasks.spawn_until_stop("leader search", context.run());
     let context = bootstrap::BootstrapContext { config, consensus, gossip, peers, clock, rng };
     tasks.spawn_until_stop("bootstrap", bootstrap::run(context));
     (backend, handler)

@@ -62,8 +62,8 @@ pub(super) async fn extend_start(manager: &ServiceManager) -> Infallible {
 /// Reports `READY=1` to systemd once a server responds. A server asks itself. A client agent asks a
 /// server that it has joined.
 ///
-/// A server answers stale reads once it has caught up and heard from a leader, or has found no
-/// leader for 30 s. A server without any data always waits for a leader.
+/// A server answers stale reads once it has caught up and heard from a leader, or has found that
+/// the other servers have no leader either. A server without any data always waits for a leader.
 ///
 /// A server that refuses the agent's token is ready too, because operators cannot create this token
 /// before the cluster runs.

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use model::NodeId;
 use model::backend::{Backend, BoxFuture, ByteStream, ServerLinkState};
 use model::rpc::{Op, Reply, Request, RpcError, RpcResult};
@@ -13,14 +12,12 @@ use tokio::time::{Instant, timeout};
 
 use super::{Caller, Endpoint};
 use crate::config::BootstrapMode;
-use crate::peers::ServerInfoRequest;
+use crate::leader_search::ask_servers;
 
 /// Maximum time for transferring leadership. Raft itself allows one second.
 const HAND_OVER_MAX: Duration = Duration::from_secs(3);
 /// Maximum time for the leader to remove this server; 5 s as in Consul.
 const REMOVAL_MAX: Duration = Duration::from_secs(5);
-/// Maximum time for another server to say whether it has a leader.
-const LEADER_QUESTION_MAX: Duration = Duration::from_secs(1);
 
 /// Backend of the agent in a server process. Clones share their state.
 #[derive(Clone)]
@@ -52,14 +49,7 @@ impl LocalBackend {
     /// Follows changes of leadership, so that [`Backend::link`] can report when the last change
     /// happened.
     pub(crate) async fn follow(self) {
-        let mut leadership = self.0.endpoint.parts.consensus.leadership();
-        loop {
-            let leader_known = leadership.get_new().leader.is_some();
-            self.0.note(leader_known);
-            if leadership.changed().await.is_err() {
-                return;
-            }
-        }
+        self.0.until(|_| false).await;
     }
 
     /// Transfers leadership if necessary, then removes this server from the Raft configuration.
@@ -117,7 +107,28 @@ impl LocalBackend {
 }
 
 impl Inner {
-    fn note(&self, leader_known: bool) -> ServerLinkState {
+    /// Returns once the link is as wanted; never if the server stops first.
+    async fn until(&self, is_wanted: impl Fn(ServerLinkState) -> bool) {
+        let parts = &self.endpoint.parts;
+        let (mut leadership, mut search) = (parts.consensus.leadership(), parts.search.watch());
+        loop {
+            _ = (leadership.get_new(), search.get_new());
+            if is_wanted(self.link()) {
+                return;
+            }
+            tokio::select! {
+                biased;
+                Ok(()) = leadership.changed() => {}
+                Ok(()) = search.changed() => {}
+                else => std::future::pending().await,
+            }
+        }
+    }
+
+    fn link(&self) -> ServerLinkState {
+        let search = self.endpoint.parts.search.result();
+        let leader_known =
+            self.endpoint.leadership.get().leader.is_some() || search.relay.is_some();
         let now = self.endpoint.now();
         let mut link = rt::lock(&self.link);
         if link.leader_known != leader_known {
@@ -144,33 +155,21 @@ impl Backend for LocalBackend {
     }
 
     fn link(&self) -> ServerLinkState {
-        let leader = self.0.endpoint.parts.consensus.leadership().get().leader;
-        self.0.note(leader.is_some())
+        self.0.link()
     }
 
     fn leader_lost(&self) -> BoxFuture<'static, ()> {
-        let mut leadership = self.0.endpoint.parts.consensus.leadership();
-        Box::pin(async move {
-            while leadership.get_new().leader.is_some() {
-                if leadership.changed().await.is_err() {
-                    return std::future::pending().await;
-                }
-            }
-        })
+        let inner = Arc::clone(&self.0);
+        Box::pin(async move { inner.until(|link| !link.leader_known).await })
     }
 
     fn leaderless_servers(&self) -> BoxFuture<'static, Vec<NodeId>> {
-        let parts = &self.0.endpoint.parts;
-        let servers = parts.consensus.configuration().1;
-        let others = servers.iter().filter(|server| server.id != parts.config.node_id);
-        let answers = join_all(others.filter_map(|server| {
-            let question = ServerInfoRequest { bootstrap_promise: false };
-            let asking = parts.peers.info(server.address.parse().ok()?, question);
-            Some(timeout(LEADER_QUESTION_MAX, asking))
-        }));
+        let endpoint = Arc::clone(&self.0.endpoint);
         Box::pin(async move {
-            let answers = answers.await.into_iter().flatten().flatten();
-            answers.filter(|info| info.leader.is_none()).map(|info| info.id).collect()
+            let parts = &endpoint.parts;
+            let answers = ask_servers(&parts.config, &*parts.consensus, &*parts.peers).await;
+            let infos = answers.infos.into_values();
+            infos.filter(|info| info.leader.is_none()).map(|info| info.id).collect()
         })
     }
 

@@ -23,7 +23,7 @@ use crate::config::{BootstrapMode, Config};
 use crate::consensus::{Consensus, Leadership, PeerStats, Proposal};
 use crate::datacenters::Datacenters;
 use crate::leader::LeaderState;
-use crate::peers::{Peers, ServerInfo, ServerInfoRequest};
+use crate::peers::{Peers, ServerInfo, ServerInfoRequest, ServerStatus};
 use crate::watched::{ValueReceiver, ValueSender};
 
 pub(crate) const US: NodeId = NodeId([1; 16]);
@@ -454,6 +454,19 @@ impl Peers for FakePeers {
     ) -> BoxFuture<'static, Result<ServerInfo, RpcError>> {
         ready(Err(RpcError::NoLeader))
     }
+
+    fn relay(
+        &self,
+        server: SocketAddr,
+        request: Request,
+        limit: Duration,
+    ) -> BoxFuture<'static, RpcResult> {
+        self.ask(server, request, limit)
+    }
+
+    fn status(&self, _server: SocketAddr, _limit: Duration) -> BoxFuture<'static, ServerStatus> {
+        ready(ServerStatus::Silent)
+    }
 }
 
 /// Creates access to the datacenters that the fake gossip knows. Requests go to the fake servers.
@@ -494,6 +507,7 @@ impl TestEndpoint {
             consensus: consensus.clone(),
             gossip: gossip.clone(),
             peers: peers.clone(),
+            search: Arc::default(),
             datacenters: datacenters(config, gossip.clone(), peers.clone()),
             duties: duties.clone(),
             clock: Clock::system(),

@@ -75,7 +75,7 @@ impl HandlerState {
                 let ReceivedRequest { mut request, forwarded, version } = received;
                 let caller = match sender.leaves(&request, id) {
                     true => Caller::Leaver,
-                    false => sender.caller(forwarded),
+                    false => sender.caller(forwarded, version),
                 };
                 // Check the channel first: a peer without a certificate must not learn anything
                 // from the other checks.
@@ -143,9 +143,10 @@ impl HandlerState {
             Ok(ReceivedRequest { version, .. }) if self.endpoint.is_leaving() => {
                 (Err(RpcError::Leaving), version)
             }
-            Ok(ReceivedRequest { request, forwarded, version }) => {
-                (self.endpoint.exchange(request, sender.caller(forwarded), body).await, version)
-            }
+            Ok(ReceivedRequest { request, forwarded, version }) => (
+                self.endpoint.exchange(request, sender.caller(forwarded, version), body).await,
+                version,
+            ),
         };
         let (answer, rest): (RpcResult, ByteStream) = match exchanged {
             Ok((reply, rest)) => (Ok(reply), rest),
@@ -224,11 +225,12 @@ struct Sender {
 impl Sender {
     /// Returns the caller for the endpoint. A server that speaks version 1 does not mark forwarded
     /// requests. All requests from such a server count as forwarded, because servers send no
-    /// others.
-    fn caller(self, forwarded: bool) -> Caller {
+    /// others. A later server leaves out the mark if it uses this one as its relay.
+    fn caller(self, forwarded: bool, version: MessageVersion) -> Caller {
         match (self.role, forwarded) {
             (NodeRole::Client, false) => Caller::Client,
             _ if self.remote => Caller::Remote,
+            (NodeRole::Server, false) if version != MessageVersion::V1 => Caller::Client,
             _ => Caller::Server,
         }
     }
@@ -494,8 +496,11 @@ mod tests {
             (sender(NodeRole::Server, false), false, Caller::Server),
             (sender(NodeRole::Server, true), true, Caller::Remote),
         ] {
-            assert_eq!(sender.caller(forwarded), caller, "{sender:?} {forwarded}");
+            let found = sender.caller(forwarded, MessageVersion::V1);
+            assert_eq!(found, caller, "{sender:?} {forwarded}");
         }
+        let relayed = sender(NodeRole::Server, false).caller(false, MessageVersion::V2);
+        assert_eq!(relayed, Caller::Client);
     }
 
     #[tokio::test(start_paused = true)]

@@ -12,6 +12,7 @@
 //! | `write/` | writes: validation, defaults, proposals |
 //! | `family/` | operations with steps of their own: ACLs, prepared queries, archives, certificates, status |
 //! | `federation/` | requests to other datacenters, and the choice of the server there |
+//! | `forward` | requests to the leader or to the relay |
 //! | `audit` | lines of the audit log |
 //! | `meters` | metrics of requests; slow requests in the log |
 //! | `backend`, `handler` | access for the local agent and from the network |
@@ -21,6 +22,7 @@ mod audit;
 mod backend;
 mod family;
 mod federation;
+mod forward;
 mod handler;
 mod meters;
 mod read;
@@ -34,7 +36,6 @@ pub(crate) mod fake;
 mod tests;
 
 use std::borrow::BorrowMut;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -61,7 +62,8 @@ use self::meters::RequestMetrics;
 use self::read::rounds::ConfirmationRounds;
 use self::read::wakes::WakeCounters;
 use self::route::{
-    ReadConfirmation, RequestRoute, StaleReadStatus, TimeLimits, is_for_others, may_retry, route,
+    ReadConfirmation, RequestRoute, StaleReadStatus, TimeLimits, is_for_others, may_retry, relayed,
+    route,
 };
 use self::table::{OpRule, RetryPolicy, rule};
 use self::write::traffic::GlobalBuckets;
@@ -71,6 +73,7 @@ use crate::consensus::{Consensus, Leadership};
 use crate::datacenters::Datacenters;
 use crate::delays::RecentDelays;
 use crate::leader::LeaderState;
+use crate::leader_search::LeaderSearch;
 use crate::peers::Peers;
 use crate::query::RegexCache;
 use crate::search::SearchQueue;
@@ -81,12 +84,6 @@ pub(crate) use self::federation::Federation;
 pub(crate) use self::handler::RpcHandler;
 pub(crate) use self::route::Caller;
 
-/// Extra time for the network when a request is forwarded to the leader. A client agent waits for
-/// 500 ms longer than the request's time. This server must give up earlier, so that the agent
-/// receives its error. Otherwise the agent would treat this server as failed.
-const ANSWER_GRACE: Duration = Duration::from_millis(300);
-/// Time after a change of leadership during which a reply of the previous leader is still accepted.
-const DEPOSED_GRACE: Duration = Duration::from_millis(250);
 /// Maximum number of threads that check the formats of large files. Further requests wait, so that
 /// such checks cannot take all processors from Raft.
 const FORMAT_CHECKS_MAX: usize = 2;
@@ -100,6 +97,7 @@ pub(crate) struct EndpointParts {
     pub(crate) consensus: Arc<dyn Consensus>,
     pub(crate) gossip: Arc<dyn Membership>,
     pub(crate) peers: Arc<dyn Peers>,
+    pub(crate) search: Arc<LeaderSearch>,
     pub(crate) datacenters: Arc<dyn Datacenters>,
     pub(crate) duties: Arc<LeaderState>,
     pub(crate) clock: Clock,
@@ -347,16 +345,17 @@ impl Endpoint {
         entered: &mut AdmittedRequest,
     ) -> RpcResult {
         match route {
-            RequestRoute::Forward(leader) => {
+            RequestRoute::Forward(server) => {
                 if request.min_index > LogIndex::ZERO {
                     entered.park()?;
                 }
                 self.authorize_forward(request, caller).await?;
                 // This future and the large futures below are boxed. Otherwise a waiting read would
                 // need as much memory as the largest write.
-                Box::pin(self.forward(leader, request, rule, time)).await
+                Box::pin(self.forward(server, request, rule, time)).await
             }
             RequestRoute::Here(confirm) => {
+                progress.may_use_relay = caller == Caller::Agent;
                 if matches!(request.op, Op::ConnectRoots) && self.parts.config.connect.is_none() {
                     return Err(rejected(NO_CONNECT));
                 }
@@ -427,36 +426,6 @@ impl Endpoint {
         }
     }
 
-    /// Forwards a request to the leader. Gives up if another server becomes leader before the
-    /// reply.
-    async fn forward(
-        &self,
-        leader: SocketAddr,
-        request: &Request,
-        rule: &OpRule,
-        time: &TimeLimits,
-    ) -> RpcResult {
-        let mut request = request.clone();
-        let (wait_ms, hold_ms) = time.left_ms(self.now());
-        let blocking = request.min_index > LogIndex::ZERO;
-        (request.wait_ms, request.hold_ms) = (if blocking { wait_ms } else { 0 }, hold_ms);
-        let limit = Duration::from_millis(request.wait_ms.saturating_add(hold_ms)) + ANSWER_GRACE;
-        let answer = self.parts.peers.ask(leader, request, limit);
-        let mut leadership = self.leadership.clone();
-        let deposed = async {
-            let other = |now: &Leadership| now.leader.is_none_or(|(_, at)| at != leader);
-            if rule.again == RetryPolicy::Never || leadership.until(other).await.is_err() {
-                std::future::pending::<()>().await;
-            }
-            sleep(DEPOSED_GRACE).await;
-        };
-        tokio::select! {
-            biased;
-            answer = answer => answer,
-            () = deposed => Err(RpcError::Broken(format!("{leader} no longer leads"))),
-        }
-    }
-
     /// Waits before a retry, but not beyond `end`. `before` is the leadership at the beginning of
     /// the attempt. If another leader was elected since then, the pause is only as long as
     /// necessary to spread the retries of all waiting requests.
@@ -514,6 +483,9 @@ impl Endpoint {
         consistency: Consistency,
         caller: Caller,
     ) -> Result<RequestRoute, RpcError> {
+        if let Some(route) = relayed(rule, consistency, caller, self.parts.search.result().relay) {
+            return Ok(route);
+        }
         let leadership = self.leadership.get();
         route(rule, consistency, caller, &leadership, || self.server_status(leadership))
     }
@@ -524,7 +496,7 @@ impl Endpoint {
             leadership,
             ready: consensus.ready(),
             has_data: consensus.state().applied() > LogIndex::ZERO,
-            leaderless: self.leaderless(&leadership),
+            is_last_resort: self.parts.search.result().is_last_resort,
         }
     }
 
@@ -582,6 +554,8 @@ struct ReadProgress {
     missing: bool,
     /// Whether the read may be sent to another server, which may have newer data.
     may_go: bool,
+    /// Whether the read is for the agent in this process, and moves to the relay once there is one.
+    may_use_relay: bool,
     /// Whether this server has ended the read with an error that makes the client repeat the read
     /// at another server.
     sent_away: bool,

@@ -10,10 +10,6 @@ use super::table::{OpLocation, OpRule, RetryPolicy};
 use crate::consensus::Leadership;
 use crate::planted::{Bug, planted};
 
-/// Time without a leader after which a server with data answers `stale` reads even if it has not
-/// caught up with the log. Otherwise the last surviving server of a cluster could not answer any
-/// reads.
-pub(crate) const LONELY_AFTER: Duration = Duration::from_secs(30);
 /// Maximum wait of a blocking read: 600 s plus a jitter of one sixteenth, as in Consul.
 const WAIT_MAX: Duration = Duration::from_millis(637_500);
 /// Maximum time that a request may wait for a leader (its hold time).
@@ -63,8 +59,8 @@ pub(crate) struct StaleReadStatus {
     pub(crate) ready: bool,
     /// Whether this server has any data. A new server has none until a leader sends it.
     pub(crate) has_data: bool,
-    /// Time since this server last heard from a leader. If it never did, the time since its start.
-    pub(crate) leaderless: Duration,
+    /// Whether the other servers have been asked, and no leader is in sight.
+    pub(crate) is_last_resort: bool,
 }
 
 /// Confirmation that this server needs before it reads from its own state.
@@ -85,7 +81,7 @@ pub(crate) enum ReadConfirmation {
 pub(crate) enum RequestRoute {
     /// This server handles the request, after it has obtained this confirmation.
     Here(ReadConfirmation),
-    /// The request is forwarded to the leader at this address.
+    /// The request is forwarded to the leader or the relay at this address.
     Forward(SocketAddr),
 }
 
@@ -129,10 +125,25 @@ pub(crate) fn route(
     }
 }
 
+/// Returns the route of a request while this server uses a relay. Only its own agent needs that: other
+/// callers can ask another server themselves. Questions about this server stay here.
+pub(crate) fn relayed(
+    rule: &OpRule,
+    consistency: Consistency,
+    caller: Caller,
+    relay: Option<SocketAddr>,
+) -> Option<RequestRoute> {
+    let stays = match rule.target {
+        OpLocation::Here | OpLocation::Gossip | OpLocation::Archive => true,
+        OpLocation::LeaderUnlessStale => consistency == Consistency::Stale,
+        OpLocation::Tables | OpLocation::Leader => false,
+    };
+    relay.filter(|_| caller == Caller::Agent && !stays).map(RequestRoute::Forward)
+}
+
 fn caught_up(server_status: &StaleReadStatus) -> Result<(), RpcError> {
     // A server without data must not claim that there are no services and keys.
-    let is_last_resort = server_status.has_data && server_status.leaderless >= LONELY_AFTER;
-    if server_status.ready || is_last_resort {
+    if server_status.ready || server_status.has_data && server_status.is_last_resort {
         return Ok(());
     }
     Err(if server_status.leadership.leader.is_some() {
@@ -246,7 +257,7 @@ mod tests {
             leadership: Leadership { term: 1, leader, is_leader: leads },
             ready: true,
             has_data: true,
-            leaderless: Duration::ZERO,
+            is_last_resort: false,
         }
     }
 
@@ -331,14 +342,14 @@ mod tests {
     }
 
     #[test]
-    fn a_server_that_lags_answers_stale_reads_only_after_a_long_time_without_leader() {
+    fn a_server_that_lags_answers_stale_reads_only_as_the_last_resort() {
         let read = rule(&Op::Nodes { meta: Default::default() });
         let mut fresh = StaleReadStatus { ready: false, ..server_status(false, false) };
         let go = |s: &StaleReadStatus| {
             route(&read, Consistency::Stale, Caller::Agent, &s.leadership, || *s)
         };
         assert_eq!(go(&fresh), Err(RpcError::NoLeader));
-        fresh.leaderless = LONELY_AFTER;
+        fresh.is_last_resort = true;
         assert_eq!(go(&fresh), Ok(RequestRoute::Here(ReadConfirmation::No)));
         fresh.has_data = false;
         assert_eq!(go(&fresh), Err(RpcError::NoLeader));

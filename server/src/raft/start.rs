@@ -315,6 +315,8 @@ impl StartContext {
             leadership::start(core, self.timing, contact, catch_up, is_full, addresses, tasks);
         maintenance::start(inbound, &self.config, lag, tasks);
         drop(own_thread);
+        let saving = inbound.log.clone().save_committed_when_idle();
+        tasks.spawn_until_stop("raft committed index", saving);
         let check = ReplicaCheck { inbound: inbound.clone(), transport: Arc::clone(transport) };
         tasks.spawn_until_stop("raft replica check", check.run());
         leadership

@@ -15,9 +15,10 @@ use tokio::time::Instant;
 
 use crate::datacenters::ReplyWithBody;
 use crate::endpoint::admission::AdmittedRequest;
+use crate::endpoint::forward::ANSWER_GRACE;
 use crate::endpoint::route::{Caller, RequestRoute, TimeLimits, may_retry};
 use crate::endpoint::table::{OpLocation, OpRule, RetryPolicy, rule};
-use crate::endpoint::{ANSWER_GRACE, Endpoint, ReadConfirmation, rejected};
+use crate::endpoint::{Endpoint, ReadConfirmation, rejected};
 
 impl Endpoint {
     /// Handles a request that has a body or whose reply has one.

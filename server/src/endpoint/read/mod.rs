@@ -92,6 +92,9 @@ impl Endpoint {
             let news = found.index > request.min_index || restored || unknown_query;
             if !news {
                 self.may_wait(confirm)?;
+                if progress.may_use_relay && self.parts.search.result().relay.is_some() {
+                    return Err(RpcError::NoLeader);
+                }
                 // Without a leader, this server receives no new writes, so a waiting read moves to
                 // another server. A read that arrived after the leader was lost stays here.
                 if progress.may_go && self.leader_losses.load(Ordering::Relaxed) != losses {

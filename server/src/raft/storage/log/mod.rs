@@ -4,7 +4,7 @@
 //! openraft's core only waits for the disk in [`LogStore::save_vote`]. For an append, a callback
 //! tells openraft when the entries are on disk. Truncations take effect in memory at once, and
 //! reach the disk in the order in which they were queued. Purges and the committed index are
-//! written together with the next commit.
+//! written together with the next commit, or once appends pause.
 
 mod changes;
 mod disk;
@@ -29,6 +29,7 @@ use std::ops::{Bound, Range, RangeBounds};
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
+use std::time::Duration;
 
 use futures_util::{Stream, StreamExt as _, stream};
 use model::NodeId;
@@ -56,6 +57,10 @@ use crate::raft::encoding::VotePermissionV1;
 use crate::raft::fault::{StartError, StorageFaultHandler};
 use crate::raft::types::{Entry, LogId, TypeConfig, Vote, entry_bytes};
 use crate::watched::{ValueReceiver, ValueSender};
+
+/// Time without an append after which the committed index gets a write of its own. Followers learn
+/// that index with the next heartbeat, which comes much sooner.
+const IDLE_AFTER: Duration = Duration::from_millis(500);
 
 /// See [`crate::raft::fuzz_log_record`].
 #[cfg(any(test, fuzzing))]
@@ -290,6 +295,22 @@ impl LogHandle {
     /// Waits until all appends and truncations queued so far are on disk.
     pub(crate) async fn sync(&self) -> io::Result<()> {
         self.ask(|done| LogWork::Sync { done }).await
+    }
+
+    /// Writes the committed index whenever appends have paused, until the log is closed. A server that
+    /// restarts without a leader applies entries only up to that index, and would lack the last write.
+    pub(crate) async fn save_committed_when_idle(self) {
+        let mut appended = self.watch_appended();
+        while appended.changed().await.is_ok() {
+            let mut before = None;
+            while before.replace(appended.get_new()) != Some(appended.get()) {
+                tokio::time::sleep(IDLE_AFTER).await;
+            }
+            let is_unsaved = self.shared.tail().has_unsaved_committed();
+            if is_unsaved && !self.is_full() && self.sync().await.is_err() {
+                return;
+            }
+        }
     }
 
     /// Returns the space of purged entries to the file system. Appends wait in the meantime.

@@ -143,6 +143,11 @@ impl LogTail {
         }
     }
 
+    /// Whether the committed index has changed since it was last queued for the disk.
+    pub(super) fn has_unsaved_committed(&self) -> bool {
+        self.riders.committed.is_some()
+    }
+
     /// Takes the pending purge and committed index, to write them with the job that is about to be
     /// queued.
     pub(super) fn take_riders(&mut self) -> DeferredWrites {

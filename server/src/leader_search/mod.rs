@@ -1,0 +1,183 @@
+//! A server that has no contact with a leader asks the other servers.
+//!
+//! If one of them reaches the leader, it becomes the *relay*: the agent in this process sends its
+//! requests there, as a client agent would. If none does, this server answers from its own data.
+//! `verdict` draws the conclusions from the answers (no I/O).
+
+mod verdict;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use model::acl::{AclRead, RecheckRequest};
+use model::rpc::{Op, Request};
+use rt::Clock;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep};
+
+pub(crate) use self::verdict::{SearchResult, ServerAnswers};
+use crate::config::Config;
+use crate::consensus::{Consensus, Leadership};
+use crate::peers::Peers;
+use crate::watched::{ValueReceiver, ValueSender};
+
+/// Pause between two rounds of questions.
+const ROUND_PAUSE: Duration = Duration::from_millis(500);
+
+/// Time limit of each question. Agents wait two seconds for an election before they declare an outage,
+/// and the first round must end before that.
+const QUESTION_MAX: Duration = Duration::from_secs(1);
+
+/// Time after the start in which no relay is used. The leader normally connects sooner, and the
+/// service manager must not take a server for ready that has yet to catch up.
+const START_TIME: Duration = Duration::from_secs(3);
+
+/// The state of the search, shared by its task and the endpoint.
+#[derive(Debug, Default)]
+pub(crate) struct LeaderSearch {
+    result: ValueSender<SearchResult>,
+    doubt: Notify,
+}
+
+/// Everything that the task of the search depends on.
+pub(crate) struct SearchContext {
+    pub(crate) search: Arc<LeaderSearch>,
+    pub(crate) config: Arc<Config>,
+    pub(crate) consensus: Arc<dyn Consensus>,
+    pub(crate) peers: Arc<dyn Peers>,
+    pub(crate) clock: Clock,
+}
+
+impl LeaderSearch {
+    /// Returns the latest result. It is the default one while this server reaches the leader itself.
+    pub(crate) fn result(&self) -> SearchResult {
+        self.result.get()
+    }
+
+    pub(crate) fn watch(&self) -> ValueReceiver<SearchResult> {
+        self.result.watch()
+    }
+
+    /// Reports that a request could not be forwarded. A firewall may let the leader connect to this
+    /// server, but not this server to the leader.
+    pub(crate) fn on_forward_failed(&self) {
+        self.doubt.notify_one();
+    }
+}
+
+impl SearchContext {
+    /// Searches whenever the leader is out of reach, until the server stops.
+    pub(crate) async fn run(self) {
+        let started = self.clock.now();
+        let mut leadership = self.consensus.leadership();
+        loop {
+            tokio::select! {
+                biased;
+                lost = leadership.until(|now| now.leader.is_none()) => if lost.is_err() { return },
+                () = self.search.doubt.notified() => {}
+            }
+            self.until_leader_is_reached(started).await;
+            self.publish(SearchResult::default());
+        }
+    }
+
+    async fn until_leader_is_reached(&self, started: Instant) {
+        let began = self.clock.now();
+        let mut leadership = self.consensus.leadership();
+        loop {
+            let before = leadership.get_new();
+            let relay = self.search.result().relay;
+            let round = async {
+                if self.has_caught_up(&before).await {
+                    return true;
+                }
+                let may_relay = self.clock.now() >= started + START_TIME;
+                self.publish(self.ask_others(relay, may_relay, began).await);
+                sleep(ROUND_PAUSE).await;
+                false
+            };
+            // A relay stays in use until this server has all that the agent has read there.
+            let is_elected = |now: &Leadership| {
+                now.leader.is_some() && *now != before && self.search.result().relay.is_none()
+            };
+            tokio::select! {
+                biased;
+                Ok(_) = leadership.until(is_elected) => return,
+                is_reached = round => if is_reached { return },
+            }
+        }
+    }
+
+    /// Whether this server reaches the leader, and has applied all that is committed.
+    async fn has_caught_up(&self, leadership: &Leadership) -> bool {
+        match leadership.leader {
+            None => false,
+            Some(_) if leadership.is_leader => true,
+            Some((_, leader)) => match self.peers.read_index(leader).await {
+                Ok(index) => self.consensus.applied(index).await.is_ok(),
+                Err(_) => false,
+            },
+        }
+    }
+
+    async fn ask_others(
+        &self,
+        relay: Option<SocketAddr>,
+        may_relay: bool,
+        began: Instant,
+    ) -> SearchResult {
+        if let Some(relay) = relay
+            && self.reaches_leader_through(relay).await
+        {
+            return SearchResult::through(relay);
+        }
+        let answers = ask_servers(&self.config, &*self.consensus, &*self.peers).await;
+        for candidate in answers.with_leader().into_iter().filter(|_| may_relay) {
+            if self.reaches_leader_through(candidate).await {
+                return SearchResult::through(candidate);
+            }
+        }
+        answers.without_relay(self.clock.now() - began)
+    }
+
+    /// Sends a read that needs the leader but no token. A server may name a leader that has just
+    /// failed, and servers up to release 0.3.0 do not forward the requests of other servers.
+    async fn reaches_leader_through(&self, server: SocketAddr) -> bool {
+        let op = Op::AclRead(AclRead::Recheck(RecheckRequest::default().into()));
+        let request = Request { hold_ms: rt::millis(QUESTION_MAX / 2), ..Request::new(op) };
+        self.peers.relay(server, request, QUESTION_MAX).await.is_ok()
+    }
+
+    fn publish(&self, result: SearchResult) {
+        let before = self.search.result().relay;
+        self.search.result.set_if_new(result);
+        match result.relay {
+            relay if relay == before => return,
+            Some(relay) => tracing::warn!(%relay,
+                "cannot reach the leader directly; sending requests through another server. Check \
+                 the network and firewalls"),
+            None => tracing::info!("requests no longer go through another server"),
+        }
+        // The agent's waiting reads must move to the relay.
+        self.consensus.registry().wake_all();
+    }
+}
+
+/// Asks all other servers of the Raft configuration for their status.
+pub(crate) async fn ask_servers(
+    config: &Config,
+    consensus: &dyn Consensus,
+    peers: &dyn Peers,
+) -> ServerAnswers {
+    let mut answers = ServerAnswers::new(config, consensus.configuration().1);
+    let others = answers.others().into_iter();
+    let asking = others.map(|(id, address)| async move {
+        (id, address, peers.status(address, QUESTION_MAX).await)
+    });
+    for (id, address, status) in join_all(asking).await {
+        answers.add(id, address, status);
+    }
+    answers
+}
