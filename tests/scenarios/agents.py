@@ -12,7 +12,7 @@ from uuid import uuid4
 from support import PATIENCE, Machine, Program, eventually
 
 from drawing import Scenario
-from history import TOKEN_TTL
+from run_history import TOKEN_TTL
 from network import Host
 from wire import EUREKA, NACOS, POLARIS, Client
 

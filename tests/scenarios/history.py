@@ -1,49 +1,123 @@
-"""The record of a run: what was true, and what callers were told. Times are in seconds."""
+"""The record of a run: what was true, and what clients were told. README.md describes each field."""
 
 from dataclasses import dataclass, field
 from math import inf
+from typing import Any
 
-# Time after which an instance without heartbeats expires.
-LEASE = 12
-# Time for which agents use the permissions of a token without asking again.
-TOKEN_TTL = 3
-
-
-@dataclass
-class Instance:
-    """A program with its address as the value. A release of a file is recorded likewise, with its content."""
-
-    subject: str
-    value: str
-    started: float
-    stopped: float = inf
-    crashed: bool = False
+ROLES = ("server", "client", "remote")
+MOVES = ("never", "on-error", "each-request")
+ACTIONS = ("start", "stop", "crash", "register", "remove", "publish")
+SIGNALS = ("heartbeat", "readiness")
+# While an agent is down, its ports either refuse connections or do not respond.
+REFUSING = ("stopped", "killed", "left", "exited")
+SILENT = ("frozen", "off")
+FAULTS = (*REFUSING, *SILENT, "cut", "gossip-blocked", "ports-blocked", "disk-full", "emptied")
 
 
 @dataclass(frozen=True)
+class Client:
+    agents: list[str]
+    moves: str = "never"
+    patience: float = 3
+    interval: float = 0
+    lease: float = 0
+    denied_after: float = inf
+
+
+@dataclass
+class Change:
+    client: str
+    action: str
+    subject: str
+    value: str
+    time: float
+    done: float = inf
+    agent: str = ""
+
+
+@dataclass
+class Fault:
+    kind: str
+    agent: str
+    start: float
+    end: float = inf
+    peer: str = ""
+
+
+@dataclass(slots=True)
 class Answer:
-    caller: str
+    client: str
+    agent: str
     subject: str
     asked: float
     received: float
-    values: frozenset[str] = frozenset()
+    values: list[str] = field(default_factory=list)
     index: int | None = None
     error: str | None = None
 
 
-@dataclass
-class Period:
-    """The time from the start of an event until it was complete or repaired."""
-
+@dataclass(slots=True)
+class Signal:
+    client: str
+    agent: str
     kind: str
-    start: float
-    end: float = inf
+    asked: float
+    received: float
+    error: str | None = None
 
 
 @dataclass
 class History:
-    instances: list[Instance] = field(default_factory=list)
+    name: str = ""
+    clock_skew: float = 0
+    agents: dict[str, str] = field(default_factory=dict)
+    clients: dict[str, Client] = field(default_factory=dict)
+    changes: list[Change] = field(default_factory=list)
+    faults: list[Fault] = field(default_factory=list)
     answers: list[Answer] = field(default_factory=list)
-    periods: list[Period] = field(default_factory=list)
-    # The agents that ended without being stopped, and when this was noticed.
-    exits: dict[str, float] = field(default_factory=dict)
+    signals: list[Signal] = field(default_factory=list)
+
+
+def to_json(value: Any) -> Any:
+    """Converts a history or a part of it. Leaves out what has not happened, since JSON has no infinity."""
+    if isinstance(value, list):
+        return [to_json(item) for item in value]
+    if hasattr(value, "__dataclass_fields__"):
+        value = {name: getattr(value, name) for name in value.__dataclass_fields__}
+    if isinstance(value, dict):
+        return {name: to_json(item) for name, item in value.items() if item not in (None, inf)}
+    return value
+
+
+def from_json(document: dict[str, Any]) -> History:
+    """Raises TypeError or ValueError for an unknown field or name, so that a misspelling cannot hide a violation."""
+
+    def given(fields: dict[str, Any]) -> dict[str, Any]:
+        return {name: value for name, value in fields.items() if value is not None}
+
+    fields = given(document)
+    fields["clients"] = {name: Client(**given(client)) for name, client in fields.get("clients", {}).items()}
+    for name, kind in (("changes", Change), ("faults", Fault), ("answers", Answer), ("signals", Signal)):
+        fields[name] = [kind(**given(row)) for row in fields.get(name, [])]
+    history = History(**fields)
+    check_names(history)
+    return history
+
+
+def check_names(history: History) -> None:
+    requests: list[Answer | Signal] = [*history.answers, *history.signals]
+    agents = {request.agent for request in requests} | {fault.agent for fault in history.faults}
+    agents |= {fault.peer for fault in history.faults if fault.kind == "cut"}
+    agents |= {change.agent for change in history.changes if change.agent or change.done < inf}
+    agents |= {agent for client in history.clients.values() for agent in client.agents}
+    for what, used, known in (
+        ("agent", agents, history.agents),
+        ("client", {row.client for row in (*requests, *history.changes)}, history.clients),
+        ("role", set(history.agents.values()), ROLES),
+        ("way to move", {client.moves for client in history.clients.values()}, MOVES),
+        ("action", {change.action for change in history.changes}, ACTIONS),
+        ("fault", {fault.kind for fault in history.faults}, FAULTS),
+        ("signal", {signal.kind for signal in history.signals}, SIGNALS),
+    ):
+        if unknown := used.difference(known):
+            raise ValueError(f"unknown {what}: {min(unknown)!r}")

@@ -1,146 +1,208 @@
-"""Checks each answer of a run against the rules in README.md. Does no I/O."""
+"""Checks a history against the rules in README.md.
 
+As a program, reads one history in JSON from each line of standard input, and prints one line of JSON for each.
+"""
+
+import json
+import sys
 from collections import defaultdict
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
+from math import inf
 
-from drawing import FAULTS, Scenario
-from history import LEASE, TOKEN_TTL, Answer, History
+from expectation import Expectation
+from history import Answer, Change, History, Signal, from_json
+from knowledge import SETTLE, Knowledge
+from topology import MAJORITY, Topology
 
-# Seconds in which a change must reach callers: to notice an outage, to repeat a request, and to tell the peers.
-SETTLE = 10
-DNS_LIMIT = 2
-# Seconds that a new leader adds to the lease of an instance.
-LEADER_EXTRA = 10
-# The services that belong to the node of the providers' agent.
-AGENT_SERVICES = ("ttl", "page")
+# Seconds after its start in which an agent must answer. A server first asks the other servers.
+START_TIME = {"client": 1, "server": 5, "remote": 5}
+# Seconds for which an agent may turn away a client that has no better one. Clients first wait for the silent servers.
+REFUSAL_TIME = {"heartbeat": SETTLE, "readiness": 2 * SETTLE}
+
+Finding = tuple[str, str]
 
 
-@dataclass(frozen=True)
+@dataclass
 class Violation:
+    """The requests of one client about one subject that break one rule. `agent` and `detail` describe the first."""
+
     rule: str
     subject: str
-    caller: str
-    time: float
+    client: str
+    agent: str
     detail: str
+    first: float
+    last: float
+    count: int = 0
 
 
-def judge(scenario: Scenario, history: History) -> list[Violation]:
-    found = [Violation("exited", name, "agent", time, "see its log") for name, time in history.exits.items()]
-    judges: dict[tuple[str, str], CallerJudge] = defaultdict(lambda: CallerJudge(scenario, history))
+def judge(history: History) -> list[Violation]:
+    found: dict[tuple[str, str, str], Violation] = {}
+
+    def note(rule: str, subject: str, client: str, agent: str, detail: str, time: float) -> None:
+        violation = found.setdefault((rule, subject, client), Violation(rule, subject, client, agent, detail, time, time))
+        violation.last, violation.count = time, violation.count + 1
+
+    for fault in history.faults:
+        if fault.kind == "exited":
+            note("exited", fault.agent, "", fault.agent, "see its log", fault.start)
+    checker = Checker(history)
     for answer in sorted(history.answers, key=lambda answer: answer.asked):
-        for rule, detail in judges[answer.caller, answer.subject].check(answer):
-            found.append(Violation(rule, answer.subject, answer.caller, answer.asked, detail))
-    return found
+        for rule, detail in checker.check_answer(answer):
+            note(rule, answer.subject, answer.client, answer.agent, detail, answer.asked)
+    for signal in sorted(history.signals, key=lambda signal: signal.asked):
+        for rule, detail in checker.check_signal(signal):
+            note(rule, signal.kind, signal.client, signal.agent, detail, signal.asked)
+    return list(found.values())
 
 
-def summarize(violations: list[Violation]) -> Iterator[str]:
-    """Yields a line for each rule and subject."""
-    groups = defaultdict(list)
-    for violation in violations:
-        groups[violation.rule, violation.subject].append(violation)
-    for (rule, subject), group in groups.items():
-        callers = ",".join(sorted({violation.caller for violation in group}))
-        times = f"{len(group)}x, {group[0].time:.0f}-{group[-1].time:.0f} s"
-        yield f"{rule} {subject} ({callers}; {times}): {group[0].detail}"
+class Conversation:
+    """What one agent has told one client about one subject so far."""
+
+    def __init__(self) -> None:
+        self.answered = False
+        self.values: set[str] = set()
+        # The values that were listed and then left out, with the time of that request.
+        self.gone: dict[str, float] = {}
+        self.index, self.index_time = 0, -inf
 
 
-class CallerJudge:
-    """Checks the answers that one caller got about one subject, in their order."""
+class Checker:
+    """Checks requests in the order in which they were sent."""
 
-    def __init__(self, scenario: Scenario, history: History) -> None:
-        self.scenario, self.history = scenario, history
-        self.removed: set[str] = set()
-        self.index, self.index_time = 0, 0.0
+    def __init__(self, history: History) -> None:
+        self.history, self.topology = history, Topology(history)
+        self.knowledge = Knowledge(history, self.topology)
+        self.changes = defaultdict[str, list[Change]](list)
+        for change in history.changes:
+            self.changes[change.subject].append(change)
+        self.expectations: dict[tuple[str, str], Expectation] = {}
+        self.conversations = defaultdict[tuple[str, str, str], Conversation](Conversation)
+        # For each client and topic, the agents that have refused it since it was last served, and when they began.
+        self.refusals = defaultdict[tuple[str, str], dict[str, float]](dict)
+        self.sent_away: dict[tuple[str, str], float] = {}
 
-    def check(self, answer: Answer) -> Iterator[tuple[str, str]]:
-        if answer.caller == "revoked":
-            ends = [period.end for period in self.history.periods if period.kind == "revocation"]
-            if answer.values and any(answer.asked > end + TOKEN_TTL + 2 for end in ends):
+    def check_answer(self, answer: Answer) -> Iterator[Finding]:
+        client = self.history.clients[answer.client]
+        conversation = self.conversations[answer.client, answer.agent, answer.subject]
+        if client.denied_after < inf:
+            if answer.values and answer.asked > client.denied_after:
                 yield "revoked", "a deleted token still reads"
         elif answer.error is not None:
-            if not self.may_fail(answer):
+            if not (self.is_down(answer) or self.sends_away(answer) or self.has_no_source(answer, conversation)):
                 yield "error", answer.error
         else:
-            took = answer.received - answer.asked
-            if answer.caller.endswith("dns") and took > DNS_LIMIT and not self.may_fail(answer):
+            self.refusals.pop((answer.client, answer.subject), None)
+            if (took := answer.received - answer.asked) > client.patience and not self.is_down(answer):
                 yield "slow", f"{took:.1f} s"
-            yield from self.check_values(answer)
-            yield from self.check_index(answer)
+            yield from self.check_values(answer, conversation)
+            yield from self.check_index(answer, conversation)
+            conversation.answered = True
 
-    def check_values(self, answer: Answer) -> Iterator[tuple[str, str]]:
-        instances = [i for i in self.history.instances if i.subject == answer.subject and i.started <= answer.received]
-        running = [instance for instance in instances if instance.stopped > answer.received]
-        known_until = self.known_until(answer)
-        for value in sorted(answer.values - {instance.value for instance in instances}):
-            yield "unknown", value
-        if not self.node_is_away(answer):
-            if running and not answer.values:
-                yield "empty", f"{running[0].value} runs"
+    def check_signal(self, signal: Signal) -> Iterator[Finding]:
+        # A load balancer asks each agent for its readiness, while one accepted heartbeat is enough for a program.
+        refusals = self.refusals[signal.client, signal.agent if signal.kind == "readiness" else signal.kind]
+        if signal.error is None:
+            refusals.clear()
+        elif self.is_down(signal) or self.has_better(signal):
+            refusals.pop(signal.agent, None)
+        elif signal.asked - refusals.setdefault(signal.agent, signal.asked) > REFUSAL_TIME[signal.kind]:
+            yield "refused", signal.error
+
+    def is_down(self, request: Answer | Signal) -> bool:
+        since = request.asked - START_TIME[self.history.agents[request.agent]]
+        return self.topology.down(request.agent).overlaps(since, request.received)
+
+    def has_better(self, request: Answer | Signal) -> bool:
+        agents = self.history.clients[request.client].agents
+        return self.topology.has_better(agents, request.agent).overlaps(request.asked - SETTLE, request.received)
+
+    def sends_away(self, answer: Answer) -> bool:
+        """Returns true if an error is the way of a server without a majority to make a client try the other ones."""
+        if self.history.clients[answer.client].moves == "never" or self.history.agents[answer.agent] != "server":
+            return False
+        refusals = self.refusals[answer.client, answer.subject]
+        repeated = answer.agent in refusals
+        refusals[answer.agent] = self.sent_away[answer.client, answer.agent] = answer.asked
+        in_minority = self.topology.in_minority(answer.agent).overlaps(answer.asked - SETTLE, answer.received)
+        return in_minority and (not repeated or self.has_better(answer))
+
+    def has_no_source(self, answer: Answer, conversation: Conversation) -> bool:
+        """Returns true for a first question about data that only servers out of the agent's reach have."""
+        changes = self.changes[answer.subject]
+        if conversation.answered or not changes or changes[0].action == "start":
+            return False
+        holder = changes[0].agent if self.history.agents.get(changes[0].agent) == "remote" else answer.agent
+        reached = self.topology.connected_with_server(holder, answer.agent)
+        return not reached.covers(answer.asked - SETTLE, answer.received)
+
+    def expectation(self, subject: str, agent: str) -> Expectation:
+        if (subject, agent) not in self.expectations:
+            self.expectations[subject, agent] = Expectation(
+                self.knowledge, self.changes[subject], lambda change, settle: self.knowledge.known_at(change, agent, settle)
+            )
+        return self.expectations[subject, agent]
+
+    def should_have_moved(self, answer: Answer) -> bool:
+        """Returns true if a client stays with an agent outside the majority only because it was never sent on."""
+        client = self.history.clients[answer.client]
+        if client.moves != "on-error":
+            return False
+        if not self.topology.has_better(client.agents, answer.agent).covers(answer.asked - SETTLE, answer.received):
+            return False
+        cut = self.topology.in_minority(answer.agent).first_overlap(answer.asked, answer.asked)
+        return cut is not None and self.sent_away.get((answer.client, answer.agent), -inf) < cut[0]
+
+    def check_values(self, answer: Answer, conversation: Conversation) -> Iterator[Finding]:
+        expected = self.expectation(answer.subject, MAJORITY if self.should_have_moved(answer) else answer.agent)
+        missing = expected.lacking(expected.required, answer)
+        if answer.values:
+            if missing and self.has_no_source(answer, conversation):
+                missing = []
+            yield from (("missing", change.value) for change in missing)
+        elif missing or expected.served.covers(answer.asked - SETTLE, answer.received):
+            for change in (missing or expected.lacking(expected.successors, answer))[:1]:
+                yield "empty", f"{change.value} exists"
+        for value in answer.values:
+            if not expected.has_begun(value, answer):
+                yield "unknown", value
+            elif expected.is_late(value, answer):
+                conversation.gone.pop(value, None)
+            elif value in conversation.gone and not expected.wanted[value].overlaps(conversation.gone[value], answer.received):
+                yield "returned", value
+            elif not expected.allowed[value].overlaps(answer.asked, answer.received):
+                yield "dead", value
             else:
-                yield from (
-                    ("missing", i.value) for i in running if i.started < known_until and i.value not in answer.values
-                )
-        for instance in instances:
-            if instance.value not in answer.values:
-                if instance.stopped < answer.asked and not self.node_is_away(answer):
-                    self.removed.add(instance.value)
-            elif instance.value in self.removed:
-                yield "returned", instance.value
-            elif instance.stopped + (LEASE if instance.crashed else 0) < known_until:
-                if not (instance.crashed and self.may_have_moved(answer)):
-                    yield "dead", instance.value
+                conversation.gone.pop(value, None)
+        values = set(answer.values)
+        for value in conversation.values - values:
+            conversation.gone[value] = answer.asked
+        conversation.values = values
 
-    def check_index(self, answer: Answer) -> Iterator[tuple[str, str]]:
+    def check_index(self, answer: Answer, conversation: Conversation) -> Iterator[Finding]:
         # Empty servers have lower indexes until the restore. The order is promised for one run of an agent.
-        if answer.index is None or self.during(answer, "servers-emptied"):
+        if answer.index is None or self.topology.emptied().overlaps(answer.asked - SETTLE, answer.received):
             return
-        restarts = [period for period in self.history.periods if period.kind == "caller-restart"]
-        restarted = any(self.index_time <= period.end and period.start <= answer.received for period in restarts)
-        if answer.index < self.index and not restarted:
-            yield "index", f"{answer.index} after {self.index}"
-        self.index, self.index_time = answer.index, answer.asked
+        restarted = self.topology.restarts(answer.agent).overlaps(conversation.index_time, answer.received)
+        if answer.index < conversation.index and not restarted:
+            yield "index", f"{answer.index} after {conversation.index}"
+        conversation.index, conversation.index_time = answer.index, answer.asked
 
-    def during(self, answer: Answer, *kinds: str, after: float = SETTLE) -> list[float]:
-        """Returns the starts of those events that overlap the request, or ended shortly before it."""
-        periods = (period for period in self.history.periods if period.kind in kinds)
-        return [
-            period.start for period in periods if period.start <= answer.received and answer.asked <= period.end + after
-        ]
 
-    def may_fail(self, answer: Answer) -> bool:
-        if self.scenario.has("clients"):
-            return bool(self.during(answer, "caller-restart", after=1))
-        # A server stores no answers: it needs the other datacenter, and after its start a leader or 30 s.
-        if answer.subject == "remote" and self.during(answer, "dc2-killed"):
-            return True
-        return bool(
-            self.during(answer, "caller-restart", after=30 + SETTLE if self.during(answer, *FAULTS) else SETTLE)
-        )
+def main() -> int:
+    exit_code = 0
+    for line in filter(str.strip, sys.stdin):
+        try:
+            history = from_json(json.loads(line))
+        except (AttributeError, TypeError, ValueError) as error:
+            result, exit_code = {"invalid": str(error)}, 2
+        else:
+            violations = [asdict(violation) for violation in judge(history)]
+            result, exit_code = {"name": history.name, "violations": violations}, exit_code or int(bool(violations))
+        print(json.dumps(result), flush=True)
+    return exit_code
 
-    def node_is_away(self, answer: Answer) -> bool:
-        """Returns true if the service's node has left, or looks like a failed machine to the callers' agent."""
-        if answer.subject not in AGENT_SERVICES:
-            return False
-        if self.scenario.has("clients"):
-            return self.scenario.has("leaving") and bool(self.during(answer, "provider-restart"))
-        return bool(self.during(answer, "servers-killed", "servers-frozen", "provider-cut"))
 
-    def may_have_moved(self, answer: Answer) -> bool:
-        """Returns true while a server must assume that missing heartbeats go to other servers, which have a leader."""
-        if self.scenario.has("clients") or answer.subject in AGENT_SERVICES:
-            return False
-        kinds = ["servers-cut", "servers-frozen"]
-        # A server that is cut off cannot see that the others have no leader either.
-        if any(map(self.scenario.has, ("servers-killed", "disks-full", "provider-cut"))):
-            kinds.append("caller-cut")
-        return bool(self.during(answer, *kinds, after=LEASE + LEADER_EXTRA + SETTLE))
-
-    def known_until(self, answer: Answer) -> float:
-        """Returns the time before which all changes must show. It stands still while no path leads to the caller."""
-        barriers = []
-        if not self.scenario.has("clients"):
-            barriers = ["servers-cut", "caller-cut"]
-            if answer.subject in AGENT_SERVICES:
-                barriers += ["servers-killed", "servers-frozen", "provider-cut"]
-        return min([answer.asked, *self.during(answer, *barriers)]) - SETTLE
+if __name__ == "__main__":
+    sys.exit(main())

@@ -15,7 +15,7 @@ from support import Machine
 
 from agents import Cluster
 from drawing import Scenario, cover_pairs, draw
-from judging import judge, summarize
+from run_judging import judge, summarize
 from network import create_bridge
 from running import Run
 

@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 from typing import Any
 
-from history import LEASE
+from run_history import LEASE
 from wire import POLARIS, Client, RequestError
 
 SUCCESS, NO_CHANGE, NOT_FOUND = 200_000, 200_001, 400_202

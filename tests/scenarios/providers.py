@@ -10,7 +10,7 @@ from threading import Event, Thread
 from urllib.parse import urlencode
 
 import polaris
-from history import LEASE, Instance
+from run_history import LEASE, Instance
 from network import PROGRAMS_IP
 from wire import Client
 

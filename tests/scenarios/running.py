@@ -12,8 +12,8 @@ from agents import Cluster
 from callers import FILE, ask, questions
 from drawing import FAULTS
 from faults import fault
-from history import LEASE, Answer, History, Instance, Period
-from judging import AGENT_SERVICES, SETTLE
+from run_history import LEASE, Answer, History, Instance, Period
+from run_judging import AGENT_SERVICES, SETTLE
 from providers import PROGRAMS
 
 ASK_EVERY = 2

@@ -1,73 +1,193 @@
-from dataclasses import replace
+import json
+import subprocess
+import sys
+from itertools import permutations
+from math import inf
+from pathlib import Path
 from unittest import TestCase
 
-from drawing import Scenario
-from history import Answer, History, Instance, Period
+from history import Answer, Change, Client, Fault, History, Signal, to_json
 from judging import judge
 
-
-def answer(
-    time: float, values: str = "", caller: str = "dns", index: int | None = None, error: str | None = None
-) -> Answer:
-    return Answer(caller, "ttl", time, time + 0.1, frozenset(values.split()), index, error)
+SERVERS = ["s1", "s2", "s3"]
 
 
-def broken(
-    *answers: Answer, event: str = "servers-killed", settings: str = "clients", crashed: bool = False
-) -> list[str]:
-    """Returns the broken rules. `new` starts at 30 s and `old` stops at 34 s, during an event from 20 to 60 s."""
-    instances = [Instance("ttl", "old", 0, 34, crashed), Instance("ttl", "new", 30)]
-    history = History(instances, list(answers), [Period(event, 20, 60)])
-    return [violation.rule for violation in judge(Scenario(0, tuple(settings.split()), (), (), ()), history)]
+def cut(agent: str, others: str, start: float = 20, end: float = 200) -> list[Fault]:
+    return [Fault("cut", a, start, end, b) for other in others.split() for a, b in permutations((agent, other))]
 
 
-class JudgingTest(TestCase):
-    def test_changes_may_take_some_seconds(self) -> None:
-        self.assertEqual(broken(answer(39, "old"), answer(43, "old new"), answer(45, "new")), [])
-        self.assertEqual(broken(answer(41, "old")), ["missing"])
-        self.assertEqual(broken(answer(45, "old new")), ["dead"])
+def down(kind: str, agents: str, start: float = 20, end: float = 200) -> list[Fault]:
+    return [Fault(kind, agent, start, end) for agent in agents.split()]
 
-    def test_empty_answer_is_wrong_at_once(self) -> None:
-        self.assertEqual(broken(answer(35)), ["empty"])
+
+class Story:
+    """A history in which the program `old` has run since the beginning."""
+
+    def __init__(self, *faults: Fault, agents: str = "a2", moves: str = "never") -> None:
+        roles = dict.fromkeys(SERVERS, "server") | ({"a1": "client", "a2": "client"} if agents == "a2" else {})
+        self.agents = agents.split()
+        clients = dict.fromkeys(("old", "new"), Client(self.agents, moves, interval=2, lease=12))
+        clients |= {"fixed": Client(SERVERS[:1]), "moving": Client(SERVERS, "on-error"), "writer": Client(SERVERS)}
+        self.history = History("story", 0, roles, clients, faults=list(faults))
+        self.program("old", "start", -100)
+
+    def program(self, name: str, action: str, time: float, agent: str = "") -> "Story":
+        done = inf if action == "crash" else time
+        self.history.changes.append(Change(name, action, "web", name, time, done, agent or self.agents[0]))
+        return self
+
+    def deploy(self, agent: str = "") -> "Story":
+        return self.program("new", "start", 30, agent).program("old", "stop", 34, agent)
+
+    def write(self, action: str, value: str, time: float, agent: str, failed: bool = False) -> "Story":
+        self.history.changes.append(Change("writer", action, "db", value, time, inf if failed else time, agent))
+        return self
+
+    def signal(self, agent: str, *times: float, error: str | None = None, kind: str = "heartbeat") -> "Story":
+        self.history.signals += [Signal("old", agent, kind, time, time + 0.1, error) for time in times]
+        return self
+
+    def broken(self, answers: dict[float, str], agent: str = "", client: str = "fixed", subject: str = "web") -> list[str]:
+        """Returns the rules that these answers break. `!` stands for an error."""
+        agent = agent or ("a1" if "a1" in self.history.agents else "s1")
+        self.history.answers = [
+            Answer(client, agent, subject, time, time + 0.1, text.strip("!").split(), error="503" if text == "!" else None)
+            for time, text in answers.items()
+        ]
+        return self.rules()
+
+    def rules(self) -> list[str]:
+        return [violation.rule for violation in judge(self.history)]
+
+
+def servers_only(*faults: Fault) -> Story:
+    return Story(*faults, agents="s2 s3 s1", moves="on-error")
+
+
+class ValuesTest(TestCase):
+    def test_changes_may_take_some_seconds_also_without_servers(self) -> None:
+        story = Story(*down("killed", "s1 s2 s3")).deploy()
+        self.assertEqual(story.broken({39: "old", 43: "old new", 45: "new"}), [])
+        self.assertEqual(story.broken({41: "old"}), ["missing"])
+        self.assertEqual(story.broken({45: "old new"}), ["dead"])
+        self.assertEqual(story.broken({25: "old new"}), ["unknown"])
+
+    def test_empty_answer_is_wrong_at_once_unless_the_service_is_new(self) -> None:
+        self.assertEqual(Story().deploy().broken({35: ""}), ["empty"])
+        self.assertEqual(Story().broken({-95: ""}), [])
 
     def test_crashed_instance_may_stay_for_its_lease(self) -> None:
-        self.assertEqual(broken(answer(55, "old new"), answer(57, "old new"), crashed=True), ["dead"])
+        story = Story().program("old", "crash", 34)
+        self.assertEqual((story.broken({55: "old"}), story.broken({57: "old"})), ([], ["dead"]))
 
-    def test_removed_instance_must_not_return_for_the_same_caller(self) -> None:
-        self.assertEqual(broken(answer(35, "new"), answer(36, "old new")), ["returned"])
-        self.assertEqual(broken(answer(35, "new"), answer(36, "old new", "health")), [])
+    def test_removed_instance_must_not_return(self) -> None:
+        self.assertEqual(Story().deploy().broken({33: "old", 35: "new", 36: "old new"}), ["returned"])
 
-    def test_instance_must_have_started(self) -> None:
-        self.assertEqual(broken(answer(25, "old new")), ["unknown"])
+    def test_services_outlast_a_short_restart_of_their_agent(self) -> None:
+        self.assertEqual(Story(*down("stopped", "a2", 20, 23)).broken({25: ""}), ["empty"])
+        story = Story(*down("left", "a2", 20, 23))
+        self.assertEqual((story.broken({25: ""}), story.broken({36: ""})), ([], ["empty"]))
 
-    def test_errors_are_allowed_only_while_the_own_agent_restarts(self) -> None:
-        self.assertEqual(broken(answer(25, error="500")), ["error"])
-        self.assertEqual(broken(answer(25, error="500"), answer(62, error="500"), event="caller-restart"), ["error"])
+    def test_instances_that_die_with_their_agent_must_go(self) -> None:
+        story = Story(*down("off", "s1 s2 s3 a2"), moves="on-error").program("old", "crash", 20)
+        self.assertEqual(story.broken({100: "old"}), [], "a lone agent must suspect itself")
+        story.history.agents["a3"] = "client"
+        self.assertEqual((story.broken({70: "old"}), story.broken({80: "old"})), ([], ["dead"]))
 
-    def test_dns_must_not_wait(self) -> None:
-        self.assertEqual(broken(replace(answer(21, "old"), received=24)), ["slow"])
+    def test_blocked_gossip_takes_services_out_only_with_their_ports(self) -> None:
+        self.assertEqual(Story(*down("gossip-blocked", "a2")).broken({30: ""}), ["empty"])
+        self.assertEqual(Story(*down("gossip-blocked", "a2"), *down("ports-blocked", "a2")).broken({30: ""}), [])
 
-    def test_index_keeps_its_order_across_a_restore(self) -> None:
-        before, during, after = answer(10, "old", index=9), answer(25, "old", index=2), answer(75, "new", index=8)
-        self.assertEqual(broken(before, during), ["index"])
-        self.assertEqual(broken(before, during, after, event="servers-emptied"), ["index"])
-        self.assertEqual(broken(before, after, event="caller-restart"), [])
+    def test_server_that_lacks_one_link_must_be_current(self) -> None:
+        self.assertEqual(servers_only(*cut("s1", "s2")).deploy().broken({50: "old"}), ["missing", "dead"])
 
-    def test_revoked_token_reads_nothing_after_its_ttl(self) -> None:
-        answers = answer(62, "new", "revoked"), answer(66, "", "revoked", error="403"), answer(70, "new", "revoked")
-        self.assertEqual(broken(*answers, event="revocation"), ["revoked"])
+    def test_isolated_server_may_be_stale_only_for_callers_that_cannot_move(self) -> None:
+        story = servers_only(*cut("s1", "s2 s3")).deploy()
+        self.assertEqual(story.broken({150: "old", 209: "old"}), [])
+        self.assertEqual(story.broken({211: "old"}), ["missing", "dead"])
+        self.assertEqual(story.broken({32: ""}), ["empty"])
+        self.assertEqual(story.broken({50: "old"}, client="moving"), ["missing", "dead"])
 
-    def test_only_an_agent_that_leaves_takes_its_services_along(self) -> None:
-        self.assertEqual(broken(answer(25), event="provider-restart"), ["empty"])
-        self.assertEqual(
-            broken(answer(25), answer(71), event="provider-restart", settings="clients leaving"), ["empty"]
-        )
+    def test_last_server_must_drop_a_crashed_instance_that_came_back_to_it(self) -> None:
+        story = servers_only(*down("off", "s2 s3")).program("old", "crash", 41)
+        self.assertEqual(story.broken({150: "old"}), [])
+        self.assertEqual(story.signal("s1", 40).broken({65: "old"}), ["dead"])
 
-    def test_isolated_server_may_be_stale_but_not_empty(self) -> None:
-        self.assertEqual(broken(answer(50, "old"), answer(52), event="caller-cut", settings=""), ["empty"])
-        self.assertEqual(broken(answer(71, "old"), event="caller-cut", settings=""), ["missing", "dead"])
-        self.assertEqual(broken(answer(50, "old"), event="caller-cut"), ["missing", "dead"])
+    def test_last_server_knows_that_no_program_has_moved_to_killed_servers(self) -> None:
+        self.assertEqual(servers_only(*down("killed", "s2 s3")).program("old", "crash", 20).broken({80: "old"}), ["dead"])
+
+    def test_heartbeat_that_waited_in_a_frozen_server_counts_for_one_lease(self) -> None:
+        story, answers = servers_only(*down("frozen", "s2", 20, 100)).program("old", "crash", 30), {25: "old", 60: "", 101: "old"}
+        self.assertEqual(story.broken(answers), ["returned"])
+        self.assertEqual(story.signal("s2", 21, error="timed out").broken(answers), [])
+        self.assertEqual(story.broken({140: "old"}), ["dead"])
+
+    def test_later_write_wins_when_a_partition_heals(self) -> None:
+        story = servers_only(*cut("s3", "s1 s2", 20, 60)).write("register", "a", 0, "s1")
+        story.write("remove", "a", 30, "s3").write("register", "b", 30, "s3")
+        story.write("register", "a", 34, "s1").write("remove", "b", 34, "s1")
+        self.assertEqual(story.broken({25: "a", 55: "b", 65: "a"}, "s3", subject="db"), [])
+        self.assertEqual(story.broken({61: "b"}, subject="db"), ["missing", "dead"])
+
+    def test_failed_write_may_or_may_not_count(self) -> None:
+        story = servers_only().write("register", "a", 0, "s1").write("remove", "a", 20, "s1", failed=True)
+        self.assertEqual(story.broken({50: "a"}, subject="db") + story.broken({50: ""}, subject="db"), [])
+
+    def test_file_has_its_latest_version(self) -> None:
+        story = servers_only().write("publish", "v1", 0, "s2").write("publish", "v2", 30, "s2")
+        self.assertEqual(story.broken({35: "v1", 36: "v2", 50: "v2"}, subject="db"), [])
+        self.assertEqual(story.broken({41: "v1", 42: ""}, subject="db"), ["dead", "empty"])
+        self.assertEqual(story.broken({31: "v1", 32: "v2", 33: "v1"}, subject="db"), ["returned"])
+
+
+class RequestsTest(TestCase):
+    def test_errors_are_allowed_only_while_the_own_agent_is_down(self) -> None:
+        story = servers_only(*down("killed", "s2 s3"), *down("killed", "s1", 20, 30))
+        self.assertEqual((story.broken({25: "!", 34: "!"}), story.broken({36: "!"})), ([], ["error"]))
+
+    def test_last_server_sends_a_caller_away_only_once(self) -> None:
+        story = servers_only(*down("off", "s2 s3"))
+        self.assertEqual(story.broken({25: "!", 26: "old"}, client="moving"), [])
+        self.assertEqual(story.broken({25: "!", 26: "!"}, client="moving"), ["error"])
+
+    def test_agent_without_servers_needs_only_the_files_that_it_has_served(self) -> None:
+        story = Story(*down("killed", "s1 s2 s3")).write("publish", "v1", 0, "s1")
+        self.assertEqual(story.broken({30: "!"}, subject="db"), [])
+        self.assertEqual(story.broken({15: "v1", 30: "!"}, subject="db"), ["error"])
+
+    def test_server_may_keep_refusing_only_clients_that_have_a_better_one(self) -> None:
+        for kind in ("heartbeat", "readiness"):
+            for faults, expected in ((down("killed", "s2 s3"), ["refused"]), (cut("s1", "s2 s3"), [])):
+                self.assertEqual(servers_only(*faults).signal("s1", 25, 50, error="503", kind=kind).rules(), expected)
+
+    def test_answer_must_not_wait(self) -> None:
+        story = Story()
+        story.history.answers = [Answer("fixed", "a1", "web", 20, 24, ["old"])]
+        self.assertEqual(story.rules(), ["slow"])
+
+    def test_index_keeps_its_order_on_a_running_agent(self) -> None:
+        for faults, expected in (([], ["index"]), (down("emptied", "s1"), []), (down("stopped", "a1", 20, 22), [])):
+            story = Story(*faults)
+            story.history.answers = [Answer("fixed", "a1", "web", time, time, ["old"], 99 - time) for time in (10, 30)]
+            self.assertEqual(story.rules(), expected)
+
+    def test_revoked_token_reads_nothing(self) -> None:
+        story = Story()
+        story.history.clients["fixed"] = Client(["a1"], denied_after=30)
+        self.assertEqual((story.broken({29: "old", 31: "!"}), story.broken({31: "old"})), ([], ["revoked"]))
 
     def test_agent_must_not_exit(self) -> None:
-        found = judge(Scenario(0, (), (), (), ()), History(exits={"s1": 5}))
-        self.assertEqual([(violation.rule, violation.subject) for violation in found], [("exited", "s1")])
+        self.assertEqual(Story(*down("exited", "s1")).rules(), ["exited"])
+
+
+class ProgramTest(TestCase):
+    def test_prints_a_line_for_each_history(self) -> None:
+        story = Story()
+        story.broken({20: "", 22: ""})
+        histories = [to_json(Story().history), to_json(story.history), to_json(Story(*down("melted", "s1")).history)]
+        command = [sys.executable, "-B", str(Path(__file__).with_name("judging.py"))]
+        result = subprocess.run(command, input="\n".join(map(json.dumps, histories)), capture_output=True, text=True)
+        good, bad, invalid = map(json.loads, result.stdout.splitlines())
+        self.assertEqual(good, {"name": "story", "violations": []})
+        self.assertEqual([(it["rule"], it["first"], it["count"]) for it in bad["violations"]], [("empty", 20, 2)])
+        self.assertEqual((invalid, result.returncode), ({"invalid": "unknown fault: 'melted'"}, 2))

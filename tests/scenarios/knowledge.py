@@ -1,0 +1,147 @@
+"""Decides from when on an agent can know of a change. Each allowance for stale or missing data is in this file."""
+
+from bisect import bisect_right
+from collections import defaultdict
+from math import inf
+
+from history import Change, History, Signal
+from spans import Spans
+from topology import MAJORITY, Network, Topology
+
+# Seconds in which a change must reach callers: to notice an outage, to repeat a request, and to tell the peers.
+SETTLE = 10
+# Seconds in which an agent that has had a leader for a while writes a change to the catalog.
+COMMIT = 3
+# Seconds that a new leader adds to a lease, so that its client can find another agent.
+LEADER_EXTRA = 10
+# Seconds for which instances stay after the agent that had their heartbeats has died, for the same reason.
+ORPHAN_TIME = 45
+# Seconds for which services stay in use after their agent's process has ended.
+RESTART_GRACE = {"stopped": 10, "killed": 5}
+
+
+class Knowledge:
+    def __init__(self, history: History, topology: Topology) -> None:
+        self.history, self.topology = history, topology
+        self.heartbeats = defaultdict[str, list[Signal]](list)
+        registrations = (
+            Signal(change.client, change.agent, "heartbeat", change.time, change.done)
+            for change in history.changes
+            if change.action == "start" and change.done < inf
+        )
+        for signal in sorted((*history.signals, *registrations), key=lambda signal: signal.asked):
+            if signal.kind == "heartbeat":
+                self.heartbeats[signal.client].append(signal)
+        self.absences: dict[tuple[str, str], Spans] = {}
+
+    def known_at(self, change: Change, agent: str, settle: float = SETTLE) -> float:
+        """Returns the time from which the agent's answers must show the change."""
+        client, times = self.history.clients[change.client], [inf]
+        if change.done < inf and change.action != "crash":
+            times.append(self.arrival(change.agent, agent, change.done, settle, self.needs_server(change)))
+            if change.action == "start" and len(client.agents) > 1:
+                # An agent outside the majority sends the program on, and the program registers again.
+                moved = self.topology.has_better(client.agents, change.agent).lasted(
+                    2 * client.interval + SETTLE, change.done
+                )
+                times.append(self.topology.connected(MAJORITY, agent).lasted(settle, moved))
+        if change.action in ("stop", "crash"):
+            times.append(self.silence_known_at(change, agent))
+        return min(times)
+
+    def needs_server(self, change: Change) -> bool:
+        """Returns true if only servers can tell of the change: it has no owner, and its agent has handed it over."""
+        stored = self.topology.connected(change.agent, MAJORITY).overlaps(change.time, change.done)
+        return change.action == "publish" or (change.action in ("register", "remove") and stored)
+
+    def arrival(self, origin: str, agent: str, since: float, settle: float, needs_server: bool = False) -> float:
+        """Returns when news has had the time to get from one agent to another, directly or through the catalog."""
+        topology = self.topology
+        direct = (topology.connected_with_server if needs_server else topology.connected)(origin, agent)
+        led = topology.connected(origin, MAJORITY)
+        stored = since + COMMIT if led.covers(since - SETTLE, since + COMMIT) else led.lasted(SETTLE, since)
+        return min(direct.lasted(settle, since), topology.connected(MAJORITY, agent).lasted(settle, stored))
+
+    def silence_known_at(self, end: Change, agent: str) -> float:
+        """Returns when the missing heartbeats of a program prove to an agent that it has ended."""
+        client, beats = self.history.clients[end.client], self.heartbeats[end.client]
+        wait = max(ORPHAN_TIME, client.lease + LEADER_EXTRA) + SETTLE
+        times = [self.in_sight(end.client, agent).lasted(wait, end.time)]
+        if client.moves == "never":
+            owner = client.agents[0]
+            failed = self.topology.when(
+                ("failed", owner, agent),
+                lambda network: network.connects(agent, MAJORITY) and owner not in network.majority,
+            )
+            times.append(failed.lasted(max(RESTART_GRACE.values()) + SETTLE, end.time))
+        count, expired = bisect_right(beats, end.time, key=lambda beat: beat.asked), end.time + client.lease
+        if count and (last := beats[count - 1]).error is None:
+            remembers = not self.topology.down(last.agent).overlaps(last.asked, expired)
+            if remembers and (self.in_sight(end.client, last.agent).covers(end.time, expired) or self.came_back(last)):
+                times.append(self.arrival(last.agent, agent, expired, SETTLE))
+        return min(times)
+
+    def in_sight(self, name: str, agent: str) -> Spans:
+        """Returns the times at which an agent can rule out that a program's heartbeats go to a part that it lacks."""
+        agents = self.history.clients[name].agents
+
+        def holds(network: Network) -> bool:
+            part = network.part(agent)
+            if not part or part & network.majority or set(agents) <= part | network.refusing:
+                return bool(part)
+            # A second agent confirms the failure of a program's only agent.
+            return len(agents) == 1 and len(part) > 1
+
+        return self.topology.when(("in sight", agent, *agents), holds)
+
+    def came_back(self, beat: Signal) -> bool:
+        """Returns true if an agent without a leader has accepted this heartbeat after the time for sending clients on."""
+        return beat.error is None and self.topology.in_minority(beat.agent).covers(beat.asked - SETTLE, beat.asked)
+
+    def looks_dead(self, name: str, agent: str) -> Spans:
+        """Returns the times at which an agent cannot tell a running program from a dead one."""
+        if (name, agent) not in self.absences:
+            client, spans = self.history.clients[name], []
+            for start, end in self.out_of_reach(client.agents, agent):
+                faults = self.topology.faults_of[client.agents[0]]
+                grace = min((RESTART_GRACE.get(fault.kind, 0) for fault in faults if fault.start == start), default=0)
+                if start + grace < end:
+                    spans.append((start + grace, end + client.interval + SETTLE))
+            self.absences[name, agent] = Spans((*spans, *self.left_again(name, agent)))
+        return self.absences[name, agent]
+
+    def out_of_reach(self, agents: list[str], agent: str) -> Spans:
+        def holds(network: Network) -> bool:
+            running = network.running.intersection(agents) - network.having("ports-blocked") - network.hidden
+            usable, part = running & network.majority or running, network.part(agent)
+            if len(part) > 1 or not usable:
+                return not (usable and usable <= part)
+            # An agent that is alone must suspect itself. It can only repeat what a leader has concluded.
+            return bool(network.majority) and not usable & network.majority and not usable <= part
+
+        return self.topology.when(("out of reach", agent, *agents), holds)
+
+    def left_again(self, name: str, agent: str) -> Spans:
+        """Returns when a program that came back to an agent without a leader has since used others for a whole lease."""
+        client, spans, last = self.history.clients[name], [], None
+        for beat in (*self.heartbeats[name], Signal(name, agent, "heartbeat", inf, inf)):
+            if beat.agent == agent and beat.error is None:
+                if last is not None and (cut := self.topology.in_minority(agent).first_overlap(last, last)):
+                    if last + client.lease < cut[1] and last + client.lease < beat.asked:
+                        spans.append((last + client.lease, min(beat.asked, cut[1]) + SETTLE))
+                last = None
+                if self.came_back(beat) and not self.in_sight(name, agent).covers(beat.asked, beat.asked):
+                    last = beat.asked
+        return Spans(spans if len(client.agents) > 1 else ())
+
+    def late_heartbeats(self, name: str) -> Spans:
+        """Returns the times at which a request that had waited in a frozen agent makes a program look alive."""
+        lease = self.history.clients[name].lease
+        thaws = {self.thaw(beat.agent, beat.asked, beat.received) for beat in self.heartbeats[name]}
+        # The leader may be new, and give the lease its full time.
+        return Spans((time, time + lease + LEADER_EXTRA + SETTLE) for time in thaws if time is not None)
+
+    def thaw(self, agent: str, start: float, end: float) -> float | None:
+        """Returns when an agent goes on that was frozen during a request. It cannot see how old the request is."""
+        frozen = self.topology.having(agent, "frozen").first_overlap(start, end)
+        return frozen and frozen[1]

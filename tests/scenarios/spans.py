@@ -1,0 +1,44 @@
+"""Sets of time intervals."""
+
+from bisect import bisect_left
+from collections.abc import Iterable, Iterator
+from math import inf
+
+Span = tuple[float, float]
+
+
+class Spans:
+    """A union of closed intervals. Intervals that touch become one, and those without a length are dropped."""
+
+    def __init__(self, spans: Iterable[Span] = ()) -> None:
+        self.starts: list[float] = []
+        self.ends: list[float] = []
+        for start, end in sorted(spans):
+            if start >= end:
+                continue
+            if self.ends and start <= self.ends[-1]:
+                self.ends[-1] = max(self.ends[-1], end)
+            else:
+                self.starts.append(start)
+                self.ends.append(end)
+
+    def __iter__(self) -> Iterator[Span]:
+        return zip(self.starts, self.ends)
+
+    def first_overlap(self, start: float, end: float) -> Span | None:
+        at = bisect_left(self.ends, start)
+        return (self.starts[at], self.ends[at]) if at < len(self.ends) and self.starts[at] <= end else None
+
+    def overlaps(self, start: float, end: float) -> bool:
+        return self.first_overlap(start, end) is not None
+
+    def covers(self, start: float, end: float) -> bool:
+        span = self.first_overlap(start, end)
+        return span is not None and span[0] <= start and end <= span[1]
+
+    def lasted(self, length: float, since: float) -> float:
+        """Returns the first time at which an interval has lasted for `length`, counting from `since` at the earliest."""
+        for at in range(bisect_left(self.ends, since), len(self.ends)):
+            if (time := max(self.starts[at], since) + length) <= self.ends[at]:
+                return time
+        return inf

@@ -1,0 +1,104 @@
+"""Derives from the faults of a history which agents could talk to each other at which time."""
+
+from collections import defaultdict
+from collections.abc import Callable, Hashable
+from math import inf
+
+from history import REFUSING, SILENT, Fault, History
+from spans import Spans
+
+# Stands for the part of the network that can elect a leader, wherever an agent's name is expected.
+MAJORITY = "(majority)"
+
+
+class Network:
+    """The agents and their links while a fixed set of faults lasts."""
+
+    def __init__(self, roles: dict[str, str], faults: list[Fault]) -> None:
+        self.roles, self.faults = roles, faults
+        self.refusing = self.having(*REFUSING)
+        self.running = set(roles) - self.having(*REFUSING, *SILENT)
+        self.servers = {agent for agent, role in roles.items() if role == "server"}
+        # A connection needs packets in both directions.
+        self.cuts = {frozenset((fault.agent, fault.peer)) for fault in faults if fault.kind == "cut"}
+        voters = self.servers & self.running - self.having("disk-full", "emptied")
+        leaders = [one for one in sorted(voters) if 2 * len(self.neighbors(one) & voters) > len(self.servers)]
+        # Without a leader, agents find each other by gossip alone.
+        self.hidden = set() if leaders else self.having("gossip-blocked")
+        self.parts = {agent: self.reachable_from(agent) for agent in self.running}
+        self.majority = self.parts[MAJORITY] = self.parts[leaders[0]] if leaders else set()
+
+    def having(self, *kinds: str) -> set[str]:
+        return {fault.agent for fault in self.faults if fault.kind in kinds}
+
+    def part(self, agent: str) -> set[str]:
+        """Returns the agents of this datacenter that an agent reaches, also through others. Empty if it is down."""
+        return self.parts.get(agent, set())
+
+    def connects(self, one: str, other: str) -> bool:
+        return bool(self.part(one) & self.part(other))
+
+    def neighbors(self, agent: str) -> set[str]:
+        candidates = self.running & self.servers if self.roles[agent] == "remote" else self.running
+        return {other for other in candidates if self.roles[other] != "remote" and {agent, other} not in self.cuts}
+
+    def reachable_from(self, agent: str) -> set[str]:
+        if agent in self.hidden:
+            return {agent}
+        found, queue = set[str](), [agent]
+        while queue:
+            new = self.neighbors(queue.pop()) - found - self.hidden
+            found |= new
+            queue += new
+        return found
+
+
+class Topology:
+    def __init__(self, history: History) -> None:
+        starting, self.faults_of = defaultdict(list), defaultdict[str, list[Fault]](list)
+        for fault in history.faults:
+            starting[fault.start].append(fault)
+            self.faults_of[fault.agent].append(fault)
+        times = sorted({-inf, inf, *starting, *(fault.end for fault in history.faults)})
+        self.networks, active = [], list[Fault]()
+        for start, end in zip(times, times[1:]):
+            active = [fault for fault in (*active, *starting[start]) if fault.end > start]
+            self.networks.append((start, end, Network(history.agents, active)))
+        self.cache: dict[Hashable, Spans] = {}
+
+    def when(self, key: Hashable, holds: Callable[[Network], object]) -> Spans:
+        """Returns the times at which a condition holds. `key` identifies the condition."""
+        if key not in self.cache:
+            self.cache[key] = Spans((start, end) for start, end, network in self.networks if holds(network))
+        return self.cache[key]
+
+    def having(self, agent: str, *kinds: str) -> Spans:
+        return self.when(("having", agent, kinds), lambda network: agent in network.having(*kinds))
+
+    def down(self, agent: str) -> Spans:
+        return self.having(agent, *REFUSING, *SILENT)
+
+    def restarts(self, agent: str) -> Spans:
+        return self.having(agent, *REFUSING, "off")
+
+    def connected(self, one: str, other: str) -> Spans:
+        return self.when(("connected", one, other), lambda network: network.connects(one, other))
+
+    def connected_with_server(self, one: str, other: str) -> Spans:
+        return self.when(
+            ("connected with server", one, other),
+            lambda network: network.part(one) & network.part(other) & network.servers,
+        )
+
+    def in_minority(self, agent: str) -> Spans:
+        return self.when(("in minority", agent), lambda network: agent not in network.majority)
+
+    def emptied(self) -> Spans:
+        return self.when("emptied", lambda network: network.having("emptied"))
+
+    def has_better(self, agents: list[str], agent: str) -> Spans:
+        """Returns the times at which `agent` is outside the majority, and one of `agents` inside."""
+        return self.when(
+            ("has better", agent, *agents),
+            lambda network: agent not in network.majority and network.majority.intersection(agents),
+        )
