@@ -17,6 +17,7 @@ from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "scenarios"))
 
+import grpc_wire
 import polaris
 from support import NETWORK, AgentProgram, Machine, call, eventually
 from wire import POLARIS, Client
@@ -43,7 +44,7 @@ class PollingClient:
         self.connection.begin_call(method, self.instance + more_fields)
 
     def poll(self) -> None:
-        frames = [polaris.data(self.stream, question) for question in self.questions.values()]
+        frames = [grpc_wire.data(self.stream, question) for question in self.questions.values()]
         for first in range(0, len(frames), PER_WRITE):
             self.connection.socket.sendall(b"".join(frames[first : first + PER_WRITE]))
 
@@ -58,10 +59,10 @@ class PollingClient:
             else:
                 counts["changed" if stream == self.stream else "calls"] += 1
                 if stream == self.stream:
-                    self.note_revision(polaris.decode(message))
+                    self.note_revision(grpc_wire.decode(message))
 
     def note_revision(self, response: dict[int, list]) -> None:
-        kind, service = response[3][0], polaris.decode(response[4][0])
+        kind, service = response[3][0], grpc_wire.decode(response[4][0])
         name, revision = (polaris.unwrapped(service, number).decode() for number in (1, 15))
         self.questions[kind, name] = polaris.question(kind, name, revision)
 

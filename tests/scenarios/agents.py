@@ -5,18 +5,22 @@ import json
 import os
 import signal
 import subprocess
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 from uuid import uuid4
 
 from support import PATIENCE, Machine, Program, eventually
 
-from drawing import Scenario
-from run_history import TOKEN_TTL
+from drawing import MOVING, Scenario
+from history import Fault
 from network import Host
+from recording import Recorder
 from wire import EUREKA, NACOS, POLARIS, Client
 
 DISK_RESERVE = 24 << 20
+# Seconds for which agents use the permissions of a token without asking again.
+TOKEN_TTL = 3
 READ = 'service_prefix "" { policy = "read" }\nnode_prefix "" { policy = "read" }\n'
 RULES = {
     "agent": 'service_prefix "" { policy = "read" }\nnode_prefix "" { policy = "write" }\n',
@@ -28,39 +32,69 @@ RULES = {
 
 
 class Agent(Program):
-    def __init__(self, machine: Machine, host: Host, config: dict[str, Any]) -> None:
+    """An agent that records in the history when it is down."""
+
+    def __init__(self, machine: Machine, host: Host, config: dict[str, Any], recorder: Recorder) -> None:
         self.name, self.host, self.data = config["node_name"], host, Path(config["data_dir"])
+        self.recorder, self.leaves = recorder, config["leave_on_terminate"]
+        self.outage: Fault | None = None
+        self.is_lost, self.unplugged = False, ExitStack()
         file = machine.folder / f"{self.name}.json"
         file.write_text(json.dumps(config, indent=2))
         super().__init__(
             machine, self.name, [*host.enter, os.environ["MUSTER_BINARY"], "agent", f"-config-file={file}"]
         )
 
-    def start(self) -> None:
-        self.should_run = True
-        super().start()
+    def take_down(self, kind: str) -> None:
+        """Makes the agent `stopped`, `killed`, `frozen` or `off`, or records that it has `exited`."""
+        earlier, self.outage = (
+            self.outage,
+            self.recorder.begin("left" if kind == "stopped" and self.leaves else kind, self.name),
+        )
+        if earlier:
+            earlier.end = self.outage.start
+        match kind:
+            case "stopped":
+                self.process.terminate()
+                self.process.send_signal(signal.SIGCONT)
+                self.process.wait(PATIENCE)
+            case "frozen":
+                self.process.send_signal(signal.SIGSTOP)
+            case "off":
+                self.unplugged.enter_context(self.host.dropping("iif eth0", leaving="oif eth0"))
+                self.kill()
+            case "killed":
+                self.kill()
 
-    def kill(self) -> None:
-        self.should_run = False
-        super().kill()
-
-    def has_exited(self) -> bool:
-        return self.should_run and self.process.poll() is not None
+    def bring_back(self) -> None:
+        if not self.outage or self.is_lost:
+            return
+        if self.outage.kind == "frozen":
+            self.process.send_signal(signal.SIGCONT)
+        else:
+            self.unplugged.close()
+            self.start()
+            client = Client(self.host.ip, "")
+            eventually(
+                f"{self.name} responds",
+                lambda: self.process.poll() is not None or client.send("GET", "/v1/unknown", accept=404),
+            )
+        self.outage.end, self.outage = self.recorder.now(), None
 
     def restart(self) -> None:
-        self.process.terminate()
-        self.process.send_signal(signal.SIGCONT)
-        self.process.wait(PATIENCE)
-        self.start()
-        client = Client(self.host.ip, "")
-        eventually(f"{self.name} responds", lambda: self.has_exited() or client.send("GET", "/v1/unknown", accept=404))
+        self.take_down("stopped")
+        self.bring_back()
+
+    def note_exit(self) -> None:
+        if not self.outage and self.process.poll() is not None:
+            self.take_down("exited")
 
 
 class Cluster:
     """Three servers. Callers and providers each have a client agent, or else use the first and the second server."""
 
-    def __init__(self, machine: Machine, scenario: Scenario) -> None:
-        self.machine, self.scenario = machine, scenario
+    def __init__(self, machine: Machine, scenario: Scenario, recorder: Recorder) -> None:
+        self.machine, self.scenario, self.recorder = machine, scenario, recorder
         self.tokens = {role: str(uuid4()) if scenario.has("acl") else "" for role in ("root", *RULES)}
         self.namespace = "dev" if scenario.has("namespace") else "default"
         self.gossip_key = base64.b64encode(os.urandom(32)).decode()
@@ -75,18 +109,24 @@ class Cluster:
         if scenario.has("namespace"):
             eventually("the namespace", lambda: self.admin.send("PUT", "/v1/namespace", {"Name": self.namespace}))
         self.accessors = {role: self.create_token(role) for role in RULES if scenario.has("acl")}
-        self.caller, self.provider = self.servers[:2]
+        # The spare agent has the instances that remain when the providers' machine is lost.
+        self.caller, self.provider, self.spare = self.servers
         if scenario.has("clients"):
             self.caller, self.provider = self.start("caller", "client"), self.start("provider", "client")
+            self.spare = self.start("spare", "client") if scenario.has("provider-lost") else self.provider
         self.local = list(self.agents)
         self.remote = [self.start("remote", "server", "dc2")] if scenario.has("dc2") else []
         eventually("three voters", lambda: len(self.admin.send("GET", "/v1/status/peers").json()) == 3)
 
-    def client(self, agent: Agent, role: str, timeout: float = 10) -> Client:
-        return Client(agent.host.ip, self.tokens[role], timeout)
+    def client(self, agent: Agent, role: str, timeout: float = 10, source: str = "") -> Client:
+        return Client(agent.host.ip, self.tokens[role], timeout, source)
+
+    def leader(self) -> Agent | None:
+        address = self.admin.send("GET", "/v1/status/leader").json().partition(":")[0]
+        return next((server for server in self.servers if server.host.ip == address), None)
 
     def namespace_of(self, service: str) -> str:
-        return self.namespace if service in ("nacos", "eureka", "external", "polaris") else "default"
+        return self.namespace if service in (*MOVING, "external", "persistent") else "default"
 
     def rendered_file(self, service: str) -> Path:
         return Path(self.machine.folder, f"{service}.rendered")
@@ -138,7 +178,8 @@ class Cluster:
         if "template" in self.scenario.callers and name == ("caller" if self.scenario.has("clients") else "s1"):
             services = [service for service in self.scenario.providers if self.namespace_of(service) == "default"]
             config["template"] = [self.template(service) for service in services]
-        self.agents.append(Agent(self.machine, host, config))
+        self.agents.append(Agent(self.machine, host, config, self.recorder))
+        self.recorder.history.agents[name] = role if datacenter == "dc1" else "remote"
         return self.agents[-1]
 
     def acl_settings(self, role: str, datacenter: str) -> dict[str, object]:

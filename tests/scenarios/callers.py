@@ -1,11 +1,19 @@
-"""Asks the callers' agent for healthy instances, files and certificates, in each protocol."""
+"""Callers that ask for healthy instances, files and certificates, in each protocol."""
 
 from collections.abc import Iterator
+from contextlib import suppress
 
 from agents import Cluster
+from drawing import MOVING
+from history import Answer
+from nacos_grpc import Session
 from polaris import healthy_hosts
+from rotation import Rotation
+from wire import Client
 
 FILE = "/nacos/v1/cs/configs?dataId=release.txt&group=shop"
+# Resolvers repeat a question after two seconds, and Nacos's clients give up after three.
+DNS_PATIENCE, HTTP_PATIENCE = 2, 3
 
 
 def questions(cluster: Cluster) -> Iterator[tuple[str, str]]:
@@ -17,7 +25,7 @@ def questions(cluster: Cluster) -> Iterator[tuple[str, str]]:
     subjects = {
         **dict.fromkeys(("health", "dns"), [*scenario.providers, *remote]),
         **dict.fromkeys(("query", "query-dns"), in_default + remote),
-        **dict.fromkeys(("nacos", "eureka", "polaris"), at_ports),
+        **dict.fromkeys(MOVING, at_ports),
         "template": in_default,
         "file": ["file"],
         "certificate": ["certificate"],
@@ -27,9 +35,50 @@ def questions(cluster: Cluster) -> Iterator[tuple[str, str]]:
         yield "revoked", scenario.providers[0]
 
 
-def ask(cluster: Cluster, caller: str, subject: str) -> tuple[list[str], int | None]:
+class Caller:
+    """Asks for one subject in one protocol, and records the answers."""
+
+    def __init__(self, cluster: Cluster, kind: str, subject: str, address: str) -> None:
+        self.cluster, self.kind, self.subject, self.name = cluster, kind, subject, f"{kind}:{subject}"
+        role, protocol = "revoked" if kind == "revoked" else "caller", "nacos" if kind == "file" else kind
+        self.agents = Rotation(cluster, cluster.caller, protocol, role, address, timeout=10)
+        patience = DNS_PATIENCE if kind.endswith("dns") else HTTP_PATIENCE
+        cluster.recorder.history.clients[self.name] = self.agents.describe(patience=patience)
+        self.session: Session | None = None
+
+    def call(self) -> None:
+        """Asks one agent after the other until one answers."""
+        recorder = self.cluster.recorder
+        if self.session:
+            # A connection may end at any time. Its client then connects to the next agent, and no call fails.
+            with suppress(OSError):
+                self.session.check_health()
+            if self.session.is_closed:
+                self.session = None
+                self.agents.move_on()
+        for agent, client in self.agents.attempts():
+            answer = Answer(self.name, agent, self.subject, recorder.now(), 0)
+            try:
+                answer.values, answer.index = self.ask(client)
+            except OSError as error:
+                answer.error = str(error)
+            answer.received = recorder.now()
+            recorder.history.answers.append(answer)
+            if answer.error is None:
+                return
+
+    def ask(self, client: Client) -> tuple[list[str], int | None]:
+        if self.kind != "nacos-grpc":
+            return ask(self.cluster, client, self.kind, self.subject)
+        if not self.session:
+            session = Session(client)
+            session.subscribe(self.subject)
+            self.session = session
+        return self.session.healthy_hosts, None
+
+
+def ask(cluster: Cluster, client: Client, caller: str, subject: str) -> tuple[list[str], int | None]:
     """Returns the values that a program would use, and the index if there is one. Raises OSError for an error."""
-    client = cluster.client(cluster.caller, "revoked" if caller == "revoked" else "caller")
     namespace, datacenter = cluster.namespace_of(subject), "dc2" if subject == "remote" else "dc1"
     match caller:
         case "health" | "revoked":

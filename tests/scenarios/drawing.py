@@ -6,14 +6,32 @@ from itertools import combinations
 from random import Random
 
 # Each setting, with the probability that it is on.
-SETTINGS = {"acl": 0.5, "namespace": 0.5, "tls": 0.5, "clients": 0.8, "leaving": 0.4, "dc2": 0.3}
-PROVIDERS = ("ttl", "page", "nacos", "eureka", "external", "polaris")
-CALLERS = ("health", "dns", "query", "query-dns", "nacos", "eureka", "template", "file", "certificate", "polaris")
-SERVER_FAULTS = ("servers-killed", "servers-frozen", "servers-cut", "servers-emptied", "disks-low", "disks-full")
+SETTINGS = {"acl": 0.5, "namespace": 0.5, "tls": 0.5, "clients": 2 / 3, "leaving": 0.4, "dc2": 0.3, "long": 0.15}
+# The protocols whose clients take a list of servers.
+MOVING = ("nacos", "nacos-grpc", "eureka", "polaris")
+PROVIDERS = ("ttl", "page", "external", "persistent", *MOVING)
+CALLERS = ("health", "dns", "query", "query-dns", "template", "file", "certificate", *MOVING)
+# A scenario has at most one of these, as its first fault.
+SERVER_FAULTS = (
+    *("servers-killed", "servers-frozen", "servers-off", "servers-emptied", "servers-cut", "disks-low", "disks-full"),
+    *("two-killed", "two-frozen", "two-off", "one-restarted", "caller-killed"),
+    *("leader-cut", "server-deaf", "server-mute"),
+)
 # Faults last until they are repaired together. Changes happen while they last.
-FAULTS = (*SERVER_FAULTS, "provider-cut", "caller-cut", "dc2-killed")
-CHANGES = ("provider-restart", "caller-restart", "deployment", "crash", "revocation")
-NEEDS = {"revocation": "acl", "dc2-killed": "dc2", "servers-emptied": "clients", "leaving": "clients"}
+FAULTS = (*SERVER_FAULTS, "provider-cut", "caller-cut", "gossip-blocked", "dc2-killed")
+CHANGES = ("provider-restart", "caller-restart", "provider-lost", "deployment", "crash", "rewrite", "revocation")
+# The faults after which both sides of a cut take writes.
+CUTS = ("servers-cut", "provider-cut", "caller-cut", "server-deaf", "server-mute")
+NEEDS = {
+    **dict.fromkeys(("servers-killed", "servers-frozen", "servers-off", "servers-emptied", "leaving"), "clients"),
+    "caller-killed": "no-clients",
+    "revocation": "acl",
+    "dc2-killed": "dc2",
+}
+# A restore undoes all writes to the empty servers, and a restart would end the fault.
+CONFLICTS = (("servers-emptied", "rewrite"), ("caller-killed", "caller-restart"))
+# Seconds by which a long scenario extends the pause after each event.
+LONG_PAUSE = 45
 
 Pair = tuple[str, str]
 
@@ -30,6 +48,8 @@ class Scenario:
     settings: tuple[str, ...]
     providers: tuple[str, ...]
     callers: tuple[str, ...]
+    # The protocols whose clients choose a server for each request.
+    balanced: tuple[str, ...]
     events: tuple[Event, ...]
 
     @property
@@ -47,6 +67,7 @@ class Scenario:
 
     def __str__(self) -> str:
         parts = {"events": self.kinds, "settings": self.settings, "providers": self.providers, "callers": self.callers}
+        parts |= {"balanced": self.balanced} if self.balanced else {}
         return f"seed {self.seed}: " + " ".join(f"{name}={','.join(values)}" for name, values in parts.items())
 
 
@@ -54,9 +75,10 @@ def draw(seed: int) -> Scenario:
     # Of all methods, only `random` is promised to give the same numbers in each version of Python.
     random = Random(seed).random
     settings = [name for name, probability in SETTINGS.items() if random() < probability]
+    features = [name if name in settings else f"no-{name}" for name in SETTINGS]
 
     def possible(names: Iterable[str]) -> tuple[str, ...]:
-        return tuple(name for name in names if name not in NEEDS or NEEDS[name] in settings)
+        return tuple(name for name in names if name not in NEEDS or NEEDS[name] in features)
 
     def one_of(names: tuple[str, ...]) -> str:
         return names[int(random() * len(names))]
@@ -66,27 +88,31 @@ def draw(seed: int) -> Scenario:
 
     kinds = [one_of(possible(FAULTS))]
     for _ in range(1 if random() < 0.3 else 2):
-        # Stale answers only show after a change, so deployments are more frequent.
-        candidates = possible((*FAULTS, *CHANGES, "deployment", "deployment"))
-        kinds.append(one_of(tuple(kind for kind in candidates if kind not in (*kinds, *SERVER_FAULTS))))
+        # Stale answers only show after a change, so deployments are more frequent. So are writes during a cut.
+        candidates = possible((*FAULTS, *CHANGES, *["deployment"] * 3, *["rewrite"] * 3 * (kinds[0] in CUTS)))
+        excluded = (*kinds, *SERVER_FAULTS, *(second for first, second in CONFLICTS if first in kinds))
+        kinds.append(one_of(tuple(kind for kind in candidates if kind not in excluded)))
     # A revocation needs a leader, so it comes first. It has to hold during the other events.
     kinds.sort(key=lambda kind: kind != "revocation")
-    events = tuple(Event(kind, 5 + int(random() * 3)) for kind in kinds)
-    providers, callers = most_of(PROVIDERS[:-1]), most_of(CALLERS[:-1])
-    # Polaris is drawn last, so that it changes nothing else in the scenario of a seed.
-    providers, callers = (drawn + ("polaris",) * (random() < 0.7) for drawn in (providers, callers))
+    events = tuple(Event(kind, 5 + int(random() * 3) + LONG_PAUSE * ("long" in settings)) for kind in kinds)
+    providers, callers = most_of(PROVIDERS), most_of(CALLERS)
+    if "rewrite" in kinds and "persistent" not in providers:
+        providers = (*providers, "persistent")
     if not {"health", "dns"} & set(callers):
         # Only these two can ask for each service.
         callers = ("health", *callers)
-    return Scenario(seed, possible(settings), providers, callers, events)
+    balanced = tuple(name for name in MOVING if random() < 0.3 and name != "nacos-grpc" and "clients" not in settings)
+    return Scenario(seed, possible(settings), providers, callers, balanced, events)
 
 
 def cover_pairs() -> list[Scenario]:
     """Returns few scenarios that together have each possible pair of settings, protocols and events."""
-    candidates = {scenario: scenario.pairs() for scenario in map(draw, range(1, 1001))}
+    candidates = {seed: draw(seed).pairs() for seed in range(1, 3001)}
     missing = {pair for pairs in candidates.values() for pair in pairs}
     chosen = []
     while missing:
-        chosen.append(max(candidates, key=lambda scenario: len(candidates[scenario] & missing)))
-        missing -= candidates[chosen[-1]]
+        best = candidates[seed := max(candidates, key=lambda seed: len(candidates[seed]))]
+        chosen.append(draw(seed))
+        missing -= best
+        candidates = {seed: rest for seed, pairs in candidates.items() if (rest := pairs - best)}
     return chosen

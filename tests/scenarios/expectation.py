@@ -43,9 +43,9 @@ class Expectation:
                 self.additions[change.value].append(change.time)
         for related in series.values():
             terms = list(self.terms(related, SETTLE))
-            for change, end in terms:
-                if change and change.action in ADDING:
-                    allowed[change.value].append((change.time, end))
+            for state, end in terms:
+                if state and state.action in ADDING:
+                    allowed[state.value].append((state.time, end))
             required += self.duties(related, terms)
             soon += self.duties(related, list(self.terms(related, HANDOVER)))
         self.late: dict[str, Spans] = {}
@@ -56,9 +56,7 @@ class Expectation:
         self.allowed = {value: Spans(spans) for value, spans in allowed.items()}
         self.required, self.successors = Duties(required), Duties(soon)
         self.served = Spans((start, end) for start, end, _ in soon)
-        self.wanted = {
-            value: Spans(self.lifetimes(value, series.get("") or series[value])) for value in self.additions
-        }
+        self.wanted = {value: Spans(self.lifetimes(value, series.get("") or series[value])) for value in self.additions}
 
     def terms(self, related: list[Change], settle: float) -> Iterator[tuple[Change | None, float]]:
         """Yields each change with the time at which a later one must have replaced it. None is the empty beginning."""
@@ -83,7 +81,11 @@ class Expectation:
     def duties(related: list[Change], terms: list[tuple[Change | None, float]]) -> Iterator[Duty]:
         """Yields the times at which no term allows the absence of the value."""
         gaps = list(
-            Spans((change.time if change else -inf, end) for change, end in terms if not change or change.action not in ADDING)
+            Spans(
+                (change.time if change else -inf, end)
+                for change, end in terms
+                if not change or change.action not in ADDING
+            )
         )
         additions = [change for change in related if change.action in ADDING]
         for (_, start), (end, _) in zip(gaps, [*gaps[1:], (inf, inf)]):

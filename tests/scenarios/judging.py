@@ -41,7 +41,9 @@ def judge(history: History) -> list[Violation]:
     found: dict[tuple[str, str, str], Violation] = {}
 
     def note(rule: str, subject: str, client: str, agent: str, detail: str, time: float) -> None:
-        violation = found.setdefault((rule, subject, client), Violation(rule, subject, client, agent, detail, time, time))
+        violation = found.setdefault(
+            (rule, subject, client), Violation(rule, subject, client, agent, detail, time, time)
+        )
         violation.last, violation.count = time, violation.count + 1
 
     for fault in history.faults:
@@ -54,6 +56,11 @@ def judge(history: History) -> list[Violation]:
     for signal in sorted(history.signals, key=lambda signal: signal.asked):
         for rule, detail in checker.check_signal(signal):
             note(rule, signal.kind, signal.client, signal.agent, detail, signal.asked)
+    for change in history.changes:
+        if checker.should_have_succeeded(change):
+            note(
+                "unwritten", change.subject, change.client, change.agent, f"{change.action} {change.value}", change.time
+            )
     return list(found.values())
 
 
@@ -110,6 +117,13 @@ class Checker:
         elif signal.asked - refusals.setdefault(signal.agent, signal.asked) > REFUSAL_TIME[signal.kind]:
             yield "refused", signal.error
 
+    def should_have_succeeded(self, write: Change) -> bool:
+        """Returns true for a write that has failed although its agent has long had a way to a leader."""
+        if write.action in ("start", "stop", "crash") or write.done < inf or not write.agent:
+            return False
+        start, end = write.time - SETTLE, write.time + self.history.clients[write.client].patience
+        return self.topology.is_steady(start, end) and self.topology.connected(write.agent, MAJORITY).covers(start, end)
+
     def is_down(self, request: Answer | Signal) -> bool:
         since = request.asked - START_TIME[self.history.agents[request.agent]]
         return self.topology.down(request.agent).overlaps(since, request.received)
@@ -140,7 +154,9 @@ class Checker:
     def expectation(self, subject: str, agent: str) -> Expectation:
         if (subject, agent) not in self.expectations:
             self.expectations[subject, agent] = Expectation(
-                self.knowledge, self.changes[subject], lambda change, settle: self.knowledge.known_at(change, agent, settle)
+                self.knowledge,
+                self.changes[subject],
+                lambda change, settle: self.knowledge.known_at(change, agent, settle),
             )
         return self.expectations[subject, agent]
 
@@ -169,7 +185,9 @@ class Checker:
                 yield "unknown", value
             elif expected.is_late(value, answer):
                 conversation.gone.pop(value, None)
-            elif value in conversation.gone and not expected.wanted[value].overlaps(conversation.gone[value], answer.received):
+            elif value in conversation.gone and not expected.wanted[value].overlaps(
+                conversation.gone[value], answer.received
+            ):
                 yield "returned", value
             elif not expected.allowed[value].overlaps(answer.asked, answer.received):
                 yield "dead", value
@@ -191,7 +209,7 @@ class Checker:
 
 
 def main() -> int:
-    exit_code = 0
+    exit_code, result = 0, dict[str, object]()
     for line in filter(str.strip, sys.stdin):
         try:
             history = from_json(json.loads(line))

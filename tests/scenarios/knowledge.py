@@ -1,4 +1,4 @@
-"""Decides from when on an agent can know of a change. Each allowance for stale or missing data is in this file."""
+"""Decides from when on an agent can know of a change. README.md gives the reason for each allowance."""
 
 from bisect import bisect_right
 from collections import defaultdict

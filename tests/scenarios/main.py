@@ -7,22 +7,25 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections import defaultdict
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import asdict
 from pathlib import Path
 
 from support import Machine
 
 from agents import Cluster
 from drawing import Scenario, cover_pairs, draw
-from run_judging import judge, summarize
+from history import to_json
+from judging import Violation, judge
 from network import create_bridge
+from recording import Recorder
 from running import Run
 
 # The kernel ends all processes of a PID namespace with its first one, so a scenario leaves nothing behind.
 UNSHARE = ["unshare", "--net", "--mount", "--pid", "--mount-proc", "--kill-child"]
-TIME_LIMIT = 600
-SHORT_SEEDS = (49, 86, 690)
+TIME_LIMIT = 900
+SHORT_SEEDS = (249, 675)
 # Exit code if this machine cannot run scenarios.
 UNSUPPORTED = 3
 
@@ -47,20 +50,31 @@ def seed_range(text: str) -> range:
     return range(int(first), int(last or first) + 1)
 
 
+def summarize(violations: list[Violation]) -> Iterator[str]:
+    """Yields a line for each rule and subject."""
+    groups = defaultdict(list)
+    for violation in violations:
+        groups[violation.rule, violation.subject].append(violation)
+    for (rule, subject), group in groups.items():
+        clients = ",".join(sorted({violation.client.partition(":")[0] for violation in group}))
+        times = f"{sum(it.count for it in group)}x, {group[0].first:.0f}-{max(it.last for it in group):.0f} s"
+        yield f"{rule} {subject} ({clients}; {times}) at {group[0].agent}: {group[0].detail}"
+
+
 def run_inside(scenario: Scenario, folder: Path) -> bool:
     if os.getpid() != 1:
         sys.exit("--inside needs new namespaces")
     create_bridge()
     with Machine(folder) as machine:
         os.chdir(folder)
-        run, origin = Run(Cluster(machine, scenario)), time.strftime("%X")
+        recorder, origin = Recorder(str(scenario)), time.strftime("%X")
+        run, history = Run(Cluster(machine, scenario, recorder)), recorder.history
         try:
-            history = run.play()
+            run.play()
         finally:
-            (folder / "history.json").write_text(json.dumps(asdict(run.history), default=sorted))
-    periods = ", ".join(f"{period.kind} {period.start:.0f}-{period.end:.0f} s" for period in history.periods)
-    print(f"  {len(history.answers)} answers since {origin}; {periods}")
-    violations = judge(scenario, history)
+            (folder / "history.json").write_text(json.dumps(to_json(history)) + "\n")
+    print(f"  {len(history.answers)} answers since {origin}; {', '.join(run.timeline)}")
+    violations = judge(history)
     for line in summarize(violations):
         print(f"  {line}")
     return not violations
@@ -81,7 +95,7 @@ def main() -> bool:
     parser = argparse.ArgumentParser(prog="scripts/faults scenarios", description=__doc__)
     parser.add_argument("seeds", nargs="*", type=seed_range, help="seeds or ranges, such as 7 20-30")
     parser.add_argument("--pairs", action="store_true", help="add seeds that cover all pairs")
-    parser.add_argument("--short", action="store_true", help="add three seeds that take about a minute together")
+    parser.add_argument("--short", action="store_true", help="add a few seeds that take about a minute together")
     parser.add_argument("--list", action="store_true", help="only print the scenarios")
     parser.add_argument("--jobs", type=int, default=3, help="scenarios at a time (default: 3)")
     parser.add_argument("--inside", type=Path, help=argparse.SUPPRESS)

@@ -4,14 +4,17 @@ import errno
 import os
 import shutil
 import subprocess
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from itertools import count
 from pathlib import Path
 from threading import Event
 
-# The address of providers and callers. It is never cut off.
-PROGRAMS_IP = "10.99.0.254"
+AGENT_IPS = "10.99.0.1-10.99.0.99"
+# The networks of instances and of callers. Each has an address of its own, and is never cut off from a running agent.
+INSTANCES, CALLERS = "10.99.1", "10.99.2"
+SERVER_PORT = 8300
 
 
 def execute(*command: str, script: str = "") -> None:
@@ -21,7 +24,9 @@ def execute(*command: str, script: str = "") -> None:
 def create_bridge() -> None:
     # `ip netns` keeps its names in /run, which scenarios must not share.
     execute("mount", "-t", "tmpfs", "run", "/run")
-    script = f"link set lo up\nlink add name lan up type bridge\naddress add {PROGRAMS_IP}/24 dev lan\n"
+    script = "link set lo up\nlink add name lan up type bridge\naddress add 10.99.0.254/24 dev lan\n"
+    # On the loopback device, this makes all addresses of the network local.
+    script += "".join(f"address add {network}.254/24 dev lo\n" for network in (INSTANCES, CALLERS))
     execute("ip", "-batch", "-", script=script)
 
 
@@ -31,23 +36,24 @@ class Host:
     def __init__(self, name: str, number: int) -> None:
         self.ip, self.disk = f"10.99.0.{number}", Path("/run/disks") / name
         self.enter = ["nsenter", f"--net=/run/netns/{name}"]
+        self.tables = count()
         script = f"netns add {name}\nlink add name {name} up master lan type veth peer name eth0 netns {name}\n"
         execute("ip", "-batch", "-", script=script)
-        script = f"link set lo up\nlink set eth0 up\naddress add {self.ip}/24 dev eth0\n"
+        script = f"link set lo up\nlink set eth0 up\naddress add {self.ip}/16 dev eth0\n"
         execute(*self.enter, "ip", "-batch", "-", script=script)
         self.disk.mkdir(parents=True)
         execute("mount", "-t", "tmpfs", "-o", "size=64m", name, str(self.disk))
 
-    def cut_from(self, others: Iterable["Host"]) -> None:
-        """Drops packets on arrival, in both directions, so that senders get no error."""
-        for other in others:
-            if other is not self:
-                for receiver, sender in ((self, other), (other, self)):
-                    chain = f"type filter hook input priority 0; ip saddr {sender.ip} drop;"
-                    execute(*receiver.enter, "nft", f"table ip cuts {{ chain arriving {{ {chain} }}; }}")
-
-    def reconnect(self) -> None:
-        execute(*self.enter, "nft", "flush ruleset")
+    @contextmanager
+    def dropping(self, *arriving: str, leaving: str = "") -> Iterator[None]:
+        """Drops the packets that match any of these expressions. A packet dropped on arrival gives its sender no error."""
+        table, chains = f"table ip faults{next(self.tables)}", ""
+        for hook, matches in (("input", arriving), ("output", [leaving] if leaving else [])):
+            rules = "".join(f"{match} drop; " for match in matches)
+            chains += f"chain {hook} {{ type filter hook {hook} priority 0; {rules}}}; "
+        execute(*self.enter, "nft", f"{table} {{ {chains}}}")
+        yield
+        execute(*self.enter, "nft", f"delete {table}")
 
     @contextmanager
     def disk_filled(self, leave: int) -> Iterator[None]:

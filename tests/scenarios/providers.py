@@ -4,42 +4,71 @@ import json
 import time
 from abc import ABC, abstractmethod
 from contextlib import suppress
-from http.server import BaseHTTPRequestHandler, HTTPServer
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from math import inf
 from threading import Event, Thread
 from urllib.parse import urlencode
 
 import polaris
-from run_history import LEASE, Instance
-from network import PROGRAMS_IP
-from wire import Client
+from agents import Agent, Cluster
+from history import Change, Signal
+from nacos_grpc import Session
+from rotation import Rotation
+from wire import INTERVAL, LEASE, Client, RequestError
+
+# Seconds after which a program gives up a request, as Nacos's clients do.
+TIMEOUT = 3
 
 
 class Provider(ABC):
-    """Stays with one agent until a request fails, and then repeats it at the next one."""
+    def __init__(self, cluster: Cluster, home: Agent, subject: str, address: str) -> None:
+        self.recorder, self.home, self.subject = cluster.recorder, home, subject
+        self.address, self.id = address, f"{subject}-{address}"
+        self.agents = Rotation(cluster, home, subject, "provider", address, TIMEOUT)
+        self.recorder.history.clients[self.id] = self.agents.describe(interval=INTERVAL, lease=LEASE)
+        self.start, self.registered = self.record("start"), Event()
+        self.end: Change | None = None
 
-    def __init__(self, instance: Instance, agents: list[Client]) -> None:
-        self.instance, self.agents = instance, agents
-        self.registered = Event()
-        self.address, self.id = instance.value, f"{instance.subject}-{instance.value}"
+    def record(self, action: str) -> Change:
+        return self.recorder.change(self.id, action, self.subject, self.address)
+
+    def finish(self, action: str) -> None:
+        """Makes the program `stop` or `crash`."""
+        self.end = self.record(action)
 
     def run(self) -> None:
-        failures = 0
-        while not self.instance.crashed:
-            agent = self.agents[failures % len(self.agents)]
-            try:
-                if self.instance.stopped < inf:
-                    self.deregister(agent)
-                    return
-                if not (self.registered.is_set() and self.renew(agent)):
-                    self.register(agent)
-                    self.registered.set()
-                time.sleep(2)
-            except OSError as error:
-                with open("providers.log", "a") as log:
-                    print(time.strftime("%X"), self.id, "at", agent.ip, error, file=log)
-                failures += 1
-                time.sleep(1)
+        while not self.is_gone():
+            for agent, client in self.agents.attempts():
+                if self.is_gone() or self.send_next(agent, client):
+                    break
+            time.sleep(INTERVAL)
+        self.close()
+
+    def is_gone(self) -> bool:
+        return self.end is not None and (self.end.action == "crash" or self.end.done < inf)
+
+    def send_next(self, agent: str, client: Client) -> bool:
+        """Sends the request that is due, and returns whether it has succeeded."""
+        signal, end = Signal(self.id, agent, "heartbeat", self.recorder.now(), 0), self.end
+        try:
+            if end:
+                if end.action == "stop":
+                    self.deregister(client)
+                    end.done, end.agent = self.recorder.now(), agent
+                return True
+            if not (self.registered.is_set() and self.renew(client)):
+                self.register(client)
+            if not self.registered.is_set():
+                self.start.done, self.start.agent = self.recorder.now(), agent
+                self.registered.set()
+        except OSError as error:
+            signal.error = str(error)
+        signal.received = self.recorder.now()
+        self.recorder.history.signals.append(signal)
+        return signal.error is None
+
+    def close(self) -> None:
+        """Closes the sockets of a program that has ended."""
 
     @abstractmethod
     def register(self, agent: Client) -> None: ...
@@ -53,11 +82,37 @@ class Provider(ABC):
 
 
 class TtlProvider(Provider):
+    """Listens on the port that it registers, because the leader may try it."""
+
+    def __init__(self, cluster: Cluster, home: Agent, subject: str, address: str) -> None:
+        super().__init__(cluster, home, subject, address)
+        provider, agent = self, cluster.client(home, "provider")
+
+        class HealthPage(BaseHTTPRequestHandler):
+            def do_GET(self) -> None:
+                status = 503
+                with suppress(OSError):
+                    if not provider.end:
+                        status = agent.send("GET", "/v1/status/leader").status
+                with suppress(OSError):
+                    self.send_response_only(status)
+                    self.end_headers()
+
+        self.server = ThreadingHTTPServer((address, 80), HealthPage, bind_and_activate=False)
+        # The server's own method to bind would look up the host's name.
+        self.server.socket.bind((address, 80))
+        self.server.server_activate()
+        Thread(target=self.server.serve_forever, daemon=True).start()
+
+    def close(self) -> None:
+        self.server.shutdown()
+        self.server.server_close()
+
     def check(self) -> dict[str, str]:
         return {"TTL": f"{LEASE}s"}
 
     def register(self, agent: Client) -> None:
-        service = {"ID": self.id, "Name": self.instance.subject, "Address": self.address, "Port": 80}
+        service = {"ID": self.id, "Name": self.subject, "Address": self.address, "Port": 80}
         agent.send("PUT", "/v1/agent/service/register", {**service, "Check": {**self.check(), "Status": "passing"}})
 
     def renew(self, agent: Client) -> bool:
@@ -70,31 +125,8 @@ class TtlProvider(Provider):
 class PageProvider(TtlProvider):
     """Has a health page that asks its agent for the leader, like that of Spring Cloud Consul."""
 
-    def __init__(self, instance: Instance, agents: list[Client]) -> None:
-        super().__init__(instance, agents)
-
-        class HealthPage(BaseHTTPRequestHandler):
-            def do_GET(self) -> None:
-                status = 503
-                with suppress(OSError):
-                    if instance.stopped == inf:
-                        status = Client(agents[0].ip, agents[0].token).send("GET", "/v1/status/leader").status
-                with suppress(OSError):
-                    self.send_response_only(status)
-                    self.end_headers()
-
-        self.server = HTTPServer((PROGRAMS_IP, 0), HealthPage, bind_and_activate=False)
-        # The server's own method to bind would look up the host's name.
-        self.server.socket.bind((PROGRAMS_IP, 0))
-        self.server.server_activate()
-        Thread(target=self.server.serve_forever, daemon=True).start()
-
     def check(self) -> dict[str, str]:
-        return {
-            "HTTP": f"http://{PROGRAMS_IP}:{self.server.socket.getsockname()[1]}/",
-            "Interval": "3s",
-            "Timeout": "10s",
-        }
+        return {"HTTP": f"http://{self.address}/", "Interval": "3s", "Timeout": "10s"}
 
     def renew(self, agent: Client) -> bool:
         return True
@@ -105,7 +137,7 @@ class NacosProvider(Provider):
         return urlencode({"serviceName": "nacos", "ip": self.address, "port": "80", **more})
 
     def register(self, agent: Client) -> None:
-        seconds = {"heart.beat.interval": 2, "heart.beat.timeout": LEASE, "ip.delete.timeout": LEASE + 3}
+        seconds = {"heart.beat.interval": INTERVAL, "heart.beat.timeout": LEASE, "ip.delete.timeout": LEASE + 3}
         metadata = json.dumps({f"preserved.{name}": str(value * 1000) for name, value in seconds.items()})
         agent.send("POST", f"/nacos/v1/ns/instance?{self.query(metadata=metadata)}")
 
@@ -115,6 +147,36 @@ class NacosProvider(Provider):
 
     def deregister(self, agent: Client) -> None:
         agent.send("DELETE", f"/nacos/v1/ns/instance?{self.query()}")
+
+
+class NacosGrpcProvider(Provider):
+    """Has its instance for as long as its connection, and registers it again on each new one."""
+
+    session: Session | None = None
+
+    def is_connected(self) -> bool:
+        return self.session is not None and not self.session.is_closed
+
+    def register(self, agent: Client) -> None:
+        self.session = Session(agent)
+        self.session.send_instance("registerInstance", self.subject, self.address)
+
+    def renew(self, agent: Client) -> bool:
+        if self.session and self.is_connected():
+            self.session.check_health()
+        return self.is_connected()
+
+    def deregister(self, agent: Client) -> None:
+        # A client without a connection has nothing to remove, and just ends.
+        if self.session and self.is_connected():
+            self.session.send_instance("deregisterInstance", self.subject, self.address)
+        elif self.end:
+            self.end.action = "crash"
+            raise RequestError("not connected")
+
+    def close(self) -> None:
+        if self.session:
+            self.session.close()
 
 
 class EurekaProvider(Provider):
@@ -128,7 +190,7 @@ class EurekaProvider(Provider):
             "port": {"$": 80, "@enabled": "true"},
             "dataCenterInfo": {"name": "MyOwn"},
             # Eureka doubles the duration.
-            "leaseInfo": {"renewalIntervalInSecs": 2, "durationInSecs": LEASE // 2},
+            "leaseInfo": {"renewalIntervalInSecs": INTERVAL, "durationInSecs": LEASE // 2},
         }
         agent.send("POST", "/eureka/apps/EUREKA", {"instance": instance})
 
@@ -154,6 +216,7 @@ PROGRAMS: dict[str, type[Provider]] = {
     "ttl": TtlProvider,
     "page": PageProvider,
     "nacos": NacosProvider,
+    "nacos-grpc": NacosGrpcProvider,
     "eureka": EurekaProvider,
     "polaris": PolarisProvider,
 }

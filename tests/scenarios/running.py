@@ -1,163 +1,189 @@
-"""Plays one scenario with real agents, and records its history."""
+"""Plays one scenario with real agents."""
 
 import time
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Callable
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack
-from math import inf
+from dataclasses import replace
+from functools import partial
 from threading import Event, Thread
 
 from support import eventually
 
-from agents import Cluster
-from callers import FILE, ask, questions
+from agents import TOKEN_TTL, Agent, Cluster
+from callers import Caller, questions
 from drawing import FAULTS
-from faults import fault
-from run_history import LEASE, Answer, History, Instance, Period
-from run_judging import AGENT_SERVICES, SETTLE
-from providers import PROGRAMS
+from faults import bring_back, cause
+from history import Change, Client, Signal
+from knowledge import ORPHAN_TIME, SETTLE
+from network import CALLERS, INSTANCES
+from providers import PROGRAMS, Provider
+from wire import LEASE
+from writers import Writer
 
 ASK_EVERY = 2
 # Seconds after a change until a stale answer is sure to be judged.
 OBSERVE = SETTLE + 2 * ASK_EVERY
+# Seconds that agents may need beyond that to notice an event.
+UNNOTICED = {"crash": LEASE, "provider-lost": ORPHAN_TIME}
+THREADS_MAX = 200
 
 
 class Run:
     def __init__(self, cluster: Cluster) -> None:
-        self.cluster, self.scenario = cluster, cluster.scenario
-        self.history, self.origin, self.finished = History(), time.monotonic(), Event()
-        self.programs = [name for name in self.scenario.providers if name in PROGRAMS]
+        self.cluster, self.scenario, self.recorder = cluster, cluster.scenario, cluster.recorder
+        self.history, self.writer = self.recorder.history, Writer(cluster)
+        self.providers: list[Provider] = []
+        self.finished, self.pool, self.tasks = Event(), ThreadPoolExecutor(THREADS_MAX), list[Future[object]]()
+        # The events with their times, for the report.
+        self.timeline: list[str] = []
 
-    def play(self) -> History:
+    def play(self) -> None:
         self.prepare()
-        asked = list(questions(self.cluster))
-        for caller, subject in asked:
-            eventually(f"{caller} finds {subject}", lambda: self.is_current(caller, subject))
-        with ThreadPoolExecutor(len(asked)) as pool:
-            callers = [pool.submit(self.keep_asking, *question, n / len(asked)) for n, question in enumerate(asked)]
+        asked = enumerate(questions(self.cluster), 1)
+        callers = [Caller(self.cluster, *question, f"{CALLERS}.{number}") for number, question in asked]
+        for caller in callers:
+            eventually(f"{caller.kind} finds {caller.subject}", lambda: self.is_current(caller))
+        actions: list[Callable[[], None]] = [caller.call for caller in callers]
+        if not self.scenario.has("clients"):
+            self.history.clients["balancer"] = Client([server.name for server in self.cluster.servers], "each-request")
+            actions += [partial(self.probe_readiness, server) for server in self.cluster.servers]
+        with self.pool:
+            self.tasks += [self.pool.submit(self.repeat, action, n / len(actions)) for n, action in enumerate(actions)]
             try:
                 # Agents write answers to their disks with a delay.
                 time.sleep(5)
                 self.play_events()
-                self.publish()
+                # This also shows that writes work again.
+                eventually("the file is published", lambda: self.writer.publish(self.cluster.servers[0]))
                 time.sleep(OBSERVE)
                 self.note_exits()
             finally:
                 self.finished.set()
-        for future in callers:
-            future.result()
-        return self.history
+        for task in self.tasks:
+            task.result()
 
     def play_events(self) -> None:
-        with ExitStack() as faults:
+        with ExitStack() as repairs:
+            end = 0.0
             for event in self.scenario.events:
-                period = Period(event.kind, self.now())
-                self.history.periods.append(period)
+                self.timeline.append(f"{event.kind} {self.recorder.now():.0f} s")
                 if event.kind in FAULTS:
-                    faults.enter_context(fault(self.cluster, event.kind))
+                    cause(self.cluster, event.kind, repairs)
                 else:
                     self.change(event.kind)
-                    period.end = self.now()
+                end = max(end, self.recorder.now() + UNNOTICED.get(event.kind, 0) + OBSERVE)
                 time.sleep(event.pause)
                 self.note_exits()
-            time.sleep(OBSERVE - self.scenario.events[-1].pause + (LEASE if self.scenario.has("crash") else 0))
-        self.note_exits()
-        for agent in self.cluster.agents:
-            if agent.has_exited():
-                agent.start()
-        for period in self.history.periods:
-            period.end = min(period.end, self.now())
+            time.sleep(max(0, end - self.recorder.now()))
+            self.note_exits()
+            self.timeline.append(f"repair {self.recorder.now():.0f} s")
+        bring_back(self.cluster.agents)
 
     def change(self, kind: str) -> None:
+        cluster = self.cluster
         match kind:
             case "provider-restart":
-                self.cluster.provider.restart()
+                cluster.provider.restart()
             case "caller-restart":
-                self.cluster.caller.restart()
+                cluster.caller.restart()
+            case "provider-lost":
+                cluster.provider.take_down("off")
+                cluster.provider.is_lost = True
+                for provider in self.running():
+                    if provider.home is cluster.provider:
+                        provider.finish("crash")
+                cluster.provider = cluster.spare
             case "revocation":
-                self.cluster.admin.send("DELETE", f"/v1/acl/token/{self.cluster.accessors['revoked']}")
+                cluster.admin.send("DELETE", f"/v1/acl/token/{cluster.accessors['revoked']}")
+                name, clients = f"revoked:{self.scenario.providers[0]}", self.history.clients
+                clients[name] = replace(clients[name], denied_after=self.recorder.now() + TOKEN_TTL + 2)
             case "crash":
-                for name in self.programs:
-                    instance = self.running(name)[0]
-                    instance.crashed, instance.stopped = True, self.now()
+                for provider in {provider.subject: provider for provider in reversed(self.running())}.values():
+                    provider.finish("crash")
             case "deployment":
-                old = [instance for name in self.programs for instance in self.running(name)]
+                old = self.running()
+                if not self.scenario.has("servers-emptied"):
+                    self.tasks.append(self.pool.submit(self.writer.publish, cluster.provider))
                 self.start_programs()
                 time.sleep(4)
-                for instance in old:
-                    instance.stopped = self.now()
+                for provider in old:
+                    provider.finish("stop")
+            case "rewrite":
+                self.rewrite()
             case _:
                 raise ValueError(f"unknown change: {kind}")
 
+    def rewrite(self) -> None:
+        """Replaces a persistent instance at each of two agents. The other agent then undoes that, and adds one."""
+        sides = (self.cluster.caller, self.cluster.provider)
+        list(self.pool.map(self.writer.replace_persistent, sides, (1, 2), (4, 5)))
+        time.sleep(4)
+        list(self.pool.map(self.writer.replace_persistent, sides, (5, 4), (2, 1)))
+        list(self.pool.map(self.writer.change_persistent, sides, ("register", "register"), (6, 7)))
+
     def prepare(self) -> None:
+        cluster, first = self.cluster, self.cluster.servers[0]
+        if self.scenario.has("leader-cut"):
+            eventually("another server leads", self.first_server_follows)
         self.start_programs()
         if "external" in self.scenario.providers:
-            self.register_external("external", "dc1")
-        if self.scenario.has("dc2"):
-            self.register_external("remote", "dc2")
+            self.writer.register_external(first, "external")
+        if "persistent" in self.scenario.providers:
+            self.writer.prepare_persistent()
+        for remote in cluster.remote:
+            self.writer.register_external(remote, "remote")
         for name in (*self.scenario.providers, "remote"):
             service = {"Service": name, "Failover": {"Datacenters": ["dc2"] if name == "remote" else []}}
-            self.cluster.create("POST", "/v1/query", "/v1/query", {"Name": name, "Service": service})
-        self.add("certificate", "sidecar")
-        self.publish()
+            cluster.create("POST", "/v1/query", "/v1/query", {"Name": name, "Service": service})
+        # Certificates need no registration.
+        self.history.changes.append(Change("writer", "register", "certificate", "sidecar", 0, 0, first.name))
+        eventually("the file is published", lambda: self.writer.publish(first))
+
+    def first_server_follows(self) -> bool:
+        if self.cluster.leader() is self.cluster.servers[0]:
+            self.cluster.admin.send("POST", "/v1/operator/raft/transfer-leader")
+        return self.cluster.leader() in self.cluster.servers[1:]
 
     def start_programs(self) -> None:
         """Starts new instances, and gives them some time to register."""
-        cluster, started, deadline = self.cluster, [], self.now() + SETTLE
-        # A crash must leave an instance, so that an empty answer is always wrong.
-        for name in self.programs * (2 if self.scenario.has("crash") else 1):
-            agents = [cluster.provider]
-            if not self.scenario.has("clients") and name not in AGENT_SERVICES:
-                agents += [server for server in cluster.servers if server is not cluster.provider]
-            provider = PROGRAMS[name](
-                self.add(name), [cluster.client(agent, "provider", timeout=4) for agent in agents]
-            )
-            Thread(target=provider.run, daemon=True).start()
-            started.append(provider)
-        for provider in started:
-            provider.registered.wait(max(0, deadline - self.now()))
+        cluster, count, deadline = self.cluster, len(self.providers), self.recorder.now() + SETTLE
+        # An instance of each service must remain, so that an empty answer is always wrong.
+        homes = [cluster.provider] * (1 + self.scenario.has("crash"))
+        homes += [cluster.spare] * self.scenario.has("provider-lost")
+        for name in self.scenario.providers:
+            for home in homes if name in PROGRAMS else ():
+                self.providers.append(PROGRAMS[name](cluster, home, name, f"{INSTANCES}.{len(self.providers) + 1}"))
+                Thread(target=self.providers[-1].run, daemon=True).start()
+        for provider in self.providers[count:]:
+            provider.registered.wait(max(0, deadline - self.recorder.now()))
 
-    def register_external(self, name: str, datacenter: str) -> None:
-        address = self.add(name).value
-        service = {"Service": name, "Address": address, "Port": 80}
-        body = {"Datacenter": datacenter, "Node": "database", "Address": address, "Service": service}
-        path = f"/v1/catalog/register?ns={self.cluster.namespace_of(name)}"
-        eventually(f"{name} is registered", lambda: self.cluster.admin.send("PUT", path, body))
+    def running(self) -> list[Provider]:
+        return [provider for provider in self.providers if not provider.end]
 
-    def publish(self) -> None:
-        """Replaces the file. After the repair, this also shows that writes work again."""
-        old, new = self.running("file"), self.add("file", f"release-{len(self.history.instances)}")
-        for release in old:
-            release.stopped = new.started
-        eventually("the file is published", lambda: self.cluster.admin.send("POST", f"{FILE}&content={new.value}"))
-
-    def keep_asking(self, caller: str, subject: str, phase: float) -> None:
+    def repeat(self, action: Callable[[], None], phase: float) -> None:
         time.sleep(phase * ASK_EVERY)
         while not self.finished.wait(ASK_EVERY):
-            asked = self.now()
-            try:
-                values, index = ask(self.cluster, caller, subject)
-                answer = Answer(caller, subject, asked, self.now(), frozenset(values), index)
-            except OSError as error:
-                answer = Answer(caller, subject, asked, self.now(), error=str(error))
-            self.history.answers.append(answer)
+            action()
 
-    def is_current(self, caller: str, subject: str) -> bool:
-        return set(ask(self.cluster, caller, subject)[0]) == {instance.value for instance in self.running(subject)}
+    def probe_readiness(self, server: Agent) -> None:
+        signal = Signal("balancer", server.name, "readiness", self.recorder.now(), 0)
+        try:
+            self.cluster.client(server, "caller", timeout=3).send("GET", "/nacos/v1/console/health/readiness")
+        except OSError as error:
+            signal.error = str(error)
+        signal.received = self.recorder.now()
+        self.history.signals.append(signal)
 
-    def add(self, subject: str, value: str = "") -> Instance:
-        instances = self.history.instances
-        instances.append(Instance(subject, value or f"10.99.1.{len(instances) + 1}", self.now()))
-        return instances[-1]
-
-    def running(self, subject: str) -> list[Instance]:
-        return [
-            instance for instance in self.history.instances if instance.subject == subject and instance.stopped == inf
-        ]
+    def is_current(self, caller: Caller) -> bool:
+        """Makes a call that is not judged, since the cluster is still starting."""
+        caller.call()
+        answer = self.history.answers.pop()
+        self.history.answers.clear()
+        values = [change.value for change in self.history.changes if change.subject == caller.subject]
+        assert answer.error is None, answer.error
+        return set(answer.values) == set(values[-1:] if caller.subject == "file" else values)
 
     def note_exits(self) -> None:
         for agent in self.cluster.agents:
-            if agent.has_exited():
-                self.history.exits.setdefault(agent.name, self.now())
-
-    def now(self) -> float:
-        return round(time.monotonic() - self.origin, 3)
+            agent.note_exit()

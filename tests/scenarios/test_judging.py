@@ -47,11 +47,15 @@ class Story:
         self.history.signals += [Signal("old", agent, kind, time, time + 0.1, error) for time in times]
         return self
 
-    def broken(self, answers: dict[float, str], agent: str = "", client: str = "fixed", subject: str = "web") -> list[str]:
+    def broken(
+        self, answers: dict[float, str], agent: str = "", client: str = "fixed", subject: str = "web"
+    ) -> list[str]:
         """Returns the rules that these answers break. `!` stands for an error."""
         agent = agent or ("a1" if "a1" in self.history.agents else "s1")
         self.history.answers = [
-            Answer(client, agent, subject, time, time + 0.1, text.strip("!").split(), error="503" if text == "!" else None)
+            Answer(
+                client, agent, subject, time, time + 0.1, text.strip("!").split(), error="503" if text == "!" else None
+            )
             for time, text in answers.items()
         ]
         return self.rules()
@@ -114,10 +118,15 @@ class ValuesTest(TestCase):
         self.assertEqual(story.signal("s1", 40).broken({65: "old"}), ["dead"])
 
     def test_last_server_knows_that_no_program_has_moved_to_killed_servers(self) -> None:
-        self.assertEqual(servers_only(*down("killed", "s2 s3")).program("old", "crash", 20).broken({80: "old"}), ["dead"])
+        self.assertEqual(
+            servers_only(*down("killed", "s2 s3")).program("old", "crash", 20).broken({80: "old"}), ["dead"]
+        )
 
     def test_heartbeat_that_waited_in_a_frozen_server_counts_for_one_lease(self) -> None:
-        story, answers = servers_only(*down("frozen", "s2", 20, 100)).program("old", "crash", 30), {25: "old", 60: "", 101: "old"}
+        story, answers = (
+            servers_only(*down("frozen", "s2", 20, 100)).program("old", "crash", 30),
+            {25: "old", 60: "", 101: "old"},
+        )
         self.assertEqual(story.broken(answers), ["returned"])
         self.assertEqual(story.signal("s2", 21, error="timed out").broken(answers), [])
         self.assertEqual(story.broken({140: "old"}), ["dead"])
@@ -129,8 +138,17 @@ class ValuesTest(TestCase):
         self.assertEqual(story.broken({25: "a", 55: "b", 65: "a"}, "s3", subject="db"), [])
         self.assertEqual(story.broken({61: "b"}, subject="db"), ["missing", "dead"])
 
+    def test_write_may_fail_only_without_a_way_to_a_leader(self) -> None:
+        for others, time, expected in (("s2", 40, ["unwritten"]), ("s2", 25, []), ("s2 s3", 40, [])):
+            story = servers_only(*cut("s1", others)).write("publish", "v1", time, "s1", failed=True)
+            self.assertEqual(story.rules(), expected)
+
     def test_failed_write_may_or_may_not_count(self) -> None:
-        story = servers_only().write("register", "a", 0, "s1").write("remove", "a", 20, "s1", failed=True)
+        story = (
+            servers_only(*down("killed", "s2"))
+            .write("register", "a", 0, "s1")
+            .write("remove", "a", 20, "s1", failed=True)
+        )
         self.assertEqual(story.broken({50: "a"}, subject="db") + story.broken({50: ""}, subject="db"), [])
 
     def test_file_has_its_latest_version(self) -> None:

@@ -1,5 +1,6 @@
 """Derives from the faults of a history which agents could talk to each other at which time."""
 
+from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Callable, Hashable
 from math import inf
@@ -64,6 +65,7 @@ class Topology:
         for start, end in zip(times, times[1:]):
             active = [fault for fault in (*active, *starting[start]) if fault.end > start]
             self.networks.append((start, end, Network(history.agents, active)))
+        self.changes = times[1:-1]
         self.cache: dict[Hashable, Spans] = {}
 
     def when(self, key: Hashable, holds: Callable[[Network], object]) -> Spans:
@@ -71,6 +73,10 @@ class Topology:
         if key not in self.cache:
             self.cache[key] = Spans((start, end) for start, end, network in self.networks if holds(network))
         return self.cache[key]
+
+    def is_steady(self, start: float, end: float) -> bool:
+        """Returns true if no fault begins or ends between these times."""
+        return bisect_left(self.changes, start) == bisect_left(self.changes, end)
 
     def having(self, agent: str, *kinds: str) -> Spans:
         return self.when(("having", agent, kinds), lambda network: agent in network.having(*kinds))

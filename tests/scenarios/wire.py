@@ -10,6 +10,9 @@ from http.client import HTTPConnection, HTTPException
 from typing import Any
 
 HTTP, DNS, NACOS, EUREKA, POLARIS = 8500, 8600, 8848, 8761, 8091
+NACOS_GRPC = NACOS + 1000
+# Seconds between the heartbeats of a program, and after which an instance without them expires.
+INTERVAL, LEASE = 2, 12
 
 
 class RequestError(OSError):
@@ -31,6 +34,8 @@ class Client:
     ip: str
     token: str
     timeout: float = 10
+    # The address from which requests come. Agents tell their clients apart by it.
+    source: str = ""
 
     def send(self, method: str, path: str, body: object = None, accept: int = 200) -> Response:
         """Sends to the port that serves this path. Raises OSError unless the status is a success or `accept`."""
@@ -39,10 +44,10 @@ class Client:
         if self.token and port == EUREKA:
             headers["Authorization"] = "Basic " + base64.b64encode(f"any:{self.token}".encode()).decode()
         elif self.token and port == NACOS:
-            path += f"&accessToken={self.token}"
+            path += f"{'&' if '?' in path else '?'}accessToken={self.token}"
         elif self.token:
             headers["X-Consul-Token"] = self.token
-        connection = HTTPConnection(self.ip, port, timeout=self.timeout)
+        connection = HTTPConnection(self.ip, port, timeout=self.timeout, source_address=(self.source, 0))
         try:
             connection.request(
                 method, path, body if body is None or isinstance(body, bytes) else json.dumps(body), headers
@@ -63,6 +68,7 @@ class Client:
         question = os.urandom(2) + struct.pack(">5H", 0x0100, 1, 0, 0, 0) + labels + b"\0\0\1\0\1"
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as client:
             client.settimeout(self.timeout)
+            client.bind((self.source, 0))
             client.connect((self.ip, DNS))
             client.send(question)
             answer = client.recv(4096)
