@@ -53,7 +53,8 @@ impl Echo {
             if request.path() == "/push" {
                 let (sender, mut receiver) = mpsc::channel(4);
                 *rt::lock(&self.0) = Some(sender);
-                return grpc::streaming(stream::poll_fn(move |cx| receiver.poll_recv(cx)));
+                let messages = stream::poll_fn(move |cx| receiver.poll_recv(cx));
+                return grpc::streaming(request.connection, messages);
             }
             let message = grpc::read_message(&mut request, BYTES_MAX).await;
             grpc::unary(message.map(|message| EncodedMessage::encode(&message)))
@@ -160,9 +161,18 @@ async fn grpc_connections_outlive_wrong_calls_and_idle_hours_but_not_the_agent()
         call(&mut client, &framed(0, b"ok")).await,
         ("0".to_owned(), framed(0, b"\n\x02ok"))
     );
-    let _endless = client.send_request(call_head("/push"), false).expect("open");
-    sleep(Duration::from_millis(1)).await;
-    assert!(context.tasks.stop_and_wait(Duration::from_secs(4)).await.unfinished.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn stream_ends_as_unavailable_when_the_agent_stops() {
+    let context = context();
+    let mut client = connect_http2(&context, Arc::default()).await;
+    let (response, _request) = client.send_request(call_head("/push"), false).expect("open");
+    let mut body = response.await.expect("headers").into_body();
+    let (stopped, trailers) =
+        tokio::join!(context.tasks.stop_and_wait(Duration::from_secs(4)), body.trailers());
+    assert_eq!(trailers.expect("no reset").expect("trailers")["grpc-status"], "14");
+    assert!(stopped.unfinished.is_empty());
 }
 
 #[tokio::test(start_paused = true)]

@@ -126,3 +126,15 @@ async fn a_client_agent_is_unavailable_during_an_outage() {
     agents.server.start();
     strict.wait_for_count("a", 1).await;
 }
+
+#[tokio::test]
+async fn an_agent_that_stops_ends_its_streams_as_unavailable() {
+    let agents = ServerAndClient::start(PORT);
+    let etcd = EtcdClient::of(&agents.client).await;
+    let lease = LeaseId { id: etcd.grant(600).await.expect("a lease") };
+    let (mut renewals, mut renewed) = etcd.0.open(KEEP_ALIVE).await.expect("a call");
+    renewals.send(&lease).expect("sent");
+    renewed.next::<LeaseResponse>().await.expect("renewed");
+    agents.client.signal(libc::SIGTERM);
+    refused(patiently("the end", renewed.next_bytes()).await, 14, "etcdserver: server stopped");
+}

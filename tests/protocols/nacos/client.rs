@@ -1,6 +1,6 @@
 //! Clients that send what the Java client sends: version 3 over gRPC, and version 1 over HTTP.
 
-use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
+use std::sync::mpsc::{Receiver, sync_channel};
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
@@ -17,7 +17,8 @@ pub(super) const PORT: &str = "ports { nacos = 8848 }";
 /// A connection that has introduced itself.
 pub(super) struct JavaClient {
     pub(super) connection: NacosConnection,
-    pushes: Receiver<TypedJson>,
+    /// The last item says why the stream has ended.
+    pushes: Receiver<Result<TypedJson, String>>,
     pub(super) runtime: Runtime,
 }
 
@@ -39,7 +40,10 @@ impl JavaClient {
         let mut stream =
             client.runtime.block_on(client.connection.set_up(&setup)).expect("a stream");
         client.runtime.spawn(async move {
-            while let Ok(push) = stream.next_push().await {
+            let mut is_open = true;
+            while is_open {
+                let push = stream.next_push().await;
+                is_open = push.is_ok();
                 let _ = report.try_send(push);
             }
         });
@@ -117,7 +121,7 @@ impl JavaClient {
     /// Waits for the next push, which must have this type.
     #[track_caller]
     pub(super) fn push(&self, kind: &str) -> Value {
-        let (found, push) = self.pushes.recv_timeout(PATIENCE).expect(kind);
+        let (found, push) = self.pushes.recv_timeout(PATIENCE).expect(kind).expect(kind);
         assert_eq!(found, kind, "{push}");
         assert!(push["requestId"].is_string(), "{push}");
         push
@@ -134,12 +138,12 @@ impl JavaClient {
         }
     }
 
-    /// Waits until the agent ends the stream.
+    /// Waits until the agent ends the stream with `UNAVAILABLE`, after which all clients reconnect.
     #[track_caller]
     pub(super) fn wait_for_end(&self) {
         loop {
-            if let Err(error) = self.pushes.recv_timeout(PATIENCE) {
-                return assert_eq!(error, RecvTimeoutError::Disconnected);
+            if let Err(end) = self.pushes.recv_timeout(PATIENCE).expect("the end of the stream") {
+                return assert!(end.starts_with("gRPC status 14: "), "{end}");
             }
         }
     }

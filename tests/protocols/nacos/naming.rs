@@ -167,13 +167,15 @@ fn bad_calls_get_errors_and_change_nothing() {
     assert!(String::from_utf8_lossy(&answer).contains(r#""errorCode":502"#));
     client.ok("HealthCheckRequest", "HealthCheckResponse", json!({}));
 
-    // This code makes a client connect again.
-    let (kind, refusal) = client.runtime.block_on(async {
-        let stranger =
-            NacosConnection::connect((agent.ip.as_str(), 9848)).await.expect("it listens");
-        stranger.call("HealthCheckRequest", &json!({})).await.expect("a response")
-    });
-    assert_eq!((kind.as_str(), &refusal["errorCode"]), ("ErrorResponse", &json!(301)));
+    // These codes make a client without a stream connect again.
+    for (request, code) in [("ServiceQueryRequest", 301), ("HealthCheckRequest", 503)] {
+        let (kind, refusal) = client.runtime.block_on(async {
+            let stranger =
+                NacosConnection::connect((agent.ip.as_str(), 9848)).await.expect("it listens");
+            stranger.call(request, &json!({})).await.expect("a response")
+        });
+        assert_eq!((kind.as_str(), &refusal["errorCode"]), ("ErrorResponse", &json!(code)));
+    }
     eventually("only the servers' own service", || {
         let services = agent.json("/v1/catalog/services");
         if services == json!({"consul": []}) { Ok(()) } else { Err(services.to_string()) }

@@ -83,6 +83,22 @@ impl PolarisClient {
         self.call("GRPC/Discover", &request.encode_to_vec()).expect("a response")
     }
 
+    /// Opens a stream of `Discover`, gets one response, and calls `act`. Returns how the stream ends.
+    pub(super) fn end_of_stream(&self, act: impl FnOnce()) -> Result<(), GrpcError> {
+        let (namespace, name) = split("web");
+        let service = Some(Service { name, namespace, ..Service::default() });
+        let call = async {
+            let (mut requests, mut responses) =
+                self.naming.open("/v1.PolarisGRPC/Discover").await?;
+            requests.send(&DiscoverRequest { resource: Resource::Instances.into(), service })?;
+            responses.next_bytes().await?.expect("a response");
+            act();
+            responses.next_bytes().await.map(|further| assert_eq!(further, None))
+        };
+        let call = async { tokio::time::timeout(PATIENCE, call).await };
+        self.runtime.block_on(call).expect("an end in time")
+    }
+
     /// Waits until `show` makes this text of the response.
     #[track_caller]
     pub(super) fn expect(

@@ -1,4 +1,4 @@
-//! A client agent whose server dies.
+//! A client agent whose server dies, and an agent that stops.
 
 use polaris::messages::{DiscoverResponse, Resource};
 use support::eventually;
@@ -57,4 +57,11 @@ fn deployment_in_a_namespace_outlasts_empty_servers() {
     client.expect_hosts("dev/web", "10.0.0.2");
     assert_eq!(admin(&pair.server).send("PUT", "/v1/snapshot", snapshot).status, 200);
     PolarisClient::of(&pair.server).expect_hosts("dev/web", "10.0.0.2");
+}
+
+#[test]
+fn an_agent_that_stops_ends_its_streams_as_unavailable() {
+    let pair = ServerAndClient::start(PORT);
+    let end = PolarisClient::of(&pair.client).end_of_stream(|| pair.client.signal(libc::SIGTERM));
+    assert_eq!(end.map_err(|error| error.code), Err(14));
 }

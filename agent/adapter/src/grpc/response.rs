@@ -2,21 +2,27 @@
 
 use std::convert::Infallible;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use axum::body::Body;
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
-use futures_util::{Stream, StreamExt as _};
+use futures_util::{FutureExt as _, Stream, StreamExt as _};
 use http::{HeaderMap, StatusCode};
 use hyper::body::{Frame, SizeHint};
 
-use super::GrpcStatus;
 use super::status::STATUS;
+use super::{GrpcCode, GrpcStatus};
+use crate::ClientConnection;
 use crate::http::{HttpResponse, response};
 
 /// Size of the prefix of a message: a flag for compression, and the length.
 pub(super) const PREFIX_BYTES: usize = 5;
+
+/// The end of a stream whose connection the agent closes.
+const CLOSING: GrpcStatus =
+    GrpcStatus::fixed(GrpcCode::Unavailable, "the agent is closing this connection");
 
 /// An encoded message with its prefix. Clones share the bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,11 +66,23 @@ pub fn unary(result: Result<EncodedMessage, GrpcStatus>) -> HttpResponse {
 
 /// Creates a response with the messages of a stream, up to its end or its first error.
 ///
+/// If the connection is closed, or the agent stops, the response ends with `UNAVAILABLE`. A stream
+/// should itself end without an error only after the client has ended its side: some clients do not
+/// reconnect after `OK`.
+///
 /// The stream is only polled while the client reads, so it needs no queue and no task. It is dropped
 /// when the client has gone.
 pub fn streaming(
+    connection: Arc<ClientConnection>,
     messages: impl Stream<Item = Result<EncodedMessage, GrpcStatus>> + Send + 'static,
 ) -> HttpResponse {
+    let mut messages = Box::pin(messages);
+    let mut closing =
+        rt::only_when_woken(Box::pin(async move { connection.closing().await })).boxed();
+    let messages = stream::poll_fn(move |cx| match messages.poll_next_unpin(cx) {
+        Poll::Pending => closing.poll_unpin(cx).map(|()| Some(Err(CLOSING))),
+        next => next,
+    });
     grpc_response(Body::new(MessageBody { messages: Some(messages.boxed()), bytes: 0 }))
 }
 

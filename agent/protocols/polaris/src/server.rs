@@ -6,7 +6,7 @@ use adapter::AdapterContext;
 use adapter::grpc::{self, EncodedMessage, GrpcStatus, MessageReader};
 use adapter::http::{HttpProtocol, HttpRequest, HttpResponse, HttpResult, StatusCode};
 use axum::Router;
-use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use futures_util::{TryStreamExt as _, stream};
 use prost::Message as _;
 
 use crate::call::Call;
@@ -82,8 +82,7 @@ impl PolarisServer {
             let shared = Arc::clone(&shared);
             async move { Ok(shared.0.answer(&shared.1, request).await) }
         });
-        let closing = rt::only_when_woken(Box::pin(async move { connection.closing().await }));
-        grpc::streaming(responses.try_buffer_unordered(DISCOVERIES_MAX).take_until(closing))
+        grpc::streaming(connection, responses.try_buffer_unordered(DISCOVERIES_MAX))
     }
 }
 

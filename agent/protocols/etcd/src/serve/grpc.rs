@@ -33,7 +33,7 @@ async fn run(dispatcher: &Dispatcher, mut request: HttpRequest) -> EtcdResult<Ht
                 EtcdResult::Ok(message.map(|message| (message, reader)))
             });
             let responses = dispatcher.supervise(&request, run(call, requests.fuse().boxed()));
-            Ok(grpc::streaming(responses.map_err(GrpcStatus::from)))
+            Ok(grpc::streaming(request.connection, responses.map_err(GrpcStatus::from)))
         }
         MethodHandler::Refused(error) => Err(error.clone()),
     }

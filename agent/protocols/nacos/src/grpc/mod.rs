@@ -110,7 +110,10 @@ impl GrpcApi {
             return refusal(302, &format!("Muster does not offer {}", shortened(&request.kind)));
         };
         let Some(session) = self.session(connection).await else {
-            return refusal(301, "Connection is unregistered.");
+            // After a health check, the client for Python takes Nacos's code 301 for a server that is
+            // starting, and would stay without a stream for ever.
+            let code = if kind == RequestKind::SignOfLife { 503 } else { 301 };
+            return refusal(code, "Connection is unregistered.");
         };
         session.touch();
         match self.answer(kind, request, &session, address).await {

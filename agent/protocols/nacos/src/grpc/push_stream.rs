@@ -28,6 +28,14 @@ const DETECTION_MAX: Duration = Duration::from_secs(10);
 const ABILITIES: &str =
     r#"{"supportPersistentInstanceByGrpc":true,"fuzzyWatch":true,"lock":true,"mcp":false}"#;
 
+/// The end of a stream whose session cannot go on, for example because its lease is lost.
+const SESSION_ENDED: GrpcStatus =
+    GrpcStatus::fixed(GrpcCode::Unavailable, "the session has ended; connect again");
+
+/// The end of a stream whose client has not answered in time.
+const SILENT: GrpcStatus =
+    GrpcStatus::fixed(GrpcCode::Unavailable, "the client was silent for too long");
+
 /// The pushes to one client. Dropping it ends the session and closes the connection.
 pub(super) struct PushStream {
     api: Arc<GrpcApi>,
@@ -49,15 +57,20 @@ impl PushStream {
         address: IpAddr,
     ) -> HttpResponse {
         let timer = Box::pin(tokio::time::sleep(SILENCE_MAX));
+        let own = Arc::clone(&connection);
         let this =
             Box::new(Self { api, reader, connection, address, session: None, timer, asked: None });
-        grpc::streaming(stream::unfold(this, |mut this| async move {
-            let next = this.next_push().await.transpose()?;
-            Some((next, this))
-        }))
+        grpc::streaming(
+            own,
+            stream::unfold(this, |mut this| async move {
+                let next = this.next_push().await.transpose()?;
+                Some((next, this))
+            }),
+        )
     }
 
-    /// Returns `None` if the stream ends. Clients then connect again, to any of their agents.
+    /// Returns `None` if the client has ended the stream. The agent ends it only with an error,
+    /// because the client for Python does not connect again after the status `OK`.
     async fn next_push(&mut self) -> Result<Option<EncodedMessage>, GrpcStatus> {
         let session = match self.session.clone() {
             Some(session) => session,
@@ -77,16 +90,16 @@ impl PushStream {
                     None => return Ok(None),
                 },
                 message = poll_fn(|cx| session.poll_push(cx)) => {
-                    self.api.pushes.increment(u64::from(message.is_some()));
-                    return Ok(message);
+                    let message = message.ok_or(SESSION_ENDED)?;
+                    self.api.pushes.increment(1);
+                    return Ok(Some(message));
                 }
-                () = self.connection.closing() => return Ok(None),
                 () = &mut self.timer => {
                     let (heard, now) = (session.last_heard(), self.api.access.context.clock.now());
                     if now < heard + SILENCE_MAX {
                         self.timer.as_mut().reset(heard + SILENCE_MAX);
                     } else if self.asked.replace(now).is_some_and(|asked| heard < asked) {
-                        return Ok(None);
+                        return Err(SILENT);
                     } else {
                         self.timer.as_mut().reset(now + DETECTION_MAX);
                         return Ok(Some(push("ClientDetectionRequest", "internal", &|_| {})));
@@ -101,8 +114,7 @@ impl PushStream {
         let first = tokio::select! {
             biased;
             first = self.reader.next_message() => first?,
-            () = self.connection.closing() => None,
-            () = &mut self.timer => None,
+            () = &mut self.timer => return Err(SILENT),
         };
         let setup = first.and_then(|first| GrpcRequest::decode(first).ok());
         let setup = setup.filter(|setup| setup.kind == "ConnectionSetupRequest").ok_or(
@@ -151,8 +163,8 @@ mod tests {
 
     use adapter::AdapterContext;
     use adapter::http::{Body, HttpRequest};
+    use axum::body::HttpBody as _;
     use cluster::fake::FakeServers;
-    use futures_util::StreamExt as _;
     use model::rpc::{ClientProtocol, RpcError};
     use tokio::sync::mpsc;
 
@@ -178,18 +190,24 @@ mod tests {
         let call = ::http::Request::post("/BiRequestStream/requestBiStream").body(body);
         let connection = Arc::new(ClientConnection::new(&context, (client, 1).into(), None));
         let request = HttpRequest::new(&context, call.expect("valid"), connection);
-        let mut pushes = Arc::clone(&api).handle(request).await.into_body().into_data_stream();
+        let mut pushes = Arc::clone(&api).handle(request).await.into_body();
+        let mut next_frame = async || {
+            poll_fn(|cx| Pin::new(&mut pushes).poll_frame(cx))
+                .await
+                .expect("a frame")
+                .expect("no error")
+        };
         let start = context.clock.now();
         send("ConnectionSetupRequest");
         for (seconds, answers) in [(20, true), (40, false)] {
-            let push = pushes.next().await.expect("a push").expect("no error");
+            let push = next_frame().await.into_data().expect("a push");
             assert!(String::from_utf8_lossy(&push).contains("ClientDetectionRequest"));
             assert_eq!(start.elapsed().as_secs(), seconds);
             if answers {
                 send("ClientDetectionResponse");
             }
         }
-        assert!(pushes.next().await.is_none());
+        assert_eq!(next_frame().await.into_trailers().expect("the end")["grpc-status"], "14");
         assert_eq!(start.elapsed().as_secs(), 50);
         assert!(rt::lock(&api.sessions).is_empty());
     }
