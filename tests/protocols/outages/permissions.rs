@@ -101,6 +101,38 @@ fn outage_does_not_bring_back_deleted_tokens_and_namespaces() {
 }
 
 #[test]
+fn token_that_was_created_again_works_in_the_next_outage() {
+    const DNS: &str = "22222222-2222-2222-2222-222222222222";
+    let acl = ACL.replacen('{', "{ token_ttl = \"1s\"\n", 1);
+    let mut agents =
+        ServerAndClient::start(&acl.replace("agent =", &format!("dns = {DNS:?}\nagent =")));
+    let root = admin(&agents.server);
+    let rules = r#"service_prefix "we" { policy = "read" } node_prefix "" { policy = "read" }"#;
+    root.put("/v1/acl/policy", json!({"Name": "dns", "Rules": rules}).to_string());
+    register(&admin(&agents.client), 1);
+    let resolved = |agent: &Muster| addresses(&agent.ip, "web.service.consul").1.join(" ");
+    let has_policy = || is_stored(&agents, PERMISSIONS, r#""we""#).to_string();
+    let create = || {
+        let token = json!({"SecretID": DNS, "Policies": [{"Name": "dns"}]});
+        let accessor = root.put("/v1/acl/token", token.to_string())["AccessorID"].take();
+        until("true", has_policy);
+        until("127.0.0.1", || resolved(&agents.client));
+        accessor
+    };
+    let accessor = create();
+    until_stored(&agents, "c2/last-known.redb", "web1");
+    root.ok("DELETE", &format!("/v1/acl/token/{}", accessor.as_str().expect("an id")), "");
+    until("false", has_policy);
+    create();
+
+    agents.server.kill();
+    until_mode(&agents.client, "peers");
+    let app = AppClient::of(&agents.client).with("X-Consul-Token", DNS);
+    assert_eq!(app.get("/v1/agent/service/web1").status, 200);
+    until("127.0.0.1", || resolved(&agents.client));
+}
+
+#[test]
 fn peers_do_not_believe_another_spelling_of_a_foreign_service() {
     let mut agents = ServerAndClient::start(ACL);
     // The agent's own token must not cover the service.

@@ -1,6 +1,6 @@
 //! Asks the servers what tokens may do. While no server responds, `acl.down_policy` decides.
 
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
@@ -14,13 +14,14 @@ use model::rpc::{Body, Consistency, Op, Request, RpcError};
 use model::{DEFAULT_NAMESPACE, Name};
 use rt::{Clock, SharedRequest, SharedRequests, Tasks};
 
-use super::cache::{ENTRIES_MAX, SECRET_BYTES_MAX, TokenCache, TokenResolution};
+use super::known::{ENTRIES_MAX, SECRET_BYTES_MAX};
 use super::login::{LoginClient, Logins};
+use super::login_archive::LoginArchive;
 use super::login_cache::CredentialId;
+use super::resolution::{TokenPermissions, TokenResolution};
 use super::sealed::LoginName;
-use super::{AclError, Caller, LoginError, SecretHash, TokenArchive, TokenStore, WriterTokens};
+use super::{AclError, Caller, LoginError, SecretHash, SharedTokens, TokenStore, WriterTokens};
 use crate::link::unless_unreachable;
-use crate::record;
 use crate::settings::{AclSettings, ClusterSettings};
 
 /// How long a request about a token may wait for a server, in milliseconds.
@@ -47,16 +48,15 @@ pub struct Authorizer {
     backend: Arc<dyn Backend>,
     clock: Clock,
     tasks: Tasks,
-    cache: Mutex<TokenCache>,
+    pub(crate) known: Arc<SharedTokens>,
     /// Running requests about tokens, by the secret of the token. All callers with the same token
     /// share one request.
     requests: SharedRequests<Name, ResolvedToken>,
     unlimited: Arc<Caller>,
     recovery: Arc<Caller>,
     logins: Arc<Logins>,
+    archive: LoginArchive,
     writers: WriterTokens,
-    /// Empty if the agent stores nothing for an outage.
-    pub(crate) archive: OnceLock<Arc<TokenArchive>>,
 }
 
 impl Authorizer {
@@ -68,6 +68,7 @@ impl Authorizer {
         clock: Clock,
         tasks: &Tasks,
     ) -> Arc<Self> {
+        let known = SharedTokens::new(config.acl.token_ttl);
         Arc::new(Self {
             settings: config.acl,
             server: config.server,
@@ -76,10 +77,10 @@ impl Authorizer {
             backend,
             clock,
             tasks: tasks.clone(),
-            cache: Mutex::new(TokenCache::new(config.acl.token_ttl)),
+            archive: LoginArchive::new(Arc::clone(&known)),
+            known,
             requests: SharedRequests::new(ENTRIES_MAX),
             unlimited: Arc::new(Caller::unlimited()),
-            archive: OnceLock::new(),
             writers: WriterTokens::default(),
             recovery: Arc::new(Caller::recovery(&config.node_name)),
         })
@@ -99,7 +100,7 @@ impl Authorizer {
     /// Returns what a token may do. An unknown token is an error. If ACLs are disabled, this
     /// function neither waits nor allocates.
     pub async fn resolve(self: &Arc<Self>, secret: &Name) -> ResolvedToken {
-        match self.known(secret) {
+        match self.at_once(secret) {
             Some(resolved) => resolved,
             // Do not put a long secret into the list of running requests: it could stay there after
             // its client has gone.
@@ -134,9 +135,7 @@ impl Authorizer {
         match self.logins.with_password(login.clone(), client).await {
             Ok(token) => Ok(self.store_login(user, secret, token)),
             Err(LoginError::Refused) => {
-                if let Some(archive) = self.archive.get() {
-                    archive.on_refusal(&user, password);
-                }
+                self.archive.on_refusal(&user, password);
                 Err(LoginError::Refused)
             }
             Err(LoginError::Rpc(error)) if is_outage(&error) && !error.is_limited() => {
@@ -159,10 +158,9 @@ impl Authorizer {
     pub fn note_login(self: &Arc<Self>, login: &PasswordLogin, token: Option<&Name>) {
         self.logins.note(login, token);
         let (user, password) = (LoginName::User(Name::clone(&login.name)), &login.password.0);
-        match (token, self.archive.get()) {
-            (Some(token), _) => _ = self.store_login(user, password.clone(), token.clone()),
-            (None, Some(archive)) => archive.on_refusal(&user, password),
-            (None, None) => {}
+        match token {
+            Some(token) => _ = self.store_login(user, password.clone(), token.clone()),
+            None => self.archive.on_refusal(&user, password),
         }
     }
 
@@ -212,113 +210,114 @@ impl Authorizer {
 
     /// Stores a new login in the background, and returns its token.
     fn store_login(self: &Arc<Self>, name: LoginName, passphrase: Name, token: Name) -> Name {
-        if let Some(archive) = self.archive.get()
-            && !passphrase.is_empty()
+        if !passphrase.is_empty()
             && passphrase != token
-            && archive.on_login(&name, &passphrase, &token)
+            && self.known.with(|known| known.has_file())
+            && self.archive.on_login(&name, &passphrase, &token)
         {
-            let (this, archive, token) =
-                (Arc::clone(self), Arc::clone(archive), Name::clone(&token));
+            let (this, token) = (Arc::clone(self), Name::clone(&token));
             self.tasks.spawn_until_stop("acl-login", async move {
                 this.store_unless_known(&token).await;
-                archive.seal(name, passphrase, token).await;
+                this.archive.seal(name, passphrase, token).await;
             });
         }
         token
     }
 
     async fn stored_logins(&self, name: LoginName, passphrase: Name) -> Vec<Name> {
-        let Some(archive) = self.archive.get() else { return Vec::new() };
-        Box::pin(archive.open(name, passphrase)).await
+        Box::pin(self.archive.open(name, passphrase)).await
     }
 
     /// Stores the permissions of a token before a request needs them.
     pub(crate) async fn store_unless_known(&self, secret: &Name) {
-        let Some(archive) = self.archive.get() else { return };
-        if archive.with(|stored| stored.on_use(secret, self.clock.wall_ms()).is_none()) {
-            self.store(secret, &self.identity(secret, Consistency::Default).await);
+        if self.known.with(|known| known.has_permissions(secret)) {
+            return;
+        }
+        match self.identity(secret, Consistency::Default).await {
+            Ok(identity) => {
+                self.known.with(|known| known.put(secret, &identity, self.clock.wall_ms()));
+            }
+            Err(RpcError::AclNotFound) => self.on_missing(secret),
+            Err(_) => {}
         }
     }
 
     /// Follows the leader's verdict on a stored token.
     pub(crate) async fn on_verdict(&self, hash: SecretHash, verdict: TokenVerdict) {
-        let Some(archive) = self.archive.get() else { return };
-        let (secret, now_ms) = (archive.with(|stored| stored.secret(hash)), self.clock.wall_ms());
+        let (secret, now_ms) = (self.known.with(|known| known.secret(hash)), self.clock.wall_ms());
         match &verdict {
-            TokenVerdict::Unchanged => archive.with(|stored| stored.update(hash, None, now_ms)),
+            TokenVerdict::Unchanged => self.known.with(|known| known.confirm(hash, None, now_ms)),
             TokenVerdict::Changed(new) => {
-                archive.with(|stored| stored.update(hash, Some(new), now_ms))
+                self.known.with(|known| known.confirm(hash, Some(new), now_ms));
             }
-            TokenVerdict::Gone => self.forget(archive, hash),
+            TokenVerdict::Gone => {
+                self.known.with(|known| known.remove(hash));
+                self.logins.forget(hash);
+            }
             TokenVerdict::Undecided => {}
         }
         if let Some(secret) = secret.filter(|_| verdict != TokenVerdict::Unchanged) {
-            if verdict != TokenVerdict::Undecided {
-                rt::lock(&self.cache).remove(&secret);
-            }
             _ = self.ask(&secret).await;
         }
     }
 
-    fn store(&self, secret: &Name, answer: &Result<AclIdentity, RpcError>) {
-        let Some(archive) = self.archive.get().filter(|_| secret.len() <= SECRET_BYTES_MAX) else {
-            return;
-        };
-        match answer {
-            Ok(identity) => {
-                archive.with(|stored| stored.put(secret, identity, self.clock.wall_ms()))
-            }
-            Err(RpcError::AclNotFound) => self.forget(archive, secret_hash(secret)),
-            Err(_) => {}
+    /// Records that a token does not exist, and removes its logins. This covers old passwords, as a
+    /// new one changes the secret.
+    fn on_missing(&self, secret: &Name) {
+        if self.known.with(|known| known.put_missing(secret, self.clock.now())) {
+            self.logins.forget(secret_hash(secret));
         }
     }
 
-    /// Removes a secret with its logins. This covers old passwords, as a new one changes the secret.
-    fn forget(&self, archive: &TokenArchive, hash: SecretHash) {
-        if archive.with(|stored| stored.remove(hash)) {
-            self.logins.forget(hash);
-        }
-    }
-
-    /// Returns what the servers last said about a token, also before the agent's restart.
+    /// Returns what the servers last said about a token, also before the agent's restart. It then
+    /// counts as fresh for a short time.
     fn last_known(&self, secret: &Name) -> Option<TokenResolution> {
-        if let Some(state) = rt::lock(&self.cache).extend(secret, self.clock.now()) {
-            return Some(state);
-        }
-        let (archive, now_ms) = (self.archive.get()?, self.clock.wall_ms());
-        let identity =
-            archive.with(|stored| record::decode(stored.on_use(secret, now_ms)?).ok())?;
-        let state = self.compiled(secret, identity).ok()?;
-        rt::lock(&self.cache).put(secret, state.clone(), self.clock.now());
-        Some(state)
+        let extended = || self.known.with(|known| known.extend(secret, self.clock.now()));
+        extended().or_else(|| {
+            let identity = self.known.with(|known| known.saved_identity(secret))?;
+            let permissions = self.compiled(secret, identity).ok()?;
+            self.known.with(|known| known.restore(secret, permissions, self.clock.now()));
+            extended()
+        })
     }
 
-    /// Returns the time at which a token expires, in Unix milliseconds; 0 if it never does. Returns
-    /// `None` if the token is invalid, or if no server responds.
+    /// Returns what the servers last said about a token, if a request has needed that.
+    fn resolution(&self, secret: &Name) -> Option<TokenResolution> {
+        self.known.with(|known| Some(known.get(secret, self.clock.now())?.0))
+    }
+
+    /// Returns the time at which a token expires, in Unix milliseconds; 0 if it never does. Asks the
+    /// servers only if [`Authorizer::known_expiry`] has no answer. Returns `None` if the token is
+    /// invalid, or if no server responds.
     ///
     /// # Errors
     /// The servers respond, but cannot answer now.
     pub(crate) async fn expiry(self: &Arc<Self>, secret: &Name) -> Result<Option<u64>, RpcError> {
-        match self.resolve(secret).await {
-            Ok(_) => {}
-            Err(AclError::Rpc(error)) if is_undecided(&error) => return Err(error),
-            Err(_) => return Ok(None),
+        if let Some(expires_ms) = self.known_expiry(secret) {
+            return Ok(Some(expires_ms));
         }
-        let known = rt::lock(&self.cache).get(secret, self.clock.now());
-        Ok(match known {
-            Some((TokenResolution::Known { identity, .. }, _)) => Some(identity.expires_ms),
-            Some((TokenResolution::Unknown, _)) | None => None,
-        })
+        match self.resolve(secret).await {
+            Ok(_) => Ok(self.known_expiry(secret)),
+            Err(AclError::Rpc(error)) if is_undecided(&error) => Err(error),
+            Err(_) => Ok(None),
+        }
     }
 
-    /// Whether a token is known to be invalid or expired. Reads only the cache.
-    pub(crate) fn is_invalid(&self, secret: &str) -> bool {
-        let known = rt::lock(&self.cache).get(secret, self.clock.now());
-        known.is_some_and(|(state, _)| state.caller(self.clock.wall_ms()).is_err())
+    /// Like [`Authorizer::expiry`], without asking the servers.
+    pub(crate) fn known_expiry(&self, secret: &Name) -> Option<u64> {
+        match self.resolution(secret)? {
+            TokenResolution::Valid(permissions) => Some(permissions.identity.expires_ms),
+            TokenResolution::Missing => None,
+        }
+    }
+
+    /// Whether a token is known to be invalid or expired. Does not ask the servers.
+    pub(crate) fn is_invalid(&self, secret: &Name) -> bool {
+        self.resolution(secret).is_some_and(|it| it.caller(self.clock.wall_ms()).is_err())
     }
 
     /// Resolves a token without waiting, if that is possible.
-    fn known(self: &Arc<Self>, secret: &Name) -> Option<ResolvedToken> {
+    fn at_once(self: &Arc<Self>, secret: &Name) -> Option<ResolvedToken> {
         if !self.settings.enabled {
             return Some(Ok(Arc::clone(&self.unlimited)));
         }
@@ -332,14 +331,14 @@ impl Authorizer {
         if self.server {
             return None;
         }
-        let (state, fresh) = rt::lock(&self.cache).get(secret, self.clock.now())?;
+        let (state, fresh) = self.known.with(|known| known.get(secret, self.clock.now()))?;
         if !fresh {
             if self.settings.down_policy != DownPolicy::AsyncCache {
                 return None;
             }
             // Let the entry count as fresh for a short time, so that other callers do not also
             // start a task that refreshes it.
-            rt::lock(&self.cache).extend(secret, self.clock.now());
+            self.known.with(|known| known.extend(secret, self.clock.now()));
             if let Some(request) = self.request(secret) {
                 self.tasks.spawn_until_stop("acl-refresh", request.map(drop));
             }
@@ -371,25 +370,32 @@ impl Authorizer {
                 // The leader cannot say now whether there is such a token. Forget what is known
                 // about it, because it may have been deleted.
                 Err(error) if is_undecided(&error) => {
-                    rt::lock(&self.cache).remove(secret);
+                    self.known.with(|known| known.doubt(secret));
                     return Err(error.into());
                 }
                 Err(error) if is_outage(&error) => Err(RpcError::AclNotFound),
                 answer => answer,
             };
         }
-        self.store(secret, &answer);
-        let state = match answer {
-            Ok(identity) => self.compiled(secret, identity)?,
-            Err(RpcError::AclNotFound) => TokenResolution::Unknown,
-            Err(error) if !self.server && is_undecided(&error) => {
-                return self.while_undecided(secret, error);
+        match answer {
+            Ok(identity) => {
+                let permissions = self.compiled(secret, identity)?;
+                let (now, now_ms) = (self.clock.now(), self.clock.wall_ms());
+                self.known.with(|known| {
+                    known.put_compiled(secret, Arc::clone(&permissions), (now, now_ms))
+                });
+                TokenResolution::Valid(permissions).caller(now_ms)
             }
-            Err(error) if !self.server && is_outage(&error) => return self.without_servers(secret),
-            Err(error) => return Err(error.into()),
-        };
-        rt::lock(&self.cache).put(secret, state.clone(), self.clock.now());
-        state.caller(self.clock.wall_ms())
+            Err(RpcError::AclNotFound) => {
+                self.on_missing(secret);
+                Err(RpcError::AclNotFound.into())
+            }
+            Err(error) if !self.server && is_undecided(&error) => {
+                self.while_undecided(secret, error)
+            }
+            Err(error) if !self.server && is_outage(&error) => self.without_servers(secret),
+            Err(error) => Err(error.into()),
+        }
     }
 
     async fn identity(
@@ -421,24 +427,20 @@ impl Authorizer {
     fn compiled(
         &self,
         secret: &Name,
-        mut identity: AclIdentity,
-    ) -> Result<TokenResolution, AclError> {
-        let before = rt::lock(&self.cache).get(secret, self.clock.now());
-        match before {
-            Some((TokenResolution::Known { identity: old, caller }, _)) if old == identity => {
-                Ok(TokenResolution::Known { identity: old, caller })
-            }
-            _ => {
-                let rules = rt::lock(&self.cache).rules();
-                let caller = Arc::new(Caller::sharing(&mut identity, &rules)?);
-                let may_register = caller.authority().allows_some(Resource::Service, Access::Write);
-                self.writers.on_new_permissions(secret);
-                if may_register {
-                    self.writers.note(secret, &DEFAULT_NAMESPACE.into());
-                }
-                Ok(TokenResolution::Known { identity, caller })
-            }
+        identity: AclIdentity,
+    ) -> Result<Arc<TokenPermissions>, AclError> {
+        if let Some(TokenResolution::Valid(before)) = self.resolution(secret)
+            && before.identity == identity
+        {
+            return Ok(before);
         }
+        let permissions =
+            TokenPermissions::compile(identity, &self.known.with(|known| known.rules()))?;
+        self.writers.on_new_permissions(secret);
+        if permissions.caller.authority().allows_some(Resource::Service, Access::Write) {
+            self.writers.note(secret, &DEFAULT_NAMESPACE.into());
+        }
+        Ok(permissions)
     }
 
     /// Decides about a token after an error that says that the servers cannot answer now. A token

@@ -4,42 +4,43 @@
 //! | module | contents |
 //! |---|---|
 //! | `caller` | what the token of a request may do |
-//! | `cache` | what the servers said about tokens (no I/O) |
+//! | `resolution` | the servers' answer about a token |
+//! | `known`, `shared` | the one store of these answers, for requests and for the file (no I/O); the handle that shares it |
 //! | `authorizer` | asks the servers about tokens, and applies `acl.down_policy` in an outage |
 //! | `login` | turns passwords and signatures of clients into tokens |
 //! | `login_cache` | the passwords and signing keys that servers have accepted (no I/O) |
-//! | `stored`, `archive` | the permissions that survive a restart (no I/O), and the handle that shares them |
 //! | `origin`, `restore_guard` | notices that empty servers have replaced the cluster (no I/O); keeps its tokens valid |
-//! | `sealed` | encrypts the tokens of logins for the disk |
+//! | `login_archive`, `sealed` | keeps the logins that survive a restart; encrypts their tokens |
 //! | `error` | why a token was refused, or could not be checked |
 //! | `tokens` | the tokens of the agent itself: configured, or set over HTTP |
 //! | `writers` | the tokens of clients that may register services |
 //! | `file` | the file with the tokens that were set over HTTP |
 
-mod archive;
 mod authorizer;
-mod cache;
 mod caller;
 mod error;
 mod file;
+mod known;
 mod login;
+mod login_archive;
 mod login_cache;
 mod origin;
+mod resolution;
 mod restore_guard;
 mod sealed;
-mod stored;
+mod shared;
 #[cfg(test)]
 mod tests;
 mod tokens;
 mod writers;
 
-pub(crate) use archive::TokenArchive;
 pub use authorizer::Authorizer;
 pub use caller::Caller;
 pub use error::{AclError, LoginError};
+pub(crate) use known::{SecretHash, TokenFile};
 pub use login::LoginClient;
 pub(crate) use origin::OriginCluster;
 pub use restore_guard::RestoreGuard;
-pub(crate) use stored::{SecretHash, StoredTokens};
+pub(crate) use shared::SharedTokens;
 pub use tokens::{TokenError, TokenKind, TokenStore};
 pub use writers::WriterTokens;

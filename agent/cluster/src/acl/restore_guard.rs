@@ -9,7 +9,7 @@ use model::acl::AclRead;
 use model::backend::{Backend, BoxFuture, ByteStream, ServerLinkState};
 use model::rpc::{Op, Reply, Request, RpcError, RpcResult};
 
-use super::{Authorizer, TokenArchive};
+use super::{Authorizer, SharedTokens};
 
 const UNKNOWN: &str =
     "the servers do not know this token, and may wait for the restore of a snapshot";
@@ -18,7 +18,7 @@ const UNKNOWN_NAMESPACE: &str =
 
 /// Turns such refusals into temporary errors, for all users of a backend.
 #[derive(Clone, Default)]
-pub struct RestoreGuard(Arc<OnceLock<Arc<TokenArchive>>>);
+pub struct RestoreGuard(Arc<OnceLock<Arc<SharedTokens>>>);
 
 struct GuardedBackend {
     servers: Arc<dyn Backend>,
@@ -38,15 +38,13 @@ impl RestoreGuard {
 
     /// Begins to protect the tokens that an authorizer stores.
     pub fn protect(&self, authorizer: &Authorizer) {
-        if let Some(archive) = authorizer.archive.get() {
-            _ = self.0.set(Arc::clone(archive));
-        }
+        _ = self.0.set(Arc::clone(&authorizer.known));
     }
 }
 
 impl Backend for GuardedBackend {
     fn ask(&self, request: Request) -> BoxFuture<'static, RpcResult> {
-        let Some(archive) = self.guard.0.get().cloned() else { return self.servers.ask(request) };
+        let Some(known) = self.guard.0.get().cloned() else { return self.servers.ask(request) };
         let token = Name::clone(&request.token);
         let is_login = matches!(request.op, Op::AclRead(AclRead::Login { .. }));
         // Each cluster has an anonymous token, but not with the same policies.
@@ -58,7 +56,7 @@ impl Backend for GuardedBackend {
             let answer = asking.await;
             if is_of_instances
                 && answer.as_ref().is_err_and(RpcError::is_missing_namespace)
-                && archive.with(|stored| stored.origin.lost_ms.is_some())
+                && known.with(|known| known.origin.lost_ms.is_some())
             {
                 return Err(RpcError::Broken(UNKNOWN_NAMESPACE.to_owned()));
             }
@@ -68,7 +66,7 @@ impl Backend for GuardedBackend {
                 Err(RpcError::Forbidden(text)) => is_login || text.ends_with("ACL not found"),
                 _ => is_anonymous,
             };
-            if is_doubtful && archive.with(|stored| stored.is_from_lost_cluster(&token)) {
+            if is_doubtful && known.with(|known| known.is_from_lost_cluster(&token)) {
                 return Err(RpcError::Broken(UNKNOWN.to_owned()));
             }
             answer

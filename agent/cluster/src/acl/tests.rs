@@ -1,3 +1,4 @@
+mod known;
 mod logins;
 
 use std::os::unix::fs::PermissionsExt as _;
@@ -7,15 +8,15 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use model::acl::{
-    ANONYMOUS_ACCESSOR, Access, AclIdentity, AclRead, AclReply, AgentTokens, DownPolicy, Resource,
+    ANONYMOUS_ACCESSOR, Access, AclRead, AclReply, AgentTokens, DownPolicy, Resource, TokenVerdict,
+    secret_hash,
 };
 use model::id::{AclId, LogIndex, Name};
 use model::row::SecretV1;
 use model::rpc::{Body, Consistency, Meta, Op, Reply, Request, RpcError, RpcResult};
 use rt::{Clock, Tasks};
 
-use super::cache::{ENTRIES_MAX, TokenCache, TokenResolution};
-use super::{AclError, Authorizer, TokenKind, TokenStore};
+use super::{AclError, Authorizer, TokenFile, TokenKind, TokenStore};
 use crate::fake::{self, FakeServers, identity};
 use crate::settings::{AclSettings, ClusterSettings};
 
@@ -268,45 +269,28 @@ async fn async_cache_forgets_a_deleted_token_although_the_leader_is_busy() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn expired_tokens_are_unknown_even_if_they_are_cached() {
-    let expiring = AclIdentity { expires_ms: 1_000, ..identity(READER, "") };
-    let caller = Arc::new(super::Caller::new(&expiring).expect("valid rules"));
-    let state = TokenResolution::Known { identity: expiring, caller };
-    assert!(state.caller(999).is_ok());
-    assert_eq!(state.caller(1_000).expect_err("expired").to_string(), "ACL not found");
-}
-
-#[tokio::test(start_paused = true)]
-async fn tokens_share_equal_policies_and_the_others_have_a_limit() {
-    let now = tokio::time::Instant::now();
-    for (policies, kept) in [(1, 100..=100), (100, 5..=10)] {
-        let rules = model::acl::ParsedPolicyCache::with_limit(1 << 20);
-        let mut cache = TokenCache::new(Duration::from_secs(30)).with_rules(rules);
-        for n in 0..100_u8 {
-            let mut identity = identity(AclId([n % policies; 16]), &"#".repeat(100_000));
-            let caller = super::Caller::sharing(&mut identity, &cache.rules());
-            let caller = Arc::new(caller.expect("valid rules"));
-            cache.put(&n.to_string().into(), TokenResolution::Known { identity, caller }, now);
-        }
-        assert!(kept.contains(&cache.len()), "{policies}: {}", cache.len());
-        assert!(cache.get("99", now).is_some());
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn random_secrets_do_not_displace_tokens_from_the_cache() {
-    let now = tokio::time::Instant::now();
-    let mut cache = TokenCache::new(Duration::from_secs(30));
-    let known = identity(READER, "");
-    let caller = Arc::new(super::Caller::new(&known).expect("valid rules"));
-    cache.put(&"own".into(), TokenResolution::Known { identity: known, caller }, now);
-    for n in 0..3 * ENTRIES_MAX {
-        cache.put(&n.to_string().into(), TokenResolution::Unknown, now);
-    }
-    assert!(cache.len() <= ENTRIES_MAX);
-    assert!(cache.get("own", now).is_some());
-    cache.put(&"x".repeat(10_000).into(), TokenResolution::Unknown, now);
-    assert!(cache.get(&"x".repeat(10_000), now).is_none(), "it would need too much memory");
+async fn token_that_was_created_again_is_valid_in_the_next_outage() {
+    let is_deleted = Arc::new(AtomicBool::new(false));
+    let current = Arc::clone(&is_deleted);
+    let client =
+        fixture_of(false, DownPolicy::ExtendCache, false, move |request, up| {
+            match current.load(Ordering::SeqCst) {
+                _ if !up => Err(RpcError::NoServers),
+                true => Err(RpcError::AclNotFound),
+                false => answer(request),
+            }
+        });
+    let (authorizer, secret) = (&client.authorizer, Name::from("writer"));
+    authorizer.known.with(|known| known.load(TokenFile::default()));
+    assert_eq!(client.write("writer").await, "ok");
+    is_deleted.store(true, Ordering::SeqCst);
+    authorizer.on_verdict(secret_hash(&secret), TokenVerdict::Gone).await;
+    assert!(authorizer.is_invalid(&secret));
+    is_deleted.store(false, Ordering::SeqCst);
+    authorizer.store_unless_known(&secret).await;
+    client.up.store(false, Ordering::SeqCst);
+    assert!(!authorizer.is_invalid(&secret));
+    assert_eq!(client.write("writer").await, "ok");
 }
 
 #[test]

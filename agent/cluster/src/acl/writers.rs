@@ -7,7 +7,7 @@ use std::sync::Mutex;
 use model::Name;
 use tokio::sync::Notify;
 
-use super::cache::{ENTRIES_MAX, SECRET_BYTES_MAX};
+use super::known::{ENTRIES_MAX, SECRET_BYTES_MAX};
 
 /// Collects tokens with their namespaces, and hands out each pair once.
 #[derive(Debug, Default)]

@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use super::LastKnown;
 use super::read_key::{namespace_of, token_prefix};
 use super::share::AnswerBudget;
-use crate::acl::{OriginCluster, StoredTokens, TokenArchive};
+use crate::acl::{OriginCluster, SharedTokens, TokenFile};
 use crate::merge::PeerSource;
 use crate::settings::ClusterSettings;
 use crate::{link, record};
@@ -32,7 +32,7 @@ const LOOK: Duration = Duration::from_millis(50);
 
 struct Rechecker {
     last_known: Arc<LastKnown>,
-    archive: Arc<TokenArchive>,
+    tokens: Arc<SharedTokens>,
     source: Option<Arc<PeerSource>>,
     interval: Duration,
     age_max_ms: u64,
@@ -47,19 +47,19 @@ pub async fn start_rechecks(
     tasks: &Tasks,
 ) {
     let Some(path) = config.data_dir.as_ref().map(|folder| folder.join(FILE)) else { return };
-    let mut stored: StoredTokens = record::load(path.clone()).await.unwrap_or_default();
+    let file: TokenFile = record::load(path.clone()).await.unwrap_or_default();
     let age_max_ms = rt::millis(config.last_known_good_max_age);
-    stored.expire(last_known.clock.wall_ms(), age_max_ms);
-    stored.origin.on_servers_lost(last_known.clock.wall_ms());
-    let archive = Arc::new(TokenArchive::new(stored));
-    _ = last_known.authorizer.archive.set(Arc::clone(&archive));
-    let saved = Arc::clone(&archive);
-    record::keep_saved(path, &archive.unsaved, tasks, move || {
-        saved.with(|it| record::encode(&*it))
+    let tokens = Arc::clone(&last_known.authorizer.known);
+    tokens.with(|known| {
+        known.load(file);
+        known.expire(last_known.clock.wall_ms(), age_max_ms);
+        known.origin.on_servers_lost(last_known.clock.wall_ms());
     });
+    let saved = Arc::clone(&tokens);
+    record::keep_saved(path, &tokens.unsaved, tasks, move || saved.with(|known| known.encode()));
     let interval = (config.acl.token_ttl / 3 * 2).max(PAUSE_MIN);
     let rechecker =
-        Rechecker { last_known: Arc::clone(last_known), archive, source, interval, age_max_ms };
+        Rechecker { last_known: Arc::clone(last_known), tokens, source, interval, age_max_ms };
     tasks.spawn_until_stop("recheck", rechecker.run());
 }
 
@@ -93,7 +93,7 @@ impl Rechecker {
         let LastKnown { backend, authorizer, namespaces, acl, .. } = &*self.last_known;
         // A namespace is listed only after a token that can see it, so read them in this order.
         let namespaces = rt::lock(namespaces).keys().take(RECHECK_ITEMS_MAX).cloned().collect();
-        let known = RecheckRequest { namespaces, tokens: self.archive.with(|it| it.known()) };
+        let known = RecheckRequest { namespaces, tokens: self.tokens.with(|it| it.fingerprints()) };
         let (verdicts, creations) = match link::recheck(&**backend, known.clone()).await {
             Ok(reply) => {
                 if let Some(source) = self.source.as_ref().filter(|_| reply.refuses_registrations) {
@@ -126,7 +126,7 @@ impl Rechecker {
             }
         }
         // A young cluster gets its id a moment after its first election.
-        let has_id = self.archive.with(|stored| stored.origin.cluster_id.is_some());
+        let has_id = self.tokens.with(|stored| stored.origin.cluster_id.is_some());
         let led = Duration::from_millis(backend.link().since_ms).max(PAUSE_MIN);
         Ok(if has_id { self.interval } else { self.interval.min(led) })
     }
@@ -160,7 +160,7 @@ impl Rechecker {
     }
 
     fn change_origin<T>(&self, change: impl FnOnce(&mut OriginCluster, u64) -> T) -> T {
-        self.last_known.change_origin(&self.archive, change)
+        self.last_known.change_origin(change)
     }
 
     /// Removes the answers from before the creation of a namespace, or all if it is gone.
@@ -181,7 +181,7 @@ impl Rechecker {
 
     /// Removes the answers of tokens that are gone, or whose permissions have changed since.
     fn remove_outdated(&self) {
-        let outdated = self.archive.with(|stored| {
+        let outdated = self.tokens.with(|stored| {
             stored.expire(self.last_known.clock.wall_ms(), self.age_max_ms);
             stored.take_outdated()
         });

@@ -8,7 +8,7 @@ use model::rpc::{Consistency, Meta, Reply, RpcError, RpcResult};
 
 use super::stored_answers::AnswerInfo;
 use super::{LastKnown, ReadKey, is_refusal, rows};
-use crate::acl::{OriginCluster, TokenArchive};
+use crate::acl::OriginCluster;
 use crate::link;
 
 /// Time in which other datacenters find the servers of a restored cluster, in milliseconds. A snapshot
@@ -40,7 +40,7 @@ impl LastKnown {
 
     /// Returns when the agent has lost its servers, unless the same cluster has answered since.
     pub(super) fn lost_ms(&self) -> Option<u64> {
-        self.authorizer.archive.get()?.with(|stored| stored.origin.lost_ms)
+        self.authorizer.known.with(|stored| stored.origin.lost_ms)
     }
 
     /// Whether the servers were restored so recently that they may lack other datacenters.
@@ -49,12 +49,8 @@ impl LastKnown {
         restored_ms > 0 && self.clock.wall_ms().abs_diff(restored_ms) < REJOIN_TIME_MS
     }
 
-    pub(super) fn change_origin<T>(
-        &self,
-        archive: &TokenArchive,
-        change: impl FnOnce(&mut OriginCluster, u64) -> T,
-    ) -> T {
-        archive.with(|stored| {
+    pub(super) fn change_origin<T>(&self, change: impl FnOnce(&mut OriginCluster, u64) -> T) -> T {
+        self.authorizer.known.with(|stored| {
             let before = stored.origin.clone();
             let result = change(&mut stored.origin, self.clock.wall_ms());
             stored.is_unsaved |= stored.origin != before;
@@ -80,18 +76,17 @@ impl LastKnown {
         if !rt::lock(&self.recreated).entry(key).or_default().add_lost(&mut body, &old) {
             return Ok(None);
         }
-        let Some(archive) = self.authorizer.archive.get() else { return Ok(None) };
-        let was_replaced = archive.with(|it| it.origin.is_replaced());
+        let was_replaced = self.authorizer.known.with(|it| it.origin.is_replaced());
         // The regular check would notice the old cluster, or its restore, too late for this answer.
         let cluster_id = match link::recheck(&*self.backend, RecheckRequest::default()).await {
             Err(error) if error.is_foreign() => return Ok(None),
             reply => reply?.cluster_id,
         };
-        let is_same = archive.with(|it| it.origin.cluster_id == cluster_id);
+        let is_same = self.authorizer.known.with(|it| it.origin.cluster_id == cluster_id);
         if is_same && was_replaced {
             // The restore may have come before or after this answer, so the caller must ask again.
             // A cache would keep the completed list until the next change.
-            self.change_origin(archive, |origin, now_ms| origin.on_leader(cluster_id, now_ms));
+            self.change_origin(|origin, now_ms| origin.on_leader(cluster_id, now_ms));
             return Err(RpcError::NotReady);
         }
         let meta = Meta { known_leader: false, consistency: Consistency::Default, ..new.meta };

@@ -7,7 +7,6 @@ use std::time::Duration;
 use model::Name;
 use model::rpc::{Body, RpcError};
 use model::wire::{self, WireKind};
-use rt::{BoundedCache, MemoryShare};
 use tokio_util::sync::CancellationToken;
 
 use super::app_files::{secret_bytes, without_secrets};
@@ -34,9 +33,6 @@ const INFOS_EVERY: Duration = Duration::from_secs(300);
 /// Maximum number of writes when the agent stops.
 const LAST_WRITES: usize = 16;
 
-/// Memory for the times at which tokens expire.
-const EXPIRIES_MEMORY: MemoryShare = MemoryShare(1);
-
 /// An answer that must be written to disk.
 struct UnsavedAnswer {
     read: ReadKey,
@@ -48,7 +44,6 @@ struct UnsavedAnswer {
 /// Writes answers until the agent stops, and then those that are left.
 pub(super) async fn run(last_known: Arc<LastKnown>, stop: CancellationToken) {
     last_known.load().await;
-    let mut expiries = BoundedCache::new("token_expiries", EXPIRIES_MEMORY);
     let mut infos_due = last_known.clock.now() + INFOS_EVERY;
     let mut pause = PAUSE;
     loop {
@@ -65,7 +60,7 @@ pub(super) async fn run(last_known: Arc<LastKnown>, stop: CancellationToken) {
         };
         if stopping {
             for _ in 0..LAST_WRITES {
-                let written = last_known.write_shares(&mut expiries, true, true).await;
+                let written = last_known.write_shares(true, true).await;
                 if written.is_none() || !last_known.has_unsaved() {
                     break;
                 }
@@ -77,7 +72,7 @@ pub(super) async fn run(last_known: Arc<LastKnown>, stop: CancellationToken) {
         if with_infos {
             infos_due = now + INFOS_EVERY;
         }
-        pause = match last_known.write_shares(&mut expiries, with_infos, false).await {
+        pause = match last_known.write_shares(with_infos, false).await {
             Some(bytes) => PAUSE.max(Duration::from_secs((bytes / BYTES_PER_SECOND) as u64)),
             None => RETRY,
         };
@@ -119,15 +114,10 @@ impl LastKnown {
     }
 
     /// Calls [`LastKnown::write_next`] for each share, and returns the sum of the results.
-    async fn write_shares(
-        self: &Arc<Self>,
-        expiries: &mut BoundedCache<Name, u64>,
-        with_infos: bool,
-        stopping: bool,
-    ) -> Option<usize> {
+    async fn write_shares(self: &Arc<Self>, with_infos: bool, stopping: bool) -> Option<usize> {
         let mut bytes = 0;
         for share in AnswerBudget::ALL {
-            bytes += self.write_next(share, expiries, with_infos, stopping).await?;
+            bytes += self.write_next(share, with_infos, stopping).await?;
         }
         Some(bytes)
     }
@@ -138,7 +128,6 @@ impl LastKnown {
     async fn write_next(
         self: &Arc<Self>,
         share: AnswerBudget,
-        expiries: &mut BoundedCache<Name, u64>,
         with_infos: bool,
         stopping: bool,
     ) -> Option<usize> {
@@ -150,7 +139,7 @@ impl LastKnown {
                 self.answers(share).requeue(read);
                 continue;
             }
-            match self.expiry(&read.token, expiries, stopping).await {
+            match self.expiry(&read.token, stopping).await {
                 Ok(Some(expires_ms)) => unsaved.push(UnsavedAnswer { read, body, expires_ms }),
                 Ok(None) if stopping => {}
                 Ok(None) if !self.servers_lost(Duration::MAX) => {
@@ -174,24 +163,14 @@ impl LastKnown {
     /// Returns the time at which a token expires, in Unix milliseconds; 0 if it never does. The
     /// servers are asked once for each token. Returns `None` if the token is invalid or the servers
     /// do not respond, and an error if they cannot answer now.
-    async fn expiry(
-        &self,
-        token: &Name,
-        known: &mut BoundedCache<Name, u64>,
-        stopping: bool,
-    ) -> Result<Option<u64>, RpcError> {
+    async fn expiry(&self, token: &Name, stopping: bool) -> Result<Option<u64>, RpcError> {
         if !self.acl || token.is_empty() {
             return Ok(Some(0));
         }
-        if let Some(expires_ms) = known.get(token) {
-            return Ok(Some(*expires_ms));
+        match stopping {
+            true => Ok(self.authorizer.known_expiry(token)),
+            false => self.authorizer.expiry(token).await,
         }
-        if stopping {
-            return Ok(None);
-        }
-        let Some(expires_ms) = self.authorizer.expiry(token).await? else { return Ok(None) };
-        known.put(Name::clone(token), expires_ms, token.len());
-        Ok(Some(expires_ms))
     }
 
     /// Encodes and writes answers. Rows that are equal to those on disk are not written again.

@@ -1,45 +1,29 @@
-//! Shares the stored permissions between the authorizer and the task that checks and saves them.
+//! Keeps the logins of clients with their tokens, encrypted, for a restart during an outage.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use model::Name;
 use model::acl::secret_hash;
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::Semaphore;
 
-use super::cache::ENTRIES_MAX;
+use super::SharedTokens;
+use super::known::{ENTRIES_MAX, SecretHash};
 use super::login_cache::digest;
 use super::sealed::{LoginName, SealedSecret};
-use super::stored::{SecretHash, StoredTokens};
 
-/// The permissions and logins that a client agent keeps for a restart during an outage.
-pub(crate) struct TokenArchive {
-    tokens: Mutex<StoredTokens>,
-    /// Notified when the file lacks a change.
-    pub(crate) unsaved: Arc<Notify>,
+/// Encrypts and decrypts the logins in the file of a client agent.
+pub(super) struct LoginArchive {
+    known: Arc<SharedTokens>,
     /// The tokens of the logins that were stored since the start, by a hash of the credentials.
     logins: Mutex<BTreeMap<[u8; 32], Vec<SecretHash>>>,
     /// Lets one key be derived at a time, because that is slow on purpose.
     turn: Arc<Semaphore>,
 }
 
-impl TokenArchive {
-    pub(crate) fn new(tokens: StoredTokens) -> Self {
-        Self {
-            tokens: tokens.into(),
-            unsaved: Arc::default(),
-            logins: Mutex::default(),
-            turn: Semaphore::new(1).into(),
-        }
-    }
-
-    pub(crate) fn with<T>(&self, act: impl FnOnce(&mut StoredTokens) -> T) -> T {
-        let mut tokens = rt::lock(&self.tokens);
-        let result = act(&mut tokens);
-        if std::mem::take(&mut tokens.is_unsaved) {
-            self.unsaved.notify_one();
-        }
-        result
+impl LoginArchive {
+    pub(super) fn new(known: Arc<SharedTokens>) -> Self {
+        Self { known, logins: Mutex::default(), turn: Semaphore::new(1).into() }
     }
 
     /// Records a successful login. Returns whether it is the first with these credentials.
@@ -56,14 +40,14 @@ impl TokenArchive {
         true
     }
 
-    /// Stores a login that [`TokenArchive::on_login`] has recorded. Its token must be stored already.
+    /// Stores a login that [`LoginArchive::on_login`] has recorded. Its token must be stored already.
     pub(super) async fn seal(&self, name: LoginName, passphrase: Name, token: Name) {
         let (id, hash, own) = (login_id(&name, &passphrase), secret_hash(&token), name.clone());
         let sealed = self.derive(move || SealedSecret::new(&own, &passphrase, &token)).await;
         // The password may have been changed while its key was derived.
         let logins = rt::lock(&self.logins);
         if logins.get(&id).is_some_and(|tokens| tokens.contains(&hash)) {
-            self.with(|tokens| tokens.set_login(hash, name, sealed));
+            self.known.with(|tokens| tokens.set_login(hash, name, sealed));
         }
     }
 
@@ -73,14 +57,17 @@ impl TokenArchive {
         for hash in logins.remove(&login_id(name, passphrase)).unwrap_or_default() {
             // A login with the new password has replaced the stored one.
             if !logins.values().any(|tokens| tokens.contains(&hash)) {
-                self.with(|tokens| tokens.set_login(hash, name.clone(), None));
+                self.known.with(|tokens| tokens.set_login(hash, name.clone(), None));
             }
         }
     }
 
     /// Returns the secrets of the tokens that a login has yielded.
     pub(super) async fn open(&self, name: LoginName, passphrase: Name) -> Vec<Name> {
-        let sealed = self.with(|tokens| tokens.logins(&name));
+        let sealed = self.known.with(|tokens| tokens.logins(&name));
+        if sealed.is_empty() {
+            return Vec::new();
+        }
         self.derive(move || {
             sealed.into_iter().filter_map(|it| it.open(&name, &passphrase)).collect()
         })
@@ -103,6 +90,8 @@ fn login_id(name: &LoginName, passphrase: &str) -> [u8; 32] {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use model::AclId;
 
     use super::*;
@@ -110,8 +99,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_login_that_is_refused_before_it_is_sealed_is_not_stored() {
-        let (archive, token) = (TokenArchive::new(StoredTokens::default()), Name::from("secret"));
-        archive.with(|stored| stored.put(&token, &identity(AclId([1; 16]), ""), 0));
+        let (known, token) = (SharedTokens::new(Duration::ZERO), Name::from("secret"));
+        let archive = LoginArchive::new(Arc::clone(&known));
+        known.with(|known| known.put(&token, &identity(AclId([1; 16]), ""), 0));
         let name = || LoginName::AccessKey("shop".into());
         for (passphrase, is_refused) in [("old", true), ("new", false)] {
             assert!(archive.on_login(&name(), passphrase, &token));
