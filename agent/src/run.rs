@@ -7,13 +7,14 @@ use std::sync::Arc;
 
 use cluster::acl::{Authorizer, RestoreGuard, TokenStore};
 use cluster::appconfig::FileFollower;
+use cluster::contact::Contact;
 use cluster::feed::ChangeFeed;
 use cluster::last_known::{LastKnown, OutagePolicy, start_rechecks};
 use cluster::leases::{InstanceRegistrar, InstanceWriter, LeaseKeeper};
 use cluster::merge::PeerSource;
 use cluster::traffic::Traffic;
 use cluster::view::{PermissionWatch, View};
-use cluster::{Cluster, LimitedBackend};
+use cluster::{ClientDismissal, Cluster, LimitedBackend};
 use gossip::join::{self, JoinExhausted};
 use gossip::{Gossip, announce, upload};
 use listener::{HttpsAcceptor, Listener};
@@ -130,6 +131,7 @@ pub async fn start(
     let mut dns_listeners = dns::DnsSockets::bind(&config.dns)?;
     dns_listeners.bind_encrypted(dns::EncryptedProtocol::Tls, &config.dns_tls)?;
     dns_listeners.bind_encrypted(dns::EncryptedProtocol::Https, &config.dns_https)?;
+    let contact = Contact::start(Arc::clone(&backend), clock.clone(), tasks);
     let (guard, needs_guard) = (RestoreGuard::default(), !config.server);
     let guarded = |servers| if needs_guard { guard.around(servers) } else { servers };
     let local = start_local(
@@ -146,25 +148,27 @@ pub async fn start(
     let servers = LimitedBackend::new(Arc::clone(&backend), limits, clock.clone());
     let mut for_clients = Arc::clone(&servers) as Arc<dyn Backend>;
     let mut for_tokens = Arc::clone(&for_clients);
+    let mut token_contact = contact.clone();
     if let Some(pool) = certificate_pool {
         let (gossip, rng) = (Arc::clone(&gossip) as _, rng.clone());
         for_tokens = Arc::new(TokenBackend { regular: for_tokens, pool, gossip, rng });
+        // Questions about tokens have a way to the servers that all other requests lack.
+        token_contact = Contact::start(Arc::clone(&for_tokens), clock.clone(), tasks);
     }
     (for_clients, for_tokens) = (guarded(for_clients), guarded(for_tokens));
-    let authorizer =
-        Authorizer::new(&config.cluster(), Arc::clone(&tokens), for_tokens, clock.clone(), tasks);
-    let peer_sources = PeerDependencies {
-        gossip: Arc::clone(&gossip),
-        backend: guarded(Arc::clone(&backend)),
-        local: Arc::clone(&local),
-        authorizer: Arc::clone(&authorizer),
-        clock: clock.clone(),
-        rng: rng.clone(),
-    };
-    let peers = peer_driver::start(&config, peer_sources, tasks);
+    let authorizer = Authorizer::new(
+        &config.cluster(),
+        Arc::clone(&tokens),
+        for_tokens,
+        token_contact,
+        clock.clone(),
+        tasks,
+    );
+    let peers = peer_driver::create(&config, &contact, &clock, &rng);
     let policy = OutagePolicy::start(
         &config.cluster(),
         Arc::clone(&backend),
+        contact.clone(),
         Arc::clone(&membership),
         Arc::clone(&authorizer),
         clock.clone(),
@@ -172,17 +176,32 @@ pub async fn start(
     );
     let asked = Arc::clone(&for_clients);
     let permissions = PermissionWatch::new(&config.cluster(), Arc::clone(&backend), tasks);
-    let view = View::with_policy(policy, permissions, asked, clock.clone(), rng.clone(), tasks);
+    let view = View::with_policy(
+        policy,
+        permissions,
+        asked,
+        contact.clone(),
+        clock.clone(),
+        rng.clone(),
+        tasks,
+    );
     let (protection_threshold, threshold) = watch::channel(config.reloadable.protection_threshold);
-    if let Some(peers) = peers {
+    if let Some(peers) = peers.clone() {
         let (datacenter, authorizer) = (config.datacenter.as_str().into(), Arc::clone(&authorizer));
         let (config, threshold, clock) = (config.cluster(), threshold.clone(), clock.clone());
-        let source =
-            PeerSource::start(&config, peers, datacenter, authorizer, threshold, clock, tasks);
+        let source = PeerSource::start(
+            &config,
+            (peers, &contact),
+            datacenter,
+            authorizer,
+            threshold,
+            clock,
+            tasks,
+        );
         view.use_peers(source.await);
     }
     if let Some(last_known) = view.last_known() {
-        start_rechecks(last_known, view.peers().cloned(), &config.cluster(), tasks).await;
+        start_rechecks(last_known, &config.cluster(), tasks).await;
         guard.protect(&authorizer);
     }
     let traffic = Traffic::new(&config.cluster(), &view, Arc::clone(&backend), &clock, &rng, tasks);
@@ -214,8 +233,8 @@ pub async fn start(
     let is_returning = gossip.has_left_before() && !local.services().is_empty();
     let (template_pause, is_paused) = watch::channel(is_returning);
     if is_returning {
-        let (local, backend) = (Arc::clone(&local), Arc::clone(&backend));
-        let ending = templates::pause::end_when_listed(template_pause.clone(), local, backend);
+        let (local, contact) = (Arc::clone(&local), contact.clone());
+        let ending = templates::pause::end_when_listed(template_pause.clone(), local, contact);
         tasks.spawn_until_stop("template pause", ending);
     }
     let template_sources = TemplateDependencies {
@@ -238,16 +257,20 @@ pub async fn start(
         clock.clone(),
         tasks,
     );
-    let leases = LeaseKeeper::new(Arc::clone(&for_clients), clock.clone(), tasks);
+    let leases = LeaseKeeper::new(Arc::clone(&for_clients), contact.clone(), clock.clone(), tasks);
     let cluster = Cluster {
         backend: Arc::clone(&for_clients),
+        is_server: config.server,
+        contact: contact.clone(),
+        dismissal: ClientDismissal::new(contact.clone()),
         view: Arc::clone(&view),
         authorizer: Arc::clone(&authorizer),
         files: Arc::clone(&files),
         feed: ChangeFeed::new(Arc::clone(&for_clients), rng.clone(), tasks),
         recent_writes: servers.recent_writes(),
         traffic: Arc::clone(&traffic),
-        instances: InstanceRegistrar::new(
+        instances: InstanceRegistrar::start(
+            config.node_name.as_str().into(),
             InstanceWriter::new(Arc::clone(&leases)),
             view.peers().cloned(),
         ),
@@ -256,7 +279,19 @@ pub async fn start(
     if let Some(data_dir) = &config.data_dir {
         cluster.instances.restore(data_dir).await;
     }
-    cluster.instances.start(config.node_id, Arc::clone(&backend), Arc::clone(&membership));
+    if let Some(peers) = peers {
+        let sources = PeerDependencies {
+            gossip: Arc::clone(&gossip),
+            backend: guarded(Arc::clone(&backend)),
+            contact,
+            local: Arc::clone(&local),
+            instances: Arc::clone(&cluster.instances),
+            authorizer: Arc::clone(&authorizer),
+            clock: clock.clone(),
+            rng: rng.clone(),
+        };
+        peer_driver::start(&config, peers, sources, tasks);
+    }
     let context = ApiContext {
         config: Arc::clone(&config),
         reloadable: reloadable_settings,

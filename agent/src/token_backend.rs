@@ -72,6 +72,19 @@ impl Backend for TokenBackend {
         ServerLinkState { connected: link.connected || !self.servers().is_empty(), ..link }
     }
 
+    fn link_changed(&self, known: ServerLinkState) -> BoxFuture<'static, ()> {
+        let (regular, members) = (self.regular.link(), self.gossip.members());
+        let (is_changed, gossip) = (self.link() != known, Arc::clone(&self.gossip));
+        let regular_changed = self.regular.link_changed(regular);
+        Box::pin(async move {
+            tokio::select! {
+                () = std::future::ready(()), if is_changed => {}
+                () = regular_changed => {}
+                _ = gossip.changed(members.sequence) => {}
+            }
+        })
+    }
+
     fn leave(&self) -> BoxFuture<'static, Result<(), RpcError>> {
         self.regular.leave()
     }

@@ -199,7 +199,6 @@ pub(crate) fn assemble(
         tasks: tasks.clone(),
     });
     let backend = LocalBackend::new(Arc::clone(&endpoint), boot_id);
-    tasks.spawn_until_stop("link", backend.clone().follow());
     tasks.spawn("parked reads", Arc::clone(&endpoint).wake_all_on_leadership_loss());
 
     let handler: Arc<dyn Handler> = Arc::new(RpcHandler::new(endpoint, raft));

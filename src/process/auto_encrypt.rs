@@ -103,7 +103,10 @@ impl CertificateRequester {
                 && current.names == self.names
             {
                 let due = current.half_life_ms().saturating_add(millis(self.rng.jitter(SPREAD)));
-                while self.clock.wall_ms() < due && !self.is_shut_out(backend.as_ref()) {
+                let mut connected = self.clock.now();
+                while self.clock.wall_ms() < due
+                    && !self.is_shut_out(backend.as_ref(), &mut connected)
+                {
                     sleep(CHECK_PERIOD).await;
                 }
             }
@@ -114,10 +117,12 @@ impl CertificateRequester {
     }
 
     /// Whether there are servers, but none of them accepts connections from this agent.
-    fn is_shut_out(&self, backend: &dyn Backend) -> bool {
-        let link = backend.link();
-        !link.connected
-            && link.since_ms >= millis(DISCONNECTED_MAX)
+    /// `connected` is the last time at which the agent was seen to have one.
+    fn is_shut_out(&self, backend: &dyn Backend, connected: &mut tokio::time::Instant) -> bool {
+        if backend.link().connected {
+            *connected = self.clock.now();
+        }
+        self.clock.now() >= *connected + DISCONNECTED_MAX
             && self.gossip.members().alive().any(|member| member.is_server())
     }
 

@@ -153,7 +153,10 @@ mod tests {
             Box::pin(std::future::ready(Err(RpcError::NotReady)))
         }
         fn link(&self) -> ServerLinkState {
-            ServerLinkState { connected: true, leader_known: true, since_ms: 0 }
+            ServerLinkState::new(true, true)
+        }
+        fn link_changed(&self, _known: ServerLinkState) -> BoxFuture<'static, ()> {
+            Box::pin(std::future::pending())
         }
         fn leave(&self) -> BoxFuture<'static, Result<(), RpcError>> {
             Box::pin(std::future::ready(Ok(())))

@@ -103,6 +103,9 @@ fn check_newer(server: &Muster, release: &Path) {
     if release.ends_with("0.2.0-appconfig") {
         return;
     }
+    // The heartbeat in the next check adds an owner.
+    let owners = if release.file_name() < Some("0.4.0".as_ref()) { "" } else { "Heard by: data" };
+    assert_eq!(server.json("/v1/health/checks/orders")[0]["Notes"], owners);
     check_protocols(server);
     if release.ends_with("0.2.0-protocols") {
         return;

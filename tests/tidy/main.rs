@@ -131,6 +131,30 @@ fn small_mechanisms_are_not_written_again() {
     }
 }
 
+/// If a module judged the connection to the servers itself, it could disagree with the others about
+/// whether there is an outage.
+#[test]
+fn only_the_contact_decides_about_an_outage() {
+    let others = [
+        // These are backends that pass the connection on.
+        "agent/cluster/src/acl/restore_guard.rs",
+        "agent/cluster/src/rpc_limits.rs",
+        "agent/src/token_backend.rs",
+        // These only choose when to send, and answer no client.
+        "agent/gossip/src/coordinate/upload.rs",
+        "agent/src/local/sync/mod.rs",
+    ];
+    for path in sources().iter().filter(|path| path.starts_with(root().join("agent"))) {
+        let may_read = path.ends_with("agent/cluster/src/contact.rs")
+            || others.iter().any(|other| path.ends_with(other));
+        assert!(
+            may_read || !read(path).contains(".link()"),
+            "{} should use Contact",
+            path.display()
+        );
+    }
+}
+
 #[test]
 fn every_file_is_reached_by_a_module() {
     for path in sources() {

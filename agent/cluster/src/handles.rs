@@ -4,25 +4,37 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::backend::Backend;
-use model::rpc::Consistency;
+use model::instance::InstanceRead;
+use model::rpc::{Consistency, Request, RpcError};
 use tokio::time::Instant;
 
 use crate::acl::Authorizer;
 use crate::appconfig::FileFollower;
+use crate::contact::Contact;
+use crate::dismissal::ClientDismissal;
 use crate::feed::ChangeFeed;
 use crate::leases::{InstanceRegistrar, LeaseKeeper};
 use crate::recent_writes::RecentWrites;
 use crate::traffic::Traffic;
-use crate::view::{View, ViewAnswer, ViewError, ViewQuery};
+use crate::view::{View, ViewAnswer, ViewError, ViewQuery, is_outage};
 
 /// Longest time that a read looks for the leader if the view has an answer too.
 const LEADER_HOLD: Duration = Duration::from_secs(1);
+
+/// Time limit of the read that tests whether a server is ready, in milliseconds.
+const READY_HOLD_MS: u64 = 200;
 
 /// An agent's access to the servers, on behalf of its clients. Clones share everything.
 #[derive(Clone)]
 pub struct Cluster {
     /// Sends operations to the servers, within the agent's limits for clients.
     pub backend: Arc<dyn Backend>,
+    /// Whether this process also runs a server.
+    pub is_server: bool,
+    /// Says whether the agent is in an outage.
+    pub contact: Contact,
+    /// Sends clients to other servers if this one may be cut off.
+    pub dismissal: Arc<ClientDismissal>,
     /// The cache of reads. It also has the last known answers.
     pub view: Arc<View>,
     /// Resolves tokens, passwords and signatures.
@@ -42,6 +54,20 @@ pub struct Cluster {
 }
 
 impl Cluster {
+    /// Fails if a load balancer should prefer other agents: this is a server that has no data to answer
+    /// with yet. A server without a leader is ready, because it may be the last one.
+    pub async fn require_ready(&self) -> Result<(), RpcError> {
+        if !self.is_server {
+            return Ok(());
+        }
+        let read = Request::new(InstanceRead::Selected(Vec::new()).into());
+        let read = Request { consistency: Consistency::Stale, hold_ms: READY_HOLD_MS, ..read };
+        match self.backend.ask(read).await {
+            Err(error) if is_outage(&error) && !error.is_limited() => Err(error),
+            _ => Ok(()),
+        }
+    }
+
     /// Reads through the view. Asks the leader if the view may not have seen a configuration file
     /// that was just published through this agent.
     pub async fn read(

@@ -7,6 +7,8 @@
 //! | module | contents |
 //! |---|---|
 //! | `handles` | [`Cluster`]: the other parts together, as protocol adapters get them |
+//! | [`contact`] | the one value that says whether the agent is in an outage |
+//! | `dismissal` | a server that may be cut off sends each client away once |
 //! | [`view`] | a cache of reads that follows changes; equal reads share one entry |
 //! | [`last_known`] | the last answers of the servers, for the time in which none can be reached |
 //! | [`merge`] | corrects these answers with what other agents say |
@@ -15,7 +17,7 @@
 //! | [`leases`] | renews client leases and registers instances, in batches |
 //! | [`traffic`] | applies traffic rules: routing, circuit breakers and rate limits |
 //! | [`acl`] | what the token of a request may do, and the tokens of the agent itself |
-//! | `link` | ends the wait for a server early if none can be reached |
+//! | `link` | asks the leader for its state |
 //! | `rpc_limits` | limits the requests that clients cause at the servers |
 //! | `shared_limit` | keeps a reserve of watches for the tokens that hold few |
 //! | `recent_writes` | the configuration files that clients have just changed |
@@ -25,6 +27,8 @@
 
 pub mod acl;
 pub mod appconfig;
+pub mod contact;
+mod dismissal;
 #[cfg(any(test, feature = "fake"))]
 pub mod fake;
 pub mod feed;
@@ -41,8 +45,9 @@ mod shared_limit;
 pub mod traffic;
 pub mod view;
 
+pub use dismissal::ClientDismissal;
 pub use handles::Cluster;
-pub use link::{SILENCE_MAX, recheck, unless_unreachable};
+pub use link::SILENCE_MAX;
 pub use recent_writes::RecentWrites;
 pub use rpc_limits::{LimitedBackend, RpcLimits};
 pub use settings::{AclSettings, AnswerLimits, ClusterSettings, LastKnownSettings};

@@ -96,6 +96,10 @@ impl Backend for LimitedBackend {
         self.servers.link()
     }
 
+    fn link_changed(&self, known: ServerLinkState) -> BoxFuture<'static, ()> {
+        self.servers.link_changed(known)
+    }
+
     fn leave(&self) -> BoxFuture<'static, Result<(), RpcError>> {
         self.servers.leave()
     }

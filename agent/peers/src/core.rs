@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::backend::ServerLinkState;
+use model::contact::ContactStatus;
 use model::gossip::members::MemberState;
 use model::{Name, NodeId};
 use rt::Rng;
 
 use crate::evidence::{GrantKeys, VerifiedStatement};
-use crate::mode::{DiscoveryMode, ModeTracker};
+use crate::mode::DiscoveryMode;
 use crate::offer::{ClientOffer, LocalOffer};
 use crate::report::PeerReport;
 use crate::roles::directory::DirectoryRole;
@@ -60,13 +60,13 @@ pub struct PeerStats {
 #[derive(Debug)]
 pub struct PeerCore {
     ctx: RoleContext,
-    modes: ModeTracker,
     owner: InstancePublisher,
     directory: DirectoryRole,
     reader: SubscriberRole,
     /// The times of the alarms that are still to be sent, the next one last.
     alarms: Vec<Duration>,
-    wants_probe: bool,
+    /// Whether a peer has sent an alarm since [`PeerCore::take_alarm`].
+    is_alarmed: bool,
     /// Whether an outage has begun since the last turn.
     is_outage_new: bool,
     next_turn: Duration,
@@ -80,7 +80,9 @@ impl PeerCore {
             now: Duration::ZERO,
             wall_ms: 0,
             mode: DiscoveryMode::Normal,
+            may_be_cut_off: false,
             roster: Arc::default(),
+            live_server_since: None,
             awaited: BTreeMap::new(),
             needs_evidence: settings.needs_evidence,
             credentials: GrantKeys::default(),
@@ -89,12 +91,11 @@ impl PeerCore {
         };
         Self {
             ctx,
-            modes: ModeTracker::default(),
             owner: InstancePublisher::default(),
             directory: DirectoryRole::default(),
             reader: SubscriberRole::default(),
             alarms: Vec::new(),
-            wants_probe: false,
+            is_alarmed: false,
             is_outage_new: false,
             next_turn: Duration::ZERO,
         }
@@ -118,34 +119,38 @@ impl PeerCore {
             || self.directory.topics() > 0
     }
 
-    /// Passes on the state of the connection to the servers, and changes the mode if it is time. Must
-    /// be called before each turn, and after the messages.
-    pub fn on_link(&mut self, link: ServerLinkState) {
-        let now = self.ctx.now;
-        self.modes.needs_return |=
-            self.ctx.mode == DiscoveryMode::Outage && self.reader.topics() > 0;
-        self.modes.on_link(now, link);
-        if !self.modes.on_time(now) {
+    /// Passes on the agent's contact with the servers, which decides about the mode.
+    pub fn set_contact(&mut self, contact: &ContactStatus) {
+        let (now, mode) = (self.ctx.now, DiscoveryMode::from(contact.phase));
+        let before = std::mem::replace(&mut self.ctx.mode, mode);
+        let was_cut_off = std::mem::replace(&mut self.ctx.may_be_cut_off, contact.may_be_cut_off());
+        if was_cut_off != self.ctx.may_be_cut_off || before != mode {
+            self.reader.change_all();
+        }
+        if before == mode {
             return;
         }
-        self.ctx.mode = self.modes.mode;
         self.alarms.clear();
-        match self.ctx.mode {
+        match mode {
             DiscoveryMode::Outage => {
                 self.alarms.extend(ALARM_TIMES.iter().rev().map(|delay| now + *delay));
                 self.is_outage_new = true;
             }
-            DiscoveryMode::Returning => {}
+            DiscoveryMode::Returning => self.is_outage_new |= before == DiscoveryMode::Normal,
             DiscoveryMode::Normal => self.reader.reset(&mut self.ctx),
         }
         self.directory.review(now);
         self.reader.review(now);
     }
 
-    /// Returns whether a peer has lost the servers since the last call. The driver then asks a server
-    /// for its leader, because an idle connection does not reveal that there is none.
-    pub fn take_probe_request(&mut self) -> bool {
-        std::mem::take(&mut self.wants_probe)
+    /// Whether this agent follows any subject.
+    pub fn has_readers(&self) -> bool {
+        self.reader.topics() > 0
+    }
+
+    /// Returns whether a peer has lost the servers since the last call.
+    pub fn take_alarm(&mut self) -> bool {
+        std::mem::take(&mut self.is_alarmed)
     }
 
     /// Replaces the members.
@@ -157,6 +162,11 @@ impl PeerCore {
                 self.ctx.roster.by_id(*id).is_some_and(|it| it.state == MemberState::Alive);
             let end = if was_alive { Some(now + *wait) } else { before.get(id).copied() };
             self.ctx.awaited.extend(end.filter(|end| now < *end).map(|end| (*id, end)));
+        }
+        let since = self.ctx.live_server_since.unwrap_or(now);
+        self.ctx.live_server_since = roster.has_live_server().then_some(since);
+        if roster.may_be_cut_off() != self.ctx.roster.may_be_cut_off() {
+            self.reader.change_all();
         }
         self.ctx.roster = roster;
         self.owner.review(now);
@@ -185,7 +195,6 @@ impl PeerCore {
 
     /// Begins to follow a subject. Returns false if there are too many, or if its name is too long.
     pub fn watch(&mut self, subject: &DiscoverySubject) -> bool {
-        self.modes.needs_return |= self.ctx.mode == DiscoveryMode::Outage;
         self.reader.watch(subject)
     }
 
@@ -205,37 +214,12 @@ impl PeerCore {
         self.reader.report(&self.ctx, subject, known, &own)
     }
 
-    /// Prolongs [`DiscoveryMode::Returning`], because the catalog still differs from what the peers say.
-    pub fn extend_return(&mut self) {
-        self.modes.extend_return(self.ctx.now);
-    }
-
-    /// Begins [`DiscoveryMode::Returning`] again, because the servers have lost their catalog.
-    pub fn restart_return(&mut self) {
-        self.modes.restart_return(self.ctx.now);
-        if std::mem::replace(&mut self.ctx.mode, self.modes.mode) == DiscoveryMode::Normal {
-            self.is_outage_new = true;
-            self.directory.review(self.ctx.now);
-            self.reader.review(self.ctx.now);
-        }
-    }
-
-    /// Returns the time since [`PeerCore::restart_return`] was last called.
-    pub fn since_restarted_return(&self) -> Option<Duration> {
-        self.modes.missing_at.map(|at| self.ctx.now.saturating_sub(at))
-    }
-
-    /// Has the connection tested as after an alarm, because the leader has refused a registration.
-    pub fn on_refusal(&mut self) {
-        self.wants_probe |= self.modes.on_alarm(self.ctx.now);
-    }
-
     /// Handles a message of another agent. Parts that cannot be decoded are skipped.
     pub fn on_message(&mut self, from: NodeId, message: &[u8]) {
         let ctx = &mut self.ctx;
         for part in wire::decode(message) {
             match part {
-                MessagePart::Alarm => self.wants_probe |= self.modes.on_alarm(ctx.now),
+                MessagePart::Alarm => self.is_alarmed = true,
                 MessagePart::Publish { statement, .. } if statement.owner != from => {}
                 MessagePart::Publish { topic, statement, lease_ms } => {
                     let lease = Duration::from_millis(lease_ms.into());
@@ -280,6 +264,7 @@ impl PeerCore {
         if !self.is_active() {
             self.owner.forget_local();
             self.ctx.roster = Arc::default();
+            self.ctx.live_server_since = None;
         }
         let own = self.ctx.own;
         let (to_self, to_others): (Vec<_>, Vec<_>) =
@@ -319,7 +304,6 @@ impl PeerCore {
         let times = [
             if has_work { Duration::ZERO } else { NEVER },
             self.alarms.last().copied().unwrap_or(NEVER),
-            self.modes.deadline(),
             self.owner.deadline(),
             self.directory.deadline(),
             self.reader.deadline(self.ctx.mode),

@@ -36,6 +36,8 @@ pub struct GrantKeys {
 pub(crate) struct VerifiedStatement {
     /// Contains only those changes of clients that are proven.
     pub(crate) content: StatementBody,
+    /// Whether instances of clients were removed from the content, so that it says nothing by lacking one.
+    pub(crate) has_unproven_clients: bool,
     /// The valid grants. `None` if no evidence is needed.
     grants: Option<Vec<GrantTerms>>,
 }
@@ -116,9 +118,8 @@ impl GrantKeys {
 
 impl VerifiedStatement {
     /// Wraps what this agent says itself.
-    pub(crate) fn own(mut content: StatementBody) -> Self {
-        content.clients.instances.append(&mut content.clients.doubtful);
-        Self { content, grants: None }
+    pub(crate) fn own(content: StatementBody) -> Self {
+        Self { content, grants: None, has_unproven_clients: false }
     }
 
     /// Decodes a statement, and removes the rows that do not belong to its topic or its node.
@@ -133,7 +134,8 @@ impl VerifiedStatement {
             wire::decode(WireKind::PeerMessage, &statement.content, CONTENT_MAX).ok()?;
         let verifier = verifier.filter(|_| !planted(Bug::EvidenceIgnored));
         let grants = verifier.map(|it| it.valid_grants(topic, statement, wall_ms));
-        let mut claims = Self { content: StatementBody::default(), grants };
+        let mut claims =
+            Self { content: StatementBody::default(), grants, has_unproven_clients: false };
         if topic.kind() == SubjectKind::ServiceNames {
             claims.content.names = content.names;
             return Some(claims);
@@ -148,10 +150,11 @@ impl VerifiedStatement {
                 && (!is_service || names_of(&it.service).any(|name| topic.subject.has_name(&name)))
                 && it.checks.iter().all(|c| c.node == node.name && c.service_id == it.service.id)
         });
-        // These instances belong to no agent, so every change needs evidence.
+        // Any agent can state these instances, so every change needs evidence.
         let may_change =
             |name: &str| is_service && topic.subject.has_name(name) && claims.is_granted(name);
         content.clients.removed.retain(|it| may_change(&it.service));
+        let stated = content.clients.instances.len();
         content.clients.instances.retain(|it| {
             it.details.is_some()
                 && it.rows.service.kind.is_empty()
@@ -159,6 +162,7 @@ impl VerifiedStatement {
                 && it.rows.node.name == node_name(it.address())
                 && may_change(it.service())
         });
+        claims.has_unproven_clients = content.clients.instances.len() < stated;
         claims.content = StatementBody { names: Vec::new(), ..content };
         Some(claims)
     }

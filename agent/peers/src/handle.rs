@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use model::Name;
+use model::contact::ContactStatus;
 use rt::{Clock, Rng};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
@@ -102,21 +103,14 @@ impl PeerHandle {
         self.change(|state| state.core.set_clients(namespace, service, offer));
     }
 
-    /// Reports that rows of a server were older than what the peers say. [`DiscoveryMode::Returning`] then
-    /// lasts at least 30 s longer, but at most five minutes in all.
-    pub fn catalog_is_behind(&self) {
-        self.locked(|state| state.core.extend_return());
+    /// Passes on the agent's contact with the servers.
+    pub fn set_contact(&self, contact: &ContactStatus) {
+        self.change(|state| state.core.set_contact(contact));
     }
 
-    /// Reports that the catalog lacks instances. Peers then correct the answers for another 90 s.
-    pub fn catalog_is_missing(&self) {
-        self.change(|state| state.core.restart_return());
-    }
-
-    /// Reports that the leader refuses registrations for lack of disk space, which is an outage.
-    pub fn catalog_is_full(&self) {
-        self.locked(|state| state.core.on_refusal());
-        self.work.notify_one();
+    /// Whether this agent follows any subject.
+    pub fn has_readers(&self) -> bool {
+        rt::lock(&self.state).core.has_readers()
     }
 
     /// Notifies all subscriptions, because the rows that they merge have changed.
@@ -127,11 +121,6 @@ impl PeerHandle {
     /// Returns the size of this agent's part in the protocol.
     pub fn stats(&self) -> PeerStats {
         rt::lock(&self.state).core.stats()
-    }
-
-    /// Whether [`PeerHandle::catalog_is_missing`] was called within this time.
-    pub fn was_catalog_missing(&self, within: Duration) -> bool {
-        self.locked(|state| state.core.since_restarted_return()).is_some_and(|ago| ago <= within)
     }
 
     /// Replaces the keys and grants of this agent.
@@ -158,8 +147,9 @@ impl PeerHandle {
     /// Changes the core, and wakes the driver unless the protocol rests.
     fn change<T>(&self, change: impl FnOnce(&mut SharedState) -> T) -> T {
         self.locked(|state| {
+            let was_active = state.core.is_active();
             let result = change(state);
-            if state.core.is_active() {
+            if was_active || state.core.is_active() {
                 self.work.notify_one();
             }
             result

@@ -11,7 +11,7 @@
 //! | `handle` | [`PeerHandle`] and [`Subscription`]: what the rest of the agent uses |
 //! | `report` | merges last known rows with what peers say |
 //! | `core` | takes events and the time, calls the roles, returns messages |
-//! | `mode` | decides when the protocol begins and ends |
+//! | `mode` | whether the protocol runs |
 //! | `roles` | owner, directory and reader |
 //! | `roster` | the members, and the choice of directories among them |
 //! | `topic`, `offer` | what statements are about, and what they contain |

@@ -42,10 +42,6 @@ pub struct ClientOffer {
     pub instances: Vec<CatalogInstance>,
     /// The instances that were removed.
     pub removed: Vec<RemovedInstance>,
-    /// The instances that this agent no longer hears while it may be cut off. They stay in its own
-    /// answers. Peers do not get them, because they may know that the instances have ended.
-    #[serde(skip)]
-    pub doubtful: Vec<CatalogInstance>,
 }
 
 /// An instance of Nacos or Eureka that was removed.
@@ -86,7 +82,7 @@ impl RemovedInstance {
 impl ClientOffer {
     /// Whether there are no changes.
     pub fn is_empty(&self) -> bool {
-        self.instances.is_empty() && self.removed.is_empty() && self.doubtful.is_empty()
+        self.instances.is_empty() && self.removed.is_empty()
     }
 }
 

@@ -86,6 +86,16 @@ impl MemberRing {
         !sees_enough && !planted(Bug::IsolationIgnored)
     }
 
+    /// Whether this agent is isolated, and some of the failed members may run all the same.
+    pub(crate) fn may_be_cut_off(&self) -> bool {
+        self.is_isolated() && self.failed > self.awaited.len()
+    }
+
+    /// Whether a server that speaks this protocol is alive.
+    pub(crate) fn has_live_server(&self) -> bool {
+        !self.rings[1].is_empty()
+    }
+
     /// Whether more than a twentieth of the live members are new since an earlier roster, as after a
     /// partition.
     pub(crate) fn has_grown_since(&self, earlier: &Self) -> bool {

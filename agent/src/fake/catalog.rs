@@ -209,7 +209,16 @@ impl Backend for CatalogServers {
 
     fn link(&self) -> ServerLinkState {
         let up = *self.up.borrow();
-        ServerLinkState { connected: up, leader_known: up, since_ms: 0 }
+        ServerLinkState::new(up, up)
+    }
+
+    fn link_changed(&self, known: ServerLinkState) -> BoxFuture<'static, ()> {
+        let mut up = self.up.subscribe();
+        Box::pin(async move {
+            if up.wait_for(|up| *up != known.connected).await.is_err() {
+                std::future::pending().await
+            }
+        })
     }
 
     fn leave(&self) -> BoxFuture<'static, Result<(), RpcError>> {

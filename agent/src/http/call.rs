@@ -27,10 +27,6 @@ use super::request::params::QueryParams;
 use super::response::ApiResponse;
 use crate::wan_address;
 
-/// While a read that limits the age of its answer is blocked, the agent checks repeatedly whether
-/// there is a leader. This is the minimum time between two checks.
-const LEADER_LOOK: Duration = Duration::from_secs(1);
-
 /// A request: the decoded input of the client, and what the handler needs to answer it.
 pub struct Call {
     /// Configuration and services of the agent.
@@ -336,17 +332,7 @@ impl Call {
     /// A blocking read does not notice this by itself. It gets no answer before a change, however
     /// old the server's data becomes.
     pub(crate) async fn leaderless(&self, limit: Duration) {
-        loop {
-            let link = self.context.backend.link();
-            let age = match link.leader_known {
-                true => Duration::ZERO,
-                false => Duration::from_millis(link.since_ms),
-            };
-            if age > limit {
-                return;
-            }
-            tokio::time::sleep((limit - age).max(LEADER_LOOK)).await;
-        }
+        self.context.view.contact().until_leaderless(limit).await;
     }
 
     /// Encodes the body of a reply with `encode`, or reuses the answer of another request that

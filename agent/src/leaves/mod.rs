@@ -207,7 +207,7 @@ impl Leaves {
         let Some(store) = self.store.get() else { return self.request(key).await };
         let stored = store.get(key, self.clock.wall_ms()).filter(|_| is_first);
         let issued = match stored {
-            Some(_) => cluster::unless_unreachable(&*self.backend, self.request(key)).await,
+            Some(_) => self.view.contact().unless_unreachable(self.request(key)).await,
             None => self.request(key).await,
         };
         match issued {

@@ -25,9 +25,6 @@ const ROUND_GAP: Duration = Duration::from_millis(50);
 /// Minimum time between two looks at the services, whose checks may change all the time.
 const SERVICES_GAP: Duration = Duration::from_millis(500);
 
-/// How often the connection to the servers is checked while a request waits for a leader.
-const LOOK: Duration = Duration::from_millis(250);
-
 /// Keeps the credentials of `peers` current until the future is dropped.
 pub(super) async fn run(
     peers: Arc<PeerHandle>,
@@ -35,7 +32,7 @@ pub(super) async fn run(
     node: NodeId,
     path: Option<PathBuf>,
 ) {
-    let PeerDependencies { backend, local, authorizer, clock, rng, .. } = sources;
+    let PeerDependencies { backend, contact, local, authorizer, clock, rng, .. } = sources;
     let mut saved = load(path.clone()).await.unwrap_or_else(|| {
         let mut secret = [0; 32];
         secret[..16].copy_from_slice(&rng.bytes16());
@@ -52,8 +49,7 @@ pub(super) async fn run(
         local_changes.mark_unchanged();
         let next_look = clock.now() + SERVICES_GAP;
         store.set_own(local.registration_tokens(), clock.now());
-        let due =
-            store.next().filter(|(_, due)| *due <= clock.now() && backend.link().leader_known);
+        let due = store.next().filter(|(_, due)| *due <= clock.now() && contact.has_leader());
         if let Some((scope, _)) = due {
             let answer = ask(&*backend, &scope, &wanted).await;
             if let Err(error @ RpcError::Rejected(_)) = &answer
@@ -72,13 +68,13 @@ pub(super) async fn run(
             }
         }
         tokio::time::sleep(ROUND_GAP).await;
-        let pause = if backend.link().leader_known { Duration::ZERO } else { LOOK };
-        let next = store.next().map(|(_, due)| due.max(clock.now() + pause));
+        let next = store.next().map(|(_, due)| due);
         let time = async {
             match next {
                 Some(next) => clock.sleep_until(next).await,
                 None => pending().await,
             }
+            contact.until_leader().await;
         };
         let services_changed = async {
             let _ = local_changes.changed().await;

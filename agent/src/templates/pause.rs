@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::backend::Backend;
+use cluster::contact::Contact;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
@@ -13,21 +13,19 @@ use crate::local::LocalRegistry;
 /// Longest pause after the start. Without servers, the peers answer by then.
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
-/// Time between two looks for a leader, and time for a write to reach the other servers.
-const LOOK: Duration = Duration::from_millis(100);
+/// Time for a write to reach the other servers.
+const REPLICATION_TIME: Duration = Duration::from_millis(100);
 
 /// Ends the pause once the catalog has this node's services again.
 pub(crate) async fn end_when_listed(
     is_paused: watch::Sender<bool>,
     local: Arc<LocalRegistry>,
-    backend: Arc<dyn Backend>,
+    contact: Contact,
 ) {
     let listed = async {
-        while !backend.link().leader_known {
-            sleep(LOOK).await;
-        }
+        contact.until_leader().await;
         local.sync_now().await;
-        sleep(LOOK).await;
+        sleep(REPLICATION_TIME).await;
     };
     _ = timeout(PAUSE_MAX, listed).await;
     // This waits forever if the agent is leaving again.

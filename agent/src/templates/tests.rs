@@ -93,7 +93,18 @@ impl Fixture {
         let view =
             View::new(self.servers.backend(), Clock::system(), Rng::from_seed(1), &self.tasks);
         let sources = TemplateDependencies {
-            authorizer: Authorizer::new(&config.cluster(), tokens, backend, clock, &self.tasks),
+            authorizer: Authorizer::new(
+                &config.cluster(),
+                tokens,
+                backend,
+                cluster::contact::Contact::start(
+                    self.servers.backend(),
+                    rt::Clock::system(),
+                    &self.tasks,
+                ),
+                clock,
+                &self.tasks,
+            ),
             config,
             is_paused: tokio::sync::watch::channel(false).1,
             settings: self.settings.subscribe(),

@@ -10,7 +10,6 @@ use std::pin::Pin;
 use bytes::Bytes;
 use futures_core::Stream;
 
-use crate::NodeId;
 use crate::rpc::{Reply, Request, RpcError, RpcResult};
 
 /// A boxed future, the return type of the traits `Backend` and `Membership`. Dropping it cancels
@@ -35,19 +34,12 @@ pub trait Backend: Send + Sync + 'static {
         body: ByteStream,
     ) -> BoxFuture<'static, Result<(Reply, ByteStream), RpcError>>;
 
-    /// State of the connection to the servers.
+    /// State of the connection to the servers. Whether that is an outage, only
+    /// [`ContactTracker`](crate::contact::ContactTracker) decides.
     fn link(&self) -> ServerLinkState;
 
-    /// Returns as soon as [`ServerLinkState::leader_known`] is false. The default implementation never returns.
-    fn leader_lost(&self) -> BoxFuture<'static, ()> {
-        Box::pin(std::future::pending())
-    }
-
-    /// Asks the other servers for their leader, and returns those that answer and have none. Only a
-    /// server asks.
-    fn leaderless_servers(&self) -> BoxFuture<'static, Vec<NodeId>> {
-        Box::pin(std::future::ready(Vec::new()))
-    }
+    /// Returns as soon as the state of the connection differs from `known`.
+    fn link_changed(&self, known: ServerLinkState) -> BoxFuture<'static, ()>;
 
     /// Prepares to leave the cluster. A server transfers leadership and leaves the Raft
     /// configuration. A client does nothing.
@@ -64,12 +56,19 @@ pub trait Backend: Send + Sync + 'static {
 }
 
 /// State of an agent's connection to the servers.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ServerLinkState {
     /// Whether at least one server responds.
     pub connected: bool,
     /// Whether the server that responds knows a leader.
     pub leader_known: bool,
-    /// Milliseconds since `connected` or `leader_known` last changed.
-    pub since_ms: u64,
+    /// Whether this is a server, and the other servers may have a leader that it cannot reach.
+    pub may_be_cut_off: bool,
+}
+
+impl ServerLinkState {
+    /// Creates the state of a client agent.
+    pub fn new(connected: bool, leader_known: bool) -> Self {
+        Self { connected, leader_known, may_be_cut_off: false }
+    }
 }

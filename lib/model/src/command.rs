@@ -19,7 +19,7 @@ use crate::client_lease::ClientLeaseCommandV1;
 use crate::etcd_auth::EtcdAuthCommandV1;
 use crate::history::HistoryCommandV1;
 use crate::id::{AclId, LeaseId, LogIndex, Name, NodeId, QueryId, SessionId};
-use crate::instance::InstanceCommandV1;
+use crate::instance::{InstanceCommandV1, InstanceCommandV2};
 use crate::range::RangeTxnV1;
 use crate::row::{
     AclAuthMethodV1, AclBindingRuleV1, AclPolicyV1, AclRoleV1, AclTokenV1, AclUserV1, AutopilotV1,
@@ -143,6 +143,8 @@ pub enum Command {
     ServiceCaV1(Box<ServiceCaV1>),
     /// Write or delete the traffic rules of a service.
     TrafficV1(Box<TrafficCommandV1>),
+    /// Like [`Command::InstancesV1`], and keeps the versions and the owners of registrations.
+    InstancesV2(Box<InstanceCommandV2>),
 }
 
 /// Identifies one restore; chosen by the leader.
@@ -184,7 +186,7 @@ impl RestoreCommitV1 {
 }
 
 /// Highest version of the replicated state's format that this release supports.
-pub const STATE_VERSION: u32 = 10;
+pub const STATE_VERSION: u32 = 11;
 
 /// Body of [`Command::AutopilotV1`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -16,6 +16,7 @@ mod lease;
 mod lock_waiter;
 mod namespace;
 mod prepared_query;
+mod registration;
 mod removed_service;
 mod service_ca;
 mod sorted_map;
@@ -50,6 +51,7 @@ pub use namespace::{NamespaceLimitsV1, NamespaceV1};
 pub use prepared_query::{
     PreparedQueryV1, QueryFailoverV1, QueryServiceV1, QueryTargetV1, QueryTemplateV1,
 };
+pub use registration::{RegistrationSubjectV1, RegistrationVersionV1};
 pub use removed_service::RemovedServiceV1;
 pub use service_ca::{CaSettingsV1, IntermediateCaV1, ServiceCaV1, ServiceRootV1};
 pub use sorted_map::SortedMap;

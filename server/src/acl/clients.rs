@@ -143,7 +143,13 @@ impl ClientPermissions<'_> {
         ServiceNames { subject: self.subject, state: self.state, namespace: self.namespace }
     }
 
-    fn write_instance(&self, key: &InstanceKeyV1) -> Result<(), RpcError> {
+    /// Fails unless the token may change the instances of a service.
+    pub(crate) fn write_service(&self, service: &str) -> Result<(), RpcError> {
+        self.names().write(service)
+    }
+
+    /// Fails unless the token may change an instance, if that exists.
+    pub(crate) fn write_instance(&self, key: &InstanceKeyV1) -> Result<(), RpcError> {
         let stored = self.state.service(self.namespace, &key.node, &key.id);
         stored.map_or(Ok(()), |row| self.names().change_instance(&row.name))
     }

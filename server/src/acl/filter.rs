@@ -65,6 +65,10 @@ pub(crate) fn filter(
             subject.reads(Resource::Service, name)
         }),
         Body::Instances(rows) => filter_instances(subject, op, rows),
+        Body::Registrations(all) => retain(subject, &[Resource::Service], all, |registration| {
+            let names = registration.instances.iter().map(|instance| instance.service());
+            names.chain([&registration.service]).all(|it| subject.reads(Resource::Service, it))
+        }),
         Body::ClientInstances(reply) => {
             let reads = |resource, name: &str| subject.reads(resource, name);
             let reads_service = |name: &str| subject.reads(Resource::Service, name);

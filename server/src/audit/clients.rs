@@ -1,9 +1,12 @@
 //! Names the operations on client leases and on the instances of Nacos and Eureka.
 
+use std::borrow::Cow;
 use std::net::IpAddr;
 
 use model::client_lease::LeaseOp;
-use model::instance::{CHANGES_MAX, InstanceChangeV1, InstanceOp, InstanceRead};
+use model::instance::{
+    CHANGES_MAX, InstanceChangeV1, InstanceOp, InstanceRead, StatementContentV1,
+};
 use model::row::{ClientKindV1, InstanceKeyV1, LeaseKeyV1};
 use model::rpc::{Op, Request};
 use state::State;
@@ -22,16 +25,43 @@ pub(super) fn describe_lease(op: &LeaseOp) -> AuditedOperation {
 }
 
 pub(super) fn describe_instances(op: &InstanceOp) -> AuditedOperation {
-    let (kind, changes) = match op {
+    match op {
         InstanceOp::Read { read: InstanceRead::Service(name), .. } => {
-            return ("catalog.read", vec![object("service", &**name)]);
+            ("catalog.read", vec![object("service", &**name)])
         }
-        InstanceOp::Read { .. } => return ("catalog.read", Vec::new()),
-        InstanceOp::Write(kind, changes) | InstanceOp::WriteFor(kind, changes, _) => {
-            (*kind, changes)
+        InstanceOp::Read { .. } => ("catalog.read", Vec::new()),
+        op => {
+            let (kind, changes, _) = changes_of(op);
+            let changes = changes.iter().flatten();
+            combine("instance.sync", changes.map(|change| describe_change(kind, change)))
+        }
+    }
+}
+
+/// The name of a part of a request that gets no line. Like a renewal, it changes no instance.
+pub(super) const HEARTBEAT: &str = "instance.heartbeat";
+
+/// The change that each part of a write makes; `None` for a [`HEARTBEAT`].
+type Changes<'a> = Vec<Option<Cow<'a, InstanceChangeV1>>>;
+
+/// Returns the protocol of a write, its changes, and their clients.
+fn changes_of(op: &InstanceOp) -> (Option<ClientKindV1>, Changes<'_>, &[Option<IpAddr>]) {
+    let (kind, changes, clients) = match op {
+        InstanceOp::Read { .. } => return (None, Vec::new(), &[]),
+        InstanceOp::Write(kind, changes) => (*kind, changes, &[][..]),
+        InstanceOp::WriteFor(kind, changes, clients) => (*kind, changes, &clients[..]),
+        InstanceOp::State(kind, statements, clients) => {
+            let changes = statements.iter().map(|statement| match &statement.content {
+                StatementContentV1::Change(change) => Some(Cow::Borrowed(change)),
+                StatementContentV1::Heard(_) => None,
+                StatementContentV1::RemoveLeased(key) => {
+                    Some(Cow::Owned(InstanceChangeV1::Deregister(key.clone())))
+                }
+            });
+            return (Some(*kind), changes.collect(), clients);
         }
     };
-    combine("instance.sync", changes.iter().map(|change| describe_change(kind, change)))
+    (kind, changes.iter().map(Cow::Borrowed).map(Some).collect(), clients)
 }
 
 /// Describes each change of instances in a request, with its client. `state` is that before the write,
@@ -41,12 +71,9 @@ pub(super) fn describe_each(
     state: &State,
 ) -> Vec<(AuditedOperation, Option<IpAddr>)> {
     let Op::ClientInstances(op) = &request.op else { return Vec::new() };
-    let (kind, changes, clients) = match &**op {
-        InstanceOp::Read { .. } => return Vec::new(),
-        InstanceOp::Write(kind, changes) => (*kind, changes, &[][..]),
-        InstanceOp::WriteFor(kind, changes, clients) => (*kind, changes, &clients[..]),
-    };
+    let (kind, changes, clients) = changes_of(op);
     let each = changes.iter().take(CHANGES_MAX).enumerate().map(|(position, change)| {
+        let Some(change) = change.as_deref() else { return ((HEARTBEAT, Vec::new()), None) };
         let removed = match (change, kind) {
             (InstanceChangeV1::EndLease(id), Some(kind)) => {
                 let rows =

@@ -153,7 +153,9 @@ impl AuditLine {
         match body {
             Ok(Body::Batch(results)) if !self.parts.is_empty() => {
                 for (part, result) in std::mem::take(&mut self.parts).into_iter().zip(results) {
-                    self.line_for(part).set_result(result.as_ref());
+                    if part.0.0 != clients::HEARTBEAT {
+                        self.line_for(part).set_result(result.as_ref());
+                    }
                 }
                 self.discard();
             }
@@ -217,7 +219,9 @@ impl Drop for AuditLine {
     fn drop(&mut self) {
         if !self.parts.is_empty() {
             for part in std::mem::take(&mut self.parts) {
-                drop(self.line_for(part));
+                if part.0.0 != clients::HEARTBEAT {
+                    drop(self.line_for(part));
+                }
             }
         } else if let Some(sink) = &self.sink
             && let Ok(line) = serde_json::to_string(&self.fields)

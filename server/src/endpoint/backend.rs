@@ -1,18 +1,17 @@
 //! Gives the agent in the same process access to the endpoint.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use model::NodeId;
 use model::backend::{Backend, BoxFuture, ByteStream, ServerLinkState};
 use model::rpc::{Op, Reply, Request, RpcError, RpcResult};
 use net::{OpenWriteGuard, RetryLedger};
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 use super::{Caller, Endpoint};
 use crate::config::BootstrapMode;
-use crate::leader_search::ask_servers;
 
 /// Maximum time for transferring leadership. Raft itself allows one second.
 const HAND_OVER_MAX: Duration = Duration::from_secs(3);
@@ -26,30 +25,13 @@ pub(crate) struct LocalBackend(Arc<Inner>);
 struct Inner {
     endpoint: Arc<Endpoint>,
     ledger: Arc<RetryLedger>,
-    link: Mutex<LinkState>,
-}
-
-struct LinkState {
-    leader_known: bool,
-    since: Instant,
 }
 
 impl LocalBackend {
     /// Creates a backend. `boot_id` identifies this process as the sender of its writes, so that
     /// the log can recognise retries. The id must be new at each start.
     pub(crate) fn new(endpoint: Arc<Endpoint>, boot_id: NodeId) -> Self {
-        let since = endpoint.now();
-        Self(Arc::new(Inner {
-            endpoint,
-            ledger: Arc::new(RetryLedger::new(boot_id)),
-            link: Mutex::new(LinkState { leader_known: false, since }),
-        }))
-    }
-
-    /// Follows changes of leadership, so that [`Backend::link`] can report when the last change
-    /// happened.
-    pub(crate) async fn follow(self) {
-        self.0.until(|_| false).await;
+        Self(Arc::new(Inner { endpoint, ledger: Arc::new(RetryLedger::new(boot_id)) }))
     }
 
     /// Transfers leadership if necessary, then removes this server from the Raft configuration.
@@ -107,13 +89,13 @@ impl LocalBackend {
 }
 
 impl Inner {
-    /// Returns once the link is as wanted; never if the server stops first.
-    async fn until(&self, is_wanted: impl Fn(ServerLinkState) -> bool) {
+    /// Returns once the link differs from `known`; never if the server stops first.
+    async fn link_changed(&self, known: ServerLinkState) {
         let parts = &self.endpoint.parts;
         let (mut leadership, mut search) = (parts.consensus.leadership(), parts.search.watch());
         loop {
             _ = (leadership.get_new(), search.get_new());
-            if is_wanted(self.link()) {
+            if self.link() != known {
                 return;
             }
             tokio::select! {
@@ -129,13 +111,7 @@ impl Inner {
         let search = self.endpoint.parts.search.result();
         let leader_known =
             self.endpoint.leadership.get().leader.is_some() || search.relay.is_some();
-        let now = self.endpoint.now();
-        let mut link = rt::lock(&self.link);
-        if link.leader_known != leader_known {
-            *link = LinkState { leader_known, since: now };
-        }
-        let since_ms = rt::millis(now - link.since);
-        ServerLinkState { connected: true, leader_known, since_ms }
+        ServerLinkState { connected: true, leader_known, may_be_cut_off: search.may_be_cut_off }
     }
 }
 
@@ -158,19 +134,9 @@ impl Backend for LocalBackend {
         self.0.link()
     }
 
-    fn leader_lost(&self) -> BoxFuture<'static, ()> {
+    fn link_changed(&self, known: ServerLinkState) -> BoxFuture<'static, ()> {
         let inner = Arc::clone(&self.0);
-        Box::pin(async move { inner.until(|link| !link.leader_known).await })
-    }
-
-    fn leaderless_servers(&self) -> BoxFuture<'static, Vec<NodeId>> {
-        let endpoint = Arc::clone(&self.0.endpoint);
-        Box::pin(async move {
-            let parts = &endpoint.parts;
-            let answers = ask_servers(&parts.config, &*parts.consensus, &*parts.peers).await;
-            let infos = answers.infos.into_values();
-            infos.filter(|info| info.leader.is_none()).map(|info| info.id).collect()
-        })
+        Box::pin(async move { inner.link_changed(known).await })
     }
 
     fn leave(&self) -> BoxFuture<'static, Result<(), RpcError>> {

@@ -67,6 +67,7 @@ impl Stage {
                 FakePeers::silent(),
             ),
             duties: self.duties.clone(),
+            search: Arc::default(),
             clock: Clock::system(),
             rng: Rng::from_seed(2),
             stop: tokio_util::sync::CancellationToken::new(),

@@ -50,6 +50,11 @@ impl Backend for HostedService<dyn Backend> {
         self.inner.link()
     }
 
+    fn link_changed(&self, known: ServerLinkState) -> BoxFuture<'static, ()> {
+        let inner = Arc::clone(&self.inner);
+        Box::pin(self.host.run(async move { inner.link_changed(known).await }))
+    }
+
     fn leave(&self) -> BoxFuture<'static, Result<(), RpcError>> {
         let inner = Arc::clone(&self.inner);
         Box::pin(self.host.run(async move { inner.leave().await }))

@@ -187,6 +187,8 @@ tables! {
     TrafficRules: TrafficRules(Arc<TrafficRulesV1>),
     /// Approvals of the configuration centre.
     AppReviews: AppReview(Arc<model::row::AppReviewV1>),
+    /// Versions and owners of the registrations of Nacos, Eureka and Polaris.
+    RegistrationVersions: RegistrationVersion(Arc<model::row::RegistrationVersionV1>),
 }
 
 /// The nodes and services whose own indexes were raised by a change of the catalog. The indexes of

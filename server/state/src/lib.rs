@@ -46,7 +46,7 @@ mod tests;
 mod txn;
 pub mod watch;
 
-pub use apply::{ChangeVerdict, apply};
+pub use apply::{ChangeVerdict, StatementVerdict, apply};
 pub use change::{Change, Changes, RaisedIndexes, Row, Table};
 pub use kv_row::{KvNumbers, KvRow};
 pub use query::{

@@ -1,45 +1,41 @@
 //! Heartbeats that cannot reach a leader.
 
-use serde_json::json;
-use support::process::Cluster;
-use support::{Muster, PATIENCE, eventually, http};
+use support::{Muster, PATIENCE, eventually, http, within};
 
 use super::client::{HttpClient, JavaClient, PORT, hosts};
-use crate::harness::{ACL, PortClient, ROOT, ServerAndClient, admin, wait_until_ready};
-
-const READY: &str = "GET /v1/console/health/readiness";
+use crate::harness::{ACL, ROOT, ServerAndClient, admin};
 
 fn instance(n: u8) -> String {
     format!("serviceName=web&ip=10.0.0.{n}&port=80&accessToken={ROOT}")
 }
 
-fn register(client: &HttpClient, n: u8, ttl_ms: u32) {
+pub(super) fn register(client: &HttpClient, n: u8, ttl_ms: u32) {
     let times =
         format!("preserved.heart.beat.timeout={ttl_ms},preserved.ip.delete.timeout={ttl_ms}");
     client.text(&format!("POST /v1/ns/instance?{}&metadata={times}", instance(n)));
 }
 
 /// Sends a heartbeat. Returns its code, or else the status.
-fn beat(client: &HttpClient, n: u8) -> String {
+pub(super) fn beat(client: &HttpClient, n: u8) -> String {
     let answer = client.send(&format!("PUT /v1/ns/instance/beat?{}", instance(n)));
     if answer.status == 200 { answer.json()["code"].to_string() } else { answer.status.to_string() }
 }
 
-fn listed(client: &HttpClient) -> String {
+pub(super) fn listed(client: &HttpClient) -> String {
     let answer =
         client.send(&format!("GET /v1/ns/instance/list?serviceName=web&accessToken={ROOT}"));
     if answer.status == 200 { hosts(&answer.json()) } else { answer.status.to_string() }
 }
 
 #[track_caller]
-fn until(wanted: &str, mut look: impl FnMut() -> String) {
+pub(super) fn until(wanted: &str, mut look: impl FnMut() -> String) {
     eventually(wanted, || match look() {
         found if found == wanted => Ok(()),
         found => Err(found),
     });
 }
 
-fn restart(agent: &mut Muster) {
+pub(super) fn restart(agent: &mut Muster) {
     agent.signal(libc::SIGTERM);
     agent.wait(PATIENCE);
     agent.start();
@@ -111,31 +107,18 @@ fn a_restart_keeps_what_the_agent_has_heard_without_storing_tokens() {
 }
 
 #[test]
-fn a_server_sends_its_clients_away_while_the_others_may_have_a_leader() {
-    let mut cluster = Cluster::start_with(&["-hcl=ports { nacos = 8848, eureka = 8761 }"]);
-    let (server, others) = cluster.servers.split_first_mut().expect("three");
-    wait_until_ready(server);
-    let (nacos, connected) = (HttpClient::of(server), JavaClient::of(server));
-    let eureka = PortClient::of(server, 8761).with("Content-Type", "application/json");
-    let record = json!({"instance": {"instanceId": "a", "app": "A", "hostName": "a",
-        "ipAddr": "10.0.0.3", "status": "UP", "dataCenterInfo": {"name": "MyOwn"}}});
-    assert_eq!(eureka.send("POST", "/eureka/apps/A", record.to_string()).status, 204);
-    register(&nacos, 1, 600_000);
-    connected.register("web", "10.0.0.2");
-    let answers = || {
-        let renewal = eureka.send("PUT", "/eureka/apps/A/a", "").status;
-        format!("{} {renewal} {}", beat(&nacos, 1), nacos.send(READY).status)
-    };
-    until("10200 200 200", answers);
-
-    others.iter().for_each(|other| other.signal(libc::SIGSTOP));
-    until("503 503 503", answers);
-    connected.wait_for_end();
-    until("10.0.0.1 10.0.0.2", || listed(&nacos));
-    others.iter().for_each(|other| other.signal(libc::SIGCONT));
-    until("10200 200 200", answers);
-
-    others.iter_mut().for_each(Muster::kill);
-    restart(server);
-    assert_eq!(nacos.send(READY).status, 503, "it cannot answer reads yet");
+fn instances_that_die_with_their_agent_and_the_servers_leave_the_answers() {
+    let mut agents = ServerAndClient::start(PORT);
+    let [mut owner, _witness] = [3, 4].map(|n| agents.another_client(n, PORT));
+    let reader = HttpClient::of(&agents.client);
+    register(&reader, 1, 600_000);
+    register(&HttpClient::of(&owner), 2, 600_000);
+    until("10.0.0.1 10.0.0.2", || listed(&reader));
+    agents.client.wait_for_members(PATIENCE, 1, &["c2", "c3", "c4", "s1"]);
+    owner.kill();
+    agents.server.kill();
+    within(PATIENCE * 2, "only the living instance", || match listed(&reader) {
+        found if found == "10.0.0.1" => Ok(()),
+        found => Err(found),
+    });
 }

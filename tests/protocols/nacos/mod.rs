@@ -11,4 +11,5 @@ mod http_naming;
 mod locks;
 mod migration;
 mod naming;
+mod servers_only;
 mod shared_addresses;

@@ -134,3 +134,15 @@ fn certificate_of_a_service_outlasts_a_restart_without_servers() {
     assert_eq!(api.ok("GET", path, ""), before);
     assert_eq!(agents.client.get(path).status, 403);
 }
+
+#[test]
+fn first_fetch_of_eureka_in_an_outage_has_the_instances_of_peers() {
+    let mut agents = ServerAndClient::start("ports { eureka = 8761 }");
+    let owner = agents.another_client(3, "log_level = \"info\"");
+    register(&admin(&owner), 1);
+    agents.client.wait_for_members(PATIENCE, 1, &["c2", "c3", "s1"]);
+    agents.server.kill();
+    until_mode(&agents.client, "peers");
+    let fetched = PortClient::of(&agents.client, 8761).ok("GET", "/eureka/apps/", "").text();
+    assert!(fetched.contains("127.0.0.1"), "{fetched}");
+}

@@ -176,12 +176,12 @@ fn deployment_that_waits_with_empty_servers_outlasts_the_restore() {
 
 #[test]
 fn lone_server_keeps_the_last_instance_of_a_service() {
-    let mut cluster = Cluster::start_with(&[]);
+    let cluster = Cluster::start_with(&[]);
     let api = admin(&cluster.servers[0]);
     register(&api, 1);
     register(&api, 2);
     until("127.0.0.1 127.0.0.2", || found(&api, &format!("{WEB}&stale")));
-    cluster.servers[1..].iter_mut().for_each(Muster::kill);
+    cluster.servers[1..].iter().for_each(|other| other.signal(libc::SIGSTOP));
     until_mode(&cluster.servers[0], "peers");
     put(&api, "/v1/agent/service/deregister/web1", "");
     until("127.0.0.2", || found(&api, WEB));

@@ -21,15 +21,11 @@ use super::login_cache::CredentialId;
 use super::resolution::{TokenPermissions, TokenResolution};
 use super::sealed::LoginName;
 use super::{AclError, Caller, LoginError, SecretHash, SharedTokens, TokenStore, WriterTokens};
-use crate::link::unless_unreachable;
+use crate::contact::Contact;
 use crate::settings::{AclSettings, ClusterSettings};
 
 /// How long a request about a token may wait for a server, in milliseconds.
 const HOLD_MS: u64 = 3_000;
-
-/// After this many milliseconds without a reachable server, the agent sends no more requests about
-/// tokens. `acl.down_policy` then decides.
-const OUTAGE_AFTER_MS: u64 = 1_000;
 
 /// How long a registration at this agent waits for the leader to check its name.
 const NAME_CHECK_MAX: Duration = Duration::from_secs(1);
@@ -46,6 +42,7 @@ pub struct Authorizer {
     server: bool,
     tokens: Arc<TokenStore>,
     backend: Arc<dyn Backend>,
+    contact: Contact,
     clock: Clock,
     tasks: Tasks,
     pub(crate) known: Arc<SharedTokens>,
@@ -65,6 +62,7 @@ impl Authorizer {
         config: &ClusterSettings,
         tokens: Arc<TokenStore>,
         backend: Arc<dyn Backend>,
+        contact: Contact,
         clock: Clock,
         tasks: &Tasks,
     ) -> Arc<Self> {
@@ -72,9 +70,15 @@ impl Authorizer {
         Arc::new(Self {
             settings: config.acl,
             server: config.server,
-            logins: Arc::new(Logins::new(config, Arc::clone(&backend), clock.clone())),
+            logins: Arc::new(Logins::new(
+                config,
+                Arc::clone(&backend),
+                contact.clone(),
+                clock.clone(),
+            )),
             tokens,
             backend,
+            contact,
             clock,
             tasks: tasks.clone(),
             archive: LoginArchive::new(Arc::clone(&known)),
@@ -195,7 +199,7 @@ impl Authorizer {
     /// Fails if the leader says that a new service would take over a name of another one. Without
     /// its answer, the name is checked when the service is copied to the catalog.
     pub async fn check_new_service(&self, token: Name, service: Name) -> Result<(), AclError> {
-        if !self.backend.link().leader_known {
+        if !self.contact.has_leader() {
             return Ok(());
         }
         let request =
@@ -357,9 +361,7 @@ impl Authorizer {
 
     /// Asks the servers about a token, and records their answer.
     async fn ask(&self, secret: &Name) -> ResolvedToken {
-        let link = self.backend.link();
-        let outage = !self.server && !link.connected && link.since_ms >= OUTAGE_AFTER_MS;
-        let mut answer = match outage {
+        let mut answer = match self.contact.is_unreachable() {
             true => Err(RpcError::NoServers),
             false => self.identity(secret, Consistency::Stale).await,
         };
@@ -409,11 +411,7 @@ impl Authorizer {
             hold_ms: HOLD_MS,
             ..Request::new(Op::AclRead(AclRead::Identity))
         };
-        let asking = self.backend.ask(request);
-        let reply = match self.server {
-            true => asking.await,
-            false => unless_unreachable(&*self.backend, asking).await,
-        };
+        let reply = self.contact.unless_unreachable(self.backend.ask(request)).await;
         match reply?.body {
             Body::Acl(reply) => match *reply {
                 AclReply::Identity(identity) => Ok(identity),

@@ -17,13 +17,11 @@ use rt::{AttemptLimit, Clock, SharedRequests};
 
 use super::login_cache::{AcceptedLogin, CredentialId, LoginCache, digest};
 use super::{LoginError, SecretHash};
-use crate::link::unless_unreachable;
+use crate::contact::Contact;
 use crate::settings::{AclSettings, ClusterSettings};
 
 /// How long a login may wait for a server, in milliseconds.
 const HOLD_MS: u64 = 5_000;
-/// After this many milliseconds without a reachable server, logins no longer wait for one.
-const OUTAGE_AFTER_MS: u64 = 1_000;
 /// Time for which remembered credentials count as confirmed after no server could check them.
 const RETRY: Duration = Duration::from_secs(5);
 /// Maximum number of different credentials that servers check at once for this agent.
@@ -48,8 +46,8 @@ type AttemptKey = (Option<IpAddr>, Name);
 pub(super) struct Logins {
     settings: AclSettings,
     node: Name,
-    server: bool,
     backend: Arc<dyn Backend>,
+    contact: Contact,
     clock: Clock,
     cache: Mutex<LoginCache>,
     attempts: Mutex<AttemptLimit<AttemptKey>>,
@@ -58,12 +56,17 @@ pub(super) struct Logins {
 }
 
 impl Logins {
-    pub(super) fn new(config: &ClusterSettings, backend: Arc<dyn Backend>, clock: Clock) -> Self {
+    pub(super) fn new(
+        config: &ClusterSettings,
+        backend: Arc<dyn Backend>,
+        contact: Contact,
+        clock: Clock,
+    ) -> Self {
         Self {
             settings: config.acl,
             node: config.node_name.as_str().into(),
-            server: config.server,
             backend,
+            contact,
             clock,
             cache: Mutex::default(),
             attempts: Mutex::new(AttemptLimit::new(FAILURE_INTERVAL, FAILURES_MAX)),
@@ -216,15 +219,10 @@ impl Logins {
     }
 
     async fn ask(&self, request: Request) -> Result<Name, LoginError> {
-        let link = self.backend.link();
-        if !self.server && !link.connected && link.since_ms >= OUTAGE_AFTER_MS {
+        if self.contact.is_unreachable() {
             return Err(RpcError::NoServers.into());
         }
-        let asking = self.backend.ask(request);
-        let answer = match self.server {
-            true => asking.await,
-            false => unless_unreachable(&*self.backend, asking).await,
-        };
+        let answer = self.contact.unless_unreachable(self.backend.ask(request)).await;
         let body = match answer {
             Err(RpcError::Forbidden(text)) if text == LOGIN_REFUSED => {
                 return Err(LoginError::Refused);

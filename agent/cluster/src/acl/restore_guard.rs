@@ -85,8 +85,8 @@ impl Backend for GuardedBackend {
         self.servers.link()
     }
 
-    fn leader_lost(&self) -> BoxFuture<'static, ()> {
-        self.servers.leader_lost()
+    fn link_changed(&self, known: ServerLinkState) -> BoxFuture<'static, ()> {
+        self.servers.link_changed(known)
     }
 
     fn leave(&self) -> BoxFuture<'static, Result<(), RpcError>> {

@@ -79,7 +79,9 @@ fn fixture_of(
         AgentTokens { agent_recovery: SecretV1("recovery".into()), ..AgentTokens::default() };
     let tokens = Arc::new(TokenStore::open(tokens, None));
     let backend = servers.backend();
-    let authorizer = Authorizer::new(&config, tokens, backend, Clock::system(), &Tasks::new());
+    let contact = crate::contact::Contact::start(servers.backend(), Clock::system(), &Tasks::new());
+    let authorizer =
+        Authorizer::new(&config, tokens, backend, contact, Clock::system(), &Tasks::new());
     Fixture { authorizer, servers, up }
 }
 

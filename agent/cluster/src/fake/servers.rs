@@ -11,7 +11,6 @@ use model::backend::{Backend, BoxFuture, ByteStream, ServerLinkState};
 use model::catalog::delta;
 use model::rpc::{Reply, Request, RpcError, RpcResult};
 use tokio::sync::watch;
-use tokio::time::Instant;
 
 /// Fake servers. The test passes a function that computes their answers.
 ///
@@ -30,18 +29,11 @@ struct Shared {
     requests: Mutex<Vec<Request>>,
     /// Body of the latest request with a stream.
     uploaded: Mutex<Vec<u8>>,
-    link: Mutex<LinkState>,
+    link: watch::Sender<ServerLinkState>,
     /// Notifies blocking reads that their answers may have changed and must be computed again.
     changes: watch::Sender<()>,
     waiting: watch::Sender<usize>,
     cancelled: watch::Sender<usize>,
-}
-
-struct LinkState {
-    connected: bool,
-    leader_known: bool,
-    /// Time at which `connected` or `leader_known` last changed. `None` if neither has changed yet.
-    since: Option<Instant>,
 }
 
 impl FakeServers {
@@ -60,7 +52,7 @@ impl FakeServers {
             answer: Box::new(answer),
             requests: Mutex::default(),
             uploaded: Mutex::default(),
-            link: Mutex::new(LinkState { connected: true, leader_known: true, since: None }),
+            link: watch::Sender::new(ServerLinkState::new(true, true)),
             changes: watch::Sender::new(()),
             waiting: watch::Sender::new(0),
             cancelled: watch::Sender::new(0),
@@ -80,8 +72,7 @@ impl FakeServers {
 
     /// Changes the state of the connection to the servers.
     pub fn set_link(&self, connected: bool, leader_known: bool) {
-        let since = Some(Instant::now());
-        *rt::lock(&self.0.link) = LinkState { connected, leader_known, since };
+        self.0.link.send_replace(ServerLinkState::new(connected, leader_known));
     }
 
     /// Returns the number of requests so far.
@@ -200,9 +191,12 @@ impl Backend for FakeServers {
     }
 
     fn link(&self) -> ServerLinkState {
-        let state = rt::lock(&self.0.link);
-        let since_ms = state.since.map_or(60_000, |since| rt::millis(since.elapsed()));
-        ServerLinkState { connected: state.connected, leader_known: state.leader_known, since_ms }
+        *self.0.link.borrow()
+    }
+
+    fn link_changed(&self, known: ServerLinkState) -> BoxFuture<'static, ()> {
+        let servers = Arc::clone(&self.0);
+        Box::pin(async move { _ = servers.link.subscribe().wait_for(|link| *link != known).await })
     }
 
     fn leave(&self) -> BoxFuture<'static, Result<(), RpcError>> {

@@ -14,6 +14,8 @@ use tokio::time::sleep;
 use super::FakeMembership;
 use crate::acl::{Authorizer, TokenStore};
 use crate::appconfig::FileFollower;
+use crate::contact::Contact;
+use crate::dismissal::ClientDismissal;
 use crate::feed::ChangeFeed;
 use crate::handles::Cluster;
 use crate::last_known::{FILE, OutagePolicy};
@@ -53,23 +55,43 @@ pub fn identity(accessor: AclId, rules: &str) -> AclIdentity {
 pub fn policy(backend: Arc<dyn Backend>, config: &ClusterSettings, tasks: &Tasks) -> OutagePolicy {
     let clock = Clock::system();
     let tokens = Arc::new(TokenStore::open(AgentTokens::default(), None));
-    let authorizer = Authorizer::new(config, tokens, Arc::clone(&backend), clock.clone(), tasks);
-    OutagePolicy::start(config, backend, FakeMembership::alone(), authorizer, clock, tasks)
+    let contact = Contact::start(Arc::clone(&backend), clock.clone(), tasks);
+    let authorizer = Authorizer::new(
+        config,
+        tokens,
+        Arc::clone(&backend),
+        contact.clone(),
+        clock.clone(),
+        tasks,
+    );
+    OutagePolicy::start(config, backend, contact, FakeMembership::alone(), authorizer, clock, tasks)
 }
 
 /// Returns the access of the server `n1` to `backend`.
 pub fn cluster(backend: Arc<dyn Backend>, tasks: &Tasks) -> Cluster {
     let (config, clock, servers) = (settings(), Clock::system(), || Arc::clone(&backend));
     let tokens = Arc::new(TokenStore::open(AgentTokens::default(), None));
-    let authorizer = Authorizer::new(&config, Arc::clone(&tokens), servers(), clock.clone(), tasks);
     let view = View::new(servers(), clock.clone(), Rng::from_seed(1), tasks);
+    let contact = view.contact().clone();
+    let authorizer = Authorizer::new(
+        &config,
+        Arc::clone(&tokens),
+        servers(),
+        contact.clone(),
+        clock.clone(),
+        tasks,
+    );
     let files = FileFollower::start(&config, Arc::clone(&view), servers(), tokens, clock, tasks);
-    let leases = LeaseKeeper::new(Arc::clone(&backend), Clock::system(), tasks);
-    let instances = InstanceRegistrar::new(InstanceWriter::new(Arc::clone(&leases)), None);
+    let leases = LeaseKeeper::new(Arc::clone(&backend), contact.clone(), Clock::system(), tasks);
+    let instances =
+        InstanceRegistrar::start("n1".into(), InstanceWriter::new(Arc::clone(&leases)), None);
     let feed = ChangeFeed::new(servers(), Rng::from_seed(2), tasks);
     Cluster {
         traffic: traffic(&view, servers(), tasks),
         backend,
+        is_server: true,
+        dismissal: ClientDismissal::new(contact.clone()),
+        contact,
         view,
         authorizer,
         files,

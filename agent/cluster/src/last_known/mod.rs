@@ -11,7 +11,6 @@
 //! | module | contents |
 //! |---|---|
 //! | `app_files` | finds files in the answers about their apps, and removes secrets (no I/O) |
-//! | `contact` | decides whether the agent has lost all servers (no I/O) |
 //! | `lost_rows` | adds the rows of a replaced cluster to lists (no I/O) |
 //! | `premature` | recognises wrong answers just after an outage (no I/O) |
 //! | `read_key` | identifies the reads whose answers are stored (no I/O) |
@@ -24,7 +23,6 @@
 //! | `writer` | the task that writes the file |
 
 mod app_files;
-mod contact;
 mod file;
 mod lost_rows;
 mod premature;
@@ -41,7 +39,7 @@ mod writer;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::future::Future;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -59,7 +57,6 @@ use tokio::time::Instant;
 
 pub use self::app_files::STREAM_CONTENT_BYTES_MAX;
 pub use self::app_files::app_read;
-use self::contact::ServerContact;
 use self::file::AnswerFile;
 use self::lost_rows::RecreatedRows;
 use self::premature::is_premature;
@@ -70,6 +67,7 @@ use self::share::AnswerBudget;
 pub(crate) use self::share::is_configuration;
 use self::stored_answers::{AnswerInfo, ROW_BYTES, StoredAnswers};
 use crate::acl::Authorizer;
+use crate::contact::{Contact, ContactPhase, ContactStatus, OutageCause};
 use crate::link::is_remote_outage;
 use crate::settings::ClusterSettings;
 
@@ -79,6 +77,20 @@ pub(crate) const FILE: &str = "last-known.redb";
 /// While a request waits for the servers, the agent checks its connection to them repeatedly. This
 /// is the minimum pause between two checks.
 const LOOK: Duration = Duration::from_millis(25);
+
+/// How long a read waits for a connection if the agent has none. An agent that loses only one of several
+/// servers reconnects faster than this.
+const RECONNECT_PATIENCE: Duration = Duration::from_millis(75);
+
+/// How long a read waits for the first leader after a start. Joining the cluster and connecting to a
+/// server usually takes less time.
+const START_PATIENCE: Duration = Duration::from_millis(100);
+
+/// Time that the servers need after an outage to find all members again.
+const MEMBERS_RETURN: Duration = Duration::from_secs(30);
+
+/// Time that gossip on this node needs after an outage to find nearly all members again.
+const GOSSIP_RETURN: Duration = Duration::from_secs(10);
 
 /// How long a request waits for an answer from disk.
 const FIND_MAX: Duration = Duration::from_secs(2);
@@ -143,11 +155,7 @@ pub struct LastKnown {
     clock: Clock,
     /// End of [`SEARCH_TIME`].
     search_end: Instant,
-    contact: Mutex<ServerContact>,
-    /// Whether `contact` is [`ServerContact::Lost`]. Can be read without a lock.
-    lost: AtomicBool,
-    /// Whether `contact` is [`ServerContact::Normal`]. Can be read without a lock.
-    calm: AtomicBool,
+    contact: Contact,
     /// The answers of each [`AnswerBudget`].
     shares: [Mutex<StoredAnswers>; 2],
     file: Arc<AnswerFile>,
@@ -171,6 +179,7 @@ impl OutagePolicy {
     pub fn start(
         config: &ClusterSettings,
         backend: Arc<dyn Backend>,
+        contact: Contact,
         gossip: Arc<dyn Membership>,
         authorizer: Arc<Authorizer>,
         clock: Clock,
@@ -203,9 +212,7 @@ impl OutagePolicy {
             cache_secrets: config.last_known.cache_secrets,
             search_end: clock.now() + SEARCH_TIME,
             clock,
-            contact: Mutex::new(ServerContact::Starting),
-            lost: AtomicBool::new(false),
-            calm: AtomicBool::new(false),
+            contact,
             shares: AnswerBudget::ALL.map(empty).map(Mutex::new),
             file: Arc::new(AnswerFile::new(path)),
             namespaces: Mutex::default(),
@@ -215,6 +222,7 @@ impl OutagePolicy {
             unsaved: Notify::new(),
         });
         tasks.spawn("last-known", writer::run(Arc::clone(&last_known), tasks.token()));
+        tasks.spawn_until_stop("last-known outages", Arc::clone(&last_known).follow_outages());
         Self::LastKnown(last_known)
     }
 }
@@ -259,7 +267,14 @@ impl LastKnown {
     fn is_returning(&self) -> bool {
         self.lost_ms().is_some()
             || self.is_just_restored()
-            || self.look(Duration::ZERO) != ServerContact::Normal
+            || self.servers_lost(Duration::MAX)
+            || self.since_return().is_some()
+    }
+
+    /// Returns for how long the servers have been back, while they may still consider live nodes failed.
+    fn since_return(&self) -> Option<Duration> {
+        let back = self.contact.status().servers_back?;
+        Some(self.contact.elapsed(back)).filter(|elapsed| *elapsed < MEMBERS_RETURN)
     }
 
     /// Whether a server has answered although it knows less than this agent. This happens in two
@@ -267,7 +282,8 @@ impl LastKnown {
     /// again after an outage.
     fn is_worse(&self, read: &ReadKey, reply: &Reply) -> bool {
         let has_leader = reply.meta.known_leader;
-        if has_leader && self.calm.load(Ordering::Relaxed) {
+        let since_return = self.since_return();
+        if has_leader && since_return.is_none() {
             return false;
         }
         let known = self.answers(read.share()).get(&read.bytes, self.clock.wall_ms());
@@ -279,11 +295,9 @@ impl LastKnown {
             // Rows are missing because the token has lost a permission.
             return false;
         }
-        let contact = self.look(Duration::ZERO);
-        contact.has_gossip_returned(self.clock.now()).is_some_and(|has_returned| {
-            let members = has_returned.then(|| self.gossip.members());
-            is_premature(&reply.body, known.rows as usize, members.as_deref())
-        })
+        let has_gossip_returned = since_return.is_some_and(|elapsed| elapsed >= GOSSIP_RETURN);
+        let members = has_gossip_returned.then(|| self.gossip.members());
+        is_premature(&reply.body, known.rows as usize, members.as_deref())
     }
 
     fn store(&self, read: &ReadKey, reply: &Reply) {
@@ -367,12 +381,7 @@ impl LastKnown {
 
     /// Returns the last known answer if it is certain that no server can answer now.
     async fn without_asking(&self, read: &ReadKey, bounds: ReadBounds) -> Option<Reply> {
-        // As long as the servers respond, only this first condition is evaluated. It costs almost
-        // nothing.
-        if !self.lost.load(Ordering::Relaxed)
-            || !self.servers_lost(Duration::ZERO)
-            || self.backend.link().connected
-        {
+        if self.contact.is_connected() || !self.servers_lost(Duration::ZERO) {
             return None;
         }
         let reply = Box::pin(self.find(read, self.age_max(bounds))).await?;
@@ -400,7 +409,7 @@ impl LastKnown {
     /// Returns how old the last known answer may be if the agent returns it now, and does not wait
     /// for the servers any longer.
     fn age_max(&self, bounds: ReadBounds) -> Option<Duration> {
-        let is_certain = self.lost.load(Ordering::Relaxed) && self.clock.now() >= self.search_end;
+        let is_certain = self.servers_lost(Duration::MAX) && self.clock.now() >= self.search_end;
         match bounds.age_max {
             age_max if is_certain => age_max,
             age_max => Some(age_max.map_or(RECENT, |most| most.min(RECENT))),
@@ -410,40 +419,42 @@ impl LastKnown {
     /// Whether the agent has lost all servers, and has not yet found a server again that knows a
     /// leader. `waited` is the time for which the caller has waited for them.
     pub fn servers_lost(&self, waited: Duration) -> bool {
-        self.look(waited) == ServerContact::Lost
+        if self.contact.has_leader() {
+            return false;
+        }
+        let ContactStatus { phase, link, has_had_leader, is_unreachable, .. } =
+            self.contact.status();
+        let is_failing = if has_had_leader { !link.connected } else { waited >= START_PATIENCE };
+        phase == ContactPhase::Lost(OutageCause::NoServer)
+            || is_unreachable
+            || is_failing && self.contact.link_age() >= RECONNECT_PATIENCE
     }
 
-    /// Checks the connection to the servers, and updates `contact`. `waited` is explained at
-    /// [`LastKnown::servers_lost`].
-    fn look(&self, waited: Duration) -> ServerContact {
-        let (link, now) = (self.backend.link(), self.clock.now());
-        let mut contact = rt::lock(&self.contact);
-        let before = *contact;
-        *contact = before.next(link, waited, now);
-        let after = *contact;
-        if after == before {
-            return after;
-        }
-        self.lost.store(after == ServerContact::Lost, Ordering::Relaxed);
-        self.calm.store(after == ServerContact::Normal, Ordering::Relaxed);
-        drop(contact);
-        if self.is_empty() {
-            return after;
-        }
-        if after == ServerContact::Lost {
-            tracing::warn!(
-                "no server can be reached: answering requests for services and nodes from the last \
-                 known data"
-            );
-        } else if before == ServerContact::Lost {
-            tracing::info!(
-                "a server responds again: requests for services and nodes go to the servers again"
-            );
+    /// Logs when the answers come into use and when the servers are back.
+    async fn follow_outages(self: Arc<Self>) {
+        _ = self.loaded.subscribe().wait_for(|loaded| *loaded).await;
+        loop {
+            let has_no_server = ContactPhase::Lost(OutageCause::NoServer);
+            self.contact
+                .until(|status| status.phase == has_no_server || status.is_unreachable)
+                .await;
+            let is_used = !self.is_empty();
+            if is_used {
+                tracing::warn!(
+                    "no server can be reached: answering requests for services and nodes from the \
+                     last known data"
+                );
+            }
+            self.contact.until_leader().await;
+            if is_used {
+                tracing::info!(
+                    "a server responds again: requests for services and nodes go to the servers again"
+                );
+            }
             for share in AnswerBudget::ALL {
                 self.answers(share).forget_saved();
             }
         }
-        after
     }
 
     fn answers(&self, share: AnswerBudget) -> MutexGuard<'_, StoredAnswers> {

@@ -14,7 +14,6 @@ use super::LastKnown;
 use super::read_key::{namespace_of, token_prefix};
 use super::share::AnswerBudget;
 use crate::acl::{OriginCluster, SharedTokens, TokenFile};
-use crate::merge::PeerSource;
 use crate::settings::ClusterSettings;
 use crate::{link, record};
 
@@ -27,25 +26,16 @@ const PAUSE_MIN: Duration = Duration::from_secs(1);
 /// Time between two checks while the servers wait for a restore.
 const RESTORE_LOOK: Duration = Duration::from_secs(5);
 
-/// Time between two looks for a leader.
-const LOOK: Duration = Duration::from_millis(50);
-
 struct Rechecker {
     last_known: Arc<LastKnown>,
     tokens: Arc<SharedTokens>,
-    source: Option<Arc<PeerSource>>,
     interval: Duration,
     age_max_ms: u64,
 }
 
 /// Reads the stored permissions, and starts to check and to save them. Call this before the agent
 /// answers requests.
-pub async fn start_rechecks(
-    last_known: &Arc<LastKnown>,
-    source: Option<Arc<PeerSource>>,
-    config: &ClusterSettings,
-    tasks: &Tasks,
-) {
+pub async fn start_rechecks(last_known: &Arc<LastKnown>, config: &ClusterSettings, tasks: &Tasks) {
     let Some(path) = config.data_dir.as_ref().map(|folder| folder.join(FILE)) else { return };
     let file: TokenFile = record::load(path.clone()).await.unwrap_or_default();
     let age_max_ms = rt::millis(config.last_known_good_max_age);
@@ -58,22 +48,20 @@ pub async fn start_rechecks(
     let saved = Arc::clone(&tokens);
     record::keep_saved(path, &tokens.unsaved, tasks, move || saved.with(|known| known.encode()));
     let interval = (config.acl.token_ttl / 3 * 2).max(PAUSE_MIN);
-    let rechecker =
-        Rechecker { last_known: Arc::clone(last_known), tokens, source, interval, age_max_ms };
+    let rechecker = Rechecker { last_known: Arc::clone(last_known), tokens, interval, age_max_ms };
     tasks.spawn_until_stop("recheck", rechecker.run());
 }
 
 impl Rechecker {
     async fn run(self) {
-        let LastKnown { backend, loaded, .. } = &*self.last_known;
+        let LastKnown { contact, loaded, .. } = &*self.last_known;
         _ = loaded.subscribe().wait_for(|loaded| *loaded).await;
         loop {
             self.remove_outdated();
-            while !backend.link().leader_known {
-                if !backend.link().connected {
-                    self.change_origin(OriginCluster::on_servers_lost);
-                }
-                sleep(LOOK).await;
+            let status = contact.until(|it| it.link.leader_known || !it.link.connected).await;
+            if !status.link.leader_known {
+                self.change_origin(OriginCluster::on_servers_lost);
+                contact.until_leader().await;
             }
             let round = async {
                 let pause = self.check().await.unwrap_or(PAUSE_MIN);
@@ -82,7 +70,7 @@ impl Rechecker {
             };
             tokio::select! {
                 biased;
-                () = backend.leader_lost() => {}
+                _ = contact.until(|status| !status.link.leader_known) => {}
                 () = round => {}
             }
         }
@@ -96,10 +84,10 @@ impl Rechecker {
         let known = RecheckRequest { namespaces, tokens: self.tokens.with(|it| it.fingerprints()) };
         let (verdicts, creations) = match link::recheck(&**backend, known.clone()).await {
             Ok(reply) => {
-                if let Some(source) = self.source.as_ref().filter(|_| reply.refuses_registrations) {
+                if reply.refuses_registrations {
                     // No answer may come from the catalog alone until the outage is confirmed.
-                    source.peers.catalog_is_missing();
-                    source.peers.catalog_is_full();
+                    self.last_known.contact.on_catalog_doubted();
+                    self.last_known.contact.on_alarm();
                 }
                 if self.is_other_cluster(reply.cluster_id) {
                     return Ok(RESTORE_LOOK);
@@ -109,6 +97,7 @@ impl Rechecker {
             Err(error) if error.is_foreign() => {
                 // Older servers do not say which cluster they are.
                 self.change_origin(|origin, _| *origin = OriginCluster::default());
+                self.last_known.contact.on_cluster(false);
                 (vec![TokenVerdict::Undecided; known.tokens.len()], Vec::new())
             }
             Err(error) => return Err(error),
@@ -127,7 +116,7 @@ impl Rechecker {
         }
         // A young cluster gets its id a moment after its first election.
         let has_id = self.tokens.with(|stored| stored.origin.cluster_id.is_some());
-        let led = Duration::from_millis(backend.link().since_ms).max(PAUSE_MIN);
+        let led = self.last_known.contact.link_age().max(PAUSE_MIN);
         Ok(if has_id { self.interval } else { self.interval.min(led) })
     }
 
@@ -136,9 +125,7 @@ impl Rechecker {
         let (was_replaced, old_before, is_replaced) = self.change_origin(|origin, now_ms| {
             (origin.is_replaced(), origin.on_leader(cluster_id, now_ms), origin.is_replaced())
         });
-        if let Some(source) = self.source.as_ref().filter(|_| is_replaced) {
-            source.peers.catalog_is_missing();
-        }
+        self.last_known.contact.on_cluster(is_replaced);
         if is_replaced && !was_replaced {
             tracing::warn!(
                 "the servers are a new cluster: keeping the last known data that they lack until \

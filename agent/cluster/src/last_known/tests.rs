@@ -1,7 +1,7 @@
 //! Tests with fake servers and a real file.
 
 use std::path::Path;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use model::acl::AclReply;
 use model::appconfig::{AppRead, AppReply, PlainText};

@@ -1,7 +1,6 @@
 //! Reads the stored answers at the start, and writes new ones in batches.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use model::Name;
@@ -227,7 +226,7 @@ impl LastKnown {
             answers.restore_removed(changes.removed);
             return None;
         }
-        if !self.lost.load(Ordering::Relaxed) {
+        if !self.servers_lost(Duration::MAX) {
             answers.forget_saved();
         }
         Some(changes.answers.iter().map(|(_, record)| record.len()).sum())

@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep};
 
 use super::ClientScope;
 use super::queues::ScopeQueues;
+use crate::contact::Contact;
 use crate::view::is_outage;
 
 /// Time for which renewals in the background are collected.
@@ -24,9 +25,9 @@ const COLLECT_TIME: Duration = Duration::from_millis(100);
 /// Pause after a renewal that no server has answered.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
-/// Time after the return of a leader in which adapters register the instances of open connections
-/// again, in milliseconds. Until then, a held lease that the leader lacks does not count as lost.
-const REPAIR_MS: u64 = 20_000;
+/// Time after the return of a leader in which this agent registers the instances of open connections
+/// again. Until then, a held lease that the leader lacks does not count as lost.
+const REPAIR_TIME: Duration = Duration::from_secs(20);
 
 /// Age from which a renewal in the background is dropped. It could revive a client that has died.
 const RENEWAL_AGE_MAX: Duration = Duration::from_secs(7);
@@ -48,6 +49,7 @@ type WaitingRenewal = (u64, oneshot::Sender<Result<RenewalAnswer, RpcError>>);
 /// Renews leases for the clients of this agent.
 pub struct LeaseKeeper {
     pub(super) backend: Arc<dyn Backend>,
+    pub(super) contact: Contact,
     pub(super) tasks: Tasks,
     pub(super) clock: Clock,
     /// Whether this agent has accepted registrations that the leader does not have yet.
@@ -78,9 +80,15 @@ pub struct HeldLease {
 
 impl LeaseKeeper {
     /// Creates a keeper. It has no task while it has nothing to renew.
-    pub fn new(backend: Arc<dyn Backend>, clock: Clock, tasks: &Tasks) -> Arc<Self> {
+    pub fn new(
+        backend: Arc<dyn Backend>,
+        contact: Contact,
+        clock: Clock,
+        tasks: &Tasks,
+    ) -> Arc<Self> {
         Arc::new(Self {
             backend,
+            contact,
             tasks: tasks.clone(),
             started: clock.now(),
             clock,
@@ -146,9 +154,7 @@ impl LeaseKeeper {
                     match answer.map(|renewal| renewal.result) {
                         Ok(RenewalResult::Renewed(_)) => {}
                         Err(error) if is_outage(&error) => pause = RETRY_PAUSE,
-                        Ok(RenewalResult::Unknown)
-                            if keeper.backend.link().since_ms < REPAIR_MS =>
-                        {
+                        Ok(RenewalResult::Unknown) if keeper.contact.link_age() < REPAIR_TIME => {
                             pause = RETRY_PAUSE;
                         }
                         Ok(_) | Err(_) if is_early => pause = RETRY_PAUSE,

@@ -8,31 +8,25 @@
 //! |---|---|
 //! | `keeper` | renewals: confirmed, in the background, or for as long as a connection is open |
 //! | `writer` | registrations and other changes of instances |
-//! | `registrar` | accepts them while there is no leader, and writes them later |
-//! | `provisional` | the changes that were accepted in this way |
-//! | `heard` | the instances whose clients this agent hears, for which it speaks during an outage |
-//! | `offers` | passes both kinds on to the peers and the disk |
-//! | `partition` | decides whether the cluster may go on without this agent |
+//! | `registrar` | what adapters call: has the leader commit a change, or accepts it without one |
+//! | `owned` | the registrations that this agent owns, and states to the catalog and the peers |
 //! | `queues` | the queues |
 
-mod heard;
 mod keeper;
-mod offers;
-mod partition;
-mod provisional;
+mod owned;
 mod queues;
 mod registrar;
 #[cfg(test)]
 mod tests;
 mod writer;
 
+use std::sync::Weak;
+
 use model::Name;
-use model::row::ClientKindV1;
+use model::row::{ClientKindV1, InstanceKeyV1};
 use model::rpc::{ClientProtocol, Op, Request};
 
-pub use self::heard::override_edits;
 pub use self::keeper::{HeldLease, LeaseKeeper, RenewalAnswer};
-pub use self::provisional::ChangeTarget;
 pub use self::registrar::{HeartbeatAnswer, InstanceRegistrar};
 pub use self::writer::InstanceWriter;
 
@@ -46,6 +40,22 @@ pub struct ClientScope {
     /// Secret of their token; empty if they are anonymous.
     pub token: Name,
 }
+
+/// The facts about a change that an agent needs to speak for it.
+#[derive(Debug, Clone, Default)]
+pub struct ChangeTarget {
+    /// Name of the service in the catalog.
+    pub service: Name,
+    /// The instances that the lease of a registration has had so far.
+    pub replaced: Vec<InstanceKeyV1>,
+    /// The connection for which the lease lasts, if it needs no heartbeats.
+    pub connection: Option<Weak<OpenConnection>>,
+}
+
+/// Exists for as long as a client's connection is open. Until then, the agent keeps the instances of the
+/// connection in the catalog, even if others remove them.
+#[derive(Debug, Default)]
+pub struct OpenConnection;
 
 impl ClientScope {
     fn request(&self, op: Op) -> Request {

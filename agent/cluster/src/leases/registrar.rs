@@ -1,48 +1,30 @@
-//! Accepts registrations and removals while there is no leader, offers them to peers, and writes
-//! them when the servers are back.
+//! The one way in which adapters change instances: through the leader, or without one on this agent.
 
 use std::net::IpAddr;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use model::NodeId;
+use model::Name;
 use model::acl::{Access, Resource};
-use model::backend::{Backend, BoxFuture};
+use model::backend::BoxFuture;
 use model::command::Rejection;
-use model::gossip::members::Membership;
-use model::instance::{InstanceChangeV1, InstanceRead};
-use model::row::LeaseKeyV1;
-use model::rpc::{Consistency, Request, RpcError};
-use tokio::sync::watch;
+use model::instance::{InstanceChangeV1, InstanceStatementV1};
+use model::rpc::RpcError;
 use tokio::time::sleep;
 
-use super::offers::InstanceOffers;
-use super::partition::{self, PartitionRisk};
-use super::provisional::{ChangeKey, ChangeTarget, SavedChange, service_key};
-use super::{ClientScope, InstanceWriter, heard};
-use crate::merge::{DiscoveryMode, PeerSource};
-use crate::view::is_outage;
+use super::owned::{ClientChange, EntryKey, HeartbeatEffect, OwnedInstances, entry_key};
+use super::{ChangeTarget, ClientScope, InstanceWriter};
+use crate::acl::RestoreGuard;
+use crate::merge::PeerSource;
 
-/// Time limit of the read that tests whether a server is ready, in milliseconds.
-const READY_HOLD_MS: u64 = 200;
-
-/// Time between two looks at the leader and at the heartbeats, while there are accepted changes.
-const LOOK: Duration = Duration::from_millis(200);
-
-/// How long a change waits for the outage to begin, if the servers are gone or lack disk space. An agent
-/// that has just started needs three seconds.
+/// How long a failed change waits for the outage to begin, if the servers are gone or lack disk space. An
+/// agent that has just started needs three seconds to declare one.
 const OUTAGE_WAIT: Duration = Duration::from_secs(4);
 
-/// Changes instances through the leader, or provisionally on this agent.
+/// Changes instances, and speaks for those whose clients this agent hears.
 pub struct InstanceRegistrar {
-    writer: Arc<InstanceWriter>,
-    /// `None` if the agent does not use its peers, and accepts no change itself.
-    offers: Option<Arc<InstanceOffers>>,
-    risk: watch::Sender<PartitionRisk>,
-    /// Whether this agent is a server that has not answered a read since its start.
-    is_starting: AtomicBool,
+    owned: Arc<OwnedInstances>,
 }
 
 /// What an adapter does with a heartbeat.
@@ -56,73 +38,43 @@ pub enum HeartbeatAnswer {
     AskLeader,
 }
 
-impl InstanceRegistrar {
-    /// Creates a registrar.
-    pub fn new(writer: Arc<InstanceWriter>, source: Option<Arc<PeerSource>>) -> Arc<Self> {
-        let offers = source.map(|source| InstanceOffers::new(Arc::clone(&writer), source));
-        let (risk, is_starting) = Default::default();
-        Arc::new(Self { writer, offers, risk, is_starting })
-    }
+/// Marks a registration while a change of its client is on its way to the leader.
+struct LiveWrite<'a> {
+    owned: &'a OwnedInstances,
+    key: &'a EntryKey,
+}
 
-    /// Starts the tasks for outages. `backend` must report the loss of the leader.
-    pub fn start(&self, node: NodeId, backend: Arc<dyn Backend>, gossip: Arc<dyn Membership>) {
-        let tasks = &self.writer.keeper.tasks;
-        let is_server = gossip.members().list.iter().any(|it| it.id == node && it.is_server());
-        self.is_starting.store(is_server, Ordering::Relaxed);
-        let following = partition::follow(self.risk.clone(), node, backend, gossip);
-        tasks.spawn_until_stop("partition risk", following);
-        if let Some(offers) = self.offers.clone() {
-            tasks.spawn_until_stop("heard leases", heard::run(offers, self.risk.subscribe()));
-        }
+impl InstanceRegistrar {
+    /// Starts the registrar of the agent on this node. Without `source`, it accepts no change itself.
+    pub fn start(
+        node: Name,
+        writer: Arc<InstanceWriter>,
+        source: Option<Arc<PeerSource>>,
+    ) -> Arc<Self> {
+        Arc::new(Self { owned: OwnedInstances::start(node, writer, source) })
     }
 
     /// Accepts the changes again that the last run could not write, and saves new ones from now on.
     pub async fn restore(&self, data_dir: &Path) {
-        let Some(offers) = &self.offers else { return };
-        let accept_again = |SavedChange { scope, change, service, replaced, accepted_ms }| {
-            // The connection has ended, so its instances last only until the end of their lease.
-            let target = ChangeTarget { service, replaced, is_held: false };
-            _ = accept(offers, &scope, change, &target, accepted_ms);
-        };
-        offers.restore(data_dir, accept_again).await;
+        if self.owned.source.is_some() {
+            self.owned.restore(data_dir).await;
+        }
+    }
+
+    /// Records whether other agents ask this one about its instances. When this returns, the protocol
+    /// between peers has them.
+    pub fn set_asked(&self, is_asked: bool) {
+        self.owned.set_asked(is_asked);
     }
 
     /// Whether registrations are provisional now.
     pub fn is_provisional(&self) -> bool {
-        self.offers.as_ref().is_some_and(|offers| offers.source.mode() == DiscoveryMode::Outage)
+        let OwnedInstances { source, contact, .. } = &*self.owned;
+        source.is_some() && contact.phase().is_lost()
     }
 
-    /// Fails if this is a server without a leader, and the other servers may have one. A heartbeat is
-    /// then noted but refused, so that its client moves on before its lease ends there.
-    pub fn require_majority(&self) -> Result<(), RpcError> {
-        match *self.risk.borrow() {
-            PartitionRisk::CutOffServer => Err(RpcError::NoLeader),
-            PartitionRisk::Unlikely | PartitionRisk::Isolated => Ok(()),
-        }
-    }
-
-    /// Returns when [`InstanceRegistrar::require_majority`] next begins to fail.
-    pub async fn next_cut(&self) {
-        let mut risks = self.risk.subscribe();
-        while risks.changed().await.is_ok() && self.require_majority().is_ok() {}
-    }
-
-    /// Fails if a load balancer should prefer other agents: this is a server that is cut off, or
-    /// that does not answer reads yet.
-    pub async fn require_ready(&self) -> Result<(), RpcError> {
-        if self.is_starting.load(Ordering::Relaxed) {
-            let read = Request::new(InstanceRead::Selected(Vec::new()).into());
-            let read = Request { consistency: Consistency::Stale, hold_ms: READY_HOLD_MS, ..read };
-            match self.writer.keeper.backend.ask(read).await {
-                Err(error) if is_outage(&error) => return Err(error),
-                _ => self.is_starting.store(false, Ordering::Relaxed),
-            }
-        }
-        self.require_majority()
-    }
-
-    /// Like [`InstanceWriter::write`]. Without a leader, accepts a registration or removal itself if
-    /// the token is known to allow it, and refuses other changes at once.
+    /// Makes a change for the client with this address, and returns whether its object exists. During an
+    /// outage, accepts a registration or removal itself if the token is known to allow it.
     pub fn write(
         self: &Arc<Self>,
         scope: ClientScope,
@@ -132,53 +84,83 @@ impl InstanceRegistrar {
     ) -> BoxFuture<'static, Result<bool, RpcError>> {
         let this = Arc::clone(self);
         Box::pin(async move {
-            let offers = this.offers.as_ref();
-            let Some(offers) = offers.filter(|_| ChangeKey::of(scope.kind, &change).is_some())
-            else {
+            let Some(key) = entry_key(&scope, &target.service, &change) else {
                 this.require_servers()?;
-                return this.writer.write(&scope, client, change).await;
+                let statement = InstanceStatementV1::new(target.service, change);
+                return Ok(this.owned.writer.write(&scope, client, statement).await?.is_found);
             };
-            let source = &offers.source;
-            // This also puts the token into the cache, where an outage needs it.
-            let caller = source.caller(&scope.token, &scope.namespace).await;
-            if let Ok(Some(caller)) = &caller {
-                source.note_writer(&scope.token, &scope.namespace);
-                if caller.allows(Resource::Service, Access::Write, &target.service) {
-                    this.forget(&scope, &target, &change);
+            let made = ClientChange { key: &key, scope: &scope, change: &change, target: &target };
+            match &this.owned.source {
+                Some(source) => this.commit_or_accept(source, &made, client).await,
+                None => {
+                    this.require_servers()?;
+                    this.commit(&made, client).await
                 }
             }
-            if !must_accept(offers, &scope, &target) {
-                let writing = async {
-                    let result = this.writer.write(&scope, client, change.clone()).await;
-                    if result.is_ok() {
-                        this.speak_for(&scope, &change, target.is_held);
-                    } else if result.as_ref().is_err_and(RpcError::is_disk_full) {
-                        source.peers.catalog_is_full();
-                        sleep(OUTAGE_WAIT).await;
-                    } else if !this.writer.keeper.backend.link().leader_known {
-                        sleep(OUTAGE_WAIT).await;
-                    }
-                    result
-                };
-                // Repeating a change has no further effect, so it may also reach a server.
-                tokio::select! {
-                    biased;
-                    result = writing => {
-                        if !result.as_ref().is_err_and(crate::acl::RestoreGuard::has_caused) {
-                            return result;
-                        }
-                    }
-                    () = source.until(|mode| mode == DiscoveryMode::Outage) => {}
-                }
-            }
-            change.check().map_err(|text| RpcError::Rejected(Rejection::Other(text)))?;
-            let caller = caller?.ok_or(RpcError::NoLeader)?;
-            let allowed = caller.require(Resource::Service, Access::Write, Some(&target.service));
-            allowed.map_err(|refusal| RpcError::Forbidden(refusal.to_string()))?;
-            accept(offers, &scope, change.clone(), &target, this.writer.keeper.clock.wall_ms())?;
-            this.speak_for(&scope, &change, target.is_held);
-            Ok(true)
         })
+    }
+
+    async fn commit_or_accept(
+        &self,
+        source: &PeerSource,
+        made: &ClientChange<'_>,
+        client: Option<IpAddr>,
+    ) -> Result<bool, RpcError> {
+        let (contact, ClientScope { token, namespace, .. }) = (&self.owned.contact, made.scope);
+        // This also puts the token into the cache, where an outage needs it.
+        let caller = source.caller(token, namespace).await;
+        if matches!(caller, Ok(Some(_))) {
+            source.note_writer(token, namespace);
+        }
+        let committing = async {
+            let result = self.commit(made, client).await;
+            if result.as_ref().is_err_and(RpcError::is_disk_full) {
+                contact.on_alarm();
+                sleep(OUTAGE_WAIT).await;
+            } else if result.is_err() && !contact.has_leader() {
+                sleep(OUTAGE_WAIT).await;
+            }
+            result
+        };
+        // Repeating a change has no further effect, so it may also reach a server.
+        tokio::select! {
+            biased;
+            _ = contact.until(|status| status.phase.is_lost()) => {}
+            result = committing => {
+                if !result.as_ref().is_err_and(RestoreGuard::has_caused) {
+                    return result;
+                }
+            }
+        }
+        made.change.check().map_err(|text| RpcError::Rejected(Rejection::Other(text)))?;
+        let caller = caller?.ok_or(RpcError::NoLeader)?;
+        let allowed = caller.require(Resource::Service, Access::Write, Some(&made.target.service));
+        allowed.map_err(|refusal| RpcError::Forbidden(refusal.to_string()))?;
+        let now = self.owned.now();
+        self.owned.change(|table| table.accept(made, now)).map(|()| true)
+    }
+
+    /// Has the leader commit a change, and becomes the owner of its registration.
+    async fn commit(
+        &self,
+        made: &ClientChange<'_>,
+        client: Option<IpAddr>,
+    ) -> Result<bool, RpcError> {
+        let owned = &self.owned;
+        let has_room = owned.change(|table| {
+            table.count_live_write(made.key, true);
+            table.has_room()
+        });
+        let _live = LiveWrite { owned, key: made.key };
+        let statement = InstanceStatementV1 {
+            owner: owned.owner.clone().filter(|_| has_room),
+            ..InstanceStatementV1::new(Name::clone(&made.target.service), made.change.clone())
+        };
+        let outcome = owned.writer.write(made.scope, client, statement).await?;
+        // Another client may have taken over the instances in the same log entry.
+        let is_found = outcome.is_found || outcome.registration.is_some();
+        owned.on_committed(made, outcome);
+        Ok(is_found)
     }
 
     /// Sends a change in a request of its own, and never accepts it provisionally. So a server that
@@ -190,31 +172,9 @@ impl InstanceRegistrar {
         change: InstanceChangeV1,
     ) -> Result<(), RpcError> {
         self.require_servers()?;
-        let results = self.writer.send(scope, client, vec![change]).await?;
+        let statement = InstanceStatementV1::new(Name::default(), change);
+        let results = self.owned.writer.send(scope, vec![statement], vec![client]).await?;
         results.into_iter().try_for_each(|result| result.map(drop))
-    }
-
-    /// Records that this agent hears the client of an accepted registration, as
-    /// [`InstanceRegistrar::write`] does. See [`ChangeTarget::is_held`].
-    pub fn speak_for(&self, scope: &ClientScope, change: &InstanceChangeV1, is_held: bool) {
-        let Some(offers) = &self.offers else { return };
-        let now = (self.writer.keeper.clock.now(), self.writer.keeper.clock.wall_ms());
-        offers.change(|it| it.heard.on_registered(scope, change, is_held, now));
-    }
-
-    fn forget(&self, scope: &ClientScope, target: &ChangeTarget, change: &InstanceChangeV1) {
-        let Some(offers) = &self.offers else { return };
-        let service = service_key(scope, &target.service);
-        offers.change(|it| it.heard.on_removal(&service, scope.kind, change));
-    }
-
-    /// Lets the lease of a connection run out, because its client was sent to another agent.
-    pub fn release_lease(&self, scope: &ClientScope, id: u64, targets: &[ChangeTarget]) {
-        let Some(offers) = &self.offers else { return };
-        let (lease, now) = (LeaseKeyV1 { kind: scope.kind, id }, self.writer.keeper.clock.now());
-        for target in targets {
-            offers.change(|it| it.heard.release(&service_key(scope, &target.service), lease, now));
-        }
     }
 
     /// Ends a lease in the background. `targets` are the services in which it has instances.
@@ -223,25 +183,26 @@ impl InstanceRegistrar {
         scope: ClientScope,
         client: Option<IpAddr>,
         id: u64,
-        targets: Vec<ChangeTarget>,
+        mut targets: Vec<ChangeTarget>,
     ) {
-        let (this, end) = (Arc::clone(self), InstanceChangeV1::EndLease(id));
-        for target in &targets {
-            self.forget(&scope, target, &end);
+        // A registration may have been stored although its client has got no answer.
+        if targets.is_empty() {
+            targets.push(ChangeTarget::default());
         }
-        self.writer.keeper.tasks.spawn_until_stop("end of lease", async move {
-            // A registration may have been stored although its client has got no answer.
-            if targets.is_empty() {
-                _ = this.writer.write(&scope, client, end.clone()).await;
-            }
+        let (this, end) = (Arc::clone(self), InstanceChangeV1::EndLease(id));
+        self.owned.writer.keeper.tasks.spawn_until_stop("end of lease", async move {
+            let mut has_ended = false;
             for target in targets {
-                let result = this.write(scope.clone(), client, end.clone(), target).await;
-                let is_normal = this.offers.as_ref().is_none_or(|offers| {
-                    offers.source.mode() == DiscoveryMode::Normal
-                        && offers.change(|it| it.provisional.is_empty())
-                });
-                if result.is_ok() && is_normal {
-                    return;
+                let owned = &this.owned;
+                // The leader ends the lease in all services at once, but peers are told of each.
+                let is_told = |unwritten| unwritten == 0 && owned.contact.phase().is_normal();
+                if has_ended && is_told(owned.change(|table| table.unwritten())) {
+                    if let Some(key) = entry_key(&scope, &target.service, &end) {
+                        owned.change(|table| table.remove(&key));
+                    }
+                } else {
+                    has_ended =
+                        this.write(scope.clone(), client, end.clone(), target).await.is_ok();
                 }
             }
         });
@@ -255,111 +216,28 @@ impl InstanceRegistrar {
         id: u64,
         may_write: bool,
     ) -> HeartbeatAnswer {
-        let Some(offers) = &self.offers else { return HeartbeatAnswer::AskLeader };
-        let (service, lease) = (service_key(scope, service), LeaseKeyV1 { kind: scope.kind, id });
-        let (keeper, now) = (&self.writer.keeper, self.writer.keeper.clock.now());
-        let (unwritten, heard) = offers.change(|it| {
-            let heard = it.heard.on_heartbeat(&service, lease, (&scope.token, may_write), now);
-            let is_allowed = may_write || heard.is_some();
-            (if is_allowed { it.provisional.renew(&service, lease, now) } else { None }, heard)
-        });
-        match unwritten {
-            Some(ttl) => HeartbeatAnswer::Kept(ttl),
-            None if self.is_provisional() && (may_write || heard.is_some()) => {
-                // A leader without disk space still keeps its timers.
-                let is_known = keeper.renew_later(scope, id);
-                heard.filter(|_| is_known).map_or(HeartbeatAnswer::Unknown, HeartbeatAnswer::Kept)
+        let (keeper, lease) = (&self.owned.writer.keeper, (service, id));
+        let now = keeper.clock.now();
+        match self.owned.change(|table| table.on_heartbeat(scope, lease, may_write, now)) {
+            HeartbeatEffect::Unwritten(ttl) => HeartbeatAnswer::Kept(ttl),
+            _ if !self.is_provisional() => HeartbeatAnswer::AskLeader,
+            // A leader without disk space still keeps its timers.
+            HeartbeatEffect::Owned(ttl) if keeper.renew_later(scope, id) => {
+                HeartbeatAnswer::Kept(ttl)
             }
-            None => HeartbeatAnswer::AskLeader,
+            HeartbeatEffect::Unknown if !may_write => HeartbeatAnswer::AskLeader,
+            HeartbeatEffect::Owned(_) | HeartbeatEffect::Unknown => HeartbeatAnswer::Unknown,
         }
     }
 
     /// Fails at once if no server can be reached. Clients would give up before they learn why.
     fn require_servers(&self) -> Result<(), RpcError> {
-        let link = self.writer.keeper.backend.link();
-        if link.connected || link.since_ms < 1_000 { Ok(()) } else { Err(RpcError::NoServers) }
+        if self.owned.contact.is_unreachable() { Err(RpcError::NoServers) } else { Ok(()) }
     }
 }
 
-/// Whether a change must be provisional. After an outage, it must not overtake earlier ones, and
-/// peers must not continue to show those. A restore must not undo it.
-fn must_accept(offers: &InstanceOffers, scope: &ClientScope, target: &ChangeTarget) -> bool {
-    let (mode, service) = (offers.source.mode(), service_key(scope, &target.service));
-    let (has_some, has_unwritten) = offers.change(|it| it.provisional.state_of(&service));
-    mode == DiscoveryMode::Outage
-        || has_unwritten
-        || mode == DiscoveryMode::Returning && (has_some || offers.awaits_restore())
-}
-
-fn accept(
-    offers: &Arc<InstanceOffers>,
-    scope: &ClientScope,
-    change: InstanceChangeV1,
-    target: &ChangeTarget,
-    wall_ms: u64,
-) -> Result<(), RpcError> {
-    let keeper = &offers.writer.keeper;
-    offers.change(|it| {
-        it.provisional.accept(scope, change, target, (keeper.clock.now(), wall_ms))?;
-        keeper.has_unwritten.store(true, Ordering::Relaxed);
-        if !std::mem::replace(&mut it.is_writing, true) {
-            keeper
-                .tasks
-                .spawn_until_stop("provisional instances", write_accepted(Arc::clone(offers)));
-        }
-        Ok(())
-    })
-}
-
-/// Writes the accepted changes whenever there is a leader, until none is left.
-async fn write_accepted(offers: Arc<InstanceOffers>) {
-    let (keeper, source) = (&offers.writer.keeper, &offers.source);
-    let mut has_awaited_restore = false;
-    loop {
-        sleep(LOOK).await;
-        let mut writes = Vec::new();
-        if keeper.backend.link().leader_known && source.mode() != DiscoveryMode::Outage {
-            let unwritten = offers.change(|it| it.provisional.unwritten());
-            for it in unwritten {
-                writes.push((offers.writer.write(&it.scope, None, it.change.clone()), it));
-            }
-        }
-        for (writing, sent) in writes {
-            let error = writing.await.err();
-            if error.as_ref().is_some_and(RpcError::is_disk_full) {
-                source.peers.catalog_is_full();
-                continue;
-            }
-            if error.as_ref().is_some_and(is_outage) {
-                continue;
-            }
-            if let Some(error) = &error {
-                tracing::warn!(service = %sent.service.1, %error,
-                    "the servers refuse a change of instances that was accepted without them");
-            }
-            offers
-                .change(|it| it.provisional.on_written(&sent, error.is_some(), keeper.clock.now()));
-            offers.unsaved.notify_one();
-        }
-        let awaits_restore = offers.awaits_restore();
-        let is_restored =
-            std::mem::replace(&mut has_awaited_restore, awaits_restore) && !awaits_restore;
-        let goes_on = offers.change(|it| {
-            // The writes above can take longer than a removal is kept, so it must not expire first.
-            if awaits_restore {
-                it.provisional.keep_removals(keeper.clock.now());
-            } else if is_restored {
-                it.provisional.repeat_removals();
-            }
-            it.provisional.expire(keeper.clock.now());
-            let unwritten = it.provisional.unwritten_count();
-            metrics::gauge!("muster.peers.provisional").set(unwritten as f64);
-            keeper.has_unwritten.store(unwritten > 0, Ordering::Relaxed);
-            it.is_writing = !it.provisional.is_empty();
-            it.is_writing
-        });
-        if !goes_on {
-            return;
-        }
+impl Drop for LiveWrite<'_> {
+    fn drop(&mut self) {
+        self.owned.change(|table| table.count_live_write(self.key, false));
     }
 }

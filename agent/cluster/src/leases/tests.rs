@@ -8,12 +8,13 @@ use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use model::LogIndex;
 use model::client_lease::{LeaseOp, LeaseReply, RenewalResult};
-use model::instance::{InstanceChangeV1, InstanceOp};
+use model::instance::{InstanceChangeV1, InstanceOp, InstanceStatementV1};
 use model::rpc::{Body, Consistency, Meta, Reply, RpcError};
 use rt::{Clock, Tasks};
 use tokio::time::sleep;
 
 use super::*;
+use crate::contact::Contact;
 use crate::fake::FakeServers;
 
 /// A keeper whose servers know the leases with even ids, and need 10 ms for a request.
@@ -41,9 +42,11 @@ fn fixture(tasks: &Tasks) -> KeeperFixture {
                 op => panic!("{op:?}"),
             },
             Op::ClientInstances(op) => match &**op {
-                InstanceOp::Write(_, changes) => {
-                    let exists = |it: &_| *it != InstanceChangeV1::DeleteSettings("7".into());
-                    Body::Batch(changes.iter().map(|it| Ok(Body::Bool(exists(it)))).collect())
+                InstanceOp::State(_, statements, _) => {
+                    let missing = InstanceChangeV1::DeleteSettings("7".into());
+                    let result =
+                        |it: &InstanceStatementV1| Ok(Body::Bool(it.change() != Some(&missing)));
+                    Body::Batch(statements.iter().map(result).collect())
                 }
                 op => panic!("{op:?}"),
             },
@@ -53,7 +56,8 @@ fn fixture(tasks: &Tasks) -> KeeperFixture {
         Ok(Reply { meta, body })
     };
     let servers = FakeServers::delayed(|_| sleep(Duration::from_millis(10)), answer);
-    let keeper = LeaseKeeper::new(servers.backend(), Clock::system(), tasks);
+    let contact = Contact::start(servers.backend(), Clock::system(), tasks);
+    let keeper = LeaseKeeper::new(servers.backend(), contact, Clock::system(), tasks);
     let scope =
         ClientScope { kind: ClientKindV1::Nacos, namespace: "default".into(), token: "".into() };
     KeeperFixture { keeper, servers, is_down, scope }
@@ -71,7 +75,8 @@ async fn many_renewals_and_changes_need_few_requests() {
     let writer = InstanceWriter::new(keeper);
     let write_all = || {
         let change = |n: usize| InstanceChangeV1::DeleteSettings(n.to_string().into());
-        join_all((0..5_000).map(|n| writer.write(&scope, None, change(n))))
+        let write = |n| writer.write(&scope, None, InstanceStatementV1::new("".into(), change(n)));
+        join_all((0..5_000).map(|n| write(n).map(|result| result.map(|it| it.is_found))))
     };
     let results = write_all().await;
     assert!(results.iter().enumerate().all(|(n, found)| *found == Ok(n != 7)));
@@ -106,6 +111,8 @@ async fn renewals_in_the_background_outlast_an_outage_and_report_losses() {
 async fn held_leases_are_renewed_together_until_they_are_dropped() {
     let tasks = Tasks::new();
     let KeeperFixture { keeper, servers, scope, .. } = fixture(&tasks);
+    // Just after an election, a missing lease may be about to return.
+    sleep(Duration::from_secs(60)).await;
     let mut held = [1, 2].map(|id| keeper.hold(scope.clone(), id, Duration::from_secs(9)));
     sleep(Duration::from_secs(10)).await;
     assert_eq!(servers.request_count(), 3);

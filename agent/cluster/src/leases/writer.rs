@@ -6,9 +6,9 @@ use std::sync::{Arc, Mutex};
 
 use model::backend::BoxFuture;
 use model::command::Rejection;
-use model::instance::{InstanceChangeV1, InstanceOp, InstanceRegistrationV1};
-use model::rpc::{Body, Request, RpcError};
-use model::wire;
+use model::instance::{CatalogRegistration, InstanceChangeV1, InstanceOp, InstanceStatementV1};
+use model::rpc::{Body, Reply, Request, RpcError};
+use model::{LogIndex, wire};
 use tokio::sync::oneshot;
 
 use super::queues::ScopeQueues;
@@ -23,17 +23,33 @@ const CHANGE_BYTES_MIN: usize = BATCH_BYTES / 256;
 /// The end of a lease counts as this many bytes, because it may remove hundreds of instances.
 const LEASE_END_BYTES: usize = BATCH_BYTES / 32;
 
+/// Longest time that statements with an age look for the leader, in milliseconds.
+const LATE_HOLD_MS: u64 = 2_000;
+
 /// Changes instances for the clients of this agent.
 pub struct InstanceWriter {
     pub(super) keeper: Arc<LeaseKeeper>,
     queues: Mutex<ScopeQueues<QueuedChange>>,
 }
 
+/// The leader's answer to one statement.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct WriteOutcome {
+    /// Whether its object exists, and the catalog has no later change of it.
+    pub(super) is_found: bool,
+    /// For a statement with an owner and a lease, unless the servers are too old for owners.
+    pub(super) registration: Option<CatalogRegistration>,
+    /// An index up to which `registration` has all changes.
+    pub(super) index: LogIndex,
+}
+
+type WriteResult = Result<WriteOutcome, RpcError>;
+
 struct QueuedChange {
-    change: InstanceChangeV1,
+    statement: InstanceStatementV1,
     bytes: usize,
     client: Option<IpAddr>,
-    answer: oneshot::Sender<Result<bool, RpcError>>,
+    answer: oneshot::Sender<WriteResult>,
 }
 
 impl InstanceWriter {
@@ -42,23 +58,22 @@ impl InstanceWriter {
         Arc::new(Self { keeper, queues: Mutex::default() })
     }
 
-    /// Makes a change for the client with this address, and returns its result (see
-    /// [`InstanceChangeV1`]). The change is queued by this call, and is sent even if the future is
-    /// dropped. Wait for the result before making a change that depends on it.
-    pub fn write(
+    /// Sends a statement for the client with this address. It is queued by this call, and is sent even
+    /// if the future is dropped. The statements of a scope reach the leader in the order of the calls.
+    pub(super) fn write(
         self: &Arc<Self>,
         scope: &ClientScope,
         client: Option<IpAddr>,
-        change: InstanceChangeV1,
-    ) -> BoxFuture<'static, Result<bool, RpcError>> {
+        statement: InstanceStatementV1,
+    ) -> BoxFuture<'static, WriteResult> {
         let (answer, result) = oneshot::channel();
-        let checked = change.check().map_err(|text| RpcError::Rejected(Rejection::Other(text)));
+        let checked = statement.check().map_err(|text| RpcError::Rejected(Rejection::Other(text)));
         let queued = checked.and_then(|()| {
-            let bytes = match change {
-                InstanceChangeV1::EndLease(_) => LEASE_END_BYTES,
-                _ => wire::encoded_length(&change).max(CHANGE_BYTES_MIN),
+            let bytes = match statement.change() {
+                Some(InstanceChangeV1::EndLease(_)) => LEASE_END_BYTES,
+                _ => wire::encoded_length(&statement).max(CHANGE_BYTES_MIN),
             };
-            rt::lock(&self.queues).push(scope, QueuedChange { change, bytes, client, answer })
+            rt::lock(&self.queues).push(scope, QueuedChange { statement, bytes, client, answer })
         });
         if queued == Ok(true) {
             let task = Arc::clone(self).send_all(scope.clone());
@@ -70,51 +85,30 @@ impl InstanceWriter {
         })
     }
 
-    /// Sends changes with the client of each, which the audit log names.
-    async fn send_for(
-        &self,
-        scope: &ClientScope,
-        clients: Vec<Option<IpAddr>>,
-        changes: Vec<InstanceChangeV1>,
-    ) -> Result<Vec<Result<Body, RpcError>>, RpcError> {
-        let first = clients.first().copied().flatten();
-        if clients.iter().all(|client| *client == first) {
-            return self.send(scope, first, changes).await;
-        }
-        let op = InstanceOp::WriteFor(Some(scope.kind), changes.clone(), clients).into();
-        match self.keeper.backend.ask(scope.request(op)).await.map(|reply| reply.body) {
-            Ok(Body::Batch(results)) if results.len() == changes.len() => Ok(results),
-            Ok(_) => Err(RpcError::unexpected_reply()),
-            Err(error) if error.is_foreign() => self.send(scope, None, changes).await,
-            Err(error) => Err(error),
-        }
-    }
-
     async fn send_all(self: Arc<Self>, scope: ClientScope) {
         let take = || rt::lock(&self.queues).take(&scope, BATCH_BYTES, |queued| queued.bytes);
         while let Some(batch) = take() {
             let clients = batch.iter().map(|queued| queued.client).collect();
-            let (changes, mut waiting): (Vec<_>, Vec<_>) = batch
-                .into_iter()
-                .map(|it| (stored_lease(&it.change), it))
-                .map(|(lease, it)| (it.change, (lease, it.answer)))
-                .unzip();
-            match self.send_for(&scope, clients, changes).await {
+            let leases: Vec<_> =
+                batch.iter().map(|it| it.statement.change().and(it.statement.lease_id())).collect();
+            let (statements, mut waiting): (Vec<_>, Vec<_>) =
+                batch.into_iter().map(|queued| (queued.statement, queued.answer)).unzip();
+            match self.send(&scope, statements, clients).await {
                 Ok(results) => {
-                    for ((lease, answer), result) in waiting.into_iter().zip(results) {
+                    for ((answer, result), lease) in waiting.into_iter().zip(results).zip(leases) {
                         if let Some(id) = lease.filter(|_| result.is_ok()) {
                             self.keeper.forget_loss(&scope, id);
                         }
-                        let _ = answer.send(result.map(|body| body == Body::Bool(true)));
+                        let _ = answer.send(result);
                     }
                 }
                 Err(error) => {
                     if error.may_retry() {
                         // The others would only wait for the same error.
                         let others = rt::lock(&self.queues).take_all(&scope);
-                        waiting.extend(others.into_iter().map(|it| (None, it.answer)));
+                        waiting.extend(others.into_iter().map(|queued| queued.answer));
                     }
-                    for (_, answer) in waiting {
+                    for answer in waiting {
                         let _ = answer.send(Err(error.clone()));
                     }
                 }
@@ -122,25 +116,76 @@ impl InstanceWriter {
         }
     }
 
+    /// Sends statements in one request, with the client of each, which the audit log names.
     pub(super) async fn send(
         &self,
         scope: &ClientScope,
-        client: Option<IpAddr>,
-        changes: Vec<InstanceChangeV1>,
-    ) -> Result<Vec<Result<Body, RpcError>>, RpcError> {
-        let count = changes.len();
-        let op = InstanceOp::Write(Some(scope.kind), changes).into();
-        match self.keeper.backend.ask(Request { client, ..scope.request(op) }).await?.body {
-            Body::Batch(results) if results.len() == count => Ok(results),
-            _ => Err(RpcError::unexpected_reply()),
+        statements: Vec<InstanceStatementV1>,
+        clients: Vec<Option<IpAddr>>,
+    ) -> Result<Vec<WriteResult>, RpcError> {
+        let op = InstanceOp::State(scope.kind, statements.clone(), clients.clone());
+        // An age grows while the request looks for a leader, so such a request is made again instead.
+        let is_late = statements.iter().all(|statement| statement.age_ms.is_some());
+        let mut request = scope.request(op.into());
+        if is_late {
+            request.hold_ms = request.hold_ms.min(LATE_HOLD_MS);
         }
+        match self.keeper.backend.ask(request).await {
+            Err(error) if error.is_foreign() => {
+                Box::pin(self.send_changes(scope, &statements, &clients, error)).await
+            }
+            reply => outcomes(reply?, statements.len()),
+        }
+    }
+
+    /// Sends the changes among the statements to servers of release 0.3.0 or older. The others fail with
+    /// `refusal`.
+    async fn send_changes(
+        &self,
+        scope: &ClientScope,
+        statements: &[InstanceStatementV1],
+        clients: &[Option<IpAddr>],
+        refusal: RpcError,
+    ) -> Result<Vec<WriteResult>, RpcError> {
+        let with_clients = statements.iter().zip(clients);
+        let (changes, clients): (Vec<_>, Vec<_>) =
+            with_clients.filter_map(|(it, client)| Some((it.change()?.clone(), *client))).unzip();
+        let (backend, kind, count) = (&self.keeper.backend, Some(scope.kind), changes.len());
+        let mut results = Vec::new().into_iter();
+        if let Some(first) = clients.first().copied() {
+            let shared = first.filter(|_| clients.iter().all(|client| *client == first));
+            let op = InstanceOp::WriteFor(kind, changes.clone(), clients);
+            let reply = match backend.ask(scope.request(op.into())).await {
+                Err(error) if error.is_foreign() => {
+                    let request = scope.request(InstanceOp::Write(kind, changes).into());
+                    backend.ask(Request { client: shared, ..request }).await
+                }
+                reply => reply,
+            };
+            results = outcomes(reply?, count)?.into_iter();
+        }
+        let result = |statement: &InstanceStatementV1| {
+            statement.change().and_then(|_| results.next()).unwrap_or_else(|| Err(refusal.clone()))
+        };
+        Ok(statements.iter().map(result).collect())
     }
 }
 
-/// Returns the id of the lease that a change creates or renews.
-fn stored_lease(change: &InstanceChangeV1) -> Option<u64> {
-    match change {
-        InstanceChangeV1::Register(InstanceRegistrationV1 { lease, .. }) => lease.map(|it| it.id),
-        _ => None,
+/// Returns the results in the reply to `count` statements.
+fn outcomes(reply: Reply, count: usize) -> Result<Vec<WriteResult>, RpcError> {
+    let index = reply.meta.index;
+    let outcome = |body| match body {
+        Body::Registrations(mut all) => {
+            let registration = all.pop();
+            let is_found = registration.as_ref().is_some_and(|it| !it.instances.is_empty());
+            WriteOutcome { is_found, registration, index }
+        }
+        body => WriteOutcome { is_found: body == Body::Bool(true), registration: None, index },
+    };
+    match reply.body {
+        Body::Batch(results) if results.len() == count => {
+            Ok(results.into_iter().map(|result| result.map(outcome)).collect())
+        }
+        _ => Err(RpcError::unexpected_reply()),
     }
 }

@@ -15,6 +15,7 @@ use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
 use super::corrections::RowCorrections;
+use crate::contact::Contact;
 use crate::record;
 
 /// Name of the file in the data directory. Its record has a time and the [`SubjectCorrections`].
@@ -53,6 +54,7 @@ impl CorrectionStore {
     pub(super) async fn open(
         path: PathBuf,
         peers: Arc<PeerHandle>,
+        contact: &Contact,
         clock: Clock,
         tasks: &Tasks,
     ) -> Arc<Self> {
@@ -64,7 +66,7 @@ impl CorrectionStore {
             *rt::lock(&store.tables) =
                 CorrectionTables { inherited: current.clone(), current, rows };
             store.is_resuming.store(true, Ordering::Relaxed);
-            peers.catalog_is_missing();
+            contact.on_catalog_doubted();
             tasks.spawn_until_stop("corrections", Arc::clone(&store).resume(Arc::clone(&peers)));
         }
         let saved = Arc::clone(&store);

@@ -15,12 +15,13 @@ mod query;
 mod rows;
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::Name;
 use model::acl::DownPolicy;
 use model::catalog::protection::HealthyThreshold;
-use model::instance::CatalogInstance;
+use model::instance::{CatalogInstance, owners};
 use model::rpc::RpcError;
 use peers::{DiscoverySubject, PeerHandle, PeerReport};
 use rt::{Clock, Tasks};
@@ -32,6 +33,7 @@ use self::correction_store::CorrectionStore;
 pub(crate) use self::query::{QueryRerun, definition_for};
 pub(crate) use self::rows::{MergedBody, is_empty, is_mergeable, subject};
 use crate::acl::{AclError, Authorizer, Caller};
+use crate::contact::Contact;
 use crate::settings::ClusterSettings;
 
 /// The other agents as a source of answers.
@@ -40,7 +42,6 @@ pub struct PeerSource {
     pub(crate) datacenter: Name,
     authorizer: Arc<Authorizer>,
     protection_threshold: watch::Receiver<HealthyThreshold>,
-    is_server: bool,
     /// `None` if the agent stores nothing for an outage.
     corrections: Option<Arc<CorrectionStore>>,
 }
@@ -50,7 +51,6 @@ pub struct PeerReader {
     subscription: peers::Subscription,
     subject: DiscoverySubject,
     peers: Arc<PeerHandle>,
-    is_server: bool,
     corrections: Option<Arc<CorrectionStore>>,
 }
 
@@ -59,7 +59,7 @@ impl PeerSource {
     /// `protection_threshold` is that of services without one of their own.
     pub async fn start(
         config: &ClusterSettings,
-        peers: Arc<PeerHandle>,
+        (peers, contact): (Arc<PeerHandle>, &Contact),
         datacenter: Name,
         authorizer: Arc<Authorizer>,
         protection_threshold: watch::Receiver<HealthyThreshold>,
@@ -73,18 +73,12 @@ impl PeerSource {
                 _ = tokio::fs::remove_file(path).await;
                 None
             }
-            Some(path) => Some(CorrectionStore::open(path, Arc::clone(&peers), clock, tasks).await),
+            Some(path) => {
+                Some(CorrectionStore::open(path, Arc::clone(&peers), contact, clock, tasks).await)
+            }
             None => None,
         };
-        let is_server = config.server;
-        Arc::new(Self {
-            peers,
-            datacenter,
-            authorizer,
-            protection_threshold,
-            is_server,
-            corrections,
-        })
+        Arc::new(Self { peers, datacenter, authorizer, protection_threshold, corrections })
     }
 
     /// Whether the agent has just restarted in an outage, so that the servers' rows alone would be
@@ -120,7 +114,6 @@ impl PeerSource {
             subscription: self.peers.subscribe(subject.clone())?,
             subject,
             peers: Arc::clone(&self.peers),
-            is_server: self.is_server,
             corrections: self.corrections.clone(),
         })
     }
@@ -203,7 +196,9 @@ impl PeerReader {
     fn correct(&self, known: &[CatalogInstance]) -> (PeerReport, Vec<CatalogInstance>) {
         let base = self.inherit(known);
         let nodes = base.iter().map(|instance| &instance.rows.node.name);
-        let report = self.subscription.report(nodes);
+        let owners: BTreeSet<&str> = base.iter().flat_map(|it| owners::of(&it.rows)).collect();
+        let owners: Vec<Name> = owners.into_iter().map(Name::from).collect();
+        let report = self.subscription.report(nodes.chain(&owners));
         let merged = report.merge(&base);
         if let Some(store) =
             self.corrections.as_ref().filter(|_| self.peers.mode() != DiscoveryMode::Normal)
@@ -211,11 +206,5 @@ impl PeerReader {
             store.on_merge(&self.subject, &report, known, &merged);
         }
         (report, merged)
-    }
-
-    /// Whether this is a server that hears neither a leader nor a directory. Its clients also use
-    /// the other servers, so it sees only a part of their changes.
-    fn is_lone_server(&self, report: &PeerReport) -> bool {
-        self.is_server && !report.is_complete && self.peers.mode() == DiscoveryMode::Outage
     }
 }

@@ -236,7 +236,9 @@ impl<'a> RowMerger<'a> {
         let is_blind = self.is_filtered && !self.caller.is_some_and(Caller::is_checked);
         let has_failed = |it: &CatalogInstance| node_status(it) == Some(Status::Critical);
         if merged.is_empty() && (is_blind || self.report.has_unproven())
-            || self.reader.is_lone_server(&self.report) && merged.iter().all(has_failed)
+            || self.report.is_cut_off_server
+                && !self.report.is_complete
+                && merged.iter().all(has_failed)
         {
             self.report.is_complete = false;
             return known.to_vec();

@@ -360,7 +360,7 @@ impl EntryHandle {
     pub fn age(&self) -> Duration {
         let server_age = self.entry.server_age_ms.load(Ordering::Acquire);
         let age = match self.entry.broken_ms.load(Ordering::Acquire) {
-            WORKS => server_age.max(self.table.leaderless_ms()).max(self.paused()),
+            WORKS => server_age.max(rt::millis(self.table.contact.leaderless())).max(self.paused()),
             since => server_age.saturating_add(self.table.now_ms().saturating_sub(since)),
         };
         Duration::from_millis(age)
@@ -374,6 +374,6 @@ impl EntryHandle {
     /// Returns whether the rows are as new as those of the servers. This is true if the servers can
     /// be reached, they have a leader, and there is no long pause between two reads.
     pub fn current(&self) -> bool {
-        !self.entry.is_broken() && self.table.leaderless_ms() == 0 && self.paused() < 1_000
+        !self.entry.is_broken() && self.table.contact.has_leader() && self.paused() < 1_000
     }
 }

@@ -162,8 +162,7 @@ async fn idle(table: &EntryTable, entry: &CacheEntry) {
         let left = IDLE_MAX.saturating_sub(entry.idle(table.now_ms()));
         if !left.is_zero() {
             tokio::time::sleep(left).await;
-        } else if entry.answer().is_some() && (entry.is_broken() || !table.backend.link().connected)
-        {
+        } else if entry.answer().is_some() && (entry.is_broken() || !table.contact.is_connected()) {
             tokio::time::sleep(RETRY.longest).await;
         } else {
             return;

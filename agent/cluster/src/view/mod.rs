@@ -52,6 +52,7 @@ use tokio::sync::watch;
 use entry::CacheEntry;
 use table::EntryTable;
 
+use crate::contact::Contact;
 use crate::last_known::{LastKnown, OutagePolicy};
 
 pub use entry::EntryHandle;
@@ -184,7 +185,8 @@ impl View {
     /// Creates an empty view, which stores nothing on disk. The background tasks of its entries end
     /// with `tasks`.
     pub fn new(backend: Arc<dyn Backend>, clock: Clock, rng: Rng, tasks: &Tasks) -> Arc<Self> {
-        Self::with_policy(OutagePolicy::Memory, None, backend, clock, rng, tasks)
+        let contact = Contact::start(Arc::clone(&backend), clock.clone(), tasks);
+        Self::with_policy(OutagePolicy::Memory, None, backend, contact, clock, rng, tasks)
     }
 
     /// Like [`View::new`]. The policy says what the view answers while no server can be reached.
@@ -193,12 +195,19 @@ impl View {
         policy: OutagePolicy,
         permissions: Option<Arc<PermissionWatch>>,
         backend: Arc<dyn Backend>,
+        contact: Contact,
         clock: Clock,
         rng: Rng,
         tasks: &Tasks,
     ) -> Arc<Self> {
-        let table = Arc::new(EntryTable::new(policy, permissions, backend, clock, rng));
+        let table = Arc::new(EntryTable::new(policy, permissions, backend, contact, clock, rng));
         Arc::new(Self { table, tasks: tasks.child() })
+    }
+
+    /// Returns the agent's contact with the servers.
+    #[inline]
+    pub fn contact(&self) -> &Contact {
+        &self.table.contact
     }
 
     /// Returns the last known answers, if the agent stores them.
@@ -307,14 +316,14 @@ impl View {
     /// known answers are still returned, and other questions fail at once.
     #[inline]
     pub fn outage(&self) -> bool {
-        self.table.outage()
+        self.table.contact.is_unreachable()
     }
 
     /// Returns for how long the servers that we can reach have had no leader; zero if they have
     /// one.
     #[inline]
     pub fn leaderless(&self) -> Duration {
-        Duration::from_millis(self.table.leaderless_ms())
+        self.table.contact.leaderless()
     }
 
     /// Whether no answer may be used now, because of an outage and `acl.down_policy`.

@@ -210,8 +210,8 @@ impl EntryTable {
         let mode = self.peers.get().map_or(DiscoveryMode::Normal, |source| source.mode());
         let is_current =
             mode != DiscoveryMode::Outage && known.is_some_and(|it| it.meta.known_leader);
-        if let Some(source) = self.peers.get().filter(|_| is_current && differs) {
-            source.peers.catalog_is_behind();
+        if is_current && differs {
+            self.contact.on_catalog_behind();
         }
         let meta = Meta {
             index,

@@ -68,7 +68,7 @@ impl ViewSubscription {
         if table.is_withheld() {
             return Err(ViewError::Outage);
         }
-        let is_cut_off = self.entry.is_broken() || table.leaderless_ms() > 0;
+        let is_cut_off = self.entry.is_broken() || !table.contact.has_leader();
         Ok(is_cut_off.then(|| table.held(Arc::clone(&self.entry)).age()))
     }
 }

@@ -14,30 +14,20 @@ use tokio::time::Instant;
 
 use super::entry::CacheEntry;
 use super::{ENTRIES_MAX, EntryHandle, HELD_MEMORY, PermissionWatch, ViewQuery, is_outage};
+use crate::contact::Contact;
 use crate::last_known::{
     AnswerWithOrigin, LastKnown, OutagePolicy, ReadBounds, ReadKey, is_configuration,
 };
 use crate::merge::{DiscoveryMode, PeerSource, is_mergeable};
 use crate::shared_limit::SharedLimit;
 
-/// If no server was reachable for this many milliseconds, a new question fails at once instead of
-/// waiting for a server.
-const OUTAGE_AFTER_MS: u64 = 1_000;
-
 /// How long the first read of an entry waits for a server that is connected but does not respond,
 /// for example because its machine has just lost power. DNS queries should be answered within 200
 /// ms.
 pub(super) const PATIENCE: Duration = Duration::from_millis(150);
 
-/// How long the backend's information about the leader is reused, in milliseconds. Every DNS query
-/// needs this information to calculate the age of its answer.
-const LINK_LOOK_MS: u64 = 100;
-
 /// Maximum number of prepared queries that run only to renew their last known results.
 const LATE_QUERIES_MAX: usize = 64;
-
-/// Value of `leaderless_ms` while a leader is known.
-const LED: u64 = u64::MAX;
 
 /// State that the view shares with the tasks of its entries.
 pub(super) struct EntryTable {
@@ -45,6 +35,7 @@ pub(super) struct EntryTable {
     /// `None` if access control is disabled.
     pub(super) permissions: Option<Arc<PermissionWatch>>,
     pub(super) backend: Arc<dyn Backend>,
+    pub(super) contact: Contact,
     pub(super) clock: Clock,
     pub(super) rng: Rng,
     /// Empty if the agent does not use its peers.
@@ -59,11 +50,6 @@ pub(super) struct EntryTable {
     pub(super) late_queries: Arc<Semaphore>,
     entries: Mutex<Entries>,
     start: Instant,
-    /// When the backend was last asked about the leader, in milliseconds since `start`.
-    looked_ms: AtomicU64,
-    /// Since when no leader has been known, in milliseconds since `start`. [`LED`] if there is a
-    /// leader.
-    leaderless_ms: AtomicU64,
 }
 
 /// Entries by question. The limits apply only to entries with an answer. Entries without an answer
@@ -89,6 +75,7 @@ impl EntryTable {
         policy: OutagePolicy,
         permissions: Option<Arc<PermissionWatch>>,
         backend: Arc<dyn Backend>,
+        contact: Contact,
         clock: Clock,
         rng: Rng,
     ) -> Self {
@@ -97,6 +84,7 @@ impl EntryTable {
             policy,
             permissions,
             backend,
+            contact,
             clock,
             rng,
             peers: OnceLock::new(),
@@ -106,8 +94,6 @@ impl EntryTable {
             late_queries: Arc::new(Semaphore::new(LATE_QUERIES_MAX)),
             entries: Mutex::default(),
             start,
-            looked_ms: AtomicU64::new(0),
-            leaderless_ms: AtomicU64::new(LED),
         }
     }
 
@@ -152,15 +138,9 @@ impl EntryTable {
         EntryHandle::new(entry, Arc::clone(self))
     }
 
-    /// Whether the agent has not reached any server for at least [`OUTAGE_AFTER_MS`].
-    pub(super) fn outage(&self) -> bool {
-        let link = self.backend.link();
-        !link.connected && link.since_ms >= OUTAGE_AFTER_MS
-    }
-
     /// Whether known answers must not be returned now, because no server can check their tokens.
     pub(super) fn is_withheld(&self) -> bool {
-        matches!(self.policy, OutagePolicy::Nothing) && self.outage()
+        matches!(self.policy, OutagePolicy::Nothing) && self.contact.is_unreachable()
     }
 
     /// Returns the peers, if they can add to the answer of a cached question.
@@ -175,7 +155,7 @@ impl EntryTable {
 
     /// Whether a server with a leader can be reached.
     pub(super) fn has_leader(&self) -> bool {
-        !self.is_outage_mode() && self.backend.link().leader_known
+        !self.is_outage_mode() && self.contact.has_leader()
     }
 
     /// Returns when peers answer in place of the leader; never if the agent does not use them.
@@ -204,7 +184,7 @@ impl EntryTable {
 
     /// Returns how long a read looks for a server while peers answer in place of the leader.
     fn hold_in_outage(&self) -> Option<Duration> {
-        let hold_ms = || if self.backend.link().connected { 500 } else { 10 };
+        let hold_ms = || if self.contact.is_connected() { 500 } else { 10 };
         self.is_outage_mode().then(|| Duration::from_millis(hold_ms()))
     }
 
@@ -263,23 +243,6 @@ impl EntryTable {
         match self.stored_read(question) {
             Some((last_known, read)) => last_known.accepted(&read, answer).await,
             None => answer,
-        }
-    }
-
-    /// Returns the time in milliseconds for which the servers that we can reach have had no leader.
-    /// Returns 0 if they have one. Servers without a leader learn of no changes, so their data is
-    /// at least this old.
-    pub(super) fn leaderless_ms(&self) -> u64 {
-        let now = self.now_ms();
-        if now.saturating_sub(self.looked_ms.load(Ordering::Relaxed)) >= LINK_LOOK_MS {
-            self.looked_ms.store(now, Ordering::Relaxed);
-            let link = self.backend.link();
-            let since = if link.leader_known { LED } else { now.saturating_sub(link.since_ms) };
-            self.leaderless_ms.store(since, Ordering::Relaxed);
-        }
-        match self.leaderless_ms.load(Ordering::Relaxed) {
-            LED => 0,
-            since => now.saturating_sub(since),
         }
     }
 

@@ -51,7 +51,11 @@ pub(crate) struct RoleContext {
     pub(crate) now: Duration,
     pub(crate) wall_ms: u64,
     pub(crate) mode: DiscoveryMode,
+    /// Whether this is a server in an outage, and the other servers may have a leader.
+    pub(crate) may_be_cut_off: bool,
     pub(crate) roster: Arc<MemberRing>,
+    /// Since when some server is alive, so that the clients of dead ones have somewhere to go.
+    pub(crate) live_server_since: Option<Duration>,
     /// For failed members that are probably back soon: until when their services stay in use.
     pub(crate) awaited: BTreeMap<NodeId, Duration>,
     pub(crate) needs_evidence: bool,
@@ -71,6 +75,17 @@ impl RoleContext {
     fn claims(&self, topic: &Topic, statement: &Statement) -> Option<VerifiedStatement> {
         let verifier = self.needs_evidence.then_some(&self.credentials);
         VerifiedStatement::of(topic, statement, verifier, self.wall_ms)
+    }
+
+    fn is_server(&self) -> bool {
+        self.roster.by_id(self.own).is_some_and(|own| own.is_server())
+    }
+
+    /// Whether clients may be talking to agents that this one cannot hear.
+    fn may_miss_clients(&self) -> bool {
+        let is_cut_off =
+            if self.is_server() { self.may_be_cut_off } else { self.roster.may_be_cut_off() };
+        self.mode == DiscoveryMode::Outage && is_cut_off
     }
 
     /// Whether a request is due, and the budget of this turn allows it.

@@ -4,17 +4,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::gossip::members::{Member, MemberState};
+use model::instance::names::NODE_PREFIX;
 
 use super::{NEVER, RoleContext};
 use crate::planted::{Bug, planted};
-use crate::report::NodeLiveness;
+use crate::report::{NodeLiveness, OwnerState};
 
 /// A failure that has lasted this long is still believed after this agent has become isolated.
 /// Later failures may have been the first signs of the isolation.
 const CERTAIN_AFTER: Duration = Duration::from_secs(15);
 
-/// The instances of Nacos and Eureka that an agent has accepted stay for this long after the agent
-/// has gone. Their clients register with another agent in this time.
+/// Time in which the clients of an agent that has gone turn to another one, and in which those of an
+/// agent that has restarted return. Eureka's clients send a heartbeat every 30 s.
 const CLIENTS_MOVE_TIME: Duration = Duration::from_secs(45);
 
 /// A node that has instances of a topic, or had some.
@@ -23,11 +24,12 @@ pub(super) struct NodeEntry {
     /// The member with the node's name, as last seen.
     pub(super) member: Option<Arc<Member>>,
     pub(super) presence: NodeLiveness,
-    /// Whether the node has been absent for [`CLIENTS_MOVE_TIME`].
-    pub(super) has_lost_clients: bool,
+    pub(super) clients: OwnerState,
     /// Until when the known rows of the node are left out, unless its agent speaks.
     pub(super) withheld_until: Option<Duration>,
     absent_since: Option<Duration>,
+    /// The generation of the member, or `None` while it is absent; and since when that is so.
+    run: Option<(Option<u64>, Duration)>,
 }
 
 impl NodeEntry {
@@ -52,8 +54,43 @@ impl NodeEntry {
         }
         let is_absent = matches!(self.presence, NodeLiveness::Failed | NodeLiveness::Gone);
         self.absent_since = is_absent.then(|| self.absent_since.unwrap_or(ctx.now));
-        let clients_end = self.absent_since.map_or(NEVER, |since| since + CLIENTS_MOVE_TIME);
-        self.has_lost_clients = clients_end <= ctx.now;
-        awaited.copied().unwrap_or(if self.has_lost_clients { NEVER } else { clients_end })
+        let clients_due = self.refresh_clients(ctx, name, is_absent);
+        awaited.copied().unwrap_or(NEVER).min(clients_due)
+    }
+
+    /// Decides what it means if the node does not speak for an instance that it owns. Returns when that
+    /// changes.
+    fn refresh_clients(&mut self, ctx: &RoleContext, name: &str, is_absent: bool) -> Duration {
+        let member = ctx.roster.by_name(name);
+        // The last server must tell dead clients from live ones, although it is isolated.
+        let is_out_of_sight = member.is_none_or(|it| it.state == MemberState::Failed);
+        let is_absent = is_absent
+            || is_out_of_sight
+                && (ctx.is_server() || member.is_none() && !ctx.roster.is_isolated());
+        let generation =
+            member.filter(|_| self.presence == NodeLiveness::Alive).map(|it| it.generation);
+        if name.starts_with(NODE_PREFIX) || !is_absent && generation.is_none() {
+            (self.clients, self.run) = (OwnerState::Unknown, None);
+            return NEVER;
+        }
+        let since = self.run.filter(|(old, _)| *old == generation).map_or(ctx.now, |run| run.1);
+        self.run = Some((generation, since));
+        // Programs that use the servers have nowhere to go while all of these are down.
+        let needs_server = is_absent && self.member.as_ref().is_none_or(|it| it.is_server());
+        let start = match needs_server {
+            true => ctx.live_server_since.map(|server_since| server_since.max(since)),
+            false => Some(since),
+        };
+        let due = start.map_or(NEVER, |start| start + CLIENTS_MOVE_TIME);
+        let was_lost = matches!(self.clients, OwnerState::Lost | OwnerState::Back);
+        self.clients = match (is_absent, due <= ctx.now) {
+            (true, true) => OwnerState::Lost,
+            (true, false) if was_lost => OwnerState::Lost,
+            (true, false) => OwnerState::Unknown,
+            (false, true) => OwnerState::Settled,
+            (false, false) if was_lost => OwnerState::Back,
+            (false, false) => OwnerState::Waiting,
+        };
+        if due <= ctx.now { NEVER } else { due }
     }
 }

@@ -16,7 +16,7 @@ use super::{NEVER, Retry, RoleContext, STORED_BYTES_MAX, TOPICS_MAX, due_first};
 use crate::evidence::VerifiedStatement;
 use crate::mode::DiscoveryMode;
 use crate::planted::{Bug, planted};
-use crate::report::{NodeLiveness, NodeReport, PeerReport};
+use crate::report::{NodeLiveness, NodeReport, OwnerState, PeerReport};
 use crate::roster::{is_peer, position};
 use crate::topic::{DiscoverySubject, SubjectKind, Topic};
 use crate::wire::{
@@ -126,6 +126,11 @@ impl SubscriberRole {
         }
     }
 
+    /// Records that all reports may have changed.
+    pub(crate) fn change_all(&mut self) {
+        self.changed.extend(self.watches.keys().map(|topic| topic.subject.clone()));
+    }
+
     /// Records that this agent's own instances of a topic have changed.
     pub(crate) fn on_own_change(&mut self, topic: Topic) {
         if self.watches.contains_key(&topic) {
@@ -209,6 +214,8 @@ impl SubscriberRole {
         }
         (report.is_complete, report.is_settled) = (true, true);
         report.is_outage = ctx.mode == DiscoveryMode::Outage;
+        report.may_miss_clients = ctx.may_miss_clients();
+        report.is_cut_off_server = ctx.may_be_cut_off;
         for topic in subject.topics() {
             let Some(watch) = self.watches.get_mut(&topic) else { return PeerReport::default() };
             match subject.kind {
@@ -223,9 +230,10 @@ impl SubscriberRole {
             report.is_complete &= watch.is_complete;
             report.is_settled &= watch.is_settled;
             for (name, entry) in &watch.nodes {
-                let NodeEntry { member: Some(member), mut presence, has_lost_clients, .. } =
-                    entry.clone()
-                else {
+                if entry.clients != OwnerState::Unknown {
+                    report.owners.insert(Name::clone(name), entry.clients);
+                }
+                let NodeEntry { member: Some(member), mut presence, .. } = entry.clone() else {
                     continue;
                 };
                 let held = watch.statements.get(&member.id);
@@ -233,7 +241,7 @@ impl SubscriberRole {
                     (presence, report.is_settled) = (NodeLiveness::Gone, false);
                 }
                 let claims = held.and_then(|held| held.claims.clone());
-                report.add(name, NodeReport { member, presence, has_lost_clients, claims });
+                report.add(name, NodeReport { member, presence, claims });
             }
             let is_concerned =
                 |name: &str| subject.kind != SubjectKind::Node || subject.has_name(name);
@@ -361,9 +369,8 @@ impl TopicWatch {
         }
         self.nodes_due = NEVER;
         let mut has_changed = false;
-        let state = |it: &NodeEntry| {
-            (it.member.as_ref().map(|member| member.id), it.presence, it.has_lost_clients)
-        };
+        let state =
+            |it: &NodeEntry| (it.member.as_ref().map(|member| member.id), it.presence, it.clients);
         for (name, entry) in &mut self.nodes {
             let before = state(entry);
             self.nodes_due = self.nodes_due.min(entry.refresh(ctx, name));
@@ -373,7 +380,7 @@ impl TopicWatch {
             self.nodes_due = self.nodes_due.min(entry.withheld_until.unwrap_or(NEVER));
             // The directories may have forgotten an owner while it could not be reached.
             if let (Some(id), NodeLiveness::Alive, _) = after
-                && after != before
+                && (after.0, after.1) != (before.0, before.1)
             {
                 miss(&mut self.sources, id, ctx.now);
             }

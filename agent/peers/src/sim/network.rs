@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::backend::ServerLinkState;
+use model::contact::ContactTracker;
 use model::instance::CatalogInstance;
 use rt::Rng;
 
@@ -50,6 +51,7 @@ struct SimulatedAgent {
     services: Vec<LocalService>,
     roster: Arc<MemberRing>,
     link: ServerLinkState,
+    contact: ContactTracker,
     /// Whether the agent learns at its next probe that there is no leader.
     is_mistaken: bool,
     is_roster_given: bool,
@@ -107,7 +109,8 @@ impl Network {
             core: None,
             services: Vec::new(),
             roster: Arc::default(),
-            link: ServerLinkState { connected: false, leader_known: false, since_ms: 0 },
+            link: ServerLinkState::default(),
+            contact: ContactTracker::new(self.now),
             is_mistaken: false,
             is_roster_given: false,
             is_offer_given: false,
@@ -125,6 +128,7 @@ impl Network {
         history.stopped = NEVER;
         let settings = PeerSettings { node: node_id(agent), needs_evidence: self.needs_evidence };
         let state = &mut self.agents[agent];
+        state.contact = ContactTracker::new(self.now);
         state.core =
             (history.role != Role::Older).then(|| PeerCore::new(settings, self.rng.clone()));
         (state.is_roster_given, state.is_offer_given) = (false, false);
@@ -175,8 +179,13 @@ impl Network {
 
     /// Sets the state of an agent's connection to the servers.
     pub fn set_link(&mut self, agent: usize, connected: bool, leader_known: bool) {
-        self.agents[agent].link = ServerLinkState { connected, leader_known, since_ms: 0 };
+        self.agents[agent].link = ServerLinkState::new(connected, leader_known);
         self.wake(agent, self.now);
+    }
+
+    /// Tells an agent that the catalog is older than what its peers say.
+    pub fn on_catalog_behind(&mut self, agent: usize) {
+        self.agents[agent].contact.on_catalog_behind(self.now);
     }
 
     /// Takes the leader away without the agent noticing, as happens to an idle one.
@@ -295,10 +304,16 @@ impl Network {
         (state.next_round, state.last_round) = (NEVER, now);
         let Some(core) = &mut state.core else { return };
         core.set_time(now, rt::millis(now));
-        if core.take_probe_request() && std::mem::take(&mut state.is_mistaken) {
+        let contact = &mut state.contact;
+        if core.take_alarm() && contact.on_alarm(now) && std::mem::take(&mut state.is_mistaken) {
             state.link.leader_known = false;
         }
-        core.on_link(state.link);
+        if core.has_readers() {
+            contact.on_readers();
+        }
+        contact.on_link(now, state.link);
+        contact.on_time(now);
+        core.set_contact(&contact.status());
         if core.is_active() && !std::mem::replace(&mut state.is_roster_given, true) {
             core.set_roster(Arc::clone(&state.roster));
         }
@@ -310,7 +325,7 @@ impl Network {
         if !core.is_active() {
             (state.is_roster_given, state.is_offer_given) = (false, false);
         }
-        if let Some(deadline) = core.deadline() {
+        if let Some(deadline) = core.deadline().into_iter().chain(state.contact.deadline()).min() {
             self.wake(agent, deadline);
         }
         for (to, body) in messages {

@@ -6,9 +6,10 @@ use bytes::Bytes;
 use model::LogIndex;
 use model::catalog::overview::FullNode;
 use model::instance::names::node_name;
+use model::instance::owners;
 use model::row::{
-    ClientKindV1, InstanceDetailsV1, InstanceKeyV1, InstanceStatusV1, InstanceWeightV1, NameMap,
-    NodeV1, ServiceV1,
+    CheckV1, ClientKindV1, InstanceDetailsV1, InstanceKeyV1, InstanceStatusV1, InstanceWeightV1,
+    NameMap, NodeV1, ServiceV1,
 };
 use model::rpc::Instance;
 
@@ -56,7 +57,7 @@ pub(super) fn offer(
         removed_ms: *removed_ms,
     };
     let removed = removed.iter().map(removal).collect();
-    let offer = ClientOffer { instances: instances.to_vec(), removed, doubtful: Vec::new() };
+    let offer = ClientOffer { instances: instances.to_vec(), removed };
     network.core(agent).set_clients(&DEFAULT_NAMESPACE.into(), "web", offer);
 }
 
@@ -149,16 +150,47 @@ fn an_instance_with_a_lease_stays_while_any_agent_hears_it() {
     assert_eq!(answer(&mut network, &known, SECOND * 120), "moved");
 }
 
+/// Returns an instance with a lease whose rows name these agents as its owners.
+fn owned_instance(id: &str, agents: &[usize]) -> CatalogInstance {
+    let mut instance = client_instance(id, 80, 10);
+    Arc::make_mut(instance.details.as_mut().expect("details")).lease = Some(1);
+    let names: Vec<Name> = agents.iter().map(|agent| node_row(*agent).name.clone()).collect();
+    instance.rows.checks.push(Arc::new(CheckV1 {
+        id: format!("service:{id}").into(),
+        status: Status::Passing,
+        notes: owners::notes(&names),
+        ..CheckV1::default()
+    }));
+    instance
+}
+
 #[test]
-fn a_doubtful_instance_stays_only_in_the_answers_of_its_own_agent() {
-    let mut network = clients(4, false);
+fn an_instance_goes_with_owners_that_have_died_before_they_could_speak() {
+    let mut network = clients(6, false);
+    let known = [
+        owned_instance("dead", &[1]),
+        owned_instance("moved", &[1]),
+        owned_instance("shared", &[1, 2]),
+        owned_instance("unowned", &[]),
+    ];
+    network.stop(1, false);
     begin_outage(&mut network);
-    for (at, id) in [(0, "own"), (1, "foreign")] {
-        let doubtful = vec![client_instance(id, 80, 10)];
-        let offer = ClientOffer { doubtful, ..ClientOffer::default() };
-        network.core(at).set_clients(&DEFAULT_NAMESPACE.into(), "web", offer);
-    }
-    assert_eq!(answer(&mut network, &[], SECOND * 2), "own");
+    offer(&mut network, 2, &known[2..3], &[]);
+    assert_eq!(answer(&mut network, &known, SECOND * 20), "dead moved shared unowned");
+    offer(&mut network, 3, &known[1..2], &[]);
+    assert_eq!(answer(&mut network, &known, SECOND * 45), "moved shared unowned");
+}
+
+#[test]
+fn silence_at_one_owner_does_not_remove_what_another_one_hears() {
+    let mut network = clients(6, false);
+    let known = [owned_instance("balanced", &[1, 2]), owned_instance("crashed", &[1])];
+    begin_outage(&mut network);
+    offer(&mut network, 1, &[], &[("balanced", 0), ("crashed", 0)]);
+    offer(&mut network, 2, &known[..1], &[]);
+    assert_eq!(answer(&mut network, &known, SECOND * 2), "balanced");
+    offer(&mut network, 2, &[], &[("balanced", 0)]);
+    assert_eq!(answer(&mut network, &known, SECOND * 2), "");
 }
 
 #[test]

@@ -154,7 +154,7 @@ fn the_return_lasts_while_the_catalog_is_behind() {
     );
     for _ in 0..29 {
         assert_eq!(answer(&mut network, &known, SECOND * 10), "");
-        network.core(0).extend_return();
+        network.on_catalog_behind(0);
     }
     assert_eq!(answer(&mut network, &known, SECOND * 10), "a");
     assert_eq!(modes(&network), [DiscoveryMode::Normal; 4]);

@@ -8,7 +8,7 @@ use std::time::Duration;
 use adapter::AdapterContext;
 use model::rpc::{Body, Op, Reply, Request, ServerStatus};
 use model::{LogIndex, NodeId};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::error::{EtcdError, EtcdResult};
@@ -21,11 +21,9 @@ const HEADER_AGE_MS: u64 = 500;
 /// Time that a request for the status waits for a server, in milliseconds.
 const STATUS_HOLD_MS: u64 = 2_000;
 
-/// Interval between checks for a leader, while streams require one.
-const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(500);
-
-/// Number of failed checks after which such streams end. etcd waits for three election timeouts.
-const LEADER_CHECKS_MAX: u32 = 6;
+/// Time without a leader after which the streams end that require one. etcd waits for three election
+/// timeouts.
+const LEADERLESS_MAX: Duration = Duration::from_secs(3);
 
 /// One listener, which serves one namespace. It has no task while it has no calls.
 pub(crate) struct LocalMember {
@@ -144,8 +142,7 @@ impl LocalMember {
 
     /// Whether this agent reaches a server that knows a leader.
     pub(crate) fn has_leader(&self) -> bool {
-        let link = self.context.agent.cluster.backend.link();
-        link.connected && link.leader_known
+        self.context.agent.cluster.contact.has_leader()
     }
 
     /// Returns a token that is cancelled once there has been no leader for three seconds. All its
@@ -159,11 +156,7 @@ impl LocalMember {
         *current = Arc::downgrade(&token);
         let (this, watched) = (Arc::clone(self), Arc::downgrade(&token));
         self.context.tasks.spawn_until_stop("etcd leader check", async move {
-            let mut failures = 0;
-            while failures < LEADER_CHECKS_MAX && watched.strong_count() > 0 {
-                sleep(LEADER_CHECK_INTERVAL).await;
-                failures = if this.has_leader() { 0 } else { failures + 1 };
-            }
+            this.context.agent.cluster.contact.until_leaderless(LEADERLESS_MAX).await;
             if let Some(token) = watched.upgrade() {
                 token.cancel();
             }

@@ -105,6 +105,12 @@ async fn list(call: CheckedRequest) -> EurekaResult {
         ["delta", ..] => InstanceFilter::Delta,
         [app, ..] => InstanceFilter::App(listed_name(&copy, app)),
     };
+    let (has_answer, subject) = (selection == InstanceFilter::Delta, call.request.path());
+    call.api.context.agent.cluster.dismissal.admit_read(
+        call.sender.address,
+        subject,
+        has_answer,
+    )?;
     let body = copy.body(selection, encoding).await;
     if body.is_empty() { Err(EurekaError::NOT_FOUND) } else { Ok(document(body, encoding)) }
 }

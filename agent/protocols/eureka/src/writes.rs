@@ -80,7 +80,8 @@ impl InstanceCall<'_> {
     /// use another server.
     pub(crate) async fn renew(&self) -> EurekaResult<()> {
         self.renew_lease().await?;
-        Ok(self.context.agent.cluster.instances.require_majority()?)
+        let dismissal = &self.context.agent.cluster.dismissal;
+        Ok(dismissal.admit_heartbeat(self.sender.address, lease_id(self.app, self.id))?)
     }
 
     async fn renew_lease(&self) -> EurekaResult<()> {
@@ -246,7 +247,7 @@ impl InstanceCall<'_> {
     /// Makes a change that concerns the instances with these keys.
     async fn write(&self, change: InstanceChangeV1, keys: Vec<InstanceKeyV1>) -> EurekaResult<()> {
         let (service, replaced) = (application_name(self.app), keys.clone());
-        let target = ChangeTarget { service, replaced, is_held: false };
+        let target = ChangeTarget { service, replaced, connection: None };
         let instances = &self.context.agent.cluster.instances;
         if !instances.write(self.scope(), self.sender.address, change, target).await? {
             return Err(EurekaError::NOT_FOUND);

@@ -153,7 +153,9 @@ pub(super) fn fixture_with_policy(
     let (clock, rng) = (Clock::system(), Rng::from_seed(1));
     let policy = policy(servers.fake.backend(), &tasks);
     let backend = servers.fake.backend();
-    let view = View::with_policy(policy, None, backend, clock.clone(), rng.clone(), &tasks);
+    let contact = cluster::contact::Contact::start(Arc::clone(&backend), clock.clone(), &tasks);
+    let view =
+        View::with_policy(policy, None, backend, contact, clock.clone(), rng.clone(), &tasks);
     let settings = watch::Sender::new(Arc::new(settings));
     let address = listeners.addresses()[0];
     let (tokens, used) = watch::channel(AgentTokens::default());

@@ -1,8 +1,8 @@
 //! `/v1/status`: addresses of the leader and of the Raft peers. It works without a leader, because
 //! health probes and starting clients use it.
 
+use cluster::SILENCE_MAX;
 use cluster::view::is_outage;
-use cluster::{SILENCE_MAX, unless_unreachable};
 use model::api::json::Json;
 use model::rpc::{Body, Consistency, Op};
 
@@ -27,7 +27,7 @@ async fn leader(call: Call) -> Result<ApiResponse, ApiError> {
     }
     let asking = call.ask_servers(&options, Op::StatusLeader);
     let mut json = Json::default();
-    match unless_unreachable(&*call.context.backend, asking).await.map(|reply| reply.body) {
+    match call.context.view.contact().unless_unreachable(asking).await.map(|reply| reply.body) {
         Ok(Body::Address(address)) => json.text(&address),
         Ok(_) => return Err(unexpected_reply()),
         // Health pages of applications ask this. An error would take them all out of use.

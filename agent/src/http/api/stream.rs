@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cluster::contact::Contact;
 use cluster::feed::{ChangeSubscription, FeedChange, FeedClient, FeedScope, FeedUpdate};
 use futures_util::{StreamExt as _, stream};
 use model::api::catalog;
 use model::api::json::{Json, ObjectWriter};
-use model::backend::Backend;
 use model::history::{RowChange, RowVersions, TopicV1};
 use model::range::{KeyRangeV1, RangeRejectionV1};
 use model::rpc::{ClientProtocol, Consistency, RpcError};
@@ -32,7 +32,7 @@ pub(crate) fn routes() -> Vec<Route> {
 struct ChangeStream {
     subscription: ChangeSubscription,
     format: LineFormat,
-    backend: Arc<dyn Backend>,
+    contact: Contact,
     /// Time without a leader after which the stream ends, in milliseconds; `None` if it waits.
     leaderless_ms_max: Option<u64>,
 }
@@ -85,7 +85,7 @@ async fn open(call: Call) -> Result<ApiResponse, ApiError> {
             service_prefix: prefix,
             has_values: !call.params.has("keys"),
         },
-        backend: Arc::clone(&call.context.backend),
+        contact: call.context.view.contact().clone(),
         leaderless_ms_max: needs_leader.then_some(client.hold_ms),
     };
     let rest = stream::unfold(Some(running), |running| async move {
@@ -124,8 +124,9 @@ impl ChangeStream {
             return lines;
         }
         // A heartbeat would claim that nothing changes, but other agents may still reach a leader.
-        let link = self.backend.link();
-        let is_over = self.leaderless_ms_max.is_some_and(|max| link.since_ms > max);
+        let (link, leaderless_ms) =
+            (self.contact.status().link, rt::millis(self.contact.leaderless()));
+        let is_over = self.leaderless_ms_max.is_some_and(|max| leaderless_ms > max);
         match (link.connected, link.leader_known) {
             (false, _) if is_over => Err(RpcError::NoServers),
             (true, false) if is_over => Err(RpcError::NoLeader),

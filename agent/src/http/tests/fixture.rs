@@ -106,11 +106,19 @@ pub(super) fn open_on(
     let backend = servers.backend();
     let (clock, rng) = (Clock::system(), Rng::from_seed(1));
     let tokens = Arc::new(TokenStore::open(config.reloadable.tokens.clone(), None));
-    let authorizer =
-        Authorizer::new(&config.cluster(), tokens, Arc::clone(&backend), clock.clone(), &tasks);
+    let contact = cluster::contact::Contact::start(Arc::clone(&backend), clock.clone(), &tasks);
+    let authorizer = Authorizer::new(
+        &config.cluster(),
+        tokens,
+        Arc::clone(&backend),
+        contact.clone(),
+        clock.clone(),
+        &tasks,
+    );
     let policy = OutagePolicy::start(
         &config.cluster(),
         Arc::clone(&backend),
+        contact.clone(),
         membership(),
         Arc::clone(&authorizer),
         clock.clone(),
@@ -121,6 +129,7 @@ pub(super) fn open_on(
         policy,
         permissions,
         Arc::clone(&backend),
+        contact,
         clock.clone(),
         rng.clone(),
         &tasks,

@@ -10,9 +10,9 @@ use crate::appconfig::AppCommandV1;
 use crate::client_lease::ClientLeaseCommandV1;
 use crate::etcd_auth::EtcdAuthCommandV1;
 use crate::history::HistoryCommandV1;
-use crate::instance::InstanceChangeV1;
+use crate::instance::{InstanceChangeV1, InstanceStatementV1};
 use crate::range::{KeyImport, RangeStepV1, RangeTxnV1};
-use crate::row::{ClientKindV1, LockWaiterV1, ServiceCaV1};
+use crate::row::{ClientKindV1, LockWaiterV1, RegistrationVersionV1, ServiceCaV1};
 use crate::traffic::TrafficCommandV1;
 use crate::txn::{CatalogVerbV1, KvVerbV1, TxnOpV1};
 use crate::znode::{SessionLoginV1, ZnodeCommandV1, ZnodeStepV1};
@@ -145,6 +145,12 @@ impl Command {
                     true => ("overrides of missing instances", 10, payload),
                     false => ("instances of Nacos and Eureka", 9, payload),
                 }
+            }
+            Command::InstancesV2(write) => {
+                let only_removes = write.statements.iter().all(InstanceStatementV1::only_removes);
+                let growth = if only_removes { Negligible } else { DataGrowth::Catalog };
+                let payload = (crate::wire::encoded_length(write), growth);
+                ("statements about instances", RegistrationVersionV1::STATE_VERSION, payload)
             }
             Command::ZnodeV1(write) if matches!(**write, ZnodeCommandV1::Bind(..)) => {
                 ("logins of sessions", SessionLoginV1::STATE_VERSION, NO_PAYLOAD)

@@ -11,6 +11,8 @@
 //! | module | contents |
 //! |---|---|
 //! | `command` | registrations and other changes, with their limits |
+//! | `statement` | changes with their age, as agents state them |
+//! | [`owners`] | the agents that hear the client of an instance |
 //! | `request` | reads and their replies |
 //! | `view` | address, weight, metadata and health of any instance, the same for all protocols |
 //! | [`aliases`] | further names and metadata under which Spring's callers find an instance |
@@ -21,7 +23,9 @@ pub mod aliases;
 pub mod checker;
 mod command;
 pub mod names;
+pub mod owners;
 mod request;
+mod statement;
 mod view;
 
 pub use self::command::{
@@ -30,4 +34,7 @@ pub use self::command::{
     REGISTERED_AT_ONCE_MAX, metadata_bytes,
 };
 pub use self::request::{InstanceOp, InstanceRead, InstanceReply, PAGE_INSTANCES_MAX};
+pub use self::statement::{
+    CatalogRegistration, InstanceCommandV2, InstanceStatementV1, StatementContentV1,
+};
 pub use self::view::CatalogInstance;

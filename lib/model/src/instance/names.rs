@@ -12,13 +12,16 @@ pub const DEFAULT_GROUP: &str = "DEFAULT_GROUP";
 /// of the check can have the record of the instance's protocol.
 pub const MIRROR_CHECK: &str = "mirror:";
 
+/// Begins the name of the node of an instance that a client of another protocol has registered.
+pub const NODE_PREFIX: &str = "external-";
+
 /// Stands between any other group and the name of a service.
 const GROUP_SEPARATOR: &str = "@@";
 
 /// Returns the name of the node for the instances with this address, such as `external-10-0-0-1`.
 pub fn node_name(address: &str) -> Name {
     let label = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
-    "external-".chars().chain(address.chars().map(label)).collect::<String>().into()
+    NODE_PREFIX.chars().chain(address.chars().map(label)).collect::<String>().into()
 }
 
 /// Returns the catalog's name for a service of Nacos. An empty group is the default one.
@@ -86,7 +89,7 @@ pub fn nacos_second_key(key: &InstanceKeyV1, has_lease: bool) -> InstanceKeyV1 {
 pub fn nacos_service<'a>(node: &str, id: &'a str) -> Option<&'a str> {
     let (_, rest) = id.strip_prefix("nacos")?.split_once(':')?;
     // Addresses and services can contain colons, but the node tells the length of the address.
-    let rest = rest.get(node.strip_prefix("external-")?.len()..)?;
+    let rest = rest.get(node.strip_prefix(NODE_PREFIX)?.len()..)?;
     Some(rest.strip_prefix(':')?.split_once(':')?.1)
 }
 

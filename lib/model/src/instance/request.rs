@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{CatalogInstance, InstanceChangeV1};
+use super::{CatalogInstance, InstanceChangeV1, InstanceStatementV1};
 use crate::id::{LogIndex, Name};
 use crate::row::{ClientKindV1, InstanceKeyV1, LeaseKeyV1, ServiceSettingsV1};
 use crate::rpc::{Body, Op, RpcError};
@@ -31,6 +31,10 @@ pub enum InstanceOp {
     /// Like `Write`, with the address of the client of each change, for the audit log. Fallback for
     /// older servers: `Write`.
     WriteFor(Option<ClientKindV1>, Vec<InstanceChangeV1>, Vec<Option<IpAddr>>),
+    /// Like `WriteFor`, for statements. A statement with an owner and a lease gets
+    /// [`Body::Registrations`] with its registration, and one that is outdated gets false. Fallback
+    /// for older servers: `WriteFor` with the changes.
+    State(ClientKindV1, Vec<InstanceStatementV1>, Vec<Option<IpAddr>>),
 }
 
 /// A read of instances. All can block.
@@ -49,6 +53,15 @@ pub enum InstanceRead {
     Selected(Vec<InstanceKeyV1>),
     /// The instances of a lease. Its index is that of the whole catalog.
     OfLease(LeaseKeyV1),
+    /// The registrations of an owner that others have changed after an index, about
+    /// [`PAGE_INSTANCES_MAX`] at most. Returns [`Body::Registrations`], with the index to pass next.
+    /// Older servers have no owners.
+    ChangedFor {
+        /// Name of the owner's node.
+        owner: Name,
+        /// The index up to which the owner has all changes.
+        after: LogIndex,
+    },
 }
 
 /// Content of [`Body::ClientInstances`]. The fields that a read does not name are empty.

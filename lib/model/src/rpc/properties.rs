@@ -54,7 +54,7 @@ impl Op {
             Op::ClientInstances(op) => match &**op {
                 InstanceOp::Read { read, .. } if read.is_discovery() => DISCOVERY,
                 InstanceOp::Read { .. } => OTHER,
-                InstanceOp::Write(..) | InstanceOp::WriteFor(..) => WRITE,
+                InstanceOp::Write(..) | InstanceOp::WriteFor(..) | InstanceOp::State(..) => WRITE,
             },
             Op::Connect(op) => OpProperties { is_write: op.is_write(), ..OTHER },
             Op::EtcdAuth(op) => OpProperties { is_write: op.is_write(), ..OTHER },

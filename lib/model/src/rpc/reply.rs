@@ -15,7 +15,7 @@ use crate::diagnosis::DiagnosisReply;
 use crate::etcd_auth::EtcdAuthReply;
 use crate::history::{ChangeBatch, HistoryStatus};
 use crate::id::{LogIndex, Name, NodeId, QueryId, SessionId};
-use crate::instance::InstanceReply;
+use crate::instance::{CatalogRegistration, InstanceReply};
 use crate::query::QueryOutcome;
 use crate::range::RangeTxnOutcomeV1;
 use crate::row::{
@@ -204,6 +204,8 @@ pub enum Body {
     InstanceDelta(Box<InstanceDelta>),
     /// `Diagnosis`.
     Diagnosis(Box<DiagnosisReply>),
+    /// `ClientInstances`, for the owner of registrations.
+    Registrations(Vec<CatalogRegistration>),
 }
 
 /// The holder of a lock, and the sessions that wait for it.

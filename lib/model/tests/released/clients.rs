@@ -6,12 +6,13 @@ use model::catalog::delta::{InstanceDelta, InstanceRun, NewInstances};
 use model::client_lease::{ClientLeaseCommandV1, LeaseOp, LeaseReply, LeaseStatus, RenewalResult};
 use model::command::Command;
 use model::instance::{
-    CatalogInstance, InstanceChangeV1, InstanceCommandV1, InstanceEditV1, InstanceLeaseV1,
-    InstanceOp, InstanceRead, InstanceRegistrationV1, InstanceReply, NewInstanceV1, names,
+    CatalogInstance, CatalogRegistration, InstanceChangeV1, InstanceCommandV1, InstanceCommandV2,
+    InstanceEditV1, InstanceLeaseV1, InstanceOp, InstanceRead, InstanceRegistrationV1,
+    InstanceReply, InstanceStatementV1, NewInstanceV1, StatementContentV1, names,
 };
 use model::row::{
     ClientKindV1, ClientLeaseV1, InstanceDetailsV1, InstanceKeyV1, InstanceOverrideV1,
-    InstanceStatusV1, InstanceWeightV1, LeaseKeyV1, ServiceSettingsV1,
+    InstanceStatusV1, InstanceWeightV1, LeaseKeyV1, RegistrationSubjectV1, ServiceSettingsV1,
 };
 use model::rpc::{Body, Instance, Op};
 use model::{AclId, LogIndex};
@@ -79,7 +80,27 @@ pub(super) fn ops() -> Vec<(&'static str, Op)> {
             InstanceOp::WriteFor(None, Vec::new(), vec![Some([10, 0, 0, 1].into())]).into(),
         ),
         ("instances write", InstanceOp::Write(None, changes()).into()),
+        ("instances state", InstanceOp::State(LEASE.kind, statements(), vec![None]).into()),
+        (
+            "instances changed for an owner",
+            InstanceRead::ChangedFor { owner: "n1".into(), after: LogIndex(3) }.into(),
+        ),
     ]
+}
+
+fn statements() -> Vec<InstanceStatementV1> {
+    let contents = [
+        StatementContentV1::Change(InstanceChangeV1::EndLease(1)),
+        StatementContentV1::Heard(2),
+        StatementContentV1::RemoveLeased(key()),
+    ];
+    let statement = |content| InstanceStatementV1 {
+        service: "web".into(),
+        content,
+        owner: Some("n1".into()),
+        age_ms: Some(3),
+    };
+    contents.map(statement).into()
 }
 
 pub(super) fn bodies() -> Vec<(&'static str, Body)> {
@@ -124,6 +145,14 @@ pub(super) fn bodies() -> Vec<(&'static str, Body)> {
         next: Some(key()),
     };
     let renewed = vec![RenewalResult::Renewed(1), RenewalResult::Unknown, RenewalResult::Denied];
+    let subjects = [RegistrationSubjectV1::Instance(key()), RegistrationSubjectV1::Lease(LEASE)];
+    let registration = |subject| CatalogRegistration {
+        service: "web".into(),
+        subject,
+        index: LogIndex(1),
+        lease: Some(InstanceLeaseV1 { id: 2, ttl_ms: 3, grace_ms: 4 }),
+        instances: Vec::new(),
+    };
     let parts = vec![InstanceRun::Known(1, 2), InstanceRun::New(0)];
     let delta = InstanceDelta { parts, new: NewInstances::Catalog(Vec::new()) };
     vec![
@@ -134,6 +163,7 @@ pub(super) fn bodies() -> Vec<(&'static str, Body)> {
         ("client lease", LeaseReply::Lease(Some(status.clone())).into()),
         ("client leases", LeaseReply::Leases(vec![status]).into()),
         ("instances with details", instances.into()),
+        ("registrations", Body::Registrations(subjects.map(registration).into())),
     ]
 }
 
@@ -144,6 +174,8 @@ pub(super) fn commands() -> Vec<(&'static str, Command)> {
     let changes =
         vec![InstanceChangeV1::PrepareOverride(alias, vec![InstanceEditV1::OverrideWeight(None)])];
     let prepared = InstanceCommandV1 { kind: Some(ClientKindV1::Nacos), owner: None, changes };
+    let stated =
+        InstanceCommandV2 { kind: Some(LEASE.kind), accessor: OWNER, statements: statements() };
     let polaris =
         InstanceCommandV1 { kind: Some(ClientKindV1::Polaris), owner: None, changes: Vec::new() };
     vec![
@@ -157,5 +189,6 @@ pub(super) fn commands() -> Vec<(&'static str, Command)> {
         ("instances", Command::InstancesV1(Box::new(instances))),
         ("instances prepare override", Command::InstancesV1(Box::new(prepared))),
         ("instances of Polaris", Command::InstancesV1(Box::new(polaris))),
+        ("statements about instances", Command::InstancesV2(Box::new(stated))),
     ]
 }

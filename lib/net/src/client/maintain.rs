@@ -133,6 +133,7 @@ impl ClientInner {
         let votes = |leader: &SocketAddr| named.iter().filter(|other| *other == leader).count();
         let leader = named.iter().copied().max_by_key(votes);
         self.with_servers(|servers| servers.set_leader(leader));
+        self.link_now();
         answers.iter().all(Option::is_some) && leader.is_some()
     }
 

@@ -78,20 +78,12 @@ struct ClientInner {
     /// Number that increases when the list of servers changes, or when a server finds or loses its
     /// leader.
     found: watch::Sender<u64>,
-    link: Mutex<LinkState>,
-    /// Repeats `leader_known` of `link`, for those who wait for a change.
-    has_leader: watch::Sender<bool>,
+    link: watch::Sender<ServerLinkState>,
     /// Tells `maintain` to ask the servers for the leader again, because the known leader may be
     /// outdated.
     refresh: Notify,
     requests: Counter,
     failed: Counter,
-}
-
-struct LinkState {
-    connected: bool,
-    leader_known: bool,
-    since: Instant,
 }
 
 impl Client {
@@ -104,13 +96,11 @@ impl Client {
         clock: Clock,
         tasks: &Tasks,
     ) -> Arc<Client> {
-        let since = clock.now();
         let inner = Arc::new(ClientInner {
             ledger: Arc::new(RetryLedger::new(boot_id)),
             servers: Mutex::default(),
             found: watch::Sender::new(0),
-            link: Mutex::new(LinkState { connected: false, leader_known: false, since }),
-            has_leader: watch::Sender::new(false),
+            link: watch::Sender::default(),
             refresh: Notify::new(),
             requests: metrics::counter!("client.rpc"),
             failed: metrics::counter!("client.rpc.failed"),
@@ -144,23 +134,16 @@ impl ClientInner {
         }
     }
 
+    /// Looks at the connections, and tells those who wait for a change.
     fn link_now(&self) -> ServerLinkState {
         let connected = |address| self.connected(address);
-        let (connected, leader_known) = self.with_servers(|servers| {
+        // The lock of the servers keeps an older state from replacing a newer one.
+        self.with_servers(|servers| {
             let any = servers.list().iter().any(|server| connected(server.address));
-            (any, servers.leader_known(connected))
-        });
-        let mut link = rt::lock(&self.link);
-        if (connected, leader_known) != (link.connected, link.leader_known) {
-            link.since = self.clock.now();
-            (link.connected, link.leader_known) = (connected, leader_known);
-            self.has_leader.send_replace(leader_known);
-        }
-        ServerLinkState {
-            connected,
-            leader_known,
-            since_ms: rt::millis(self.clock.now() - link.since),
-        }
+            let link = ServerLinkState::new(any, servers.leader_known(connected));
+            self.link.send_if_modified(|old| std::mem::replace(old, link) != link);
+            link
+        })
     }
 
     /// Returns the server to ask next. If there is none, waits until gossip finds one or the
@@ -388,6 +371,7 @@ impl ClientInner {
             // up.
             Err(RpcError::NotReady) if stale => {
                 self.with_servers(|servers| servers.failed(address));
+                self.link_now();
             }
             Err(_) => {}
         }
@@ -438,6 +422,7 @@ impl ClientInner {
         if !matches!(error, NetError::Remote(_) | NetError::TooLarge { .. } | NetError::Stopping) {
             self.with_servers(|servers| servers.failed(address));
         }
+        self.link_now();
     }
 
     fn open_retry(&self, request: &Request) -> Result<Option<OpenWriteGuard>, RpcError> {
@@ -596,10 +581,12 @@ impl Backend for Client {
         self.0.link_now()
     }
 
-    fn leader_lost(&self) -> BoxFuture<'static, ()> {
-        let mut has_leader = self.0.has_leader.subscribe();
+    fn link_changed(&self, known: ServerLinkState) -> BoxFuture<'static, ()> {
+        let mut link = self.0.link.subscribe();
         Box::pin(async move {
-            let _ = has_leader.wait_for(|has_leader| !has_leader).await;
+            if link.wait_for(|link| *link != known).await.is_err() {
+                std::future::pending().await
+            }
         })
     }
 

@@ -148,7 +148,9 @@ impl Endpoint {
             },
             Op::ClientInstances(op) => match **op {
                 InstanceOp::Read { not_before, .. } => not_before,
-                InstanceOp::Write(..) | InstanceOp::WriteFor(..) => LogIndex::ZERO,
+                InstanceOp::Write(..) | InstanceOp::WriteFor(..) | InstanceOp::State(..) => {
+                    LogIndex::ZERO
+                }
             },
             Op::Znode(op) => match &**op {
                 ZnodeOp::Read(reads) => reads.not_before,

@@ -309,15 +309,15 @@ async fn a_leaving_leader_hands_over_and_asks_to_be_removed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_link_shows_how_long_there_has_been_no_leader() {
+async fn the_link_reports_a_new_leader() {
     let stage = TestEndpoint::new(FakePeers::silent());
     let backend = LocalBackend::new(Arc::clone(&stage.endpoint), NodeId([8; 16]));
-    sleep(Duration::from_secs(3)).await;
     let link = backend.link();
-    assert_eq!((link.leader_known, link.since_ms), (false, 3_000));
+    let mut changed = backend.link_changed(link);
+    assert!(!link.leader_known && futures_util::FutureExt::now_or_never(&mut changed).is_none());
     stage.consensus.lead(Some(2));
-    let link = backend.link();
-    assert_eq!((link.leader_known, link.since_ms), (true, 0));
+    changed.await;
+    assert!(backend.link().leader_known);
     let stats = backend.stats();
     assert_eq!(stats["consul"]["leader"], "false");
     assert_eq!(stats["consul"]["leader_addr"], "127.0.0.2:8300");

@@ -5,7 +5,8 @@
 //! |---|---|
 //! | `register`, `session`, `key`, `txn` | validation and defaults |
 //! | `lease` | catalog leases; deregistration everywhere |
-//! | `clients` | client leases; the instances of Nacos and Eureka |
+//! | `clients` | client leases |
+//! | `instances` | the instances of Nacos, Eureka and Polaris |
 //! | `config_entry` | changes of config entries, see [`crate::config_entry`] |
 //! | `appconfig` | the configuration centre, see [`crate::appconfig`] |
 //! | `traffic` | traffic rules, and the buckets of global limits |
@@ -14,6 +15,7 @@
 mod appconfig;
 mod clients;
 mod config_entry;
+mod instances;
 mod key;
 mod lease;
 mod newcomer;
@@ -31,7 +33,6 @@ use model::command::{
     AutopilotCommandV1, CatalogWriteV1, Command, DeregisterV1, NodeWriteV1, Outcome, Rejection,
     RetryV1,
 };
-use model::instance::InstanceOp;
 use model::rpc::{Body, CoordinateUpdate, KvWrite, Op, Request, RpcError, RpcResult};
 use model::znode::ZnodeReply;
 use model::{AclId, LogIndex, Name, NodeId, SessionId};
@@ -193,12 +194,7 @@ impl Endpoint {
             Op::NamespaceWrite(command) => self.write_namespace(frame, command).await,
             Op::EtcdAuth(op) => Box::pin(self.write_etcd_auth(frame, op)).await,
             Op::ClientLease(op) => Box::pin(self.client_lease(frame, op)).await,
-            Op::ClientInstances(op) => match &**op {
-                InstanceOp::Write(kind, changes) | InstanceOp::WriteFor(kind, changes, _) => {
-                    Box::pin(self.write_instances(frame, *kind, changes)).await
-                }
-                InstanceOp::Read { .. } => Err(rejected("this operation is not a write")),
-            },
+            Op::ClientInstances(op) => Box::pin(self.write_instances(frame, op)).await,
             Op::Traffic(op) => Box::pin(self.write_traffic(frame, op)).await,
             Op::LeaseCreate(new) => self.create_lease(frame, new).await,
             Op::LeaseRenew { id } => self.renew_lease(frame.namespace, id).await,

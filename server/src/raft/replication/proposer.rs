@@ -175,6 +175,7 @@ fn is_urgent(command: &Command, is_stamped: bool) -> bool {
         Command::NodeWriteV1(_)
         | Command::RestoreChunkV1(_)
         | Command::InstancesV1(_)
+        | Command::InstancesV2(_)
         | Command::ZnodeV1(_) => false,
         _ => !is_stamped,
     }

@@ -8,9 +8,9 @@ use model::client_lease::ClientLeaseCommandV1;
 use model::command::{
     CatalogWriteV1, Command, DeregisterV1, EnvelopeV1, KvCommandV1, NodeWriteV1, RegisterV1,
 };
-use model::instance::{InstanceChangeV1, InstanceCommandV1};
+use model::instance::InstanceChangeV1;
 use model::range::{RangeStepV1, RangeTxnV1};
-use model::row::{LeaseKeyV1, Status};
+use model::row::{ClientKindV1, LeaseKeyV1, Status};
 use model::txn::{KvVerbV1, TxnOpV1};
 use model::znode::ZnodeCommandV1;
 use state::State;
@@ -76,7 +76,16 @@ fn changes_few_rows(envelope: &EnvelopeV1, state: &State) -> bool {
             [AppChangeV1::File(_, edit)] if !matches!(edit, FileEditV1::RemoveReleases(_))
         ),
         Command::ClientLeaseV1(write) => matches!(**write, ClientLeaseCommandV1::Grant { .. }),
-        Command::InstancesV1(write) => registers_one(write, &envelope.namespace, state),
+        Command::InstancesV1(write) => match &write.changes[..] {
+            [change] => registers_one(write.kind, change, &envelope.namespace, state),
+            _ => false,
+        },
+        Command::InstancesV2(write) => match &write.statements[..] {
+            [only] => only.change().is_some_and(|change| {
+                registers_one(write.kind, change, &envelope.namespace, state)
+            }),
+            _ => false,
+        },
         Command::ZnodeV1(write) => match &**write {
             ZnodeCommandV1::Open { .. }
             | ZnodeCommandV1::Attach { .. }
@@ -100,9 +109,14 @@ fn removes_few(gone: &DeregisterV1, namespace: &str, state: &State) -> bool {
     !is_node && !state.has_sessions(namespace, &gone.node)
 }
 
-/// Returns whether a command registers a single instance, in a lease that has few others.
-fn registers_one(write: &InstanceCommandV1, namespace: &str, state: &State) -> bool {
-    let ([InstanceChangeV1::Register(new)], Some(kind)) = (&write.changes[..], write.kind) else {
+/// Returns whether a change registers a single instance, in a lease that has few others.
+fn registers_one(
+    kind: Option<ClientKindV1>,
+    change: &InstanceChangeV1,
+    namespace: &str,
+    state: &State,
+) -> bool {
+    let (InstanceChangeV1::Register(new), Some(kind)) = (change, kind) else {
         return false;
     };
     let lease = new.lease.map(|lease| LeaseKeyV1 { kind, id: lease.id });

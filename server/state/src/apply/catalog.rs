@@ -129,6 +129,7 @@ impl ApplyContext<'_> {
         }
         self.raise_checked(&row, &node, &mut raised);
         self.list_change(before, Some(Arc::clone(&row)), Some(raised));
+        self.touch_version_of_check(&row);
         row
     }
 
@@ -143,6 +144,7 @@ impl ApplyContext<'_> {
             // table.
             self.raise(Table::Services);
         }
+        self.touch_version_of_check(&old);
         self.list_change(Some(old), None, Some(raised));
         self.end_sessions_of_check(node, id);
         self.leave_lease(LeasedRow::Check(Name::clone(node), Name::clone(id)));

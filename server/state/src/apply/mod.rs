@@ -34,8 +34,8 @@ use model::history::HistoryCommandV1;
 use model::row::InstanceDetailsV1;
 use model::{DEFAULT_NAMESPACE, LeaseId, LogIndex, Name};
 
-pub use self::clients::ChangeVerdict;
-pub(crate) use self::clients::judge;
+pub use self::clients::{ChangeVerdict, StatementVerdict};
+pub(crate) use self::clients::{judge, judge_statement};
 pub(crate) use self::znodes::end_restored_sessions;
 use crate::change::{Change, Changes, RaisedIndexes, Row, Table};
 use crate::hash::{RunningHash, encoded_content};
@@ -264,6 +264,9 @@ impl<'a> ApplyContext<'a> {
             Command::HistoryV1(command) => self.history(*command),
             Command::ClientLeaseV1(command) => Ok(self.client_lease(command)),
             Command::InstancesV1(command) => Ok(self.instances(command, envelope.wall_ms)),
+            Command::InstancesV2(command) => {
+                Ok(self.instance_statements(command, envelope.wall_ms))
+            }
             Command::ZnodeV1(command) => Ok(self.znodes(command, envelope.wall_ms, version)),
             Command::AppConfigV1(command) => self.appconfig(command, envelope.wall_ms),
             Command::TombstoneReapV1(_)

@@ -5,15 +5,18 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use model::instance::{
-    CatalogInstance, InstanceChangeV1, InstanceRead, InstanceReply, PAGE_INSTANCES_MAX,
+    CatalogInstance, CatalogRegistration, InstanceChangeV1, InstanceLeaseV1, InstanceRead,
+    InstanceReply, InstanceStatementV1, PAGE_INSTANCES_MAX,
 };
 use model::row::{
-    ClientKindV1, InstanceDetailsV1, InstanceKeyV1, LeaseKeyV1, ServiceSettingsV1, ServiceV1,
+    ClientKindV1, InstanceDetailsV1, InstanceKeyV1, LeaseKeyV1, RegistrationSubjectV1,
+    ServiceSettingsV1, ServiceV1,
 };
+use model::rpc::Body;
 use model::{LogIndex, Name};
 
 use super::{QueryResult, catalog};
-use crate::apply::{ChangeVerdict, judge};
+use crate::apply::{ChangeVerdict, StatementVerdict, judge, judge_statement};
 use crate::change::Table;
 use crate::fold::{fold, fold_str};
 use crate::instances::instance;
@@ -93,6 +96,58 @@ impl<'a> ClientTablesReader<'a> {
         judge(self.0, kind, change)
     }
 
+    /// Returns what a statement would do at this time, in Unix milliseconds.
+    pub fn judge_statement(
+        self,
+        kind: Option<ClientKindV1>,
+        statement: &InstanceStatementV1,
+        wall_ms: u64,
+    ) -> StatementVerdict {
+        judge_statement(self.0, kind, statement, wall_ms)
+    }
+
+    /// Returns a registration for its owners.
+    pub fn registration(
+        self,
+        service: &Name,
+        subject: RegistrationSubjectV1,
+    ) -> CatalogRegistration {
+        let (clients, key) = (&self.0.clients, (fold(service), subject));
+        let instances =
+            self.0.instances_of(&key).filter_map(|it| self.instance(&fold_key(&it.key)));
+        let lease = match key.1 {
+            RegistrationSubjectV1::Lease(lease) => clients.leases.get(lease),
+            RegistrationSubjectV1::Instance(_) => None,
+        };
+        CatalogRegistration {
+            service: Name::clone(service),
+            index: clients.versions.get(&key).map_or(LogIndex::ZERO, |row| row.modify_index),
+            lease: lease.map(|row| InstanceLeaseV1 {
+                id: row.key.id,
+                ttl_ms: row.ttl_ms,
+                grace_ms: row.grace_ms,
+            }),
+            instances: instances.collect(),
+            subject: key.1.clone(),
+        }
+    }
+
+    /// Answers [`InstanceRead::ChangedFor`]. A page ends between two log entries, because the next one
+    /// begins after an index.
+    fn changed_for(self, owner: &Name, after: LogIndex) -> QueryResult {
+        let (mut page, mut rows, mut index) = (Vec::new(), 0, after);
+        for version in self.0.clients.versions.changed_for(owner, after) {
+            if rows >= PAGE_INSTANCES_MAX && version.modify_index > index {
+                break;
+            }
+            let registration = self.registration(&version.service, version.subject.clone());
+            rows += registration.instances.len().max(1);
+            index = version.modify_index;
+            page.push(registration);
+        }
+        QueryResult::new(index, Body::Registrations(page))
+    }
+
     /// Answers [`InstanceRead::Page`] with the instances for which `is_visible` holds. So the start
     /// of the next page is never an instance that the reader may not see.
     pub fn page(
@@ -123,6 +178,7 @@ impl<'a> ClientTablesReader<'a> {
             InstanceRead::Service(name) => return self.service(&fold(name)),
             InstanceRead::ServiceNames => return self.service_names(),
             InstanceRead::Page(after) => return self.page(after.as_ref(), &|_| true),
+            InstanceRead::ChangedFor { owner, after } => return self.changed_for(owner, *after),
             InstanceRead::OfLease(lease) => {
                 space.clients.details.of_lease(*lease).cloned().collect()
             }
@@ -187,6 +243,9 @@ pub(super) fn watched(read: &InstanceRead) -> Vec<WatchedData> {
     match read {
         InstanceRead::Service(name) => {
             vec![WatchedData::Service(fold(name)), WatchedData::ServiceSettings(fold(name))]
+        }
+        InstanceRead::ChangedFor { owner, .. } => {
+            vec![WatchedData::OwnedRegistrations(Name::clone(owner))]
         }
         InstanceRead::ServiceNames => {
             [Table::Services, Table::ServiceSettings].map(WatchedData::Table).into()

@@ -6,7 +6,8 @@ use model::client_lease::ClientLeaseCommandV1;
 use model::command::{Command, KvCommandV1, Outcome};
 use model::instance::{
     CatalogInstance, InstanceChangeV1, InstanceCommandV1, InstanceEditV1, InstanceLeaseV1,
-    InstanceRead, InstanceRegistrationV1, InstanceReply, NewInstanceV1, PAGE_INSTANCES_MAX,
+    InstanceRead, InstanceRegistrationV1, InstanceReply, InstanceStatementV1, NewInstanceV1,
+    PAGE_INSTANCES_MAX, StatementContentV1,
 };
 use model::range::{PutLeaseV1, RangePutV1, RangeStepV1, RangeTxnV1};
 use model::row::{
@@ -21,16 +22,20 @@ use super::restore::restore;
 use crate::snapshot::{SnapshotLoader, dump};
 use crate::{ChangeVerdict, Row, WatchRegistry, watch_keys};
 
-const NACOS: Option<ClientKindV1> = Some(ClientKindV1::Nacos);
-const EUREKA: Option<ClientKindV1> = Some(ClientKindV1::Eureka);
-const OPERATOR: Option<ClientKindV1> = None;
+pub(super) const NACOS: Option<ClientKindV1> = Some(ClientKindV1::Nacos);
+pub(super) const EUREKA: Option<ClientKindV1> = Some(ClientKindV1::Eureka);
+pub(super) const OPERATOR: Option<ClientKindV1> = None;
 
-fn instance(host: u8, id: &str) -> NewInstanceV1 {
+pub(super) fn instance(host: u8, id: &str) -> NewInstanceV1 {
     NewInstanceV1::new(id.into(), format!("10.0.0.{host}").into(), 80)
 }
 
 /// Returns a registration. The lease 0 stands for none.
-fn registration(service: &str, lease: u64, instances: Vec<NewInstanceV1>) -> InstanceChangeV1 {
+pub(super) fn registration(
+    service: &str,
+    lease: u64,
+    instances: Vec<NewInstanceV1>,
+) -> InstanceChangeV1 {
     let lease =
         (lease > 0).then_some(InstanceLeaseV1 { id: lease, ttl_ms: 5_000, grace_ms: 5_000 });
     InstanceChangeV1::Register(InstanceRegistrationV1 { service: service.into(), lease, instances })
@@ -40,7 +45,7 @@ fn edit(key: InstanceKeyV1, edit: InstanceEditV1) -> InstanceChangeV1 {
     InstanceChangeV1::Edit(key, vec![edit])
 }
 
-fn take_out(key: InstanceKeyV1) -> InstanceChangeV1 {
+pub(super) fn take_out(key: InstanceKeyV1) -> InstanceChangeV1 {
     edit(key, InstanceEditV1::OverrideStatus(Some(InstanceStatusV1::OutOfService)))
 }
 
@@ -65,13 +70,17 @@ impl Machine {
     }
 
     /// Lets the timer of a lease run out.
-    fn expire_lease(&mut self, key: LeaseKeyV1) {
+    pub(super) fn expire_lease(&mut self, key: LeaseKeyV1) {
         let index = self.state.clients(NS).leases().get(key).map(|row| row.modify_index);
         self.lease_command(ClientLeaseCommandV1::Expire(vec![(key, index.unwrap_or_default())]));
     }
 
     /// Applies a change, and returns what the leader would have said about it before.
-    fn change(&mut self, kind: Option<ClientKindV1>, change: InstanceChangeV1) -> ChangeVerdict {
+    pub(super) fn change(
+        &mut self,
+        kind: Option<ClientKindV1>,
+        change: InstanceChangeV1,
+    ) -> ChangeVerdict {
         let verdict = self.state.clients(NS).judge(kind, &change);
         let command = InstanceCommandV1 { kind, owner: None, changes: vec![change] };
         assert_eq!(self.run(Command::InstancesV1(Box::new(command))), Outcome::Done);
@@ -82,7 +91,7 @@ impl Machine {
         InstanceReply::of(&self.ask(&read.into()).body).expect("instances").clone()
     }
 
-    fn of_service(&self, name: &str) -> Vec<CatalogInstance> {
+    pub(super) fn of_service(&self, name: &str) -> Vec<CatalogInstance> {
         self.read_instances(InstanceRead::Service(name.into())).instances
     }
 
@@ -91,7 +100,7 @@ impl Machine {
     }
 }
 
-fn nacos_lease(id: u64) -> LeaseKeyV1 {
+pub(super) fn nacos_lease(id: u64) -> LeaseKeyV1 {
     LeaseKeyV1 { kind: ClientKindV1::Nacos, id }
 }
 
@@ -261,7 +270,18 @@ fn step(machine: &mut Machine, archive: &mut Machine, [what, a, b, c]: [u8; 4]) 
     let new = instance(a % 2, ["x", "X", "y"][usize::from(b / 3 % 3)]);
     let lease = LeaseKeyV1 { kind: ClientKindV1::ALL[usize::from(c % 3)], id };
     let node_name = Name::clone(&new.key.node);
-    match what % 16 {
+    let mut state = |content, age: u8| {
+        let owner = Some(["a", "b"][usize::from(c / 3 % 2)].into());
+        let age_ms = (age > 0).then(|| u64::from(age) * 1_000);
+        machine.now_ms += 1_000;
+        machine
+            .state_as(kind, InstanceStatementV1 { service: name.into(), content, owner, age_ms });
+    };
+    match what % 22 {
+        16..=18 => state(StatementContentV1::Change(registration(name, id, vec![new])), a / 64),
+        19 => state(StatementContentV1::Heard(id), 0),
+        20 => state(StatementContentV1::Change(InstanceChangeV1::EndLease(id)), a / 64),
+        21 => state(StatementContentV1::RemoveLeased(new.key), a / 64),
         0..=3 => {
             let change = registration(name, id, vec![new]);
             if machine.change(kind, change.clone()) != ChangeVerdict::Foreign {
@@ -295,7 +315,7 @@ proptest! {
         steps in prop::collection::vec(any::<[u8; 4]>(), 1..40),
     ) {
         let (mut machine, mut archive) = (Machine::default(), Machine::default());
-        machine.run(Command::StateVersionV1(9));
+        machine.run(Command::StateVersionV1(11));
         let registry = Arc::new(WatchRegistry::default());
         let reads = [InstanceRead::Service("web".into()), InstanceRead::ServiceNames, InstanceRead::Page(None)];
         let reads = reads.map(model::rpc::Op::from);

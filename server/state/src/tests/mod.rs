@@ -29,6 +29,7 @@ mod removed_services;
 mod restore;
 mod sessions;
 mod snapshots;
+mod statements;
 mod traffic;
 mod txn;
 mod wake;

@@ -84,6 +84,8 @@ pub enum WatchedData {
     App(Table, Name),
     /// The settings of a service.
     ServiceSettings(Name),
+    /// The registrations of the owner with exactly this name, as far as others change them.
+    OwnedRegistrations(Name),
 }
 
 /// Returns the table that stands for the group of this table. A change wakes only reads that depend
@@ -116,6 +118,7 @@ impl WatchedData {
             WatchedData::PreparedQuery(_) => Table::PreparedQueries,
             WatchedData::ConfigEntry(..) | WatchedData::ConfigKind(_) => Table::ConfigEntries,
             WatchedData::ServiceSettings(_) => Table::ServiceSettings,
+            WatchedData::OwnedRegistrations(_) => Table::RegistrationVersions,
             WatchedData::NamespaceDeletion => Table::Namespaces,
             WatchedData::AppFile(table, _) | WatchedData::App(table, _) => *table,
         }

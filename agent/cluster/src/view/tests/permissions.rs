@@ -55,7 +55,9 @@ impl AclFixture {
             (ClusterSettings { server, acl, ..crate::fake::settings() }, Tasks::new());
         let permissions = PermissionWatch::new(&config, servers.backend(), &tasks);
         let (policy, clock, rng) = (OutagePolicy::Memory, Clock::system(), Rng::from_seed(7));
-        let view = View::with_policy(policy, permissions, servers.backend(), clock, rng, &tasks);
+        let contact = crate::contact::Contact::start(servers.backend(), clock.clone(), &tasks);
+        let view =
+            View::with_policy(policy, permissions, servers.backend(), contact, clock, rng, &tasks);
         Self { token, servers, view, _tasks: tasks }
     }
 

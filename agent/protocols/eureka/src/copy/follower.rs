@@ -101,7 +101,7 @@ impl CatalogFollower {
                     self.copy.on_handled(self.copy.take_written(&mut BTreeSet::new()));
                     // Requests need not wait for the next attempt, unless the cluster is starting.
                     if !self.copy.registry().is_loaded && self.context.agent.cluster.view.outage() {
-                        self.copy.progress.send_modify(|it| it.loaded = Some(Err(error)));
+                        self.load_from_peers(error).await;
                     }
                 }
             }

@@ -13,8 +13,8 @@ use super::follower::CatalogFollower;
 
 /// Time between two looks at the permissions of the copy's token, which can expire.
 const TOKEN_INTERVAL: Duration = Duration::from_secs(5);
-/// Longest time that the first load of a copy waits for peers.
-const PEER_WAIT: Duration = Duration::from_secs(1);
+/// Longest time that the first load of a copy waits for peers. They settle within 2.5 s.
+const PEER_WAIT: Duration = Duration::from_secs(3);
 
 impl CatalogFollower {
     /// Follows the peers in each outage. Returns only if the token is no longer valid.
@@ -54,7 +54,6 @@ impl CatalogFollower {
                 self.apply(LogIndex::ZERO, &mut |rows| rows.merge());
                 if is_settled && rt::lock(&self.rows).is_settled() {
                     self.has_heard_peers.send_replace(true);
-                    self.finish_load();
                 }
                 tokio::select! {
                     Some((name, changes)) = reports.next() => {
@@ -78,14 +77,14 @@ impl CatalogFollower {
         }
     }
 
-    /// Lets requests use a copy that no server has filled, once the peers have spoken. An empty one
-    /// would make clients forget all instances.
-    fn finish_load(&self) {
-        let has_failed = matches!(self.copy.progress.borrow().loaded, Some(Err(_)));
-        if has_failed && self.copy.registry().len() > 0 {
-            self.copy.registry().is_loaded = true;
-            self.copy.progress.send_modify(|progress| progress.loaded = Some(Ok(())));
-        }
+    /// Lets requests use a copy that no server has filled, once the peers have spoken. They get `error`
+    /// if it is empty, because that would make clients forget all instances.
+    pub(super) async fn load_from_peers(&self, error: RpcError) {
+        self.wait_for_peers().await;
+        let has_instances = self.copy.registry().len() > 0;
+        self.copy.registry().is_loaded = has_instances;
+        let loaded = if has_instances { Ok(()) } else { Err(error) };
+        self.copy.progress.send_modify(|progress| progress.loaded = Some(loaded));
     }
 }
 

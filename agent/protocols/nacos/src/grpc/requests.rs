@@ -4,14 +4,14 @@ use std::net::IpAddr;
 
 use adapter::Sender;
 use adapter::http::StatusCode;
-use cluster::leases::ChangeTarget;
 use model::Name;
+use model::instance::InstanceChangeV1;
 use model::instance::names::DEFAULT_GROUP;
 use serde_json::Value;
 
 use super::GrpcApi;
 use super::payload::GrpcRequest;
-use super::session::{GrpcSession, service_push};
+use super::session::{GrpcSession, HeldRegistration, service_push};
 use crate::access::RequestScope;
 use crate::config::listeners::{LISTENED_MAX, ListenedFile, too_many_files};
 use crate::config::publish::PublishRequest;
@@ -174,13 +174,10 @@ impl GrpcApi {
         let (instances, name) = (instance::parse_batch(given, &service)?, &service.catalog);
         if let Some(session) = session {
             let _turn = session.turn.acquire().await;
-            let (held, replaced) = session.registration(&scope.sender, name, instances)?;
-            let target = ChangeTarget { service: Name::clone(name), replaced, is_held: true };
-            self.naming.write_to(scope, &target, held.change()).await?;
-            session.on_registered(&scope.sender, &held);
-            if !held.is_empty() {
-                self.naming.held.keep(&scope.sender, &held);
-            }
+            let (registration, target) = session.registration(&scope.sender, name, instances)?;
+            let held = HeldRegistration::of(&registration);
+            self.naming.write_to(scope, &target, InstanceChangeV1::Register(registration)).await?;
+            session.on_registered(&scope.sender, held);
         } else if instances.is_empty() {
             let endpoint = InstanceAddress::parse(RequestFields::Json(one))?;
             Box::pin(self.naming.deregister(scope, &service, &endpoint, Some(false))).await?;

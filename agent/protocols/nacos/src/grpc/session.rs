@@ -9,12 +9,12 @@ use std::time::Duration;
 
 use adapter::grpc::EncodedMessage;
 use adapter::{AdapterContext, Sender};
-use cluster::leases::ChangeTarget;
+use cluster::leases::{ChangeTarget, OpenConnection};
 use futures_util::StreamExt as _;
 use futures_util::stream::{self, AbortHandle, Abortable, BoxStream, SelectAll};
 use model::Name;
 use model::appconfig::AppClient;
-use model::instance::{InstanceLeaseV1, NewInstanceV1};
+use model::instance::{InstanceLeaseV1, InstanceRegistrationV1, NewInstanceV1};
 use model::row::InstanceKeyV1;
 use model::text::case::fold;
 use tokio::sync::Semaphore;
@@ -27,7 +27,6 @@ use crate::error::{NacosError, NacosResult};
 use crate::fields::pairs_of;
 use crate::fuzzy::NamePattern;
 use crate::naming::feed::{ClientLabels, FeedReceiver, ServiceSnapshot};
-use crate::naming::held::HeldRegistration;
 use crate::naming::hosts::{RecordStyle, ServiceQuery};
 use crate::naming::lease_scope;
 
@@ -59,8 +58,8 @@ pub(super) struct GrpcSession {
     pub(super) labels: ClientLabels,
     /// The first lease of its instances in each namespace.
     lease_id: u64,
-    /// See [`HeldRegistration::turn`].
-    pub(super) turn: Arc<Semaphore>,
+    /// Lets the connection make one change at a time.
+    pub(super) turn: Semaphore,
     /// Whether the connection ends so that the client looks for a server with a leader.
     is_sent_away: Arc<AtomicBool>,
     state: Mutex<SessionState>,
@@ -75,6 +74,8 @@ struct SessionState {
     subscriptions: BTreeMap<(Name, ServiceQuery), AbortHandle>,
     /// By namespace and id.
     leases: BTreeMap<(Name, u64), SessionLease>,
+    /// `None` once the session has ended.
+    connection: Option<Arc<OpenConnection>>,
     files: FileListeners,
     /// The fuzzy watches. Each yields what `sources` do.
     patterns: BTreeMap<NamePattern, BoxStream<'static, Option<EncodedMessage>>>,
@@ -86,9 +87,26 @@ struct SessionState {
 struct SessionLease {
     sender: Sender,
     /// By the name of the service in lower case.
-    services: BTreeMap<Name, Arc<HeldRegistration>>,
+    services: BTreeMap<Name, HeldRegistration>,
     /// Stops the renewals.
     renewals: Option<AbortHandle>,
+}
+
+/// The latest registration of a session in one service.
+pub(super) struct HeldRegistration {
+    service: Name,
+    lease_id: u64,
+    keys: Vec<InstanceKeyV1>,
+}
+
+impl HeldRegistration {
+    pub(super) fn of(registration: &InstanceRegistrationV1) -> Self {
+        Self {
+            service: Name::clone(&registration.service),
+            lease_id: registration.lease.map_or(0, |lease| lease.id),
+            keys: registration.instances.iter().map(|instance| instance.key.clone()).collect(),
+        }
+    }
 }
 
 impl GrpcSession {
@@ -99,15 +117,27 @@ impl GrpcSession {
         setup: &GrpcRequest,
         address: IpAddr,
     ) -> Self {
-        let state = SessionState {
+        let mut state = SessionState {
             waker: None,
             sources: SelectAll::new(),
             subscriptions: BTreeMap::new(),
             leases: BTreeMap::new(),
+            connection: Some(Arc::default()),
             files: FileListeners::new(configs),
             patterns: BTreeMap::new(),
             last_heard: context.clock.now(),
         };
+        let is_sent_away = Arc::new(AtomicBool::new(false));
+        if context.agent.cluster.is_server {
+            let dismissal = Arc::clone(&context.agent.cluster.dismissal);
+            let is_sent_away = Arc::clone(&is_sent_away);
+            let dismissed = stream::once(async move {
+                dismissal.until_dismissed(address).await;
+                is_sent_away.store(true, Ordering::Relaxed);
+                None
+            });
+            state.add_source(dismissed.boxed());
+        }
         let node = Name::clone(&context.agent.node_name);
         let identity = AppClient { node, ..identity(setup, address) };
         Self {
@@ -115,8 +145,8 @@ impl GrpcSession {
             labels: identity.labels.as_slice().into(),
             identity,
             lease_id: context.rng.u64(),
-            turn: Arc::new(Semaphore::new(1)),
-            is_sent_away: Arc::default(),
+            turn: Semaphore::new(1),
+            is_sent_away,
             state: Mutex::new(state),
         }
     }
@@ -139,21 +169,23 @@ impl GrpcSession {
         rt::lock(&self.state).last_heard
     }
 
-    /// Returns the registration of these instances, and the keys of those that it replaces. From now
-    /// on, the end of the session ends its lease.
+    /// Returns the registration of these instances, and what it replaces. From now on, the end of the
+    /// session ends its lease.
     pub(super) fn registration(
         &self,
         sender: &Sender,
         service: &Name,
         instances: Vec<NewInstanceV1>,
-    ) -> NacosResult<(Arc<HeldRegistration>, Vec<InstanceKeyV1>)> {
-        let (leases, folded) = (&mut rt::lock(&self.state).leases, fold(service));
+    ) -> NacosResult<(InstanceRegistrationV1, ChangeTarget)> {
+        let SessionState { leases, connection, .. } = &mut *rt::lock(&self.state);
+        let connection = Some(connection.as_ref().map(Arc::downgrade).unwrap_or_default());
+        let folded = fold(service);
         let own = leases.iter().filter(|((namespace, _), _)| *namespace == sender.namespace);
         let spellings: Vec<_> = own.filter_map(|(_, lease)| lease.services.get(&folded)).collect();
         let old = spellings.iter().find(|held| held.service == *service);
         let (mut id, replaced) =
-            old.map_or((self.lease_id, Vec::new()), |old| (old.lease.id, old.keys()));
-        while old.is_none() && spellings.iter().any(|held| held.lease.id == id) {
+            old.map_or((self.lease_id, Vec::new()), |old| (old.lease_id, old.keys.clone()));
+        while old.is_none() && spellings.iter().any(|held| held.lease_id == id) {
             id = id.wrapping_add(1);
         }
         let key = (Name::clone(&sender.namespace), id);
@@ -166,28 +198,21 @@ impl GrpcSession {
             services: BTreeMap::new(),
             renewals: None,
         });
-        let held = HeldRegistration {
-            service: Name::clone(service),
-            lease: InstanceLeaseV1 { id, ttl_ms: rt::millis(LEASE_TTL), grace_ms: 0 },
-            turn: Arc::clone(&self.turn),
-            instances: Mutex::new(instances),
-        };
-        Ok((Arc::new(held), replaced))
+        let lease = Some(InstanceLeaseV1 { id, ttl_ms: rt::millis(LEASE_TTL), grace_ms: 0 });
+        let target = ChangeTarget { service: Name::clone(service), replaced, connection };
+        Ok((InstanceRegistrationV1 { service: Name::clone(service), lease, instances }, target))
     }
 
     /// Records which instances of a service the session has now, and renews its lease while it
     /// has any.
-    pub(super) fn on_registered(&self, sender: &Sender, held: &Arc<HeldRegistration>) {
-        let (mut state, id) = (rt::lock(&self.state), held.lease.id);
+    pub(super) fn on_registered(&self, sender: &Sender, held: HeldRegistration) {
+        let (mut state, id) = (rt::lock(&self.state), held.lease_id);
         let key = (Name::clone(&sender.namespace), id);
-        let Some(mut lease) = state.leases.remove(&key) else { return drop(held.end()) };
-        let old = match held.is_empty() {
+        let Some(mut lease) = state.leases.remove(&key) else { return };
+        match held.keys.is_empty() {
             true => lease.services.remove(&fold(&held.service)),
-            false => lease.services.insert(fold(&held.service), Arc::clone(held)),
+            false => lease.services.insert(fold(&held.service), held),
         };
-        if let Some(old) = old {
-            old.end();
-        }
         let is_outdated = lease.services.is_empty() || lease.sender.token != sender.token;
         if let Some(renewals) = lease.renewals.take_if(|_| is_outdated) {
             renewals.abort();
@@ -195,15 +220,10 @@ impl GrpcSession {
         if lease.renewals.is_none() && !lease.services.is_empty() {
             let keeper = &self.context.agent.cluster.leases;
             let mut held = keeper.hold(lease_scope(sender), id, LEASE_TTL);
-            let instances = Arc::clone(&self.context.agent.cluster.instances);
-            let is_sent_away = Arc::clone(&self.is_sent_away);
             // A client registers everything again after it has reconnected. That also helps if its
             // token is no longer valid.
             let lost = stream::once(async move {
-                tokio::select! {
-                    () = held.lost() => {}
-                    () = instances.next_cut() => is_sent_away.store(true, Ordering::Relaxed),
-                }
+                held.lost().await;
                 tracing::debug!("closing a connection of Nacos whose lease cannot be renewed");
                 None
             });
@@ -228,7 +248,11 @@ impl GrpcSession {
         });
         let mut state = rt::lock(&self.state);
         // Ended subscriptions also count until the client reads its stream.
-        if state.sources.len() >= SUBSCRIPTIONS_MAX + state.leases.len() {
+        if state.sources.len()
+            >= SUBSCRIPTIONS_MAX
+                + state.leases.len()
+                + usize::from(self.context.agent.cluster.is_server)
+        {
             let text = format!("a connection can have at most {SUBSCRIPTIONS_MAX} subscriptions");
             return Err(NacosError::invalid(text));
         }
@@ -300,21 +324,26 @@ impl GrpcSession {
         }
     }
 
-    /// Removes the instances of a client that has gone. If that fails, their lease expires.
+    /// Removes the instances of a client that has gone. If that fails, their lease expires. A client that
+    /// was sent away still runs, and needs time to arrive at another server.
     pub(super) fn end_leases(&self) {
-        let leases = std::mem::take(&mut rt::lock(&self.state).leases);
+        let leases = {
+            let state = &mut *rt::lock(&self.state);
+            state.connection = None;
+            std::mem::take(&mut state.leases)
+        };
+        if self.is_sent_away.load(Ordering::Relaxed) {
+            return;
+        }
         for ((_, id), SessionLease { sender, services, .. }) in leases {
-            let target = |held: Arc<HeldRegistration>| ChangeTarget {
-                service: Name::clone(&held.service),
-                replaced: held.end(),
-                is_held: true,
+            let target = |HeldRegistration { service, keys, .. }| ChangeTarget {
+                service,
+                replaced: keys,
+                connection: None,
             };
-            let (instances, scope) = (&self.context.agent.cluster.instances, lease_scope(&sender));
-            let targets: Vec<_> = services.into_values().map(target).collect();
-            match self.is_sent_away.load(Ordering::Relaxed) {
-                true => instances.release_lease(&scope, id, &targets),
-                false => instances.end_lease(scope, sender.address, id, targets),
-            }
+            let targets = services.into_values().map(target).collect();
+            let instances = &self.context.agent.cluster.instances;
+            instances.end_lease(lease_scope(&sender), sender.address, id, targets);
         }
     }
 }

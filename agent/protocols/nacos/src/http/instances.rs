@@ -212,6 +212,8 @@ impl HttpApi {
         {
             Box::pin(udp.subscribe((call.request.client, port).into(), sender, &query)).await;
         }
+        let dismissal = &self.access.context.agent.cluster.dismissal;
+        dismissal.admit_read(sender.address, &query.service.catalog, false)?;
         let list = self.naming.list(sender, &query, &[]).await?;
         Ok(HttpAnswer::Encoded(match call.version {
             ApiVersion::V1 => list.record(&query, time_ms, RecordStyle::V1),

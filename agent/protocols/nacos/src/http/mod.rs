@@ -59,7 +59,7 @@ const PUBLIC_ROUTES: &[(M, &[&str], RouteAction)] = &[
     (M::GET, &["/console/health/liveness"], |_, _| fixed("OK".into())),
     (M::GET, &["/console/health/readiness"], |api, _| {
         Box::pin(async {
-            api.access.context.agent.cluster.instances.require_ready().await?;
+            api.access.context.agent.cluster.require_ready().await?;
             Ok(HttpAnswer::Value("OK".into()))
         })
     }),

@@ -38,7 +38,7 @@ impl NamingService {
             }
         }
         if renewed.is_some() {
-            self.access.context.agent.cluster.instances.require_majority()?;
+            self.access.context.agent.cluster.dismissal.admit_heartbeat(sender.address, id)?;
         }
         Ok(renewed)
     }

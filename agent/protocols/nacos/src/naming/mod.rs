@@ -6,13 +6,11 @@
 //! | `hosts` | selects and encodes the instances that a client gets (no I/O) |
 //! | `mirror` | instances that are mirrored from a Nacos server (no I/O) |
 //! | `heartbeat` | renews the leases of instances without a connection |
-//! | `held` | keeps the instances of open connections in the catalog |
 //! | `feed` | follows a service once for all its subscribers |
 //! | `removals` | decides which removals subscribers learn of only after a moment (no I/O) |
 
 pub(crate) mod feed;
 mod heartbeat;
-pub(crate) mod held;
 pub(crate) mod hosts;
 pub(crate) mod instance;
 pub(crate) mod mirror;
@@ -33,7 +31,6 @@ use model::rpc::RpcError;
 use rt::{BoundedCache, MemoryShare};
 
 use self::feed::{ClientLabels, FeedReceiver, ServiceFeeds, ServiceSnapshot};
-use self::held::HeldServices;
 use self::hosts::{HostList, ServiceQuery, is_in_service};
 use self::instance::InstanceAddress;
 use crate::access::{ClusterAccess, FRESH_HOLD, RequestScope, if_namespace_exists};
@@ -55,7 +52,6 @@ type ListSource = (Weak<ViewAnswer>, RoutingVersion);
 pub(crate) struct NamingService {
     access: Arc<ClusterAccess>,
     feeds: Arc<ServiceFeeds>,
-    pub(crate) held: Arc<HeldServices>,
     lists: Mutex<EncodedLists>,
 }
 
@@ -65,9 +61,9 @@ type EncodedLists = BoundedCache<(ListKey, RouteChoice), (ListSource, Arc<HostLi
 
 impl NamingService {
     pub(crate) fn new(access: &Arc<ClusterAccess>) -> Arc<Self> {
-        let (feeds, held) = (ServiceFeeds::new(access), HeldServices::new(access));
+        let feeds = ServiceFeeds::new(access);
         let lists = Mutex::new(BoundedCache::new("nacos_lists", MemoryShare(64)));
-        Arc::new(Self { access: Arc::clone(access), feeds, held, lists })
+        Arc::new(Self { access: Arc::clone(access), feeds, lists })
     }
 
     /// Makes a change in a service. Returns false if its object does not exist.

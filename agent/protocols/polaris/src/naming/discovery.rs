@@ -101,6 +101,10 @@ impl DiscoveryResponder {
     ) -> PolarisResult<EncodedMessage> {
         let (namespace, known) = (text(&asked.namespace), text(&asked.revision));
         let sender = call.sender(namespace)?;
+        if resource == Resource::Instances {
+            let dismissal = &call.context.agent.cluster.dismissal;
+            dismissal.admit_read(sender.address, text(&asked.name), !known.is_empty())?;
+        }
         let (service, token) = (text(&asked.name).into(), Name::clone(&sender.token));
         let question = Question { resource, namespace: namespace.into(), service, token };
         let inputs = Inputs::read(call, &sender, &question).await?;

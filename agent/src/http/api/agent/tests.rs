@@ -73,8 +73,14 @@ impl TestAgent {
         let (orders, control) = mpsc::channel(4);
         let (_, reloadable) = watch::channel(Arc::new(config.reloadable.clone()));
         let tokens = Arc::new(TokenStore::open(config.reloadable.tokens.clone(), None));
-        let authorizer =
-            Authorizer::new(&config.cluster(), tokens, servers.clone(), clock.clone(), &tasks);
+        let authorizer = Authorizer::new(
+            &config.cluster(),
+            tokens,
+            servers.clone(),
+            cluster::contact::Contact::start(servers.clone(), rt::Clock::system(), &tasks),
+            clock.clone(),
+            &tasks,
+        );
         let metrics_time = Arc::new(AtomicU64::new(1_740_045_610_000));
         let metrics = Telemetry::new(rt::Clock::with_wall(Arc::clone(&metrics_time)));
         let view = cluster::view::View::new(servers.clone(), clock.clone(), rng.clone(), &tasks);

@@ -86,7 +86,7 @@ async fn leaf(call: Call) -> Result<ApiResponse, ApiError> {
     let leaf = call.context.leaves.get(&service, &token, options.min_index, wait).await?;
     // The token may have lost its permission during the wait.
     check().await?;
-    let known_leader = call.context.backend.link().leader_known;
+    let known_leader = call.context.view.contact().has_leader();
     let meta = Meta { known_leader, ..Meta::new(leaf.index, Consistency::Default) };
     Ok(ApiResponse::json(leaf.to_json()).meta(&meta))
 }

@@ -15,7 +15,7 @@ use model::{AclId, Name};
 use super::plan::{self, ChangeVerdict};
 use crate::apply::ApplyContext;
 use crate::fold::fold;
-use crate::table::fold_key;
+use crate::table::{fold_key, registration_of};
 
 /// Time for which the override of an instance of Nacos outlasts the instance, in milliseconds.
 const KEPT_OVERRIDE_MS: u64 = 60_000;
@@ -28,39 +28,53 @@ impl ApplyContext<'_> {
         command: &InstanceCommandV1,
         wall_ms: u64,
     ) -> Outcome {
-        let expired: Vec<_> =
-            self.space.clients.kept_overrides.expired(self.now_ms).cloned().collect();
-        expired.iter().for_each(|key| _ = self.take_kept_override(key));
+        self.remove_expired_overrides();
         for change in &command.changes {
-            if plan::judge(self.space, command.kind, change) != ChangeVerdict::Needed {
-                continue;
-            }
-            match (change, command.kind) {
-                (InstanceChangeV1::Register(registration), Some(kind)) => {
-                    self.register_instances(kind, command.owner, registration, wall_ms);
-                }
-                (InstanceChangeV1::EndLease(id), Some(kind)) => {
-                    self.end_client_lease(LeaseKeyV1 { kind, id: *id });
-                }
-                (InstanceChangeV1::Register(_) | InstanceChangeV1::EndLease(_), None) => {}
-                (InstanceChangeV1::Deregister(key), _) => {
-                    self.remove_service(&fold(&key.node), &fold(&key.id));
-                }
-                (InstanceChangeV1::Edit(key, edits), _) => {
-                    self.edit_instance(&fold_key(key), edits, wall_ms);
-                }
-                (InstanceChangeV1::PrepareOverride(key, edits), _) => {
-                    self.prepare_override(fold_key(key), edits, wall_ms);
-                }
-                (InstanceChangeV1::PutSettings(row), _) => {
-                    self.set_settings(&row.name, Some(row), wall_ms);
-                }
-                (InstanceChangeV1::DeleteSettings(name), _) => {
-                    self.set_settings(name, None, wall_ms);
-                }
+            if plan::judge(self.space, command.kind, change) == ChangeVerdict::Needed {
+                self.change_instances(command.kind, command.owner, change, wall_ms);
             }
         }
         Outcome::Done
+    }
+
+    pub(super) fn remove_expired_overrides(&mut self) {
+        let expired: Vec<_> =
+            self.space.clients.kept_overrides.expired(self.now_ms).cloned().collect();
+        expired.iter().for_each(|key| _ = self.take_kept_override(key));
+    }
+
+    /// Applies a change that is needed.
+    pub(super) fn change_instances(
+        &mut self,
+        kind: Option<ClientKindV1>,
+        owner: Option<AclId>,
+        change: &InstanceChangeV1,
+        wall_ms: u64,
+    ) {
+        match (change, kind) {
+            (InstanceChangeV1::Register(registration), Some(kind)) => {
+                self.register_instances(kind, owner, registration, wall_ms);
+            }
+            (InstanceChangeV1::EndLease(id), Some(kind)) => {
+                self.end_client_lease(LeaseKeyV1 { kind, id: *id });
+            }
+            (InstanceChangeV1::Register(_) | InstanceChangeV1::EndLease(_), None) => {}
+            (InstanceChangeV1::Deregister(key), _) => {
+                self.remove_service(&fold(&key.node), &fold(&key.id));
+            }
+            (InstanceChangeV1::Edit(key, edits), _) => {
+                self.edit_instance(&fold_key(key), edits, wall_ms);
+            }
+            (InstanceChangeV1::PrepareOverride(key, edits), _) => {
+                self.prepare_override(fold_key(key), edits, wall_ms);
+            }
+            (InstanceChangeV1::PutSettings(row), _) => {
+                self.set_settings(&row.name, Some(row), wall_ms);
+            }
+            (InstanceChangeV1::DeleteSettings(name), _) => {
+                self.set_settings(name, None, wall_ms);
+            }
+        }
     }
 
     fn register_instances(
@@ -172,6 +186,7 @@ impl ApplyContext<'_> {
         let before = self.space.clients_mut().details.put(Arc::clone(&row));
         self.left_details.extend(before.clone().filter(|old| old.lease_key() != row.lease_key()));
         self.changed(before, Some(Arc::clone(&row)));
+        self.touch_version(&row);
         row
     }
 
@@ -215,6 +230,8 @@ impl ApplyContext<'_> {
     /// command, because a later change may need them, and a transaction may be undone.
     pub(in crate::apply) fn remove_vacated(&mut self) {
         for old in std::mem::take(&mut self.left_details) {
+            self.touch_version(&old);
+            self.end_version_if_vacant(&registration_of(&old));
             let details = &self.space.clients.details;
             if let Some(lease) = old.lease_key().filter(|lease| lease.kind.has_instances())
                 && details.of_lease(lease).next().is_none()

@@ -9,7 +9,7 @@ use model::catalog::compare::{IgnoredCheckFields, same_check, same_service};
 use model::catalog::protection::METADATA_KEY;
 use model::instance::{
     InstanceChangeV1, InstanceEditV1, InstanceLeaseV1, InstanceRegistrationV1, METADATA_BYTES_MAX,
-    NewInstanceV1, metadata_bytes,
+    NewInstanceV1, metadata_bytes, owners,
 };
 use model::row::{
     CheckV1, ClientKindV1, InstanceDetailsV1, InstanceKeyV1, InstanceOverrideV1, LeaseKeyV1,
@@ -19,7 +19,7 @@ use model::{LogIndex, Name};
 
 use crate::fold::{fold, same};
 use crate::state::Space;
-use crate::table::fold_key;
+use crate::table::{fold_key, registration_of};
 
 /// The planned effect of a change of instances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,6 +34,8 @@ pub enum ChangeVerdict {
     Foreign,
     /// It is refused, because the metadata would be too large.
     TooLarge,
+    /// It is ignored, because it arrives late and the catalog has a later change.
+    Outdated,
 }
 
 /// Returns what a change for a client of this kind, or for an operator, would do.
@@ -300,6 +302,7 @@ pub(super) fn service_row(
 /// Returns the check that shows the status of an instance and of its lease.
 pub(super) fn health_check(space: &Space, details: &InstanceDetailsV1) -> CheckV1 {
     let lease = details.lease_key().and_then(|key| space.clients.leases.get(key));
+    let version = space.clients.versions.get(&registration_of(details));
     let output = match details.failure() {
         _ if lease.is_some_and(|lease| lease.is_overdue) => "No heartbeat arrived in time".into(),
         Some(status) => format!("The status is {}", status.name()).into(),
@@ -310,6 +313,7 @@ pub(super) fn health_check(space: &Space, details: &InstanceDetailsV1) -> CheckV
         name: format!("Status in {}", details.kind.name()).into(),
         status: if output.is_empty() { Status::Passing } else { Status::Critical },
         output,
+        notes: version.map(|version| owners::notes(&version.owners)).unwrap_or_default(),
         service_id: Name::clone(&details.key.id),
         ..CheckV1::default()
     }

@@ -3,10 +3,13 @@
 //!
 //! The leases of etcd are those of the snapshot, like the keys. ZooKeeper's sessions end.
 
-use model::row::{ClientLeaseV1, InstanceDetailsV1, InstanceKeyV1, NodeV1, ServiceV1};
+use model::row::{
+    ClientLeaseV1, InstanceDetailsV1, InstanceKeyV1, NodeV1, RegistrationVersionV1, ServiceV1,
+};
 
 use crate::apply::ApplyContext;
 use crate::state::Space;
+use crate::table::registration_of;
 
 impl ApplyContext<'_> {
     /// Copies the leases of instances from `before`, with their instances, into the restored
@@ -36,6 +39,9 @@ impl ApplyContext<'_> {
         if self.space.nodes.get(node).is_none() {
             // Another node of the snapshot may have the id.
             self.put_node(NodeV1 { id: None, ..NodeV1::clone(node_row) });
+        }
+        if let Some(version) = before.clients.versions.get(&registration_of(details)) {
+            self.put_version(RegistrationVersionV1::clone(version));
         }
         self.put_service(ServiceV1::clone(service));
         let restored = self.space.checks.of_instance(node, id).cloned().collect();

@@ -6,11 +6,13 @@
 //! | `details` | details of instances |
 //! | `kept_overrides` | overrides of instances that have just gone |
 //! | `settings` | settings of services |
+//! | `versions` | versions and owners of registrations |
 
 mod details;
 mod kept_overrides;
 mod leases;
 mod settings;
+mod versions;
 
 use std::sync::Arc;
 
@@ -21,6 +23,8 @@ use model::row::{InstanceKeyV1, ServiceSettingsV1};
 use self::details::InstanceDetailsTable;
 use self::kept_overrides::KeptOverrides;
 pub use self::leases::ClientLeases;
+use self::versions::RegistrationVersions;
+pub(crate) use self::versions::{RegistrationKey, registration_of};
 use crate::fold::fold;
 use crate::state::Space;
 
@@ -30,6 +34,7 @@ pub(crate) struct ClientTables {
     pub(crate) leases: ClientLeases,
     pub(crate) details: InstanceDetailsTable,
     pub(crate) kept_overrides: KeptOverrides,
+    pub(crate) versions: RegistrationVersions,
     /// By the lower-case name of the service.
     pub(crate) settings: OrdMap<Name, Arc<ServiceSettingsV1>>,
 }

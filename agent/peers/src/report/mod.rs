@@ -9,6 +9,10 @@
 //! | has left | are removed |
 //!
 //! A row that has not changed is the known row itself, with its indexes. Other rows have the index 0.
+//!
+//! `clients` has the rules for the instances of Nacos, Eureka and Polaris.
+
+mod clients;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,10 +23,11 @@ use model::catalog::overview::FullNode;
 use model::catalog::serf_health;
 use model::gossip::members::Member;
 use model::instance::CatalogInstance;
-use model::row::{CheckV1, InstanceKeyV1, NodeV1, SERF_HEALTH, ServiceV1, Status};
+use model::row::{CheckV1, NodeV1, SERF_HEALTH, ServiceV1, Status};
 use model::rpc::Instance;
 use model::text::case::{self, fold};
 
+pub(crate) use self::clients::OwnerState;
 use crate::evidence::VerifiedStatement;
 use crate::offer::{LocalService, same_result};
 
@@ -42,6 +47,13 @@ pub struct PeerReport {
     pub is_settled: bool,
     /// Whether no leader decides about the instances of agents that have gone.
     pub(crate) is_outage: bool,
+    /// Whether this is a server, and the other servers may have a leader. Its clients use these too, so
+    /// it sees only a part of their changes.
+    pub is_cut_off_server: bool,
+    /// Whether clients may be talking to agents that this one cannot hear.
+    pub(crate) may_miss_clients: bool,
+    /// What the silence of an owner means, by the name of its node in lower case.
+    pub(crate) owners: BTreeMap<Name, OwnerState>,
     /// By the names of the nodes in lower case.
     nodes: BTreeMap<Name, NodeReport>,
     /// The parts of the list of names.
@@ -53,8 +65,6 @@ pub struct PeerReport {
 pub(crate) struct NodeReport {
     pub(crate) member: Arc<Member>,
     pub(crate) presence: NodeLiveness,
-    /// Whether the instances that it has accepted for Nacos and Eureka no longer count.
-    pub(crate) has_lost_clients: bool,
     pub(crate) claims: Option<Arc<VerifiedStatement>>,
 }
 
@@ -139,67 +149,6 @@ impl PeerReport {
         self.merge(&known).into_iter().map(|instance| instance.rows).collect()
     }
 
-    /// Returns the instances of Nacos and Eureka that an agent offers although they were removed later.
-    pub fn overruled(&self) -> BTreeSet<InstanceKeyV1> {
-        let mut merged = BTreeMap::new();
-        self.apply_client_changes(&mut merged);
-        let present = self.nodes.values().filter(|report| !report.has_lost_clients);
-        let offered =
-            present.filter_map(NodeReport::spoken).flat_map(|it| &it.0.content.clients.instances);
-        let removed = offered.filter(|it| !merged.contains_key(&instance_id(&it.rows.service)));
-        removed.map(CatalogInstance::key).collect()
-    }
-
-    /// Applies the changes of Nacos and Eureka in the order of their times, and removes the instances
-    /// that no agent hears any longer.
-    fn apply_client_changes(&self, merged: &mut BTreeMap<InstanceId, CatalogInstance>) {
-        let updated_ms = |it: &CatalogInstance| it.details.as_ref().map_or(0, |it| it.updated_ms);
-        let mut changes: Vec<(u64, InstanceId, Option<&CatalogInstance>)> = Vec::new();
-        let mut silent = BTreeSet::new();
-        for report in self.nodes.values() {
-            let Some((claims, _)) = report.spoken() else { continue };
-            let clients = &claims.content.clients;
-            for new in &clients.instances {
-                let id = instance_id(&new.rows.service);
-                if !report.has_lost_clients {
-                    changes.push((updated_ms(new), id, Some(new)));
-                } else if self.is_outage
-                    && new.details.as_ref().is_some_and(|it| it.lease.is_some())
-                {
-                    silent.insert(id);
-                }
-            }
-            for gone in &clients.removed {
-                let id = (fold(&gone.key.node), fold(&gone.key.id));
-                if gone.removed_ms > 0 {
-                    changes.push((gone.removed_ms, id, None));
-                } else if self.is_outage || !report.has_lost_clients {
-                    silent.insert(id);
-                }
-            }
-        }
-        for (_, heard, _) in changes.iter().filter(|(.., new)| new.is_some()) {
-            silent.remove(heard);
-        }
-        changes.extend(silent.into_iter().map(|id| (u64::MAX, id, None)));
-        changes.sort_by_key(|(time, _, new)| (*time, new.is_some()));
-        for (time, id, new) in changes {
-            // The agent that has accepted a registration does not know what an operator has set.
-            let stays = |old: &CatalogInstance| {
-                let is_overridden = old.details.as_ref().is_some_and(|it| it.overrides.is_some());
-                updated_ms(old) > time
-                    || is_overridden && new.is_some_and(CatalogInstance::is_provisional)
-            };
-            if self.nodes.contains_key(&id.0) || merged.get(&id).is_some_and(stays) {
-                continue;
-            }
-            match new {
-                Some(new) => merged.insert(id, new.clone()),
-                None => merged.remove(&id),
-            };
-        }
-    }
-
     /// Returns the names of the services with their tags, both sorted. Names and tags are only added
     /// to the known ones, because instances without an agent may have them.
     pub fn merge_names(&self, known: &[(Name, Vec<Name>)]) -> Vec<(Name, Vec<Name>)> {
@@ -254,7 +203,7 @@ impl PeerReport {
 impl NodeReport {
     pub(crate) fn own(member: &Arc<Member>, claims: VerifiedStatement) -> Self {
         let (member, claims) = (Arc::clone(member), Some(Arc::new(claims)));
-        Self { member, presence: NodeLiveness::Alive, has_lost_clients: false, claims }
+        Self { member, presence: NodeLiveness::Alive, claims }
     }
 
     /// Returns the member's statement and its node, unless it is about the node of another member.

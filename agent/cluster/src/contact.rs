@@ -1,0 +1,256 @@
+//! [`Contact`]: the one value that says whether this agent is in an outage.
+//!
+//! [`ContactTracker`] decides. This module gives it the events, and tells the rest of the agent.
+
+use std::future::pending;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+
+use model::acl::RecheckRequest;
+use model::backend::Backend;
+use model::contact::ContactTracker;
+pub use model::contact::{ContactPhase, ContactStatus, OutageCause};
+use model::rpc::{Consistency, Op, Request, RpcError};
+use peers::PeerHandle;
+use rt::{Clock, Tasks};
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::link::recheck;
+
+/// How often the leader is asked whether it still refuses registrations. It does not report that itself.
+const DISK_LOOK: Duration = Duration::from_secs(2);
+
+/// Time limit of each request that tests the servers.
+const PROBE_TIME: Duration = Duration::from_secs(1);
+
+/// An agent's contact with the servers. Clones share their state.
+#[derive(Clone)]
+pub struct Contact(Arc<SharedContact>);
+
+struct SharedContact {
+    tracker: Mutex<ContactTracker>,
+    status: watch::Sender<ContactStatus>,
+    /// Repeats a part of `status` that nearly each request reads, without a lock.
+    has_leader: AtomicBool,
+    /// The peers change their mode together with the status, so that the two never disagree.
+    peers: OnceLock<Arc<PeerHandle>>,
+    new_deadline: Notify,
+    wants_probe: Notify,
+    clock: Clock,
+    start: Instant,
+}
+
+impl Contact {
+    /// Starts to follow the connection to the servers.
+    pub fn start(backend: Arc<dyn Backend>, clock: Clock, tasks: &Tasks) -> Self {
+        let tracker = ContactTracker::new(Duration::ZERO);
+        let contact = Self(Arc::new(SharedContact {
+            status: watch::Sender::new(tracker.status()),
+            tracker: Mutex::new(tracker),
+            has_leader: AtomicBool::new(false),
+            peers: OnceLock::new(),
+            new_deadline: Notify::new(),
+            wants_probe: Notify::new(),
+            start: clock.now(),
+            clock,
+        }));
+        let link = backend.link();
+        contact.change(|tracker, now| tracker.on_link(now, link));
+        tasks.spawn_until_stop("contact", contact.clone().follow_link(Arc::clone(&backend)));
+        tasks.spawn_until_stop("contact probes", contact.clone().probe(backend));
+        contact
+    }
+
+    /// Lets the peers follow the status from now on.
+    pub fn connect_peers(&self, peers: Arc<PeerHandle>) {
+        let tracker = rt::lock(&self.0.tracker);
+        self.0.peers.get_or_init(|| peers).set_contact(&tracker.status());
+    }
+
+    /// Returns the status.
+    pub fn status(&self) -> ContactStatus {
+        *self.0.status.borrow()
+    }
+
+    /// Returns the phase.
+    pub fn phase(&self) -> ContactPhase {
+        self.status().phase
+    }
+
+    /// Whether a server with a leader can be reached now. This costs one atomic load.
+    #[inline]
+    pub fn has_leader(&self) -> bool {
+        self.0.has_leader.load(Ordering::Relaxed)
+    }
+
+    /// Whether a server can be reached now, with or without a leader.
+    pub fn is_connected(&self) -> bool {
+        self.has_leader() || self.status().link.connected
+    }
+
+    /// Whether the agent has had no server for so long that requests should not wait for one.
+    #[inline]
+    pub fn is_unreachable(&self) -> bool {
+        !self.has_leader() && self.status().is_unreachable
+    }
+
+    /// Returns for how long the agent has had no leader; zero if it has one. Servers without a leader
+    /// learn of no changes, so their data is at least this old.
+    #[inline]
+    pub fn leaderless(&self) -> Duration {
+        if self.has_leader() {
+            Duration::ZERO
+        } else {
+            self.link_age().max(Duration::from_millis(1))
+        }
+    }
+
+    /// Returns the time since the agent last found or lost the servers or their leader.
+    pub fn link_age(&self) -> Duration {
+        self.elapsed(self.status().link_since)
+    }
+
+    /// Returns how long ago a time in the status was.
+    pub fn elapsed(&self, time: Duration) -> Duration {
+        self.now().saturating_sub(time)
+    }
+
+    /// Returns as soon as the status is a wanted one.
+    pub async fn until(&self, mut is_wanted: impl FnMut(&ContactStatus) -> bool) -> ContactStatus {
+        // The wait cannot fail, because `self` has the sender.
+        let found = self.0.status.subscribe().wait_for(&mut is_wanted).await.map(|status| *status);
+        found.unwrap_or_else(|_| self.status())
+    }
+
+    /// Returns as soon as a server with a leader can be reached.
+    pub async fn until_leader(&self) {
+        self.until(|status| status.link.leader_known).await;
+    }
+
+    /// Returns once the agent has had no leader for longer than `limit`.
+    pub async fn until_leaderless(&self, limit: Duration) {
+        loop {
+            self.until(|status| !status.link.leader_known).await;
+            let left = limit.saturating_sub(self.leaderless());
+            if timeout(left + Duration::from_millis(1), self.until_leader()).await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Waits for a request whose caller has an answer of its own for an outage. Fails as soon as the
+    /// servers [are unreachable](Contact::is_unreachable), also if the request began before.
+    pub async fn unless_unreachable<T>(
+        &self,
+        asking: impl Future<Output = Result<T, RpcError>>,
+    ) -> Result<T, RpcError> {
+        tokio::select! {
+            biased;
+            answer = asking => answer,
+            _ = self.until(|status| status.is_unreachable) => Err(RpcError::NoServers),
+        }
+    }
+
+    /// Reports that a peer has lost the servers, or that the leader has refused a registration for lack
+    /// of disk space. The agent then tests the servers.
+    pub fn on_alarm(&self) {
+        if self.change(ContactTracker::on_alarm) {
+            self.0.wants_probe.notify_one();
+        }
+    }
+
+    /// Reports that rows of a server were older than what the peers say.
+    pub(crate) fn on_catalog_behind(&self) {
+        self.change(ContactTracker::on_catalog_behind);
+    }
+
+    /// Reports that the catalog may lack instances, although this run has seen no outage.
+    pub(crate) fn on_catalog_doubted(&self) {
+        self.change(ContactTracker::on_catalog_doubted);
+    }
+
+    /// Reports whether the servers are a new cluster that waits for a restore.
+    pub(crate) fn on_cluster(&self, is_replaced: bool) {
+        self.change(|tracker, now| tracker.on_cluster(now, is_replaced));
+    }
+
+    fn now(&self) -> Duration {
+        self.0.clock.now().saturating_duration_since(self.0.start)
+    }
+
+    /// Gives the tracker an event and the time, and publishes the result.
+    fn change<T>(&self, event: impl FnOnce(&mut ContactTracker, Duration) -> T) -> T {
+        let SharedContact { tracker, status, has_leader, peers, new_deadline, .. } = &*self.0;
+        let (tracker, now) = (&mut *rt::lock(tracker), self.now());
+        let (before, deadline) = (tracker.status(), tracker.deadline());
+        if before.phase.is_lost() && peers.get().is_some_and(|peers| peers.has_readers()) {
+            tracker.on_readers();
+        }
+        let result = event(tracker, now);
+        tracker.on_time(now);
+        let after = tracker.status();
+        if after != before {
+            has_leader.store(after.link.leader_known, Ordering::Relaxed);
+            if let Some(peers) = peers.get() {
+                peers.set_contact(&after);
+            }
+            status.send_replace(after);
+        }
+        if tracker.deadline() != deadline {
+            new_deadline.notify_one();
+        }
+        result
+    }
+
+    async fn follow_link(self, backend: Arc<dyn Backend>) {
+        loop {
+            let link = backend.link();
+            self.change(|tracker, now| tracker.on_link(now, link));
+            let deadline = rt::lock(&self.0.tracker).deadline();
+            let time = async {
+                match deadline {
+                    Some(deadline) => self.0.clock.sleep_until(self.0.start + deadline).await,
+                    None => pending().await,
+                }
+            };
+            tokio::select! {
+                biased;
+                () = backend.link_changed(link) => {}
+                () = self.0.new_deadline.notified() => {}
+                () = time => {}
+            }
+        }
+    }
+
+    /// Tests the servers after each alarm, and again and again while the leader's disk is full.
+    async fn probe(self, backend: Arc<dyn Backend>) {
+        loop {
+            let is_disk_full = rt::lock(&self.0.tracker).is_disk_full();
+            if is_disk_full {
+                sleep(DISK_LOOK).await;
+                self.until_leader().await;
+            } else {
+                self.0.wants_probe.notified().await;
+            }
+            if self.has_leader()
+                && let Some(is_full) = refuses_registrations(&*backend).await
+            {
+                self.change(|tracker, now| tracker.on_disk_state(now, is_full));
+            }
+        }
+    }
+}
+
+/// Returns whether the leader refuses registrations, if it answers.
+async fn refuses_registrations(backend: &dyn Backend) -> Option<bool> {
+    let (consistency, hold_ms) = (Consistency::Stale, rt::millis(PROBE_TIME));
+    // The backend learns from the answer whether there is a leader.
+    let status = Request { consistency, hold_ms, ..Request::new(Op::StatusLeader) };
+    backend.ask(status).await.ok()?;
+    match timeout(PROBE_TIME, recheck(backend, RecheckRequest::default())).await.ok()? {
+        Ok(reply) => Some(reply.refuses_registrations),
+        Err(error) => error.is_foreign().then_some(false),
+    }
+}

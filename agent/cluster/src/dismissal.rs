@@ -1,0 +1,143 @@
+//! A server that may be cut off sends each client away once.
+//!
+//! Such a server cannot tell whether the other servers are down or only out of its reach, but its clients
+//! can: they have the list of all servers. So it refuses one request of each, and the client tries the
+//! others. A client that comes back has found nothing better, and is served.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use model::instance::names::lease_id;
+use model::rpc::RpcError;
+use tokio::time::sleep;
+
+use crate::contact::{Contact, ContactStatus};
+
+/// A client that has stayed away for this long has used another server, and is sent away again. Clients
+/// of Eureka send a request every 30 s.
+const ABSENCE_MAX: Duration = Duration::from_secs(120);
+
+/// Time for which a new connection is served first, so that its program can start.
+const CONNECTION_GRACE: Duration = Duration::from_secs(10);
+
+/// Maximum number of clients that are told apart. Further ones are served.
+const CLIENTS_MAX: usize = 262_144;
+
+/// Decides which requests a server refuses so that their clients try other servers.
+pub struct ClientDismissal {
+    contact: Contact,
+    clients: Mutex<SeenClients>,
+}
+
+/// A client's address, and a hash of what it asks for. Several programs can share an address.
+type ClientKey = (Option<IpAddr>, u64);
+
+/// The clients of one outage (no I/O). Times are durations since its start.
+#[derive(Default)]
+struct SeenClients {
+    /// The start of the outage, as its contact has it.
+    outage: Duration,
+    /// The latest request of each client, and whether the client has been sent away.
+    seen: BTreeMap<ClientKey, (Duration, bool)>,
+}
+
+impl ClientDismissal {
+    /// Creates the value. It does nothing on a client agent.
+    pub fn new(contact: Contact) -> Arc<Self> {
+        Arc::new(Self { contact, clients: Mutex::default() })
+    }
+
+    /// Fails if the client of a heartbeat should try other servers. Record the heartbeat all the same.
+    pub fn admit_heartbeat(&self, client: Option<IpAddr>, lease: u64) -> Result<(), RpcError> {
+        self.admit(|| (client, lease), true)
+    }
+
+    /// Fails if a client that reads instances should try other servers. Unless it is known to have an
+    /// earlier answer, it gets one first, so that the refusal fails none of its calls.
+    pub fn admit_read(
+        &self,
+        client: Option<IpAddr>,
+        subject: &str,
+        has_answer: bool,
+    ) -> Result<(), RpcError> {
+        self.admit(|| (client, lease_id("", subject)), has_answer)
+    }
+
+    /// Returns when a connection that opens now should be closed, so that its client tries other servers.
+    pub async fn until_dismissed(&self, client: IpAddr) {
+        let is_new_here = || self.admit(|| (Some(client), 0), true).is_err();
+        if is_new_here() {
+            sleep(CONNECTION_GRACE).await;
+        } else if self.contact.status().may_be_cut_off() {
+            self.contact.until(|status| !status.phase.is_lost()).await;
+        }
+        self.contact.until(ContactStatus::may_be_cut_off).await;
+        // The next connection from this address is that of a client which has come back.
+        is_new_here();
+    }
+
+    fn admit(&self, key: impl FnOnce() -> ClientKey, may_refuse: bool) -> Result<(), RpcError> {
+        if self.contact.has_leader() {
+            return Ok(());
+        }
+        let status = self.contact.status();
+        let now = self.contact.elapsed(status.since);
+        if status.may_be_cut_off()
+            && rt::lock(&self.clients).dismisses(status.since, now, key(), may_refuse)
+        {
+            metrics::counter!("muster.clients.dismissed").increment(1);
+            return Err(RpcError::NoLeader);
+        }
+        Ok(())
+    }
+}
+
+impl SeenClients {
+    /// Records a request, and returns whether it is refused.
+    fn dismisses(
+        &mut self,
+        outage: Duration,
+        now: Duration,
+        key: ClientKey,
+        may_refuse: bool,
+    ) -> bool {
+        if self.outage != outage {
+            *self = Self { outage, seen: BTreeMap::new() };
+        }
+        if self.seen.len() >= CLIENTS_MAX && !self.seen.contains_key(&key) {
+            return false;
+        }
+        let known = self.seen.get(&key).filter(|(latest, _)| now < *latest + ABSENCE_MAX);
+        let was_dismissed = known.is_some_and(|(_, was_dismissed)| *was_dismissed);
+        let is_dismissed = !was_dismissed && (may_refuse || known.is_some());
+        self.seen.insert(key, (now, was_dismissed || is_dismissed));
+        is_dismissed
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn client_that_comes_back_is_served() {
+        let mut clients = SeenClients::default();
+        // Columns: the outage, the second within it, the client, whether it has an answer, the result.
+        for (outage, second, client, has_answer, is_refused) in [
+            (1, 0, 1, true, true),
+            (1, 5, 1, true, false),
+            (1, 5, 2, false, false),
+            (1, 6, 2, false, true),
+            (1, 7, 2, false, false),
+            (1, 120, 1, true, false),
+            (1, 240, 1, true, true),
+            (2, 0, 1, true, true),
+        ] {
+            let (outage, now) = (Duration::from_secs(outage), Duration::from_secs(second));
+            let found = clients.dismisses(outage, now, (None, client), has_answer);
+            assert_eq!(found, is_refused, "client {client} at {second} s");
+        }
+    }
+}

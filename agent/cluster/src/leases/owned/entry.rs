@@ -1,0 +1,390 @@
+//! One registration that this agent owns: what its client wants, whether that client still runs, and
+//! whether the catalog agrees (no I/O).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Weak;
+use std::time::Duration;
+
+use model::instance::names::{nacos_alias, nacos_second_key};
+use model::instance::{
+    CatalogInstance, CatalogRegistration, InstanceChangeV1, InstanceLeaseV1,
+    InstanceRegistrationV1, InstanceStatementV1, StatementContentV1, owners,
+};
+use model::row::{ClientKindV1, InstanceKeyV1, RegistrationSubjectV1};
+use model::{LogIndex, Name, wire};
+use peers::{ClientOffer, RemovedInstance};
+use tokio::time::Instant;
+
+use super::Moment;
+use super::rows::{self, folded};
+use crate::leases::OpenConnection;
+
+/// Time beyond its TTL after which a new leader has expired a lease, with a margin.
+const LEADER_EXTRA: Duration = Duration::from_secs(15);
+
+/// Time beyond its TTL for which a dormant lease is kept. Behind a load balancer, an agent gets only
+/// some of the heartbeats.
+const DORMANT_MAX: Duration = Duration::from_secs(600);
+
+/// How long peers still learn of a change after the catalog has it, because their rows may lag.
+const LINGER: Duration = Duration::from_secs(5);
+
+/// Each registration counts as this many bytes in addition to the encoding of its rows.
+const ENTRY_BYTES: usize = 512;
+
+/// What this agent can say about the client of a registration.
+#[derive(Debug, Clone)]
+pub(super) enum ClientLiveness {
+    /// The registration is a removal, or its instance needs no heartbeats.
+    Unneeded,
+    /// The client has this connection.
+    Connected(Weak<OpenConnection>),
+    /// Its heartbeats arrive.
+    Beating,
+    /// Its heartbeats have stopped while no leader could notice that.
+    Silent,
+    /// Nothing: its heartbeats have stopped, and the leader decides.
+    Dormant,
+}
+
+/// What the catalog needs so that it agrees with this agent. The most urgent comes first: a removal must
+/// not arrive before the registration of the instance's successor.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum CatalogNeed {
+    /// The registration, which it lacks.
+    Write,
+    /// The instances of an open connection that it has lost, or has given to another connection.
+    Repair,
+    /// A removal.
+    Removal,
+    /// A comparison, because the lease may have expired during an outage.
+    Confirmation,
+    /// The name of this agent as an owner.
+    Owner,
+}
+
+/// How well the leader follows the heartbeats.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum LeaseWatch {
+    /// It has had them all, as far as this agent knows.
+    Complete,
+    /// It misses them, or a restore will undo what it knows.
+    Interrupted,
+    /// It has had them since this time, at which it gave each lease its full TTL.
+    Resumed(Instant),
+}
+
+/// A change that this agent answers for, because the catalog lacks it or may lose it.
+#[derive(Debug, Clone)]
+pub(super) struct AcceptedChange {
+    /// Name of the service as the client has spelled it.
+    pub(super) service: Name,
+    /// When the client has made the change, in Unix milliseconds.
+    pub(super) accepted_ms: u64,
+    /// The instances that the registration no longer has.
+    pub(super) removed: Vec<InstanceKeyV1>,
+    /// When the client registered these, if the catalog has never learnt of that. It may then have them in
+    /// an earlier lease.
+    pub(super) taken_over_ms: Option<u64>,
+    /// When the change is forgotten. `None` until the catalog has it.
+    pub(super) end: Option<Instant>,
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct OwnedRegistration {
+    pub(super) kind: ClientKindV1,
+    /// The client's token. `None` after a restart, until the next heartbeat.
+    pub(super) token: Option<Name>,
+    /// Name of the service as the heartbeats spell it. Permissions may depend on that.
+    pub(super) heard_as: Name,
+    /// `None` without a lease, and while only heartbeats have come and the leader has yet to answer.
+    pub(super) terms: Option<InstanceLeaseV1>,
+    /// The instances as the catalog has them, or will have them.
+    pub(super) rows: Vec<CatalogInstance>,
+    pub(super) accepted: Option<Box<AcceptedChange>>,
+    pub(super) liveness: ClientLiveness,
+    pub(super) heard: Instant,
+    /// `None` if the catalog agrees.
+    pub(super) need: Option<CatalogNeed>,
+    /// The index of the catalog's version that `rows` have; 0 if they have none.
+    pub(super) index: LogIndex,
+    /// Changes whenever the client changes the registration, so that late replies are recognised.
+    pub(super) number: u64,
+    /// The number of the client's own changes that are on their way to the leader.
+    pub(super) live_writes: u32,
+    pub(super) bytes: usize,
+}
+
+impl OwnedRegistration {
+    /// Creates a registration of which only a heartbeat is known.
+    pub(super) fn new(
+        kind: ClientKindV1,
+        token: Option<Name>,
+        service: Name,
+        now: Instant,
+    ) -> Self {
+        Self {
+            kind,
+            token,
+            heard_as: service,
+            terms: None,
+            rows: Vec::new(),
+            accepted: None,
+            liveness: ClientLiveness::Beating,
+            heard: now,
+            need: Some(CatalogNeed::Owner),
+            index: LogIndex::ZERO,
+            number: 0,
+            live_writes: 0,
+            bytes: 0,
+        }
+    }
+
+    /// Returns the memory that the registration counts as, in bytes.
+    pub(super) fn size(&self) -> usize {
+        let removed = self.accepted.as_ref().map_or(0, |it| wire::encoded_length(&it.removed));
+        ENTRY_BYTES + wire::encoded_length(&self.rows) + removed
+    }
+
+    pub(super) fn ttl(&self) -> Duration {
+        Duration::from_millis(self.terms.map_or(0, |terms| terms.ttl_ms))
+    }
+
+    pub(super) fn is_connected(&self) -> bool {
+        matches!(&self.liveness, ClientLiveness::Connected(open) if open.strong_count() > 0)
+    }
+
+    /// Whether this agent assumes that the client runs, or needs no client.
+    pub(super) fn is_running(&self) -> bool {
+        !matches!(self.liveness, ClientLiveness::Silent | ClientLiveness::Dormant)
+    }
+
+    /// Whether the catalog lacks a change that this agent has accepted.
+    pub(super) fn is_unwritten(&self) -> bool {
+        self.accepted.is_some()
+            && matches!(self.need, Some(CatalogNeed::Write | CatalogNeed::Removal))
+    }
+
+    pub(super) fn keys(&self) -> impl Iterator<Item = InstanceKeyV1> {
+        self.rows.iter().map(CatalogInstance::key)
+    }
+
+    /// Marks the accepted change as one that the catalog lacks.
+    pub(super) fn needs_writing(&mut self) {
+        let Some(accepted) = &mut self.accepted else { return };
+        accepted.end = None;
+        let only_removes = self.rows.is_empty() && !accepted.removed.is_empty();
+        self.need = Some(if only_removes { CatalogNeed::Removal } else { CatalogNeed::Write });
+    }
+
+    /// Records that the catalog has the accepted change, or a later one.
+    pub(super) fn on_written(&mut self, is_applied: bool, now: Instant) {
+        self.need = (self.terms.is_some() && !self.rows.is_empty()).then_some(CatalogNeed::Owner);
+        match self.accepted.as_mut().filter(|_| is_applied) {
+            Some(accepted) => accepted.end = Some(now + LINGER),
+            None => self.accepted = None,
+        }
+    }
+
+    /// Compares the registration with what the catalog has. Returns false if it can be forgotten.
+    pub(super) fn on_catalog(
+        &mut self,
+        stored: CatalogRegistration,
+        node: &str,
+        now: Moment,
+    ) -> bool {
+        self.index = stored.index;
+        if self.is_connected() && stored.instances.len() < self.rows.len() {
+            self.need = Some(CatalogNeed::Repair);
+        } else if let Some(first) = stored.instances.first() {
+            let is_owner = owners::of(&first.rows).any(|owner| owner == node);
+            self.need = (!is_owner).then_some(CatalogNeed::Owner);
+            (self.terms, self.rows) = (stored.lease.or(self.terms), stored.instances);
+        } else if self.need == Some(CatalogNeed::Confirmation) && !self.rows.is_empty() {
+            // The lease has expired for lack of a leader. A client that has missed its latest heartbeats
+            // may have ended, so it must first send another one.
+            let silence = now.instant - self.heard;
+            if silence <= self.ttl() / 2 {
+                self.state_again(now.wall_ms.saturating_sub(rt::millis(silence)));
+            }
+        } else {
+            // The rows of readers may still have a silent instance when the leader's no longer do.
+            return matches!(self.liveness, ClientLiveness::Silent);
+        }
+        true
+    }
+
+    /// Has the rows written again, as a change at this time.
+    fn state_again(&mut self, accepted_ms: u64) {
+        let Some(first) = self.rows.first() else { return };
+        self.accepted = Some(Box::new(AcceptedChange {
+            service: Name::clone(first.service()),
+            accepted_ms,
+            removed: Vec::new(),
+            taken_over_ms: None,
+            end: None,
+        }));
+        self.needs_writing();
+    }
+
+    /// Prepares to register the instances of a connection again. `stored` has the rows that the catalog
+    /// has under their keys. An instance whose row belongs to another lease gets a key of its own, because
+    /// that client is running too. Returns the changes that copy the overrides of such rows.
+    pub(super) fn repair(
+        &mut self,
+        stored: &[CatalogInstance],
+        wall_ms: u64,
+    ) -> Vec<InstanceChangeV1> {
+        let Some(mut registration) = self.registration() else { return Vec::new() };
+        let lease = self.terms.map(|terms| terms.id);
+        let stored: BTreeMap<_, _> = stored.iter().map(|row| (folded(&row.key()), row)).collect();
+        let is_own =
+            |row: &&CatalogInstance| row.details.as_ref().is_some_and(|it| it.lease == lease);
+        let mut copies = Vec::new();
+        for instance in &mut registration.instances {
+            let Some(taken) = stored.get(&folded(&instance.key)).filter(|row| !is_own(row)) else {
+                continue;
+            };
+            // The leader has chosen the second key itself.
+            if stored.get(&folded(&nacos_second_key(&instance.key, true))).is_some_and(is_own) {
+                continue;
+            }
+            instance.key = nacos_alias(&instance.key, lease.unwrap_or(0));
+            let edits =
+                rows::override_edits(taken).filter(|_| *taken.service() == registration.service);
+            copies.extend(
+                edits.map(|it| InstanceChangeV1::PrepareOverride(instance.key.clone(), it)),
+            );
+        }
+        // A missing instance gets its override from the catalog, which keeps that for a minute.
+        self.rows = rows::expected_rows(self.kind, &registration, &self.rows, wall_ms);
+        self.state_again(wall_ms);
+        copies
+    }
+
+    /// Follows the time. Returns false if the registration can be forgotten.
+    pub(super) fn on_time(&mut self, now: Instant, watch: LeaseWatch, node: &str) -> bool {
+        if matches!(self.liveness, ClientLiveness::Connected(_)) && !self.is_connected() {
+            // The client was sent to another agent, and gets one TTL to arrive.
+            (self.liveness, self.heard) = (ClientLiveness::Beating, now);
+        }
+        if watch != LeaseWatch::Interrupted {
+            self.accepted.take_if(|accepted| accepted.end.is_some_and(|end| end <= now));
+        }
+        let (ttl, silence) = (self.ttl(), now - self.heard);
+        let is_interrupted = watch == LeaseWatch::Interrupted;
+        match self.liveness {
+            ClientLiveness::Unneeded => return self.accepted.is_some(),
+            ClientLiveness::Connected(_) => {}
+            _ if self.rows.is_empty() => return silence < DORMANT_MAX,
+            ClientLiveness::Beating if silence >= ttl => {
+                self.liveness =
+                    if is_interrupted { ClientLiveness::Silent } else { ClientLiveness::Dormant };
+                if self.is_unwritten() || self.need == Some(CatalogNeed::Repair) {
+                    (self.accepted, self.need) = (None, Some(CatalogNeed::Confirmation));
+                }
+            }
+            ClientLiveness::Beating => {}
+            // The leader may have failed just before it would have expired the lease.
+            ClientLiveness::Dormant if is_interrupted && self.is_only_owner(node) => {
+                self.liveness = ClientLiveness::Silent;
+            }
+            ClientLiveness::Dormant => return silence < ttl + DORMANT_MAX,
+            ClientLiveness::Silent => {
+                return match watch {
+                    LeaseWatch::Interrupted => true,
+                    LeaseWatch::Resumed(since) => now < since + ttl + LEADER_EXTRA,
+                    LeaseWatch::Complete => false,
+                };
+            }
+        }
+        true
+    }
+
+    fn is_only_owner(&self, node: &str) -> bool {
+        self.rows.first().is_some_and(|first| owners::of(&first.rows).eq([node]))
+    }
+
+    /// Adds what peers must know.
+    pub(super) fn add_to(&self, offer: &mut ClientOffer) {
+        match self.liveness {
+            ClientLiveness::Silent => {
+                offer.removed.extend(self.rows.iter().map(RemovedInstance::silent))
+            }
+            ClientLiveness::Dormant => {}
+            _ => offer.instances.extend_from_slice(&self.rows),
+        }
+        if let Some(AcceptedChange { service, accepted_ms, removed, .. }) = self.accepted.as_deref()
+        {
+            offer.removed.extend(removed.iter().map(|key| RemovedInstance {
+                key: key.clone(),
+                service: Name::clone(service),
+                removed_ms: *accepted_ms,
+            }));
+        }
+    }
+
+    /// Returns the registration that leads to the rows, if there are any.
+    fn registration(&self) -> Option<InstanceRegistrationV1> {
+        let service = Name::clone(&self.rows.first()?.details.as_ref()?.service);
+        let instances = self.rows.iter().filter_map(rows::registered).collect();
+        Some(InstanceRegistrationV1 { service, lease: self.terms, instances })
+    }
+
+    /// Returns the change that makes the catalog equal to the accepted state.
+    pub(super) fn change(&self, subject: &RegistrationSubjectV1) -> Option<InstanceChangeV1> {
+        let service = Name::clone(&self.accepted.as_ref()?.service);
+        Some(match (self.registration(), subject, self.terms) {
+            (Some(registration), ..) => InstanceChangeV1::Register(registration),
+            (None, RegistrationSubjectV1::Instance(key), _) => {
+                InstanceChangeV1::Deregister(key.clone())
+            }
+            (None, RegistrationSubjectV1::Lease(lease), None) => {
+                InstanceChangeV1::EndLease(lease.id)
+            }
+            // The lease goes on with the instances of other services.
+            (None, RegistrationSubjectV1::Lease(_), lease) => {
+                InstanceChangeV1::Register(InstanceRegistrationV1 {
+                    service,
+                    lease,
+                    instances: Vec::new(),
+                })
+            }
+        })
+    }
+
+    /// Returns the statements for the catalog: the change first, and the overrides that an expired lease
+    /// has taken along.
+    pub(super) fn statements(
+        &self,
+        subject: &RegistrationSubjectV1,
+        owner: Option<&Name>,
+        wall_ms: u64,
+    ) -> Vec<InstanceStatementV1> {
+        let Some((accepted, change)) = self.accepted.as_deref().zip(self.change(subject)) else {
+            return Vec::new();
+        };
+        let statement = |content, time_ms: u64| InstanceStatementV1 {
+            service: Name::clone(&accepted.service),
+            content,
+            owner: owner.cloned(),
+            age_ms: Some(wall_ms.saturating_sub(time_ms)),
+        };
+        let edits = self
+            .rows
+            .iter()
+            .filter_map(|row| Some(InstanceChangeV1::Edit(row.key(), rows::override_edits(row)?)));
+        let changes = std::iter::once(change).chain(edits).map(StatementContentV1::Change);
+        let mut all: Vec<_> = changes.map(|it| statement(it, accepted.accepted_ms)).collect();
+        if let Some(taken_over_ms) = accepted.taken_over_ms {
+            let removals = accepted.removed.iter().cloned().map(StatementContentV1::RemoveLeased);
+            all.extend(removals.map(|it| statement(it, taken_over_ms)));
+        }
+        all
+    }
+
+    /// Gives up the instances that another registration has taken over or removed.
+    pub(super) fn give_up(&mut self, keys: &BTreeSet<InstanceKeyV1>) {
+        self.rows.retain(|row| !keys.contains(&folded(&row.key())));
+    }
+}

@@ -1,0 +1,186 @@
+//! The registrations that this agent owns: those whose clients it hears, and the changes that it has
+//! accepted without a leader.
+//!
+//! One table has their whole state, in and outside outages. The catalog and the peers are two ways to
+//! carry it: the catalog gets what it lacks, and the peers get each service's whole state when they ask.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `entry` | one registration (no I/O) |
+//! | `table` | all of them (no I/O) |
+//! | `rows` | translates between registrations and rows (no I/O) |
+//! | `saved` | the part that outlasts a restart (no I/O) |
+//! | `reconcile` | makes the catalog agree with the table |
+//! | `follower` | brings the changes of others into the table |
+
+mod entry;
+mod follower;
+mod reconcile;
+mod rows;
+mod saved;
+mod table;
+#[cfg(test)]
+mod tests;
+
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use model::Name;
+use model::instance::owners;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep};
+
+use self::follower::ChangeFollowers;
+use self::saved::SavedInstances;
+pub(super) use self::table::{ClientChange, EntryKey, HeartbeatEffect, OwnedTable, entry_key};
+use super::writer::{InstanceWriter, WriteOutcome};
+use crate::contact::Contact;
+use crate::merge::PeerSource;
+use crate::record;
+
+/// Time between two looks at the heartbeats while peers depend on them. It is a small part of the
+/// shortest usual TTL.
+const BUSY_LOOK: Duration = Duration::from_secs(1);
+
+/// The same at other times, when a look only frees memory.
+const IDLE_LOOK: Duration = Duration::from_secs(60);
+
+/// A time on both clocks.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Moment {
+    instant: Instant,
+    /// Unix milliseconds.
+    wall_ms: u64,
+}
+
+/// The table with everything that its tasks need.
+pub(super) struct OwnedInstances {
+    pub(super) writer: Arc<InstanceWriter>,
+    pub(super) contact: Contact,
+    /// `None` if the agent does not use its peers.
+    pub(super) source: Option<Arc<PeerSource>>,
+    /// Name of this agent's node, if the catalog can store it.
+    pub(super) owner: Option<Name>,
+    table: Mutex<OwnedTable>,
+    followers: ChangeFollowers,
+    /// Whether other agents ask this one, although it may have a leader itself.
+    is_asked: AtomicBool,
+    /// Notified when a request is due.
+    work: Notify,
+    /// Notified when the table begins to need frequent looks.
+    busy: Notify,
+    /// Notified when the file must be written.
+    unsaved: Arc<Notify>,
+}
+
+impl OwnedInstances {
+    pub(super) fn start(
+        node: Name,
+        writer: Arc<InstanceWriter>,
+        source: Option<Arc<PeerSource>>,
+    ) -> Arc<Self> {
+        let keeper = Arc::clone(&writer.keeper);
+        let owned = Arc::new(Self {
+            writer,
+            contact: keeper.contact.clone(),
+            source,
+            owner: owners::is_valid(&node).then(|| Name::clone(&node)),
+            table: Mutex::new(OwnedTable::new(node, keeper.clock.now())),
+            followers: ChangeFollowers::default(),
+            is_asked: AtomicBool::new(false),
+            work: Notify::new(),
+            busy: Notify::new(),
+            unsaved: Arc::default(),
+        });
+        keeper.tasks.spawn_until_stop("owned instances", reconcile::run(Arc::clone(&owned)));
+        keeper.tasks.spawn_until_stop("owned instances", Arc::clone(&owned).follow_time());
+        owned
+    }
+
+    pub(super) fn now(&self) -> Moment {
+        let clock = &self.writer.keeper.clock;
+        Moment { instant: clock.now(), wall_ms: clock.wall_ms() }
+    }
+
+    /// Reads or changes the table, and passes on what has changed.
+    pub(super) fn change<T>(&self, act: impl FnOnce(&mut OwnedTable) -> T) -> T {
+        let table = &mut *rt::lock(&self.table);
+        let (was_busy, unwritten, phase) =
+            (table.is_busy(), table.unwritten(), self.contact.phase());
+        let is_speaking =
+            self.source.is_some() && (!phase.is_normal() || self.is_asked.load(Ordering::Relaxed));
+        table.on_contact(phase, is_speaking, self.writer.keeper.clock.now());
+        let result = act(table);
+        for ((namespace, service), offer) in table.take_offers() {
+            if let Some(source) = &self.source {
+                source.peers.offer_clients(&namespace, &service, offer);
+                self.unsaved.notify_one();
+            }
+        }
+        if table.unwritten() != unwritten {
+            metrics::gauge!("muster.peers.provisional").set(table.unwritten() as f64);
+            self.writer.keeper.has_unwritten.store(table.unwritten() > 0, Ordering::Relaxed);
+            self.unsaved.notify_one();
+        }
+        if !table.due.is_empty() {
+            self.work.notify_one();
+        }
+        if table.is_busy() && !was_busy {
+            self.busy.notify_one();
+        }
+        result
+    }
+
+    /// Records a change of a client that the leader has committed.
+    pub(super) fn on_committed(self: &Arc<Self>, made: &ClientChange<'_>, outcome: WriteOutcome) {
+        let now = self.now();
+        self.change(|table| {
+            self.followers.follow(self, made.scope, &outcome);
+            table.on_committed(made, outcome.registration, now);
+        });
+    }
+
+    /// Records whether other agents ask this one. The peers have all offers when this returns.
+    pub(super) fn set_asked(&self, is_asked: bool) {
+        if self.is_asked.swap(is_asked, Ordering::Relaxed) != is_asked {
+            self.change(|_| ());
+        }
+    }
+
+    /// Takes over what the last run has saved, and saves the table from now on.
+    pub(super) async fn restore(self: &Arc<Self>, data_dir: &Path) {
+        let path = data_dir.join(saved::FILE);
+        let saved: SavedInstances = record::load(path.clone()).await.unwrap_or_default();
+        if !saved.is_empty() {
+            // The tokens of old changes must leave the disk too.
+            self.unsaved.notify_one();
+        }
+        if self.change(|table| table.restore(saved, self.now())) {
+            // The servers may return before this run notices the outage.
+            self.contact.on_catalog_doubted();
+        }
+        let this = Arc::clone(self);
+        record::keep_saved(path, &self.unsaved, &self.writer.keeper.tasks, move || {
+            record::encode(&this.change(|table| table.to_save(this.now().wall_ms)))
+        });
+    }
+
+    async fn follow_time(self: Arc<Self>) {
+        loop {
+            let (phase, is_busy) = (self.contact.phase(), self.change(|table| table.is_busy()));
+            tokio::select! {
+                biased;
+                _ = self.contact.until(|status| status.phase != phase) => {}
+                () = self.busy.notified() => {}
+                () = sleep(if is_busy { BUSY_LOOK } else { IDLE_LOOK }) => self.change(|table| {
+                    table.on_time(self.writer.keeper.clock.now());
+                    if !is_busy {
+                        self.followers.retain(&table.scopes());
+                    }
+                }),
+            }
+        }
+    }
+}

@@ -1,0 +1,149 @@
+//! What a restart during an outage must not lose: the file `provisional-instances` (no I/O).
+
+use model::instance::{CatalogInstance, InstanceChangeV1, InstanceLeaseV1};
+use model::row::{ClientKindV1, InstanceKeyV1, LeaseKeyV1, RegistrationSubjectV1};
+use model::{Name, wire};
+use serde::{Deserialize, Serialize};
+
+use super::Moment;
+use super::entry::{CatalogNeed, ClientLiveness, LeaseWatch, OwnedRegistration};
+use super::table::{ClientChange, OwnedTable, ServiceKey, entry_key};
+use crate::leases::{ChangeTarget, ClientScope};
+use crate::record::RECORD_BYTES_MAX;
+
+/// Name of the file in the data directory. It has one record: [`SavedInstances`].
+pub(super) const FILE: &str = "provisional-instances";
+
+/// Age from which a saved file is dropped at the start, in milliseconds.
+const SAVED_AGE_MAX_MS: u64 = 72 * 3_600_000;
+
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct SavedInstances {
+    changes: Vec<SavedChange>,
+    leases: Vec<SavedLease>,
+    saved_ms: u64,
+}
+
+/// A change that the catalog lacks.
+#[derive(Serialize, Deserialize)]
+struct SavedChange {
+    scope: ClientScope,
+    change: InstanceChangeV1,
+    service: Name,
+    replaced: Vec<InstanceKeyV1>,
+    accepted_ms: u64,
+}
+
+/// A lease whose client this agent has heard. It has no token, because the next heartbeat brings one.
+#[derive(Serialize, Deserialize)]
+struct SavedLease {
+    service: ServiceKey,
+    kind: ClientKindV1,
+    terms: InstanceLeaseV1,
+    rows: Vec<CatalogInstance>,
+    is_silent: bool,
+}
+
+impl SavedInstances {
+    pub(super) fn is_empty(&self) -> bool {
+        self.changes.is_empty() && self.leases.is_empty()
+    }
+}
+
+impl OwnedTable {
+    /// Returns the unwritten changes, and during an outage as many leases as fit.
+    pub(super) fn to_save(&self, saved_ms: u64) -> SavedInstances {
+        let mut changes = self.changes_to_save();
+        changes.sort_by_key(|change| change.accepted_ms);
+        let mut room = RECORD_BYTES_MAX.saturating_sub(wire::encoded_length(&changes));
+        let mut leases = Vec::new();
+        let is_needed = self.is_speaking && self.watch != LeaseWatch::Complete;
+        for (service, entries) in self.services.iter().filter(|_| is_needed) {
+            for entry in entries.values().filter(|entry| !entry.rows.is_empty()) {
+                let fits =
+                    !matches!(entry.liveness, ClientLiveness::Dormant) && entry.bytes <= room;
+                let Some(terms) = entry.terms.filter(|_| fits) else { continue };
+                leases.push(SavedLease {
+                    service: service.clone(),
+                    kind: entry.kind,
+                    terms,
+                    rows: entry.rows.clone(),
+                    is_silent: matches!(entry.liveness, ClientLiveness::Silent),
+                });
+                room -= entry.bytes;
+            }
+        }
+        SavedInstances { changes, leases, saved_ms }
+    }
+
+    /// Leaves out the changes whose tokens need not be stored, because their clients will send heartbeats.
+    fn changes_to_save(&self) -> Vec<SavedChange> {
+        let mut saved = Vec::new();
+        for ((namespace, _), entries) in self.services.iter().filter(|_| self.unwritten() > 0) {
+            let unwritten = || entries.iter().filter(|(_, entry)| entry.is_unwritten());
+            // The successors of removed instances must not come later than the removals.
+            let is_shrinking = unwritten()
+                .any(|(_, it)| it.accepted.as_ref().is_some_and(|it| !it.removed.is_empty()));
+            for (subject, entry) in unwritten() {
+                let (Some(accepted), Some(change), Some(token)) =
+                    (&entry.accepted, entry.change(subject), entry.token.clone())
+                else {
+                    continue;
+                };
+                let comes_again =
+                    !matches!(entry.liveness, ClientLiveness::Unneeded) && !is_shrinking;
+                if token.is_empty() || !comes_again {
+                    saved.push(SavedChange {
+                        scope: ClientScope {
+                            kind: entry.kind,
+                            namespace: Name::clone(namespace),
+                            token,
+                        },
+                        change,
+                        service: Name::clone(&accepted.service),
+                        replaced: accepted.removed.clone(),
+                        accepted_ms: accepted.accepted_ms,
+                    });
+                }
+            }
+        }
+        saved
+    }
+
+    /// Continues the outage in which a file was saved. The clients get one TTL to return. Returns whether
+    /// the file has leases.
+    pub(super) fn restore(&mut self, saved: SavedInstances, now: Moment) -> bool {
+        if now.wall_ms.saturating_sub(saved.saved_ms) >= SAVED_AGE_MAX_MS {
+            return false;
+        }
+        let has_leases = !saved.leases.is_empty();
+        for SavedLease { service, kind, terms, rows, is_silent } in saved.leases {
+            let mut entry =
+                OwnedRegistration::new(kind, None, Name::clone(&service.1), now.instant);
+            (entry.terms, entry.rows) = (Some(terms), rows);
+            entry.need = Some(CatalogNeed::Confirmation);
+            if is_silent {
+                entry.liveness = ClientLiveness::Silent;
+            }
+            let subject = RegistrationSubjectV1::Lease(LeaseKeyV1 { kind, id: terms.id });
+            self.insert((service, subject), entry);
+            self.watch = LeaseWatch::Resumed(now.instant);
+        }
+        for SavedChange { scope, change, service, replaced, accepted_ms } in saved.changes {
+            let Some(key) = entry_key(&scope, &service, &change) else { continue };
+            let target = ChangeTarget { service, replaced, connection: None };
+            let made = ClientChange { key: &key, scope: &scope, change: &change, target: &target };
+            if self.accept(&made, Moment { wall_ms: accepted_ms, ..now }).is_ok() {
+                self.update(&key, |entry| {
+                    // The file does not say whether the catalog has had the removed instances.
+                    let is_leased = matches!(key.1, RegistrationSubjectV1::Lease(_));
+                    if let Some(accepted) = entry.accepted.as_mut().filter(|_| is_leased) {
+                        accepted.taken_over_ms = Some(accepted_ms);
+                    }
+                    true
+                });
+            }
+        }
+        has_leases
+    }
+}

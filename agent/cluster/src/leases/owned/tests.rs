@@ -1,0 +1,206 @@
+//! Tests of the table of owned registrations.
+
+use model::LogIndex;
+use model::instance::{
+    CatalogRegistration, InstanceChangeV1, InstanceLeaseV1, InstanceRegistrationV1, NewInstanceV1,
+    StatementContentV1,
+};
+use model::row::ClientKindV1;
+
+use super::entry::CatalogNeed;
+use super::*;
+use crate::contact::{ContactPhase, OutageCause};
+use crate::leases::{ChangeTarget, ClientScope};
+
+const TTL: Duration = Duration::from_secs(15);
+const LOST: ContactPhase = ContactPhase::Lost(OutageCause::NoServer);
+
+/// A table with a clock. All changes concern the service `Web`.
+struct OwnerFixture {
+    table: OwnedTable,
+    now: Moment,
+    /// The numbers of running and of removed instances that peers know of.
+    offered: (usize, usize),
+}
+
+fn scope(token: &str) -> ClientScope {
+    ClientScope { kind: ClientKindV1::Nacos, namespace: "default".into(), token: token.into() }
+}
+
+fn new_instance(id: &str) -> NewInstanceV1 {
+    NewInstanceV1::new(id.into(), "10.0.0.1".into(), 80)
+}
+
+/// Returns a registration. The lease 0 stands for none.
+fn registration(id: &str, lease: u64) -> InstanceRegistrationV1 {
+    let terms = InstanceLeaseV1 { id: lease, ttl_ms: rt::millis(TTL), grace_ms: 0 };
+    let (lease, instances) = ((lease > 0).then_some(terms), vec![new_instance(id)]);
+    InstanceRegistrationV1 { service: "Web".into(), lease, instances }
+}
+
+fn add(id: &str, lease: u64) -> InstanceChangeV1 {
+    InstanceChangeV1::Register(registration(id, lease))
+}
+
+fn key(change: &InstanceChangeV1) -> EntryKey {
+    entry_key(&scope(""), "Web", change).expect("a change that agents accept")
+}
+
+/// Returns what the catalog has after this agent's registration of `a` with the lease 1.
+fn stored(index: u64) -> CatalogRegistration {
+    let new = registration("a", 1);
+    let mut instances = rows::expected_rows(ClientKindV1::Nacos, &new, &[], 0);
+    Arc::make_mut(&mut instances[0].rows.checks[0]).notes = owners::notes(&["own".into()]);
+    let (subject, index) = (key(&add("a", 1)).1, LogIndex(index));
+    CatalogRegistration { service: new.service, subject, index, lease: new.lease, instances }
+}
+
+impl OwnerFixture {
+    fn new() -> Self {
+        let now = Moment { instant: Instant::now(), wall_ms: 1_000_000 };
+        let table = OwnedTable::new("own".into(), now.instant);
+        let mut owner = Self { table, now, offered: (0, 0) };
+        owner.enter(ContactPhase::Led);
+        owner
+    }
+
+    /// Returns the fixture after the leader has committed [`stored`].
+    fn with_lease() -> Self {
+        let mut owner = Self::new();
+        owner.change(&add("a", 1), |table, made, now| {
+            table.on_committed(made, Some(stored(5)), now)
+        });
+        owner
+    }
+
+    fn change(
+        &mut self,
+        change: &InstanceChangeV1,
+        act: impl FnOnce(&mut OwnedTable, &ClientChange<'_>, Moment),
+    ) {
+        let target = ChangeTarget { service: "Web".into(), ..ChangeTarget::default() };
+        let made =
+            ClientChange { key: &key(change), scope: &scope("secret"), change, target: &target };
+        act(&mut self.table, &made, self.now);
+    }
+
+    fn accept(&mut self, change: &InstanceChangeV1) {
+        self.change(change, |table, made, now| table.accept(made, now).expect("room"));
+    }
+
+    fn enter(&mut self, phase: ContactPhase) {
+        self.table.on_contact(phase, !phase.is_normal(), self.now.instant);
+    }
+
+    fn beat(&mut self, token: &str) -> HeartbeatEffect {
+        self.table.on_heartbeat(&scope(token), ("web", 1), false, self.now.instant)
+    }
+
+    /// Lets time pass, and returns what peers then know.
+    fn run(&mut self, time: Duration) -> (usize, usize) {
+        for _ in 0..time.as_secs() {
+            self.now.instant += BUSY_LOOK;
+            self.now.wall_ms += rt::millis(BUSY_LOOK);
+            self.table.on_time(self.now.instant);
+        }
+        if let Some((_, offer)) = self.table.take_offers().pop() {
+            self.offered = (offer.instances.len(), offer.removed.len());
+        }
+        self.offered
+    }
+
+    /// Returns the statements that are due, each with its age in seconds.
+    fn statements(&self) -> Vec<(StatementContentV1, u64)> {
+        let due = self.table.due.iter().filter_map(|(need, key)| {
+            Some((key, self.table.get(key).filter(|entry| entry.need == Some(*need))?))
+        });
+        let all = due.flat_map(|(key, entry)| entry.statements(&key.1, None, self.now.wall_ms));
+        all.map(|it| (it.content, it.age_ms.expect("an age") / 1_000)).collect()
+    }
+
+    fn need(&self) -> Option<CatalogNeed> {
+        self.table.get(&key(&add("a", 1))).expect("an entry").need
+    }
+}
+
+#[test]
+fn peers_learn_of_silence_until_a_leader_has_had_time_to_notice_it() {
+    let mut owner = OwnerFixture::with_lease();
+    assert_eq!((owner.run(TTL / 2), owner.need()), ((0, 0), None));
+    owner.enter(LOST);
+    assert_eq!(owner.run(Duration::ZERO), (1, 0));
+    assert_eq!(owner.run(TTL), (0, 1));
+    assert_eq!(owner.beat("other"), HeartbeatEffect::Unknown, "its permissions are not known");
+    assert_eq!(owner.beat("secret"), HeartbeatEffect::Owned(TTL));
+    assert_eq!(owner.run(Duration::ZERO), (1, 0));
+    assert_eq!(owner.run(TTL * 100), (0, 1));
+    owner.enter(ContactPhase::Returning);
+    assert_eq!(owner.run(TTL), (0, 1), "the new leader has given the lease its full TTL");
+    assert_eq!(owner.run(TTL), (0, 0));
+}
+
+#[test]
+fn catalog_gets_the_latest_state_once_and_removals_last() {
+    let (mut owner, second) = (OwnerFixture::new(), Duration::from_secs(1));
+    let remove = |id| InstanceChangeV1::Deregister(new_instance(id).key);
+    owner.enter(LOST);
+    for change in [remove("old"), add("new", 0), remove("new"), add("new", 0)] {
+        owner.accept(&change);
+        owner.run(second);
+    }
+    assert_eq!((owner.offered, owner.statements()), ((1, 1), Vec::new()));
+    owner.enter(ContactPhase::Returning);
+    let wanted = [(add("new", 0), 1), (remove("old"), 4)];
+    assert_eq!(owner.statements(), wanted.map(|(it, age)| (StatementContentV1::Change(it), age)));
+}
+
+#[test]
+fn end_of_an_unwritten_lease_also_removes_its_instances_from_earlier_leases() {
+    let mut owner = OwnerFixture::new();
+    owner.enter(LOST);
+    owner.accept(&add("a", 2));
+    owner.run(TTL / 3);
+    owner.accept(&InstanceChangeV1::EndLease(2));
+    let saved = owner.table.to_save(owner.now.wall_ms);
+    let end = StatementContentV1::Change(InstanceChangeV1::EndLease(2));
+    let removal = StatementContentV1::RemoveLeased(new_instance("a").key);
+    owner.enter(ContactPhase::Returning);
+    assert_eq!(owner.statements(), [(end.clone(), 0), (removal.clone(), 5)]);
+
+    let mut restarted = OwnerFixture { now: owner.now, ..OwnerFixture::new() };
+    restarted.table.restore(saved, owner.now);
+    assert_eq!(restarted.statements(), [(end, 0), (removal, 0)]);
+}
+
+#[test]
+fn lease_that_has_expired_without_a_leader_is_stated_again_if_its_client_runs() {
+    for (silence, need) in [(1, CatalogNeed::Write), (10, CatalogNeed::Confirmation)] {
+        let mut owner = OwnerFixture::with_lease();
+        owner.enter(LOST);
+        owner.run(Duration::from_secs(silence));
+        owner.enter(ContactPhase::Returning);
+        let (missing, now) =
+            (CatalogRegistration { instances: Vec::new(), ..stored(9) }, owner.now);
+        owner.table.update(&key(&add("a", 1)), |entry| entry.on_catalog(missing, "own", now));
+        assert_eq!(owner.need(), Some(need), "after {silence} s");
+    }
+}
+
+#[test]
+fn removal_by_others_ends_a_registration_unless_it_is_older_than_the_copy() {
+    for (index, effect) in [(4, HeartbeatEffect::Owned(TTL)), (6, HeartbeatEffect::Unknown)] {
+        let mut owner = OwnerFixture::with_lease();
+        let removed = CatalogRegistration { instances: Vec::new(), ..stored(index) };
+        owner.table.on_foreign_change(&scope("secret"), removed, owner.now);
+        assert_eq!(owner.beat("secret"), effect);
+    }
+}
+
+#[test]
+fn suspended_agent_does_not_take_its_own_pause_for_silence() {
+    let mut owner = OwnerFixture::with_lease();
+    owner.enter(LOST);
+    owner.now.instant += TTL * 4;
+    assert_eq!(owner.run(BUSY_LOOK), (1, 0));
+    assert_eq!(owner.run(TTL), (0, 1));
+}

@@ -1,0 +1,61 @@
+//! The owners of an instance with a lease: the agents that hear its client.
+//!
+//! They stand in the notes of the instance's check. So every read with checks has them, also through
+//! Consul's API and in last known answers, and a reader knows whom to ask during an outage. The text is
+//! part of rows, so it must never change.
+
+use crate::id::Name;
+use crate::rpc::Instance;
+
+/// Maximum number of owners of a registration. A further one replaces the earliest.
+pub const OWNERS_MAX: usize = 8;
+
+/// Maximum size of the name of an owner, in bytes.
+const NAME_BYTES_MAX: usize = 256;
+
+const PREFIX: &str = "Heard by: ";
+const SEPARATOR: &str = ", ";
+
+/// Whether the node with this name can be an owner.
+pub fn is_valid(node: &str) -> bool {
+    (1..=NAME_BYTES_MAX).contains(&node.len()) && !node.contains(SEPARATOR)
+}
+
+/// Returns the notes of the check of an instance with these owners.
+pub fn notes(owners: &[Name]) -> Name {
+    match owners {
+        [] => Name::default(),
+        _ => format!("{PREFIX}{}", owners.join(SEPARATOR)).into(),
+    }
+}
+
+/// Returns the owners of an instance. It has none if its client needs no heartbeats, or if its servers
+/// or its agent are of release 0.3.0 or older.
+pub fn of(instance: &Instance) -> impl Iterator<Item = &str> {
+    let mut checks = instance.checks.iter();
+    let own = checks.find(|check| check.id.strip_prefix("service:") == Some(&*instance.service.id));
+    let names = own.and_then(|check| check.notes.strip_prefix(PREFIX));
+    names.into_iter().flat_map(|names| names.split(SEPARATOR)).take(OWNERS_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::row::{CheckV1, ServiceV1};
+
+    proptest! {
+        #[test]
+        fn valid_names_are_read_back(names in prop::collection::vec("[a, :é]{1,4}", 0..OWNERS_MAX)) {
+            let owners: Vec<Name> =
+                names.iter().filter(|name| is_valid(name)).map(|name| name.as_str().into()).collect();
+            let check = CheckV1 { id: "service:a".into(), notes: notes(&owners), ..CheckV1::default() };
+            let service = Arc::new(ServiceV1 { id: "a".into(), ..ServiceV1::default() });
+            let instance = Instance { node: Arc::default(), service, checks: vec![Arc::new(check)] };
+            prop_assert_eq!(of(&instance).map(Name::from).collect::<Vec<_>>(), owners);
+        }
+    }
+}

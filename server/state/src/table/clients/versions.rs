@@ -1,0 +1,177 @@
+//! Versions of registrations. They can be looked up by service and subject, by their owners, and by
+//! their ends.
+
+use std::sync::Arc;
+
+use imbl::{OrdMap, OrdSet};
+use model::row::{InstanceDetailsV1, InstanceKeyV1, RegistrationSubjectV1, RegistrationVersionV1};
+use model::{LogIndex, Name};
+
+use super::fold_key;
+use crate::change::Change;
+use crate::fold::{empty, fold};
+use crate::hash::RunningHash;
+use crate::intern::Interner;
+use crate::state::Space;
+use crate::table::record::{Rows, TableRecord};
+use crate::watch::{AffectedData, WatchedData};
+
+/// A service and a registration in it, both in lower case.
+pub(crate) type RegistrationKey = (Name, RegistrationSubjectV1);
+
+/// An owner, the index of a change that others have made, and the registration.
+type OwnedChange = (Name, LogIndex, RegistrationKey);
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct RegistrationVersions {
+    rows: OrdMap<RegistrationKey, Arc<RegistrationVersionV1>>,
+    by_owner: OrdSet<OwnedChange>,
+    /// The rows without instances.
+    by_end: OrdSet<(u64, RegistrationKey)>,
+}
+
+/// Returns the registration to which an instance belongs.
+pub(crate) fn registration_of(details: &InstanceDetailsV1) -> RegistrationKey {
+    let subject = match details.lease_key() {
+        Some(lease) => RegistrationSubjectV1::Lease(lease),
+        None => RegistrationSubjectV1::Instance(fold_key(&details.key)),
+    };
+    (fold(&details.service), subject)
+}
+
+fn key_of(row: &RegistrationVersionV1) -> RegistrationKey {
+    (fold(&row.service), row.subject.clone())
+}
+
+/// Returns the owners that have yet to learn of the latest change.
+fn uninformed(row: &RegistrationVersionV1) -> impl Iterator<Item = &Name> {
+    row.owners.iter().filter(|owner| row.writer.as_ref() != Some(*owner))
+}
+
+fn owned_changes(row: &RegistrationVersionV1) -> impl Iterator<Item = OwnedChange> {
+    uninformed(row).map(|owner| (Name::clone(owner), row.modify_index, key_of(row)))
+}
+
+impl RegistrationVersions {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.rows.is_empty()
+    }
+
+    pub(crate) fn get(&self, key: &RegistrationKey) -> Option<&Arc<RegistrationVersionV1>> {
+        self.rows.get(key)
+    }
+
+    /// The rows of an owner that others have changed after an index, in the order of these changes.
+    pub(crate) fn changed_for<'a>(
+        &'a self,
+        owner: &'a Name,
+        after: LogIndex,
+    ) -> impl Iterator<Item = &'a Arc<RegistrationVersionV1>> {
+        let lowest = (empty(), RegistrationSubjectV1::Instance(InstanceKeyV1::default()));
+        let first = (Name::clone(owner), LogIndex(after.0.saturating_add(1)), lowest);
+        let changes = self.by_owner.range(first..).take_while(move |(of, ..)| of == owner);
+        changes.filter_map(|(.., key)| self.rows.get(key))
+    }
+
+    /// The number of rows without instances, and the end and the key of the one that ends first.
+    pub(crate) fn first_ended(&self) -> Option<(usize, &(u64, RegistrationKey))> {
+        Some((self.by_end.len(), self.by_end.get_min()?))
+    }
+
+    pub(crate) fn put(
+        &mut self,
+        row: Arc<RegistrationVersionV1>,
+    ) -> Option<Arc<RegistrationVersionV1>> {
+        let key = key_of(&row);
+        let before = self.rows.insert(key.clone(), Arc::clone(&row));
+        if let Some(before) = &before {
+            self.unindex(before);
+        }
+        self.by_owner.extend(owned_changes(&row));
+        self.by_end.extend(row.until_ms.map(|until_ms| (until_ms, key)));
+        before
+    }
+
+    pub(crate) fn remove(&mut self, key: &RegistrationKey) -> Option<Arc<RegistrationVersionV1>> {
+        let row = self.rows.remove(key)?;
+        self.unindex(&row);
+        Some(row)
+    }
+
+    fn unindex(&mut self, row: &RegistrationVersionV1) {
+        for change in owned_changes(row) {
+            self.by_owner.remove(&change);
+        }
+        if let Some(until_ms) = row.until_ms {
+            self.by_end.remove(&(until_ms, key_of(row)));
+        }
+    }
+}
+
+impl TableRecord for Arc<RegistrationVersionV1> {
+    fn type_name(&self) -> &'static str {
+        "RegistrationVersion"
+    }
+
+    fn hash_key(&self, hash: &mut RunningHash) {
+        hash.bytes(fold(&self.service).as_bytes());
+        match &self.subject {
+            RegistrationSubjectV1::Instance(key) => {
+                hash.bytes(key.node.as_bytes());
+                hash.bytes(key.id.as_bytes());
+            }
+            RegistrationSubjectV1::Lease(key) => {
+                hash.number(key.kind as u64);
+                hash.number(key.id);
+            }
+        }
+    }
+
+    fn snapshot_bytes(&self) -> usize {
+        let subject = match &self.subject {
+            RegistrationSubjectV1::Instance(key) => key.node.len() + key.id.len(),
+            RegistrationSubjectV1::Lease(_) => 0,
+        };
+        let owners = self.owners.iter().chain(&self.writer).map(|owner| owner.len());
+        self.service.len() + subject + owners.sum::<usize>()
+    }
+
+    fn intern(&mut self, names: &Interner) {
+        let RegistrationVersionV1 { service, owners, writer, .. } = Arc::make_mut(self);
+        for name in owners.iter_mut().chain(writer).chain([service]) {
+            names.name(name);
+        }
+    }
+
+    fn cap_indexes(&mut self, cap: LogIndex) {
+        let row = Arc::make_mut(self);
+        row.modify_index = row.modify_index.min(cap);
+    }
+
+    fn touch(&self, change: &Change, touched: &mut AffectedData) {
+        for owner in uninformed(self) {
+            touched.key(change, WatchedData::OwnedRegistrations(Name::clone(owner)));
+        }
+    }
+
+    fn put(self, space: &mut Space) -> bool {
+        space.clients_mut().versions.put(self).is_some()
+    }
+
+    fn rows(space: &Space) -> Rows {
+        Box::new(space.clients.versions.rows.clone().into_iter().map(|(_, row)| row.into()))
+    }
+
+    /// Invariant: the indexes match the rows.
+    fn verify(space: &Space) -> Result<(), String> {
+        let versions = &space.clients.versions;
+        let mut rebuilt = RegistrationVersions::default();
+        for row in versions.rows.values() {
+            rebuilt.put(Arc::clone(row));
+        }
+        match rebuilt.by_owner == versions.by_owner && rebuilt.by_end == versions.by_end {
+            true => Ok(()),
+            false => Err("the indexes of registrations do not follow from their rows".into()),
+        }
+    }
+}
