@@ -11,9 +11,10 @@ use model::acl::{
 use model::backend::Backend;
 use model::row::SecretV1;
 use model::rpc::{Body, Consistency, Op, Request, RpcError};
-use model::{DEFAULT_NAMESPACE, Name};
+use model::{AclId, DEFAULT_NAMESPACE, Name};
 use rt::{Clock, SharedRequest, SharedRequests, Tasks};
 
+use super::confirmation::ConfirmationWait;
 use super::known::{ENTRIES_MAX, SECRET_BYTES_MAX};
 use super::login::{LoginClient, Logins};
 use super::login_archive::LoginArchive;
@@ -53,6 +54,7 @@ pub struct Authorizer {
     recovery: Arc<Caller>,
     logins: Arc<Logins>,
     archive: LoginArchive,
+    confirmation: ConfirmationWait,
     writers: WriterTokens,
 }
 
@@ -83,6 +85,10 @@ impl Authorizer {
             tasks: tasks.clone(),
             archive: LoginArchive::new(Arc::clone(&known)),
             known,
+            confirmation: ConfirmationWait {
+                down_policy: config.acl.down_policy,
+                tasks: tasks.clone(),
+            },
             requests: SharedRequests::new(ENTRIES_MAX),
             unlimited: Arc::new(Caller::unlimited()),
             writers: WriterTokens::default(),
@@ -112,7 +118,10 @@ impl Authorizer {
                 Box::pin(self.ask(secret)).await
             }
             None => match self.request(secret) {
-                Some(request) => request.await,
+                Some(request) => {
+                    let known = async { self.last_valid(secret) };
+                    Box::pin(self.confirmation.or_known(request.boxed(), known)).await
+                }
                 None => Err(RpcError::Busy.into()),
             },
         }
@@ -133,18 +142,27 @@ impl Authorizer {
         if !self.settings.enabled {
             return Ok(Name::default());
         }
-        let secret = Name::from(password);
-        let login = PasswordLogin { name: name.into(), password: SecretV1(Name::clone(&secret)) };
-        let user = LoginName::User(Name::clone(&login.name));
+        let login = PasswordLogin { name: name.into(), password: SecretV1(password.into()) };
+        let asking = Arc::clone(self).check_password(login.clone(), client).boxed();
+        let known = async { self.known_password(&login).await.map(Ok) };
+        self.confirmation.or_known(asking, known).await
+    }
+
+    async fn check_password(
+        self: Arc<Self>,
+        login: PasswordLogin,
+        client: LoginClient,
+    ) -> Result<Name, LoginError> {
+        let (user, secret) =
+            (LoginName::User(Name::clone(&login.name)), Name::clone(&login.password.0));
         match self.logins.with_password(login.clone(), client).await {
             Ok(token) => Ok(self.store_login(user, secret, token)),
             Err(LoginError::Refused) => {
-                self.archive.on_refusal(&user, password);
+                self.note_login(&login, None);
                 Err(LoginError::Refused)
             }
             Err(LoginError::Rpc(error)) if is_outage(&error) && !error.is_limited() => {
-                let token = self.stored_logins(user, secret).await.pop().ok_or(error)?;
-                Ok(self.logins.restore(CredentialId::of_password(&login), token))
+                Ok(self.stored_password(&login).await.ok_or(error)?)
             }
             // Servers of older releases have no users.
             Err(LoginError::Rpc(error)) if error.is_foreign() => {
@@ -155,6 +173,28 @@ impl Authorizer {
             }
             result => result,
         }
+    }
+
+    /// Returns the token for a password without the servers. It then counts as confirmed for a
+    /// short time.
+    async fn known_password(&self, login: &PasswordLogin) -> Option<Name> {
+        let (id, password) = (CredentialId::of_password(login), &login.password.0);
+        match self.logins.accepted(&id) {
+            Some(token) => Some(self.logins.restore(id, token)),
+            None if password.parse::<AclId>().is_ok() => {
+                let is_valid = self.known.with(|known| known.has_permissions(password));
+                is_valid.then(|| self.logins.restore(id, Name::clone(password)))
+            }
+            None => self.stored_password(login).await,
+        }
+    }
+
+    /// Like [`Authorizer::known_password`], for a login that is only in the file.
+    async fn stored_password(&self, login: &PasswordLogin) -> Option<Name> {
+        let user = LoginName::User(Name::clone(&login.name));
+        let token =
+            Box::pin(self.archive.open(user, Name::clone(&login.password.0))).await.pop()?;
+        Some(self.logins.restore(CredentialId::of_password(login), token))
     }
 
     /// Records what a server has said about a password that the caller sent it: the secret of its
@@ -182,18 +222,42 @@ impl Authorizer {
         if !self.settings.enabled {
             return Ok(Name::default());
         }
+        let asking = Arc::clone(self).check_signature(signed.clone(), client).boxed();
+        let known = async { self.known_signature(&signed).await.map(Ok) };
+        self.confirmation.or_known(asking, known).await
+    }
+
+    async fn check_signature(
+        self: Arc<Self>,
+        signed: SignedText,
+        client: LoginClient,
+    ) -> Result<Name, LoginError> {
         let agent_token = Name::clone(&self.tokens.current().for_agent().0);
         let key = LoginName::AccessKey(Name::clone(&signed.key_name));
         match self.logins.with_signature(signed.clone(), Name::clone(&agent_token), client).await {
             Ok(token) => Ok(self.store_login(key, agent_token, token)),
             Err(LoginError::Rpc(error)) if is_outage(&error) && !error.is_limited() => {
-                let mut tokens = self.stored_logins(key, agent_token).await.into_iter();
-                let token = tokens.find(|token| tls::has_signed(token, &signed)).ok_or(error)?;
-                let id = CredentialId::SigningKey(signed.key_name, Name::clone(&token));
-                Ok(self.logins.restore(id, token))
+                Ok(self.stored_signature(&signed).await.ok_or(error)?)
             }
             Err(error) => Err(error),
         }
+    }
+
+    /// Like [`Authorizer::known_password`], for a signature.
+    async fn known_signature(&self, signed: &SignedText) -> Option<Name> {
+        match self.logins.signer(signed) {
+            Some(login) => Some(self.logins.restore(login.id, login.token)),
+            None => self.stored_signature(signed).await,
+        }
+    }
+
+    async fn stored_signature(&self, signed: &SignedText) -> Option<Name> {
+        let agent_token = Name::clone(&self.tokens.current().for_agent().0);
+        let key = LoginName::AccessKey(Name::clone(&signed.key_name));
+        let tokens = Box::pin(self.archive.open(key, agent_token)).await;
+        let token = tokens.into_iter().find(|token| tls::has_signed(token, signed))?;
+        let id = CredentialId::SigningKey(Name::clone(&signed.key_name), Name::clone(&token));
+        Some(self.logins.restore(id, token))
     }
 
     /// Fails if the leader says that a new service would take over a name of another one. Without
@@ -226,10 +290,6 @@ impl Authorizer {
             });
         }
         token
-    }
-
-    async fn stored_logins(&self, name: LoginName, passphrase: Name) -> Vec<Name> {
-        Box::pin(self.archive.open(name, passphrase)).await
     }
 
     /// Stores the permissions of a token before a request needs them.
@@ -283,6 +343,12 @@ impl Authorizer {
             self.known.with(|known| known.restore(secret, permissions, self.clock.now()));
             extended()
         })
+    }
+
+    /// Like [`Authorizer::last_known`], but not for a missing token, which may be new by now.
+    fn last_valid(&self, secret: &Name) -> Option<ResolvedToken> {
+        let is_valid = self.known.with(|known| known.has_permissions(secret));
+        Some(is_valid.then(|| self.last_known(secret))??.caller(self.clock.wall_ms()))
     }
 
     /// Returns what the servers last said about a token, if a request has needed that.

@@ -121,8 +121,7 @@ impl Logins {
             return Err(LoginError::Refused);
         }
         let name = Name::clone(&signed.key_name);
-        let keys = rt::lock(&self.cache).signing_keys(&name);
-        let known = keys.into_iter().find(|key| tls::has_signed(&key.token, &signed));
+        let known = self.signer(&signed);
         // The token of a signature may be unknown yet. Then only equal requests can be shared.
         let shared = known.as_ref().map_or_else(
             || {
@@ -197,7 +196,19 @@ impl Logins {
         }
     }
 
-    /// Accepts credentials that the servers have accepted before the agent's restart.
+    /// Returns the token of credentials that the servers have accepted, however long ago.
+    pub(super) fn accepted(&self, id: &CredentialId) -> Option<Name> {
+        Some(rt::lock(&self.cache).get(id)?.token)
+    }
+
+    /// Returns the accepted key that has signed a text.
+    pub(super) fn signer(&self, signed: &SignedText) -> Option<AcceptedLogin> {
+        let keys = rt::lock(&self.cache).signing_keys(&signed.key_name);
+        keys.into_iter().find(|key| tls::has_signed(&key.token, signed))
+    }
+
+    /// Accepts credentials for a short time, because the servers have done so before and do not
+    /// answer now.
     pub(super) fn restore(&self, id: CredentialId, token: Name) -> Name {
         self.remember(id, CheckedToken::Confirmed(token, RETRY))
     }

@@ -7,6 +7,7 @@
 //! | `resolution` | the servers' answer about a token |
 //! | `known`, `shared` | the one store of these answers, for requests and for the file (no I/O); the handle that shares it |
 //! | `authorizer` | asks the servers about tokens, and applies `acl.down_policy` in an outage |
+//! | `confirmation` | ends the wait for slow servers if the agent knows the token or the login |
 //! | `login` | turns passwords and signatures of clients into tokens |
 //! | `login_cache` | the passwords and signing keys that servers have accepted (no I/O) |
 //! | `origin`, `restore_guard` | notices that empty servers have replaced the cluster (no I/O); keeps its tokens valid |
@@ -18,6 +19,7 @@
 
 mod authorizer;
 mod caller;
+mod confirmation;
 mod error;
 mod file;
 mod known;

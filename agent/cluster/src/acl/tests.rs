@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use model::acl::{
     ANONYMOUS_ACCESSOR, Access, AclRead, AclReply, AgentTokens, DownPolicy, Resource, TokenVerdict,
@@ -15,6 +16,7 @@ use model::id::{AclId, LogIndex, Name};
 use model::row::SecretV1;
 use model::rpc::{Body, Consistency, Meta, Op, Reply, Request, RpcError, RpcResult};
 use rt::{Clock, Tasks};
+use tokio::time::{sleep, timeout};
 
 use super::{AclError, Authorizer, TokenFile, TokenKind, TokenStore};
 use crate::fake::{self, FakeServers, identity};
@@ -40,6 +42,8 @@ struct Fixture {
     servers: FakeServers,
     /// While this is false, no server responds.
     up: Arc<AtomicBool>,
+    /// While this is true, each request takes as long as it may wait for a server.
+    slow: Arc<AtomicBool>,
 }
 
 fn fixture(server: bool, down_policy: DownPolicy, default_allow: bool) -> Fixture {
@@ -71,8 +75,13 @@ fn fixture_of(
     let config = ClusterSettings { server, acl, ..fake::settings() };
     let up = Arc::new(AtomicBool::new(true));
     let responding = Arc::clone(&up);
+    let slow = Arc::new(AtomicBool::new(false));
+    let is_slow = Arc::clone(&slow);
     let servers = FakeServers::delayed(
-        |_| tokio::task::yield_now(),
+        move |request| match is_slow.load(Ordering::SeqCst) {
+            true => sleep(Duration::from_millis(request.hold_ms)).boxed(),
+            false => tokio::task::yield_now().boxed(),
+        },
         move |request| answer(request, responding.load(Ordering::SeqCst)),
     );
     let tokens =
@@ -82,10 +91,22 @@ fn fixture_of(
     let contact = crate::contact::Contact::start(servers.backend(), Clock::system(), &Tasks::new());
     let authorizer =
         Authorizer::new(&config, tokens, backend, contact, Clock::system(), &Tasks::new());
-    Fixture { authorizer, servers, up }
+    Fixture { authorizer, servers, up, slow }
+}
+
+/// Awaits a request that must not wait long for the servers.
+async fn promptly<T>(request: impl Future<Output = T>) -> T {
+    timeout(Duration::from_secs(1), request).await.expect("an answer within a second")
 }
 
 impl Fixture {
+    /// Lets the servers stay connected and answer nothing, and waits until no answer is fresh.
+    async fn freeze(&self) {
+        self.up.store(false, Ordering::SeqCst);
+        self.slow.store(true, Ordering::SeqCst);
+        sleep(Duration::from_secs(31)).await;
+    }
+
     async fn require(
         &self,
         secret: &str,
@@ -293,6 +314,46 @@ async fn token_that_was_created_again_is_valid_in_the_next_outage() {
     client.up.store(false, Ordering::SeqCst);
     assert!(!authorizer.is_invalid(&secret));
     assert_eq!(client.write("writer").await, "ok");
+}
+
+#[tokio::test(start_paused = true)]
+async fn known_token_does_not_wait_for_frozen_servers() {
+    let client = fixture(false, DownPolicy::ExtendCache, false);
+    client.write("writer").await;
+    client.freeze().await;
+    for _ in 0..20 {
+        assert_eq!(promptly(client.write("writer")).await, "ok");
+        sleep(Duration::from_secs(1)).await;
+    }
+    assert!(client.servers.request_count() <= 5, "{}", client.servers.request_count());
+}
+
+#[tokio::test(start_paused = true)]
+async fn slow_servers_decide_about_a_token_that_the_agent_does_not_know_as_valid() {
+    for (policy, secret, answer) in
+        [(DownPolicy::ExtendCache, "writer", "ok"), (DownPolicy::Deny, "other", "ACL not found")]
+    {
+        // Both tokens exist only before or only after the servers become slow.
+        let client = fixture_of(false, policy, false, |request, up| match (&*request.token, up) {
+            ("writer", true) => Err(RpcError::AclNotFound),
+            ("other", true) => self::answer(&Request { token: "writer".into(), ..request.clone() }),
+            _ => self::answer(request),
+        });
+        assert_ne!(client.write(secret).await, answer);
+        client.freeze().await;
+        assert_eq!(client.write(secret).await, answer, "{policy:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn late_answer_of_the_servers_ends_a_deleted_token() {
+    let client = fixture_failing(false, DownPolicy::ExtendCache, false, RpcError::AclNotFound);
+    client.write("writer").await;
+    client.freeze().await;
+    assert_eq!(promptly(client.write("writer")).await, "ok");
+    // A server and then the leader are asked.
+    sleep(Duration::from_secs(6)).await;
+    assert_eq!(promptly(client.write("writer")).await, "ACL not found");
 }
 
 #[test]

@@ -4,6 +4,7 @@ use aws_lc_rs::hmac;
 use model::acl::{AclNames, LOGIN_REFUSED, SignedText};
 use model::row::AclTokenV1;
 
+use super::super::sealed::LoginName;
 use super::super::{LoginClient, LoginError};
 use super::*;
 
@@ -18,6 +19,9 @@ fn agent(down_policy: DownPolicy) -> Fixture {
                 ["right", SECRET].contains(&&*login.password.0)
             }
             Op::AclRead(AclRead::SigningToken { signed, .. }) => tls::has_signed(SECRET, signed),
+            Op::AclRead(AclRead::Identity) => {
+                return answer(&Request { token: "reader".into(), ..request.clone() });
+            }
             op => panic!("{op:?}"),
         };
         if !is_right {
@@ -77,6 +81,41 @@ async fn many_clients_cause_one_request_and_keep_their_token_in_an_outage() {
     for _ in 0..100 {
         assert_eq!(agent.log_in(SECRET).await, secret, "a secret needs no server");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn known_credentials_do_not_wait_for_frozen_servers() {
+    let (agent, secret) = (agent(DownPolicy::ExtendCache), Ok(Name::from(SECRET)));
+    assert!(agent.log_in("right").await.is_ok() && agent.verify(SECRET, "one").await.is_ok());
+    // So far, the secret has not been used as a password.
+    assert!(agent.authorizer.resolve(&SECRET.into()).await.is_ok());
+    agent.freeze().await;
+    for _ in 0..20 {
+        assert_eq!(promptly(agent.log_in("right")).await, secret);
+        assert_eq!(promptly(agent.log_in(SECRET)).await, secret);
+        assert_eq!(promptly(agent.verify(SECRET, "two")).await, secret);
+        sleep(Duration::from_secs(1)).await;
+    }
+    assert_eq!(agent.log_in("wrong").await, Err(RpcError::NoServers.into()));
+    assert_eq!(agent.verify("wrong", "two").await, Err(RpcError::NoServers.into()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn credentials_in_the_file_do_not_wait_for_frozen_servers() {
+    let before = agent(DownPolicy::ExtendCache);
+    let (known, user) = (&before.authorizer.known, LoginName::User("ann".into()));
+    known.with(|known| known.load(TokenFile::default()));
+    assert!(before.log_in("right").await.is_ok());
+    while known.with(|known| known.logins(&user).is_empty()) {
+        sleep(Duration::from_millis(10)).await;
+    }
+    let file = crate::record::decode(&known.with(|known| known.encode())).expect("a valid file");
+    let restarted = agent(DownPolicy::ExtendCache);
+    restarted.authorizer.known.with(|known| known.load(file));
+    restarted.freeze().await;
+    let secret = promptly(restarted.log_in("right")).await.expect("accepted");
+    let caller = promptly(restarted.authorizer.resolve(&secret)).await.expect("valid");
+    assert_eq!(caller.accessor(), Some(READER));
 }
 
 #[tokio::test(start_paused = true)]
