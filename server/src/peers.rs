@@ -10,7 +10,7 @@ use model::backend::{BoxFuture, ByteStream};
 use model::rpc::{Reply, Request, RpcError, RpcResult};
 use model::wire::{self, WireKind};
 use model::{LogIndex, NodeId};
-use net::{Channel, NetError, decode_answer, encode_request, method};
+use net::{Channel, DEAF_REPORT_EVERY, NetError, decode_answer, encode_request, method};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -60,6 +60,13 @@ pub(crate) trait Peers: Send + Sync + 'static {
 
     /// Asks the leader for a read index.
     fn read_index(&self, leader: SocketAddr) -> BoxFuture<'static, Result<LogIndex, RpcError>>;
+
+    /// Tells the leader that the agent of this node runs, but receives no gossip.
+    fn report_deaf(
+        &self,
+        leader: SocketAddr,
+        node: NodeId,
+    ) -> BoxFuture<'static, Result<(), RpcError>>;
 
     /// Requests the status of a server.
     fn info(
@@ -193,6 +200,16 @@ impl Peers for NetPeers {
 
     fn read_index(&self, leader: SocketAddr) -> BoxFuture<'static, Result<LogIndex, RpcError>> {
         self.call(leader, method::READ_INDEX, Bytes::new(), READ_INDEX_TIMEOUT)
+    }
+
+    fn report_deaf(
+        &self,
+        leader: SocketAddr,
+        node: NodeId,
+    ) -> BoxFuture<'static, Result<(), RpcError>> {
+        let call =
+            self.0.call(leader, Channel::Rpc, method::DEAF, message(&node), DEAF_REPORT_EVERY);
+        Box::pin(async move { Ok(call.await.map(drop)?) })
     }
 
     fn info(

@@ -212,6 +212,9 @@ pub(crate) fn assemble(
         rng: rng.clone(),
     };
     tasks.spawn("leader watch", leader::run(context, tasks.clone()));
+    let (lan, raft) = (Arc::clone(&gossip), Arc::clone(&consensus));
+    let reporting = leader::report_own_deafness(config.node_id, lan, raft, peers.clone());
+    tasks.spawn_until_stop("deaf reports", reporting);
     let joining = flood_join::run(Arc::clone(&config), Arc::clone(&gossip));
     tasks.spawn_until_stop("flood join", joining);
     let context = leaderless::LeaderlessContext {

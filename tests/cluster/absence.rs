@@ -1,6 +1,10 @@
 //! Agents that are away for a while, and agents whose servers are away.
 
-use serde_json::Value;
+use std::net::TcpListener;
+
+use serde_json::{Value, json};
+use support::namespaces::Namespaces;
+use support::process::{Cluster, cli};
 use support::{Muster, Network, PATIENCE, eventually};
 
 /// Waits until this many instances of the service `web` are healthy.
@@ -46,6 +50,53 @@ fn a_lock_survives_a_pause_and_a_crash_of_its_agent_but_not_force_leave() {
         Value::Null => Ok(()),
         holder => Err(holder.to_string()),
     });
+}
+
+#[test]
+fn a_firewall_in_front_of_gossip_takes_out_only_the_instances_that_the_leader_cannot_reach() {
+    // The namespace belongs to a thread, which must not run other tests afterwards.
+    support::thread(block_gossip).join().expect("the test passes");
+}
+
+fn block_gossip() {
+    let Some(namespaces) = Namespaces::new(4) else { return };
+    namespaces.enter();
+    let network = Network::apart();
+    let cluster =
+        Cluster::start_as(3, Network::apart(), |n, server| server.wrapped(namespaces.wrap(n)));
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut client =
+        Muster::prepare_member(dir.path(), &network, 4, "c4", &[]).wrapped(namespaces.wrap(4));
+    client.start();
+    client.wait_for_leader();
+    let listener = TcpListener::bind((network.ip(254), 0)).expect("a port");
+    let open = listener.local_addr().expect("an address");
+    for (id, address, port) in
+        [("open", open.ip().to_string(), open.port()), ("closed", network.ip(4), 80)]
+    {
+        let service = json!({"ID": id, "Name": "web", "Address": address, "Port": port});
+        client.put("/v1/agent/service/register", service.to_string());
+    }
+    let leader = cluster.leader();
+    let server = &cluster.servers[leader];
+    wait_for_web(server, 2);
+
+    // The client's reports must go through another server.
+    namespaces.cut(4, u8::try_from(leader + 1).expect("few servers"));
+    namespaces.block(4, 8301);
+    let gossip = format!("{}:8301", network.ip(4));
+    eventually("only the open port is in use, and the check names the blocked one", || {
+        let found = server.json("/v1/health/service/web?passing");
+        let is_open = found[0]["Service"]["ID"] == "open" && found[1].is_null();
+        let is_named = found[0]["Checks"].to_string().contains(&gossip);
+        if is_open && is_named { Ok(()) } else { Err(found.to_string()) }
+    });
+    eventually("doctor names the port", || {
+        let (_, out, err) = cli(&["doctor", &format!("-http-addr={}", server.address())]);
+        if out.contains(&gossip) { Ok(()) } else { Err(out + &err) }
+    });
+    namespaces.mend();
+    wait_for_web(server, 2);
 }
 
 #[test]

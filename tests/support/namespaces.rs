@@ -117,6 +117,12 @@ impl Namespaces {
         ip(&format!("-n {} rule add {rule} blackhole pref 100", self.name(0))).expect("a rule");
     }
 
+    /// Drops all packets to a port of server `n`, over UDP and TCP.
+    pub fn block(&self, n: u8, port: u16) {
+        let rule = format!("to {} dport {port}", Network::apart().ip(n));
+        ip(&format!("-n {} rule add {rule} blackhole pref 100", self.name(0))).expect("a rule");
+    }
+
     /// Restores all links.
     pub fn mend(&self) {
         while ip(&format!("-n {} rule del pref 100", self.name(0))).is_ok() {}

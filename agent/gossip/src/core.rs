@@ -167,7 +167,7 @@ impl Core {
         if opened.way != way(ctx.label, &src, &ctx.own()) {
             return refute::on_stray(ctx, &src, peek.incarnation, opened.way);
         }
-        self.failure.note_received(ctx);
+        self.failure.note_datagram(ctx);
         if peek.turn_undead {
             return self.lifecycle.on_turn_undead(ctx, &src, peek.incarnation);
         }

@@ -76,6 +76,8 @@ pub(crate) struct SharedState {
     pub(crate) coordinate: Mutex<CoordinateV1>,
     /// In a WAN pool: the latest known coordinates of all members.
     pub(crate) coordinates: Mutex<Arc<BTreeMap<NodeId, CoordinateV1>>>,
+    /// See [`Membership::deafness`].
+    pub(crate) is_deaf: watch::Sender<bool>,
     /// The keys that the pool uses.
     ring: Mutex<Arc<KeyList>>,
     /// The WAN pool that uses the keys of this pool. Set only in the LAN pool of a server.
@@ -361,6 +363,12 @@ impl Membership for Gossip {
     fn failures(&self) -> BoxFuture<'static, BTreeMap<NodeId, FailureKind>> {
         let failures = self.ask(|done| DriverCommand::Failures { done });
         Box::pin(async move { failures.await.unwrap_or_default() })
+    }
+
+    fn deafness(&self) -> BoxFuture<'static, ()> {
+        let link = Arc::clone(&self.link);
+        // The future owns the sender, so waiting cannot fail.
+        Box::pin(async move { drop(link.is_deaf.subscribe().wait_for(|is_deaf| *is_deaf).await) })
     }
 
     fn fire_event(&self, event: GossipEvent) -> BoxFuture<'static, Result<(), MembershipError>> {

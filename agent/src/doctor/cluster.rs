@@ -30,6 +30,8 @@ pub(crate) struct ClusterEvidence {
     pub(crate) local: Option<Result<LocalEvidence, String>>,
     /// The client agents that gossip has marked as failed.
     pub(crate) failed_members: Vec<Name>,
+    /// Name and address for gossip of the nodes that only gossip cannot reach.
+    pub(crate) blocked_nodes: Vec<(Name, Name)>,
 }
 
 /// The facts of the agent that was asked.
@@ -84,11 +86,21 @@ pub(crate) fn judge_cluster(evidence: &ClusterEvidence) -> Vec<Finding> {
         None => {}
     }
     judge_agents(&agents, is_complete, &mut found);
-    if let failed @ [_, ..] = &evidence.failed_members[..] {
+    members(evidence, &mut found);
+    found
+}
+
+fn members(evidence: &ClusterEvidence, found: &mut Vec<Finding>) {
+    let blocked = &evidence.blocked_nodes;
+    for (node, address) in blocked.iter().take(NAMED_MAX) {
+        found.push(GOSSIP_BLOCKED.with("node", node).with("address", address));
+    }
+    let is_down = |name: &&Name| blocked.iter().all(|(node, _)| node != *name);
+    let failed: Vec<&Name> = evidence.failed_members.iter().filter(is_down).collect();
+    if !failed.is_empty() {
         let nodes = listed(failed.iter().take(NAMED_MAX));
         found.push(MEMBERS_FAILED.with("count", failed.len()).with("nodes", nodes));
     }
-    found
 }
 
 fn without_survey(error: &RpcError) -> Vec<Finding> {

@@ -79,6 +79,12 @@ pub(super) static MEMBERS_FAILED: FindingKind = problem(
     "Client agents have failed ({count}): {nodes}",
     "Start them. `muster force-leave` removes one that will not return.",
 );
+pub(super) static GOSSIP_BLOCKED: FindingKind = problem(
+    ("gossip-blocked", Warning, "servers"),
+    "The agent {node} talks to the servers, but gossip cannot reach it at {address}.",
+    "Open this port for UDP and TCP. Until then, only the instances to which the leader can \
+     connect get calls.",
+);
 pub(super) static DISK_FULL: FindingKind = problem(
     ("disk-full", Failure, "disks"),
     "The disk of {server} has only {free} MiB free. As the leader, it refuses writes.",

@@ -41,7 +41,9 @@ fn codes(third: Option<Result<ServerFacts, RpcError>>, is_fine: bool) -> String 
         servers: Some(servers.into()),
         ..ClusterSurvey::default()
     };
-    let evidence = ClusterEvidence { survey: Ok(survey), local: None, failed_members: Vec::new() };
+    let (failed_members, blocked_nodes) = (Vec::new(), Vec::new());
+    let evidence =
+        ClusterEvidence { survey: Ok(survey), local: None, failed_members, blocked_nodes };
     let report = report(judge_cluster(&evidence));
     assert!(!report.to_string().contains('?'), "an argument is missing: {report}");
     let all = report["Findings"].as_array().into_iter().flatten();

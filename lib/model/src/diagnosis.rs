@@ -12,7 +12,7 @@ use crate::rpc::{Body, Op, RpcError};
 
 /// Maximum number of services that a [`ServiceSample`] names.
 pub const NAMED_SERVICES_MAX: usize = 5;
-/// Maximum number of syncs in a survey, and of services in [`DiagnosisReply::Namesakes`].
+/// Maximum number of syncs in a survey, and of pairs in a [`DiagnosisReply`].
 pub const LISTED_MAX: usize = 100;
 /// The service whose instances report the state of `muster sync`. It is never copied.
 pub const SYNC_SERVICE: &str = "muster-sync";
@@ -27,6 +27,8 @@ pub enum DiagnosisOp {
     Report,
     /// Finds the services with this name in all namespaces and in all groups of Nacos.
     Namesakes(Name),
+    /// Finds the nodes whose agents talk to the servers although gossip cannot reach them.
+    BlockedNodes,
 }
 
 /// The reply to a [`DiagnosisOp`] of the same name.
@@ -37,6 +39,8 @@ pub enum DiagnosisReply {
     Report(Arc<ServerFacts>),
     /// Pairs of namespace and service.
     Namesakes(Vec<(Name, Name)>),
+    /// Pairs of node and address for gossip.
+    BlockedNodes(Vec<(Name, Name)>),
 }
 
 impl From<DiagnosisOp> for Op {

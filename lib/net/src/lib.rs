@@ -53,6 +53,7 @@ mod socket;
 
 use std::fmt;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use bytes::Bytes;
 use model::NodeId;
@@ -72,6 +73,9 @@ pub use message::{
 pub use pool::Pool;
 pub use retry_pause::retry_pause;
 pub use socket::listen;
+
+/// Time between two calls of [`method::DEAF`], and the time limit of each.
+pub const DEAF_REPORT_EVERY: Duration = Duration::from_secs(1);
 
 /// The purpose of a connection. Each channel has its own connections, so that a snapshot never
 /// delays a heartbeat.
@@ -207,6 +211,9 @@ pub mod method {
     /// Asks the leader for a read index, on behalf of a follower. The server's endpoint defines the
     /// format.
     pub const READ_INDEX: u16 = 4;
+    /// Reports that an agent runs, but receives no gossip. The body is empty if that is the sender.
+    /// A server sends the agent's id to the leader. The answer is empty.
+    pub const DEAF: u16 = 5;
     /// The first method number of Raft.
     pub const RAFT: u16 = 16;
 }

@@ -1,12 +1,15 @@
 //! Finds the services that are not healthy, and those with a certain name, in all namespaces.
+//! Also finds the nodes whose gossip is blocked.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::acl::Resource;
+use model::catalog::blocked_gossip::is_blocked;
 use model::catalog::protection::in_maintenance;
 use model::diagnosis::{ClusterSurvey, FailingSync, LISTED_MAX, NamespaceHealth, SYNC_SERVICE};
-use model::row::{NameMap, Status};
+use model::gossip::members::Members;
+use model::row::{NameMap, SERF_HEALTH, Status};
 use model::rpc::{Body, Instance, Op};
 use model::text::case;
 use model::{DEFAULT_NAMESPACE, Name};
@@ -83,6 +86,20 @@ pub(crate) fn namesakes(state: &State, token: &AclSubject, service: &str) -> Vec
         found.extend(names.map(|name| (Name::clone(&namespace), Name::clone(name))));
     }
     found
+}
+
+/// Returns name and address for gossip of the blocked nodes that the token can see.
+pub(crate) fn blocked_nodes(
+    state: &State,
+    token: &AclSubject,
+    members: &Members,
+) -> Vec<(Name, Name)> {
+    let blocked = members.list.iter().filter(|member| {
+        let health = state.check(DEFAULT_NAMESPACE, &member.name, SERF_HEALTH);
+        health.is_some_and(|it| is_blocked(&it)) && token.reads(Resource::Node, &member.name)
+    });
+    let pairs = blocked.map(|it| (Name::clone(&it.name), it.address.to_string().into()));
+    pairs.take(LISTED_MAX).collect()
 }
 
 fn namespaces(state: &State) -> BTreeSet<Name> {

@@ -2,11 +2,11 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `catalog` | the services that are not healthy, in all namespaces |
+//! | `catalog` | the services that are not healthy, in all namespaces, and the blocked nodes |
 //! | `own_facts` | what this server reports about itself |
 
 mod catalog;
 mod own_facts;
 
-pub(crate) use self::catalog::{UnhealthyServices, namesakes};
+pub(crate) use self::catalog::{UnhealthyServices, blocked_nodes, namesakes};
 pub(crate) use self::own_facts::own_facts;

@@ -400,6 +400,14 @@ impl FakePeers {
 }
 
 impl Peers for FakePeers {
+    fn report_deaf(
+        &self,
+        leader: SocketAddr,
+        _: NodeId,
+    ) -> BoxFuture<'static, Result<(), RpcError>> {
+        self.connect(leader, net::DEAF_REPORT_EVERY)
+    }
+
     fn connect(
         &self,
         server: SocketAddr,

@@ -167,6 +167,25 @@ impl HandlerState {
         Ok(message(&index))
     }
 
+    /// Gives the report of a deaf agent to the leader. Only the first server passes it on.
+    async fn note_deaf(
+        &self,
+        role: NodeRole,
+        sender: NodeId,
+        body: Bytes,
+    ) -> Result<Bytes, NetError> {
+        let parts = &self.endpoint.parts;
+        let node = if role == NodeRole::Server { read_message(&body)? } else { sender };
+        let leadership = parts.consensus.leadership().get();
+        if !leadership.is_leader {
+            let leader = leadership.leader.filter(|_| role == NodeRole::Client);
+            parts.peers.report_deaf(leader.ok_or(RpcError::NoLeader)?.1, node).await?;
+        } else if parts.consensus.state().node_by_id(DEFAULT_NAMESPACE, node).is_some() {
+            parts.duties.deaf_reports.add(node);
+        }
+        Ok(Bytes::new())
+    }
+
     fn info(&self, asker: &Peer, body: &[u8]) -> Result<Bytes, NetError> {
         let question: ServerInfoRequest = read_message(body)?;
         let parts = &self.endpoint.parts;
@@ -280,6 +299,9 @@ impl Handler for RpcHandler {
             // The methods from here on are only for the servers and agents of this datacenter.
             (method::READ_INDEX, NodeRole::Server) if is_internal => {
                 Box::pin(async move { shared.read_index().await })
+            }
+            (method::DEAF, role) if is_internal => {
+                Box::pin(async move { shared.note_deaf(role, id, body).await })
             }
             (method::SERVER_INFO, _) if is_internal => {
                 Box::pin(std::future::ready(shared.info(peer, &body)))

@@ -18,6 +18,7 @@ use tokio::time::Instant;
 
 use super::NAMESPACE;
 use super::absence::FailedMemberTimers;
+use super::blocked_gossip::{BlockedNodes, reachable_again};
 use super::failed_node::{self, critical, health, of_machine, same_health};
 
 /// Time after which the health check of a catalog node becomes critical, if gossip does not know
@@ -40,6 +41,8 @@ pub(super) struct CatalogReconcile {
     gone_after: Duration,
     /// The failed members, some of which may soon be back.
     pub(super) absences: FailedMemberTimers,
+    /// The members that only gossip cannot reach.
+    pub(super) blocked: BlockedNodes,
     /// Lower-case names of the catalog nodes that gossip does not know.
     unknown: BTreeMap<String, UnknownNode>,
     /// Lower-case names and ids of the members that gossip knew in the previous pass.
@@ -72,6 +75,7 @@ impl CatalogReconcile {
             datacenter,
             gone_after: reconnect_timeout.min(UNKNOWN_GONE_AFTER),
             absences: FailedMemberTimers::new(session_grace),
+            blocked: BlockedNodes::default(),
             unknown: BTreeMap::new(),
             known: BTreeMap::new(),
             replaced: BTreeMap::new(),
@@ -103,6 +107,7 @@ impl CatalogReconcile {
             .map(|member| &**member)
             .filter(|member| member.tag("dc") == self.datacenter)
             .collect();
+        self.blocked.expire(now);
         let blind = self.is_blind(&ours, voters);
         let before = std::mem::take(&mut self.replaced);
         let mut plan = Vec::new();
@@ -161,15 +166,26 @@ impl CatalogReconcile {
                 other.state == MemberState::Alive && other.name.eq_ignore_ascii_case(&member.name)
             })
         };
+        let may_be_blocked = match member.state {
+            MemberState::Alive => true,
+            MemberState::Failed => !lives_on(),
+            MemberState::Leaving | MemberState::Left => false,
+        };
+        let own = its().filter(|_| may_be_blocked);
+        if let Some(plan) = own.and_then(|node| self.blocked.plan(member, node, state, now)) {
+            return plan;
+        }
         match member.state {
             MemberState::Alive => {
                 let mut plan = alive(member, node.as_deref(), state);
+                if let Some(node) = own.filter(|_| !plan.is_empty()) {
+                    plan.extend(reachable_again(node, state));
+                }
                 plan.extend(its().and_then(|node| failed_node::returned(node, state)));
                 plan
             }
             MemberState::Failed => {
-                let node = its().filter(|_| !lives_on());
-                Vec::from_iter(node.and_then(|node| self.of_failed(&member.id, node, state, now)))
+                Vec::from_iter(own.and_then(|node| self.of_failed(&member.id, node, state, now)))
             }
             // If the leader itself has left, the next leader deregisters its node.
             MemberState::Left => {

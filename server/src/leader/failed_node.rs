@@ -38,11 +38,13 @@ pub(super) fn services_end(node: &NodeV1, state: &State) -> Option<Command> {
 
 /// Returns the command that removes the check which [`services_end`] has added, if it exists.
 pub(super) fn returned(node: &NodeV1, state: &State) -> Option<Command> {
-    is_absent(node, state).then(|| {
-        let check_id = Some(AGENT_ABSENT.into());
-        let check = DeregisterV1 { node: node.name.clone(), service_id: None, check_id };
-        of_machine(node, CatalogWriteV1::Deregister(check), state)
-    })
+    is_absent(node, state).then(|| remove_check(node, AGENT_ABSENT, state))
+}
+
+pub(super) fn remove_check(node: &NodeV1, id: &str, state: &State) -> Command {
+    let check =
+        DeregisterV1 { node: node.name.clone(), service_id: None, check_id: Some(id.into()) };
+    of_machine(node, CatalogWriteV1::Deregister(check), state)
 }
 
 /// Returns the command that ends the sessions of a healthy node and leaves the node healthy. `None`
@@ -85,7 +87,7 @@ fn critical_if_unchanged(known: &CheckV1) -> TxnOpV1 {
     TxnOpV1::Check(CatalogVerbV1::Cas, row)
 }
 
-fn set_checks(node: &NodeV1, checks: Vec<CheckV1>, state: &State) -> Command {
+pub(super) fn set_checks(node: &NodeV1, checks: Vec<CheckV1>, state: &State) -> Command {
     let register =
         RegisterV1 { node: node.clone(), skip_node_update: true, services: Vec::new(), checks };
     of_machine(node, CatalogWriteV1::Register(register), state)

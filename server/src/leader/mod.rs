@@ -14,6 +14,7 @@
 //! | `instance_checks` | health checks of Nacos's persistent instances |
 //! | `znodes/` | deletes containers and expired znodes; shows Dubbo and Curator in the catalog |
 //! | `catalog`, `absence`, `failed_node`, `reconcile` | registers gossip's members in the catalog |
+//! | `blocked_gossip/` | keeps the services of a node in use while a firewall blocks only its gossip |
 //! | `servers`, `membership` | adds gossip's servers to Raft: logic and its task |
 //! | `autopilot/` | health of the servers, promotion, removal of dead servers |
 //! | `schedule` | scheduled snapshots |
@@ -28,6 +29,7 @@ mod absence;
 mod acl;
 mod appconfig;
 mod autopilot;
+mod blocked_gossip;
 mod catalog;
 mod client_leases;
 mod config_entry;
@@ -64,6 +66,8 @@ use tokio::time::{sleep, timeout};
 
 use self::acl::replication::{self, ReplicationStatus};
 pub(crate) use self::autopilot::AutopilotView;
+use self::blocked_gossip::DeafReports;
+pub(crate) use self::blocked_gossip::report_own_deafness;
 use self::client_leases::LeaseTimers;
 pub(crate) use self::coordinates::CoordinateQueue;
 pub(crate) use self::copy_rounds::ReplicationRounds;
@@ -120,7 +124,10 @@ pub(crate) struct LeaderState {
     pub(crate) subscribers: SubscriberReports,
     /// Why the last scheduled snapshot has failed, while this server leads.
     pub(crate) snapshot_error: std::sync::Mutex<Option<model::Name>>,
-    /// Checks persistent instances. `None` in simulations, which have no sockets.
+    /// The agents that receive no gossip.
+    pub(crate) deaf_reports: DeafReports,
+    /// Checks persistent instances, and those of blocked nodes. `None` in simulations without
+    /// sockets.
     pub(crate) prober: Option<Arc<dyn InstanceProber>>,
 }
 

@@ -11,6 +11,7 @@ use model::{Name, NodeId};
 use state::watch_keys;
 use tokio::time::{sleep, timeout};
 
+use super::blocked_gossip::RunningProbes;
 use super::catalog::CatalogReconcile;
 use super::{LeaderContext, NAMESPACE};
 
@@ -18,6 +19,8 @@ use super::{LeaderContext, NAMESPACE};
 const PASS_EVERY: Duration = Duration::from_secs(60);
 /// Time until the next comparison after a failure.
 const PASS_AGAIN: Duration = Duration::from_secs(2);
+/// Time between two comparisons while a node is blocked, or a deaf agent reports.
+const PASS_BLOCKED: Duration = Duration::from_secs(1);
 /// Time for which membership changes are collected before gossip is compared with the catalog.
 const GATHER: Duration = Duration::from_millis(20);
 /// Maximum time to wait for gossip's report about how the failures of nodes were noticed.
@@ -33,6 +36,10 @@ pub(super) async fn run(context: LeaderContext) {
         config.reconnect_timeout,
         config.session_grace_period,
     );
+    let mut probes = RunningProbes::new(context.duties.prober.clone());
+    let reports = &context.duties.deaf_reports;
+    // Reports from an earlier term say nothing about the present.
+    reports.take();
     loop {
         let awaited = reconcile.awaited();
         let keys: Vec<_> = awaited
@@ -54,6 +61,7 @@ pub(super) async fn run(context: LeaderContext) {
         let voters: Vec<NodeId> =
             servers.iter().filter(|server| server.voter).map(|server| server.id).collect();
         let planned = context.clock.now();
+        reconcile.blocked.on_reports(reports.take(), planned);
         let plan = reconcile.plan(&members, &voters, &state, planned);
         drop(state);
         let failed = stream::iter(plan)
@@ -72,9 +80,19 @@ pub(super) async fn run(context: LeaderContext) {
         if let Some(end) = reconcile.absences.next_end(planned) {
             pause = pause.min(end.saturating_duration_since(context.clock.now()));
         }
+        let is_active = reconcile.blocked.is_active();
+        let reported = async {
+            tokio::join!(sleep(PASS_BLOCKED), async {
+                if !is_active {
+                    reports.arrival().await;
+                }
+            })
+        };
         tokio::select! {
             biased;
             () = registered => {}
+            () = probes.run(&mut reconcile.blocked, &context.clock) => {}
+            _ = reported => {}
             // If nothing changes, the timeout starts the next full pass.
             _ = timeout(pause, context.gossip.changed(members.sequence)) => {}
         }

@@ -1,5 +1,6 @@
 //! Tests of the leader's tasks with a fake Raft and paused time.
 
+mod blocked_gossip;
 mod failures;
 
 use model::command::{DeregisterV1, LeaseCommandV1, RegisterV1};
@@ -21,9 +22,13 @@ struct Stage {
 }
 
 fn stage() -> Stage {
+    stage_with(LeaderState::default())
+}
+
+fn stage_with(duties: LeaderState) -> Stage {
     let consensus = FakeConsensus::new();
     let gossip = FakeMembership::new(vec![member(1, MemberState::Alive, true, &[])]);
-    let (duties, tasks) = (Arc::new(LeaderState::default()), Tasks::new());
+    let (duties, tasks) = (Arc::new(duties), Tasks::new());
     let context = LeaderContext {
         config: Arc::new(fake::config()),
         consensus: consensus.clone(),

@@ -59,6 +59,19 @@ impl FailureDetector {
         }
     }
 
+    /// Whether datagrams have stopped, although a neighbour sends one in each probe period. This is
+    /// true well before other members can mark this node as failed.
+    pub(crate) fn is_deaf(&self, ctx: &CoreContext, now: Duration) -> bool {
+        let silence = now.saturating_sub(self.datagram_heard);
+        ctx.others() > 0 && silence > ctx.config.timing.probe_period * 3 / 2
+    }
+
+    /// Records that a datagram arrived from a member.
+    pub(crate) fn note_datagram(&mut self, ctx: &mut CoreContext) {
+        self.datagram_heard = ctx.now;
+        self.note_received(ctx);
+    }
+
     /// Records that something arrived from a member.
     pub(crate) fn note_received(&mut self, ctx: &mut CoreContext) {
         if self.is_isolated(ctx) {

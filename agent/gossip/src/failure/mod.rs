@@ -46,6 +46,8 @@ pub(crate) struct FailureDetector {
     pace: ProbeSchedule,
     /// When we last received anything from a member.
     heard: Duration,
+    /// When we last received a datagram from a member.
+    datagram_heard: Duration,
     /// When this node last tested whether it can receive anything.
     tested: Duration,
     /// When the log last warned that a member answers only over streams.
@@ -64,6 +66,7 @@ impl FailureDetector {
             watch: NeighbourWatch::default(),
             pace: ProbeSchedule::default(),
             heard: now,
+            datagram_heard: now,
             tested: now,
             warned: None,
             compared: None,

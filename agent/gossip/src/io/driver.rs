@@ -508,6 +508,8 @@ impl Driver {
                 let _ = done.send(result);
             }
         }
+        let is_deaf = self.core.failure.is_deaf(&self.core.context, self.now());
+        self.link.is_deaf.send_if_modified(|known| std::mem::replace(known, is_deaf) != is_deaf);
         self.renew_stats();
     }
 

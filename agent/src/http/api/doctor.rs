@@ -65,8 +65,16 @@ async fn whole_cluster(
     templates: TemplateStatuses,
 ) -> Result<ApiResponse, ApiError> {
     let options = Options { hold: HOLD, ..call.options()? };
-    let (survey, caller) =
-        tokio::join!(diagnose(&call, &options, DiagnosisOp::Survey), in_time(call.caller()));
+    let (survey, blocked, caller) = tokio::join!(
+        diagnose(&call, &options, DiagnosisOp::Survey),
+        diagnose(&call, &options, DiagnosisOp::BlockedNodes),
+        in_time(call.caller()),
+    );
+    let blocked_nodes = match blocked {
+        Ok(DiagnosisReply::BlockedNodes(nodes)) => nodes,
+        // An older server does not know this request. The survey reports all other errors.
+        _ => Vec::new(),
+    };
     let survey = match survey {
         Ok(DiagnosisReply::Survey(survey)) => Ok(survey),
         Ok(_) => Err(RpcError::unexpected_reply()),
@@ -77,7 +85,8 @@ async fn whole_cluster(
         }
         Err(error) => return Err(error),
     };
-    let mut evidence = ClusterEvidence { survey, local: None, failed_members: Vec::new() };
+    let mut evidence =
+        ClusterEvidence { survey, local: None, failed_members: Vec::new(), blocked_nodes };
     if options.dc.is_empty() {
         if let Ok(caller) = &caller {
             evidence.failed_members = failed_members(&call, caller);

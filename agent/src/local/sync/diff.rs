@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use model::catalog::blocked_gossip::{is_blocked, is_unreachable};
 use model::catalog::compare::{IgnoredCheckFields, same_check, same_node, same_service};
 use model::row::{CheckV1, NodeV1, SERF_HEALTH, ServiceV1, Status};
 use model::rpc::{Op, Registration, RpcError};
@@ -176,10 +177,12 @@ impl LocalState {
 
     fn compare_checks(&mut self, catalog: &CatalogCopy) {
         let mut missing: BTreeSet<Name> = self.checks.keys().map(fold).collect();
+        // While gossip is blocked, the leader adds checks to the instances that it cannot reach.
+        let is_blocked = catalog.checks.iter().any(|check| is_blocked(check));
         for remote in &catalog.checks {
             let of_server = self.rules.server
                 && (&*remote.id == SERVER_SERVICE || &*remote.service_id == SERVER_SERVICE);
-            if &*remote.id == SERF_HEALTH || of_server {
+            if &*remote.id == SERF_HEALTH || of_server || is_blocked && is_unreachable(remote) {
                 continue;
             }
             let key = fold(&remote.id);

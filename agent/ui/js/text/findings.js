@@ -18,6 +18,7 @@ const CHINESE = {
   'server-behind': ['Server {server} 跟不上 Leader。', '请查看 `muster operator autopilot state`，并检查其磁盘和网络。'],
   'quorum-at-risk': ['{voters} 个投票 Server 中只有 {alive} 个在运行。再有一个故障将无法进行任何更改。', '请立即启动或替换缺少的 Server。'],
   'few-servers': ['投票 Server 只有 {voters} 个，不能容忍任何故障。', '请运行三个或五个 Server。'],
+  'gossip-blocked': ['Agent {node} 能连接 Server，但 Gossip 无法通过 {address} 访问它。', '请为 UDP 和 TCP 开放该端口。在此之前，只有 Leader 能连接的实例会收到调用。'],
   'members-failed': ['有 {count} 个 Client Agent 故障：{nodes}', '请启动它们。不再恢复的可用 `muster force-leave` 移除。'],
   'disk-full': ['{server} 的磁盘仅剩 {free} MiB，作为 Leader 时会拒绝写入。', '请释放其数据目录所在磁盘的空间。'],
   'disk-low': ['{server} 的磁盘仅剩 {free} MiB。', '请释放空间。低于 {reserve} MiB 时将拒绝写入。'],

@@ -48,6 +48,12 @@ pub trait Membership: Send + Sync + 'static {
         Box::pin(std::future::ready(BTreeMap::new()))
     }
 
+    /// Waits until this node is deaf: it has other members, but their datagrams have stopped, so
+    /// they may soon mark it failed. Returns at once while that lasts.
+    fn deafness(&self) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::pending())
+    }
+
     /// Sends an event to every agent of the datacenter, including this one. Delivery is not
     /// guaranteed. The default implementation, for pools without events, ignores the event.
     fn fire_event(&self, _event: GossipEvent) -> BoxFuture<'static, Result<(), MembershipError>> {

@@ -16,6 +16,7 @@ pub(super) fn ops() -> Vec<(&'static str, Op)> {
         ("diagnosis survey", DiagnosisOp::Survey.into()),
         ("diagnosis report", DiagnosisOp::Report.into()),
         ("diagnosis namesakes", DiagnosisOp::Namesakes("web".into()).into()),
+        ("diagnosis blocked nodes", DiagnosisOp::BlockedNodes.into()),
     ]
 }
 
@@ -58,9 +59,11 @@ pub(super) fn bodies() -> Vec<(&'static str, Body)> {
         syncs: vec![FailingSync { name: "old".into(), status: Status::Critical }],
     };
     let namesakes = vec![("prod".into(), "web".into())];
+    let blocked = vec![("n1".into(), "10.0.0.1:8301".into())];
     vec![
         ("diagnosis survey", DiagnosisReply::Survey(survey).into()),
         ("diagnosis report", DiagnosisReply::Report(facts).into()),
         ("diagnosis namesakes", DiagnosisReply::Namesakes(namesakes).into()),
+        ("diagnosis blocked nodes", DiagnosisReply::BlockedNodes(blocked).into()),
     ]
 }

@@ -1,6 +1,8 @@
 //! Sends the requests of a client agent to the servers. `servers` chooses the server, `maintain`
-//! keeps the connections open, and this file sends requests and retries them.
+//! keeps the connections open, `deafness` reports missing gossip, and this file sends requests and
+//! retries them.
 
+mod deafness;
 mod maintain;
 mod servers;
 
@@ -113,6 +115,7 @@ impl Client {
         inner.update_servers(&members);
         let maintaining = maintain::run(Arc::clone(&inner), members.sequence);
         tasks.spawn_until_stop("rpc servers", maintaining);
+        tasks.spawn_until_stop("deaf reports", deafness::report(Arc::clone(&inner)));
         Arc::new(Client(inner))
     }
 }

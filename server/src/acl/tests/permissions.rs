@@ -115,7 +115,10 @@ fn expected(op: &Op) -> (Needs, Option<Op>) {
         Op::StatusPeers => (Needs::Nothing, Op::ServerStatus),
         Op::ServerStatus => (Needs::Nothing, DiagnosisOp::Survey.into()),
         Op::Diagnosis(DiagnosisOp::Survey) => (Needs::Token, DiagnosisOp::Namesakes(text()).into()),
-        Op::Diagnosis(DiagnosisOp::Namesakes(_)) => (Needs::Token, DiagnosisOp::Report.into()),
+        Op::Diagnosis(DiagnosisOp::Namesakes(_)) => {
+            (Needs::Token, DiagnosisOp::BlockedNodes.into())
+        }
+        Op::Diagnosis(DiagnosisOp::BlockedNodes) => (Needs::Token, DiagnosisOp::Report.into()),
         Op::Diagnosis(DiagnosisOp::Report) => (Needs::Read, Op::Datacenters),
         Op::Datacenters => (Needs::Nothing, Op::RaftConfiguration),
         Op::RaftConfiguration => (Needs::Read, Op::Register(Box::new(registration()))),

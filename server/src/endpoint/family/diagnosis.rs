@@ -14,7 +14,7 @@ use model::{LogIndex, Name};
 use tokio::time::{Instant, timeout};
 
 use crate::acl::AclSubject;
-use crate::diagnosis::{UnhealthyServices, namesakes, own_facts};
+use crate::diagnosis::{UnhealthyServices, blocked_nodes, namesakes, own_facts};
 use crate::endpoint::route::ReadConfirmation;
 use crate::endpoint::{Endpoint, rejected};
 
@@ -79,6 +79,11 @@ impl Endpoint {
                 let (state, service) = (self.parts.consensus.state(), Name::clone(service));
                 let search = move || namesakes(&state, &token, &service);
                 DiagnosisReply::Namesakes(on_thread(search).await?)
+            }
+            DiagnosisOp::BlockedNodes => {
+                let (state, members) = (self.parts.consensus.state(), self.parts.gossip.members());
+                let search = move || blocked_nodes(&state, &token, &members);
+                DiagnosisReply::BlockedNodes(on_thread(search).await?)
             }
         };
         self.reply(LogIndex::ZERO, reply.into())

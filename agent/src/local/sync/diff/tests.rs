@@ -96,6 +96,25 @@ fn push_all(state: &mut LocalState) {
 }
 
 #[test]
+fn the_leaders_check_of_an_unreachable_instance_stays_only_while_gossip_is_blocked() {
+    use model::catalog::{blocked_gossip, serf_health};
+
+    let (mut state, gossip) = (state(false), ([10, 0, 0, 1], 8301).into());
+    with_service(&mut state, json!({"Name": "web"}), "");
+    push_all(&mut state);
+    for (health, wanted) in [
+        (blocked_gossip::health(&"n1".into(), gossip), &[][..]),
+        (serf_health::check(&"n1".into(), Status::Passing), &["-/_unreachable:web"]),
+    ] {
+        let mut catalog = mirror(&state);
+        let unreachable = blocked_gossip::unreachable(&catalog.services[0], gossip);
+        catalog.checks = [unreachable, health].map(Arc::new).into();
+        state.compare(&catalog);
+        assert_eq!(pending(&state), wanted);
+    }
+}
+
+#[test]
 fn the_node_goes_first_and_alone_then_its_failing_check_then_services() {
     let mut state = state(false);
     with_service(&mut state, json!({"Name": "web", "Check": {"TTL": "1s"}}), "");

@@ -1,0 +1,27 @@
+//! Tells the servers that this agent still runs while it receives no gossip.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use tokio::time::sleep;
+
+use super::ClientInner;
+use crate::{Channel, DEAF_REPORT_EVERY, method};
+
+/// Reports to the leader. After a failure, also reports to other servers, which pass that on.
+pub(super) async fn report(client: Arc<ClientInner>) {
+    let mut asked_max = 1;
+    loop {
+        client.gossip.deafness().await;
+        let pause = sleep(DEAF_REPORT_EVERY);
+        let servers = client.with_servers(|servers| servers.preferred());
+        let calls = servers.iter().take(asked_max).map(|server| {
+            let (to, limit) = (server.address, DEAF_REPORT_EVERY);
+            client.pool.call(to, Channel::Rpc, method::DEAF, Bytes::new(), limit)
+        });
+        let has_arrived = join_all(calls).await.first().is_some_and(Result::is_ok);
+        asked_max = if has_arrived { 1 } else { usize::MAX };
+        pause.await;
+    }
+}

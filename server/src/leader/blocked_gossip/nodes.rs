@@ -1,0 +1,162 @@
+//! Decides which nodes are blocked, and which checks they have in the catalog (no I/O).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::catalog::blocked_gossip;
+use model::command::Command;
+use model::gossip::members::{Member, MemberState};
+use model::row::{CheckV1, NodeV1, SERF_HEALTH, Status};
+use model::{Name, NodeId};
+use net::DEAF_REPORT_EVERY;
+use state::State;
+use tokio::time::Instant;
+
+use super::port::{PortAddress, WatchedPort};
+use crate::leader::{NAMESPACE, failed_node};
+
+/// Time after its last report for which an agent counts as talking to the servers. Gossip needs as
+/// long to detect a dead machine.
+const REPORT_LIFE: Duration = DEAF_REPORT_EVERY.saturating_mul(4);
+/// How long an agent must have reported before a node that is out of use returns as blocked. After
+/// a partition, the reports can arrive that much earlier than gossip.
+const RETURN_AFTER: Duration = Duration::from_secs(10);
+
+/// One connection that the leader must try.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct PortProbe {
+    node: NodeId,
+    service_id: Name,
+    pub(super) address: PortAddress,
+}
+
+/// The reports of one agent since their last gap.
+#[derive(Debug, Clone, Copy)]
+struct ReportSeries {
+    first: Instant,
+    last: Instant,
+}
+
+/// The deaf agents, and the ports of the blocked nodes.
+#[derive(Debug, Default)]
+pub(in crate::leader) struct BlockedNodes {
+    /// Up to this time, a new leader waits for the reports of the nodes that it finds blocked.
+    takeover_end: Option<Instant>,
+    reports: BTreeMap<NodeId, ReportSeries>,
+    /// For each blocked node, its ports by the id of their service.
+    ports: BTreeMap<NodeId, BTreeMap<Name, WatchedPort>>,
+}
+
+impl BlockedNodes {
+    /// Records that these agents have reported now.
+    pub(in crate::leader) fn on_reports(&mut self, nodes: BTreeSet<NodeId>, now: Instant) {
+        for node in nodes {
+            let new = ReportSeries { first: now, last: now };
+            let series = self.reports.entry(node).or_insert(new);
+            let has_gap = now >= series.last + REPORT_LIFE;
+            *series = if has_gap { new } else { ReportSeries { last: now, ..*series } };
+        }
+    }
+
+    /// Forgets the agents that no longer report. Must precede each round of [`BlockedNodes::plan`].
+    pub(in crate::leader) fn expire(&mut self, now: Instant) {
+        self.reports.retain(|_, series| now < series.last + REPORT_LIFE);
+        if now >= *self.takeover_end.get_or_insert(now + REPORT_LIFE) {
+            self.ports.retain(|node, _| self.reports.contains_key(node));
+        }
+    }
+
+    /// Whether the plan can change although neither gossip nor the catalog does.
+    pub(in crate::leader) fn is_active(&self) -> bool {
+        !self.ports.is_empty()
+    }
+
+    /// Returns the commands for the node of a live or failed member, or `None` unless it is blocked.
+    ///
+    /// Gossip finds a deaf agent alive for some seconds whenever the agent exchanges members over
+    /// TCP. So a node stays blocked for as long as its agent reports, whatever gossip says.
+    pub(in crate::leader) fn plan(
+        &mut self,
+        member: &Member,
+        node: &NodeV1,
+        state: &State,
+        now: Instant,
+    ) -> Option<Vec<Command>> {
+        let reports = self.reports.get(&member.id);
+        if reports.is_none() && self.takeover_end.is_none_or(|end| now >= end) {
+            return None;
+        }
+        let health = state.check(NAMESPACE, &node.name, SERF_HEALTH)?;
+        let is_in_use = health.status == Status::Passing;
+        let begins = |series: &ReportSeries| {
+            member.state == MemberState::Failed && (is_in_use || now >= series.first + RETURN_AFTER)
+        };
+        let is_blocked = self.ports.contains_key(&member.id) || blocked_gossip::is_blocked(&health);
+        if !is_blocked && !reports.is_some_and(begins) {
+            return None;
+        }
+
+        let mut outdated: BTreeMap<Name, Arc<CheckV1>> = unreachable_checks(node, state)
+            .map(|check| (Name::clone(&check.service_id), check))
+            .collect();
+        let mut before = self.ports.remove(&member.id).unwrap_or_default();
+        let (ports, mut wanted) = (self.ports.entry(member.id).or_default(), Vec::new());
+        for service in state.services_of_node(NAMESPACE, &node.name) {
+            let was_in_use = is_in_use && !outdated.contains_key(&service.id);
+            let port = PortAddress::of(&service, node).map(|address| {
+                let known = before.remove(&service.id).filter(|port| port.address == address);
+                known.unwrap_or_else(|| WatchedPort::new(address, was_in_use, now))
+            });
+            let is_reachable = port.as_ref().is_some_and(|port| port.is_reachable(now));
+            if !is_reachable && outdated.remove(&service.id).is_none() {
+                wanted.push(blocked_gossip::unreachable(&service, member.address));
+            }
+            ports.extend(port.map(|port| (Name::clone(&service.id), port)));
+        }
+        // One write has all new checks, so that an unreachable instance is never in use in between.
+        let blocked = blocked_gossip::health(&node.name, member.address);
+        if !is_in_use || health.output != blocked.output {
+            wanted.insert(0, blocked);
+        }
+        let added = (!wanted.is_empty()).then(|| failed_node::set_checks(node, wanted, state));
+        let removed = outdated.values().map(|it| failed_node::remove_check(node, &it.id, state));
+        Some(added.into_iter().chain(removed).chain(failed_node::returned(node, state)).collect())
+    }
+
+    /// Returns up to `limit` probes that are due, the longest waiting first, and marks them running.
+    pub(super) fn start_probes(&mut self, limit: usize, now: Instant) -> Vec<PortProbe> {
+        let mut due: Vec<_> = self
+            .ports
+            .iter_mut()
+            .flat_map(|(node, ports)| ports.iter_mut().map(move |(id, port)| (node, id, port)))
+            .filter(|(_, _, port)| port.due.is_some_and(|due| due <= now))
+            .collect();
+        due.sort_by_key(|(_, _, port)| port.due);
+        let start = |(node, id, port): (&NodeId, &Name, &mut WatchedPort)| {
+            port.due = None;
+            PortProbe { node: *node, service_id: Name::clone(id), address: port.address.clone() }
+        };
+        due.into_iter().take(limit).map(start).collect()
+    }
+
+    pub(super) fn on_result(&mut self, probe: &PortProbe, has_connected: bool, now: Instant) {
+        let port = self.ports.get_mut(&probe.node).and_then(|it| it.get_mut(&probe.service_id));
+        if let Some(port) = port.filter(|port| port.address == probe.address) {
+            port.on_result(has_connected, now);
+        }
+    }
+}
+
+/// Returns the commands that remove the checks of unreachable instances from a node that is no
+/// longer blocked. If they are lost, the node's agent removes the checks.
+pub(in crate::leader) fn reachable_again(node: &NodeV1, state: &State) -> Vec<Command> {
+    unreachable_checks(node, state)
+        .map(|it| failed_node::remove_check(node, &it.id, state))
+        .collect()
+}
+
+fn unreachable_checks(node: &NodeV1, state: &State) -> impl Iterator<Item = Arc<CheckV1>> {
+    let all = state.checks_of_node(NAMESPACE, &node.name);
+    all.into_iter().filter(|check| blocked_gossip::is_unreachable(check))
+}
