@@ -57,7 +57,7 @@ fn check(given: &ParsedArgs) -> Result<Settings, String> {
     };
     let mut settings = config::build(&tree, false, &MachineFacts::here()?, identity)?;
     settings.warnings.extend(warning);
-    let build = crate::process::build();
+    let build = node::build();
     let wan = settings.agent.wan_pool(&build).map(|(pool, _)| pool);
     for pool in [settings.agent.lan_pool(&build)].iter().chain(&wan) {
         gossip::check(pool).map_err(|error| match error {

@@ -36,9 +36,7 @@ mod tree;
 mod unknown;
 mod value;
 
-pub(crate) use build::{
-    CertificateNames, MachineFacts, Settings, Tunables, build, host_name, listener_lifetimes,
-};
+pub(crate) use build::{MachineFacts, Settings, Tunables, build, host_name, listener_lifetimes};
 pub(crate) use changes::{ChangeEffect, ReloadTrigger, SettingChange, compare};
 use cli::config_file::{LISTED_MAX, block, entry, error_list, text};
 pub(crate) use definitions::all as definitions;

@@ -33,12 +33,9 @@ const STARTING_PERIOD: Duration = Duration::from_secs(10);
 
 /// Returns the token with which this process reads its own service from the catalog: the agent's
 /// token or, if it has none, the server's initial management token.
-pub(super) fn own_token(tokens: &TokenStore, server: Option<&server::Config>) -> Name {
+pub(super) fn own_token(tokens: &TokenStore, initial_management: Option<Name>) -> Name {
     let token = Name::clone(&tokens.current().for_agent().0);
-    match server {
-        Some(server) if token.is_empty() => Name::clone(&server.acl.initial_management.0),
-        _ => token,
-    }
+    initial_management.filter(|_| token.is_empty()).unwrap_or(token)
 }
 
 /// Returns a request for the instances of the service `consul`, which every cluster has.

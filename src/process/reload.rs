@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use node::one_line;
 use tokio::time::{Interval, MissedTickBehavior, interval};
 
-use super::{RunningProcess, one_line};
+use super::RunningProcess;
 use crate::config::reloader::Reloader;
 use crate::config::{ReloadTrigger, Settings, Tunables, listener_lifetimes};
 use crate::log::LogHandle;
@@ -88,9 +89,9 @@ impl RunningProcess {
         let reloaded = tokio::task::block_in_place(|| reloader.read(trigger))?;
         let new = &reloaded.settings;
         let agent = new.agent.reloadable.clone();
-        self.agent.reload(agent).await.map_err(|error| one_line(&error))?;
+        self.node.agent.reload(agent).await.map_err(|error| one_line(&error))?;
         let per_client = new.agent.reloadable.http_max_conns_per_client;
-        self.adapter_connections.set_per_address_max(per_client);
+        self.node.adapter_connections.set_per_address_max(per_client);
         let rpc_tls = Arc::clone(&new.rpc_tls.borrow());
         self.rpc_tls.send_modify(|current| {
             rpc_tls.inherit(current);

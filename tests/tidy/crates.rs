@@ -53,8 +53,17 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
         &["openraft", "foca"],
     ),
     (
+        "node",
+        &[
+            "model", "rt", "tls", "net", "gossip", "cluster", "listener", "agent", "server",
+            "adapter",
+        ],
+        &["openraft", "foca"],
+    ),
+    (
         "muster",
         &[
+            "node",
             "cli",
             "sync",
             "model",

@@ -1,21 +1,9 @@
 //! `auto_encrypt`: servers issue certificates to client agents.
 
-use std::net::IpAddr;
-
-use model::Name;
-use serde::{Deserialize, Serialize};
+use node::CertificateNames;
 
 use super::tls;
 use crate::config::tree::SettingsTree;
-
-/// The names that a client agent wants in its certificate, in addition to the name of its node.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct CertificateNames {
-    /// DNS names.
-    pub(crate) dns: Vec<Name>,
-    /// IP addresses.
-    pub(crate) addresses: Vec<IpAddr>,
-}
 
 /// Checks the settings. Returns the names for the certificate of this agent, or `None` if the agent
 /// does not request one. The error texts are Consul's.

@@ -78,7 +78,6 @@ use model::row::ConfigEntryV1;
 use server::{BootstrapMode, ClientLimitSettings, ClientLimits, ConfigEntrySource, MasterKeys};
 use tokio::sync::watch;
 
-pub(crate) use self::auto_encrypt::CertificateNames;
 use self::config_entries::read as bootstrap_entries;
 use self::node::NodeSettings;
 use self::reloadable::watches;
@@ -146,7 +145,7 @@ pub(crate) struct Settings {
     pub(crate) master_keys: MasterKeys,
     /// Names for the certificate that this agent gets from the servers. `None` if it requests no
     /// certificate.
-    pub(crate) auto_encrypt: Option<CertificateNames>,
+    pub(crate) auto_encrypt: Option<::node::CertificateNames>,
     /// File for the process id.
     pub(crate) pid_file: Option<PathBuf>,
     /// The memory of all caches, in bytes.

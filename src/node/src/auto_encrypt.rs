@@ -3,6 +3,7 @@
 
 use std::fs::{self};
 use std::io::{self};
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,8 +20,6 @@ use serde::{Deserialize, Serialize};
 use tls::RpcTlsSource;
 use tokio::time::sleep;
 
-use crate::config::CertificateNames;
-
 /// Name of the file in the data directory.
 const FILE: &str = "auto-encrypt.json";
 /// Time limit for the response of one server.
@@ -36,6 +35,15 @@ const DISCONNECTED_MAX: Duration = Duration::from_secs(15);
 /// Maximum random delay of a renewal, so that agents that were started together do not renew their
 /// certificates together.
 const SPREAD: Duration = Duration::from_secs(3_600);
+
+/// The names that a client agent wants in its certificate, in addition to the name of its node.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CertificateNames {
+    /// DNS names.
+    pub dns: Vec<Name>,
+    /// IP addresses.
+    pub addresses: Vec<IpAddr>,
+}
 
 /// A certificate with its key, as stored in the data directory.
 #[derive(Clone, Serialize, Deserialize)]

@@ -11,7 +11,7 @@ use rt::{Rng, Tasks};
 const ASKED_MAX: usize = 4;
 
 /// Uses detours for the connections of `pool`, and offers them to other agents.
-pub(super) fn start(pool: &net::Pool, gossip: &Arc<Gossip>, rng: &Rng, tasks: &Tasks) {
+pub(crate) fn start(pool: &net::Pool, gossip: &Arc<Gossip>, rng: &Rng, tasks: &Tasks) {
     let (mut requests, carrier) = (gossip.tunnel_requests(), pool.clone());
     tasks.spawn_until_stop("detour requests", async move {
         while let Some(TunnelRequest { socket, server }) = requests.recv().await {

@@ -13,7 +13,7 @@ use rt::{Clock, ConnectionLimit, Rng, Tasks};
 const TAG_BYTES_MAX: usize = 450;
 
 /// Returns the tags that a server publishes for its listeners, as many as fit into gossip.
-pub(super) fn server_tags(config: &Config, enabled: &[EnabledAdapter]) -> Vec<(Name, Name)> {
+pub(crate) fn server_tags(config: &Config, enabled: &[EnabledAdapter]) -> Vec<(Name, Name)> {
     let (mut tags, mut bytes) = (Vec::new(), 0);
     for EnabledAdapter { adapter, settings, listener, .. } in enabled {
         let tag = adapter.server_tag(settings, listener, listener.address(config.advertise));
@@ -29,14 +29,14 @@ pub(super) fn server_tags(config: &Config, enabled: &[EnabledAdapter]) -> Vec<(N
 }
 
 /// The listeners of all adapters, after their ports were bound.
-pub(super) struct BoundAdapters {
+pub(crate) struct BoundAdapters {
     listeners: Vec<BoundListener>,
     connections_max: usize,
 }
 
 impl BoundAdapters {
     /// Binds all ports, so that one that is in use prevents the start before anything is served.
-    pub(super) async fn bind(
+    pub(crate) async fn bind(
         enabled: &[EnabledAdapter],
         connections_max: usize,
     ) -> Result<Self, String> {
@@ -48,7 +48,7 @@ impl BoundAdapters {
     }
 
     /// Serves the clients of the adapters. Returns the limit of their connections.
-    pub(super) fn start(
+    pub(crate) fn start(
         self,
         config: &Config,
         agent: &Agent,

@@ -15,7 +15,7 @@ use tokio::sync::watch;
 
 /// Returns the source of the facts. `listeners` has the lifetimes of the certificates of HTTPS and
 /// DNS.
-pub(super) fn source(
+pub(crate) fn source(
     config: &Config,
     gossip: &Arc<Gossip>,
     rpc: RpcTlsSource,

@@ -1,0 +1,248 @@
+//! A running node.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use adapter::EnabledAdapter;
+use agent::config::Config;
+use agent::http::{AgentCommand, LogSource};
+use agent::telemetry::Telemetry;
+use agent::{Agent, AgentDependencies};
+use cluster::acl::TokenStore;
+use gossip::join::{self, JoinExhausted};
+use gossip::{Gossip, GossipError};
+use model::NodeId;
+use model::backend::Backend;
+use model::gossip::members::Membership;
+use rt::{Clock, ConnectionLimit, Rng, Tasks};
+use server::TokenSource;
+use tls::{CertificateLifetime, RpcTlsSource};
+use tokio::sync::{mpsc, watch};
+
+use crate::adapters::{self, BoundAdapters};
+use crate::{CertificateNames, NodeTasks, build, client, facts, one_line};
+
+/// Time limit of a graceful leave after a signal, as in Consul.
+pub const LEAVE_MAX: Duration = Duration::from_secs(15);
+
+/// The settings of all parts of a node.
+#[derive(Debug)]
+pub struct NodeConfig {
+    /// Settings of the agent, which every node runs.
+    pub agent: Config,
+    /// Settings of the server. `None` if this node runs no server.
+    pub server: Option<server::Config>,
+    /// The listeners of the protocol adapters.
+    pub adapters: Vec<EnabledAdapter>,
+    /// Maximum number of connections of all adapters together.
+    pub adapter_connections_max: usize,
+    /// TLS of RPC, for the server and for connections to servers.
+    pub rpc_tls: RpcTlsSource,
+    /// Names for the certificate that this agent gets from the servers. `None` if it requests none.
+    pub auto_encrypt: Option<CertificateNames>,
+}
+
+/// The parts of the process that a node uses.
+pub struct ProcessServices {
+    /// Receives requests to reload or stop the process.
+    pub control: mpsc::Sender<AgentCommand>,
+    /// Metrics of the process.
+    pub metrics: Arc<Telemetry>,
+    /// The log of the process.
+    pub log: Arc<dyn LogSource>,
+    /// Lifetimes of the certificates of HTTPS and DNS.
+    pub listener_lifetimes: watch::Receiver<Vec<CertificateLifetime>>,
+    /// Source of the time.
+    pub clock: Clock,
+    /// Source of random numbers.
+    pub rng: Rng,
+}
+
+/// A node that has started. It runs until its [`NodeTasks`] stop.
+pub struct Node {
+    /// The settings with which the agent has started.
+    pub config: Config,
+    /// The agent.
+    pub agent: Agent,
+    /// Limits the connections of all adapters.
+    pub adapter_connections: ConnectionLimit,
+    /// Sends requests to the servers.
+    pub backend: Arc<dyn Backend>,
+    /// The tokens that the agent uses.
+    pub tokens: Arc<TokenStore>,
+    gossip: Arc<Gossip>,
+    wan: Option<Arc<Gossip>>,
+    clock: Clock,
+    rng: Rng,
+}
+
+impl Node {
+    /// Starts gossip, then the server or the connection to servers, then the agent and the
+    /// adapters. An error is one line that says why the node did not start.
+    pub async fn start(
+        settings: NodeConfig,
+        process: ProcessServices,
+        tasks: &NodeTasks,
+    ) -> Result<Self, String> {
+        let ProcessServices { control, metrics, log, listener_lifetimes, clock, rng } = process;
+        let NodeTasks { agent: tasks, server: server_tasks, gossip: gossip_tasks } = tasks;
+        let adapters =
+            BoundAdapters::bind(&settings.adapters, settings.adapter_connections_max).await?;
+        let mut config = settings.agent;
+        let tokens = tokio::task::block_in_place(|| open_tokens(&config));
+        let mut server = settings.server;
+        if let Some(server) = &mut server {
+            server.acl.tokens = TokenSource(tokens.subscribe());
+        }
+        let build = build();
+        let wan = start_wan(&config, &build, &clock, &rng, gossip_tasks).await?;
+        if wan.is_none() {
+            // This node has no WAN pool, but another program may use its port, for example a server of
+            // another cluster. Do not announce the port, because other servers would contact that
+            // program.
+            config.serf_wan_port = None;
+        }
+        let mut lan_pool = config.lan_pool(&build);
+        lan_pool.tags.extend(adapters::server_tags(&config, &settings.adapters));
+        let gossip = gossip::start(lan_pool, clock.clone(), rng.clone(), gossip_tasks)
+            .await
+            .map_err(|error| one_line(&error))?;
+        if let Some(wan) = &wan {
+            gossip.set_wan(Arc::clone(wan));
+        }
+        let rpc_tls = settings.rpc_tls.clone();
+        let agent_facts =
+            facts::source(&config, &gossip, rpc_tls, listener_lifetimes, clock.clone());
+        let boot_id = NodeId::from_random(rng.bytes16());
+        let mut certificate_pool = None;
+        let backend: Arc<dyn Backend> = match server {
+            Some(server) => server::start(
+                server::Config {
+                    tls: settings.rpc_tls,
+                    agent_facts: agent_facts.clone(),
+                    ..server
+                },
+                Arc::clone(&gossip) as Arc<dyn Membership>,
+                Some(Arc::new(agent::InstanceProbes::default())),
+                clock.clone(),
+                rng.clone(),
+                boot_id,
+                server_tasks,
+            )
+            .await
+            .map_err(|error| one_line(&error))?,
+            None => {
+                let wanted = settings.auto_encrypt.map(|names| (names, Arc::clone(&tokens)));
+                let requests_certificate = wanted.is_some();
+                let (backend, pool) = client::start(
+                    &config,
+                    settings.rpc_tls,
+                    wanted,
+                    &gossip,
+                    &clock,
+                    &rng,
+                    server_tasks,
+                );
+                certificate_pool = Some(pool).filter(|_| requests_certificate);
+                backend
+            }
+        };
+        let outside = AgentDependencies {
+            gossip: Arc::clone(&gossip),
+            backend: Arc::clone(&backend),
+            certificate_pool,
+            tokens: Arc::clone(&tokens),
+            control,
+            metrics,
+            log,
+            facts: agent_facts,
+            clock: clock.clone(),
+            rng: rng.clone(),
+        };
+        let agent =
+            agent::start(config.clone(), outside, tasks).await.map_err(|error| one_line(&error))?;
+        let members = Arc::clone(&gossip) as Arc<dyn Membership>;
+        let adapter_connections = adapters.start(&config, &agent, members, &clock, &rng, tasks)?;
+        if let Some(wan) = &wan {
+            wan.open();
+        }
+        Ok(Self { config, agent, adapter_connections, backend, tokens, gossip, wan, clock, rng })
+    }
+
+    /// Joins the servers of other datacenters as configured. If the connection to them is lost,
+    /// joins them again. Returns only if all attempts allowed for the first join have failed.
+    pub fn join_wan(&self) -> Pin<Box<dyn Future<Output = JoinExhausted> + Send>> {
+        let pool = self.config.federation.pool.as_ref();
+        let Some((wan, pool)) = self.wan.clone().zip(pool) else {
+            return Box::pin(std::future::pending());
+        };
+        let (join, clock, rng) = (pool.join.clone(), self.clock.clone(), self.rng.clone());
+        Box::pin(async move {
+            let first = join::run(Arc::clone(&wan), join.clone(), clock.clone(), rng.clone());
+            match first.await {
+                Err(error) => error,
+                Ok(()) => match join::keep(wan, join, clock, rng).await {},
+            }
+        })
+    }
+
+    /// Prepares for a restart: this node stays a member of the cluster, and its services stay in
+    /// use. A leader gives up leadership, so that the other servers can elect a new one without
+    /// waiting for a timeout.
+    pub async fn prepare_restart(&self) {
+        tokio::join!(self.backend.resign(), self.agent.prepare_restart());
+    }
+
+    /// Leaves the Raft configuration if this node is a server, and then the gossip pool. A server
+    /// then continues to respond for `leave_drain_time`.
+    pub async fn leave(&self) -> Result<(), String> {
+        self.agent.retire();
+        if let Err(error) = self.backend.leave().await {
+            tracing::warn!(%error,
+                "leaving, but the servers did not confirm the removal of this server from Raft; if \
+                 `muster operator raft list-peers` still shows the server, remove it with \
+                 `muster operator raft remove-peer`");
+        }
+        let leave_wan = async {
+            match &self.wan {
+                Some(wan) => wan.leave().await,
+                None => Ok(()),
+            }
+        };
+        let (left_wan, left) = tokio::join!(leave_wan, self.gossip.leave());
+        left_wan.and(left).map_err(|error| one_line(&error))?;
+        if self.config.server {
+            tokio::time::sleep(self.config.leave_drain_time).await;
+        }
+        Ok(())
+    }
+}
+
+/// Starts the WAN pool, if this node is a server that should have one. If the port of the pool is
+/// in use, but no setting requires the pool, the server runs without it.
+async fn start_wan(
+    config: &Config,
+    build: &str,
+    clock: &Clock,
+    rng: &Rng,
+    tasks: &Tasks,
+) -> Result<Option<Arc<Gossip>>, String> {
+    let Some((pool, settings)) = config.wan_pool(build) else { return Ok(None) };
+    match gossip::start(pool, clock.clone(), rng.clone(), tasks).await {
+        Ok(wan) => Ok(Some(wan)),
+        Err(error @ GossipError::Bind { .. }) if !settings.required => {
+            tracing::warn!(error = %one_line(&error),
+                "running without the WAN pool, which connects datacenters; to use it, choose a free \
+                 port with -serf-wan-port");
+            Ok(None)
+        }
+        Err(error) => Err(one_line(&error)),
+    }
+}
+
+/// Reads the tokens of the agent. Blocks the thread.
+fn open_tokens(config: &Config) -> Arc<TokenStore> {
+    let folder = config.data_dir.clone().filter(|_| config.acl.persist_tokens);
+    Arc::new(TokenStore::open(config.reloadable.tokens.clone(), folder))
+}
