@@ -131,7 +131,7 @@ pub(crate) async fn measure(
     age.set(seconds(None));
     while let Some(schedule) = schedule.clone() {
         let (state, now_ms) = (consensus.state(), clock.wall_ms());
-        let found = tokio::task::spawn_blocking(move || facts(&schedule, &state, now_ms)).await;
+        let found = rt::spawn_blocking(move || facts(&schedule, &state, now_ms)).await;
         let due = found.ok().filter(|facts| facts.pause != Some(BackupPause::Empty));
         age.set(seconds(due.and_then(|facts| facts.age_ms)));
         tokio::time::sleep(MEASURE_EVERY).await;

@@ -48,7 +48,7 @@ pub async fn load<T: DeserializeOwned + Send + 'static>(path: PathBuf) -> Option
         };
         decode(&bytes).inspect_err(damaged).ok()
     };
-    tokio::task::spawn_blocking(read).await.ok()?
+    rt::spawn_blocking(read).await.ok()?
 }
 
 /// Replaces a file by an encoded record that only this user can read. If that fails, logs a warning
@@ -61,7 +61,7 @@ pub async fn save(path: PathBuf, record: Vec<u8>) -> bool {
         };
         rt::disk::replace(&path, &record).inspect_err(failed).is_ok()
     };
-    tokio::task::spawn_blocking(write).await.unwrap_or(false)
+    rt::spawn_blocking(write).await.unwrap_or(false)
 }
 
 /// Starts a task that writes a file after each notification, also after one just before the stop.

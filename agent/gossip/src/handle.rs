@@ -14,7 +14,7 @@ use model::gossip::members::{FailureKind, Member, Members, Membership, Membershi
 use model::row::CoordinateV1;
 use model::{Name, NodeId};
 use rt::Rng;
-use tokio::net::TcpStream;
+use rt::net::TcpStream;
 use tokio::sync::{Notify, broadcast, mpsc, oneshot, watch};
 
 use crate::discovery::JoinEntrySource;

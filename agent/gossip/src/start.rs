@@ -2,13 +2,14 @@
 //! thread.
 
 use std::io;
-use std::net::{SocketAddr, TcpListener, UdpSocket};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use model::gossip::keyring::GossipKey;
 use model::gossip::members::Members;
 use model::row::CoordinateV1;
+use rt::net::{DetachedListener, DetachedUdpSocket};
 use rt::{Clock, Rng, Tasks, disk};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 
@@ -47,8 +48,9 @@ pub async fn start(
     rng: Rng,
     tasks: &Tasks,
 ) -> Result<Arc<Gossip>, GossipError> {
+    // A build with the feature `sim` may contain planted bugs, so it must not gossip with real nodes.
     #[cfg(feature = "sim")]
-    if crate::sim::REFUSES_TO_SERVE {
+    if rt::host::SimHost::current().is_none() {
         return Err(GossipError::Simulator);
     }
     check_record(&config)?;
@@ -95,25 +97,9 @@ pub async fn start(
         stop: tasks.token(),
     };
     let (ready, is_ready) = oneshot::channel();
-    let (ending, ended) = oneshot::channel::<()>();
-    let (pool, advertised, thread_rng) = (config.pool, config.advertise.ip(), rng.clone());
-    // Run gossip on a thread of its own. Work on other threads must not delay it, or the cluster
-    // would consider this node failed. (Simulations run the core without this thread.)
-    std::thread::Builder::new()
-        .name(pool.thread_name().to_owned())
-        .spawn(move || {
-            let _ending = ending;
-            // Raise the thread's priority if the system allows it. A machine whose processors are
-            // all busy has not failed, and this thread needs very little time.
-            let _ = rustix::process::nice(-10);
-            rt::fatal_on_panic(pool.thread_name(), || {
-                with_pool_label(pool, || run(config, generation, thread_rng, parts, ready));
-            });
-        })
-        .map_err(GossipError::Thread)?;
-    tasks.spawn(pool.thread_name(), async move {
-        let _ = ended.await;
-    });
+    let (pool, advertised) = (config.pool, config.advertise.ip());
+    let driver_rng = rng.clone();
+    spawn(pool, move || drive(config, generation, driver_rng, parts, ready), tasks)?;
     is_ready.await.map_err(|_| GossipError::Thread(io::Error::other("it ended at once")))?;
     Ok(Arc::new(Gossip {
         link,
@@ -132,32 +118,57 @@ pub async fn start(
     }))
 }
 
-fn run(
+/// Runs the driver on a thread of its own. Work on other threads must not delay it, or the cluster
+/// would consider this node failed. In a simulated process, the driver is one of its tasks.
+fn spawn<F: Future<Output = ()> + 'static>(
+    pool: PoolKind,
+    driver: impl FnOnce() -> F + Send + 'static,
+    tasks: &Tasks,
+) -> Result<(), GossipError> {
+    #[cfg(feature = "sim")]
+    if rt::host::SimHost::current().is_some() {
+        tasks.spawn(pool.thread_name(), rt::ThreadBoundFuture::new(driver()));
+        return Ok(());
+    }
+    let (ending, ended) = oneshot::channel::<()>();
+    std::thread::Builder::new()
+        .name(pool.thread_name().to_owned())
+        .spawn(move || {
+            let _ending = ending;
+            // Raise the thread's priority if the system allows it. A machine whose processors are
+            // all busy has not failed, and this thread needs very little time.
+            let _ = rustix::process::nice(-10);
+            rt::fatal_on_panic(pool.thread_name(), || with_pool_label(pool, || run(driver())));
+        })
+        .map_err(GossipError::Thread)?;
+    tasks.spawn(pool.thread_name(), async move {
+        let _ = ended.await;
+    });
+    Ok(())
+}
+
+fn run(driver: impl Future<Output = ()>) {
+    match tokio::runtime::Builder::new_current_thread().enable_all().build() {
+        Ok(runtime) => runtime.block_on(driver),
+        Err(error) => tracing::error!(%error, "gossip cannot start: its async runtime failed"),
+    }
+}
+
+async fn drive(
     config: GossipConfig,
     generation: u64,
     rng: Rng,
     parts: DriverParts,
     ready: oneshot::Sender<()>,
 ) {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = match runtime {
-        Ok(runtime) => runtime,
-        Err(error) => {
-            return tracing::error!(%error, "gossip cannot start: its async runtime failed");
-        }
-    };
-    runtime.block_on(async move {
-        let epoch = parts.clock.now();
-        let mut core = Core::new(config, generation, rng, CLOCK_START);
-        core.context.rtts.begin_at(parts.coordinate);
-        core.lifecycle.saved.unwritten.clone_from(&parts.unwritten);
-        match Driver::new(core, parts, epoch) {
-            Ok(driver) => driver.run(ready).await,
-            Err(error) => {
-                tracing::error!(%error, "gossip cannot start: its sockets cannot be used")
-            }
-        }
-    });
+    let epoch = parts.clock.now();
+    let mut core = Core::new(config, generation, rng, CLOCK_START);
+    core.context.rtts.begin_at(parts.coordinate);
+    core.lifecycle.saved.unwritten.clone_from(&parts.unwritten);
+    match Driver::new(core, parts, epoch) {
+        Ok(driver) => driver.run(ready).await,
+        Err(error) => tracing::error!(%error, "gossip cannot start: its sockets cannot be used"),
+    }
 }
 
 /// Maximum number of generations that the previous run may have used without writing them to disk.
@@ -199,7 +210,7 @@ async fn begin_run(
     let this =
         PeersFile { version: 0, generation, left: false, members: known.clone(), coordinate };
     let (place, name) = (path.clone(), path.clone());
-    let written = tokio::task::spawn_blocking(move || peers::store(&place, &this)).await;
+    let written = rt::spawn_blocking(move || peers::store(&place, &this)).await;
     let written = written.map_err(|error| GossipError::Peers {
         verb: "write",
         path: name,
@@ -221,7 +232,7 @@ async fn begin_run(
 /// thread.
 async fn begin_keys(config: &GossipConfig) -> Result<Vec<GossipKey>, GossipError> {
     let (path, security) = (config.keyring_path(), config.security.clone());
-    let begun = tokio::task::spawn_blocking(move || keyfile::begin(path.as_deref(), &security));
+    let begun = rt::spawn_blocking(move || keyfile::begin(path.as_deref(), &security));
     begun.await.map_err(|error| GossipError::Thread(io::Error::other(error)))?
 }
 
@@ -235,7 +246,7 @@ fn check_record(config: &GossipConfig) -> Result<(), GossipError> {
 fn bind(
     address: SocketAddr,
     pool: PoolKind,
-) -> Result<(UdpSocket, TcpListener, SocketAddr), GossipError> {
+) -> Result<(DetachedUdpSocket, DetachedListener, SocketAddr), GossipError> {
     let mut tries = if address.port() == 0 { FREE_PORT_TRIES } else { 1 };
     loop {
         tries -= 1;
@@ -249,15 +260,11 @@ fn bind(
 fn bind_once(
     address: SocketAddr,
     flags: &'static str,
-) -> Result<(UdpSocket, TcpListener, SocketAddr), GossipError> {
+) -> Result<(DetachedUdpSocket, DetachedListener, SocketAddr), GossipError> {
     let fail =
         |address, protocol| move |cause| GossipError::Bind { address, protocol, cause, flags };
-    let tcp = TcpListener::bind(address).map_err(fail(address, "tcp"))?;
+    let tcp = rt::net::listen_detached(address).map_err(fail(address, "tcp"))?;
     let bound = tcp.local_addr().map_err(fail(address, "tcp"))?;
-    tcp.set_nonblocking(true).map_err(fail(bound, "tcp"))?;
-    let udp = UdpSocket::bind(bound).map_err(fail(bound, "udp"))?;
-    udp.set_nonblocking(true).map_err(fail(bound, "udp"))?;
-    // The kernel may limit the buffer to a smaller size, which is fine.
-    let _ = socket2::SockRef::from(&udp).set_recv_buffer_size(RECEIVE_BUFFER);
+    let udp = rt::net::bind_detached(bound, RECEIVE_BUFFER).map_err(fail(bound, "udp"))?;
     Ok((udp, tcp, bound))
 }

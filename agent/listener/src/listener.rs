@@ -5,8 +5,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use socket2::{SockRef, TcpKeepalive};
-use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
+use rt::net::{KeepAlive, TcpListener, TcpStream};
+use tokio::net::{UnixListener, UnixStream};
 
 /// Idle time after which the operating system sends TCP keepalive probes.
 ///
@@ -148,14 +148,13 @@ impl ListeningSocket {
 
 /// Binds a TCP port, and enables keepalive. Accepted connections inherit it from their listener.
 async fn listen_tcp(address: SocketAddr) -> io::Result<TcpListener> {
-    let listener = TcpListener::bind(address).await?;
-    SockRef::from(&listener).listen(BACKLOG)?;
-    let keepalive = TcpKeepalive::new()
-        .with_time(KEEPALIVE)
-        .with_interval(KEEPALIVE_INTERVAL)
-        .with_retries(KEEPALIVE_RETRIES);
-    SockRef::from(&listener).set_tcp_keepalive(&keepalive)?;
-    Ok(listener)
+    let keepalive = KeepAlive {
+        idle: KEEPALIVE,
+        interval: KEEPALIVE_INTERVAL,
+        retries: Some(KEEPALIVE_RETRIES),
+        silence_max: None,
+    };
+    rt::net::listen(address, BACKLOG, Some(keepalive)).await
 }
 
 async fn bind_unix(path: &Path, file: SocketFile) -> io::Result<UnixListener> {
@@ -210,6 +209,8 @@ impl AcceptedConnection {
 
 #[cfg(test)]
 mod tests {
+    use socket2::SockRef;
+
     use super::*;
 
     #[tokio::test]

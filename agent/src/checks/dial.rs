@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures_util::future::{BoxFuture, Shared};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
-use tokio::net::TcpStream;
+use rt::net::TcpStream;
 use tokio::sync::Semaphore;
 
 /// Maximum number of concurrent lookups of host names. Hardly any node checks so many different

@@ -356,7 +356,7 @@ impl Call {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ApiError> {
         let turn = self.context.computing_turn().await.ok_or(RpcError::Leaving)?;
-        let running = tokio::task::spawn_blocking(move || (work(), turn).0);
+        let running = rt::spawn_blocking(move || (work(), turn).0);
         running.await.map_err(|error| ApiError::Internal(error.to_string()))
     }
 

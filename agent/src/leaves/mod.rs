@@ -87,7 +87,7 @@ impl Leaves {
     pub(crate) async fn restore(&self, data_dir: &Path) {
         match self.view.last_known() {
             Some(_) => drop(self.store.set(LeafStore::open(data_dir, &self.tasks).await)),
-            None => drop(tokio::fs::remove_file(data_dir.join(store::FILE)).await),
+            None => rt::disk::discard(data_dir.join(store::FILE)).await,
         }
     }
 

@@ -188,7 +188,7 @@ impl StoreState {
 /// Opens or creates the file and reads all of it.
 pub(crate) async fn open(path: PathBuf) -> Result<(StoreFile, StoreContents), StoreError> {
     let stopped = StoreError::Stopped;
-    tokio::task::spawn_blocking(move || StoreFile::open(path)).await.unwrap_or(Err(stopped))
+    rt::spawn_blocking(move || StoreFile::open(path)).await.unwrap_or(Err(stopped))
 }
 
 /// The open file and the changes that could not be written yet.
@@ -409,7 +409,7 @@ async fn write_one(
     changes: PendingEdits,
 ) -> (Result<(), StoreError>, bool) {
     let writer = Arc::clone(shared);
-    let mut written = tokio::task::spawn_blocking(move || {
+    let mut written = rt::spawn_blocking(move || {
         let result = writer.file.write(changes);
         (result, writer.file.behind())
     });

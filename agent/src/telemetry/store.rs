@@ -127,7 +127,7 @@ impl Telemetry {
     pub(crate) async fn observe_machine(&self) {
         let tasks = tokio::runtime::Handle::current().metrics().num_alive_tasks();
         // The result is missing only if the runtime stops.
-        let _ = tokio::task::spawn_blocking(move || machine::observe(tasks)).await;
+        let _ = rt::spawn_blocking(move || machine::observe(tasks)).await;
     }
 
     /// Collects recorded values, and finishes the running interval if its time is over.

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use model::backend::BoxFuture;
 use rt::Rng;
+use rt::net::TcpStream;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy};
-use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 use crate::{Limits, socket};

@@ -4,7 +4,7 @@
 //! complete at this first poll, without a task switch. The remaining futures are kept in a bounded
 //! set, which the same task polls.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::future::{Future, poll_fn};
 use std::io;
 use std::pin::pin;
@@ -362,10 +362,10 @@ impl Drop for Exchanges<'_> {
     fn drop(&mut self) {
         // End the incoming direction of each stream that is still open. A handler may have passed
         // the stream to a task that is still running. That task must notice the end.
-        for open in self.open.values() {
-            if let Some((inbox, _)) = &open.stream {
-                inbox.end(Some(NetError::Closed(self.peer.address).into()));
-            }
+        // Do so in the order of their ids, so that a simulation always has the same result.
+        let streams = self.open.iter().filter_map(|(id, open)| Some((id, open.stream.as_ref()?)));
+        for (inbox, _) in streams.collect::<BTreeMap<_, _>>().into_values() {
+            inbox.end(Some(NetError::Closed(self.peer.address).into()));
         }
     }
 }

@@ -4,9 +4,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rt::net::{TcpListener, TcpStream};
 use rt::{ConnectionLimit, ConnectionPermit, Tasks};
 use tls::RpcTlsSource;
-use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use model::backend::{BoxFuture, ByteStream};
+use rt::net::TcpStream;
 use rt::{Backoff, Clock, Rng, Tasks};
 use tls::RpcTlsSource;
-use tokio::net::TcpStream;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, broadcast, watch};
 use tokio::time::{Instant, timeout_at};
@@ -158,7 +158,7 @@ impl Pool {
 
     /// Continues the connection of another agent to a server. Closes it instead unless this pool has
     /// a direct connection to that server, so that no other address can be reached in this way.
-    pub fn pass_on(&self, agent: std::net::TcpStream, server: SocketAddr) {
+    pub fn pass_on(&self, agent: rt::net::DetachedStream, server: SocketAddr) {
         let slot = rt::lock(&self.0.slots).get(&(server, Channel::Rpc)).cloned();
         if !slot.is_some_and(|slot| matches!(&*slot.borrow(), State::Ready(it) if !it.is_detour)) {
             return;

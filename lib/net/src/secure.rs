@@ -4,9 +4,9 @@
 use std::io;
 use std::sync::Arc;
 
+use rt::net::TcpStream;
 use tls::RpcTls;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::{TlsAcceptor, TlsConnector};

@@ -4,8 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use socket2::{SockRef, TcpKeepalive};
-use tokio::net::{TcpListener, TcpStream};
+use rt::net::{KeepAlive, TcpListener, TcpStream};
 
 /// Number of connections that can wait to be accepted. All agents of a server that dies move to the
 /// others at the same moment. The kernel lowers it to `net.core.somaxconn`.
@@ -13,9 +12,7 @@ const BACKLOG: i32 = 16_384;
 
 /// Opens the RPC port.
 pub async fn listen(address: SocketAddr) -> io::Result<TcpListener> {
-    let listener = TcpListener::bind(address).await?;
-    SockRef::from(&listener).listen(BACKLOG)?;
-    Ok(listener)
+    rt::net::listen(address, BACKLOG, None).await
 }
 
 /// Disables Nagle's algorithm, and lets the system close the connection if the other host
@@ -29,16 +26,14 @@ pub(crate) fn prepare(
     keepalive: Duration,
 ) -> io::Result<()> {
     socket.set_nodelay(true)?;
-    let keepalive = TcpKeepalive::new().with_time(keepalive).with_interval(Duration::from_secs(1));
-    let socket = SockRef::from(socket);
-    socket.set_tcp_keepalive(&keepalive)?;
-    #[cfg(target_os = "linux")]
-    socket.set_tcp_user_timeout(Some(silence_max))?;
-    Ok(())
+    let (interval, silence_max) = (Duration::from_secs(1), Some(silence_max));
+    rt::net::keep_alive(socket, KeepAlive { idle: keepalive, interval, retries: None, silence_max })
 }
 
 #[cfg(test)]
 mod tests {
+    use socket2::SockRef;
+
     use super::*;
 
     #[tokio::test]

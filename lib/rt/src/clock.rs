@@ -51,6 +51,10 @@ impl Clock {
         if let Some(ms) = &self.fixed_wall_ms {
             return Duration::from_millis(ms.load(Ordering::Relaxed));
         }
+        #[cfg(feature = "sim")]
+        if let Some(wall) = crate::host::SimHost::current().and_then(|host| host.wall()) {
+            return wall;
+        }
         #[expect(clippy::disallowed_methods, reason = "the only place that reads the wall clock")]
         let since = SystemTime::now().duration_since(UNIX_EPOCH);
         since.unwrap_or(Duration::ZERO)

@@ -11,6 +11,11 @@ pub fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
     FileReplacement::begin(path, "tmp")?.finish(content)
 }
 
+/// Removes a file if possible, without blocking the thread.
+pub async fn discard(path: PathBuf) {
+    let _ = crate::spawn_blocking(move || fs::remove_file(path)).await;
+}
+
 /// The two steps of [`replace`], for callers that must know that the file can be written before they
 /// get its content.
 #[derive(Debug)]

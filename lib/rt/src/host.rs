@@ -1,6 +1,7 @@
 //! Simulated processes (feature `sim`), many of which share one thread. Each process can be paused
 //! at any point, as by SIGSTOP. Each has its own monotonic clock, which can run fast or slow.
 
+use std::any::Any;
 use std::cell::RefCell;
 use std::future::Future;
 use std::pin::Pin;
@@ -9,6 +10,8 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use tokio::time::Instant;
+
+use crate::net::simulated::ProcessNetwork;
 
 const MILLION: i64 = 1_000_000;
 
@@ -22,7 +25,19 @@ pub struct SimHost {
     ahead_ppm: i64,
     /// A deliberate bug for the simulator to find: the clock stops while the process is paused.
     clock_stops: bool,
+    machine: Option<SimMachine>,
     inner: Mutex<Inner>,
+}
+
+/// What a simulated process that runs a whole node or a client gets from its machine.
+#[derive(Debug)]
+pub struct SimMachine {
+    /// The network behind the sockets of [`crate::net`].
+    pub network: Arc<dyn ProcessNetwork>,
+    /// The machine's wall time when the process starts, since the Unix epoch.
+    pub wall_at_start: Duration,
+    /// The disk of a server, whose type only the crate `server` knows.
+    pub storage: Option<Box<dyn Any + Send + Sync>>,
 }
 
 #[derive(Debug, Default)]
@@ -43,7 +58,23 @@ impl SimHost {
     /// while the process is paused.
     pub fn new(ahead_ppm: i64, clock_stops: bool) -> Arc<Self> {
         let (born, inner) = (Instant::now(), Mutex::default());
-        Arc::new(Self { born, ahead_ppm, clock_stops, inner })
+        Arc::new(Self { born, ahead_ppm, clock_stops, machine: None, inner })
+    }
+
+    /// Creates a simulated process that starts now on a machine, with an exact monotonic clock.
+    pub fn on(machine: SimMachine) -> Arc<Self> {
+        let (born, inner) = (Instant::now(), Mutex::default());
+        Arc::new(Self { born, ahead_ppm: 0, clock_stops: false, machine: Some(machine), inner })
+    }
+
+    /// Returns the machine of the process, if it was created with [`SimHost::on`].
+    pub fn machine(&self) -> Option<&SimMachine> {
+        self.machine.as_ref()
+    }
+
+    /// Returns the wall time of the process's machine.
+    pub fn wall(&self) -> Option<Duration> {
+        Some(self.machine()?.wall_at_start + self.born.elapsed())
     }
 
     /// Returns the simulated process in which the caller runs, or `None` outside of a simulation.

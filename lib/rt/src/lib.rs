@@ -2,6 +2,7 @@
 //!
 //! - named tasks ([`Tasks`]), the time that they take ([`TaskProfile`]), and threads for work that
 //!   may hang ([`on_thread`]),
+//! - work that blocks ([`spawn_blocking`]) and sockets ([`net`]), both of which a simulation replaces,
 //! - time ([`Clock`]) and seeded random numbers ([`Rng`]),
 //! - external programs with all their children ([`ProcessGroup`]),
 //! - disks that are full ([`disk`]), and outputs that lose data ([`OutputLossCounter`]),
@@ -20,6 +21,7 @@
 
 mod attempt_limit;
 mod backoff;
+mod blocking;
 mod cache;
 mod clock;
 mod connection_limit;
@@ -30,6 +32,7 @@ mod group;
 #[cfg(feature = "sim")]
 pub mod host;
 mod mutex;
+pub mod net;
 mod only_when_woken;
 mod outage;
 mod planted;
@@ -39,10 +42,13 @@ mod rng;
 mod shared_requests;
 mod tasks;
 mod thread;
+#[cfg(feature = "sim")]
+mod thread_bound;
 mod tunable;
 
 pub use attempt_limit::AttemptLimit;
 pub use backoff::Backoff;
+pub use blocking::{block_in_place, spawn_blocking};
 pub use cache::{BoundedCache, CACHE_MEMORY_DEFAULT, MemoryShare, set_cache_memory};
 pub use clock::{Clock, millis};
 pub use connection_limit::{ConnectionLimit, ConnectionPermit, TooManyConnections};
@@ -58,4 +64,6 @@ pub use rng::{Rng, StdRng};
 pub use shared_requests::{SharedRequest, SharedRequests};
 pub use tasks::{StopReport, Tasks};
 pub use thread::on_thread;
+#[cfg(feature = "sim")]
+pub use thread_bound::ThreadBoundFuture;
 pub use tunable::Tunable;

@@ -62,7 +62,7 @@ impl PasswordChecker {
             _ => return Err(rejected(format!("the password exceeds {PASSWORD_BYTES_MAX} bytes"))),
         }
         let (password, salt, thread) = (password.clone(), rng.bytes16(), self.thread().await?);
-        let hash = tokio::task::spawn_blocking(move || {
+        let hash = rt::spawn_blocking(move || {
             let _thread = thread;
             hash_with(&password, &salt)
         });
@@ -113,7 +113,7 @@ impl PasswordChecker {
         rt::lock(&self.guesses).begin(&guess, now);
         rt::lock(&self.failures).begin(&client, now);
         let password = login.password.clone();
-        let is_right = tokio::task::spawn_blocking(move || {
+        let is_right = rt::spawn_blocking(move || {
             let _thread = thread;
             has_hash(&password, &hash)
         });
@@ -137,7 +137,7 @@ impl PasswordChecker {
             return Ok(password.0.is_empty());
         }
         let (password, hash, thread) = (password.clone(), hash.clone(), self.thread().await?);
-        let is_same = tokio::task::spawn_blocking(move || {
+        let is_same = rt::spawn_blocking(move || {
             let _thread = thread;
             has_hash(&password, &hash)
         });

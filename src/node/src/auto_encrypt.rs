@@ -215,7 +215,7 @@ impl CertificateRequester {
 
     fn store(&self, certificate: &StoredCertificate) {
         let Some(data_dir) = &self.data_dir else { return };
-        let written = tokio::task::block_in_place(|| write(&data_dir.join(FILE), certificate));
+        let written = rt::block_in_place(|| write(&data_dir.join(FILE), certificate));
         if let Err(error) = written {
             tracing::warn!(file = FILE, %error,
                 "cannot store the certificate of this agent; after a restart, the agent must \

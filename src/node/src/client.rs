@@ -34,9 +34,9 @@ pub(crate) fn start(
     let limits =
         net::Limits { handshake_timeout: config.rpc_handshake_timeout, ..net::Limits::default() };
     let (tls, data_dir) = (rpc_tls.clone(), config.data_dir.clone());
-    let restored = certificate.as_ref().and_then(|_| {
-        tokio::task::block_in_place(|| auto_encrypt::restore(data_dir.as_deref(), &tls))
-    });
+    let restored = certificate
+        .as_ref()
+        .and_then(|_| rt::block_in_place(|| auto_encrypt::restore(data_dir.as_deref(), &tls)));
     let pool = net::Pool::new(identity, limits, rpc_tls, clock.clone(), rng.clone(), tasks);
     if config.use_peers {
         detours::start(&pool, gossip, rng, tasks);

@@ -90,7 +90,7 @@ impl Node {
         let adapters =
             BoundAdapters::bind(&settings.adapters, settings.adapter_connections_max).await?;
         let mut config = settings.agent;
-        let tokens = tokio::task::block_in_place(|| open_tokens(&config));
+        let tokens = rt::block_in_place(|| open_tokens(&config));
         let mut server = settings.server;
         if let Some(server) = &mut server {
             server.acl.tokens = TokenSource(tokens.subscribe());

@@ -79,7 +79,7 @@ impl LoginArchive {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> T {
         let turn = Arc::clone(&self.turn).acquire_owned().await;
-        tokio::task::spawn_blocking(move || (work(), turn).0).await.unwrap_or_default()
+        rt::spawn_blocking(move || (work(), turn).0).await.unwrap_or_default()
     }
 }
 

@@ -196,8 +196,8 @@ impl OutagePolicy {
         if denied || config.last_known_good_max_age.is_zero() {
             // Do not leave the answers of an earlier run on disk.
             tasks.spawn("last-known", async move {
-                let _ = tokio::fs::remove_file(path.with_file_name(recheck::FILE)).await;
-                let _ = tokio::fs::remove_file(path).await;
+                rt::disk::discard(path.with_file_name(recheck::FILE)).await;
+                rt::disk::discard(path).await;
             });
             return unused;
         }
@@ -551,7 +551,7 @@ impl LastKnown {
             return held;
         }
         let (file, wanted) = (Arc::clone(&self.file), Arc::clone(key));
-        let body = Arc::new(tokio::task::spawn_blocking(move || file.read(&wanted)).await.ok()??);
+        let body = Arc::new(rt::spawn_blocking(move || file.read(&wanted)).await.ok()??);
         self.answers(AnswerBudget::of_key(key)).remember(key, &body);
         Some(body)
     }

@@ -85,7 +85,7 @@ impl LastKnown {
     /// Reads which answers are on disk.
     async fn load(&self) {
         let file = Arc::clone(&self.file);
-        match tokio::task::spawn_blocking(move || file.open()).await {
+        match rt::spawn_blocking(move || file.open()).await {
             Ok(Ok(found)) => {
                 found.iter().for_each(|(key, _)| self.note_namespace(key));
                 for share in AnswerBudget::ALL {
@@ -155,7 +155,7 @@ impl LastKnown {
         }
         unsaved.iter().for_each(|answer| self.note_namespace(&answer.read.bytes));
         let this = Arc::clone(self);
-        let writing = tokio::task::spawn_blocking(move || this.write(share, &unsaved, with_infos));
+        let writing = rt::spawn_blocking(move || this.write(share, &unsaved, with_infos));
         writing.await.ok().flatten()
     }
 

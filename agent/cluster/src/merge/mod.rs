@@ -70,7 +70,7 @@ impl PeerSource {
         let is_denied = config.acl.enabled && config.acl.down_policy == DownPolicy::Deny;
         let corrections = match config.data_dir.as_ref().map(|it| it.join(correction_store::FILE)) {
             Some(path) if is_denied || config.last_known_good_max_age.is_zero() => {
-                _ = tokio::fs::remove_file(path).await;
+                rt::disk::discard(path).await;
                 None
             }
             Some(path) => {

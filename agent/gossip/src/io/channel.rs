@@ -4,8 +4,8 @@
 use std::io;
 use std::net::SocketAddr;
 
+use rt::net::TcpStream;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 
 use crate::keyring::handshake::{
     self, ANSWER, EncryptionSettings, HandshakeError, MAGIC, OFFER_HEAD, RECORD_MAX, RECORD_TAG,

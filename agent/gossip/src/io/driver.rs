@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::net::SocketAddr;
-use std::os::fd::AsFd as _;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,9 +11,10 @@ use std::time::Duration;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use model::gossip::members::{Members, MembershipError};
 use model::row::CoordinateV1;
+use rt::net::{
+    DetachedListener, DetachedUdpSocket, ReceivedDatagram, TcpListener, TcpStream, UdpSocket,
+};
 use rt::{Clock, ConnectionLimit};
-use tokio::io::Interest;
-use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -24,7 +24,6 @@ use crate::context::DriverAction;
 use crate::core::Core;
 use crate::events::DeliveredEvent;
 use crate::handle::{AnsweringNode, DriverCommand, SharedState};
-use crate::io::arrival::{self, ReceivedDatagram};
 use crate::io::channel::{HandshakeParams, PeerStream};
 use crate::io::keyring_requests::KeyringRequests;
 use crate::io::messages::{self, MessageStreams};
@@ -69,8 +68,8 @@ pub(crate) const CLOCK_START: Duration = Duration::from_secs(1 << 32);
 
 /// The parts from which the driver is built.
 pub(crate) struct DriverParts {
-    pub(crate) udp: std::net::UdpSocket,
-    pub(crate) tcp: std::net::TcpListener,
+    pub(crate) udp: DetachedUdpSocket,
+    pub(crate) tcp: DetachedListener,
     pub(crate) commands: mpsc::Receiver<DriverCommand>,
     pub(crate) timing: watch::Receiver<Timing>,
     pub(crate) remembered: watch::Receiver<Option<Duration>>,
@@ -136,14 +135,15 @@ enum DriverEvent {
 impl Driver {
     /// Creates the driver. Must be called inside the thread's runtime.
     pub(crate) fn new(core: Core, parts: DriverParts, epoch: Instant) -> io::Result<Self> {
-        if let Err(error) = arrival::ask_for_times(parts.udp.as_fd()) {
+        let udp = UdpSocket::from_std(parts.udp)?;
+        if let Err(error) = rt::net::ask_for_arrival_times(&udp) {
             tracing::info!(%error,
                 "the kernel provides no packet timestamps: round-trip times are less exact");
         }
         Ok(Self {
             keyring_requests: KeyringRequests::new(core.context.config.keyring_path()),
             core,
-            udp: UdpSocket::from_std(parts.udp)?,
+            udp,
             tcp: TcpListener::from_std(parts.tcp)?,
             commands: parts.commands,
             timing: parts.timing,
@@ -245,8 +245,7 @@ impl Driver {
             return;
         }
         for _ in 0..DATAGRAMS_PER_TURN {
-            let (udp, buffer) = (&self.udp, &mut self.buffer);
-            match udp.try_io(Interest::READABLE, || arrival::take(udp.as_fd(), buffer)) {
+            match rt::net::try_receive(&self.udp, &mut self.buffer) {
                 Ok(ReceivedDatagram { from, .. })
                     if !self.core.context.config.security.allows(from.ip()) =>
                 {
@@ -588,7 +587,7 @@ fn handshake_params(core: &Core) -> HandshakeParams {
 /// Reads the file of known peers on a blocking thread.
 pub(crate) async fn load_peers(path: PathBuf) -> Result<PeersFile, GossipError> {
     let name = path.clone();
-    match tokio::task::spawn_blocking(move || peers::load(&path)).await {
+    match rt::spawn_blocking(move || peers::load(&path)).await {
         Ok(result) => result,
         Err(error) => {
             Err(GossipError::Peers { verb: "read", path: name, cause: io::Error::other(error) })

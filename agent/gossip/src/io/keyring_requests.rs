@@ -99,7 +99,7 @@ impl KeyringRequests {
 /// Writes the keyring's file on a blocking thread.
 fn store(path: PathBuf, keys: Vec<GossipKey>) -> IoStepFuture {
     Box::pin(async move {
-        let written = tokio::task::spawn_blocking(move || {
+        let written = rt::spawn_blocking(move || {
             keyfile::store(&path, &keys).map_err(|error| format!("{}: {error}", path.display()))
         });
         IoStepResult::KeysStored(written.await.unwrap_or_else(|error| Err(error.to_string())))

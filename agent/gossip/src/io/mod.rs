@@ -3,7 +3,6 @@
 //! | file | purpose |
 //! |---|---|
 //! | `driver` | the event loop: passes what happens to the core and carries out its effects |
-//! | `arrival` | datagrams with the time of their arrival |
 //! | `stream`, `channel` | exchanges over TCP, and their encrypted frames |
 //! | `reach` | contacts a single member outside of the pool's UDP socket |
 //! | `messages` | carries the messages of other protocols between two members |
@@ -13,7 +12,6 @@
 //! | `peers`, `keyfile` | the files with the known members and the keys |
 //! | `recorder` | labels the metrics of the WAN pool |
 
-pub(crate) mod arrival;
 pub(crate) mod channel;
 pub(crate) mod driver;
 pub(crate) mod keyfile;

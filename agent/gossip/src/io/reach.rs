@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use model::NodeId;
-use tokio::net::UdpSocket;
+use rt::net::UdpSocket;
 use tokio::time::timeout;
 
 use crate::failure::stream_ping::PING_MAX;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use model::NodeId;
 use rt::ConnectionPermit;
-use tokio::net::TcpStream;
+use rt::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::io::channel::{HandshakeParams, PeerStream};
@@ -153,7 +153,7 @@ pub(crate) fn ask(
 /// Writes the file of known peers on a blocking thread.
 pub(crate) fn persist(path: std::path::PathBuf, peers: PeersFile) -> IoStepFuture {
     Box::pin(async move {
-        let written = tokio::task::spawn_blocking(move || peers::store(&path, &peers)).await;
+        let written = rt::spawn_blocking(move || peers::store(&path, &peers)).await;
         IoStepResult::Persisted(match written {
             Ok(Ok(())) => Ok(()),
             Ok(Err(error)) => Err(error.to_string()),

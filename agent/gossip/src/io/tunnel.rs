@@ -5,7 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 
 use model::NodeId;
-use tokio::net::TcpStream;
+use rt::net::TcpStream;
 
 use crate::context::CoreContext;
 use crate::io::channel::{HandshakeParams, PeerStream};
@@ -16,7 +16,7 @@ use crate::wire::exchange::frame;
 #[derive(Debug)]
 pub struct TunnelRequest {
     /// The connection from the member, in non-blocking mode.
-    pub socket: std::net::TcpStream,
+    pub socket: rt::net::DetachedStream,
     /// The address that the member has named. The receiver must check that it is a server's.
     pub server: SocketAddr,
 }

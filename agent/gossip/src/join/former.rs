@@ -21,7 +21,7 @@ impl FormerMembers {
         let Some(path) = self.path.clone() else { return Vec::new() };
         // The command line of a program may contain secrets.
         let hash = crc32fast::hash(entries.join("\n").as_bytes()).to_le_bytes();
-        let comparing = tokio::task::spawn_blocking(move || {
+        let comparing = rt::spawn_blocking(move || {
             let is_same = std::fs::read(&path).is_ok_and(|stored| stored == hash);
             if !is_same && let Err(error) = std::fs::write(&path, hash) {
                 tracing::debug!(path = %path.display(), %error, "cannot record the join addresses");

@@ -51,11 +51,6 @@ use crate::timing::Timing;
 use crate::wire::exchange::SyncEntry;
 use crate::wire::identity::Id;
 
-/// Whether this build refuses to gossip with real nodes. A build with the feature `sim` does so,
-/// because it may contain planted bugs.
-#[cfg(feature = "sim")]
-pub(crate) const REFUSES_TO_SERVE: bool = true;
-
 impl Core {
     /// The node's current identity.
     pub(crate) fn own(&self) -> Id {

@@ -233,9 +233,7 @@ async fn on_other_thread<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, RpcError> {
     // The error would contain the message of a panic, which could quote a secret.
-    tokio::task::spawn_blocking(work)
-        .await
-        .map_err(|_| rejected("the work on the files was aborted"))
+    rt::spawn_blocking(work).await.map_err(|_| rejected("the work on the files was aborted"))
 }
 
 fn rejection(written: &WriteResult) -> Option<&AppRejectionV1> {

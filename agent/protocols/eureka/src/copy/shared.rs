@@ -147,7 +147,7 @@ impl RegistryCopy {
             }
             body
         };
-        if is_small { work() } else { tokio::task::spawn_blocking(work).await.unwrap_or_default() }
+        if is_small { work() } else { rt::spawn_blocking(work).await.unwrap_or_default() }
     }
 
     fn encoded(&self, key: &(InstanceFilter, Encoding), wanted: u64) -> Option<Bytes> {

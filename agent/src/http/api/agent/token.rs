@@ -35,7 +35,7 @@ async fn set(call: Call) -> Result<ApiResponse, ApiError> {
         return Err(ApiError::NotFound(format!("Token {} is unknown", quote(&name))));
     };
     let tokens = Arc::clone(call.context.authorizer.tokens());
-    let stored = tokio::task::spawn_blocking(move || tokens.set(kind, secret)).await;
+    let stored = rt::spawn_blocking(move || tokens.set(kind, secret)).await;
     let failed = |error: &dyn std::fmt::Display| ApiError::Internal(error.to_string());
     stored.map_err(|error| failed(&error))?.map_err(|error| failed(&error))?;
     tracing::info!(token = kind.name(), "an ACL token of this agent was set over HTTP");

@@ -2,12 +2,13 @@
 //! from this timestamp. Otherwise, they would include the time that a datagram waits in the socket.
 //! This time may be as long as the time in the network.
 
-use std::net::SocketAddr;
 use std::os::fd::{AsRawFd as _, BorrowedFd};
 use std::time::Duration;
 use std::{io, mem};
 
 use socket2::{SockAddr, SockAddrStorage};
+
+use super::ReceivedDatagram;
 
 /// Size of the buffer for control messages, in bytes. The kernel passes the timestamp in such a
 /// message.
@@ -15,7 +16,7 @@ const CONTROL_BYTES: usize = 128;
 
 /// Asks the kernel for timestamps of this socket's datagrams.
 #[expect(unsafe_code, reason = "no dependency supports this socket option")]
-pub(crate) fn ask_for_times(socket: BorrowedFd<'_>) -> io::Result<()> {
+pub(super) fn ask_for_times(socket: BorrowedFd<'_>) -> io::Result<()> {
     let on: libc::c_int = 1;
     let length = libc::socklen_t::try_from(size_of_val(&on)).map_err(io::Error::other)?;
     // SAFETY: the descriptor stays open while it is borrowed. The given length is that of `on`,
@@ -32,19 +33,9 @@ pub(crate) fn ask_for_times(socket: BorrowedFd<'_>) -> io::Result<()> {
     if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
-/// A received datagram, whose bytes are in the caller's buffer.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct ReceivedDatagram {
-    pub(crate) length: usize,
-    pub(crate) from: SocketAddr,
-    /// When the datagram reached this machine, as the time since the Unix epoch. `None` if the
-    /// kernel gave no timestamp.
-    pub(crate) at: Option<Duration>,
-}
-
 /// Receives a datagram, if there is one. Bytes beyond the buffer's length are cut off.
 #[expect(unsafe_code, reason = "no dependency can read the timestamps of datagrams")]
-pub(crate) fn take(socket: BorrowedFd<'_>, buffer: &mut [u8]) -> io::Result<ReceivedDatagram> {
+pub(super) fn take(socket: BorrowedFd<'_>, buffer: &mut [u8]) -> io::Result<ReceivedDatagram> {
     // Use an array of `usize`, because control messages must be aligned.
     let mut control = [0_usize; CONTROL_BYTES / size_of::<usize>()];
     let mut sender = SockAddrStorage::zeroed();
@@ -95,9 +86,8 @@ mod tests {
     use std::net::UdpSocket;
     use std::os::fd::AsFd as _;
 
-    use rt::Clock;
-
     use super::*;
+    use crate::Clock;
 
     /// Receives a datagram that was sent to this socket.
     fn taken(socket: &UdpSocket, buffer: &mut [u8]) -> ReceivedDatagram {
