@@ -1,6 +1,6 @@
 //! Interfaces for the simulator in `tests/sim` (feature `sim`). They run a whole server (Raft,
 //! endpoint and the leader's tasks) on a simulated network, disk, gossip, clock and random source,
-//! in the caller's runtime. A process built with this feature refuses to serve.
+//! in the caller's runtime. A process built with this feature refuses to serve outside of a simulation.
 
 mod hosted;
 
@@ -63,6 +63,44 @@ impl fmt::Debug for SimDisk {
     }
 }
 
+/// The storage of a server that [`crate::start()`] starts in a simulated process. It is the
+/// `storage` of that process's [`rt::host::SimMachine`].
+#[derive(Clone)]
+pub struct SimStorage {
+    /// The disk.
+    pub disk: SimDisk,
+    /// Called when storage fails. In production, the process would end at this point.
+    pub on_fault: Arc<dyn Fn(&str) + Send + Sync>,
+}
+
+impl SimStorage {
+    pub(crate) fn of_this_process() -> Option<Self> {
+        SimHost::current()?.machine()?.storage.as_ref()?.downcast_ref().cloned()
+    }
+
+    /// Starts Raft on this storage, without threads of its own.
+    pub(crate) async fn start_raft(
+        self,
+        config: &Config,
+        transport: Arc<dyn RaftTransport>,
+        clock: Clock,
+        tasks: &Tasks,
+    ) -> Result<Arc<Raft>, StartError> {
+        let Self { disk: from, on_fault } = self;
+        let witness = WitnessMemory::new(from.witness, from.on_witness);
+        let parts = RaftEnvironment {
+            transport,
+            disk: disk(from.log.map(SharedBackend), witness, from.pace, from.files),
+            stepping: crate::raft::sim::INLINE,
+            on_fault: StorageFaultHandler::new(move |what, place, _| {
+                on_fault(&format!("{place}: {what}"))
+            }),
+        };
+        let raft_config = RaftConfig { data_dir: Some(from.data_dir), ..raft_config(config) };
+        Ok(Raft::assemble(raft_config, parts, clock, tasks).await?)
+    }
+}
+
 /// The simulated environment of a server.
 pub struct SimComponents {
     /// The network.
@@ -114,20 +152,11 @@ async fn start_here(
     components: SimComponents,
     tasks: &Tasks,
 ) -> Result<SimServer, StartError> {
-    let SimComponents { transport, disk: from, on_fault, gossip, host: _, clock, rng, boot_id } =
+    let SimComponents { transport, disk, on_fault, gossip, host: _, clock, rng, boot_id } =
         components;
     let config = Arc::new(config);
-    let witness = WitnessMemory::new(from.witness, from.on_witness);
-    let parts = RaftEnvironment {
-        transport: Arc::clone(&transport),
-        disk: disk(from.log.map(SharedBackend), witness, from.pace, from.files),
-        stepping: crate::raft::sim::INLINE,
-        on_fault: StorageFaultHandler::new(move |what, place, _| {
-            on_fault(&format!("{place}: {what}"))
-        }),
-    };
-    let raft_config = RaftConfig { data_dir: Some(from.data_dir), ..raft_config(&config) };
-    let raft = Raft::assemble(raft_config, parts, clock.clone(), tasks).await?;
+    let storage = SimStorage { disk, on_fault };
+    let raft = storage.start_raft(&config, Arc::clone(&transport), clock.clone(), tasks).await?;
     let components = ServerComponents {
         config,
         consensus: Arc::clone(&raft) as _,

@@ -46,11 +46,6 @@ pub enum StartError {
     Simulator,
 }
 
-/// Whether this build refuses to serve real clients. It must refuse, because Raft's elections take
-/// their random seed from `sim::run` and would panic outside of a simulation.
-#[cfg(feature = "sim")]
-const REFUSES_TO_SERVE: bool = true;
-
 /// Starts a server: opens its port, loads its data, serves RPC and joins or creates a cluster as
 /// configured. `boot_id` must be new at each start of the process.
 ///
@@ -68,9 +63,7 @@ pub async fn start(
     // This build contains the simulator. Outside of a simulation, Raft's elections would have no
     // random seed.
     #[cfg(feature = "sim")]
-    if REFUSES_TO_SERVE {
-        return Err(StartError::Simulator);
-    }
+    crate::sim::SimStorage::of_this_process().ok_or(StartError::Simulator)?;
     let config = Arc::new(config);
     let address = config.rpc_bind;
     // Open the port before loading the data. A port that is already in use is the most common
@@ -82,7 +75,7 @@ pub async fn start(
     let pool = Pool::new(ours, bounds, tls.clone(), clock.clone(), rng.clone(), tasks);
     let members = Arc::clone(&gossip);
     pool.find_datacenters_with(move |address| other_datacenter(members.as_ref(), address));
-    let raft = Raft::start(raft_config(&config), pool.clone(), clock.clone(), tasks).await?;
+    let raft = start_raft(&config, pool.clone(), clock.clone(), tasks).await?;
     let handler = raft.handler();
     // The TLS settings outlive the server, so they must not keep Raft alive.
     let running = Arc::downgrade(&raft);
@@ -127,6 +120,19 @@ pub async fn start(
         net::serve(listener, identity, handler, limits, connections, tls, &accepting).await;
     });
     Ok(Arc::new(backend))
+}
+
+async fn start_raft(
+    config: &Config,
+    pool: Pool,
+    clock: Clock,
+    tasks: &Tasks,
+) -> Result<Arc<Raft>, StartError> {
+    #[cfg(feature = "sim")]
+    if let Some(storage) = crate::sim::SimStorage::of_this_process() {
+        return storage.start_raft(config, Arc::new(pool), clock, tasks).await;
+    }
+    Ok(Raft::start(raft_config(config), pool, clock, tasks).await?)
 }
 
 /// The parts that the endpoint, the leader's tasks and bootstrapping share.
