@@ -85,6 +85,7 @@ pub struct Agent {
     cluster: Cluster,
     reloadable: watch::Sender<Arc<ReloadableSettings>>,
     dns: watch::Sender<Arc<DnsSettings>>,
+    direct_dns: dns::DirectDns,
     protection_threshold: watch::Sender<HealthyThreshold>,
     template_pause: watch::Sender<bool>,
     tokens: Arc<TokenStore>,
@@ -223,7 +224,7 @@ pub async fn start(
         clock: clock.clone(),
         rng: rng.clone(),
     };
-    dns::start(dns_listeners, dns_sources, tasks)?;
+    let direct_dns = dns::start(dns_listeners, dns_sources, tasks)?;
     let (reloadable, reloadable_settings) = watch::channel(Arc::new(config.reloadable.clone()));
     let leaves =
         Leaves::new(Arc::clone(&for_clients), Arc::clone(&view), clock.clone(), rng.clone(), tasks);
@@ -317,6 +318,7 @@ pub async fn start(
         cluster,
         reloadable,
         dns,
+        direct_dns,
         protection_threshold,
         template_pause,
         tokens,
@@ -410,6 +412,11 @@ impl Agent {
     /// Returns the agent's access to the servers, for protocol adapters.
     pub fn cluster(&self) -> &Cluster {
         &self.cluster
+    }
+
+    /// Returns the DNS server, for queries that do not arrive at one of its sockets.
+    pub fn dns(&self) -> &dns::DirectDns {
+        &self.direct_dns
     }
 
     /// Returns what performs TLS handshakes with the newest certificate of HTTPS.

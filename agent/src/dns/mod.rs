@@ -53,6 +53,7 @@ use responder::DnsResponder;
 use settings::AnswerSettings;
 
 pub use self::message::query::DnsTransport;
+pub use self::transport::direct::DirectDns;
 pub use self::transport::encrypted::EncryptedProtocol;
 pub use self::transport::listen::{BindError, DnsSockets};
 pub use settings::{BadDomain, DnsZone};
@@ -94,7 +95,7 @@ pub fn start(
     listeners: DnsSockets,
     sources: DnsDependencies,
     tasks: &Tasks,
-) -> Result<(), StartError> {
+) -> Result<DirectDns, StartError> {
     let DnsDependencies {
         zone,
         mut settings,
@@ -179,7 +180,7 @@ pub fn start(
         let serving = tcp::serve(listener, responder(), connections.clone(), tasks.clone());
         tasks.spawn_until_stop("dns-tcp", serving);
     }
-    Ok(())
+    Ok(DirectDns(responder()))
 }
 
 /// Returns SERVFAIL, the answer to all queries for which the catalog cannot be read.
