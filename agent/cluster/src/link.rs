@@ -8,8 +8,9 @@ use model::command::Rejection;
 use model::rpc::{Body, Op, Request, RpcError};
 
 /// How long a read of discovery waits for servers that are connected but silent, if the agent has an
-/// answer of its own. Gossip can need twice as long to find that they have all failed.
-pub const SILENCE_MAX: Duration = Duration::from_secs(4);
+/// answer of its own. Clients often give up after three seconds, and gossip needs longer to find that
+/// the servers have failed.
+pub const SILENCE_MAX: Duration = Duration::from_secs(2);
 
 /// Consul's error text if no server of another datacenter can be reached.
 const REMOTE_OUTAGE: &str = "Remote DC has no server currently reachable";

@@ -112,6 +112,10 @@ impl Call {
                 true if !options.dc.is_empty() && options.min_index == LogIndex::ZERO => {
                     Box::pin(self.ask_remote(options, op, asking)).await
                 }
+                // A server has an answer of its own if the leader is silent.
+                true if self.context.config.server && options.min_index == LogIndex::ZERO => {
+                    Box::pin(tokio::time::timeout(cluster::SILENCE_MAX, asking)).await.ok()
+                }
                 true => match self.outage_source(options, op) {
                     Some(source) => Box::pin(before_outage(source, asking)).await,
                     None => Some(asking.await),
