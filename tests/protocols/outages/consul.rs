@@ -50,6 +50,8 @@ fn reads_that_wait_for_the_leader_are_answered_when_the_outage_begins() {
             answer.header("X-Consul-KnownLeader").into()
         });
         until_mode(&client, "peers");
+        // After a short outage, only an agent that has asked its peers goes on merging.
+        assert_eq!(found(&api, WEB), "127.0.0.1");
         followers.iter().for_each(|server| server.signal(libc::SIGCONT));
         until_mode(&client, "returning");
     }

@@ -318,6 +318,8 @@ fn waiting_reads_notice_servers_with_an_older_copy_of_their_disks() {
     });
 
     agents.server.kill();
+    // No disk is replaced in the half second for which an agent waits for a connection.
+    until_mode(&agents.client, "peers");
     std::fs::remove_dir_all(&data).and_then(|()| std::fs::rename(&copy, &data)).expect("replaced");
     agents.server.start();
     wait_until_ready(&agents.server);
