@@ -49,12 +49,16 @@ impl ClientDismissal {
         Arc::new(Self { contact, clients: Mutex::default() })
     }
 
-    /// Fails if the client of a heartbeat should try other servers. Record the heartbeat all the same.
-    pub fn admit_heartbeat(&self, client: Option<IpAddr>, lease: u64) -> Result<(), RpcError> {
+    /// Fails if the client of a heartbeat should try other servers.
+    pub(crate) fn admit_heartbeat(
+        &self,
+        client: Option<IpAddr>,
+        lease: u64,
+    ) -> Result<(), RpcError> {
         self.admit(|| (client, lease), true)
     }
 
-    /// Fails if a client that reads instances should try other servers. Unless it is known to have an
+    /// Fails if a client that reads instances or files should try other servers. Unless it is known to have an
     /// earlier answer, it gets one first, so that the refusal fails none of its calls.
     pub fn admit_read(
         &self,

@@ -1,5 +1,6 @@
 //! The parts of this crate that an agent has created, for those who use several of them.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use crate::appconfig::FileFollower;
 use crate::contact::Contact;
 use crate::dismissal::ClientDismissal;
 use crate::feed::ChangeFeed;
-use crate::leases::{InstanceRegistrar, LeaseKeeper};
+use crate::leases::{ClientScope, InstanceRegistrar, LeaseKeeper};
 use crate::recent_writes::RecentWrites;
 use crate::traffic::Traffic;
 use crate::view::{View, ViewAnswer, ViewError, ViewQuery, is_outage};
@@ -54,6 +55,18 @@ pub struct Cluster {
 }
 
 impl Cluster {
+    /// Fails if the client of a heartbeat should try other servers. Call this after renewing the lease.
+    pub fn admit_heartbeat(
+        &self,
+        client: Option<IpAddr>,
+        scope: &ClientScope,
+        service: &str,
+        lease: u64,
+    ) -> Result<(), RpcError> {
+        let admitted = self.dismissal.admit_heartbeat(client, lease);
+        admitted.inspect_err(|_| self.instances.on_sent_away(scope, service, lease))
+    }
+
     /// Fails if a load balancer should prefer other agents: this is a server that has no data to answer
     /// with yet. A server without a leader is ready, because it may be the last one.
     pub async fn require_ready(&self) -> Result<(), RpcError> {

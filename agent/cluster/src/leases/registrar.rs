@@ -230,6 +230,11 @@ impl InstanceRegistrar {
         }
     }
 
+    /// Records that the heartbeat of this lease was refused, so that its client tries other servers.
+    pub(crate) fn on_sent_away(&self, scope: &ClientScope, service: &str, id: u64) {
+        self.owned.change(|table| table.on_sent_away(scope, service, id));
+    }
+
     /// Fails at once if no server can be reached. Clients would give up before they learn why.
     fn require_servers(&self) -> Result<(), RpcError> {
         if self.owned.contact.is_unreachable() { Err(RpcError::NoServers) } else { Ok(()) }

@@ -56,21 +56,26 @@ impl PeerReport {
         for (name, report) in &self.nodes {
             let Some((claims, _)) = report.spoken() else { continue };
             let is_lost = self.owners.get(name) == Some(&OwnerState::Lost);
-            for new in &claims.content.clients.instances {
-                let id = instance_id(&new.rows.service);
-                let has_lease = new.details.as_ref().is_some_and(|it| it.lease.is_some());
-                if is_lost && has_lease {
-                    hearing.silent.entry(id).or_default().push(name);
-                } else if !is_lost || self.is_outage {
-                    hearing.heard.insert(id.clone());
-                    changes.push((updated_ms(new), id, Some(new)));
-                }
-            }
             for gone in &claims.content.clients.removed {
                 let id = (fold(&gone.key.node), fold(&gone.key.id));
                 match gone.removed_ms {
                     0 => hearing.silent.entry(id).or_default().push(name),
                     removed_ms => changes.push((removed_ms, id, None)),
+                }
+            }
+            for new in &claims.content.clients.instances {
+                let id = instance_id(&new.rows.service);
+                let has_lease = new.details.as_ref().is_some_and(|it| it.lease.is_some());
+                if is_lost && has_lease {
+                    hearing.silent.entry(id).or_default().push(name);
+                } else if new.is_provisional()
+                    && hearing.silent.get(&id).is_some_and(|nodes| nodes.contains(&name))
+                {
+                    // The catalog has never had this row, which is needed if the instance stays.
+                    changes.extend(self.may_miss_clients.then(|| (updated_ms(new), id, Some(new))));
+                } else if !is_lost || self.is_outage {
+                    hearing.heard.insert(id.clone());
+                    changes.push((updated_ms(new), id, Some(new)));
                 }
             }
         }

@@ -194,6 +194,15 @@ fn silence_at_one_owner_does_not_remove_what_another_one_hears() {
 }
 
 #[test]
+fn a_silent_instance_that_the_catalog_never_had_is_not_shown() {
+    let mut network = clients(6, false);
+    begin_outage(&mut network);
+    let offered = ["running", "silent"].map(|id| owned_instance(id, &[]));
+    offer(&mut network, 1, &offered, &[("silent", 0)]);
+    assert_eq!(answer(&mut network, &[], SECOND * 2), "running");
+}
+
+#[test]
 fn a_node_tells_its_own_services_and_checks() {
     let mut network = clients(4, false);
     let old = register(&mut network, 1, "old").rows;

@@ -80,8 +80,8 @@ impl InstanceCall<'_> {
     /// use another server.
     pub(crate) async fn renew(&self) -> EurekaResult<()> {
         self.renew_lease().await?;
-        let dismissal = &self.context.agent.cluster.dismissal;
-        Ok(dismissal.admit_heartbeat(self.sender.address, lease_id(self.app, self.id))?)
+        let (cluster, lease) = (&self.context.agent.cluster, lease_id(self.app, self.id));
+        Ok(cluster.admit_heartbeat(self.sender.address, &self.scope(), self.app, lease)?)
     }
 
     async fn renew_lease(&self) -> EurekaResult<()> {

@@ -26,6 +26,10 @@ const LEADER_EXTRA: Duration = Duration::from_secs(15);
 /// some of the heartbeats.
 const DORMANT_MAX: Duration = Duration::from_secs(600);
 
+/// Minimum time for which a client that was sent away counts as running. It may first have to try
+/// servers that never answer.
+const AWAY_MIN: Duration = Duration::from_secs(45);
+
 /// How long peers still learn of a change after the catalog has it, because their rows may lag.
 const LINGER: Duration = Duration::from_secs(5);
 
@@ -41,6 +45,9 @@ pub(super) enum ClientLiveness {
     Connected(Weak<OpenConnection>),
     /// Its heartbeats arrive.
     Beating,
+    /// This agent has sent it to others, so its silence says nothing for a while. The catalog must not
+    /// learn of it from here, because it may have ended since.
+    SentAway,
     /// Its heartbeats have stopped while no leader could notice that.
     Silent,
     /// Nothing: its heartbeats have stopped, and the leader decides.
@@ -154,9 +161,10 @@ impl OwnedRegistration {
         matches!(&self.liveness, ClientLiveness::Connected(open) if open.strong_count() > 0)
     }
 
-    /// Whether this agent assumes that the client runs, or needs no client.
+    /// Whether this agent hears the client, or needs none.
     pub(super) fn is_running(&self) -> bool {
-        !matches!(self.liveness, ClientLiveness::Silent | ClientLiveness::Dormant)
+        use ClientLiveness::{Dormant, SentAway, Silent};
+        !matches!(self.liveness, SentAway | Silent | Dormant)
     }
 
     /// Whether the catalog lacks a change that this agent has accepted.
@@ -265,8 +273,7 @@ impl OwnedRegistration {
     /// Follows the time. Returns false if the registration can be forgotten.
     pub(super) fn on_time(&mut self, now: Instant, watch: LeaseWatch, node: &str) -> bool {
         if matches!(self.liveness, ClientLiveness::Connected(_)) && !self.is_connected() {
-            // The client was sent to another agent, and gets one TTL to arrive.
-            (self.liveness, self.heard) = (ClientLiveness::Beating, now);
+            (self.liveness, self.heard) = (ClientLiveness::SentAway, now);
         }
         if watch != LeaseWatch::Interrupted {
             self.accepted.take_if(|accepted| accepted.end.is_some_and(|end| end <= now));
@@ -277,14 +284,15 @@ impl OwnedRegistration {
             ClientLiveness::Unneeded => return self.accepted.is_some(),
             ClientLiveness::Connected(_) => {}
             _ if self.rows.is_empty() => return silence < DORMANT_MAX,
-            ClientLiveness::Beating if silence >= ttl => {
+            ClientLiveness::Beating if silence < ttl => {}
+            ClientLiveness::SentAway if is_interrupted && silence < ttl.max(AWAY_MIN) => {}
+            ClientLiveness::Beating | ClientLiveness::SentAway => {
                 self.liveness =
                     if is_interrupted { ClientLiveness::Silent } else { ClientLiveness::Dormant };
                 if self.is_unwritten() || self.need == Some(CatalogNeed::Repair) {
                     (self.accepted, self.need) = (None, Some(CatalogNeed::Confirmation));
                 }
             }
-            ClientLiveness::Beating => {}
             // The leader may have failed just before it would have expired the lease.
             ClientLiveness::Dormant if is_interrupted && self.is_only_owner(node) => {
                 self.liveness = ClientLiveness::Silent;
@@ -309,7 +317,9 @@ impl OwnedRegistration {
     pub(super) fn add_to(&self, offer: &mut ClientOffer) {
         match self.liveness {
             ClientLiveness::Silent => {
-                offer.removed.extend(self.rows.iter().map(RemovedInstance::silent))
+                offer.removed.extend(self.rows.iter().map(RemovedInstance::silent));
+                // A reader that must keep silent instances has no other source for these rows.
+                offer.instances.extend(self.rows.iter().filter(|it| it.is_provisional()).cloned());
             }
             ClientLiveness::Dormant => {}
             _ => offer.instances.extend_from_slice(&self.rows),

@@ -37,6 +37,10 @@ pub(in crate::leases) fn service_key(scope: &ClientScope, service: &str) -> Serv
     (Name::clone(&scope.namespace), fold_str(service))
 }
 
+fn lease_key(scope: &ClientScope, service: &str, id: u64) -> EntryKey {
+    (service_key(scope, service), RegistrationSubjectV1::Lease(LeaseKeyV1 { kind: scope.kind, id }))
+}
+
 /// Returns the registration that a change replaces. `None` for changes that only the servers can make.
 pub(in crate::leases) fn entry_key(
     scope: &ClientScope,
@@ -311,8 +315,7 @@ impl OwnedTable {
         may_write: bool,
         now: Instant,
     ) -> HeartbeatEffect {
-        let lease = LeaseKeyV1 { kind: scope.kind, id };
-        let key = &(service_key(scope, service), RegistrationSubjectV1::Lease(lease));
+        let key = &lease_key(scope, service, id);
         let entry = self.services.get_mut(&key.0).and_then(|all| all.get_mut(&key.1));
         let Some(entry) = entry else {
             if may_write && self.has_room() {
@@ -352,6 +355,16 @@ impl OwnedTable {
             true
         });
         effect
+    }
+
+    /// Records that the client of a lease was told to try other servers.
+    pub(in crate::leases) fn on_sent_away(&mut self, scope: &ClientScope, service: &str, id: u64) {
+        self.update(&lease_key(scope, service, id), |entry| {
+            if matches!(entry.liveness, ClientLiveness::Beating) {
+                entry.liveness = ClientLiveness::SentAway;
+            }
+            true
+        });
     }
 
     /// Takes over a change that others have made in the catalog.
@@ -434,6 +447,7 @@ impl OwnedTable {
             }
             true
         });
+        self.on_time(now);
     }
 
     pub(super) fn on_time(&mut self, now: Instant) {

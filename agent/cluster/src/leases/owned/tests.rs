@@ -204,3 +204,16 @@ fn suspended_agent_does_not_take_its_own_pause_for_silence() {
     assert_eq!(owner.run(BUSY_LOOK), (1, 0));
     assert_eq!(owner.run(TTL), (0, 1));
 }
+
+#[test]
+fn client_that_was_sent_away_has_time_to_return_and_is_not_written() {
+    for (away, offered) in [(TTL * 2, (1, 0)), (TTL * 4, (1, 1))] {
+        let mut owner = OwnerFixture::new();
+        owner.enter(LOST);
+        owner.accept(&add("a", 1));
+        owner.table.on_sent_away(&scope("secret"), "web", 1);
+        assert_eq!(owner.run(away), offered);
+        owner.enter(ContactPhase::Returning);
+        assert_eq!((owner.statements(), owner.table.unwritten()), (Vec::new(), 0));
+    }
+}

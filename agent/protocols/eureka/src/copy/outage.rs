@@ -13,8 +13,10 @@ use super::follower::CatalogFollower;
 
 /// Time between two looks at the permissions of the copy's token, which can expire.
 const TOKEN_INTERVAL: Duration = Duration::from_secs(5);
-/// Longest time that the first load of a copy waits for peers. They settle within 2.5 s.
-const PEER_WAIT: Duration = Duration::from_secs(3);
+/// Longest time that the first load of a copy waits for peers, if a server has answered.
+const PEER_WAIT: Duration = Duration::from_secs(1);
+/// The same if peers are the only source. They settle within 2.5 s.
+const ONLY_PEERS_WAIT: Duration = Duration::from_secs(3);
 
 impl CatalogFollower {
     /// Follows the peers in each outage. Returns only if the token is no longer valid.
@@ -71,16 +73,20 @@ impl CatalogFollower {
     /// Waits briefly until a new copy has what peers say. During an outage and just after it, the
     /// catalog may have lost the old instances of a service before it gets the new ones.
     pub(super) async fn wait_for_peers(&self) {
+        _ = timeout(PEER_WAIT, self.until_peers_are_heard()).await;
+    }
+
+    async fn until_peers_are_heard(&self) {
         let source = self.context.agent.cluster.view.peers();
         if source.is_some_and(|source| source.mode() != DiscoveryMode::Normal) {
-            _ = timeout(PEER_WAIT, self.has_heard_peers.subscribe().wait_for(|it| *it)).await;
+            _ = self.has_heard_peers.subscribe().wait_for(|it| *it).await;
         }
     }
 
     /// Lets requests use a copy that no server has filled, once the peers have spoken. They get `error`
     /// if it is empty, because that would make clients forget all instances.
     pub(super) async fn load_from_peers(&self, error: RpcError) {
-        self.wait_for_peers().await;
+        _ = timeout(ONLY_PEERS_WAIT, self.until_peers_are_heard()).await;
         let has_instances = self.copy.registry().len() > 0;
         self.copy.registry().is_loaded = has_instances;
         let loaded = if has_instances { Ok(()) } else { Err(error) };

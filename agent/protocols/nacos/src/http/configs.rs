@@ -33,6 +33,8 @@ impl HttpApi {
         }
         let (file, client) = (file_id(call.fields())?, call.identity(&self.access.context));
         let tag = call.params.filled("tag");
+        let dismissal = &self.access.context.agent.cluster.dismissal;
+        dismissal.admit_read(call.scope.sender.address, &file.name, false)?;
         let content = self.configs.get(&call.scope.sender, &file, &client, tag).await?;
         Ok(match call.version {
             ApiVersion::V1 => HttpAnswer::Response(raw_response(&content)),

@@ -28,6 +28,7 @@ impl HttpApi {
         let (context, sender) = (&self.access.context, &call.scope.sender);
         let text = call.fields().required("Listening-Configs")?;
         let (mut files, client) = (parse_listened(&text)?, call.identity(context));
+        context.agent.cluster.dismissal.admit_read(sender.address, &text, true)?;
         let mut changed = self.configs.compare(sender, &client, &mut files).await?;
         let timeout = call.lookup("Long-Pulling-Timeout").and_then(|ms| ms.parse::<u64>().ok());
         let no_wait = call.lookup("Long-Pulling-Timeout-No-Hangup") == Some("true");

@@ -38,7 +38,8 @@ impl NamingService {
             }
         }
         if renewed.is_some() {
-            self.access.context.agent.cluster.dismissal.admit_heartbeat(sender.address, id)?;
+            let cluster = &self.access.context.agent.cluster;
+            cluster.admit_heartbeat(sender.address, &lease_scope(sender), name, id)?;
         }
         Ok(renewed)
     }

@@ -48,7 +48,7 @@ pub(crate) async fn heartbeat(call: Call, request: Instance) -> PolarisResult<Re
     if result == HeartbeatResult::Unknown {
         provider.first_heartbeat().await?;
     }
-    context.agent.cluster.dismissal.admit_heartbeat(provider.sender.address, lease)?;
+    context.agent.cluster.admit_heartbeat(provider.sender.address, &scope, &name.service, lease)?;
     Ok(provider.success())
 }
 
