@@ -16,14 +16,14 @@ MUSTER = os.environ["MUSTER_BINARY"]
 class InitCluster:
     """Three servers, and the client agents that scenarios add."""
 
-    def __init__(self, machine: Machine) -> None:
+    def __init__(self, machine: Machine, server_settings: str = "") -> None:
         self.machine, self.folder = machine, machine.folder / "muster-cluster"
         self.environment = {"PATH": os.environ["PATH"], "MUSTER_BINARY": MUSTER}
         ips = [f"{NETWORK}.{number}" for number in (1, 2, 3)]
         self.muster("init", *ips)
         self.management = (self.folder / "admin/management.token").read_text().strip()
         self.authority = self.folder / "admin/consul-agent-ca.pem"
-        self.servers = [InitAgent(self, f"server-{n}", f"server-{n}", ip) for n, ip in enumerate(ips, 1)]
+        self.servers = [InitAgent(self, f"server-{n}", f"server-{n}", ip, server_settings) for n, ip in enumerate(ips, 1)]
         self.clients: list[InitAgent] = []
         self.muster("init", "-finish")
         self.environment["MUSTER_HTTP_ADDR"] = f"https://{ips[0]}:8501"
@@ -54,7 +54,7 @@ class InitCluster:
         return json.loads(self.muster("acl", "token", "create", f"-policy-name={policy}", "-format=json"))
 
     def leader(self) -> "InitAgent":
-        address = eventually("a leader", lambda: self.clients[0].get("/v1/status/leader"))
+        address = eventually("a leader", lambda: (self.clients or self.servers)[0].get("/v1/status/leader"))
         return next(server for server in self.servers if address.startswith(f"{server.ip}:"))
 
     def wait_for_voters(self) -> None:

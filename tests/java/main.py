@@ -9,12 +9,13 @@ from kafka import KafkaScenarios
 from nacos import NacosScenarios
 from polaris import PolarisScenarios, TencentScenarios
 from runner import run
-from shop import ShopScenarios
+from shop import ShopOnServersScenarios, ShopScenarios
 from sync import EurekaSyncScenarios, NacosSyncScenarios
 
 GROUPS = {
     "example": ExampleScenarios,
-    "shop": ShopScenarios,
+    "shop-agents": ShopScenarios,
+    "shop-servers": ShopOnServersScenarios,
     "nacos": NacosScenarios,
     "kafka": KafkaScenarios,
     "jetcd": JetcdScenarios,
@@ -24,4 +25,5 @@ GROUPS = {
     "nacos-sync": NacosSyncScenarios,
 }
 
-run([GROUPS[name] for name in sys.argv[1:]], TARGET / "test-java/run")
+names = [part for name in sys.argv[1:] for part in (["shop-agents", "shop-servers"] if name == "shop" else [name])]
+run([GROUPS[name] for name in names], TARGET / "test-java/run")
