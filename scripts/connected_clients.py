@@ -200,7 +200,7 @@ class NacosOverGrpc(Application):
     def start(self, folder: Path) -> None:
         python = ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "test-protocols/nacos/venv/bin/python"
         agents = ",".join(f"{agent.ip}:8848" for agent in self.agents)
-        command = [python, "-B", ROOT / "tests/protocols/clients/nacos/upgrade.py", agents, self.service, self.ip]
+        command = [python, ROOT / "tests/protocols/clients/nacos/upgrade.py", agents, self.service, self.ip]
         # The client keeps its logs and its cache in its home folder.
         home = folder / f"nacos-{self.ip}"
         home.mkdir()
