@@ -125,7 +125,8 @@ class Knowledge:
         """Returns when a program that came back to an agent without a leader has since used others for a whole lease."""
         client, spans, last = self.history.clients[name], [], None
         for beat in (*self.heartbeats[name], Signal(name, agent, "heartbeat", inf, inf)):
-            if beat.agent == agent and beat.error is None:
+            # After a refusal, the agent must expect the heartbeats to go elsewhere.
+            if beat.agent == agent:
                 if last is not None and (cut := self.topology.in_minority(agent).first_overlap(last, last)):
                     if last + client.lease < cut[1] and last + client.lease < beat.asked:
                         spans.append((last + client.lease, min(beat.asked, cut[1]) + SETTLE))

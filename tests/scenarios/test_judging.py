@@ -117,6 +117,11 @@ class ValuesTest(TestCase):
         self.assertEqual(story.broken({150: "old"}), [])
         self.assertEqual(story.signal("s1", 40).broken({65: "old"}), ["dead"])
 
+    def test_isolated_server_must_keep_an_instance_that_it_has_sent_away(self) -> None:
+        story = servers_only(*cut("s1", "s2 s3")).signal("s1", 40).signal("s2", 43)
+        self.assertEqual(story.broken({60: ""}), [])
+        self.assertEqual(story.signal("s1", 42, error="503").broken({60: ""}), ["empty"])
+
     def test_last_server_knows_that_no_program_has_moved_to_killed_servers(self) -> None:
         self.assertEqual(
             servers_only(*down("killed", "s2 s3")).program("old", "crash", 20).broken({80: "old"}), ["dead"]
