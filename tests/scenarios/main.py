@@ -25,7 +25,8 @@ from running import Run
 # The kernel ends all processes of a PID namespace with its first one, so a scenario leaves nothing behind.
 UNSHARE = ["unshare", "--net", "--mount", "--pid", "--mount-proc", "--kill-child"]
 TIME_LIMIT = 900
-SHORT_SEEDS = (249, 675)
+# Only the first has reads that wait for a leader. On a busy machine, such a wait comes close to the limit for `slow`.
+SHORT_SEEDS = (795, 20157, 11548)
 # Exit code if this machine cannot run scenarios.
 UNSUPPORTED = 3
 
@@ -95,7 +96,7 @@ def main() -> bool:
     parser = argparse.ArgumentParser(prog="scripts/faults scenarios", description=__doc__)
     parser.add_argument("seeds", nargs="*", type=seed_range, help="seeds or ranges, such as 7 20-30")
     parser.add_argument("--pairs", action="store_true", help="add seeds that cover all pairs")
-    parser.add_argument("--short", action="store_true", help="add a few seeds that take about a minute together")
+    parser.add_argument("--short", action="store_true", help="add three seeds that take about a minute together")
     parser.add_argument("--list", action="store_true", help="only print the scenarios")
     parser.add_argument("--jobs", type=int, default=3, help="scenarios at a time (default: 3)")
     parser.add_argument("--inside", type=Path, help=argparse.SUPPRESS)
