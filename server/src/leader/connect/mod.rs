@@ -44,7 +44,7 @@ pub(super) async fn seed(context: &LeaderContext, connect: &ConnectCaSettings) {
         let (config, now_ms) = (connect.config.clone(), context.clock.wall_ms());
         let create = move || tls::authority::first_root(&id.to_string(), &config, now_ms);
         let stored = async {
-            let root = tokio::task::spawn_blocking(create).await.map_err(|_| RpcError::Leaving)?;
+            let root = rt::spawn_blocking(create).await.map_err(|_| RpcError::Leaving)?;
             let made = ConnectCaV1 {
                 cluster_id: id.to_string().into(),
                 roots: vec![root.map_err(rejected)?],
