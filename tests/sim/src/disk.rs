@@ -4,14 +4,16 @@
 //! not synced, and so does a failed sync of the log.
 
 use std::io;
+use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use redb::StorageBackend;
 use rt::Rng;
+use server::sim::SimDisk;
 use tokio_util::sync::CancellationToken;
 
-use crate::files::Tree;
+use crate::files::{SimFiles, Tree};
 use crate::sectors::Sectors;
 
 /// Number of versions of the witness to keep. The witness is a file that contains the number of the
@@ -111,6 +113,29 @@ impl Disk {
         inner.fail_file_sync = false;
         inner.excused = false;
         Arc::new(Handle { disk: self.clone(), start: inner.start })
+    }
+
+    /// Opens the disk as a server needs it. Also returns the random source of its commit times. `up` is
+    /// cancelled when the disk fails, and `directory` is a real one.
+    pub(crate) fn attach(
+        &self,
+        up: CancellationToken,
+        directory: &Path,
+        rng: &Rng,
+    ) -> (SimDisk, Rng) {
+        let handle = self.open(up);
+        let files = SimFiles::new(Arc::clone(&handle), self.clone(), Rng::from_seed(rng.u64()));
+        let rng = Rng::from_seed(rng.u64());
+        let (disk, pace_rng) = (self.clone(), rng.clone());
+        let disk = SimDisk {
+            log: LogFile::both(&handle),
+            witness: self.witness(),
+            on_witness: Arc::new(move |bytes| handle.write_witness(bytes)),
+            pace: Arc::new(move || disk.commit_time(&pace_rng)),
+            files,
+            data_dir: directory.to_owned(),
+        };
+        (disk, rng)
     }
 
     pub(crate) fn witness(&self) -> Option<[u8; 32]> {

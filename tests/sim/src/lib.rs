@@ -1,7 +1,7 @@
 //! Runs whole servers (Raft, endpoint, leader tasks) in one thread on virtual time. Network, disks,
 //! gossip and clients are simulated, and one seed determines every random decision.
 //!
-//! Sockets, HTTP and the gossip protocol are not simulated here; the process tests cover them.
+//! [`outage`] runs whole nodes instead, with gossip, HTTP and the adapters on simulated sockets.
 //! README.md explains how to run the simulator and how to add a scenario.
 //!
 //! | module | what |
@@ -15,6 +15,7 @@
 //! | `client`, `restorer`, `history` | send requests and record the responses |
 //! | `objects`, `linear` | sequential models of the objects, and the linearizability checker |
 //! | `invariants/` | rules that must hold at all times, one per file |
+//! | `panics` | collects the panics of a run |
 //! | `trace` | log of a run, identical for identical seeds |
 
 #[cfg(not(any(tokio_unstable, clippy)))]
@@ -30,6 +31,8 @@ mod linear;
 mod nemesis;
 mod net;
 mod objects;
+pub mod outage;
+mod panics;
 mod restorer;
 mod run;
 mod scenario;

@@ -1,10 +1,9 @@
 //! Runs one scenario: servers form a cluster, clients send requests and faults happen. Then all
 //! faults are repaired, and everything must work again within a limited time.
 
-use std::cell::RefCell;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use model::range::KeyRangeV1;
@@ -18,7 +17,7 @@ use crate::history::Counts;
 use crate::net::node_id;
 use crate::scenario::Scenario;
 use crate::world::{Running, World};
-use crate::{nemesis, restorer};
+use crate::{nemesis, panics, restorer};
 
 /// Maximum time until the servers have formed a cluster.
 const FORM_MAX: Duration = Duration::from_secs(30);
@@ -57,67 +56,30 @@ pub struct Report {
     pub time: Duration,
 }
 
-thread_local! {
-    /// The first panic on this thread. It is stored here, because Tokio does not report panics of
-    /// tasks.
-    static PANIC: RefCell<Option<String>> = const { RefCell::new(None) };
-}
-
-fn keep_panics() {
-    static ONCE: Once = Once::new();
-    ONCE.call_once(|| {
-        let before = std::panic::take_hook();
-        std::panic::set_hook(Box::new(move |info| {
-            PANIC.with_borrow_mut(|kept| {
-                kept.get_or_insert_with(|| info.to_string());
-            });
-            if std::thread::current().name() != Some(SILENT) {
-                before(info);
-            }
-        }));
-    });
-}
-
-/// Name of the threads whose panics are not printed. These panics are only reported in [`Report`].
-const SILENT: &str = "simulation";
-
 /// Runs a scenario on a new thread.
 ///
 /// # Panics
 /// Panics if the thread cannot be started.
 pub fn run(scenario: Scenario) -> Report {
-    keep_panics();
-    let thread = std::thread::Builder::new().name(SILENT.to_owned());
-    let run = move || {
+    panics::on_silent_thread(move || {
         server::planted::plant(scenario.bug);
         zookeeper_core::planted::plant(scenario.zookeeper_bug);
         server::sim::run(scenario.seed, play(scenario))
-    };
-    let joined = thread.spawn(run).expect("a thread").join();
-    joined.expect("a run reports its panics")
+    })
 }
 
 async fn play(scenario: Scenario) -> Report {
     let world = World::new(scenario);
-    let told = async {
-        // Collects panics of the simulation and of the servers' tasks.
-        loop {
-            sleep(Duration::from_millis(50)).await;
-            if let Some(panic) = PANIC.with_borrow_mut(Option::take) {
-                world.fail(format!("panic: {panic}"));
-            }
-        }
-    };
     let observing = Arc::clone(&world).observe();
     tokio::select! {
         biased;
         () = world.failed.cancelled() => {}
-        () = told => {}
+        panic = panics::next(Duration::from_millis(50)) => world.fail(panic),
         () = observing => {}
         () = story(&world) => {}
     }
-    if let Some(panic) = PANIC.with_borrow_mut(Option::take) {
-        world.fail(format!("panic: {panic}"));
+    if let Some(panic) = panics::take() {
+        world.fail(panic);
     }
     let report = report(&world);
     world.tasks.stop();

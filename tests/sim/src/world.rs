@@ -11,14 +11,13 @@ use model::backend::Backend;
 use model::gossip::members::MemberState;
 use rt::{Clock, Rng, Tasks};
 use server::planted::Bug;
-use server::sim::{SimComponents, SimDisk, SimHost, SimServer};
+use server::sim::{SimComponents, SimHost, SimServer};
 use server::{BootstrapMode, Config};
 use tempfile::TempDir;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use crate::disk::{Death, Disk, LogFile};
-use crate::files::SimFiles;
+use crate::disk::{Death, Disk};
 use crate::gossip::{Gossip, View, name};
 use crate::history::History;
 use crate::invariants::{Invariants, Sight};
@@ -354,19 +353,7 @@ impl World {
         up: CancellationToken,
         host: Arc<SimHost>,
     ) -> SimComponents {
-        let handle = disk.open(up.clone());
-        let files =
-            SimFiles::new(Arc::clone(&handle), disk.clone(), Rng::from_seed(self.rng.u64()));
-        let rng = Rng::from_seed(self.rng.u64());
-        let witness = disk.witness();
-        let on_witness = {
-            let handle = Arc::clone(&handle);
-            move |bytes: &[u8; 32]| handle.write_witness(bytes)
-        };
-        let pace = {
-            let (disk, rng) = (disk.clone(), rng.clone());
-            move || disk.commit_time(&rng)
-        };
+        let (sim_disk, rng) = disk.attach(up.clone(), directory, &self.rng);
         let on_fault = {
             let (world, up, disk) = (Arc::downgrade(self), up.clone(), disk.clone());
             move |what: &str| {
@@ -386,14 +373,7 @@ impl World {
         };
         SimComponents {
             transport: self.net.transport(number, up),
-            disk: SimDisk {
-                log: LogFile::both(&handle),
-                witness,
-                on_witness: Arc::new(on_witness),
-                pace: Arc::new(pace),
-                files,
-                data_dir: directory.to_owned(),
-            },
+            disk: sim_disk,
             on_fault: Arc::new(on_fault),
             gossip: Arc::new(View(Arc::clone(&self.gossip))),
             host,

@@ -1,0 +1,83 @@
+//! The requests of Consul's HTTP API.
+
+use std::net::SocketAddr;
+
+use serde_json::{Value, json};
+
+use super::connections::{HttpRequest, HttpResponse};
+use super::{Connections, HEARTBEAT_SECONDS, INSTANCE_PORT, Instance, elements, text};
+use crate::outage::scenario::AgentId;
+use crate::outage::settings::CONSUL_PORT;
+
+pub(super) const LEASE_SECONDS: u64 = 3 * HEARTBEAT_SECONDS;
+
+pub(in crate::outage) async fn send(
+    connections: &mut Connections,
+    agent: AgentId,
+    method: &str,
+    path: &str,
+    body: &Value,
+) -> Result<HttpResponse, String> {
+    let (to, credentials) =
+        (SocketAddr::new(agent.ip(), CONSUL_PORT), format!("Bearer {}", connections.token));
+    connections.send(HttpRequest { to, method, path, credentials, body }).await
+}
+
+pub(super) async fn register(
+    connections: &mut Connections,
+    agent: AgentId,
+    instance: Instance,
+) -> Result<(), String> {
+    let service = json!({
+        "ID": instance.id(), "Name": instance.service, "Address": instance.ip, "Port": INSTANCE_PORT,
+        "Check": {"TTL": format!("{LEASE_SECONDS}s"), "Status": "passing"},
+    });
+    send(connections, agent, "PUT", "/v1/agent/service/register", &service)
+        .await?
+        .success()
+        .map(drop)
+}
+
+pub(super) async fn renew(
+    connections: &mut Connections,
+    agent: AgentId,
+    instance: Instance,
+) -> Result<bool, String> {
+    let path = format!("/v1/agent/check/pass/service:{}", instance.id());
+    send(connections, agent, "PUT", &path, &Value::Null).await?.is_found()
+}
+
+pub(super) async fn deregister(
+    connections: &mut Connections,
+    agent: AgentId,
+    instance: Instance,
+) -> Result<(), String> {
+    let path = format!("/v1/agent/service/deregister/{}", instance.id());
+    send(connections, agent, "PUT", &path, &Value::Null).await?.is_found().map(drop)
+}
+
+/// Returns the healthy instances of a service, and the index of the answer.
+pub(super) async fn healthy(
+    connections: &mut Connections,
+    agent: AgentId,
+    service: &str,
+) -> Result<(Vec<String>, Option<u64>), String> {
+    let path = format!("/v1/health/service/{service}?passing");
+    let response = send(connections, agent, "GET", &path, &Value::Null).await?;
+    let index = response.index;
+    Ok((addresses(&response.json()?), index))
+}
+
+/// Runs the prepared query that has the name of a service.
+pub(super) async fn query(
+    connections: &mut Connections,
+    agent: AgentId,
+    service: &str,
+) -> Result<Vec<String>, String> {
+    let path = format!("/v1/query/{service}/execute");
+    Ok(addresses(&send(connections, agent, "GET", &path, &Value::Null).await?.json()?["Nodes"]))
+}
+
+fn addresses(rows: &Value) -> Vec<String> {
+    elements(rows).map(|row| text(&row["Service"]["Address"])).collect()
+}

@@ -1,0 +1,37 @@
+//! Chooses the agent for each request of a client.
+
+use rt::Rng;
+
+use crate::outage::scenario::{AgentId, Moves, Route};
+
+/// The agents of a client, and the one that it uses now.
+pub(super) struct Rotation {
+    route: Route,
+    at: usize,
+    /// Number of agents that have failed the current request.
+    failures: usize,
+}
+
+impl Rotation {
+    pub(super) fn new(route: Route) -> Self {
+        Self { route, at: 0, failures: 0 }
+    }
+
+    pub(super) fn agent(&self) -> AgentId {
+        self.route.1[self.at % self.route.1.len()]
+    }
+
+    pub(super) fn on_success(&mut self, rng: &Rng) {
+        self.failures = 0;
+        if self.route.0 == Moves::EachRequest {
+            self.at = rng.below(self.route.1.len() as u64) as usize;
+        }
+    }
+
+    /// Moves to the next agent. Returns false if each agent has failed, so that the client should pause.
+    pub(super) fn on_error(&mut self) -> bool {
+        self.at += 1;
+        self.failures = (self.failures + 1) % self.route.1.len();
+        self.failures > 0
+    }
+}

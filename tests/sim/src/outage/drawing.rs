@@ -1,0 +1,309 @@
+//! Draws a scenario from a seed. Changing this file changes what seeds mean.
+
+use std::collections::BTreeSet;
+
+use rt::Rng;
+
+use super::scenario::{
+    AgentId, CallerKind, Halt, Moves, OutageScenario, ProviderKind, Route, Step, Subject,
+};
+
+const CALLERS: [CallerKind; 7] = [
+    CallerKind::Consul,
+    CallerKind::Query,
+    CallerKind::Dns,
+    CallerKind::Nacos,
+    CallerKind::NacosGrpc,
+    CallerKind::Eureka,
+    CallerKind::Polaris,
+];
+const HALTS: [Halt; 5] = [Halt::Kill, Halt::Kill, Halt::Freeze, Halt::PowerOff, Halt::Terminate];
+
+/// The shortest and longest seconds for which faults last after the last change, each with its share
+/// of 10,000 outages. Long outages are rare, because their cost grows with their length.
+const DURATIONS: [(u64, u64, u64); 6] = [
+    (1, 5, 1_500),
+    (5, 30, 3_000),
+    (30, 90, 4_500),
+    (90, 600, 950),
+    (600, 4 * 3_600, 48),
+    (4 * 3_600, 96 * 3_600, 2),
+];
+/// Seconds for which callers go on after the last repair. The longest lease ends within them, also
+/// after a new leader has extended it.
+const AFTERMATH_SECONDS: u64 = 75;
+
+struct Drawing {
+    rng: Rng,
+    agents: Vec<AgentId>,
+    clients: Vec<AgentId>,
+    subjects: Vec<Subject>,
+    steps: Vec<Step>,
+    /// The kind and the agents of each program, or `None` once it has ended.
+    providers: Vec<Option<(ProviderKind, Route)>>,
+    halted: BTreeSet<AgentId>,
+    /// Agents that never return.
+    lost: BTreeSet<AgentId>,
+}
+
+impl OutageScenario {
+    /// Draws a scenario with one or two outages. Every third seed has only servers.
+    pub fn draw(seed: u64) -> Self {
+        // The run itself draws from `seed`.
+        let rng = Rng::from_seed(!seed);
+        let mut scenario = Self {
+            seed,
+            client_agents: if seed.is_multiple_of(3) { 0 } else { 2 + rng.below(2) as u8 },
+            has_acls: rng.below(4) == 0,
+            has_gossip_key: rng.below(3) == 0,
+            clock_skew_ms: [0, 50, 1_000][rng.below(3) as usize],
+            steps: Vec::new(),
+        };
+        let agents = scenario.agents();
+        let mut drawing = Drawing {
+            rng,
+            clients: agents.iter().copied().filter(|id| !id.is_server()).collect(),
+            agents,
+            subjects: Vec::new(),
+            steps: Vec::new(),
+            providers: Vec::new(),
+            halted: BTreeSet::new(),
+            lost: BTreeSet::new(),
+        };
+        drawing.begin();
+        drawing.outage();
+        if drawing.one_in(4) {
+            drawing.wait(1, 40);
+            drawing.outage();
+        }
+        drawing.steps.push(Step::Wait(AFTERMATH_SECONDS));
+        scenario.steps = drawing.steps;
+        scenario
+    }
+}
+
+impl Drawing {
+    fn one_in(&self, cases: u64) -> bool {
+        self.rng.below(cases) == 0
+    }
+
+    fn pick<T: Copy>(&self, items: &[T]) -> T {
+        items[self.rng.below(items.len() as u64) as usize]
+    }
+
+    fn shuffled<T>(&self, items: impl IntoIterator<Item = T>) -> Vec<T> {
+        let mut items: Vec<T> = items.into_iter().collect();
+        self.rng.shuffle(&mut items);
+        items
+    }
+
+    fn wait(&mut self, least: u64, most: u64) {
+        self.steps.push(Step::Wait(least + self.rng.below(most - least + 1)));
+    }
+
+    /// Returns an agent that runs, if there is one.
+    fn running_agent(&self) -> AgentId {
+        let agents = self.shuffled(self.agents.iter().copied());
+        agents.iter().copied().find(|id| !self.halted.contains(id)).unwrap_or(agents[0])
+    }
+
+    /// Draws the agents of a client. `ways` are the ways in which it can move; none for Consul's API.
+    fn route(&self, ways: &[Moves]) -> Route {
+        let uses_servers = self.clients.is_empty() || self.one_in(4);
+        match (ways, uses_servers) {
+            ([], true) => Route(Moves::Never, vec![self.pick(&AgentId::SERVERS)]),
+            ([], false) => Route(Moves::Never, vec![self.pick(&self.clients)]),
+            (_, true) => Route(self.pick(ways), self.shuffled(AgentId::SERVERS)),
+            (_, false) => Route(Moves::OnError, vec![self.pick(&self.clients)]),
+        }
+    }
+
+    /// Chooses the subjects, and starts their providers and callers.
+    fn begin(&mut self) {
+        let kinds = self.shuffled(ProviderKind::ALL);
+        for kind in kinds.into_iter().take(2 + self.rng.below(2) as usize) {
+            self.subjects.push(Subject::Service(kind));
+            for _ in 0..=self.rng.below(2) {
+                self.start_provider(kind);
+            }
+        }
+        if self.one_in(2) {
+            self.subjects.push(Subject::Persistent);
+            self.steps.extend([1, 2].map(|number| Step::Register(AgentId::S1, number)));
+        }
+        if self.one_in(3) {
+            self.subjects.push(Subject::File);
+            self.steps.push(Step::Publish(AgentId::S1));
+        }
+        self.steps.push(Step::Wait(2));
+        for subject in self.subjects.clone() {
+            self.start_caller(subject);
+            self.start_caller(subject);
+        }
+        if self.clients.is_empty() {
+            self.steps.push(Step::ProbeReadiness);
+        }
+        self.wait(12, 25);
+    }
+
+    fn start_provider(&mut self, kind: ProviderKind) {
+        let route = self.route(match kind {
+            ProviderKind::Consul => &[],
+            ProviderKind::Nacos | ProviderKind::Eureka => &[Moves::OnError, Moves::EachRequest],
+            ProviderKind::NacosGrpc | ProviderKind::Polaris => &[Moves::OnError],
+        });
+        self.providers.push(Some((kind, route.clone())));
+        self.steps.push(Step::Start(kind, route));
+    }
+
+    fn start_caller(&mut self, subject: Subject) {
+        let kind = if subject == Subject::File { CallerKind::Nacos } else { self.pick(&CALLERS) };
+        let route = self.route(match kind {
+            CallerKind::Consul | CallerKind::Query | CallerKind::Dns => &[],
+            CallerKind::Nacos | CallerKind::Eureka => &[Moves::OnError, Moves::EachRequest],
+            CallerKind::NacosGrpc | CallerKind::Polaris => &[Moves::OnError],
+        });
+        self.steps.push(Step::Call(kind, subject, route));
+    }
+
+    /// Adds a fault, further faults and changes while it lasts, and the repair.
+    fn outage(&mut self) {
+        self.fault();
+        let shortest = self.one_in(8);
+        for _ in 0..if shortest { 0 } else { 1 + self.rng.below(4) } {
+            self.wait(0, 15);
+            match self.rng.below(6) {
+                0 => self.fault(),
+                1 => self.restart(),
+                _ => self.change(),
+            }
+        }
+        let mut share = self.rng.below(10_000);
+        let is_drawn = |(_, _, own): &(u64, u64, u64)| {
+            share.checked_sub(*own).map(|rest| share = rest).is_none()
+        };
+        let (least, most, _) = DURATIONS.into_iter().find(is_drawn).unwrap_or(DURATIONS[0]);
+        self.wait(least, most);
+        self.repair();
+    }
+
+    fn fault(&mut self) {
+        let servers = self.shuffled(AgentId::SERVERS);
+        let (one, other, third) = (servers[0], servers[1], servers[2]);
+        let rest = |of: AgentId| self.agents.iter().copied().filter(move |id| *id != of);
+        match self.rng.below(if self.clients.is_empty() { 8 } else { 13 }) {
+            0 => self.halt(&[one]),
+            1 | 2 => self.halt(&[one, other]),
+            3 => self.halt(&servers),
+            4 => self.steps.extend(Step::partition(&[one], &rest(one).collect::<Vec<_>>())),
+            // The third server still reaches both.
+            5 => self.steps.extend(Step::partition(&[one], &[other])),
+            6 => {
+                let (deaf, is_incoming) = (self.pick(&self.agents), self.one_in(2));
+                let others = self.shuffled(rest(deaf));
+                let count = 1 + self.rng.below(others.len() as u64) as usize;
+                let cut = |id| if is_incoming { Step::Cut(id, deaf) } else { Step::Cut(deaf, id) };
+                self.steps.extend(others.into_iter().take(count).map(cut));
+            }
+            7 if self.one_in(2) => {
+                self.steps.extend(Step::partition(&[one], &[other, third]));
+                self.steps.extend(Step::partition(&[other], &[third]));
+            }
+            // One server is cut off together with some of the client agents.
+            7 => {
+                let clients = self.shuffled(self.clients.iter().copied());
+                let (near, far) = clients.split_at(clients.len() / 2);
+                let (these, those) = ([&[one], near].concat(), [&[other, third], far].concat());
+                self.steps.extend(Step::partition(&these, &those));
+            }
+            8 => self.steps.extend(Step::partition(&self.clients, &servers)),
+            9 => self.steps.extend(Step::partition(&[self.pick(&self.clients)], &servers)),
+            10 => self.halt(&[self.pick(&self.clients)]),
+            11 => self.halt(&[one, other, third, self.pick(&self.clients)]),
+            _ if self.one_in(3) => {
+                self.steps.push(Step::BlockGossipAndPorts(self.pick(&self.clients)))
+            }
+            _ => self.steps.push(Step::BlockGossip(self.pick(&self.clients))),
+        }
+    }
+
+    /// Halts agents in the same way. The programs that have only one of them end with its machine.
+    fn halt(&mut self, agents: &[AgentId]) {
+        let how = self.pick(&HALTS);
+        for agent in agents {
+            self.halted.insert(*agent);
+            self.steps.push(Step::Halt(*agent, how));
+            for (number, provider) in self.providers.iter_mut().enumerate() {
+                if provider
+                    .take_if(|(_, route)| how == Halt::PowerOff && route.1 == [*agent])
+                    .is_some()
+                {
+                    self.steps.push(Step::Vanish(number));
+                }
+            }
+        }
+    }
+
+    /// Restarts an agent that runs, or starts one that was halted.
+    fn restart(&mut self) {
+        let agent = self.pick(&self.agents);
+        if self.lost.contains(&agent) {
+            return;
+        }
+        if !self.halted.remove(&agent) {
+            let polite = if agent.is_server() { Halt::Terminate } else { Halt::Leave };
+            self.steps.push(Step::Halt(agent, self.pick(&[Halt::Kill, Halt::Terminate, polite])));
+            self.wait(0, 3);
+        }
+        self.steps.push(Step::Revive(agent));
+    }
+
+    fn change(&mut self) {
+        match self.pick(&self.subjects) {
+            subject if self.one_in(8) => self.start_caller(subject),
+            Subject::File => self.steps.push(Step::Publish(self.running_agent())),
+            // Opposite changes at two agents, which may be on different sides of a cut.
+            Subject::Persistent => {
+                let (old, new) = self.pick(&[(1, 3), (2, 3), (3, 1)]);
+                for (removed, added) in [(old, new), (new, old)] {
+                    let agent = self.running_agent();
+                    self.steps.extend([Step::Register(agent, added), Step::Remove(agent, removed)]);
+                    self.wait(2, 6);
+                }
+            }
+            Subject::Service(kind) => {
+                let is_own =
+                    |number: &usize| matches!(self.providers[*number], Some((it, _)) if it == kind);
+                let old = self.shuffled((0..self.providers.len()).filter(is_own)).pop();
+                if old.is_none() || !self.one_in(3) {
+                    self.start_provider(kind);
+                    self.wait(3, 8);
+                }
+                if let Some(number) = old {
+                    self.providers[number] = None;
+                    let end = self.pick(&[Step::Stop, Step::Stop, Step::Crash, Step::Vanish]);
+                    self.steps.push(end(number));
+                }
+            }
+        }
+    }
+
+    /// Ends the faults in any order. Sometimes an agent never returns, but a majority of servers does.
+    fn repair(&mut self) {
+        let mut repairs = vec![Step::Heal];
+        for agent in self.halted.clone() {
+            let is_needed = agent.is_server() && self.lost.iter().any(|it| it.is_server());
+            if self.lost.contains(&agent) || (!is_needed && self.one_in(6)) {
+                self.lost.insert(agent);
+            } else {
+                self.halted.remove(&agent);
+                repairs.push(Step::Revive(agent));
+            }
+        }
+        let pause_max = self.pick(&[0, 0, 3, 40]);
+        for repair in self.shuffled(repairs) {
+            self.steps.push(repair);
+            self.wait(0, pause_max);
+        }
+    }
+}

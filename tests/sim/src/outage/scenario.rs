@@ -1,0 +1,206 @@
+//! What happens in a run.
+
+use std::fmt;
+use std::net::IpAddr;
+
+use serde::Serialize;
+
+/// The settings and the steps of one run.
+#[derive(Debug, Clone, Default)]
+pub struct OutageScenario {
+    /// Determines all random choices of the agents, the network and the clients.
+    pub seed: u64,
+    /// Number of client agents, at most three. There are always three servers.
+    pub client_agents: u8,
+    /// Whether requests need tokens.
+    pub has_acls: bool,
+    /// Whether gossip is encrypted.
+    pub has_gossip_key: bool,
+    /// Largest difference between the clocks of two machines, in milliseconds.
+    pub clock_skew_ms: u64,
+    /// The steps. They begin when the cluster has formed, with [`AgentId::S1`] as its leader.
+    pub steps: Vec<Step>,
+}
+
+/// One of the agents.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+#[expect(missing_docs, reason = "three servers and three client agents")]
+pub enum AgentId {
+    S1,
+    S2,
+    S3,
+    C1,
+    C2,
+    C3,
+}
+
+/// The program that runs an instance. Each kind has a service of its own.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ProviderKind {
+    /// Registers through Consul's API, with a TTL check.
+    Consul,
+    /// Sends heartbeats of Nacos over HTTP.
+    Nacos,
+    /// Keeps a connection of Nacos over gRPC.
+    NacosGrpc,
+    /// Sends heartbeats of Eureka.
+    Eureka,
+    /// Sends heartbeats of Polaris.
+    Polaris,
+}
+
+/// The protocol with which a caller asks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CallerKind {
+    /// Consul's health endpoint.
+    Consul,
+    /// A prepared query over HTTP.
+    Query,
+    /// DNS.
+    Dns,
+    /// Nacos over HTTP, which is the only protocol for [`Subject::File`].
+    Nacos,
+    /// A subscription of Nacos over gRPC.
+    NacosGrpc,
+    /// Eureka's whole registry.
+    Eureka,
+    /// Polaris.
+    Polaris,
+}
+
+/// What a caller asks for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Subject {
+    /// The instances of these programs.
+    Service(ProviderKind),
+    /// Persistent instances of Nacos, without a health check.
+    Persistent,
+    /// A configuration file.
+    File,
+}
+
+/// When a client changes its agent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Moves {
+    /// It has one agent, as with DNS and Consul's API.
+    Never,
+    /// It stays until a request fails.
+    OnError,
+    /// It takes any agent for each request, as behind a load balancer.
+    EachRequest,
+}
+
+/// The agents of a client. It begins with the first one.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Route(pub Moves, pub Vec<AgentId>);
+
+/// How the process of an agent stops to work.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Halt {
+    /// SIGKILL.
+    Kill,
+    /// SIGTERM, without leaving the cluster.
+    Terminate,
+    /// SIGTERM, and the agent leaves the cluster.
+    Leave,
+    /// SIGSTOP.
+    Freeze,
+    /// The machine is switched off, and a server's disk loses part of what was not synced.
+    PowerOff,
+}
+
+/// One step of a scenario. A step that does not apply, such as halting a dead agent, is skipped.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Step {
+    /// Lets this many seconds pass.
+    Wait(u64),
+    /// Starts a program with an instance. Programs are numbered from 0 in the order of their starts.
+    Start(ProviderKind, Route),
+    /// The program deregisters and ends.
+    Stop(usize),
+    /// The program is killed, which closes its connections.
+    Crash(usize),
+    /// The machine of the program is switched off.
+    Vanish(usize),
+    /// Starts a caller, which asks until the end of the run.
+    Call(CallerKind, Subject, Route),
+    /// Starts a load balancer that probes the readiness of all servers.
+    ProbeReadiness,
+    /// Registers the persistent instance with this number at an agent.
+    Register(AgentId, u8),
+    /// Removes the persistent instance with this number at an agent.
+    Remove(AgentId, u8),
+    /// Publishes a new version of the file at an agent.
+    Publish(AgentId),
+    /// Halts an agent.
+    Halt(AgentId, Halt),
+    /// Starts or thaws an agent.
+    Revive(AgentId),
+    /// Drops all packets from the first agent to the second one.
+    Cut(AgentId, AgentId),
+    /// Drops the datagrams and new connections of other agents to this one.
+    BlockGossip(AgentId),
+    /// Like [`Step::BlockGossip`], and also drops connections to the instances of this agent.
+    BlockGossipAndPorts(AgentId),
+    /// Ends all faults of the network.
+    Heal,
+}
+
+impl OutageScenario {
+    /// Returns the servers and the client agents.
+    pub fn agents(&self) -> Vec<AgentId> {
+        let clients = AgentId::CLIENTS.into_iter().take(self.client_agents.into());
+        AgentId::SERVERS.into_iter().chain(clients).collect()
+    }
+}
+
+impl Step {
+    /// Returns the steps that cut each of the first agents from each of the others, in both directions.
+    pub fn partition(these: &[AgentId], those: &[AgentId]) -> Vec<Self> {
+        let pairs = these.iter().flat_map(|one| those.iter().map(move |other| (*one, *other)));
+        pairs.flat_map(|(one, other)| [Self::Cut(one, other), Self::Cut(other, one)]).collect()
+    }
+}
+
+impl AgentId {
+    /// The servers.
+    pub const SERVERS: [Self; 3] = [Self::S1, Self::S2, Self::S3];
+    /// The client agents that a scenario can have.
+    pub const CLIENTS: [Self; 3] = [Self::C1, Self::C2, Self::C3];
+
+    pub(super) fn is_server(self) -> bool {
+        Self::SERVERS.contains(&self)
+    }
+
+    pub(super) fn ip(self) -> IpAddr {
+        [10, 0, 0, self as u8 + 1].into()
+    }
+}
+
+impl fmt::Display for AgentId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(["s1", "s2", "s3", "c1", "c2", "c3"][*self as usize])
+    }
+}
+
+impl ProviderKind {
+    /// All kinds.
+    pub const ALL: [Self; 5] =
+        [Self::Consul, Self::Nacos, Self::NacosGrpc, Self::Eureka, Self::Polaris];
+
+    pub(super) fn service(self) -> &'static str {
+        ["consul-ttl", "nacos-http", "nacos-grpc", "eureka", "polaris"][self as usize]
+    }
+}
+
+impl Subject {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Service(kind) => kind.service(),
+            Self::Persistent => "persistent",
+            Self::File => "file",
+        }
+    }
+}

@@ -1,0 +1,27 @@
+//! Tests that a seed always produces the same run.
+
+use sim::outage::{OutageScenario, run};
+
+use crate::{LOG_FILTER, variable};
+
+#[test]
+fn a_seed_repeats_with_each_request_and_line_of_the_log() {
+    let count = variable("SEEDS").map_or(6, |text| text.parse().expect("SEEDS is a number"));
+    for seed in 1..=count {
+        let scenario = OutageScenario::draw(seed);
+        let [first, second] = [(); 2].map(|()| run(&scenario, Some(LOG_FILTER)));
+        let [one, other] = [&first, &second].map(|it| String::from_utf8_lossy(&it.trace));
+        assert!(one.contains("[s1] INFO") && one.contains("STEP"), "seed {seed} has a trace");
+        let differing = one.lines().zip(other.lines()).find(|(one, other)| one != other);
+        assert_eq!(differing, None, "seed {seed}");
+        assert!(one == other && first.history == second.history, "seed {seed}");
+    }
+}
+
+#[test]
+fn logging_changes_no_run() {
+    let scenario = OutageScenario::draw(1);
+    let [silent, logged] = [None, Some("debug,openraft=off")].map(|filter| run(&scenario, filter));
+    assert!(logged.trace.len() > silent.trace.len());
+    assert!(silent.history == logged.history);
+}

@@ -1,0 +1,211 @@
+//! Scenarios in which earlier releases gave wrong answers. `S1` is the leader when they begin.
+
+use sim::outage::AgentId::{C1, C2, C3, S1, S2, S3};
+use sim::outage::Step::{
+    BlockGossip, Call, Crash, Halt, Heal, ProbeReadiness, Publish, Register, Remove, Revive, Start,
+    Stop, Vanish, Wait,
+};
+use sim::outage::{
+    AgentId, CallerKind, Halt as How, Judge, Moves, OutageScenario, ProviderKind, Route, Step,
+    Subject,
+};
+
+use crate::check;
+
+const NACOS: Subject = Subject::Service(ProviderKind::Nacos);
+const NACOS_GRPC: Subject = Subject::Service(ProviderKind::NacosGrpc);
+const EUREKA: Subject = Subject::Service(ProviderKind::Eureka);
+const CONSUL: Subject = Subject::Service(ProviderKind::Consul);
+
+fn using(agents: &[AgentId]) -> Route {
+    Route(Moves::OnError, agents.into())
+}
+
+fn only(agent: AgentId) -> Route {
+    Route(Moves::Never, vec![agent])
+}
+
+fn assert_passes(client_agents: u8, has_acls: bool, steps: &[&[Step]]) {
+    let steps = steps.concat();
+    let scenario = OutageScenario { seed: 1, client_agents, has_acls, steps, ..Default::default() };
+    let (report, problems) = check(&scenario, &mut Judge::start().expect("a judge"));
+    assert!(problems.is_empty(), "\n{}", problems.join("\n"));
+    assert!(report.history.contains(r#""values":["#), "callers have asked");
+}
+
+#[test]
+fn without_faults_each_caller_finds_each_kind_of_instance() {
+    use CallerKind::{Consul, Dns, Eureka, Nacos, NacosGrpc, Polaris, Query};
+    let route = |kind| if kind == ProviderKind::Consul { only(C1) } else { using(&[C1]) };
+    let starts = ProviderKind::ALL.map(|kind| Start(kind, route(kind)));
+    let mut calls = vec![Call(Nacos, Subject::File, using(&[C2]))];
+    for subject in ProviderKind::ALL.map(Subject::Service).into_iter().chain([Subject::Persistent])
+    {
+        calls.extend([Consul, Query, Dns].map(|kind| Call(kind, subject, only(C2))));
+        calls.extend(
+            [Nacos, NacosGrpc, Eureka, Polaris].map(|kind| Call(kind, subject, using(&[C2]))),
+        );
+    }
+    let writes = [Register(C1, 1), Publish(C1), Wait(2)];
+    let ends = [Wait(15), Stop(0), Stop(1), Stop(2), Stop(3), Stop(4), Remove(C1, 1), Wait(15)];
+    for has_acls in [false, true] {
+        assert_passes(2, has_acls, &[&starts, &writes, &calls, &ends]);
+    }
+}
+
+#[test]
+fn the_later_change_counts_when_a_partition_heals() {
+    let before = [
+        Register(S1, 5),
+        Wait(2),
+        Call(CallerKind::Nacos, Subject::Persistent, using(&[S1])),
+        Call(CallerKind::Dns, Subject::Persistent, only(S3)),
+        Wait(15),
+    ];
+    let during = [
+        Wait(10),
+        Register(S3, 6),
+        Remove(S3, 5),
+        Wait(4),
+        Register(S1, 5),
+        Remove(S1, 6),
+        Wait(15),
+        Heal,
+        Wait(60),
+    ];
+    assert_passes(0, false, &[&before, &Step::partition(&[S3], &[S1, S2]), &during]);
+}
+
+#[test]
+fn the_last_server_takes_heartbeats_and_drops_crashed_instances() {
+    for how in [How::Kill, How::PowerOff] {
+        let kinds = [ProviderKind::Nacos, ProviderKind::Eureka];
+        let starts = kinds.map(|kind| Start(kind, using(&[S1, S2, S3])));
+        let steps = [
+            Wait(2),
+            Call(CallerKind::Nacos, NACOS, using(&[S3, S1, S2])),
+            Call(CallerKind::Eureka, EUREKA, using(&[S3, S1, S2])),
+            ProbeReadiness,
+            Wait(15),
+            Halt(S1, how),
+            Halt(S2, how),
+            Wait(40),
+            Crash(0),
+            Crash(1),
+            Wait(120),
+            Revive(S1),
+            Revive(S2),
+            Wait(60),
+        ];
+        assert_passes(0, false, &[&starts, &starts, &steps]);
+    }
+}
+
+#[test]
+fn a_server_that_lacks_only_the_leader_stays_current() {
+    let before = [
+        Start(ProviderKind::Nacos, using(&[S2])),
+        Publish(S2),
+        Wait(2),
+        Call(CallerKind::Nacos, NACOS, using(&[S3])),
+        Call(CallerKind::Eureka, NACOS, using(&[S3])),
+        Call(CallerKind::Dns, NACOS, only(S3)),
+        Call(CallerKind::Nacos, Subject::File, using(&[S3])),
+        Wait(15),
+    ];
+    let start = Start(ProviderKind::Nacos, using(&[S2]));
+    let during = [Wait(10), start, Wait(5), Stop(0), Publish(S2), Wait(100), Heal, Wait(30)];
+    assert_passes(0, false, &[&before, &Step::partition(&[S3], &[S1]), &during]);
+}
+
+#[test]
+fn a_server_that_is_cut_off_sends_its_subscribers_away() {
+    let start = Start(ProviderKind::Nacos, using(&[S2, S1, S3]));
+    let call = Call(CallerKind::NacosGrpc, NACOS, using(&[S3, S1, S2]));
+    let before = [start.clone(), Wait(2), call, Wait(15)];
+    let during = [Wait(10), start, Wait(5), Stop(0), Wait(70), Heal, Wait(30)];
+    assert_passes(0, false, &[&before, &Step::partition(&[S3], &[S1, S2]), &during]);
+}
+
+#[test]
+fn instances_that_die_with_their_agent_leave_the_answers() {
+    let starts =
+        |agent| [ProviderKind::Nacos, ProviderKind::Eureka].map(|it| Start(it, using(&[agent])));
+    let calls = [
+        Wait(2),
+        Call(CallerKind::Nacos, NACOS, using(&[C1])),
+        Call(CallerKind::Eureka, EUREKA, using(&[C1])),
+        Wait(15),
+    ];
+    let halts = [S1, S2, S3, C3].map(|agent| Halt(agent, How::PowerOff));
+    let rest = [Vanish(0), Vanish(1), Wait(130), Revive(S1), Revive(S2), Revive(S3), Wait(75)];
+    assert_passes(3, false, &[&starts(C3), &starts(C2), &calls, &halts, &rest]);
+}
+
+#[test]
+fn a_stopped_instance_does_not_return_with_the_servers() {
+    for end in [Stop, Crash] {
+        let start = Start(ProviderKind::NacosGrpc, using(&[S1, S2, S3]));
+        let steps = [
+            start.clone(),
+            start,
+            Wait(2),
+            Call(CallerKind::NacosGrpc, NACOS_GRPC, using(&[S3, S1, S2])),
+            Wait(15),
+            Halt(S1, How::Kill),
+            Halt(S2, How::Kill),
+            Wait(30),
+            end(0),
+            Wait(15),
+            Halt(S3, How::Terminate),
+            Revive(S3),
+            Wait(60),
+            Revive(S1),
+            Revive(S2),
+            Wait(75),
+        ];
+        assert_passes(0, false, &[&steps]);
+    }
+}
+
+#[test]
+fn services_behind_blocked_gossip_stay_in_use() {
+    let steps = [
+        Start(ProviderKind::Consul, only(C2)),
+        Wait(2),
+        Call(CallerKind::Dns, CONSUL, only(C1)),
+        Call(CallerKind::Consul, CONSUL, only(C1)),
+        Wait(15),
+        BlockGossip(C2),
+        Wait(100),
+        Heal,
+        Wait(30),
+    ];
+    assert_passes(2, false, &[&steps]);
+}
+
+#[test]
+fn a_server_that_starts_without_a_leader_answers_from_its_disk() {
+    let steps = [
+        Start(ProviderKind::Eureka, using(&[S1, S2, S3])),
+        Register(S1, 1),
+        Publish(S1),
+        Wait(2),
+        Call(CallerKind::Eureka, EUREKA, using(&[S3, S1, S2])),
+        Call(CallerKind::Nacos, Subject::File, using(&[S3, S1, S2])),
+        Call(CallerKind::Dns, Subject::Persistent, only(S3)),
+        Wait(15),
+        Halt(S1, How::Kill),
+        Halt(S2, How::Kill),
+        Halt(S3, How::Kill),
+        Wait(5),
+        Revive(S3),
+        Wait(60),
+        Revive(S1),
+        Revive(S2),
+        Wait(30),
+    ];
+    for has_acls in [false, true] {
+        assert_passes(0, has_acls, &[&steps]);
+    }
+}
