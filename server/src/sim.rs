@@ -5,10 +5,9 @@
 mod hosted;
 
 use std::future::Future;
+use std::io;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
-use std::{fmt, io};
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
@@ -23,83 +22,15 @@ use state::{State, WatchRegistry};
 
 use crate::config::Config;
 use crate::consensus::Consensus as _;
-use crate::raft::sim::{
-    LogId, RaftEnvironment, RaftMetrics, SharedBackend, StorageFaultHandler, WitnessMemory, disk,
-    look,
-};
-use crate::raft::{Raft, RaftConfig};
+use crate::raft::Raft;
+use crate::raft::sim::{LogId, RaftMetrics, look};
 use crate::start::{ServerComponents, StartError, assemble, raft_config};
 
 pub use crate::flood_join::FloodJoin;
-pub use crate::raft::sim::{FileSystem, RaftTransport, ReadableFile, WritableFile, step};
+pub use crate::raft::sim::{
+    FileSystem, RaftTransport, ReadableFile, SimDisk, SimStorage, WitnessHook, WritableFile, step,
+};
 pub use rt::host::SimHost;
-
-/// Function that is called before each write to the witness file, which stores the number of the
-/// last commit. The argument is the new content of the file. If the function returns an error, the
-/// write is rejected.
-pub type WitnessHook = dyn Fn(&[u8; 32]) -> io::Result<()> + Send + Sync;
-
-/// A simulated disk, as one run of a server sees it.
-#[derive(Clone)]
-pub struct SimDisk {
-    /// The log file and its journal.
-    pub log: [Arc<dyn redb::StorageBackend>; 2],
-    /// Content of the file `commit-seq`, which stores the number of the last commit. `None` if the
-    /// log is new.
-    pub witness: Option<[u8; 32]>,
-    /// Called before each write to the file `commit-seq`.
-    pub on_witness: Arc<WitnessHook>,
-    /// Returns how long the next commit takes.
-    pub pace: Arc<dyn Fn() -> Duration + Send + Sync>,
-    /// The file system for snapshots, with absolute paths.
-    pub files: Arc<dyn FileSystem>,
-    /// A real directory, in which archives are assembled.
-    pub data_dir: std::path::PathBuf,
-}
-
-impl fmt::Debug for SimDisk {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("SimDisk")
-    }
-}
-
-/// The storage of a server that [`crate::start()`] starts in a simulated process. It is the
-/// `storage` of that process's [`rt::host::SimMachine`].
-#[derive(Clone)]
-pub struct SimStorage {
-    /// The disk.
-    pub disk: SimDisk,
-    /// Called when storage fails. In production, the process would end at this point.
-    pub on_fault: Arc<dyn Fn(&str) + Send + Sync>,
-}
-
-impl SimStorage {
-    pub(crate) fn of_this_process() -> Option<Self> {
-        SimHost::current()?.machine()?.storage.as_ref()?.downcast_ref().cloned()
-    }
-
-    /// Starts Raft on this storage, without threads of its own.
-    pub(crate) async fn start_raft(
-        self,
-        config: &Config,
-        transport: Arc<dyn RaftTransport>,
-        clock: Clock,
-        tasks: &Tasks,
-    ) -> Result<Arc<Raft>, StartError> {
-        let Self { disk: from, on_fault } = self;
-        let witness = WitnessMemory::new(from.witness, from.on_witness);
-        let parts = RaftEnvironment {
-            transport,
-            disk: disk(from.log.map(SharedBackend), witness, from.pace, from.files),
-            stepping: crate::raft::sim::INLINE,
-            on_fault: StorageFaultHandler::new(move |what, place, _| {
-                on_fault(&format!("{place}: {what}"))
-            }),
-        };
-        let raft_config = RaftConfig { data_dir: Some(from.data_dir), ..raft_config(config) };
-        Ok(Raft::assemble(raft_config, parts, clock, tasks).await?)
-    }
-}
 
 /// The simulated environment of a server.
 pub struct SimComponents {
@@ -156,7 +87,9 @@ async fn start_here(
         components;
     let config = Arc::new(config);
     let storage = SimStorage { disk, on_fault };
-    let raft = storage.start_raft(&config, Arc::clone(&transport), clock.clone(), tasks).await?;
+    let raft = storage
+        .start_raft(raft_config(&config), Arc::clone(&transport), clock.clone(), tasks)
+        .await?;
     let components = ServerComponents {
         config,
         consensus: Arc::clone(&raft) as _,

@@ -63,7 +63,7 @@ pub async fn start(
     // This build contains the simulator. Outside of a simulation, Raft's elections would have no
     // random seed.
     #[cfg(feature = "sim")]
-    crate::sim::SimStorage::of_this_process().ok_or(StartError::Simulator)?;
+    raft::sim::SimStorage::of_this_process().ok_or(StartError::Simulator)?;
     let config = Arc::new(config);
     let address = config.rpc_bind;
     // Open the port before loading the data. A port that is already in use is the most common
@@ -129,8 +129,8 @@ async fn start_raft(
     tasks: &Tasks,
 ) -> Result<Arc<Raft>, StartError> {
     #[cfg(feature = "sim")]
-    if let Some(storage) = crate::sim::SimStorage::of_this_process() {
-        return storage.start_raft(config, Arc::new(pool), clock, tasks).await;
+    if let Some(storage) = raft::sim::SimStorage::of_this_process() {
+        return Ok(storage.start_raft(raft_config(config), Arc::new(pool), clock, tasks).await?);
     }
     Ok(Raft::start(raft_config(config), pool, clock, tasks).await?)
 }

@@ -2,6 +2,7 @@
 
 mod runtime;
 mod steps;
+mod storage;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,6 +10,7 @@ use std::time::Duration;
 pub(super) use self::runtime::DriftingRuntime;
 pub use self::steps::step;
 pub(super) use self::steps::stepped;
+pub use self::storage::{SimDisk, SimStorage, WitnessHook};
 pub(crate) use super::RaftEnvironment;
 pub(crate) use super::fault::StorageFaultHandler;
 pub(crate) use super::metrics::{RaftMetrics, look};
