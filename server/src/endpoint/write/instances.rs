@@ -49,7 +49,8 @@ impl Endpoint {
             state: &state,
             kind,
             is_strict: self.parts.config.acl.strict_service_permissions,
-            wall_ms: has_versions.then(|| self.parts.clock.wall_ms()),
+            has_versions,
+            wall_ms: self.parts.clock.wall_ms(),
         };
         let mut verdicts: Vec<Verdict> = statements.iter_mut().map(|it| judge.judge(it)).collect();
         let mut index = state.applied();
@@ -138,8 +139,10 @@ struct StatementJudge<'a> {
     state: &'a State,
     kind: Option<ClientKindV1>,
     is_strict: bool,
-    /// The time in Unix milliseconds. `None` while some server knows no versions of registrations.
-    wall_ms: Option<u64>,
+    /// Whether all servers know the versions of registrations.
+    has_versions: bool,
+    /// The time in Unix milliseconds.
+    wall_ms: u64,
 }
 
 impl StatementJudge<'_> {
@@ -162,14 +165,14 @@ impl StatementJudge<'_> {
         }
         statement.service = self.service_of(statement);
         let tables = self.state.clients(namespace);
-        match (self.wall_ms, &statement.content) {
-            (Some(wall_ms), _) => Ok(tables.judge_statement(kind, statement, wall_ms)),
-            (None, StatementContentV1::Change(change)) => Ok(tables.judge(kind, change).into()),
-            (None, StatementContentV1::Heard(_) | StatementContentV1::RemoveLeased(_)) => {
-                Err(RpcError::Protocol(
-                    "instances have no owners until all servers are upgraded".into(),
-                ))
+        match (self.has_versions, &statement.content) {
+            (true, _) | (false, StatementContentV1::RemoveLeased(_)) => {
+                Ok(tables.judge_statement(kind, statement, self.wall_ms))
             }
+            (false, StatementContentV1::Change(change)) => Ok(tables.judge(kind, change).into()),
+            (false, StatementContentV1::Heard(_)) => Err(RpcError::Protocol(
+                "instances have no owners until all servers are upgraded".into(),
+            )),
         }
     }
 
@@ -277,7 +280,13 @@ fn owned_registration(
 /// Returns the command for a cluster that still has servers of release 0.3.0 or older.
 fn without_versions(command: InstanceCommandV2) -> Command {
     let InstanceCommandV2 { kind, accessor, statements } = command;
-    let changes = statements.iter().filter_map(InstanceStatementV1::change).cloned().collect();
+    let changes = statements.into_iter().filter_map(|statement| match statement.content {
+        StatementContentV1::Change(change) => Some(change),
+        // The leader has just found that the instance has a lease, and no later change.
+        StatementContentV1::RemoveLeased(key) => Some(InstanceChangeV1::Deregister(key)),
+        StatementContentV1::Heard(_) => None,
+    });
+    let changes = changes.collect();
     Command::InstancesV1(Box::new(InstanceCommandV1 { kind, owner: accessor, changes }))
 }
 
