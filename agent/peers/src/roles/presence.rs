@@ -15,8 +15,9 @@ use crate::report::{NodeLiveness, OwnerState};
 const CERTAIN_AFTER: Duration = Duration::from_secs(15);
 
 /// Time in which the clients of an agent that has gone turn to another one, and in which those of an
-/// agent that has restarted return. Eureka's clients send a heartbeat every 30 s.
-const CLIENTS_MOVE_TIME: Duration = Duration::from_secs(45);
+/// agent that has restarted return. Eureka's clients send a heartbeat every 30 s, and gossip needs
+/// at least five more to notice a failure.
+const CLIENTS_MOVE_TIME: Duration = Duration::from_secs(40);
 
 /// A node that has instances of a topic, or had some.
 #[derive(Debug, Clone, Default)]

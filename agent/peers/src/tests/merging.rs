@@ -129,8 +129,8 @@ fn the_latest_change_of_a_client_counts_on_whichever_agent_it_was_made() {
 
     // The clients of a dead agent have time to move, and its removals stay.
     network.stop(1, false);
-    assert_eq!(answer(&mut network, &known, SECOND * 40), "moved new newer");
-    assert_eq!(answer(&mut network, &known, SECOND * 15), "moved newer");
+    assert_eq!(answer(&mut network, &known, SECOND * 39), "moved new newer");
+    assert_eq!(answer(&mut network, &known, SECOND * 11), "moved newer");
 }
 
 #[test]
