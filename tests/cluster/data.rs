@@ -105,7 +105,11 @@ fn check_newer(server: &Muster, release: &Path) {
     }
     // The heartbeat in the next check adds an owner.
     let owners = if release.file_name() < Some("0.4.0".as_ref()) { "" } else { "Heard by: data" };
-    assert_eq!(server.json("/v1/health/checks/orders")[0]["Notes"], owners);
+    let checks = server.json("/v1/health/checks/orders");
+    assert_eq!(
+        (&checks[1]["CheckID"], &checks[1]["Notes"]),
+        (&"service:h7:orders:80".into(), &owners.into())
+    );
     check_protocols(server);
     if release.ends_with("0.2.0-protocols") {
         return;

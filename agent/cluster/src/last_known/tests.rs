@@ -203,6 +203,7 @@ async fn last_answer_is_returned_without_servers_also_after_a_restart() {
     assert_eq!(agent.ask(&servers, "reader").await, seen("s2", false));
     servers.set_index(3);
     servers.set_up(true);
+    agent.last_known.contact.until_leader().await;
     assert_eq!(agent.ask(&servers, "reader").await, seen("s3", true));
     assert!(!agent.last_known.is_answering());
     agent.stop().await;

@@ -51,6 +51,7 @@ fn stored(index: u64) -> CatalogRegistration {
     let new = registration("a", 1);
     let mut instances = rows::expected_rows(ClientKindV1::Nacos, &new, &[], 0);
     Arc::make_mut(&mut instances[0].rows.checks[0]).notes = owners::notes(&["own".into()]);
+    Arc::make_mut(instances[0].details.as_mut().expect("details")).modify_index = LogIndex(index);
     let (subject, index) = (key(&add("a", 1)).1, LogIndex(index));
     CatalogRegistration { service: new.service, subject, index, lease: new.lease, instances }
 }
