@@ -21,6 +21,15 @@ use crate::http::response::ApiResponse;
 /// election takes less than a second.
 const ELECTION_TIME: Duration = Duration::from_secs(2);
 
+/// Returns how long a read of discovery waits for silent servers, if the agent has an answer of its own.
+fn silence_max(op: &Op) -> Duration {
+    match op {
+        // Before it fails over, the leader tries for two seconds to connect to another datacenter.
+        Op::PreparedQueryExecute(_) => cluster::SILENCE_MAX * 2,
+        _ => cluster::SILENCE_MAX,
+    }
+}
+
 /// Source of an answer, for the headers `X-Cache`, `X-Muster-Source` and `Age`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CacheStatus {
@@ -81,6 +90,7 @@ impl Call {
                 let (answer, status) = self.ask_any(options, &op).await;
                 return Ok((self.completed(options, answer?), status));
             };
+            let patience = silence_max(&op);
             // Box this future before it is passed on, here and below. Otherwise, both the argument
             // and the called function would reserve memory for it.
             let asking = Box::pin(async {
@@ -88,7 +98,7 @@ impl Call {
                 let reply = last_known.accepted(&read, answer).await?;
                 Ok((self.completed(options, reply), status))
             });
-            self.or_last_known(options, last_known, &read, asking).await
+            self.or_last_known(options, last_known, &read, patience, asking).await
         })
     }
 
@@ -114,7 +124,7 @@ impl Call {
                 }
                 // A server has an answer of its own if the leader is silent.
                 true if self.context.config.server && options.min_index == LogIndex::ZERO => {
-                    Box::pin(tokio::time::timeout(cluster::SILENCE_MAX, asking)).await.ok()
+                    Box::pin(tokio::time::timeout(silence_max(op), asking)).await.ok()
                 }
                 true => match self.outage_source(options, op) {
                     Some(source) => Box::pin(before_outage(source, asking)).await,
@@ -200,8 +210,9 @@ impl Call {
         match self.stored_read(options, &op).filter(|_| !self.is_merged(options, &op)) {
             None => Box::pin(self.ask_cache(options, op)),
             Some((last_known, read)) => Box::pin(async move {
+                let patience = silence_max(&op);
                 let asking = Box::pin(self.ask_cache(options, op));
-                self.or_last_known(options, last_known, &read, asking).await
+                self.or_last_known(options, last_known, &read, patience, asking).await
             }),
         }
     }
@@ -223,6 +234,7 @@ impl Call {
         options: &Options,
         last_known: &LastKnown,
         read: &ReadKey,
+        patience: Duration,
         asking: impl Future<Output = Result<(Reply, CacheStatus), ApiError>>,
     ) -> Result<(Reply, CacheStatus), ApiError> {
         let blocks = options.min_index > LogIndex::ZERO;
@@ -236,7 +248,7 @@ impl Call {
             // `discovery_max_stale` does not limit the age here. It only serves to spread reads
             // over the servers.
             age_max: options.max_stale.filter(|_| options.mode_named),
-            patience: (read.is_discovery() && !options.mode_named).then_some(cluster::SILENCE_MAX),
+            patience: (read.is_discovery() && !options.mode_named).then_some(patience),
         };
         let is_outage = |error: &ApiError| match error {
             // A client that sends too many requests must get the status 429, and not the last known
