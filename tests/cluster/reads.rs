@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use support::process::{Cluster, RARE_ELECTIONS};
-use support::{PATIENCE, eventually, http, now, within};
+use support::{eventually, http, now};
 
 #[test]
 fn a_consistent_read_on_any_server_sees_what_was_acknowledged_just_before() {
@@ -80,10 +80,10 @@ fn a_stale_answer_says_how_old_it_may_be_and_one_too_old_comes_from_the_leader()
 }
 
 #[test]
-fn a_lone_survivor_that_is_started_again_answers_stale_reads_after_a_while() {
+fn a_lone_survivor_that_is_started_again_answers_stale_reads_at_once() {
     let mut cluster = Cluster::start();
-    // Write several keys, because a server stores the committed index only together with the next
-    // write.
+    // Write several keys, because a server stores the committed index only with the next write, or
+    // after a pause.
     for key in ["k", "next", "last"] {
         cluster.servers[0].put(&format!("/v1/kv/{key}"), "v");
         eventually("all have it", || {
@@ -100,14 +100,11 @@ fn a_lone_survivor_that_is_started_again_answers_stale_reads_after_a_while() {
     for server in &mut cluster.servers {
         server.kill();
     }
-    let started = now();
     cluster.servers[0].start();
     let server = &cluster.servers[0];
     eventually("it answers", || http(&server.address(), "GET", "/v1/agent/self", b"").map(|_| ()));
-    // A restarted server answers reads of data only after it has caught up. It immediately answers
-    // questions about itself, for example about its status.
-    let refused = server.get("/v1/kv/k?stale");
-    assert_eq!((refused.status, refused.text().as_str()), (500, "No cluster leader"));
+    // The other servers refuse connections, so there is no leader to wait for.
+    let answer = server.get("/v1/kv/k?stale");
     for path in ["/v1/agent/self", "/v1/status/leader", "/v1/status/peers", "/v1/agent/metrics"] {
         eventually(&format!("{path} does not wait for a leader"), || {
             let asked = now();
@@ -116,15 +113,10 @@ fn a_lone_survivor_that_is_started_again_answers_stale_reads_after_a_while() {
             if took < Duration::from_secs(3) { Ok(()) } else { Err(format!("{took:?}")) }
         });
     }
-    let answer = within(2 * PATIENCE, "it answers stale reads", || {
-        let answer = server.get("/v1/kv/k?stale");
-        if answer.status == 200 { Ok(answer) } else { Err(answer.text()) }
-    });
-    assert!(started.elapsed() >= Duration::from_secs(30), "{:?}", started.elapsed());
     assert_eq!(answer.json()[0]["Value"], "dg==");
     assert_eq!(answer.header("X-Consul-KnownLeader"), "false");
     let age: u64 = answer.header("X-Consul-LastContact").parse().expect("a number");
-    assert!(age >= 30_000, "{age}");
+    assert!(age > 0, "its data is at least as old as its start");
     for mode in ["", "?consistent"] {
         assert_eq!(server.get(&format!("/v1/kv/k{mode}")).status, 500);
     }

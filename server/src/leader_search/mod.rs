@@ -56,6 +56,10 @@ impl LeaderSearch {
         self.result.get()
     }
 
+    pub(crate) fn set_result(&self, result: SearchResult) {
+        self.result.set_if_new(result);
+    }
+
     pub(crate) fn watch(&self) -> ValueReceiver<SearchResult> {
         self.result.watch()
     }
@@ -152,7 +156,7 @@ impl SearchContext {
 
     fn publish(&self, result: SearchResult) {
         let before = self.search.result().relay;
-        self.search.result.set_if_new(result);
+        self.search.set_result(result);
         match result.relay {
             relay if relay == before => return,
             Some(relay) => tracing::warn!(%relay,

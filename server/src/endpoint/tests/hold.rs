@@ -4,6 +4,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::*;
+use crate::leader_search::SearchResult;
 
 /// Creates peers that return these responses, one after the other.
 fn answering(answers: Vec<RpcResult>) -> Arc<FakePeers> {
@@ -198,7 +199,7 @@ async fn a_consistent_read_on_a_follower_waits_for_the_leaders_index() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_only_remaining_server_answers_stale_reads_after_a_while() {
+async fn the_only_remaining_server_answers_stale_reads_once_it_has_asked_the_others() {
     let stage = TestEndpoint::new(FakePeers::silent());
     put(&stage.consensus, "a");
     stage.consensus.ready.store(false, Ordering::SeqCst);
@@ -207,7 +208,8 @@ async fn the_only_remaining_server_answers_stale_reads_after_a_while() {
     assert_eq!(ask(&stage, request.clone()).await, Err(RpcError::NoLeader));
     let status = ask(&stage, Request::new(Op::StatusLeader)).await.expect("answers at once");
     assert_eq!(status.body, Body::Address("".into()));
-    sleep(Duration::from_secs(25)).await;
+    let alone = SearchResult { is_last_resort: true, ..SearchResult::default() };
+    stage.endpoint.parts.search.set_result(alone);
     let answer = ask(&stage, request).await;
     assert!(found(&answer));
     assert!(!answer.expect("answers").meta.known_leader);

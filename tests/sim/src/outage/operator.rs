@@ -17,6 +17,8 @@ const TIMEOUT_SECONDS: u64 = 10;
 /// Seconds in which the cluster must form, and in which it must accept writes after the last repair.
 const READY_SECONDS: u64 = 120;
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
+/// The agents have asked about their token for DNS before it existed, and remember the answer for 5 s.
+const TOKEN_PAUSE: Duration = Duration::from_secs(6);
 
 const CLIENT_RULES: &str = r#"
     service_prefix "" { policy = "write" }
@@ -69,6 +71,7 @@ impl Operator {
             self.manage("PUT", "/v1/acl/policy", &policy).await?;
             let token = json!({"SecretID": CLIENT_TOKEN, "Policies": [{"Name": "clients"}]});
             self.manage("PUT", "/v1/acl/token", &token).await?;
+            sleep(TOKEN_PAUSE).await;
         }
         let persistent = Subject::Persistent.name();
         for name in ProviderKind::ALL.map(ProviderKind::service).into_iter().chain([persistent]) {
