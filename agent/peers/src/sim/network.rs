@@ -218,7 +218,10 @@ impl Network {
         subject: &DiscoverySubject,
         known: &[CatalogInstance],
     ) -> PeerReport {
-        self.core(agent).report(subject, &mut known.iter().map(|it| &it.rows.node.name))
+        let owners = known.iter().flat_map(|it| model::instance::owners::of(&it.rows));
+        let owners: Vec<model::Name> = owners.map(Into::into).collect();
+        let nodes = known.iter().map(|it| &it.rows.node.name);
+        self.core(agent).report(subject, &mut nodes.chain(&owners))
     }
 
     /// Returns the subjects whose reports have changed on an agent.

@@ -121,7 +121,7 @@ fn the_latest_change_of_a_client_counts_on_whichever_agent_it_was_made() {
     let known = [client_instance("gone", 80, 10), client_instance("newer", 80, 50)];
     begin_outage(&mut network);
     let moved = [client_instance("moved", 81, 20), client_instance("moved", 82, 30)];
-    offer(&mut network, 1, &[moved[0].clone(), client_instance("new", 80, 20)], &[("gone", 20)]);
+    offer(&mut network, 1, &[moved[0].clone(), owned_instance("new", &[])], &[("gone", 20)]);
     offer(&mut network, 2, &moved[1..], &[("newer", 40)]);
     let found = merged(&mut network, &known, SECOND * 2);
     assert_eq!(healthy(&found), names(&["moved", "new", "newer"]));

@@ -30,7 +30,7 @@ async fn disconnect(servers: &Servers) {
     servers.set_answering(false);
     servers.fake.set_link(false, false);
     tokio::time::pause();
-    tokio::time::advance(Duration::from_secs(2)).await;
+    tokio::time::sleep(Duration::from_secs(2)).await;
     tokio::time::resume();
 }
 

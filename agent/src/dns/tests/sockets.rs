@@ -276,7 +276,7 @@ async fn without_servers_a_new_question_fails_at_once() {
     servers.fake.set_link(false, false);
     // The view waits for some time before it gives up. Skip this time.
     tokio::time::pause();
-    tokio::time::advance(Duration::from_secs(2)).await;
+    tokio::time::sleep(Duration::from_secs(2)).await;
     tokio::time::resume();
     let asked = question("web.service.consul", RecordType::A);
     let answer = udp(address, &asked).await;
