@@ -62,8 +62,8 @@ use self::meters::RequestMetrics;
 use self::read::rounds::ConfirmationRounds;
 use self::read::wakes::WakeCounters;
 use self::route::{
-    ReadConfirmation, RequestRoute, StaleReadStatus, TimeLimits, is_for_others, may_retry, relayed,
-    route,
+    ReadConfirmation, RequestRoute, StaleReadStatus, TimeLimits, is_for_others, may_retry,
+    may_use_relay, route,
 };
 use self::table::{OpRule, RetryPolicy, rule};
 use self::write::traffic::GlobalBuckets;
@@ -355,7 +355,7 @@ impl Endpoint {
                 Box::pin(self.forward(server, request, rule, time)).await
             }
             RequestRoute::Here(confirm) => {
-                progress.may_use_relay = caller == Caller::Agent;
+                progress.may_use_relay = may_use_relay(rule, request.consistency, caller);
                 if matches!(request.op, Op::ConnectRoots) && self.parts.config.connect.is_none() {
                     return Err(rejected(NO_CONNECT));
                 }
@@ -483,8 +483,10 @@ impl Endpoint {
         consistency: Consistency,
         caller: Caller,
     ) -> Result<RequestRoute, RpcError> {
-        if let Some(route) = relayed(rule, consistency, caller, self.parts.search.result().relay) {
-            return Ok(route);
+        if may_use_relay(rule, consistency, caller)
+            && let Some(relay) = self.parts.search.result().relay
+        {
+            return Ok(RequestRoute::Forward(relay));
         }
         let leadership = self.leadership.get();
         route(rule, consistency, caller, &leadership, || self.server_status(leadership))

@@ -125,20 +125,16 @@ pub(crate) fn route(
     }
 }
 
-/// Returns the route of a request while this server uses a relay. Only its own agent needs that: other
+/// Whether a request goes to the relay while this server has one. Only its own agent needs that: other
 /// callers can ask another server themselves. Questions about this server stay here.
-pub(crate) fn relayed(
-    rule: &OpRule,
-    consistency: Consistency,
-    caller: Caller,
-    relay: Option<SocketAddr>,
-) -> Option<RequestRoute> {
+pub(crate) fn may_use_relay(rule: &OpRule, consistency: Consistency, caller: Caller) -> bool {
     let stays = match rule.target {
         OpLocation::Here | OpLocation::Gossip | OpLocation::Archive => true,
         OpLocation::LeaderUnlessStale => consistency == Consistency::Stale,
-        OpLocation::Tables | OpLocation::Leader => false,
+        OpLocation::Tables => consistency == Consistency::Stale && rule.is_stale_local,
+        OpLocation::Leader => false,
     };
-    relay.filter(|_| caller == Caller::Agent && !stays).map(RequestRoute::Forward)
+    caller == Caller::Agent && !stays
 }
 
 fn caught_up(server_status: &StaleReadStatus) -> Result<(), RpcError> {

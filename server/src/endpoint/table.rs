@@ -62,6 +62,9 @@ pub(crate) struct OpRule {
     pub(crate) again: RetryPolicy,
     /// The kind of the operation for `limits.request_limits`.
     pub(crate) kind: RequestKind,
+    /// Whether a stale read stays on a server that uses a relay. Its result could otherwise go back
+    /// when the relay fails.
+    pub(crate) is_stale_local: bool,
 }
 
 impl OpRule {
@@ -71,7 +74,12 @@ impl OpRule {
             class: RequestClass::Read,
             again: RetryPolicy::Harmless,
             kind: RequestKind::Read,
+            is_stale_local: false,
         }
+    }
+
+    fn read_of_keys() -> Self {
+        Self { is_stale_local: true, ..Self::read() }
     }
 
     /// The rule for cheap requests about the status. Agents choose their server by the responses,
@@ -97,6 +105,7 @@ impl OpRule {
             class: RequestClass::Write,
             again: RetryPolicy::Stamped,
             kind: RequestKind::Write,
+            is_stale_local: false,
         }
     }
 
@@ -115,10 +124,8 @@ impl OpRule {
 
 pub(crate) fn rule(op: &Op) -> OpRule {
     match op {
-        Op::KvGet { .. }
-        | Op::KvList { .. }
-        | Op::KvKeys { .. }
-        | Op::AtIndex { .. }
+        Op::KvGet { .. } | Op::KvList { .. } | Op::KvKeys { .. } => OpRule::read_of_keys(),
+        Op::AtIndex { .. }
         | Op::InstanceDelta { .. }
         | Op::SessionGet { .. }
         | Op::SessionList
@@ -206,7 +213,8 @@ pub(crate) fn rule(op: &Op) -> OpRule {
         },
         Op::History(op) if **op == HistoryOp::Status => OpRule::read().exempt(),
         Op::RangeTxn(_) | Op::History(_) if op.is_write() => OpRule::write(),
-        Op::RangeTxn(_) | Op::History(_) => OpRule::read(),
+        Op::RangeTxn(_) => OpRule::read_of_keys(),
+        Op::History(_) => OpRule::read(),
         Op::ClientLease(op) => match **op {
             LeaseOp::Grant { .. } => OpRule::write(),
             LeaseOp::Revoke(_) => OpRule::session(),
