@@ -1,7 +1,7 @@
 //! Reads that the agent may answer itself: from its cache if the request has `?cached`, and from
 //! the last known answers while no server can be reached.
 
-use std::future::Future;
+use std::future::{Future, pending};
 use std::time::Duration;
 
 use cluster::last_known::{AnswerWithOrigin, LastKnown, ReadBounds, ReadKey};
@@ -10,7 +10,7 @@ use cluster::view::{EntryHandle, ViewAnswer, ViewQuery, is_outage};
 use http::header::{self, HeaderName, HeaderValue};
 use model::LogIndex;
 use model::backend::BoxFuture;
-use model::rpc::{Consistency, Op, Reply, RpcResult};
+use model::rpc::{Consistency, Op, Reply, Request, RpcResult};
 
 use crate::http::call::Call;
 use crate::http::error::ApiError;
@@ -98,8 +98,31 @@ impl Call {
                 let reply = last_known.accepted(&read, answer).await?;
                 Ok((self.completed(options, reply), status))
             });
-            self.or_last_known(options, last_known, &read, patience, asking).await
+            if patience == cluster::SILENCE_MAX {
+                return self.or_last_known(options, last_known, &read, patience, asking).await;
+            }
+            // The longer patience is only for servers that answer other requests.
+            let without_servers = Box::pin(async {
+                self.until_servers_are_silent().await;
+                self.or_last_known(options, last_known, &read, Duration::ZERO, pending()).await
+            });
+            let asking = Box::pin(self.or_last_known(options, last_known, &read, patience, asking));
+            tokio::select! {
+                biased;
+                answer = asking => answer,
+                answer = without_servers => answer,
+            }
         })
+    }
+
+    /// Returns after [`cluster::SILENCE_MAX`] if the servers do not even answer a trivial request.
+    async fn until_servers_are_silent(&self) {
+        let half = cluster::SILENCE_MAX / 2;
+        tokio::time::sleep(half).await;
+        let probe = Request { hold_ms: rt::millis(half * 2), ..Request::new(Op::StatusLeader) };
+        if tokio::time::timeout(half, self.context.backend.ask(probe)).await.is_ok() {
+            pending::<()>().await;
+        }
     }
 
     /// Sends a read to the servers. If there is no leader, any server may answer, unless the

@@ -79,7 +79,7 @@ impl HttpResponse {
     }
 
     /// Returns false for the status 404, and fails for other errors.
-    pub(super) fn is_found(self) -> Result<bool, String> {
+    pub(super) fn found(self) -> Result<bool, String> {
         if self.status == 404 { Ok(false) } else { self.success().map(|_| true) }
     }
 

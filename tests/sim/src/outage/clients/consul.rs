@@ -44,7 +44,7 @@ pub(super) async fn renew(
     instance: Instance,
 ) -> Result<bool, String> {
     let path = format!("/v1/agent/check/pass/service:{}", instance.id());
-    send(connections, agent, "PUT", &path, &Value::Null).await?.is_found()
+    send(connections, agent, "PUT", &path, &Value::Null).await?.found()
 }
 
 pub(super) async fn deregister(
@@ -53,7 +53,7 @@ pub(super) async fn deregister(
     instance: Instance,
 ) -> Result<(), String> {
     let path = format!("/v1/agent/service/deregister/{}", instance.id());
-    send(connections, agent, "PUT", &path, &Value::Null).await?.is_found().map(drop)
+    send(connections, agent, "PUT", &path, &Value::Null).await?.found().map(drop)
 }
 
 /// Returns the healthy instances of a service, and the index of the answer.

@@ -50,7 +50,7 @@ pub(super) async fn address(
     instance: Instance,
 ) -> Result<bool, String> {
     let path = format!("/{}/{}", instance.service.to_uppercase(), instance.id());
-    send(connections, agent, method, &path, &Value::Null).await?.is_found()
+    send(connections, agent, method, &path, &Value::Null).await?.found()
 }
 
 /// Fetches the whole registry, as Eureka's clients do, and returns the healthy instances of a service.
