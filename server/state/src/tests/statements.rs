@@ -161,7 +161,8 @@ fn owner_is_woken_by_the_changes_of_others_only() {
     let key = instance(1, "w").key;
     let mut after = LogIndex(machine.index);
     // Each step comes with the numbers of instances in the registrations that the owner then gets.
-    let steps: [(&dyn Fn(&mut Machine), &[usize]); 5] = [
+    type Step<'a> = &'a dyn Fn(&mut Machine);
+    let steps: [(Step<'_>, &[usize]); 5] = [
         (&|it| _ = it.state_at(110, None, add("own", 2)), &[]),
         (&|it| _ = it.change(NACOS, add("unowned", 3)), &[]),
         (&|it| _ = it.change(OPERATOR, take_out(key.clone())), &[1]),
