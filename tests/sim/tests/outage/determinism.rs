@@ -1,11 +1,20 @@
 //! Tests that a seed always produces the same run.
 
 use sim::outage::{OutageScenario, run};
+use tracing::Dispatch;
+use tracing::subscriber::NoSubscriber;
 
 use crate::{LOG_FILTER, variable};
 
+/// Returns a value that keeps the logs complete while other tests run. If `tracing` knows only one
+/// subscriber, the first thread to reach a line of the log decides for all whether it is written.
+fn second_subscriber() -> Dispatch {
+    Dispatch::new(NoSubscriber::new())
+}
+
 #[test]
 fn a_seed_repeats_with_each_request_and_line_of_the_log() {
+    let _subscriber = second_subscriber();
     let count = variable("SEEDS").map_or(6, |text| text.parse().expect("SEEDS is a number"));
     for seed in 1..=count {
         let scenario = OutageScenario::draw(seed);
@@ -20,6 +29,7 @@ fn a_seed_repeats_with_each_request_and_line_of_the_log() {
 
 #[test]
 fn logging_changes_no_run() {
+    let _subscriber = second_subscriber();
     let scenario = OutageScenario::draw(1);
     let [silent, logged] = [None, Some("debug,openraft=off")].map(|filter| run(&scenario, filter));
     assert!(logged.trace.len() > silent.trace.len());

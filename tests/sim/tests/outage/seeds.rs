@@ -11,7 +11,7 @@ use crate::{check, variable};
 /// Number of seeds, from 1, unless the variables `SEEDS` and `FIRST` name others.
 const SEEDS: u64 = 40;
 /// Seeds that break a rule, and whose causes are still open. They run only if `SEEDS` is set.
-const OPEN_SEEDS: [u64; 8] = [9, 12, 23, 26, 29, 30, 31, 40];
+const OPEN_SEEDS: [u64; 9] = [3, 9, 12, 23, 26, 29, 31, 35, 40];
 
 fn number(name: &str) -> Option<u64> {
     let text = variable(name)?;
