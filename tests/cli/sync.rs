@@ -168,7 +168,12 @@ fn second_process_takes_over_and_the_first_one_notices() {
     let flags = ["-import=*", &consul(&there)];
     let first = start(&here, &flags);
     assert_eq!(expect_status(&here, OK)["Node"], "s1");
-    let second = start(&client, &flags);
+    let (printed, address) =
+        (dir.path().join("printed"), format!("-http-addr={}", client.address()));
+    let second = BackgroundProcess::with_stdout_file(
+        &[&["sync", "services", &address], &flags[..]].concat(),
+        &printed,
+    );
 
     first.signal(libc::SIGSTOP);
     register(&there, "web", 1);
@@ -179,9 +184,13 @@ fn second_process_takes_over_and_the_first_one_notices() {
     first.signal(libc::SIGCONT);
     register(&there, "web", 2);
     expect(&here, "web", "1 2");
+    // The catalog has a change before the process gets the reply and prints its line.
+    eventually("the second process has made both changes", || {
+        let output = std::fs::read_to_string(&printed).unwrap_or_default();
+        if output.matches("import web: 1 written").count() == 2 { Ok(()) } else { Err(output) }
+    });
     second.signal(libc::SIGTERM);
-    let (_, output, _) = second.end(PATIENCE);
-    assert!(output.matches("import web: 1 written").count() == 2, "{output}");
+    second.end(PATIENCE);
     expect_status(&here, r#""Node":"s1","State":"ok""#);
     first.signal(libc::SIGTERM);
     let (_, output, errors) = first.end(PATIENCE);
