@@ -148,6 +148,8 @@ fn a_server_that_comes_back_at_another_address_is_found_there() {
 fn servers_that_were_removed_or_lost_their_log_can_return() {
     let mut cluster = Cluster::start_with(&[PATIENT]);
     configure(&cluster.servers[0], QUICK);
+    let address = format!("-http-addr={}", cluster.servers[0].address());
+    assert_eq!(cli(&["operator", "autopilot", "set-config", &address, "-min-quorum=2"]).0, 0);
     // Do not choose the first server, because the other servers join through its address.
     let away = if cluster.leader() == 1 { 2 } else { 1 };
     let other = cluster.servers[(away + 1) % 3].address();
@@ -433,7 +435,7 @@ fn autopilot_is_configured_and_seen_through_the_command_line() {
         }
         std::thread::sleep(Duration::from_millis(200));
     }
-    assert_eq!(run_at(other, &["set-config", "-min-quorum=0"]).0, 0);
+    assert_eq!(run_at(other, &["set-config", "-min-quorum=2"]).0, 0);
     within(2 * PATIENCE, "the dead server is removed", || match count(&other.address())? {
         2 => Ok(()),
         count => Err(count.to_string()),

@@ -9,6 +9,10 @@ use model::{Name, NodeId};
 
 use crate::consensus::PeerStats;
 
+/// The number of voters that remain if `min_quorum` is 0. Two voters need each other, while three need
+/// any two, so a third voter that may return is better than none. Consul would remove it.
+const VOTERS_KEPT: u64 = 3;
+
 /// A dead server to remove from gossip, from Raft, or from both.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct DeadServer {
@@ -83,8 +87,8 @@ pub(super) fn plan(facts: &CleanupInputs<'_>) -> Vec<DeadServer> {
         in_raft(true).into_iter().partition(|dead| dead.failed.is_some());
 
     let voters = facts.servers.iter().filter(|server| server.voter).count();
-    let spare = usize::try_from(facts.settings.min_quorum)
-        .map_or(0, |min_quorum| voters.saturating_sub(min_quorum));
+    let kept = Some(facts.settings.min_quorum).filter(|count| *count > 0).unwrap_or(VOTERS_KEPT);
+    let spare = usize::try_from(kept).map_or(0, |kept| voters.saturating_sub(kept));
     let voters_gone = stale_voters.into_iter().chain(failed_voters);
     let voters_gone = voters_gone.take(removals_max(voters).min(spare));
     outside.chain(failed).chain(stale).chain(voters_gone).collect()
@@ -130,7 +134,7 @@ mod tests {
     #[test]
     fn fewer_than_half_of_the_voters_are_removed_in_one_round() {
         use MemberState::{Alive, Failed};
-        let settings = AutopilotV1::default();
+        let settings = AutopilotV1 { min_quorum: 1, ..AutopilotV1::default() };
         // Columns: number of voters, number of failed voters, number of voters that autopilot may
         // remove.
         for (count, failed, wanted) in [
@@ -149,6 +153,17 @@ mod tests {
             let wanted: Vec<_> = wanted.into_iter().map(|n| (n, true)).collect();
             assert_eq!(planned(&VOTERS(count), &members, &[1], &settings), wanted, "{failed:?}");
         }
+    }
+
+    #[test]
+    fn three_voters_remain_unless_min_quorum_allows_fewer() {
+        use MemberState::{Alive, Failed};
+        let members = [(1, Alive), (2, Alive), (3, Failed), (4, Failed)];
+        let removed = |voters: u8, min_quorum| {
+            let settings = AutopilotV1 { min_quorum, ..AutopilotV1::default() };
+            planned(&VOTERS(voters), &members[..voters.into()], &[1, 2], &settings).len()
+        };
+        assert_eq!([removed(3, 0), removed(3, 2), removed(4, 0)], [0, 1, 1]);
     }
 
     #[test]
@@ -193,7 +208,7 @@ mod tests {
     #[test]
     fn a_responding_server_is_never_removed() {
         use MemberState::{Alive, Failed};
-        let settings = AutopilotV1::default();
+        let settings = AutopilotV1 { min_quorum: 2, ..AutopilotV1::default() };
         assert_eq!(planned(&VOTERS(3), &[(1, Alive)], &[1, 2, 3], &settings), []);
         let failed = [(1, Alive), (2, Failed), (3, Alive)];
         assert_eq!(planned(&VOTERS(3), &failed, &[1, 2, 3], &settings), []);

@@ -167,6 +167,9 @@ async fn dead_servers_are_removed_but_never_a_majority() {
     assert_eq!(stage.voters(), [1, 2, 3]);
     stage.gossip.set(members(&[Alive, Alive, Failed]));
     stage.rounds(8, &[1, 2]).await;
+    assert_eq!(stage.voters(), [1, 2, 3], "two voters would need each other");
+    stage.consensus.apply(set(AutopilotV1 { min_quorum: 1, ..AutopilotV1::default() }));
+    stage.rounds(8, &[1, 2]).await;
     assert_eq!(stage.voters(), [1, 2]);
     stage.gossip.set(members(&[Alive, Failed]));
     stage.rounds(20, &[1]).await;
