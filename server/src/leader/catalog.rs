@@ -24,6 +24,8 @@ use super::failed_node::{self, critical, health, of_machine, same_health};
 /// Time after which the health check of a catalog node becomes critical, if gossip does not know
 /// the node.
 const UNKNOWN_CRITICAL_AFTER: Duration = Duration::from_secs(60);
+/// The same for a server that does not answer the leader either.
+const SILENT_CRITICAL_AFTER: Duration = Duration::from_secs(8);
 /// Time after which a catalog node is deregistered, if gossip does not know the node. It is shorter
 /// if `reconnect_timeout` is shorter.
 const UNKNOWN_GONE_AFTER: Duration = Duration::from_secs(600);
@@ -43,6 +45,8 @@ pub(super) struct CatalogReconcile {
     pub(super) absences: FailedMemberTimers,
     /// The members that only gossip cannot reach.
     pub(super) blocked: BlockedNodes,
+    /// The servers of Raft that do not answer the leader.
+    pub(super) silent_servers: Vec<NodeId>,
     /// Lower-case names of the catalog nodes that gossip does not know.
     unknown: BTreeMap<String, UnknownNode>,
     /// Lower-case names and ids of the members that gossip knew in the previous pass.
@@ -76,6 +80,7 @@ impl CatalogReconcile {
             gone_after: reconnect_timeout.min(UNKNOWN_GONE_AFTER),
             absences: FailedMemberTimers::new(session_grace),
             blocked: BlockedNodes::default(),
+            silent_servers: Vec::new(),
             unknown: BTreeMap::new(),
             known: BTreeMap::new(),
             replaced: BTreeMap::new(),
@@ -86,6 +91,14 @@ impl CatalogReconcile {
     /// itself yet. The next pass should follow as soon as one of these nodes changes.
     pub(super) fn awaited(&self) -> Vec<Name> {
         self.replaced.keys().map(|name| name.as_str().into()).collect()
+    }
+
+    /// Returns the next time after `now` at which a node that gossip does not know may become critical.
+    pub(super) fn next_unknown_end(&self, now: Instant) -> Option<Instant> {
+        let ends = |it: &UnknownNode| {
+            [SILENT_CRITICAL_AFTER, UNKNOWN_CRITICAL_AFTER].map(|time| it.since + time)
+        };
+        self.unknown.values().flat_map(ends).filter(|end| *end > now).min()
     }
 
     /// Returns the commands that make the catalog match gossip.
@@ -242,7 +255,10 @@ impl CatalogReconcile {
             let age = now.saturating_duration_since(entry.since);
             if entry.reaped || age >= self.gone_after {
                 plan.push(gone(&node, state));
-            } else if age >= UNKNOWN_CRITICAL_AFTER {
+            } else if age >= UNKNOWN_CRITICAL_AFTER
+                || age >= SILENT_CRITICAL_AFTER
+                    && node.id.is_some_and(|id| self.silent_servers.contains(&id))
+            {
                 plan.extend(critical(&node, state));
             }
         }

@@ -60,6 +60,11 @@ pub(super) async fn run(context: LeaderContext) {
         let (_, servers) = context.consensus.configuration();
         let voters: Vec<NodeId> =
             servers.iter().filter(|server| server.voter).map(|server| server.id).collect();
+        let stats = context.consensus.peer_stats().get();
+        let is_silent =
+            |id: &NodeId| stats.round > 0 && !stats.reports.get(id).is_some_and(|it| it.fresh);
+        reconcile.silent_servers =
+            servers.iter().map(|server| server.id).filter(is_silent).collect();
         let planned = context.clock.now();
         reconcile.blocked.on_reports(reports.take(), planned);
         let plan = reconcile.plan(&members, &voters, &state, planned);
@@ -77,7 +82,8 @@ pub(super) async fn run(context: LeaderContext) {
         }
         let mut pause = if failed > 0 { PASS_AGAIN } else { PASS_EVERY };
         // The time for a member may have ended while the commands were proposed.
-        if let Some(end) = reconcile.absences.next_end(planned) {
+        let ends = [reconcile.absences.next_end(planned), reconcile.next_unknown_end(planned)];
+        if let Some(end) = ends.into_iter().flatten().min() {
             pause = pause.min(end.saturating_duration_since(context.clock.now()));
         }
         let is_active = reconcile.blocked.is_active();

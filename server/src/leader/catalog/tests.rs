@@ -220,6 +220,21 @@ async fn unknown_nodes_are_removed_only_after_some_time() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn unknown_server_that_does_not_answer_raft_fails_sooner() {
+    let (start, gone) = (Instant::now(), member(2, Alive, true, &[]));
+    let state = caught_up(&[member(1, Alive, true, &[]), Arc::clone(&gone)]);
+    let (alone, mut reconcile) = (members(vec![member(1, Alive, true, &[])]), reconcile());
+    assert_eq!(reconcile.plan(&alone, &[], &state, start), []);
+    let later = reconcile.next_unknown_end(start).expect("a time");
+    assert_eq!(
+        (later - start, reconcile.plan(&alone, &[], &state, later)),
+        (SILENT_CRITICAL_AFTER, vec![])
+    );
+    reconcile.silent_servers = vec![gone.id];
+    assert_eq!(said(&reconcile.plan(&alone, &[], &state, later)), ["n2 critical"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn node_stays_healthy_when_its_agent_gets_a_new_id() {
     let now = Instant::now();
     let before = caught_up(&[member(2, Alive, false, &[])]);
