@@ -47,7 +47,8 @@ pub enum StartError {
 }
 
 /// Starts a server: opens its port, loads its data, serves RPC and joins or creates a cluster as
-/// configured. `boot_id` must be new at each start of the process.
+/// configured. `boot_id` must be new at each start of the process. Also returns the pool of its
+/// connections to other servers.
 ///
 /// To stop the whole server, stop `tasks`. To leave the cluster cleanly, call [`Backend::leave`]
 /// first.
@@ -59,7 +60,7 @@ pub async fn start(
     rng: Rng,
     boot_id: NodeId,
     tasks: &Tasks,
-) -> Result<Arc<dyn Backend>, StartError> {
+) -> Result<(Arc<dyn Backend>, Pool), StartError> {
     // This build contains the simulator. Outside of a simulation, Raft's elections would have no
     // random seed.
     #[cfg(feature = "sim")]
@@ -110,7 +111,7 @@ pub async fn start(
         raft: handler,
         gossip,
         prober,
-        transport: Arc::new(pool),
+        transport: Arc::new(pool.clone()),
         clock,
         rng,
     };
@@ -119,7 +120,7 @@ pub async fn start(
     tasks.spawn("rpc listener", async move {
         net::serve(listener, identity, handler, limits, connections, tls, &accepting).await;
     });
-    Ok(Arc::new(backend))
+    Ok((Arc::new(backend), pool))
 }
 
 async fn start_raft(

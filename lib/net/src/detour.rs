@@ -1,5 +1,5 @@
-//! Connections to servers that lead through another client agent, for an agent that cannot reach
-//! them itself. The other agent only copies bytes, so the handshake, TLS and tokens work as usual.
+//! Connections to servers that lead through another agent, for an agent that cannot reach them
+//! itself. The other agent only copies bytes, so the handshake, TLS and tokens work as usual.
 
 use std::io;
 use std::net::SocketAddr;

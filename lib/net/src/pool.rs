@@ -335,6 +335,8 @@ impl PoolInner {
                 State::Failed { error, retry_at, .. } if *retry_at > self.clock.now() => {
                     return Err(error.clone());
                 }
+                // Each further attempt would end at once.
+                _ if self.tasks.is_stopping() => return Err(NetError::Stopping),
                 _ => {}
             }
             asked = true;
@@ -390,7 +392,10 @@ impl PoolInner {
         let connected = {
             let tls = Arc::clone(&self.tls.borrow());
             let datacenter = self.datacenter(address, channel);
-            let detours = self.find_detours.get().map(|find| &**find);
+            // Raft's log must not pass through other agents, and these reach no other datacenter.
+            let may_detour = self.identity.role == NodeRole::Client
+                || channel == Channel::Rpc && datacenter == self.identity.datacenter;
+            let detours = self.find_detours.get().filter(|_| may_detour).map(|find| &**find);
             connect(address, channel, &datacenter, &self.identity, &self.limits, &tls, detours)
                 .await
         };

@@ -66,7 +66,7 @@ async fn server(
     let (tasks, rng) = (Tasks::new(), Rng::from_seed(u64::from(n)));
     let boot_id = NodeId::from_random(rng.bytes16());
     let gossip = FakeMembership::new(members.to_vec());
-    let backend = start(config, gossip, None, Clock::system(), rng, boot_id, &tasks).await?;
+    let (backend, _) = start(config, gossip, None, Clock::system(), rng, boot_id, &tasks).await?;
     Ok(Server { backend, tasks })
 }
 

@@ -1,4 +1,4 @@
-//! Lets client agents reach the servers through each other: gossip opens the tunnels, and the pool
+//! Lets agents reach the servers through each other: gossip opens the tunnels, and the pool
 //! of RPC connections uses and continues them.
 
 use std::sync::Arc;
@@ -19,11 +19,15 @@ pub(crate) fn start(pool: &net::Pool, gossip: &Arc<Gossip>, rng: &Rng, tasks: &T
         }
     });
     let (gossip, rng, own) = (Arc::clone(gossip), rng.clone(), pool.identity().node_id);
+    let is_server = pool.identity().role == net::NodeRole::Server;
     pool.find_detours_with(move |server| {
         let members = gossip.members();
         let mut agents: Vec<_> = members.alive().filter(|it| it.id != own).collect();
         rng.shuffle(&mut agents);
-        let asked = agents.into_iter().filter(|it| !it.is_server()).take(ASKED_MAX);
+        // Servers come last, because they have more to do. Another server uses them as its relay instead.
+        agents.retain(|it| it.rpc_address() != Some(server) && !(is_server && it.is_server()));
+        agents.sort_by_key(|it| it.is_server());
+        let asked = agents.into_iter().take(ASKED_MAX);
         asked.map(|via| gossip.open_tunnel(via.id, server)).collect()
     });
 }

@@ -21,7 +21,7 @@ use tls::{CertificateLifetime, RpcTlsSource};
 use tokio::sync::{mpsc, watch};
 
 use crate::adapters::{self, BoundAdapters};
-use crate::{CertificateNames, NodeTasks, build, client, facts, one_line};
+use crate::{CertificateNames, NodeTasks, build, client, detours, facts, one_line};
 
 /// Time limit of a graceful leave after a signal, as in Consul.
 pub const LEAVE_MAX: Duration = Duration::from_secs(15);
@@ -117,21 +117,27 @@ impl Node {
         let boot_id = NodeId::from_random(rng.bytes16());
         let mut certificate_pool = None;
         let backend: Arc<dyn Backend> = match server {
-            Some(server) => server::start(
-                server::Config {
-                    tls: settings.rpc_tls,
-                    agent_facts: agent_facts.clone(),
-                    ..server
-                },
-                Arc::clone(&gossip) as Arc<dyn Membership>,
-                Some(Arc::new(agent::InstanceProbes::default())),
-                clock.clone(),
-                rng.clone(),
-                boot_id,
-                server_tasks,
-            )
-            .await
-            .map_err(|error| one_line(&error))?,
+            Some(server) => {
+                let (backend, pool) = server::start(
+                    server::Config {
+                        tls: settings.rpc_tls,
+                        agent_facts: agent_facts.clone(),
+                        ..server
+                    },
+                    Arc::clone(&gossip) as Arc<dyn Membership>,
+                    Some(Arc::new(agent::InstanceProbes::default())),
+                    clock.clone(),
+                    rng.clone(),
+                    boot_id,
+                    server_tasks,
+                )
+                .await
+                .map_err(|error| one_line(&error))?;
+                if config.use_peers {
+                    detours::start(&pool, &gossip, &rng, server_tasks);
+                }
+                backend
+            }
             None => {
                 let wanted = settings.auto_encrypt.map(|names| (names, Arc::clone(&tokens)));
                 let requests_certificate = wanted.is_some();

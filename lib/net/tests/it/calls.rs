@@ -239,6 +239,20 @@ async fn a_stopped_pool_says_so_and_its_peer_sees_the_end() {
 }
 
 #[tokio::test]
+async fn a_call_that_waits_for_a_connection_ends_when_the_pool_stops() {
+    let mute = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let (address, tasks) = (mute.local_addr().expect("bound"), Tasks::new());
+    let pool = pool(&tasks);
+    let stopping = async {
+        let accepted = mute.accept().await;
+        tasks.stop();
+        accepted
+    };
+    let (stopped, _open) = tokio::join!(pool.call(address, RPC, 1, Bytes::new(), LONG), stopping);
+    assert!(matches!(stopped, Err(NetError::Stopping)), "{stopped:?}");
+}
+
+#[tokio::test]
 async fn a_server_notices_that_a_peer_has_disconnected() {
     #[derive(Default)]
     struct Lost(Mutex<Vec<NodeId>>);
