@@ -311,9 +311,12 @@ impl Endpoint {
                 Err(error) => error,
             };
             let end = time.failed(began, self.now());
+            // Blocking reads stay, because thousands of them would otherwise be repeated in a loop.
+            let is_cut_off =
+                request.min_index == LogIndex::ZERO && self.parts.search.result().suspects_leader();
             let again = caller.needs_retries()
                 && !progress.sent_away
-                && !is_for_others(&error, caller, request.consistency)
+                && !is_for_others(&error, caller, request.consistency, is_cut_off)
                 && !self.parts.stop.is_cancelled()
                 && may_retry(&error, rule.again, request.retry.is_some());
             let (true, Some(end)) = (again, end) else {

@@ -187,10 +187,21 @@ pub(crate) fn may_retry(error: &RpcError, again: RetryPolicy, stamped: bool) -> 
     }
 }
 
-/// Whether the caller should repeat the request at another server at once, because this server is
-/// still catching up with the log. On a new server, that takes minutes if there is much data.
-pub(crate) fn is_for_others(error: &RpcError, caller: Caller, consistency: Consistency) -> bool {
-    *error == RpcError::NotReady && caller == Caller::Client && consistency == Consistency::Stale
+/// Whether the caller should repeat the request at another server at once. This server may still be
+/// catching up with the log, which takes minutes if there is much data. Or it `is_cut_off`: it has no
+/// leader, while the other servers may have one.
+pub(crate) fn is_for_others(
+    error: &RpcError,
+    caller: Caller,
+    consistency: Consistency,
+    is_cut_off: bool,
+) -> bool {
+    caller == Caller::Client
+        && match error {
+            RpcError::NotReady => consistency == Consistency::Stale,
+            RpcError::NoLeader => is_cut_off,
+            _ => false,
+        }
 }
 
 /// Time limits of a request: how long it may wait as a blocking read, and how long it may wait for
@@ -374,7 +385,10 @@ mod tests {
             (RpcError::NotReady, Caller::Client, Default, false),
             (RpcError::NoLeader, Caller::Client, Stale, false),
         ] {
-            assert_eq!(is_for_others(&error, caller, consistency), sent, "{error} {caller:?}");
+            let is_sent = |is_cut_off| is_for_others(&error, caller, consistency, is_cut_off);
+            assert_eq!(is_sent(false), sent, "{error} {caller:?}");
+            let lacks_leader = error == RpcError::NoLeader && caller == Caller::Client;
+            assert_eq!(is_sent(true), sent || lacks_leader, "{error} {caller:?}");
         }
     }
 

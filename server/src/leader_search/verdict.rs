@@ -40,6 +40,11 @@ pub(crate) struct ServerAnswers {
 }
 
 impl SearchResult {
+    /// Whether the other servers have a leader, or may have one.
+    pub(crate) fn suspects_leader(&self) -> bool {
+        self.relay.is_some() || self.may_be_cut_off
+    }
+
     pub(super) fn through(relay: SocketAddr) -> Self {
         Self { relay: Some(relay), ..Self::default() }
     }
