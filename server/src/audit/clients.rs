@@ -53,7 +53,7 @@ fn changes_of(op: &InstanceOp) -> (Option<ClientKindV1>, Changes<'_>, &[Option<I
         InstanceOp::State(kind, statements, clients) => {
             let changes = statements.iter().map(|statement| match &statement.content {
                 StatementContentV1::Change(change) => Some(Cow::Borrowed(change)),
-                StatementContentV1::Heard(_) => None,
+                StatementContentV1::Heard(_) | StatementContentV1::Unheard(_) => None,
                 StatementContentV1::RemoveLeased(key) => {
                     Some(Cow::Owned(InstanceChangeV1::Deregister(key.clone())))
                 }

@@ -5,6 +5,7 @@
 //! part of rows, so it must never change.
 
 use crate::id::Name;
+use crate::row::CheckV1;
 use crate::rpc::Instance;
 
 /// Maximum number of owners of a registration. A further one replaces the earliest.
@@ -12,6 +13,9 @@ pub const OWNERS_MAX: usize = 8;
 
 /// Maximum size of the name of an owner, in bytes.
 const NAME_BYTES_MAX: usize = 256;
+
+/// Output of the check of an instance whose lease is overdue.
+pub const OVERDUE_OUTPUT: &str = "No heartbeat arrived in time";
 
 const PREFIX: &str = "Heard by: ";
 const SEPARATOR: &str = ", ";
@@ -32,10 +36,18 @@ pub fn notes(owners: &[Name]) -> Name {
 /// Returns the owners of an instance. It has none if its client needs no heartbeats, or if its servers
 /// or its agent are of release 0.3.0 or older.
 pub fn of(instance: &Instance) -> impl Iterator<Item = &str> {
-    let mut checks = instance.checks.iter();
-    let own = checks.find(|check| check.id.strip_prefix("service:") == Some(&*instance.service.id));
-    let names = own.and_then(|check| check.notes.strip_prefix(PREFIX));
+    let names = own_check(instance).and_then(|check| check.notes.strip_prefix(PREFIX));
     names.into_iter().flat_map(|names| names.split(SEPARATOR)).take(OWNERS_MAX)
+}
+
+/// Whether an instance is critical because no owner has told the leader of a heartbeat in time.
+pub fn is_overdue(instance: &Instance) -> bool {
+    own_check(instance).is_some_and(|check| &*check.output == OVERDUE_OUTPUT)
+}
+
+fn own_check(instance: &Instance) -> Option<&CheckV1> {
+    let mut checks = instance.checks.iter().map(|check| &**check);
+    checks.find(|check| check.id.strip_prefix("service:") == Some(&*instance.service.id))
 }
 
 #[cfg(test)]
@@ -45,7 +57,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::row::{CheckV1, ServiceV1};
+    use crate::row::ServiceV1;
 
     proptest! {
         #[test]

@@ -45,6 +45,9 @@ pub enum StatementContentV1 {
     /// Removes an instance if it has a lease. Its client had moved it to a new connection, and has
     /// closed that one before the catalog learnt of the move.
     RemoveLeased(InstanceKeyV1),
+    /// The owner has not heard the client of the lease with this id for a whole TTL. It changes no row,
+    /// but a new leader need not wait for this client any longer.
+    Unheard(u64),
 }
 
 /// A registration as the catalog has it. Its owners get it with their statements, and after changes
@@ -73,7 +76,9 @@ impl InstanceStatementV1 {
     pub fn change(&self) -> Option<&InstanceChangeV1> {
         match &self.content {
             StatementContentV1::Change(change) => Some(change),
-            StatementContentV1::Heard(_) | StatementContentV1::RemoveLeased(_) => None,
+            StatementContentV1::Heard(_)
+            | StatementContentV1::RemoveLeased(_)
+            | StatementContentV1::Unheard(_) => None,
         }
     }
 
@@ -84,7 +89,9 @@ impl InstanceStatementV1 {
                 new.lease.filter(|_| !new.instances.is_empty()).map(|lease| lease.id)
             }
             StatementContentV1::Heard(id) => Some(*id),
-            StatementContentV1::Change(_) | StatementContentV1::RemoveLeased(_) => None,
+            StatementContentV1::Change(_)
+            | StatementContentV1::RemoveLeased(_)
+            | StatementContentV1::Unheard(_) => None,
         }
     }
 
@@ -103,7 +110,7 @@ impl InstanceStatementV1 {
         match &self.content {
             StatementContentV1::Change(change) => change.only_removes(),
             StatementContentV1::Heard(_) => false,
-            StatementContentV1::RemoveLeased(_) => true,
+            StatementContentV1::RemoveLeased(_) | StatementContentV1::Unheard(_) => true,
         }
     }
 }

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{ClientKindV1, LeaseKeyV1, NameMap};
 use crate::id::{LogIndex, Name};
+use crate::text::case::fold;
 
 /// Identifies an instance in its namespace, without regard to case.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -14,6 +15,13 @@ pub struct InstanceKeyV1 {
     pub node: Name,
     /// Id of the instance on that node.
     pub id: Name,
+}
+
+impl InstanceKeyV1 {
+    /// Returns the key in lower case, which is how keys are compared.
+    pub fn folded(&self) -> Self {
+        Self { node: fold(&self.node), id: fold(&self.id) }
+    }
 }
 
 /// The status that a client or an operator gives an instance. Nacos's `healthy = false` is `Down`,

@@ -82,10 +82,19 @@ pub(super) fn ops() -> Vec<(&'static str, Op)> {
         ("instances write", InstanceOp::Write(None, changes()).into()),
         ("instances state", InstanceOp::State(LEASE.kind, statements(), vec![None]).into()),
         (
+            "instances state silence",
+            InstanceOp::State(LEASE.kind, vec![silence()], vec![None]).into(),
+        ),
+        (
             "instances changed for an owner",
             InstanceRead::ChangedFor { owner: "n1".into(), after: LogIndex(3) }.into(),
         ),
     ]
+}
+
+fn silence() -> InstanceStatementV1 {
+    let (content, owner) = (StatementContentV1::Unheard(3), Some("n1".into()));
+    InstanceStatementV1 { service: "web".into(), content, owner, age_ms: Some(4) }
 }
 
 fn statements() -> Vec<InstanceStatementV1> {

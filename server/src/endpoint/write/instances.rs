@@ -11,12 +11,13 @@ use model::command::Command;
 use model::instance::names::{nacos_second_key, nacos_service};
 use model::instance::{
     CHANGES_MAX, InstanceChangeV1, InstanceCommandV1, InstanceCommandV2, InstanceOp,
-    InstanceStatementV1, METADATA_BYTES_MAX, StatementContentV1,
+    InstanceStatementV1, METADATA_BYTES_MAX, StatementContentV1, owners,
 };
 use model::row::{
     ClientKindV1, InstanceKeyV1, LeaseKeyV1, RegistrationSubjectV1, RegistrationVersionV1,
 };
 use model::rpc::{Body, RpcError};
+use model::text::case::same;
 use state::{ChangeVerdict, State, StatementVerdict};
 
 use super::WriteScope;
@@ -28,6 +29,9 @@ const INSTANCES_MAX: usize = 2_000_000;
 
 /// Maximum size of the names that are remembered of a missing instance, in bytes.
 const REMEMBERED_BYTES_MAX: usize = 4_096;
+
+/// Time in which a client turns from an owner that has gone to another agent, in milliseconds.
+const CLIENTS_MOVE_MS: u64 = 40_000;
 
 type Verdict = Result<StatementVerdict, RpcError>;
 
@@ -54,6 +58,8 @@ impl Endpoint {
         };
         let mut verdicts: Vec<Verdict> = statements.iter_mut().map(|it| judge.judge(it)).collect();
         let mut index = state.applied();
+        let allowed = statements.iter().zip(&verdicts).filter(|(_, verdict)| verdict.is_ok());
+        allowed.for_each(|(statement, _)| self.note_silence(&judge, statement));
         drop(state);
         admit_edits_of_new_instances(&statements, &mut verdicts);
         if let Some(kind) = kind {
@@ -83,6 +89,29 @@ impl Endpoint {
             })
         });
         Ok((index, Body::Batch(results.collect())))
+    }
+
+    /// Tells the timers if a statement says that an owner no longer hears a client.
+    fn note_silence(&self, judge: &StatementJudge<'_>, statement: &InstanceStatementV1) {
+        let (StatementContentV1::Unheard(id), Some(owner), Some(kind)) =
+            (&statement.content, &statement.owner, judge.kind)
+        else {
+            return;
+        };
+        let (namespace, key) = (judge.frame.namespace, LeaseKeyV1 { kind, id: *id });
+        let subject = RegistrationSubjectV1::Lease(key);
+        let stored = judge.state.clients(namespace).registration(&statement.service, subject);
+        let Some(first) = stored.instances.first() else { return };
+        let mut all: Vec<&str> = owners::of(&first.rows).collect();
+        if all.is_empty() {
+            return;
+        }
+        // The statement's age is the length of the silence.
+        if statement.age_ms.is_some_and(|silence_ms| silence_ms >= CLIENTS_MOVE_MS) {
+            let members = self.parts.gossip.members();
+            all.retain(|name| members.alive().any(|it| same(&it.name, name)));
+        }
+        self.parts.duties.client_leases.on_silence(namespace, key, owner, &all, self.now());
     }
 
     /// Renews the leases of the registrations that change nothing.
@@ -160,13 +189,16 @@ impl StatementJudge<'_> {
                 permissions.change(kind, change, self.is_strict)?;
                 self.admit(change)?;
             }
-            StatementContentV1::Heard(_) => permissions.write_service(&statement.service)?,
+            StatementContentV1::Heard(_) | StatementContentV1::Unheard(_) => {
+                permissions.write_service(&statement.service)?;
+            }
             StatementContentV1::RemoveLeased(key) => permissions.write_instance(key)?,
         }
         statement.service = self.service_of(statement);
         let tables = self.state.clients(namespace);
         match (self.has_versions, &statement.content) {
-            (true, _) | (false, StatementContentV1::RemoveLeased(_)) => {
+            (true, _)
+            | (false, StatementContentV1::RemoveLeased(_) | StatementContentV1::Unheard(_)) => {
                 Ok(tables.judge_statement(kind, statement, self.wall_ms))
             }
             (false, StatementContentV1::Change(change)) => Ok(tables.judge(kind, change).into()),
@@ -284,7 +316,7 @@ fn without_versions(command: InstanceCommandV2) -> Command {
         StatementContentV1::Change(change) => Some(change),
         // The leader has just found that the instance has a lease, and no later change.
         StatementContentV1::RemoveLeased(key) => Some(InstanceChangeV1::Deregister(key)),
-        StatementContentV1::Heard(_) => None,
+        StatementContentV1::Heard(_) | StatementContentV1::Unheard(_) => None,
     });
     let changes = changes.collect();
     Command::InstancesV1(Box::new(InstanceCommandV1 { kind, owner: accessor, changes }))

@@ -14,7 +14,7 @@ use proptest::prelude::*;
 use state::State;
 use tokio::time::Instant;
 
-use super::timers::{LeaseTimers, PRESERVED_MS, RECONNECT_MS, extra_ms};
+use super::timers::{LeaseTimers, MOVED_MS, PRESERVED_MS, RECONNECT_MS, extra_ms};
 use crate::endpoint::fake::envelope;
 
 /// A leader whose commands are applied at once.
@@ -234,4 +234,24 @@ proptest! {
         leader.run_until(leader.now_ms + 2 * TTL_MS);
         prop_assert!(leader.lease(key).is_none());
     }
+}
+
+#[test]
+fn a_new_leader_stops_waiting_for_a_client_that_no_owner_hears() {
+    let (mut leader, kind) = (TestLeader::new(), ClientKindV1::Nacos);
+    leader.register(kind, 1..4);
+    leader.elect();
+    let key = |id| LeaseKeyV1 { kind, id };
+    assert!(leader.renew(key(3)));
+    for (id, agent) in [(1, "a"), (1, "b"), (2, "a"), (2, "c"), (3, "a"), (3, "b")] {
+        let (owners, now) = (["a", "b"], leader.now());
+        leader.timers.on_silence(DEFAULT_NAMESPACE, key(id), &agent.into(), &owners, now);
+    }
+    leader.run_until(MOVED_MS - 1);
+    assert_eq!(leader.counts(kind), (3, 0), "the client may have moved to another agent");
+    leader.run_until(MOVED_MS + 1);
+    assert_eq!(
+        [1, 2, 3].map(|id| leader.lease(key(id)).map(|it| it.is_overdue)),
+        [true, false, false].map(Some)
+    );
 }

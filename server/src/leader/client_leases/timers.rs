@@ -28,6 +28,10 @@ pub(super) const RECONNECT_MS: u64 = 10_000;
 /// one. It is short, because these leases hold locks.
 const ELECTION_MS: u64 = 1_000;
 
+/// Time that a new leader waits although all owners of a lease report silence, in milliseconds. The
+/// client may have moved to an agent that has yet to find the leader.
+pub(super) const MOVED_MS: u64 = 5_000;
+
 /// A longer time between two calls of [`LeaseTimers::note_leader`] is an outage, not an election.
 const LEADERLESS_MAX: Duration = Duration::from_secs(4);
 
@@ -95,6 +99,8 @@ struct SpaceTimers {
     /// Each timer once, by [`LeaseTimer::queued_ms`].
     due: BTreeSet<(u64, LeaseKeyV1)>,
     is_preserving: bool,
+    /// The owners that have reported silence, for timers that are [`LeaseTimer::is_inherited`].
+    silent_owners: BTreeMap<LeaseKeyV1, BTreeSet<Name>>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -109,6 +115,8 @@ struct LeaseTimer {
     is_overdue: bool,
     /// Whether a command to expire the lease may have been proposed.
     is_expiring: bool,
+    /// Whether this leader has had no renewal yet, so that the deadline is only an upper bound.
+    is_inherited: bool,
 }
 
 impl LeaseTimers {
@@ -133,6 +141,9 @@ impl LeaseTimers {
                 spaces.entry(Name::clone(namespace)).or_default().start(row, start_ms);
             }
         }
+        for timer in spaces.values_mut().flat_map(|timers| timers.by_key.values_mut()) {
+            timer.is_inherited = !timer.is_overdue;
+        }
         let running = RunningTimers { clock: TimerClock::new(now), seen: state.applied(), spaces };
         *rt::lock(&self.running) = Some(running);
     }
@@ -155,6 +166,23 @@ impl LeaseTimers {
         let now_ms = running.clock.advance(now);
         let timers = running.spaces.entry(Name::clone(namespace)).or_default();
         Ok(rows.iter().filter(|row| !timers.renew(row, now_ms)).map(|row| row.key).collect())
+    }
+
+    /// Records that an agent has not heard the client of a lease for a whole TTL. Once all the `owners`
+    /// have said so, the lease loses the time that this leader has given it at its start.
+    pub(crate) fn on_silence(
+        &self,
+        namespace: &str,
+        key: LeaseKeyV1,
+        owner: &Name,
+        owners: &[&str],
+        now: Instant,
+    ) {
+        let mut running = rt::lock(&self.running);
+        let Some(RunningTimers { clock, spaces, .. }) = running.as_mut() else { return };
+        if let Some(timers) = spaces.get_mut(namespace) {
+            timers.on_silence(key, owner, owners, clock.advance(now).max(MOVED_MS));
+        }
     }
 
     /// Returns for each lease the milliseconds until it is overdue or ends, rounded down.
@@ -223,6 +251,7 @@ impl SpaceTimers {
             late_ms,
             is_overdue: row.is_overdue,
             is_expiring: false,
+            is_inherited: false,
         };
         self.by_key.insert(row.key, timer);
         self.due.insert((deadline_ms, row.key));
@@ -234,6 +263,7 @@ impl SpaceTimers {
             Some(timer) if timer.is_overdue || timer.is_expiring => false,
             Some(_) if planted(Bug::RenewalIgnored) => true,
             Some(timer) => {
+                timer.is_inherited = false;
                 timer.deadline_ms = timer.deadline_ms.max(deadline(row, now_ms));
                 timer.late_ms = late_from(row, timer.deadline_ms);
                 true
@@ -245,12 +275,26 @@ impl SpaceTimers {
         }
     }
 
+    fn on_silence(&mut self, key: LeaseKeyV1, owner: &Name, owners: &[&str], end_ms: u64) {
+        let is_concerned = |timer: &&mut LeaseTimer| timer.is_inherited && end_ms < timer.queued_ms;
+        let Some(timer) = self.by_key.get_mut(&key).filter(is_concerned) else { return };
+        let silent = self.silent_owners.entry(key).or_default();
+        silent.extend(owners.contains(&&**owner).then(|| Name::clone(owner)));
+        if owners.iter().all(|owner| silent.contains(*owner)) {
+            self.due.remove(&(timer.queued_ms, key));
+            self.due.insert((end_ms, key));
+            (timer.deadline_ms, timer.queued_ms, timer.late_ms) =
+                (end_ms, end_ms, timer.late_ms.min(end_ms));
+        }
+    }
+
     /// Drops the timers of ended leases once they are the majority. Those with long TTLs would
     /// otherwise accumulate.
     fn sweep(&mut self, leases: &ClientLeases) {
         if self.by_key.len() > 2 * leases.total() {
             self.by_key.retain(|key, _| leases.get(*key).is_some());
             self.due.retain(|(_, key)| leases.get(*key).is_some());
+            self.silent_owners.retain(|key, _| leases.get(*key).is_some());
         }
     }
 
@@ -267,6 +311,7 @@ impl SpaceTimers {
             && let Some((_, key)) = self.due.first().copied().filter(|(ms, _)| *ms <= now_ms)
         {
             self.due.pop_first();
+            self.silent_owners.remove(&key);
             let timer = self.by_key.get(&key).filter(|_| tables.leases().get(key).is_some());
             let Some(mut timer) = timer.copied() else {
                 self.by_key.remove(&key);

@@ -21,7 +21,7 @@ use crate::change::Table;
 use crate::fold::{fold, fold_str};
 use crate::instances::instance;
 use crate::state::{Space, State};
-use crate::table::{ClientLeases, TableRecord, fold_key};
+use crate::table::{ClientLeases, TableRecord};
 use crate::watch::WatchedData;
 
 /// The tables from which instances get their rows. Details only change together with these.
@@ -78,7 +78,7 @@ impl<'a> ClientTablesReader<'a> {
 
     /// Returns the details of an instance.
     pub fn details(self, key: &InstanceKeyV1) -> Option<&'a Arc<InstanceDetailsV1>> {
-        self.0.clients.details.get(&fold_key(key))
+        self.0.clients.details.get(&key.folded())
     }
 
     /// Returns the settings of a service.
@@ -113,8 +113,7 @@ impl<'a> ClientTablesReader<'a> {
         subject: RegistrationSubjectV1,
     ) -> CatalogRegistration {
         let (clients, key) = (&self.0.clients, (fold(service), subject));
-        let instances =
-            self.0.instances_of(&key).filter_map(|it| self.instance(&fold_key(&it.key)));
+        let instances = self.0.instances_of(&key).filter_map(|it| self.instance(&it.key.folded()));
         let lease = match key.1 {
             RegistrationSubjectV1::Lease(lease) => clients.leases.get(lease),
             RegistrationSubjectV1::Instance(_) => None,
@@ -155,7 +154,7 @@ impl<'a> ClientTablesReader<'a> {
         after: Option<&InstanceKeyV1>,
         is_visible: &dyn Fn(&CatalogInstance) -> bool,
     ) -> QueryResult {
-        let after = after.map(fold_key).unwrap_or_default();
+        let after = after.map(InstanceKeyV1::folded).unwrap_or_default();
         let rows = self.0.services.after(&after.node, &after.id);
         let found = rows.filter_map(|(names, _)| self.instance(&names.instance_key()));
         let (mut reply, mut bytes) = (InstanceReply::default(), 0);
@@ -183,7 +182,8 @@ impl<'a> ClientTablesReader<'a> {
                 space.clients.details.of_lease(*lease).cloned().collect()
             }
             InstanceRead::Selected(keys) => {
-                let keys = keys.iter().map(fold_key).collect::<BTreeSet<_>>().into_iter();
+                let keys =
+                    keys.iter().map(InstanceKeyV1::folded).collect::<BTreeSet<_>>().into_iter();
                 let (nodes, mut keys): (BTreeSet<_>, BTreeSet<_>) =
                     keys.partition(|key| key.id.is_empty());
                 for InstanceKeyV1 { node, .. } in &nodes {

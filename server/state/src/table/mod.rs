@@ -34,7 +34,7 @@ pub use appconfig::AppWriteTarget;
 pub(crate) use appconfig::{AppConfig, AppRows, FileHistory, ReviewKey, public_files_id};
 pub(crate) use checks::Checks;
 pub use clients::ClientLeases;
-pub(crate) use clients::{ClientTables, RegistrationKey, fold_key, registration_of};
+pub(crate) use clients::{ClientTables, RegistrationKey, registration_of};
 pub(crate) use config_entries::ConfigEntries;
 pub(crate) use coordinates::Coordinates;
 pub use etcd_auth::EtcdAuthTables;

@@ -15,7 +15,7 @@ use model::{AclId, Name};
 use super::plan::{self, ChangeVerdict};
 use crate::apply::ApplyContext;
 use crate::fold::fold;
-use crate::table::{fold_key, registration_of};
+use crate::table::registration_of;
 
 /// Time for which the override of an instance of Nacos outlasts the instance, in milliseconds.
 const KEPT_OVERRIDE_MS: u64 = 60_000;
@@ -63,10 +63,10 @@ impl ApplyContext<'_> {
                 self.remove_service(&fold(&key.node), &fold(&key.id));
             }
             (InstanceChangeV1::Edit(key, edits), _) => {
-                self.edit_instance(&fold_key(key), edits, wall_ms);
+                self.edit_instance(&key.folded(), edits, wall_ms);
             }
             (InstanceChangeV1::PrepareOverride(key, edits), _) => {
-                self.prepare_override(fold_key(key), edits, wall_ms);
+                self.prepare_override(key.folded(), edits, wall_ms);
             }
             (InstanceChangeV1::PutSettings(row), _) => {
                 self.set_settings(&row.name, Some(row), wall_ms);
@@ -96,7 +96,7 @@ impl ApplyContext<'_> {
         let moved = replaced.first().filter(|_| kind == ClientKindV1::Eureka);
         let moved = moved.and_then(|key| self.space.clients.details.get(key)?.overrides.clone());
         for new in &registration.instances {
-            let key = fold_key(&new.key);
+            let key = new.key.folded();
             let old = self.space.clients.details.get(&key).cloned();
             let mut details = plan::registered(kind, registration, new, old.as_deref());
             if old.is_none() {
@@ -138,7 +138,7 @@ impl ApplyContext<'_> {
     /// Stores the details of an instance whose node exists, and the rows that follow from them.
     /// `base` has the other fields of the service. Rows that do not change keep their indexes.
     fn store_instance(&mut self, mut details: InstanceDetailsV1, base: ServiceV1, wall_ms: u64) {
-        let key = fold_key(&details.key);
+        let key = details.key.folded();
         let Some(node) = self.space.nodes.get(&key.node).map(|row| Name::clone(&row.name)) else {
             return;
         };

@@ -19,7 +19,7 @@ use model::{LogIndex, Name};
 
 use crate::fold::{fold, same};
 use crate::state::Space;
-use crate::table::{fold_key, registration_of};
+use crate::table::registration_of;
 
 /// The planned effect of a change of instances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -70,7 +70,7 @@ pub(crate) fn judge(
             .and_then(|found| {
                 let fits = match found {
                     Some(old) => edited(old, edits).is_some(),
-                    None => prepared(space, &fold_key(key), edits).is_some(),
+                    None => prepared(space, &key.folded(), edits).is_some(),
                 };
                 fits.then_some(ChangeVerdict::Needed).ok_or(ChangeVerdict::TooLarge)
             }),
@@ -94,7 +94,7 @@ fn own_details<'a>(
     kind: Option<ClientKindV1>,
     key: &InstanceKeyV1,
 ) -> Result<Option<&'a InstanceDetailsV1>, ChangeVerdict> {
-    let key = fold_key(key);
+    let key = key.folded();
     match space.clients.details.get(&key) {
         Some(found) if kind.is_none_or(|kind| kind == found.kind) => Ok(Some(found)),
         None if space.services.get(&key.node, &key.id).is_none() => Ok(None),
@@ -141,7 +141,7 @@ pub(super) fn stored_lease(
 
 /// Whether the service and the checks of an instance are those that follow from its details.
 fn has_rows(space: &Space, details: &InstanceDetailsV1, new: &NewInstanceV1) -> bool {
-    let key = fold_key(&details.key);
+    let key = details.key.folded();
     let Some(service) = space.services.get(&key.node, &key.id) else { return false };
     let wanted = service_row(space, details, registered_service(new));
     let has = |check: CheckV1| {
@@ -175,7 +175,7 @@ pub(super) fn replaced(
     kind: ClientKindV1,
     registration: &InstanceRegistrationV1,
 ) -> Vec<InstanceKeyV1> {
-    let listed: BTreeSet<_> = registration.instances.iter().map(|new| fold_key(&new.key)).collect();
+    let listed: BTreeSet<_> = registration.instances.iter().map(|new| new.key.folded()).collect();
     let stored = in_lease(space, kind, registration).into_iter();
     stored.filter(|key| !listed.contains(*key)).cloned().collect()
 }
@@ -304,7 +304,7 @@ pub(super) fn health_check(space: &Space, details: &InstanceDetailsV1) -> CheckV
     let lease = details.lease_key().and_then(|key| space.clients.leases.get(key));
     let version = space.clients.versions.get(&registration_of(details));
     let output = match details.failure() {
-        _ if lease.is_some_and(|lease| lease.is_overdue) => "No heartbeat arrived in time".into(),
+        _ if lease.is_some_and(|lease| lease.is_overdue) => owners::OVERDUE_OUTPUT.into(),
         Some(status) => format!("The status is {}", status.name()).into(),
         None => Name::default(),
     };

@@ -14,7 +14,7 @@ use super::plan::ChangeVerdict;
 use super::statement_plan::{accepted_ms, judge_statement, registrations};
 use crate::apply::ApplyContext;
 use crate::fold::fold;
-use crate::table::{RegistrationKey, fold_key, registration_of};
+use crate::table::{RegistrationKey, registration_of};
 
 /// Time for which the version of an ended lease stays, in milliseconds. An agent states such a
 /// registration late only while it still hears the client.
@@ -56,7 +56,7 @@ impl ApplyContext<'_> {
                 StatementContentV1::RemoveLeased(key) => {
                     self.remove_service(&fold(&key.node), &fold(&key.id));
                 }
-                StatementContentV1::Heard(_) => {}
+                StatementContentV1::Heard(_) | StatementContentV1::Unheard(_) => {}
             }
             for key in &keys {
                 if verdict.change != ChangeVerdict::Needed {
@@ -105,7 +105,7 @@ impl ApplyContext<'_> {
     }
 
     fn show_owners(&mut self, key: &RegistrationKey) {
-        let instances: Vec<_> = self.space.instances_of(key).map(|it| fold_key(&it.key)).collect();
+        let instances: Vec<_> = self.space.instances_of(key).map(|it| it.key.folded()).collect();
         for instance in &instances {
             self.update_health(instance);
         }

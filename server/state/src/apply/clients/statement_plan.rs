@@ -13,7 +13,7 @@ use model::row::{
 use super::plan::{self, ChangeVerdict};
 use crate::fold::{fold, same};
 use crate::state::Space;
-use crate::table::{RegistrationKey, fold_key, registration_of};
+use crate::table::{RegistrationKey, registration_of};
 
 /// A change that repeats the state of a lease gets a new version only if the stored one is this many
 /// milliseconds old. So a client that registers in a loop causes few writes.
@@ -55,6 +55,7 @@ pub(crate) fn judge_statement(
             ChangeVerdict::Unchanged
         }
         StatementContentV1::Heard(_) => return ChangeVerdict::Missing.into(),
+        StatementContentV1::Unheard(_) => return ChangeVerdict::Unchanged.into(),
         StatementContentV1::RemoveLeased(key) => match details(space, key) {
             Some(row) if row.lease.is_some() && Some(row.kind) == kind => ChangeVerdict::Needed,
             _ => return ChangeVerdict::Missing.into(),
@@ -94,7 +95,9 @@ pub(super) fn registrations(
         return Vec::new();
     }
     let service = fold(&statement.service);
-    let single = |key| (Name::clone(&service), RegistrationSubjectV1::Instance(fold_key(key)));
+    let single = |key: &InstanceKeyV1| {
+        (Name::clone(&service), RegistrationSubjectV1::Instance(key.folded()))
+    };
     let leased = |id: u64| {
         let lease = kind.filter(|kind| kind.has_instances()).map(|kind| LeaseKeyV1 { kind, id });
         let key = |lease| (Name::clone(&service), RegistrationSubjectV1::Lease(lease));
@@ -102,7 +105,7 @@ pub(super) fn registrations(
     };
     match &statement.content {
         StatementContentV1::Heard(id) => leased(*id),
-        StatementContentV1::RemoveLeased(_) => Vec::new(),
+        StatementContentV1::RemoveLeased(_) | StatementContentV1::Unheard(_) => Vec::new(),
         StatementContentV1::Change(change) => match change {
             InstanceChangeV1::Register(new) => match new.lease {
                 Some(lease) => leased(lease.id),
@@ -124,7 +127,7 @@ fn latest_ms(space: &Space, statement: &InstanceStatementV1, keys: &[Registratio
     // Instances from before state version 11 have no version.
     let of_row = |row: &InstanceDetailsV1| stored(&registration_of(row)).unwrap_or(row.updated_ms);
     let of_instance = |key: &InstanceKeyV1| {
-        let removal = (fold(&statement.service), RegistrationSubjectV1::Instance(fold_key(key)));
+        let removal = (fold(&statement.service), RegistrationSubjectV1::Instance(key.folded()));
         details(space, key).map(of_row).max(stored(&removal))
     };
     let named = match &statement.content {
@@ -136,14 +139,16 @@ fn latest_ms(space: &Space, statement: &InstanceStatementV1, keys: &[Registratio
         StatementContentV1::Change(InstanceChangeV1::Edit(key, _)) => {
             details(space, key).map(|row| row.updated_ms)
         }
-        StatementContentV1::Change(_) | StatementContentV1::Heard(_) => None,
+        StatementContentV1::Change(_)
+        | StatementContentV1::Heard(_)
+        | StatementContentV1::Unheard(_) => None,
     };
     let of_registration = |key| stored(key).or_else(|| space.instances_of(key).map(of_row).max());
     keys.iter().filter_map(of_registration).max().max(named).unwrap_or(0)
 }
 
 pub(super) fn details<'a>(space: &'a Space, key: &InstanceKeyV1) -> Option<&'a InstanceDetailsV1> {
-    space.clients.details.get(&fold_key(key)).map(|row| &**row)
+    space.clients.details.get(&key.folded()).map(|row| &**row)
 }
 
 impl Space {

@@ -7,7 +7,6 @@ use model::instance::metadata_bytes;
 use model::row::{InstanceDetailsV1, InstanceKeyV1, LeaseKeyV1};
 use model::{LogIndex, Name};
 
-use super::fold_key;
 use crate::change::{Change, Table};
 use crate::fold::{empty, fold};
 use crate::hash::RunningHash;
@@ -65,7 +64,7 @@ impl InstanceDetailsTable {
     }
 
     pub(crate) fn put(&mut self, row: Arc<InstanceDetailsV1>) -> Option<Arc<InstanceDetailsV1>> {
-        let key = fold_key(&row.key);
+        let key = row.key.folded();
         let new = leased(&key, &row);
         match new {
             Some(_) => self.without_lease.remove(&key),

@@ -18,14 +18,13 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use model::Name;
-use model::row::{InstanceKeyV1, ServiceSettingsV1};
+use model::row::ServiceSettingsV1;
 
 use self::details::InstanceDetailsTable;
 use self::kept_overrides::KeptOverrides;
 pub use self::leases::ClientLeases;
 use self::versions::RegistrationVersions;
 pub(crate) use self::versions::{RegistrationKey, registration_of};
-use crate::fold::fold;
 use crate::state::Space;
 
 /// The tables of a namespace for the clients of etcd, Nacos and Eureka.
@@ -43,9 +42,4 @@ impl Space {
     pub(crate) fn clients_mut(&mut self) -> &mut ClientTables {
         Arc::make_mut(&mut self.clients)
     }
-}
-
-/// Returns the key of an instance in lower case, as the tables have it.
-pub(crate) fn fold_key(key: &InstanceKeyV1) -> InstanceKeyV1 {
-    InstanceKeyV1 { node: fold(&key.node), id: fold(&key.id) }
 }

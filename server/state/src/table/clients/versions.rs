@@ -7,7 +7,6 @@ use imbl::{OrdMap, OrdSet};
 use model::row::{InstanceDetailsV1, InstanceKeyV1, RegistrationSubjectV1, RegistrationVersionV1};
 use model::{LogIndex, Name};
 
-use super::fold_key;
 use crate::change::Change;
 use crate::fold::{empty, fold};
 use crate::hash::RunningHash;
@@ -34,7 +33,7 @@ pub(crate) struct RegistrationVersions {
 pub(crate) fn registration_of(details: &InstanceDetailsV1) -> RegistrationKey {
     let subject = match details.lease_key() {
         Some(lease) => RegistrationSubjectV1::Lease(lease),
-        None => RegistrationSubjectV1::Instance(fold_key(&details.key)),
+        None => RegistrationSubjectV1::Instance(details.key.folded()),
     };
     (fold(&details.service), subject)
 }

@@ -13,7 +13,7 @@ use crate::change::{Change, Row};
 use crate::fold::fold;
 use crate::kv_row::KvRow;
 use crate::state::Space;
-use crate::table::{ZnodeRow, fold_key};
+use crate::table::ZnodeRow;
 
 /// Bytes that each change counts in addition to its row. Sizes decide which changes are kept, so
 /// this number and [`KeptChange::new`] can never change.
@@ -83,7 +83,7 @@ impl TopicRowV1 {
             Self::Node(row) => TopicKeyV1::Node(fold(&row.name)),
             Self::Service(row) => TopicKeyV1::Service(fold(&row.node), fold(&row.id)),
             Self::Check(row) => TopicKeyV1::Check(fold(&row.node), fold(&row.id)),
-            Self::Details(row) => TopicKeyV1::Details(fold_key(&row.key)),
+            Self::Details(row) => TopicKeyV1::Details(row.key.folded()),
             Self::Znode(_) => TopicKeyV1::Znode,
         }
     }
