@@ -3,6 +3,9 @@
 //! Such a server cannot tell whether the other servers are down or only out of its reach, but its clients
 //! can: they have the list of all servers. So it refuses one request of each, and the client tries the
 //! others. A client that comes back has found nothing better, and is served.
+//!
+//! A client behind a load balancer also comes back by chance. It is sent away at every second heartbeat,
+//! so that a leader on the other side gets enough of them.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -34,6 +37,14 @@ pub struct ClientDismissal {
 /// A client's address, and a hash of what it asks for. Several programs can share an address.
 type ClientKey = (Option<IpAddr>, u64);
 
+/// Which requests of a client are refused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Refusal {
+    First,
+    Second,
+    EverySecond,
+}
+
 /// The clients of one outage (no I/O). Times are durations since its start.
 #[derive(Default)]
 struct SeenClients {
@@ -54,8 +65,11 @@ impl ClientDismissal {
         &self,
         client: Option<IpAddr>,
         lease: u64,
+        is_roaming: impl FnOnce() -> bool,
     ) -> Result<(), RpcError> {
-        self.admit(|| (client, lease), true)
+        self.admit(|| {
+            ((client, lease), if is_roaming() { Refusal::EverySecond } else { Refusal::First })
+        })
     }
 
     /// Fails if a client that reads instances or files should try other servers. Unless it is known to have an
@@ -66,12 +80,13 @@ impl ClientDismissal {
         subject: &str,
         has_answer: bool,
     ) -> Result<(), RpcError> {
-        self.admit(|| (client, lease_id("", subject)), has_answer)
+        let refusal = if has_answer { Refusal::First } else { Refusal::Second };
+        self.admit(|| ((client, lease_id("", subject)), refusal))
     }
 
     /// Returns when a connection that opens now should be closed, so that its client tries other servers.
     pub async fn until_dismissed(&self, client: IpAddr) {
-        let is_new_here = || self.admit(|| (Some(client), 0), true).is_err();
+        let is_new_here = || self.admit(|| ((Some(client), 0), Refusal::First)).is_err();
         if is_new_here() {
             sleep(CONNECTION_GRACE).await;
         } else if self.contact.status().may_be_cut_off() {
@@ -82,14 +97,15 @@ impl ClientDismissal {
         is_new_here();
     }
 
-    fn admit(&self, key: impl FnOnce() -> ClientKey, may_refuse: bool) -> Result<(), RpcError> {
+    fn admit(&self, client: impl FnOnce() -> (ClientKey, Refusal)) -> Result<(), RpcError> {
         if self.contact.has_leader() {
             return Ok(());
         }
         let status = self.contact.status();
         let now = self.contact.elapsed(status.since);
         if status.may_be_cut_off()
-            && rt::lock(&self.clients).dismisses(status.since, now, key(), may_refuse)
+            && let (key, refusal) = client()
+            && rt::lock(&self.clients).dismisses(status.since, now, key, refusal)
         {
             metrics::counter!("muster.clients.dismissed").increment(1);
             return Err(RpcError::NoLeader);
@@ -105,7 +121,7 @@ impl SeenClients {
         outage: Duration,
         now: Duration,
         key: ClientKey,
-        may_refuse: bool,
+        refusal: Refusal,
     ) -> bool {
         if self.outage != outage {
             *self = Self { outage, seen: BTreeMap::new() };
@@ -115,8 +131,9 @@ impl SeenClients {
         }
         let known = self.seen.get(&key).filter(|(latest, _)| now < *latest + ABSENCE_MAX);
         let was_dismissed = known.is_some_and(|(_, was_dismissed)| *was_dismissed);
-        let is_dismissed = !was_dismissed && (may_refuse || known.is_some());
-        self.seen.insert(key, (now, was_dismissed || is_dismissed));
+        let is_dismissed = !was_dismissed && (refusal != Refusal::Second || known.is_some());
+        let stays_served = was_dismissed && refusal != Refusal::EverySecond;
+        self.seen.insert(key, (now, is_dismissed || stays_served));
         is_dismissed
     }
 }
@@ -128,19 +145,23 @@ mod tests {
     #[test]
     fn client_that_comes_back_is_served() {
         let mut clients = SeenClients::default();
-        // Columns: the outage, the second within it, the client, whether it has an answer, the result.
-        for (outage, second, client, has_answer, is_refused) in [
-            (1, 0, 1, true, true),
-            (1, 5, 1, true, false),
-            (1, 5, 2, false, false),
-            (1, 6, 2, false, true),
-            (1, 7, 2, false, false),
-            (1, 120, 1, true, false),
-            (1, 240, 1, true, true),
-            (2, 0, 1, true, true),
+        use Refusal::{EverySecond, First, Second};
+        // Columns: the outage, the second within it, the client, its rule, the result.
+        for (outage, second, client, refusal, is_refused) in [
+            (1, 0, 1, First, true),
+            (1, 5, 1, First, false),
+            (1, 5, 2, Second, false),
+            (1, 6, 2, Second, true),
+            (1, 7, 2, Second, false),
+            (1, 10, 3, EverySecond, true),
+            (1, 15, 3, EverySecond, false),
+            (1, 20, 3, EverySecond, true),
+            (1, 120, 1, First, false),
+            (1, 240, 1, First, true),
+            (2, 0, 1, First, true),
         ] {
             let (outage, now) = (Duration::from_secs(outage), Duration::from_secs(second));
-            let found = clients.dismisses(outage, now, (None, client), has_answer);
+            let found = clients.dismisses(outage, now, (None, client), refusal);
             assert_eq!(found, is_refused, "client {client} at {second} s");
         }
     }

@@ -17,7 +17,7 @@ use crate::feed::ChangeFeed;
 use crate::leases::{ClientScope, InstanceRegistrar, LeaseKeeper};
 use crate::recent_writes::RecentWrites;
 use crate::traffic::Traffic;
-use crate::view::{View, ViewAnswer, ViewError, ViewQuery, is_outage};
+use crate::view::{View, ViewAnswer, ViewError, ViewQuery, is_unanswered};
 
 /// Longest time that a read looks for the leader if the view has an answer too.
 const LEADER_HOLD: Duration = Duration::from_secs(1);
@@ -63,7 +63,8 @@ impl Cluster {
         service: &str,
         lease: u64,
     ) -> Result<(), RpcError> {
-        let admitted = self.dismissal.admit_heartbeat(client, lease);
+        let is_roaming = || self.instances.is_roaming(scope, service, lease);
+        let admitted = self.dismissal.admit_heartbeat(client, lease, is_roaming);
         admitted.inspect_err(|_| self.instances.on_sent_away(scope, service, lease))
     }
 
@@ -76,7 +77,7 @@ impl Cluster {
         let read = Request::new(InstanceRead::Selected(Vec::new()).into());
         let read = Request { consistency: Consistency::Stale, hold_ms: READY_HOLD_MS, ..read };
         match self.backend.ask(read).await {
-            Err(error) if is_outage(&error) && !error.is_limited() => Err(error),
+            Err(error) if is_unanswered(&error) => Err(error),
             _ => Ok(()),
         }
     }

@@ -47,7 +47,7 @@ pub mod view;
 
 pub use dismissal::ClientDismissal;
 pub use handles::Cluster;
-pub use link::SILENCE_MAX;
+pub use link::{Patience, SILENCE_MAX, ask_twice};
 pub use recent_writes::RecentWrites;
 pub use rpc_limits::{LimitedBackend, RpcLimits};
 pub use settings::{AclSettings, AnswerLimits, ClusterSettings, LastKnownSettings};

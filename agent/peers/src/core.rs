@@ -157,9 +157,9 @@ impl PeerCore {
     pub fn set_roster(&mut self, roster: Arc<MemberRing>) {
         let (now, before) = (self.ctx.now, std::mem::take(&mut self.ctx.awaited));
         for (id, wait) in &roster.awaited {
-            // It is not known for how long a member has been absent that was never seen alive.
-            let was_alive =
-                self.ctx.roster.by_id(*id).is_some_and(|it| it.state == MemberState::Alive);
+            // The core gets no members before an outage, which this very failure may have caused.
+            let was_alive = self.ctx.roster.by_id(self.ctx.own).is_none()
+                || self.ctx.roster.by_id(*id).is_some_and(|it| it.state == MemberState::Alive);
             let end = if was_alive { Some(now + *wait) } else { before.get(id).copied() };
             self.ctx.awaited.extend(end.filter(|end| now < *end).map(|end| (*id, end)));
         }

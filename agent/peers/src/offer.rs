@@ -51,7 +51,7 @@ pub struct RemovedInstance {
     pub key: InstanceKeyV1,
     /// Name of its service.
     pub service: Name,
-    /// Time of the removal, in Unix milliseconds. 0 for [`RemovedInstance::silent`].
+    /// Time of the removal, in Unix milliseconds, or one of the two times that stand for no removal.
     pub removed_ms: u64,
 }
 
@@ -72,10 +72,26 @@ pub(crate) struct StatementBody {
 }
 
 impl RemovedInstance {
+    /// The time of [`RemovedInstance::silent`].
+    pub(crate) const SILENT_MS: u64 = 0;
+    /// The time of [`RemovedInstance::unconfirmed`]. Older releases take it for a removal that the
+    /// instance's offer has overtaken.
+    pub(crate) const UNCONFIRMED_MS: u64 = 1;
+
+    /// Says of an offered instance that this agent expects no heartbeats just now, so that it may have
+    /// ended unnoticed.
+    pub fn unconfirmed(instance: &CatalogInstance) -> Self {
+        Self { removed_ms: Self::UNCONFIRMED_MS, ..Self::silent(instance) }
+    }
+
     /// Says that an instance's heartbeats no longer reach this agent. This removes it only if no other
     /// agent hears it.
     pub fn silent(instance: &CatalogInstance) -> Self {
-        Self { key: instance.key(), service: Name::clone(instance.service()), removed_ms: 0 }
+        Self {
+            key: instance.key(),
+            service: Name::clone(instance.service()),
+            removed_ms: Self::SILENT_MS,
+        }
     }
 }
 

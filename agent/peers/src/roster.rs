@@ -91,9 +91,19 @@ impl MemberRing {
         self.is_isolated() && self.failed > self.awaited.len()
     }
 
+    /// Whether this agent knows no other member, not even a failed one.
+    pub(crate) fn is_alone(&self) -> bool {
+        self.alive + self.failed <= 1
+    }
+
     /// Whether a server that speaks this protocol is alive.
     pub(crate) fn has_live_server(&self) -> bool {
         !self.rings[1].is_empty()
+    }
+
+    /// Whether a client agent that speaks this protocol is alive.
+    pub(crate) fn has_live_client(&self) -> bool {
+        !self.rings[0].is_empty()
     }
 
     /// Whether more than a twentieth of the live members are new since an earlier roster, as after a

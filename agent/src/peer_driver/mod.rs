@@ -19,6 +19,7 @@ use cluster::contact::Contact;
 use cluster::leases::InstanceRegistrar;
 use gossip::{Gossip, MemberMessage};
 use model::backend::Backend;
+use model::gossip::members::MemberState;
 use model::gossip::members::Membership as _;
 use peers::{MemberRing, PeerCore, PeerHandle, PeerSettings};
 use rt::{Clock, Rng, Tasks};
@@ -114,9 +115,10 @@ impl Driver {
     async fn round(&mut self) -> Option<Duration> {
         let PeerDependencies { gossip, contact, local, instances, .. } = &self.sources;
         let members = gossip.members();
-        let failures = match self.members_given {
-            Some(given) if given != members.sequence => gossip.failures().await,
-            _ => BTreeMap::new(),
+        let has_failed = || members.list.iter().any(|it| it.state == MemberState::Failed);
+        let failures = match self.members_given != Some(members.sequence) && has_failed() {
+            true => gossip.failures().await,
+            false => BTreeMap::new(),
         };
         if self.local_changes.has_changed().unwrap_or(false) {
             self.local_changes.mark_unchanged();

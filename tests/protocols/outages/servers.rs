@@ -175,7 +175,7 @@ fn deployment_that_waits_with_empty_servers_outlasts_the_restore() {
 }
 
 #[test]
-fn lone_server_keeps_the_last_instance_of_a_service() {
+fn lone_server_follows_deregistrations_down_to_the_last_instance() {
     let cluster = Cluster::start_with(&[]);
     let api = admin(&cluster.servers[0]);
     register(&api, 1);
@@ -187,7 +187,7 @@ fn lone_server_keeps_the_last_instance_of_a_service() {
     until("127.0.0.2", || found(&api, WEB));
     put(&api, "/v1/agent/service/deregister/web2", "");
     until("false", || text(&api, "/v1/catalog/node/s1").contains("web2").to_string());
-    assert!(found(&api, WEB).contains("127.0.0.2"));
+    until("[]", || text(&api, WEB));
 }
 
 #[test]

@@ -38,7 +38,8 @@ mod writer;
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::future::Future;
+use std::future::{Future, pending};
+use std::pin::pin;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -47,19 +48,19 @@ use model::acl::DownPolicy;
 use model::appconfig::{AppRead, AppReply, ContentBody, ReleaseSelector};
 use model::backend::Backend;
 use model::connect::ConnectReply;
-use model::gossip::members::Membership;
+use model::gossip::members::{Members, Membership};
 use model::row::SecretV1;
 use model::rpc::{Body, Consistency, Meta, Op, Reply, RpcError, RpcResult};
 use model::{LogIndex, Name};
 use rt::{Clock, Tasks};
 use tokio::sync::{Notify, watch};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 pub use self::app_files::STREAM_CONTENT_BYTES_MAX;
 pub use self::app_files::app_read;
 use self::file::AnswerFile;
 use self::lost_rows::RecreatedRows;
-use self::premature::is_premature;
+use self::premature::{is_premature, is_premature_result};
 pub use self::read_key::ReadKey;
 pub use self::recheck::start_rechecks;
 pub(crate) use self::row_names::names_hash;
@@ -68,7 +69,7 @@ pub(crate) use self::share::is_configuration;
 use self::stored_answers::{AnswerInfo, ROW_BYTES, StoredAnswers};
 use crate::acl::Authorizer;
 use crate::contact::{Contact, ContactPhase, ContactStatus, OutageCause};
-use crate::link::is_remote_outage;
+use crate::link::{Patience, is_remote_outage};
 use crate::settings::ClusterSettings;
 
 /// Name of the file in the data directory.
@@ -140,7 +141,7 @@ pub struct ReadBounds {
     pub age_max: Option<Duration>,
     /// How long the read waits for a server that is connected but does not respond. After that, a
     /// recent answer is returned. `None` if the read waits as long as necessary.
-    pub patience: Option<Duration>,
+    pub patience: Option<Patience>,
 }
 
 /// The last known answers of the servers.
@@ -291,13 +292,31 @@ impl LastKnown {
         if !has_leader {
             return has_index(&reply.body) && reply.meta.index < known.index;
         }
-        if reply.meta.filtered && !known.filtered {
-            // Rows are missing because the token has lost a permission.
+        self.may_be_better(&known, reply)
+            && is_premature(&reply.body, self.returned_members().as_deref())
+    }
+
+    /// Like [`LastKnown::is_worse`], for the result of a prepared query, which needs the known rows.
+    async fn lacks_live_nodes(&self, read: &ReadKey, reply: &Reply) -> bool {
+        let known = self.answers(read.share()).get(&read.bytes, self.clock.wall_ms());
+        let is_comparable = |info: &AnswerInfo| self.may_be_better(info, reply);
+        let Some((_, held)) = known.filter(|(info, _)| read.is_local && is_comparable(info)) else {
             return false;
-        }
-        let has_gossip_returned = since_return.is_some_and(|elapsed| elapsed >= GOSSIP_RETURN);
-        let members = has_gossip_returned.then(|| self.gossip.members());
-        is_premature(&reply.body, known.rows as usize, members.as_deref())
+        };
+        let Some(known) = self.rows_in_memory(&read.bytes, held).await else { return false };
+        is_premature_result(&reply.body, &known, self.returned_members().as_deref())
+    }
+
+    /// Whether a known answer is from before the servers' return, and for the same permissions as a reply.
+    fn may_be_better(&self, known: &AnswerInfo, reply: &Reply) -> bool {
+        let age_ms = self.clock.wall_ms().saturating_sub(known.confirmed_ms);
+        self.since_return().is_some_and(|since| age_ms >= rt::millis(since))
+            && (known.filtered || !reply.meta.filtered)
+    }
+
+    /// Returns the members, once gossip has had the time to find them after an outage.
+    fn returned_members(&self) -> Option<Arc<Members>> {
+        self.since_return().filter(|it| *it >= GOSSIP_RETURN).map(|_| self.gossip.members())
     }
 
     fn store(&self, read: &ReadKey, reply: &Reply) {
@@ -391,18 +410,37 @@ impl LastKnown {
     /// Returns the last known answer as soon as the servers are lost, or [`ReadBounds::patience`]
     /// has passed, but not before `first_look`. Never returns if there is no last known answer.
     async fn once_lost(&self, read: &ReadKey, bounds: ReadBounds, first_look: Instant) -> Reply {
-        let mut look = first_look + LOOK;
+        self.clock.sleep_until(first_look + LOOK).await;
+        // Nearly all reads are answered by now, and need no memory for the rest.
+        Box::pin(self.look_until_lost(read, bounds, first_look)).await
+    }
+
+    async fn look_until_lost(
+        &self,
+        read: &ReadKey,
+        bounds: ReadBounds,
+        first_look: Instant,
+    ) -> Reply {
+        let mut patience = pin!(async {
+            match bounds.patience {
+                Some(patience) => patience.elapse(&*self.backend, first_look).await,
+                None => pending().await,
+            }
+        });
+        let mut is_impatient = false;
         loop {
-            self.clock.sleep_until(look).await;
             let waited = self.clock.now() - first_look;
-            let is_impatient = bounds.patience.is_some_and(|patience| waited >= patience);
             if (self.servers_lost(waited) || is_impatient)
                 && let Some(reply) = Box::pin(self.find(read, self.age_max(bounds))).await
             {
                 return reply;
             }
             // The servers may be electing a leader. Check the connection less and less often.
-            look = self.clock.now() + LOOK.max(waited / 4);
+            tokio::select! {
+                biased;
+                () = &mut patience, if !is_impatient => is_impatient = true,
+                () = sleep(LOOK.max(waited / 4)) => {}
+            }
         }
     }
 

@@ -9,18 +9,17 @@ use std::collections::BTreeSet;
 
 use model::gossip::members::Members;
 use model::row::{AGENT_ABSENT, CheckV1, SERF_HEALTH, Status};
-use model::rpc::Body;
+use model::rpc::{Body, Instance};
 
-/// Whether the answer possibly treats a live node as failed. `known` is the number of rows of the
-/// last known answer. `members` are the members that gossip on this node knows. It is `None` if
-/// gossip has not found all members again either. In that case, any node is assumed to be alive.
-pub(super) fn is_premature(body: &Body, known: usize, members: Option<&Members>) -> bool {
-    let alive: Option<BTreeSet<&str>> =
-        members.map(|members| members.alive().map(|member| &*member.name).collect());
+/// Whether the answer possibly treats a live node as failed. `members` are the members that gossip on
+/// this node knows. It is `None` if gossip has not found all members again either. In that case, any
+/// node is assumed to be alive.
+pub(super) fn is_premature(body: &Body, members: Option<&Members>) -> bool {
+    let may_live = liveness(members);
     let is_wrong = |check: &CheckV1| {
         [SERF_HEALTH, AGENT_ABSENT].contains(&&*check.id)
             && check.status == Status::Critical
-            && alive.as_ref().is_none_or(|alive| alive.contains(&*check.node))
+            && may_live(&check.node)
     };
     match body {
         Body::Instances(rows) => {
@@ -33,10 +32,31 @@ pub(super) fn is_premature(body: &Body, known: usize, members: Option<&Members>)
         Body::FullNodes(rows) => {
             rows.iter().flat_map(|row| &row.checks).any(|check| is_wrong(check))
         }
-        // The result of a query does not contain the instances on failed nodes.
-        Body::PreparedQueryOutcome(outcome) => outcome.instances.len() < known,
         _ => false,
     }
+}
+
+/// Like [`is_premature`], for the result of a prepared query, which leaves out the instances on failed
+/// nodes. It is suspect if it is shorter than the `known` one, and lacks a live node that has an agent.
+pub(super) fn is_premature_result(new: &Body, known: &Body, members: Option<&Members>) -> bool {
+    let (Body::PreparedQueryOutcome(new), Body::PreparedQueryOutcome(known)) = (new, known) else {
+        return false;
+    };
+    let (nodes, may_live): (BTreeSet<_>, _) =
+        (new.instances.iter().map(|row| &row.node.name).collect(), liveness(members));
+    let is_lacking = |row: &Instance| {
+        !nodes.contains(&row.node.name)
+            && row.checks.iter().any(|check| &*check.id == SERF_HEALTH)
+            && may_live(&row.node.name)
+    };
+    new.instances.len() < known.instances.len() && known.instances.iter().any(is_lacking)
+}
+
+/// Returns a function that says whether the node with a name may be alive.
+fn liveness(members: Option<&Members>) -> impl Fn(&str) -> bool {
+    let alive: Option<BTreeSet<&str>> =
+        members.map(|members| members.alive().map(|member| &*member.name).collect());
+    move |node| alive.as_ref().is_none_or(|alive| alive.contains(node))
 }
 
 #[cfg(test)]
@@ -44,6 +64,8 @@ mod tests {
     use std::sync::Arc;
 
     use model::gossip::members::MemberState;
+    use model::query::QueryOutcome;
+    use model::row::NodeV1;
 
     use super::*;
     use crate::fake::member;
@@ -63,9 +85,39 @@ mod tests {
             let check = CheckV1 { node: node.into(), id: id.into(), status, ..CheckV1::default() };
             let is_failed = id != "disk" && status == Status::Critical;
             let body = Body::Checks(vec![Arc::new(check)]);
-            assert_eq!(is_premature(&body, 0, Some(&members)), wanted, "{node} {id} {status:?}");
-            assert_eq!(is_premature(&body, 0, None), is_failed, "{node} {id} {status:?}");
+            assert_eq!(is_premature(&body, Some(&members)), wanted, "{node} {id} {status:?}");
+            assert_eq!(is_premature(&body, None), is_failed, "{node} {id} {status:?}");
         }
-        assert!(!is_premature(&Body::Nodes(Vec::new()), 9, Some(&members)));
+        assert!(!is_premature(&Body::Nodes(Vec::new()), Some(&members)));
+    }
+
+    #[test]
+    fn a_shorter_result_is_suspect_only_if_it_lacks_a_live_agent() {
+        let list = vec![member("a", 1, MemberState::Alive), member("b", 2, MemberState::Failed)];
+        let members = Members { sequence: 1, list };
+        let result = |rows: &[(&str, &str)]| {
+            let instance = |(node, check): &(&str, &str)| Instance {
+                node: Arc::new(NodeV1 { name: (*node).into(), ..NodeV1::default() }),
+                service: Arc::default(),
+                checks: vec![Arc::new(CheckV1 { id: (*check).into(), ..CheckV1::default() })],
+            };
+            Body::PreparedQueryOutcome(Box::new(QueryOutcome {
+                service: "web".into(),
+                instances: rows.iter().map(instance).collect(),
+                dns_ttl: "".into(),
+                datacenter: "dc1".into(),
+                peer: "".into(),
+                failovers: 0,
+                protected: false,
+            }))
+        };
+        let (live, failed, external) = (("a", SERF_HEALTH), ("b", SERF_HEALTH), ("db", "ping"));
+        let is_suspect = |new: &[_], known: &[_]| {
+            [Some(&members), None].map(|it| is_premature_result(&result(new), &result(known), it))
+        };
+        assert_eq!(is_suspect(&[], &[live]), [true, true]);
+        assert_eq!(is_suspect(&[], &[failed]), [false, true]);
+        assert_eq!(is_suspect(&[], &[external]), [false, false]);
+        assert_eq!(is_suspect(&[live], &[live, live]), [false, false]);
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use model::acl::RecheckRequest;
-use model::rpc::{Consistency, Meta, Reply, RpcError, RpcResult};
+use model::rpc::{Body, Consistency, Meta, Reply, RpcError, RpcResult};
 
 use super::stored_answers::AnswerInfo;
 use super::{LastKnown, ReadKey, is_refusal, rows};
@@ -34,6 +34,13 @@ impl LastKnown {
             if is_missing {
                 return Err(RpcError::NotReady);
             }
+        }
+        if let Ok(reply @ Reply { body: Body::PreparedQueryOutcome(_), .. }) = &answer
+            && reply.meta.known_leader
+            && self.since_return().is_some()
+            && Box::pin(self.lacks_live_nodes(read, reply)).await
+        {
+            return Err(RpcError::NotReady);
         }
         self.checked(read, answer)
     }

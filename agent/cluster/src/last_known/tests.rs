@@ -253,7 +253,7 @@ async fn impatient_read_does_not_wait_for_a_server_that_hangs() {
     // The servers stop responding, but the connection to them stays open.
     servers.up.send_replace(false);
     let patience = Duration::from_millis(150);
-    let bounds = ReadBounds { patience: Some(patience), ..ReadBounds::default() };
+    let bounds = ReadBounds { patience: Some(Patience::fixed(patience)), ..ReadBounds::default() };
     let before = Instant::now();
     assert_eq!(agent.ask_within(&servers, "", bounds).await, seen("s1", false));
     assert!((patience..patience + LOOK * 2).contains(&before.elapsed()), "{:?}", before.elapsed());

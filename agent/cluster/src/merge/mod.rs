@@ -18,11 +18,11 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::Name;
 use model::acl::DownPolicy;
 use model::catalog::protection::HealthyThreshold;
 use model::instance::{CatalogInstance, owners};
 use model::rpc::RpcError;
+use model::{LogIndex, Name};
 use peers::{DiscoverySubject, PeerHandle, PeerReport};
 use rt::{Clock, Tasks};
 use tokio::sync::watch;
@@ -41,6 +41,7 @@ pub struct PeerSource {
     pub(crate) peers: Arc<PeerHandle>,
     pub(crate) datacenter: Name,
     authorizer: Arc<Authorizer>,
+    has_acls: bool,
     protection_threshold: watch::Receiver<HealthyThreshold>,
     /// `None` if the agent stores nothing for an outage.
     corrections: Option<Arc<CorrectionStore>>,
@@ -78,7 +79,15 @@ impl PeerSource {
             }
             None => None,
         };
-        Arc::new(Self { peers, datacenter, authorizer, protection_threshold, corrections })
+        let has_acls = config.acl.enabled;
+        Arc::new(Self {
+            peers,
+            datacenter,
+            authorizer,
+            has_acls,
+            protection_threshold,
+            corrections,
+        })
     }
 
     /// Whether the agent has just restarted in an outage, so that the servers' rows alone would be
@@ -132,6 +141,10 @@ impl PeerSource {
         }
     }
 
+    pub(crate) fn has_acls(&self) -> bool {
+        self.has_acls
+    }
+
     /// Records that a client registers instances with a token, so that the agent gets grants for it.
     pub(crate) fn note_writer(&self, token: &Name, namespace: &Name) {
         self.authorizer.writers().note(token, namespace);
@@ -167,13 +180,15 @@ impl PeerReader {
     }
 
     /// Returns the current instances of the service and its proxies, as far as they are `known` or
-    /// the caller may read them. Also returns whether waiting longer would add none.
+    /// the caller may read them. Also returns whether waiting longer would add none. The known rows
+    /// have all changes up to `known_index`.
     pub fn instances(
         &self,
         known: &[CatalogInstance],
+        known_index: LogIndex,
         caller: Option<&Caller>,
     ) -> (Vec<CatalogInstance>, bool) {
-        let mut merger = rows::RowMerger::new(self, caller);
+        let mut merger = rows::RowMerger::new(self, known_index, caller);
         (merger.instances(known, true), merger.report.is_settled)
     }
 
@@ -193,12 +208,17 @@ impl PeerReader {
     }
 
     /// Returns the report and the current instances, for any token. Keeps them for the next run.
-    fn correct(&self, known: &[CatalogInstance]) -> (PeerReport, Vec<CatalogInstance>) {
+    fn correct(
+        &self,
+        known: &[CatalogInstance],
+        known_index: LogIndex,
+    ) -> (PeerReport, Vec<CatalogInstance>) {
         let base = self.inherit(known);
         let nodes = base.iter().map(|instance| &instance.rows.node.name);
         let owners: BTreeSet<&str> = base.iter().flat_map(|it| owners::of(&it.rows)).collect();
         let owners: Vec<Name> = owners.into_iter().map(Name::from).collect();
-        let report = self.subscription.report(nodes.chain(&owners));
+        let mut report = self.subscription.report(nodes.chain(&owners));
+        report.known_index = known_index;
         let merged = report.merge(&base);
         if let Some(store) =
             self.corrections.as_ref().filter(|_| self.peers.mode() != DiscoveryMode::Normal)

@@ -1,12 +1,12 @@
 //! Runs a prepared query on merged rows.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use model::Name;
 use model::catalog::protection::{HealthyThreshold, ProtectionDecision};
 use model::query::{InstanceSelector, NEAR_AGENT, QueryExecution, QueryOutcome, has_meta};
 use model::row::{PreparedQueryV1, QueryServiceV1, Status};
 use model::rpc::{Body, Instance};
+use model::{LogIndex, Name};
 use rt::Rng;
 
 use super::PeerReader;
@@ -37,6 +37,8 @@ pub(crate) struct QueryRerun<'a> {
     pub(crate) known: &'a QueryOutcome,
     /// Further instances that the servers have shown to the token.
     pub(crate) others: &'a [Instance],
+    /// The index of `others`; 0 if there is none.
+    pub(crate) others_index: LogIndex,
     pub(crate) threshold: HealthyThreshold,
     pub(crate) rng: &'a Rng,
 }
@@ -48,8 +50,10 @@ impl QueryRerun<'_> {
         let known = self.known;
         let assumed = self.assumed_definition();
         let wanted = self.definition.unwrap_or(&assumed);
-        let mut merger = RowMerger::new(reader, caller);
-        let mut rows = merger.rows(&[self.others, &known.instances[..]].concat());
+        let mut merger = RowMerger::new(reader, self.others_index, caller);
+        let all = self.others.iter().chain(&known.instances);
+        let distinct: BTreeMap<_, _> = all.map(|row| (id_of(row), row)).collect();
+        let mut rows = merger.rows(&Vec::from_iter(distinct.into_values().cloned()));
         let known_ids: BTreeSet<_> = known.instances.iter().map(id_of).collect();
         let connect = wanted.connect || self.execution.connect;
         let has_unjudged = self.definition.is_none()

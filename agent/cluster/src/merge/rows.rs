@@ -13,9 +13,9 @@ use model::catalog::protection::in_maintenance;
 use model::instance::{CatalogInstance, InstanceRead, InstanceReply};
 use model::query::has_meta;
 use model::row::{CheckV1, NodeV1, ServiceV1, Status};
-use model::rpc::{Body, Instance, Op};
+use model::rpc::{Body, Instance, Op, Reply};
 use model::text::case;
-use model::{DEFAULT_NAMESPACE, Name};
+use model::{DEFAULT_NAMESPACE, LogIndex, Name};
 use peers::{DiscoverySubject, PeerReport};
 
 use super::PeerReader;
@@ -93,10 +93,12 @@ impl PeerReader {
     pub(crate) fn merge(
         &self,
         op: &Op,
-        known: Option<&Body>,
+        known: Option<&Reply>,
         caller: Option<&Caller>,
     ) -> MergedBody {
-        let mut merger = RowMerger::new(self, caller);
+        let known_index = known.map_or(LogIndex::ZERO, |reply| reply.meta.index);
+        let (mut merger, known) =
+            (RowMerger::new(self, known_index, caller), known.map(|it| &it.body));
         let mut body = merger.body(op.unordered(), known);
         if let (Op::Nearest { .. }, Body::Instances(rows), Some(Body::Instances(known))) =
             (op, &mut body, known)
@@ -116,6 +118,7 @@ impl PeerReader {
 /// Merges the rows of one read.
 pub(super) struct RowMerger<'a> {
     reader: &'a PeerReader,
+    known_index: LogIndex,
     caller: Option<&'a Caller>,
     /// The report that the last merge has used.
     pub(super) report: PeerReport,
@@ -123,8 +126,12 @@ pub(super) struct RowMerger<'a> {
 }
 
 impl<'a> RowMerger<'a> {
-    pub(super) fn new(reader: &'a PeerReader, caller: Option<&'a Caller>) -> Self {
-        Self { reader, caller, report: PeerReport::default(), is_filtered: false }
+    pub(super) fn new(
+        reader: &'a PeerReader,
+        known_index: LogIndex,
+        caller: Option<&'a Caller>,
+    ) -> Self {
+        Self { reader, known_index, caller, report: PeerReport::default(), is_filtered: false }
     }
 
     fn body(&mut self, op: &Op, known: Option<&Body>) -> Body {
@@ -213,7 +220,7 @@ impl<'a> RowMerger<'a> {
         has_details: bool,
     ) -> Vec<CatalogInstance> {
         let mut merged;
-        (self.report, merged) = self.reader.correct(known);
+        (self.report, merged) = self.reader.correct(known, self.known_index);
         let by_id: BTreeMap<_, _> = known.iter().map(|it| (id_of(&it.rows), it)).collect();
         merged.retain_mut(|new| {
             let Some(old) = by_id.get(&id_of(&new.rows)) else {
@@ -238,6 +245,7 @@ impl<'a> RowMerger<'a> {
         if merged.is_empty() && (is_blind || self.report.has_unproven())
             || self.report.is_cut_off_server
                 && !self.report.is_complete
+                && !merged.is_empty()
                 && merged.iter().all(has_failed)
         {
             self.report.is_complete = false;
@@ -249,7 +257,7 @@ impl<'a> RowMerger<'a> {
     fn node(&mut self, known: Option<&FullNode>) -> Option<FullNode> {
         let rows = known.into_iter().flat_map(FullNode::instances);
         let rows: Vec<_> = rows.map(|rows| CatalogInstance { rows, details: None }).collect();
-        (self.report, _) = self.reader.correct(&rows);
+        (self.report, _) = self.reader.correct(&rows, self.known_index);
         let inherited = match self.reader.inherit(&rows) {
             Cow::Owned(instances) => known.map(|known| with_instances(known, instances)),
             Cow::Borrowed(_) => None,

@@ -90,7 +90,7 @@ async fn follow_servers(guard: &EntryGuard, hold: Duration) {
             // The next read does not wait for a change, because the answer may be outdated.
             LogIndex::ZERO
         }
-        Err(error) if is_outage(&error) && !error.is_limited() && entry.has_overlay() => {
+        Err(error) if is_unanswered(&error) && entry.has_overlay() => {
             entry.set_broken(table.now_ms());
             entry.offer(table, None);
             guard.resize(0);
@@ -276,6 +276,11 @@ pub fn is_outage(error: &RpcError) -> bool {
         || error.is_limited()
         || matches!(error, RpcError::NoServers)
         || is_remote_outage(error)
+}
+
+/// Like [`is_outage`], but false for a rate limit, which a client must see so that it slows down.
+pub fn is_unanswered(error: &RpcError) -> bool {
+    is_outage(error) && !error.is_limited()
 }
 
 /// Names the data that a read asks for, for the log.

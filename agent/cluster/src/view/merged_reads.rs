@@ -12,7 +12,7 @@ use model::rpc::{Body, Consistency, Op, Reply, RpcError};
 use model::{LogIndex, Name, QueryId};
 
 use super::table::PATIENCE;
-use super::{ASK_HOLD, View, ViewAnswer, ViewError, ViewQuery, is_outage};
+use super::{ASK_HOLD, View, ViewAnswer, ViewError, ViewQuery, is_unanswered};
 use crate::last_known::AnswerWithOrigin;
 use crate::link::SILENCE_MAX;
 use crate::merge::{DiscoveryMode, PeerSource, QueryRerun, definition_for, is_mergeable};
@@ -95,7 +95,7 @@ impl View {
                         None => Arc::new(ViewAnswer::of_servers(reply)),
                     });
                 }
-                Err(error) if !is_outage(&error) || error.is_limited() => return Err(error.into()),
+                Err(error) if !is_unanswered(&error) => return Err(error.into()),
                 Ok(AnswerWithOrigin::LastKnown(_)) | Err(_) => {}
             }
         }
@@ -140,7 +140,7 @@ impl View {
                 }
                 Some(_) => match table.ask(&question, ASK_HOLD).await {
                     Ok(answer) => answer.into_reply().meta.known_leader,
-                    Err(error) => !is_outage(&error) || error.is_limited(),
+                    Err(error) => !is_unanswered(&error),
                 },
             };
             if !is_done {
@@ -175,13 +175,13 @@ impl View {
                 () = self.until_silent(), if is_optional => None,
             }
         };
-        let (known, explained) = tokio::join!(self.ask_query(&execute, hold), explaining);
+        let (known, explained) = tokio::join!(self.execute_query(&execute, hold), explaining);
         let definition = match explained.as_ref().map(|reply| &reply.body) {
             Some(Body::PreparedQueries(rows)) => rows.first().map(|row| &**row),
             _ => None,
         };
         let (known, has_result) = match (known, definition.zip(explained.as_ref())) {
-            (Err(error), Some((query, reply))) if is_outage(&error) && !error.is_limited() => {
+            (Err(error), Some((query, reply))) if is_unanswered(&error) => {
                 (Reply { meta: reply.meta, body: empty_result(query) }, false)
             }
             (known, _) => (known?, true),
@@ -223,6 +223,7 @@ impl View {
                 Some(Body::Instances(rows)) => rows,
                 _ => &[],
             },
+            others_index: all.as_ref().map_or(LogIndex::ZERO, |(_, it)| it.reply.meta.index),
             threshold: source.protection_threshold(),
             rng: &self.table.rng,
         };

@@ -56,7 +56,7 @@ use crate::contact::Contact;
 use crate::last_known::{LastKnown, OutagePolicy};
 
 pub use entry::EntryHandle;
-pub use follow::is_outage;
+pub use follow::{is_outage, is_unanswered};
 pub use permissions::PermissionWatch;
 pub use subscription::ViewSubscription;
 

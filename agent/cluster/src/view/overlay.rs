@@ -153,9 +153,7 @@ impl CacheEntry {
         let (known, shown) = (parts.known.as_ref().map(|known| &known.reply), self.answer());
         let known_body = known.map(|reply| &reply.body);
         let merged = match (&parts.reader, known_body) {
-            (Some(reader), _) => {
-                reader.merge(&self.question.op, known_body, parts.caller.as_deref())
-            }
+            (Some(reader), _) => reader.merge(&self.question.op, known, parts.caller.as_deref()),
             (None, Some(body)) => {
                 let body = body.clone();
                 MergedBody { body, is_filtered: false, is_complete: false, is_settled: true }

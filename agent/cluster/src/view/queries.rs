@@ -4,16 +4,31 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::backend::BoxFuture;
-use model::rpc::{Consistency, Op, Reply, RpcResult};
-use tokio::time::{sleep, timeout};
+use model::rpc::{Consistency, Reply, RpcResult};
 
 use super::table::PATIENCE;
-use super::{ASK_HOLD, View, ViewQuery};
+use super::{View, ViewQuery};
+use crate::link::{Patience, ask_twice};
 
 /// Longest wait for servers that answer other requests, as those do that have just started.
 const SLOW_MAX: Duration = Duration::from_secs(1);
 
 impl View {
+    /// Like [`View::ask_query`]. If the question needs a leader that stays silent, any server may answer.
+    pub(super) async fn execute_query(&self, question: &ViewQuery, hold: Duration) -> RpcResult {
+        if question.consistency != Consistency::Stale {
+            let (patience, start) = (Patience::with_leader(&question.op), self.table.clock.now());
+            tokio::select! {
+                biased;
+                answer = ask_twice(|| self.ask_query(question, hold)) => return answer,
+                () = self.table.until_outage() => {}
+                () = patience.elapse(&*self.table.backend, start) => {}
+            }
+        }
+        self.ask_query(&ViewQuery { consistency: Consistency::Stale, ..question.clone() }, hold)
+            .await
+    }
+
     /// Returns the result or the definition of a prepared query in our datacenter: that of a server,
     /// or else the last known one.
     pub(super) async fn ask_query(&self, question: &ViewQuery, hold: Duration) -> RpcResult {
@@ -42,18 +57,7 @@ impl View {
     /// Returns when the servers do not even answer a trivial request in time, at the earliest after
     /// [`PATIENCE`]. A slow query alone gets [`SLOW_MAX`], because it may ask other datacenters.
     pub(super) async fn until_silent(&self) {
-        _ = timeout(SLOW_MAX, self.probe_until_silent()).await;
-    }
-
-    async fn probe_until_silent(&self) {
-        let mut pause = PATIENCE / 3;
-        loop {
-            sleep(pause).await;
-            let probe = self.table.backend.ask(ViewQuery::new(Op::StatusLeader).request(ASK_HOLD));
-            if timeout(PATIENCE / 3 * 2, probe).await.is_err() {
-                return;
-            }
-            pause *= 4;
-        }
+        let patience = Patience { slow: SLOW_MAX, ..Patience::fixed(PATIENCE) };
+        patience.elapse(&*self.table.backend, self.table.clock.now()).await;
     }
 }

@@ -18,6 +18,7 @@ use crate::contact::Contact;
 use crate::last_known::{
     AnswerWithOrigin, LastKnown, OutagePolicy, ReadBounds, ReadKey, is_configuration,
 };
+use crate::link::Patience;
 use crate::merge::{DiscoveryMode, PeerSource, is_mergeable};
 use crate::shared_limit::SharedLimit;
 
@@ -233,7 +234,7 @@ impl EntryTable {
         // Programs would reload for an old configuration and again for the new one, so they wait.
         let is_urgent =
             question.is_held() && question.dc.is_empty() && !is_configuration(&question.op);
-        let patience = is_urgent.then_some(PATIENCE);
+        let patience = is_urgent.then_some(Patience::fixed(PATIENCE));
         let bounds = ReadBounds { patience, ..ReadBounds::default() };
         last_known.or_last_known(&read, bounds, asking, is_outage).await
     }

@@ -5,12 +5,19 @@
 //! it is removed only if each of them has had the chance to speak for it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
 
 use model::instance::{CatalogInstance, owners};
-use model::text::case::{fold, fold_str};
+use model::row::InstanceKeyV1;
+use model::text::case::fold_str;
 use model::{LogIndex, Name};
 
-use super::{InstanceId, NodeReport, PeerReport, instance_id};
+use super::{InstanceId, NodeLiveness, NodeReport, PeerReport, instance_id};
+use crate::offer::{ClientOffer, RemovedInstance};
+
+/// Maximum number of [`SeenChanges`], and of [`GivenUpInstances`], of a service. Further ones count only
+/// while the statements show them.
+const SEEN_CHANGES_MAX: usize = 4_096;
 
 /// The state of an agent, as far as it matters to the instances that it owns.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -45,40 +52,67 @@ struct Hearing<'a> {
     heard: BTreeSet<InstanceId>,
     /// With the nodes that say so.
     silent: BTreeMap<InstanceId, Vec<&'a Name>>,
+    /// Those that an agent which may just have started is not sure of.
+    remembered: BTreeSet<InstanceId>,
+    /// The known rows that provisional ones replace.
+    replaced: BTreeMap<InstanceId, CatalogInstance>,
+    /// Those whose silence a running agent is sure of.
+    ended: BTreeSet<InstanceId>,
+}
+
+/// The latest removal and the latest provisional registration that a reader has seen of each instance.
+/// An agent stops to offer a change once the catalog has it, while another one may still offer the
+/// opposite, older change.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct SeenChanges(BTreeMap<(InstanceId, ChangeKind), u64>);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum ChangeKind {
+    Registration,
+    Removal,
+}
+
+/// The instances that a reader has removed for silence, each with the index of its rows. They return only
+/// if an agent hears them or the rows change, and not because an owner is in doubt again. All reports of
+/// a subscription share them.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct GivenUpInstances(Arc<Mutex<BTreeMap<InstanceId, LogIndex>>>);
+
+/// The time of a change, its instance, and the new rows unless it is a removal.
+type ClientChange<'a> = (u64, InstanceId, Option<&'a CatalogInstance>);
+
+impl SeenChanges {
+    pub(crate) fn add(&mut self, offer: &ClientOffer) {
+        let removed =
+            offer.removed.iter().filter(|it| it.removed_ms > RemovedInstance::UNCONFIRMED_MS);
+        let removals = removed.map(|it| ((id_of(&it.key), ChangeKind::Removal), it.removed_ms));
+        let provisional = offer.instances.iter().filter(|it| it.is_provisional());
+        let registrations = provisional
+            .map(|it| ((instance_id(&it.rows.service), ChangeKind::Registration), updated_ms(it)));
+        for (key, time) in removals.chain(registrations) {
+            raise(&mut self.0, key, time);
+        }
+    }
+
+    fn is_overtaken(&self, (time, id, new): &ClientChange<'_>) -> bool {
+        let opposite = if new.is_some() { ChangeKind::Removal } else { ChangeKind::Registration };
+        self.0.get(&(id.clone(), opposite)).is_some_and(|later| later > time)
+    }
 }
 
 impl PeerReport {
     /// Applies the changes of clients in the order of their times, and removes the instances that no
     /// agent hears any longer.
     pub(super) fn apply_client_changes(&self, merged: &mut BTreeMap<InstanceId, CatalogInstance>) {
-        let mut changes: Vec<(u64, InstanceId, Option<&CatalogInstance>)> = Vec::new();
-        let mut hearing = Hearing::default();
+        let (mut changes, mut hearing) = (Vec::new(), Hearing::default());
         for (name, report) in &self.nodes {
-            let Some((claims, _)) = report.spoken() else { continue };
-            let is_lost = self.owners.get(name) == Some(&OwnerState::Lost);
-            for gone in &claims.content.clients.removed {
-                let id = (fold(&gone.key.node), fold(&gone.key.id));
-                match gone.removed_ms {
-                    0 => hearing.silent.entry(id).or_default().push(name),
-                    removed_ms => changes.push((removed_ms, id, None)),
-                }
-            }
-            for new in &claims.content.clients.instances {
-                let id = instance_id(&new.rows.service);
-                let has_lease = new.details.as_ref().is_some_and(|it| it.lease.is_some());
-                if is_lost && has_lease {
-                    hearing.silent.entry(id).or_default().push(name);
-                } else if new.is_provisional()
-                    && hearing.silent.get(&id).is_some_and(|nodes| nodes.contains(&name))
-                {
-                    // The catalog has never had this row, which is needed if the instance stays.
-                    changes.extend(self.may_miss_clients.then(|| (updated_ms(new), id, Some(new))));
-                } else if !is_lost || self.is_outage {
-                    hearing.heard.insert(id.clone());
-                    changes.push((updated_ms(new), id, Some(new)));
-                }
-            }
+            self.collect(name, report, merged, &mut hearing, &mut changes);
         }
+        changes.retain(|change| !self.seen.is_overtaken(change));
+        // A provisional row names no owners, so those of the row that it replaces still count.
+        let replaced = changes.iter().filter(|(.., new)| new.is_some_and(|it| it.is_provisional()));
+        hearing.replaced =
+            replaced.filter_map(|(_, id, _)| Some((id.clone(), merged.get(id)?.clone()))).collect();
         changes.sort_by_key(|(time, _, new)| (*time, new.is_some()));
         for (time, id, new) in changes {
             let is_later = merged.get(&id).is_some_and(|old| outlasts(old, time, new));
@@ -89,13 +123,88 @@ impl PeerReport {
                 };
             }
         }
-        // Without a second witness, a service keeps its instances unless one is known to run.
-        let is_confirmed = |id: &InstanceId| {
-            hearing.heard.contains(id)
-                || self.nodes.get(&id.0).and_then(NodeReport::spoken).is_some()
+        self.remove_unheard(&hearing, merged);
+    }
+
+    fn remove_unheard(
+        &self,
+        hearing: &Hearing<'_>,
+        merged: &mut BTreeMap<InstanceId, CatalogInstance>,
+    ) {
+        // Without a second witness, the silence of owners counts only if the service has had a client
+        // that found no better agent, and if an instance is left. With a leader, that one decides.
+        let has_evidence = || {
+            self.has_had_client
+                || merged
+                    .keys()
+                    .any(|id| self.nodes.get(&id.0).and_then(NodeReport::spoken).is_some())
         };
-        if !self.may_miss_clients || merged.keys().any(is_confirmed) {
-            merged.retain(|id, instance| !self.is_unheard(&hearing, id, instance));
+        let is_left = || merged.iter().any(|(id, it)| !self.is_unheard(hearing, id, it));
+        let is_certain = !self.may_miss_clients || self.is_outage && has_evidence() && is_left();
+        let mut given_up = rt::lock(&self.given_up.0);
+        given_up.retain(|id, _| !hearing.heard.contains(id));
+        merged.retain(|id, instance| {
+            let index = latest_index(instance);
+            if (is_certain || hearing.ended.contains(id)) && self.is_unheard(hearing, id, instance)
+            {
+                raise(&mut given_up, id.clone(), index);
+                return false;
+            }
+            given_up.get(id).is_none_or(|old| *old < index)
+        });
+    }
+
+    /// Adds what the statement of one agent says.
+    fn collect<'a>(
+        &self,
+        name: &'a Name,
+        report: &'a NodeReport,
+        known: &BTreeMap<InstanceId, CatalogInstance>,
+        hearing: &mut Hearing<'a>,
+        changes: &mut Vec<ClientChange<'a>>,
+    ) {
+        let Some((claims, _)) = report.spoken() else { return };
+        let state = self.owners.get(name).copied().unwrap_or_default();
+        let unconfirmed = marked(&claims.content.clients, RemovedInstance::UNCONFIRMED_MS);
+        for gone in &claims.content.clients.removed {
+            let id = id_of(&gone.key);
+            match gone.removed_ms {
+                RemovedInstance::SILENT_MS => {
+                    hearing.ended.extend((!unconfirmed.contains(&id)).then(|| id.clone()));
+                    hearing.silent.entry(id).or_default().push(name);
+                }
+                RemovedInstance::UNCONFIRMED_MS => {}
+                removed_ms => changes.push((removed_ms, id, None)),
+            }
+        }
+        for new in &claims.content.clients.instances {
+            let id = instance_id(&new.rows.service);
+            let is_unconfirmed = unconfirmed.contains(&id);
+            if has_lease(new)
+                && (state == OwnerState::Lost || state == OwnerState::Back && is_unconfirmed)
+            {
+                hearing.silent.entry(id).or_default().push(name);
+            } else if new.is_provisional()
+                && hearing.silent.get(&id).is_some_and(|nodes| nodes.contains(&name))
+            {
+                // The catalog has never had this row, which is needed if the instance stays.
+                let is_needed = self.may_miss_clients || !known.contains_key(&id);
+                changes.extend(is_needed.then(|| (updated_ms(new), id, Some(new))));
+            } else if state != OwnerState::Lost || self.is_outage {
+                match is_unconfirmed && state == OwnerState::Waiting {
+                    true => hearing.remembered.insert(id.clone()),
+                    false => hearing.heard.insert(id.clone()),
+                };
+                // Only an agent that hears the client now may know better than a catalog that has
+                // removed the instance.
+                let is_removed = !new.is_provisional()
+                    && known.get(&id).map_or(latest_index(new) <= self.known_index, |old| {
+                        owners::is_overdue(&old.rows)
+                    });
+                if !is_removed || !is_unconfirmed && report.presence == NodeLiveness::Alive {
+                    changes.push((updated_ms(new), id, Some(new)));
+                }
+            }
         }
     }
 
@@ -105,25 +214,27 @@ impl PeerReport {
         id: &InstanceId,
         instance: &CatalogInstance,
     ) -> bool {
-        if hearing.heard.contains(id) || self.nodes.contains_key(&id.0) {
+        if hearing.heard.contains(id)
+            || hearing.remembered.contains(id)
+            || self.nodes.contains_key(&id.0)
+        {
             return false;
         }
         let silent_at = hearing.silent.get(id).map_or(&[][..], Vec::as_slice);
-        let owners = owners::of(&instance.rows);
-        let verdicts: Vec<_> = owners.map(|owner| self.verdict(owner, silent_at)).collect();
+        let owners = owners::of(&hearing.replaced.get(id).unwrap_or(instance).rows).map(fold_str);
+        let verdicts: Vec<_> = owners.map(|owner| self.verdict(&owner, silent_at)).collect();
         if verdicts.is_empty() {
             // Any agent that still reaches the leader may hear an instance without owners.
-            return self.is_outage && !silent_at.is_empty();
+            return (self.is_outage || instance.is_provisional()) && !silent_at.is_empty();
         }
         let needed = if silent_at.is_empty() { OwnerVerdict::Gone } else { OwnerVerdict::NotYet };
         verdicts.iter().all(|verdict| *verdict >= needed)
     }
 
-    fn verdict(&self, owner: &str, silent_at: &[&Name]) -> OwnerVerdict {
-        let owner = fold_str(owner);
-        let claims = self.nodes.get(&owner).and_then(NodeReport::spoken).map(|(claims, _)| claims);
-        match (self.owners.get(&owner).copied().unwrap_or_default(), claims) {
-            _ if silent_at.contains(&&owner) => OwnerVerdict::Gone,
+    fn verdict(&self, owner: &Name, silent_at: &[&Name]) -> OwnerVerdict {
+        let claims = self.nodes.get(owner).and_then(NodeReport::spoken).map(|(claims, _)| claims);
+        match (self.owners.get(owner).copied().unwrap_or_default(), claims) {
+            _ if silent_at.contains(&owner) => OwnerVerdict::Gone,
             (OwnerState::Lost, _) | (OwnerState::Back, None) => OwnerVerdict::Gone,
             (_, Some(claims)) if claims.has_unproven_clients => OwnerVerdict::Undecided,
             (OwnerState::Settled | OwnerState::Back, Some(_)) => OwnerVerdict::Gone,
@@ -139,8 +250,40 @@ fn outlasts(old: &CatalogInstance, time: u64, new: Option<&CatalogInstance>) -> 
         || new.is_some_and(|new| match new.is_provisional() {
             // The agent that has accepted a registration does not know what an operator has set.
             true => old.details.as_ref().is_some_and(|it| it.overrides.is_some()),
+            // The leader has missed heartbeats that this agent has had.
+            false if owners::is_overdue(&old.rows) => owners::is_overdue(&new.rows),
             false => latest_index(new) <= latest_index(old),
         })
+}
+
+/// Whether an agent is sure that it hears one of the clients in its offer.
+pub(crate) fn has_confirmed(offer: &ClientOffer) -> bool {
+    let [silent, unconfirmed] = [RemovedInstance::SILENT_MS, RemovedInstance::UNCONFIRMED_MS]
+        .map(|time| marked(offer, time));
+    let leased = offer.instances.iter().filter(|it| has_lease(it));
+    let mut ids = leased.map(|it| instance_id(&it.rows.service));
+    ids.any(|id| !silent.contains(&id) && !unconfirmed.contains(&id))
+}
+
+/// Stores a value unless the map has a higher one, or is full.
+fn raise<K: Ord, V: Ord + Copy>(map: &mut BTreeMap<K, V>, key: K, value: V) {
+    if map.len() < SEEN_CHANGES_MAX || map.contains_key(&key) {
+        map.entry(key).and_modify(|old| *old = value.max(*old)).or_insert(value);
+    }
+}
+
+/// Returns the instances for which an offer has a removal with this time.
+fn marked(offer: &ClientOffer, time: u64) -> BTreeSet<InstanceId> {
+    offer.removed.iter().filter(|it| it.removed_ms == time).map(|it| id_of(&it.key)).collect()
+}
+
+fn has_lease(instance: &CatalogInstance) -> bool {
+    instance.details.as_ref().is_some_and(|details| details.lease.is_some())
+}
+
+fn id_of(key: &InstanceKeyV1) -> InstanceId {
+    let InstanceKeyV1 { node, id } = key.folded();
+    (node, id)
 }
 
 /// Returns the time of the latest change of an instance; 0 if it comes without its details.

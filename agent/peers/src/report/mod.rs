@@ -17,17 +17,17 @@ mod clients;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::Name;
 use model::catalog::compare::{same_node, same_service};
 use model::catalog::overview::FullNode;
-use model::catalog::serf_health;
+use model::catalog::{blocked_gossip, serf_health};
 use model::gossip::members::Member;
 use model::instance::CatalogInstance;
 use model::row::{CheckV1, NodeV1, SERF_HEALTH, ServiceV1, Status};
 use model::rpc::Instance;
 use model::text::case::{self, fold};
+use model::{LogIndex, Name};
 
-pub(crate) use self::clients::OwnerState;
+pub(crate) use self::clients::{GivenUpInstances, OwnerState, SeenChanges, has_confirmed};
 use crate::evidence::VerifiedStatement;
 use crate::offer::{LocalService, same_result};
 
@@ -45,6 +45,8 @@ pub struct PeerReport {
     /// Whether it is no use to wait longer before the first answer: the report is complete and all
     /// live owners of the known rows have spoken, or there are no peers, or 2.5 s have passed.
     pub is_settled: bool,
+    /// The index of the rows that will be merged; 0 if it is not known. The caller sets it.
+    pub known_index: LogIndex,
     /// Whether no leader decides about the instances of agents that have gone.
     pub(crate) is_outage: bool,
     /// Whether this is a server, and the other servers may have a leader. Its clients use these too, so
@@ -52,8 +54,12 @@ pub struct PeerReport {
     pub is_cut_off_server: bool,
     /// Whether clients may be talking to agents that this one cannot hear.
     pub(crate) may_miss_clients: bool,
+    /// Whether this agent has been sure of one of its own clients since `may_miss_clients` became true.
+    pub(crate) has_had_client: bool,
     /// What the silence of an owner means, by the name of its node in lower case.
     pub(crate) owners: BTreeMap<Name, OwnerState>,
+    pub(crate) seen: Arc<SeenChanges>,
+    pub(crate) given_up: GivenUpInstances,
     /// By the names of the nodes in lower case.
     nodes: BTreeMap<Name, NodeReport>,
     /// The parts of the list of names.
@@ -103,9 +109,16 @@ impl PeerReport {
     pub fn merge(&self, known: &[CatalogInstance]) -> Vec<CatalogInstance> {
         let mut merged: BTreeMap<InstanceId, CatalogInstance> = BTreeMap::new();
         let mut spoken_for: BTreeMap<InstanceId, &Instance> = BTreeMap::new();
+        // The leader has better evidence than gossip about a node whose gossip is blocked.
+        let is_blocked = |old: &&CatalogInstance| {
+            !self.is_outage && old.rows.checks.iter().any(|check| blocked_gossip::is_blocked(check))
+        };
+        let blocked: BTreeSet<Name> =
+            known.iter().filter(is_blocked).map(|old| fold(&old.rows.node.name)).collect();
         for old in known {
             let id = instance_id(&old.rows.service);
-            let report = self.nodes.get(&id.0).filter(|_| old.details.is_none());
+            let report = self.nodes.get(&id.0);
+            let report = report.filter(|_| old.details.is_none() && !blocked.contains(&id.0));
             match report {
                 None => drop(merged.insert(id, old.clone())),
                 Some(report) if report.presence == NodeLiveness::Gone => {}
@@ -119,8 +132,10 @@ impl PeerReport {
                 }
             }
         }
-        for report in self.nodes.values().filter(|it| it.presence != NodeLiveness::Gone) {
-            let Some((claims, node)) = report.spoken() else { continue };
+        for (name, report) in self.nodes.iter().filter(|(_, it)| it.presence != NodeLiveness::Gone)
+        {
+            let spoken = report.spoken().filter(|_| !blocked.contains(name));
+            let Some((claims, node)) = spoken else { continue };
             for local in &claims.content.services {
                 let id = instance_id(&local.service);
                 if let Some(rows) =

@@ -83,9 +83,22 @@ impl RoleContext {
 
     /// Whether clients may be talking to agents that this one cannot hear.
     fn may_miss_clients(&self) -> bool {
-        let is_cut_off =
-            if self.is_server() { self.may_be_cut_off } else { self.roster.may_be_cut_off() };
-        self.mode == DiscoveryMode::Outage && is_cut_off
+        match self.mode {
+            // A server that has restarted alone knows nothing of the client agents.
+            DiscoveryMode::Outage if self.is_server() => {
+                self.may_be_cut_off || self.roster.may_be_cut_off() || self.roster.is_alone()
+            }
+            DiscoveryMode::Outage => self.roster.may_be_cut_off(),
+            // After a partition, the leader is often back before gossip has found the members.
+            DiscoveryMode::Returning => self.roster.is_isolated(),
+            DiscoveryMode::Normal => false,
+        }
+    }
+
+    /// Whether this agent must suspect its own network, rather than the members that have failed. A
+    /// server knows that before gossip has tried each of the others.
+    fn is_isolated(&self) -> bool {
+        self.roster.is_isolated() || self.may_be_cut_off && !self.roster.has_live_client()
     }
 
     /// Whether a request is due, and the budget of this turn allows it.

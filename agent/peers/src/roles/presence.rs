@@ -39,7 +39,7 @@ impl NodeEntry {
         let member = ctx.roster.by_name(name);
         let awaited = member.and_then(|it| ctx.awaited.get(&it.id)).filter(|end| ctx.now < **end);
         let is_certain = self.absent_since.is_some_and(|since| since + CERTAIN_AFTER <= ctx.now);
-        let is_doubtful = ctx.roster.is_isolated() && !is_certain;
+        let is_doubtful = ctx.is_isolated() && !is_certain;
         self.presence = match member.map(|member| member.state) {
             Some(MemberState::Alive | MemberState::Leaving) => NodeLiveness::Alive,
             Some(MemberState::Left) => NodeLiveness::Gone,
@@ -67,7 +67,8 @@ impl NodeEntry {
         let is_out_of_sight = member.is_none_or(|it| it.state == MemberState::Failed);
         let is_absent = is_absent
             || is_out_of_sight
-                && (ctx.is_server() || member.is_none() && !ctx.roster.is_isolated());
+                && (ctx.is_server() && member.is_none_or(|it| it.is_server())
+                    || member.is_none() && !ctx.roster.is_isolated());
         let generation =
             member.filter(|_| self.presence == NodeLiveness::Alive).map(|it| it.generation);
         if name.starts_with(NODE_PREFIX) || !is_absent && generation.is_none() {

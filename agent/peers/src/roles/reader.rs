@@ -16,7 +16,9 @@ use super::{NEVER, Retry, RoleContext, STORED_BYTES_MAX, TOPICS_MAX, due_first};
 use crate::evidence::VerifiedStatement;
 use crate::mode::DiscoveryMode;
 use crate::planted::{Bug, planted};
-use crate::report::{NodeLiveness, NodeReport, OwnerState, PeerReport};
+use crate::report::{
+    GivenUpInstances, NodeLiveness, NodeReport, OwnerState, PeerReport, SeenChanges, has_confirmed,
+};
 use crate::roster::{is_peer, position};
 use crate::topic::{DiscoverySubject, SubjectKind, Topic};
 use crate::wire::{
@@ -39,6 +41,9 @@ const MISSING_DELAY: Duration = Duration::from_secs(1);
 /// long for the owner of rows that it learns of later.
 const SETTLE_MAX: Duration = Duration::from_millis(2_500);
 
+/// Time that an agent needs to test its own clients, after it has found that it may be cut off.
+const CONFIRM_TIME: Duration = Duration::from_secs(10);
+
 /// The subscriptions of this agent.
 #[derive(Debug, Default)]
 pub(crate) struct SubscriberRole {
@@ -55,6 +60,12 @@ struct TopicWatch {
     started: Option<Duration>,
     statements: BTreeMap<NodeId, HeldStatement>,
     digest: u64,
+    seen: Arc<SeenChanges>,
+    given_up: GivenUpInstances,
+    /// Since when this agent may miss clients.
+    doubt_since: Option<Duration>,
+    /// See [`PeerReport::has_had_client`].
+    has_had_client: bool,
     /// The nodes of the last known rows and of the statements, by their names in lower case.
     nodes: BTreeMap<Name, NodeEntry>,
     /// When `nodes` must next be compared with the members.
@@ -246,8 +257,12 @@ impl SubscriberRole {
             let is_concerned =
                 |name: &str| subject.kind != SubjectKind::Node || subject.has_name(name);
             if let Some(member) = ctx.roster.by_id(ctx.own).filter(|it| is_concerned(&it.name)) {
-                report.add(&fold_str(&member.name), NodeReport::own(member, own(&topic)));
+                let own = own(&topic);
+                watch.remember(&own);
+                report.has_had_client = watch.has_had_client(ctx, &own);
+                report.add(&fold_str(&member.name), NodeReport::own(member, own));
             }
+            (report.seen, report.given_up) = (Arc::clone(&watch.seen), watch.given_up.clone());
         }
         report
     }
@@ -293,6 +308,21 @@ impl TopicWatch {
         self.nodes.insert(name, entry);
     }
 
+    fn has_had_client(&mut self, ctx: &RoleContext, own: &VerifiedStatement) -> bool {
+        self.doubt_since = ctx.may_miss_clients().then(|| self.doubt_since.unwrap_or(ctx.now));
+        let is_tested = self.doubt_since.is_some_and(|since| ctx.now >= since + CONFIRM_TIME);
+        self.has_had_client = is_tested
+            && (self.has_had_client
+                || ctx.mode == DiscoveryMode::Outage && has_confirmed(&own.content.clients));
+        self.has_had_client
+    }
+
+    fn remember(&mut self, claims: &VerifiedStatement) {
+        if !claims.content.clients.is_empty() {
+            Arc::make_mut(&mut self.seen).add(&claims.content.clients);
+        }
+    }
+
     /// Stores a statement if it is newer. Returns whether it was.
     fn store(
         &mut self,
@@ -318,6 +348,9 @@ impl TopicWatch {
         let claims = has_room.then(|| ctx.claims(topic, new)).flatten().map(Arc::new);
         *total = rest + bytes;
         self.digest ^= digest(owner, version) ^ old.map_or(0, |old| digest(owner, old.version));
+        if let Some(claims) = &claims {
+            self.remember(claims);
+        }
         self.statements.insert(owner, HeldStatement { version, bytes, claims });
         if let Some(member) = ctx.roster.by_id(owner) {
             self.expect(ctx, &member.name);

@@ -222,3 +222,49 @@ fn a_node_tells_its_own_services_and_checks() {
         assert_eq!(checks, [("serfHealth", Status::Passing), ("service:new", Status::Warning)]);
     }
 }
+
+#[test]
+fn an_older_change_stays_overtaken_after_the_later_one_is_no_longer_offered() {
+    let mut network = clients(6, false);
+    begin_outage(&mut network);
+    offer(
+        &mut network,
+        1,
+        &[client_instance("old", 80, 10), client_instance("other", 80, 10)],
+        &[],
+    );
+    offer(&mut network, 2, &[], &[("old", 20)]);
+    assert_eq!(answer(&mut network, &[], SECOND * 2), "other");
+    offer(&mut network, 2, &[], &[]);
+    assert_eq!(answer(&mut network, &[], SECOND * 2), "other");
+}
+
+#[test]
+fn an_instance_that_was_given_up_returns_only_when_an_agent_hears_it() {
+    let mut network = clients(6, false);
+    let known = [owned_instance("crashed", &[1])];
+    begin_outage(&mut network);
+    offer(&mut network, 1, &[], &[("crashed", RemovedInstance::SILENT_MS)]);
+    assert_eq!(answer(&mut network, &known, SECOND * 2), "");
+    offer(&mut network, 1, &known, &[("crashed", RemovedInstance::UNCONFIRMED_MS)]);
+    assert_eq!(answer(&mut network, &known, SECOND * 2), "");
+    offer(&mut network, 1, &known, &[]);
+    assert_eq!(answer(&mut network, &known, SECOND * 2), "crashed");
+}
+
+#[test]
+fn only_an_agent_that_hears_a_client_overrules_a_catalog_that_has_removed_it() {
+    let mut stored = owned_instance("a", &[1]);
+    Arc::make_mut(stored.details.as_mut().expect("details")).modify_index = LogIndex(5);
+    Arc::make_mut(&mut stored.rows.service).modify_index = LogIndex(5);
+    let doubt = [("a", RemovedInstance::UNCONFIRMED_MS)];
+    for (marks, known_index, count) in [(&doubt[..], 4, 1), (&doubt, 6, 0), (&[], 6, 1)] {
+        let mut network = clients(6, false);
+        begin_outage(&mut network);
+        offer(&mut network, 1, std::slice::from_ref(&stored), marks);
+        merged(&mut network, &[], SECOND * 2);
+        let mut report = network.report(0, &web(), &[]);
+        report.known_index = LogIndex(known_index);
+        assert_eq!(report.merge(&[]).len(), count, "{marks:?} at {known_index}");
+    }
+}

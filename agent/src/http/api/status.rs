@@ -2,7 +2,7 @@
 //! health probes and starting clients use it.
 
 use cluster::SILENCE_MAX;
-use cluster::view::is_outage;
+use cluster::view::is_unanswered;
 use model::api::json::Json;
 use model::rpc::{Body, Consistency, Op};
 
@@ -31,9 +31,7 @@ async fn leader(call: Call) -> Result<ApiResponse, ApiError> {
         Ok(Body::Address(address)) => json.text(&address),
         Ok(_) => return Err(unexpected_reply()),
         // Health pages of applications ask this. An error would take them all out of use.
-        Err(error) if options.dc.is_empty() && is_outage(&error) && !error.is_limited() => {
-            json.text("")
-        }
+        Err(error) if options.dc.is_empty() && is_unanswered(&error) => json.text(""),
         Err(error) => return Err(error.into()),
     };
     Ok(ApiResponse::json(json.into_bytes()))

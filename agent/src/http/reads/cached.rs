@@ -1,16 +1,18 @@
 //! Reads that the agent may answer itself: from its cache if the request has `?cached`, and from
 //! the last known answers while no server can be reached.
 
-use std::future::{Future, pending};
+use std::future::Future;
 use std::time::Duration;
 
 use cluster::last_known::{AnswerWithOrigin, LastKnown, ReadBounds, ReadKey};
 use cluster::merge::{DiscoveryMode, PeerSource};
-use cluster::view::{EntryHandle, ViewAnswer, ViewQuery, is_outage};
+use cluster::view::{EntryHandle, ViewAnswer, ViewQuery, is_unanswered};
+use cluster::{Patience, ask_twice};
 use http::header::{self, HeaderName, HeaderValue};
 use model::LogIndex;
 use model::backend::BoxFuture;
-use model::rpc::{Consistency, Op, Reply, Request, RpcResult};
+use model::rpc::{Consistency, Op, Reply, RpcResult};
+use tokio::time::Instant;
 
 use crate::http::call::Call;
 use crate::http::error::ApiError;
@@ -20,15 +22,6 @@ use crate::http::response::ApiResponse;
 /// Time without a leader after which reads of services no longer wait for an election. A normal
 /// election takes less than a second.
 const ELECTION_TIME: Duration = Duration::from_secs(2);
-
-/// Returns how long a read of discovery waits for silent servers, if the agent has an answer of its own.
-fn silence_max(op: &Op) -> Duration {
-    match op {
-        // Before it fails over, the leader tries for two seconds to connect to another datacenter.
-        Op::PreparedQueryExecute(_) => cluster::SILENCE_MAX * 2,
-        _ => cluster::SILENCE_MAX,
-    }
-}
 
 /// Source of an answer, for the headers `X-Cache`, `X-Muster-Source` and `Age`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -90,7 +83,7 @@ impl Call {
                 let (answer, status) = self.ask_any(options, &op).await;
                 return Ok((self.completed(options, answer?), status));
             };
-            let patience = silence_max(&op);
+            let patience = Patience::with_leader(&op);
             // Box this future before it is passed on, here and below. Otherwise, both the argument
             // and the called function would reserve memory for it.
             let asking = Box::pin(async {
@@ -98,31 +91,8 @@ impl Call {
                 let reply = last_known.accepted(&read, answer).await?;
                 Ok((self.completed(options, reply), status))
             });
-            if patience == cluster::SILENCE_MAX {
-                return self.or_last_known(options, last_known, &read, patience, asking).await;
-            }
-            // The longer patience is only for servers that answer other requests.
-            let without_servers = Box::pin(async {
-                self.until_servers_are_silent().await;
-                self.or_last_known(options, last_known, &read, Duration::ZERO, pending()).await
-            });
-            let asking = Box::pin(self.or_last_known(options, last_known, &read, patience, asking));
-            tokio::select! {
-                biased;
-                answer = asking => answer,
-                answer = without_servers => answer,
-            }
+            self.or_last_known(options, last_known, &read, patience, asking).await
         })
-    }
-
-    /// Returns after [`cluster::SILENCE_MAX`] if the servers do not even answer a trivial request.
-    async fn until_servers_are_silent(&self) {
-        let half = cluster::SILENCE_MAX / 2;
-        tokio::time::sleep(half).await;
-        let probe = Request { hold_ms: rt::millis(half * 2), ..Request::new(Op::StatusLeader) };
-        if tokio::time::timeout(half, self.context.backend.ask(probe)).await.is_ok() {
-            pending::<()>().await;
-        }
     }
 
     /// Sends a read to the servers. If there is no leader, any server may answer, unless the
@@ -139,7 +109,12 @@ impl Call {
             false => Duration::ZERO,
         };
         if without_leader < ELECTION_TIME {
-            let asking = self.ask_servers(options, op.clone());
+            let ask = || self.ask_servers(options, op.clone());
+            let may_hang = !self.context.config.server && options.dc.is_empty();
+            let asking = match op {
+                Op::PreparedQueryExecute(_) if may_hang => Box::pin(ask_twice(ask)),
+                _ => ask(),
+            };
             // While there is a leader, do not pay for a timer.
             let answer = match without_leader.is_zero() {
                 true if !options.dc.is_empty() && options.min_index == LogIndex::ZERO => {
@@ -147,7 +122,7 @@ impl Call {
                 }
                 // A server has an answer of its own if the leader is silent.
                 true if self.context.config.server && options.min_index == LogIndex::ZERO => {
-                    Box::pin(tokio::time::timeout(silence_max(op), asking)).await.ok()
+                    Box::pin(self.while_patient(op, began, asking)).await
                 }
                 true => match self.outage_source(options, op) {
                     Some(source) => Box::pin(before_outage(source, asking)).await,
@@ -175,6 +150,21 @@ impl Call {
             _ => CacheStatus::Servers,
         };
         (answer, status)
+    }
+
+    /// Waits for `asking`, unless the leader is silent.
+    async fn while_patient(
+        &self,
+        op: &Op,
+        began: Instant,
+        asking: BoxFuture<'_, RpcResult>,
+    ) -> Option<RpcResult> {
+        // The timer is only started if the answer is not ready at once, as it is on the leader.
+        tokio::select! {
+            biased;
+            answer = asking => Some(answer),
+            () = Patience::with_leader(op).elapse(&*self.context.backend, began) => None,
+        }
     }
 
     /// Waits for `asking`, unless a server of the other datacenter says that it has no leader.
@@ -233,7 +223,7 @@ impl Call {
         match self.stored_read(options, &op).filter(|_| !self.is_merged(options, &op)) {
             None => Box::pin(self.ask_cache(options, op)),
             Some((last_known, read)) => Box::pin(async move {
-                let patience = silence_max(&op);
+                let patience = Patience::with_leader(&op);
                 let asking = Box::pin(self.ask_cache(options, op));
                 self.or_last_known(options, last_known, &read, patience, asking).await
             }),
@@ -257,7 +247,7 @@ impl Call {
         options: &Options,
         last_known: &LastKnown,
         read: &ReadKey,
-        patience: Duration,
+        patience: Patience,
         asking: impl Future<Output = Result<(Reply, CacheStatus), ApiError>>,
     ) -> Result<(Reply, CacheStatus), ApiError> {
         let blocks = options.min_index > LogIndex::ZERO;
@@ -276,7 +266,7 @@ impl Call {
         let is_outage = |error: &ApiError| match error {
             // A client that sends too many requests must get the status 429, and not the last known
             // answer.
-            ApiError::Rpc(cause) => is_outage(cause) && !cause.is_limited(),
+            ApiError::Rpc(cause) => is_unanswered(cause),
             _ => false,
         };
         Ok(match last_known.or_last_known(read, bounds, asking, is_outage).await? {

@@ -16,7 +16,7 @@ use peers::{ClientOffer, RemovedInstance};
 use tokio::time::Instant;
 
 use super::Moment;
-use super::rows::{self, folded};
+use super::rows;
 use crate::leases::OpenConnection;
 
 /// Time beyond its TTL after which a new leader has expired a lease, with a margin.
@@ -33,6 +33,15 @@ const AWAY_MIN: Duration = Duration::from_secs(45);
 /// How long peers still learn of a change after the catalog has it, because their rows may lag.
 const LINGER: Duration = Duration::from_secs(5);
 
+/// Number of heartbeats without a gap after which a client no longer seems to use other agents too.
+const STEADY_HEARTBEATS: u8 = 12;
+
+/// The same for a client that is new at this agent.
+const FIRST_HEARTBEATS: u8 = 2;
+
+/// Time after which a connection that a server without a leader has not closed is one that has come back.
+const CONNECTION_STAY: Duration = Duration::from_secs(15);
+
 /// Each registration counts as this many bytes in addition to the encoding of its rows.
 const ENTRY_BYTES: usize = 512;
 
@@ -48,8 +57,12 @@ pub(super) enum ClientLiveness {
     /// This agent has sent it to others, so its silence says nothing for a while. The catalog must not
     /// learn of it from here, because it may have ended since.
     SentAway,
+    /// Only an earlier run has heard it, so peers may have given it up meanwhile.
+    Remembered,
     /// Its heartbeats have stopped while no leader could notice that.
     Silent,
+    /// The same at a server that was cut off, and that the client may only have left.
+    Missed,
     /// Nothing: its heartbeats have stopped, and the leader decides.
     Dormant,
 }
@@ -68,6 +81,8 @@ pub(super) enum CatalogNeed {
     Confirmation,
     /// The name of this agent as an owner.
     Owner,
+    /// The news that the heartbeats have stopped, which a new leader would need a whole TTL to notice.
+    Silence,
 }
 
 /// How well the leader follows the heartbeats.
@@ -90,6 +105,9 @@ pub(super) struct AcceptedChange {
     pub(super) accepted_ms: u64,
     /// The instances that the registration no longer has.
     pub(super) removed: Vec<InstanceKeyV1>,
+    /// The time of these removals for peers. A connection only removes its own registration, and so
+    /// has the time of that: the client may have registered again through another connection since.
+    pub(super) removed_ms: u64,
     /// When the client registered these, if the catalog has never learnt of that. It may then have them in
     /// an earlier lease.
     pub(super) taken_over_ms: Option<u64>,
@@ -111,6 +129,13 @@ pub(super) struct OwnedRegistration {
     pub(super) accepted: Option<Box<AcceptedChange>>,
     pub(super) liveness: ClientLiveness,
     pub(super) heard: Instant,
+    /// Whether no heartbeat has come since the last outage, and the leader has yet to learn that.
+    pub(super) is_awaited: bool,
+    /// The number of heartbeats that must come without a gap until the client counts as using only this
+    /// agent. Behind a load balancer, it never reaches 0.
+    pub(super) roaming: u8,
+    /// Whether the client has returned after this server has sent it away.
+    pub(super) has_come_back: bool,
     /// `None` if the catalog agrees.
     pub(super) need: Option<CatalogNeed>,
     /// The index of the catalog's version that `rows` have; 0 if they have none.
@@ -139,6 +164,9 @@ impl OwnedRegistration {
             accepted: None,
             liveness: ClientLiveness::Beating,
             heard: now,
+            is_awaited: false,
+            roaming: FIRST_HEARTBEATS,
+            has_come_back: false,
             need: Some(CatalogNeed::Owner),
             index: LogIndex::ZERO,
             number: 0,
@@ -163,8 +191,29 @@ impl OwnedRegistration {
 
     /// Whether this agent hears the client, or needs none.
     pub(super) fn is_running(&self) -> bool {
-        use ClientLiveness::{Dormant, SentAway, Silent};
-        !matches!(self.liveness, SentAway | Silent | Dormant)
+        use ClientLiveness::{Dormant, Missed, Remembered, SentAway, Silent};
+        !matches!(self.liveness, SentAway | Remembered | Silent | Missed | Dormant)
+    }
+
+    pub(super) fn is_silent(&self) -> bool {
+        matches!(self.liveness, ClientLiveness::Silent | ClientLiveness::Missed)
+    }
+
+    /// Notes whether the client has skipped this agent since its last heartbeat was accepted. Clients
+    /// send three heartbeats in a TTL.
+    pub(super) fn note_arrival(&mut self, now: Instant) {
+        if matches!(self.liveness, ClientLiveness::SentAway) {
+            self.has_come_back = true;
+        } else if self.terms.is_some() {
+            let has_skipped = now - self.heard > self.ttl() / 2;
+            self.roaming =
+                if has_skipped { STEADY_HEARTBEATS } else { self.roaming.saturating_sub(1) };
+        }
+    }
+
+    /// Whether the client has shown that it finds no better server than this one, which may be cut off.
+    pub(super) fn is_stranded(&self) -> bool {
+        self.has_come_back && self.roaming == 0
     }
 
     /// Whether the catalog lacks a change that this agent has accepted.
@@ -207,7 +256,12 @@ impl OwnedRegistration {
         } else if let Some(first) = stored.instances.first() {
             let is_owner = owners::of(&first.rows).any(|owner| owner == node);
             self.need = (!is_owner).then_some(CatalogNeed::Owner);
-            (self.terms, self.rows) = (stored.lease.or(self.terms), stored.instances);
+            self.terms = stored.lease.or(self.terms);
+            // The next renewal makes overdue rows healthy again, so peers must not get them from here.
+            let is_heard = self.is_running() && now.instant - self.heard < self.ttl();
+            if !(is_heard && owners::is_overdue(&first.rows)) || self.rows.is_empty() {
+                self.rows = stored.instances;
+            }
         } else if self.need == Some(CatalogNeed::Confirmation) && !self.rows.is_empty() {
             // The lease has expired for lack of a leader. A client that has missed its latest heartbeats
             // may have ended, so it must first send another one.
@@ -217,7 +271,7 @@ impl OwnedRegistration {
             }
         } else {
             // The rows of readers may still have a silent instance when the leader's no longer do.
-            return matches!(self.liveness, ClientLiveness::Silent);
+            return self.is_silent();
         }
         true
     }
@@ -229,6 +283,7 @@ impl OwnedRegistration {
             service: Name::clone(first.service()),
             accepted_ms,
             removed: Vec::new(),
+            removed_ms: accepted_ms,
             taken_over_ms: None,
             end: None,
         }));
@@ -245,16 +300,16 @@ impl OwnedRegistration {
     ) -> Vec<InstanceChangeV1> {
         let Some(mut registration) = self.registration() else { return Vec::new() };
         let lease = self.terms.map(|terms| terms.id);
-        let stored: BTreeMap<_, _> = stored.iter().map(|row| (folded(&row.key()), row)).collect();
+        let stored: BTreeMap<_, _> = stored.iter().map(|row| (row.key().folded(), row)).collect();
         let is_own =
             |row: &&CatalogInstance| row.details.as_ref().is_some_and(|it| it.lease == lease);
         let mut copies = Vec::new();
         for instance in &mut registration.instances {
-            let Some(taken) = stored.get(&folded(&instance.key)).filter(|row| !is_own(row)) else {
+            let Some(taken) = stored.get(&instance.key.folded()).filter(|row| !is_own(row)) else {
                 continue;
             };
             // The leader has chosen the second key itself.
-            if stored.get(&folded(&nacos_second_key(&instance.key, true))).is_some_and(is_own) {
+            if stored.get(&nacos_second_key(&instance.key, true).folded()).is_some_and(is_own) {
                 continue;
             }
             instance.key = nacos_alias(&instance.key, lease.unwrap_or(0));
@@ -271,9 +326,32 @@ impl OwnedRegistration {
     }
 
     /// Follows the time. Returns false if the registration can be forgotten.
-    pub(super) fn on_time(&mut self, now: Instant, watch: LeaseWatch, node: &str) -> bool {
+    pub(super) fn on_time(
+        &mut self,
+        now: Instant,
+        watch: LeaseWatch,
+        cut_off_since: Option<Instant>,
+        node: &str,
+    ) -> bool {
+        let has_stayed = |since: Instant| now >= self.heard.max(since) + CONNECTION_STAY;
+        if self.is_connected() && cut_off_since.is_some_and(has_stayed) {
+            (self.has_come_back, self.roaming) = (true, 0);
+        }
+        let was_silent = self.is_silent();
+        let stays = self.follow_liveness(now, watch, node);
+        if self.is_silent() && !was_silent && cut_off_since.is_some() && !self.is_stranded() {
+            self.liveness = ClientLiveness::Missed;
+        }
+        if self.is_awaited && !self.is_running() && now - self.heard >= self.ttl() {
+            (self.is_awaited, self.need) = (false, Some(CatalogNeed::Silence));
+        }
+        stays
+    }
+
+    fn follow_liveness(&mut self, now: Instant, watch: LeaseWatch, node: &str) -> bool {
         if matches!(self.liveness, ClientLiveness::Connected(_)) && !self.is_connected() {
-            (self.liveness, self.heard) = (ClientLiveness::SentAway, now);
+            (self.liveness, self.heard, self.has_come_back) =
+                (ClientLiveness::SentAway, now, false);
         }
         if watch != LeaseWatch::Interrupted {
             self.accepted.take_if(|accepted| accepted.end.is_some_and(|end| end <= now));
@@ -284,9 +362,11 @@ impl OwnedRegistration {
             ClientLiveness::Unneeded => return self.accepted.is_some(),
             ClientLiveness::Connected(_) => {}
             _ if self.rows.is_empty() => return silence < DORMANT_MAX,
-            ClientLiveness::Beating if silence < ttl => {}
+            ClientLiveness::Beating | ClientLiveness::Remembered if silence < ttl => {}
+            // A connection may be closed for an outage just before the table learns of that outage.
+            ClientLiveness::SentAway if silence.is_zero() => {}
             ClientLiveness::SentAway if is_interrupted && silence < ttl.max(AWAY_MIN) => {}
-            ClientLiveness::Beating | ClientLiveness::SentAway => {
+            ClientLiveness::Beating | ClientLiveness::SentAway | ClientLiveness::Remembered => {
                 self.liveness =
                     if is_interrupted { ClientLiveness::Silent } else { ClientLiveness::Dormant };
                 if self.is_unwritten() || self.need == Some(CatalogNeed::Repair) {
@@ -298,7 +378,7 @@ impl OwnedRegistration {
                 self.liveness = ClientLiveness::Silent;
             }
             ClientLiveness::Dormant => return silence < ttl + DORMANT_MAX,
-            ClientLiveness::Silent => {
+            ClientLiveness::Silent | ClientLiveness::Missed => {
                 return match watch {
                     LeaseWatch::Interrupted => true,
                     LeaseWatch::Resumed(since) => now < since + ttl + LEADER_EXTRA,
@@ -313,10 +393,20 @@ impl OwnedRegistration {
         self.rows.first().is_some_and(|first| owners::of(&first.rows).eq([node]))
     }
 
-    /// Adds what peers must know.
-    pub(super) fn add_to(&self, offer: &mut ClientOffer) {
+    /// Adds what peers must know. A server that `is_cut_off` is sure only of stranded clients.
+    pub(super) fn add_to(&self, offer: &mut ClientOffer, is_cut_off: bool) {
+        let is_unconfirmed = match self.liveness {
+            ClientLiveness::Unneeded | ClientLiveness::Silent | ClientLiveness::Dormant => false,
+            ClientLiveness::SentAway | ClientLiveness::Remembered | ClientLiveness::Missed => true,
+            ClientLiveness::Beating | ClientLiveness::Connected(_) => {
+                is_cut_off && !self.is_stranded()
+            }
+        };
+        if is_unconfirmed {
+            offer.removed.extend(self.rows.iter().map(RemovedInstance::unconfirmed));
+        }
         match self.liveness {
-            ClientLiveness::Silent => {
+            ClientLiveness::Silent | ClientLiveness::Missed => {
                 offer.removed.extend(self.rows.iter().map(RemovedInstance::silent));
                 // A reader that must keep silent instances has no other source for these rows.
                 offer.instances.extend(self.rows.iter().filter(|it| it.is_provisional()).cloned());
@@ -324,12 +414,12 @@ impl OwnedRegistration {
             ClientLiveness::Dormant => {}
             _ => offer.instances.extend_from_slice(&self.rows),
         }
-        if let Some(AcceptedChange { service, accepted_ms, removed, .. }) = self.accepted.as_deref()
+        if let Some(AcceptedChange { service, removed, removed_ms, .. }) = self.accepted.as_deref()
         {
             offer.removed.extend(removed.iter().map(|key| RemovedInstance {
                 key: key.clone(),
                 service: Name::clone(service),
-                removed_ms: *accepted_ms,
+                removed_ms: *removed_ms,
             }));
         }
     }
@@ -395,6 +485,6 @@ impl OwnedRegistration {
 
     /// Gives up the instances that another registration has taken over or removed.
     pub(super) fn give_up(&mut self, keys: &BTreeSet<InstanceKeyV1>) {
-        self.rows.retain(|row| !keys.contains(&folded(&row.key())));
+        self.rows.retain(|row| !keys.contains(&row.key().folded()));
     }
 }

@@ -107,11 +107,13 @@ impl OwnedInstances {
     /// Reads or changes the table, and passes on what has changed.
     pub(super) fn change<T>(&self, act: impl FnOnce(&mut OwnedTable) -> T) -> T {
         let table = &mut *rt::lock(&self.table);
-        let (was_busy, unwritten, phase) =
-            (table.is_busy(), table.unwritten(), self.contact.phase());
+        let (was_busy, unwritten) = (table.is_busy(), table.unwritten());
+        let (status, now) = (self.contact.status(), self.writer.keeper.clock.now());
+        let phase = status.phase;
         let is_speaking =
             self.source.is_some() && (!phase.is_normal() || self.is_asked.load(Ordering::Relaxed));
-        table.on_contact(phase, is_speaking, self.writer.keeper.clock.now());
+        table.set_cut_off(status.may_be_cut_off(), now);
+        table.on_contact(phase, is_speaking, now);
         let result = act(table);
         for ((namespace, service), offer) in table.take_offers() {
             if let Some(source) = &self.source {
@@ -157,7 +159,8 @@ impl OwnedInstances {
             // The tokens of old changes must leave the disk too.
             self.unsaved.notify_one();
         }
-        if self.change(|table| table.restore(saved, self.now())) {
+        let token = self.source.as_ref().filter(|it| !it.has_acls()).map(|_| Name::default());
+        if self.change(|table| table.restore(saved, token.as_ref(), self.now())) {
             // The servers may return before this run notices the outage.
             self.contact.on_catalog_doubted();
         }

@@ -19,7 +19,7 @@ use model::row::{InstanceKeyV1, LeaseKeyV1, RegistrationSubjectV1};
 use model::rpc::RpcError;
 use model::{LogIndex, Name};
 use rt::Backoff;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::OwnedInstances;
 use super::entry::{CatalogNeed, OwnedRegistration};
@@ -53,6 +53,7 @@ enum CatalogAnswer {
     Unowned(CatalogRegistration),
     /// The rows under the keys of a connection's instances.
     Selected(Vec<CatalogInstance>),
+    SilenceNoted,
 }
 
 type Answering = BoxFuture<'static, Result<CatalogAnswer, RpcError>>;
@@ -80,8 +81,9 @@ pub(super) async fn run(owned: Arc<OwnedInstances>) {
         if answers.iter().any(|answer| answer.as_ref().is_err_and(RpcError::is_disk_full)) {
             owned.contact.on_alarm();
         }
-        let must_pause =
-            answers.iter().any(|answer| !matches!(answer, Ok(CatalogAnswer::Written(_))));
+        let must_pause = answers.iter().any(|answer| {
+            !matches!(answer, Ok(CatalogAnswer::Written(_) | CatalogAnswer::SilenceNoted))
+        });
         owned.change(|table| {
             for (request, answer) in requests.into_iter().zip(answers) {
                 let is_answered = answer.is_ok();
@@ -108,7 +110,8 @@ fn begin(owned: &Arc<OwnedInstances>, table: &mut OwnedTable) -> Vec<(SentReques
         && let Some((need, key)) = table.due.pop_first()
     {
         let is_due = |entry: &&OwnedRegistration| {
-            entry.need == Some(need) && entry.is_running() && entry.live_writes == 0
+            let may_speak = entry.is_running() || need == CatalogNeed::Silence;
+            entry.need == Some(need) && may_speak && entry.live_writes == 0
         };
         let Some(entry) = table.get(&key).filter(is_due) else { continue };
         let Some(token) = entry.token.clone() else { continue };
@@ -120,7 +123,12 @@ fn begin(owned: &Arc<OwnedInstances>, table: &mut OwnedTable) -> Vec<(SentReques
             (CatalogNeed::Repair, _) => select(owned, &scope, entry),
             (_, RegistrationSubjectV1::Lease(lease)) => {
                 let service = entry.rows.first().map_or(&entry.heard_as, |first| first.service());
-                hear(owned, &scope, Name::clone(service), *lease)
+                match need {
+                    CatalogNeed::Silence => {
+                        report_silence(owned, &scope, Name::clone(service), *lease, entry.heard)
+                    }
+                    _ => hear(owned, &scope, Name::clone(service), *lease),
+                }
             }
             (_, RegistrationSubjectV1::Instance(_)) => continue,
         };
@@ -171,6 +179,27 @@ fn hear(
             }
         }
         read_lease(&owned, &scope, service, lease).await.map(CatalogAnswer::Unowned)
+    })
+}
+
+/// Says that this agent no longer hears the client of a lease. The lease expires anyway, so a refusal
+/// does no harm.
+fn report_silence(
+    owned: &OwnedInstances,
+    scope: &ClientScope,
+    service: Name,
+    lease: LeaseKeyV1,
+    heard: Instant,
+) -> Answering {
+    let (content, owner) = (StatementContentV1::Unheard(lease.id), owned.owner.clone());
+    let age_ms = Some(rt::millis(owned.now().instant - heard));
+    let statement = InstanceStatementV1 { service, content, owner, age_ms };
+    let writing = owned.writer.write(scope, None, statement);
+    Box::pin(async move {
+        match writing.await {
+            Err(error) if is_outage(&error) => Err(error),
+            Ok(_) | Err(_) => Ok(CatalogAnswer::SilenceNoted),
+        }
     })
 }
 
@@ -248,6 +277,11 @@ fn finish(
                 // The instance matters more than its override, so the result is not awaited.
                 drop(owned.writer.write(scope, None, InstanceStatementV1::new("".into(), copy)));
             }
+            true
+        }
+        Ok(CatalogAnswer::SilenceNoted) => {
+            // If the client returns, its lease may be gone.
+            entry.need = Some(CatalogNeed::Confirmation);
             true
         }
         Err(error) if is_outage(&error) || error.is_disk_full() => true,

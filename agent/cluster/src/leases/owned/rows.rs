@@ -9,13 +9,7 @@ use model::row::{
     SERVICE_MAINTENANCE, ServiceV1, Status, WeightsV1,
 };
 use model::rpc::Instance;
-use model::text::case::fold;
 use model::{LogIndex, Name};
-
-/// Returns the key of an instance in lower case.
-pub(super) fn folded(key: &InstanceKeyV1) -> InstanceKeyV1 {
-    InstanceKeyV1 { node: fold(&key.node), id: fold(&key.id) }
-}
 
 /// Returns the rows that the catalog will have for a registration. Their indexes are 0. The instances
 /// keep the overrides that they have in `old`.
@@ -27,9 +21,9 @@ pub(super) fn expected_rows(
 ) -> Vec<CatalogInstance> {
     let overrides = |row: &CatalogInstance| row.details.as_ref()?.overrides.clone();
     let mut kept: BTreeMap<_, _> =
-        old.iter().filter_map(|row| Some((folded(&row.key()), overrides(row)?))).collect();
+        old.iter().filter_map(|row| Some((row.key().folded(), overrides(row)?))).collect();
     let distinct: BTreeMap<_, _> =
-        registration.instances.iter().map(|new| (folded(&new.key), new)).collect();
+        registration.instances.iter().map(|new| (new.key.folded(), new)).collect();
     let rows = |(key, new)| rows_of_one(kind, registration, new, kept.remove(&key), wall_ms);
     distinct.into_iter().map(rows).collect()
 }
@@ -122,11 +116,4 @@ pub(super) fn override_edits(row: &CatalogInstance) -> Option<Vec<InstanceEditV1
         InstanceEditV1::OverrideWeight(set.weight),
         InstanceEditV1::AddOverrideMetadata(set.metadata.clone()),
     ])
-}
-
-/// Whether the rows are critical for lack of heartbeats.
-pub(super) fn is_overdue(row: &CatalogInstance) -> bool {
-    let mut critical = row.rows.checks.iter().filter(|check| check.status == Status::Critical);
-    critical.any(|check| check.id.strip_prefix("service:") == Some(&*check.service_id))
-        && row.details.as_ref().is_some_and(|details| details.failure().is_none())
 }

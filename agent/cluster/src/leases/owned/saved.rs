@@ -17,6 +17,10 @@ pub(super) const FILE: &str = "provisional-instances";
 /// Age from which a saved file is dropped at the start, in milliseconds.
 const SAVED_AGE_MAX_MS: u64 = 72 * 3_600_000;
 
+/// Age of the file up to which the next run writes saved instances without waiting for their heartbeats,
+/// in milliseconds.
+const HEARD_AGE_MAX_MS: u64 = 30_000;
+
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct SavedInstances {
     changes: Vec<SavedChange>,
@@ -68,7 +72,7 @@ impl OwnedTable {
                     kind: entry.kind,
                     terms,
                     rows: entry.rows.clone(),
-                    is_silent: matches!(entry.liveness, ClientLiveness::Silent),
+                    is_silent: entry.is_silent(),
                 });
                 room -= entry.bytes;
             }
@@ -92,7 +96,7 @@ impl OwnedTable {
                 };
                 let comes_again =
                     !matches!(entry.liveness, ClientLiveness::Unneeded) && !is_shrinking;
-                if token.is_empty() || !comes_again {
+                if entry.is_running() && (token.is_empty() || !comes_again) {
                     saved.push(SavedChange {
                         scope: ClientScope {
                             kind: entry.kind,
@@ -111,20 +115,25 @@ impl OwnedTable {
     }
 
     /// Continues the outage in which a file was saved. The clients get one TTL to return. Returns whether
-    /// the file has leases.
-    pub(super) fn restore(&mut self, saved: SavedInstances, now: Moment) -> bool {
-        if now.wall_ms.saturating_sub(saved.saved_ms) >= SAVED_AGE_MAX_MS {
+    /// the file has leases. `token` stands for their tokens, if any token will do.
+    pub(super) fn restore(
+        &mut self,
+        saved: SavedInstances,
+        token: Option<&Name>,
+        now: Moment,
+    ) -> bool {
+        let age_ms = now.wall_ms.saturating_sub(saved.saved_ms);
+        if age_ms >= SAVED_AGE_MAX_MS {
             return false;
         }
         let has_leases = !saved.leases.is_empty();
         for SavedLease { service, kind, terms, rows, is_silent } in saved.leases {
             let mut entry =
-                OwnedRegistration::new(kind, None, Name::clone(&service.1), now.instant);
+                OwnedRegistration::new(kind, token.cloned(), Name::clone(&service.1), now.instant);
             (entry.terms, entry.rows) = (Some(terms), rows);
             entry.need = Some(CatalogNeed::Confirmation);
-            if is_silent {
-                entry.liveness = ClientLiveness::Silent;
-            }
+            entry.liveness =
+                if is_silent { ClientLiveness::Missed } else { ClientLiveness::Remembered };
             let subject = RegistrationSubjectV1::Lease(LeaseKeyV1 { kind, id: terms.id });
             self.insert((service, subject), entry);
             self.watch = LeaseWatch::Resumed(now.instant);
@@ -139,6 +148,11 @@ impl OwnedTable {
                     let is_leased = matches!(key.1, RegistrationSubjectV1::Lease(_));
                     if let Some(accepted) = entry.accepted.as_mut().filter(|_| is_leased) {
                         accepted.taken_over_ms = Some(accepted_ms);
+                    }
+                    if matches!(entry.liveness, ClientLiveness::Beating)
+                        && age_ms > HEARD_AGE_MAX_MS
+                    {
+                        entry.liveness = ClientLiveness::Remembered;
                     }
                     true
                 });

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use model::instance::{CatalogRegistration, InstanceChangeV1};
+use model::instance::{CatalogRegistration, InstanceChangeV1, owners};
 use model::row::{InstanceKeyV1, LeaseKeyV1, RegistrationSubjectV1};
 use model::rpc::RpcError;
 use model::text::case::fold_str;
@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::Moment;
 use super::entry::{AcceptedChange, CatalogNeed, ClientLiveness, LeaseWatch, OwnedRegistration};
-use super::rows::{self, folded};
+use super::rows;
 use crate::contact::ContactPhase;
 use crate::leases::{ChangeTarget, ClientScope};
 
@@ -51,11 +51,11 @@ pub(in crate::leases) fn entry_key(
     let subject = match change {
         InstanceChangeV1::Register(new) => match (new.lease, &new.instances[..]) {
             (Some(lease), _) => leased(lease.id),
-            (None, [only]) => RegistrationSubjectV1::Instance(folded(&only.key)),
+            (None, [only]) => RegistrationSubjectV1::Instance(only.key.folded()),
             (None, _) => return None,
         },
         InstanceChangeV1::EndLease(id) => leased(*id),
-        InstanceChangeV1::Deregister(key) => RegistrationSubjectV1::Instance(folded(key)),
+        InstanceChangeV1::Deregister(key) => RegistrationSubjectV1::Instance(key.folded()),
         _ => return None,
     };
     Some((service_key(scope, service), subject))
@@ -91,6 +91,8 @@ pub(in crate::leases) struct OwnedTable {
     /// Whether the peers get offers.
     pub(super) is_speaking: bool,
     phase: ContactPhase,
+    /// Since when this is a server whose clients may do better at other servers.
+    cut_off_since: Option<Instant>,
     pub(super) watch: LeaseWatch,
     looked: Instant,
     last_number: u64,
@@ -128,6 +130,7 @@ impl OwnedTable {
             changed: BTreeSet::new(),
             is_speaking: false,
             phase: ContactPhase::Electing,
+            cut_off_since: None,
             watch: LeaseWatch::Complete,
             looked: now,
             last_number: 0,
@@ -255,14 +258,18 @@ impl OwnedTable {
             None => ClientLiveness::Beating,
         };
         if !removed.is_empty() {
-            let mut seen: BTreeSet<_> = entry.keys().map(|key| folded(&key)).collect();
-            removed.retain(|key| seen.insert(folded(key)));
+            let mut seen: BTreeSet<_> = entry.keys().map(|key| key.folded()).collect();
+            removed.retain(|key| seen.insert(key.folded()));
         }
         let unwritten = old_change.filter(|_| old.is_some_and(OwnedRegistration::is_unwritten));
+        let of_connection = old.filter(|old| matches!(old.liveness, ClientLiveness::Connected(_)));
+        let details = of_connection.iter().flat_map(|old| &old.rows).flat_map(|row| &row.details);
+        let connected_ms = details.map(|details| details.updated_ms).max();
         entry.accepted = Some(Box::new(AcceptedChange {
             service: Name::clone(&target.service),
             accepted_ms: now.wall_ms,
             removed,
+            removed_ms: connected_ms.unwrap_or(now.wall_ms),
             taken_over_ms: unwritten
                 .filter(|_| matches!(key.1, RegistrationSubjectV1::Lease(_)))
                 .map(|it| it.taken_over_ms.unwrap_or(it.accepted_ms)),
@@ -275,7 +282,7 @@ impl OwnedTable {
     /// Lets the other registrations of a service follow a change of their instances: those with a lease
     /// lose them, and earlier removals no longer hide them.
     fn take_from_others(&mut self, key: &EntryKey, entry: &OwnedRegistration) {
-        let registered: BTreeSet<_> = entry.keys().map(|key| folded(&key)).collect();
+        let registered: BTreeSet<_> = entry.keys().map(|key| key.folded()).collect();
         let taken = match &key.1 {
             RegistrationSubjectV1::Lease(_) => registered.clone(),
             RegistrationSubjectV1::Instance(_) if !registered.is_empty() => BTreeSet::new(),
@@ -284,8 +291,8 @@ impl OwnedTable {
         let is_concerned = |other: &OwnedRegistration| {
             let mut removed = other.accepted.iter().flat_map(|it| &it.removed);
             other.kind == entry.kind
-                && (!other.is_connected() && other.keys().any(|key| taken.contains(&folded(&key)))
-                    || removed.any(|key| registered.contains(&folded(key))))
+                && (!other.is_connected() && other.keys().any(|key| taken.contains(&key.folded()))
+                    || removed.any(|key| registered.contains(&key.folded())))
         };
         let others = self.services.get(&key.0).into_iter().flatten();
         let others = others.filter(|(subject, other)| **subject != key.1 && is_concerned(other));
@@ -296,7 +303,7 @@ impl OwnedTable {
                     other.give_up(&taken);
                 }
                 if let Some(accepted) = &mut other.accepted {
-                    accepted.removed.retain(|key| !registered.contains(&folded(key)));
+                    accepted.removed.retain(|key| !registered.contains(&key.folded()));
                 }
                 if other.is_unwritten() {
                     other.needs_writing();
@@ -331,21 +338,30 @@ impl OwnedTable {
         if matches!(entry.liveness, ClientLiveness::Unneeded) || !is_same_token && !may_write {
             return HeartbeatEffect::Unknown;
         }
-        entry.heard = now;
+        let was_stranded = entry.is_stranded();
+        entry.note_arrival(now);
+        (entry.heard, entry.is_awaited) = (now, false);
         let effect = match entry.terms {
             Some(_) if entry.is_unwritten() => HeartbeatEffect::Unwritten(entry.ttl()),
-            Some(_) if !entry.rows.iter().any(rows::is_overdue) => {
+            Some(_) if !entry.rows.iter().any(|row| owners::is_overdue(&row.rows)) => {
                 HeartbeatEffect::Owned(entry.ttl())
             }
             _ => HeartbeatEffect::Unknown,
         };
         // Nearly all heartbeats end here.
-        if is_same_token && entry.is_running() && entry.need != Some(CatalogNeed::Confirmation) {
+        if is_same_token
+            && entry.is_running()
+            && entry.need != Some(CatalogNeed::Confirmation)
+            && entry.is_stranded() == was_stranded
+        {
             return effect;
         }
         self.update(key, |entry| {
             if !entry.is_running() {
                 entry.liveness = ClientLiveness::Beating;
+            }
+            if entry.need == Some(CatalogNeed::Silence) {
+                entry.need = Some(CatalogNeed::Confirmation);
             }
             if !is_same_token {
                 // The changes of others must be read with this token from now on.
@@ -357,11 +373,21 @@ impl OwnedTable {
         effect
     }
 
+    /// Whether the client of a lease sends some of its heartbeats to other agents.
+    pub(in crate::leases) fn is_roaming(
+        &self,
+        scope: &ClientScope,
+        service: &str,
+        id: u64,
+    ) -> bool {
+        self.get(&lease_key(scope, service, id)).is_some_and(|entry| entry.roaming > 0)
+    }
+
     /// Records that the client of a lease was told to try other servers.
     pub(in crate::leases) fn on_sent_away(&mut self, scope: &ClientScope, service: &str, id: u64) {
         self.update(&lease_key(scope, service, id), |entry| {
             if matches!(entry.liveness, ClientLiveness::Beating) {
-                entry.liveness = ClientLiveness::SentAway;
+                (entry.liveness, entry.has_come_back) = (ClientLiveness::SentAway, false);
             }
             true
         });
@@ -417,6 +443,14 @@ impl OwnedTable {
         });
     }
 
+    /// Follows whether this is a server that may be cut off.
+    pub(super) fn set_cut_off(&mut self, is_cut_off: bool, now: Instant) {
+        if self.cut_off_since.is_some() != is_cut_off {
+            self.cut_off_since = is_cut_off.then_some(now);
+            self.changed.extend(self.services.keys().cloned());
+        }
+    }
+
     /// Follows the agent's contact with the servers, and whether the peers need offers.
     pub(super) fn on_contact(&mut self, phase: ContactPhase, is_speaking: bool, now: Instant) {
         let is_interrupted =
@@ -437,8 +471,9 @@ impl OwnedTable {
             if is_interrupted(phase) { LeaseWatch::Interrupted } else { LeaseWatch::Resumed(now) };
         self.due.clear();
         self.update_all(true, |entry| {
-            entry.index = LogIndex::ZERO;
+            (entry.index, entry.has_come_back) = (LogIndex::ZERO, false);
             let has_lease = entry.terms.is_some() && !entry.rows.is_empty();
+            entry.is_awaited = has_lease && !is_interrupted(phase);
             // A restore keeps only the instances with a lease.
             if entry.is_unwritten() || before == ContactPhase::Replaced && !has_lease {
                 entry.needs_writing();
@@ -453,13 +488,13 @@ impl OwnedTable {
     pub(super) fn on_time(&mut self, now: Instant) {
         let was_suspended =
             self.is_busy() && now - std::mem::replace(&mut self.looked, now) > SUSPENDED;
-        let (watch, node) = (self.watch, self.node.clone());
+        let (watch, cut_off_since, node) = (self.watch, self.cut_off_since, self.node.clone());
         self.looked = now;
         self.update_all(false, |entry| {
-            if was_suspended && entry.is_running() {
+            if was_suspended && matches!(entry.liveness, ClientLiveness::Beating) {
                 entry.heard = now;
             }
-            entry.on_time(now, watch, &node)
+            entry.on_time(now, watch, cut_off_since, &node)
         });
     }
 
@@ -469,7 +504,7 @@ impl OwnedTable {
             let mut offer = ClientOffer::default();
             let entries = self.services.get(&service).filter(|_| self.is_speaking);
             for entry in entries.into_iter().flat_map(BTreeMap::values) {
-                entry.add_to(&mut offer);
+                entry.add_to(&mut offer, self.cut_off_since.is_some());
             }
             (service, offer)
         };
@@ -497,7 +532,7 @@ impl OwnedTable {
     }
 
     /// Like [`OwnedTable::update`] for all registrations, if `change` leaves their rows as they are.
-    /// Requests become due only with `is_due`.
+    /// Without `is_due`, a request becomes due only if `change` has changed the need.
     pub(super) fn update_all(
         &mut self,
         is_due: bool,
@@ -505,11 +540,11 @@ impl OwnedTable {
     ) {
         let Self { services, totals, due, changed, is_speaking, phase, .. } = self;
         let offered = |entry: &OwnedRegistration| {
-            (std::mem::discriminant(&entry.liveness), entry.accepted.is_some())
+            (std::mem::discriminant(&entry.liveness), entry.accepted.is_some(), entry.is_stranded())
         };
         services.retain(|service, entries| {
             entries.retain(|subject, entry| {
-                let before = offered(entry);
+                let (before, old_need) = (offered(entry), entry.need);
                 totals.remove(entry);
                 let stays = change(entry);
                 if stays {
@@ -518,6 +553,7 @@ impl OwnedTable {
                 if *is_speaking && (!stays || before != offered(entry)) {
                     changed.insert(service.clone());
                 }
+                let is_due = is_due || entry.need != old_need;
                 if let Some(need) = entry.need.filter(|_| is_due && stays && !phase.is_lost()) {
                     due.insert((need, (service.clone(), subject.clone())));
                 }

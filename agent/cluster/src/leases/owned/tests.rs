@@ -10,7 +10,7 @@ use model::row::ClientKindV1;
 use super::entry::CatalogNeed;
 use super::*;
 use crate::contact::{ContactPhase, OutageCause};
-use crate::leases::{ChangeTarget, ClientScope};
+use crate::leases::{ChangeTarget, ClientScope, OpenConnection};
 
 const TTL: Duration = Duration::from_secs(15);
 const LOST: ContactPhase = ContactPhase::Lost(OutageCause::NoServer);
@@ -19,8 +19,9 @@ const LOST: ContactPhase = ContactPhase::Lost(OutageCause::NoServer);
 struct OwnerFixture {
     table: OwnedTable,
     now: Moment,
-    /// The numbers of running and of removed instances that peers know of.
+    /// The numbers of running and of removed or silent instances that peers know of.
     offered: (usize, usize),
+    is_unconfirmed: bool,
 }
 
 fn scope(token: &str) -> ClientScope {
@@ -60,7 +61,7 @@ impl OwnerFixture {
     fn new() -> Self {
         let now = Moment { instant: Instant::now(), wall_ms: 1_000_000 };
         let table = OwnedTable::new("own".into(), now.instant);
-        let mut owner = Self { table, now, offered: (0, 0) };
+        let mut owner = Self { table, now, offered: (0, 0), is_unconfirmed: false };
         owner.enter(ContactPhase::Led);
         owner
     }
@@ -105,7 +106,9 @@ impl OwnerFixture {
             self.table.on_time(self.now.instant);
         }
         if let Some((_, offer)) = self.table.take_offers().pop() {
-            self.offered = (offer.instances.len(), offer.removed.len());
+            let doubts = offer.removed.iter().filter(|it| it.removed_ms == 1).count();
+            self.offered = (offer.instances.len(), offer.removed.len() - doubts);
+            self.is_unconfirmed = doubts > 0;
         }
         self.offered
     }
@@ -169,7 +172,7 @@ fn end_of_an_unwritten_lease_also_removes_its_instances_from_earlier_leases() {
     assert_eq!(owner.statements(), [(end.clone(), 0), (removal.clone(), 5)]);
 
     let mut restarted = OwnerFixture { now: owner.now, ..OwnerFixture::new() };
-    restarted.table.restore(saved, owner.now);
+    restarted.table.restore(saved, None, owner.now);
     assert_eq!(restarted.statements(), [(end, 0), (removal, 0)]);
 }
 
@@ -217,4 +220,70 @@ fn client_that_was_sent_away_has_time_to_return_and_is_not_written() {
         owner.enter(ContactPhase::Returning);
         assert_eq!((owner.statements(), owner.table.unwritten()), (Vec::new(), 0));
     }
+}
+
+#[test]
+fn new_leader_learns_of_a_client_that_stays_silent() {
+    for (beats, need) in [(false, CatalogNeed::Silence), (true, CatalogNeed::Confirmation)] {
+        let mut owner = OwnerFixture::with_lease();
+        owner.enter(LOST);
+        owner.run(TTL / 3);
+        owner.enter(ContactPhase::Returning);
+        if beats {
+            owner.beat("secret");
+        }
+        owner.run(TTL);
+        assert_eq!(owner.need(), Some(need));
+        assert!(owner.table.due.contains(&(need, key(&add("a", 1)))));
+        owner.beat("secret");
+        assert_eq!(owner.need(), Some(CatalogNeed::Confirmation));
+    }
+}
+
+#[test]
+fn cut_off_server_is_sure_only_of_a_client_that_comes_back_and_stays() {
+    for (pause, is_roaming) in [(TTL / 3, false), (TTL / 3 * 2, true)] {
+        let mut owner = OwnerFixture::with_lease();
+        for _ in 0..3 {
+            owner.run(pause);
+            owner.beat("secret");
+        }
+        assert_eq!(owner.table.is_roaming(&scope("secret"), "web", 1), is_roaming);
+        owner.table.set_cut_off(true, owner.now.instant);
+        owner.enter(LOST);
+        owner.table.on_sent_away(&scope("secret"), "web", 1);
+        assert_eq!((owner.run(TTL / 3), owner.is_unconfirmed), ((1, 0), true));
+        owner.beat("secret");
+        assert_eq!((owner.run(TTL / 3), owner.is_unconfirmed), ((1, 0), is_roaming));
+        assert_eq!((owner.run(TTL), owner.is_unconfirmed), ((0, 1), is_roaming));
+    }
+}
+
+#[test]
+fn closed_connection_removes_only_what_it_has_registered() {
+    let (mut owner, open) = (OwnerFixture::new(), Arc::new(OpenConnection));
+    let (change, registered_ms) = (add("a", 1), owner.now.wall_ms);
+    let connection = Some(Arc::downgrade(&open));
+    let target = ChangeTarget { service: "Web".into(), connection, ..ChangeTarget::default() };
+    let made =
+        ClientChange { key: &key(&change), scope: &scope(""), change: &change, target: &target };
+    owner.enter(LOST);
+    owner.table.accept(&made, owner.now).expect("room");
+    owner.run(TTL);
+    owner.accept(&InstanceChangeV1::EndLease(1));
+    let (_, offer) = owner.table.take_offers().pop().expect("an offer");
+    assert_eq!(Vec::from_iter(offer.removed.iter().map(|it| it.removed_ms)), [registered_ms]);
+}
+
+#[test]
+fn restarted_agent_only_remembers_its_clients_until_their_next_heartbeat() {
+    let mut owner = OwnerFixture::with_lease();
+    owner.enter(LOST);
+    let mut restarted = OwnerFixture { now: owner.now, ..OwnerFixture::new() };
+    let saved = owner.table.to_save(owner.now.wall_ms);
+    restarted.table.restore(saved, Some(&"".into()), owner.now);
+    restarted.enter(LOST);
+    assert_eq!((restarted.run(BUSY_LOOK), restarted.is_unconfirmed), ((1, 0), true));
+    assert_eq!(restarted.beat(""), HeartbeatEffect::Owned(TTL));
+    assert_eq!((restarted.run(BUSY_LOOK), restarted.is_unconfirmed), ((1, 0), false));
 }

@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use cluster::acl::Caller;
 use cluster::merge::PeerReader;
-use model::Name;
 use model::instance::CatalogInstance;
 use model::row::InstanceKeyV1;
+use model::{LogIndex, Name};
 
 use crate::catalog::folded_key;
 
@@ -28,6 +28,8 @@ pub(super) struct CatalogRows {
     outdated: BTreeSet<Name>,
     /// Whether `rows` may have services that are not followed.
     has_unfollowed: bool,
+    /// The index of the latest rows.
+    index: LogIndex,
     /// Decides which new instances are shown.
     caller: Option<Arc<Caller>>,
 }
@@ -62,7 +64,8 @@ impl CatalogRows {
     }
 
     /// Stores what the servers have sent. Returns the changes for the registry.
-    pub(super) fn update(&mut self, updates: Vec<RowUpdate>) -> Vec<RowUpdate> {
+    pub(super) fn update(&mut self, updates: Vec<RowUpdate>, index: LogIndex) -> Vec<RowUpdate> {
+        self.index = index;
         let mut direct = Vec::new();
         for update in updates {
             let (key, new) = match &update {
@@ -143,7 +146,8 @@ impl CatalogRows {
         for name in std::mem::take(&mut self.outdated) {
             let Some(service) = self.followed.get_mut(&name) else { continue };
             let known: Vec<_> = service.known_in(&self.rows);
-            let (mut merged, is_settled) = service.reader.instances(&known, self.caller.as_deref());
+            let (mut merged, is_settled) =
+                service.reader.instances(&known, self.index, self.caller.as_deref());
             merged.retain(|instance| service_of(instance) == name);
             service.is_settled = is_settled;
             service.show(merged, &mut updates);

@@ -115,6 +115,10 @@ impl CatalogFollower {
     async fn follow(&self, permissions: &mut Option<watch::Receiver<()>>) -> Result<(), RpcError> {
         let cluster = &self.context.agent.cluster;
         self.check_token().await?;
+        // The first request must not wait for a leader.
+        if !self.copy.registry().is_loaded && !cluster.view.contact().has_leader() {
+            return self.load(Consistency::Stale).await;
+        }
         let mut client = self.context.feed_client(self.sender.clone(), TopicV1::Catalog, false);
         client.hold_ms = rt::millis(HOLD);
         let mut changes = match client.subscribe(None, None).await {
@@ -160,7 +164,7 @@ impl CatalogFollower {
     /// Fails if the copy is for all callers, but its token may no longer read everything.
     async fn check_token(&self) -> Result<(), RpcError> {
         let AdapterContext { agent, .. } = &*self.context;
-        if !self.is_complete || !agent.acl_enabled || agent.cluster.view.outage() {
+        if !self.is_complete || !agent.acl_enabled || !agent.cluster.view.contact().has_leader() {
             return Ok(());
         }
         let request = self.request(Op::AclRead(AclRead::Identity));
@@ -274,12 +278,14 @@ impl CatalogFollower {
     ) {
         let found = || found.iter().filter(|found| found.is_application());
         found().for_each(|instance| _ = unseen.remove(&key_of(instance)));
-        self.apply(index, &mut |rows| rows.update(found().cloned().map(RowUpdate::Put).collect()));
+        self.apply(index, &mut |rows| {
+            rows.update(found().cloned().map(RowUpdate::Put).collect(), index)
+        });
     }
 
     fn remove(&self, keys: &BTreeSet<InstanceKeyV1>, index: LogIndex) {
         let removals = || keys.iter().cloned().map(RowUpdate::Remove).collect();
-        self.apply(index, &mut |rows| rows.update(removals()));
+        self.apply(index, &mut |rows| rows.update(removals(), index));
     }
 
     /// Changes the rows, and passes the resulting changes on to the registry.
