@@ -143,13 +143,25 @@ class Checker:
         return in_minority and (not repeated or self.has_better(answer))
 
     def has_no_source(self, answer: Answer, conversation: Conversation) -> bool:
-        """Returns true for a first question about data that only servers out of the agent's reach have."""
+        """Returns true for a first question about data that only agents out of this one's reach have."""
         changes = self.changes[answer.subject]
-        if conversation.answered or not changes or changes[0].action == "start":
+        if conversation.answered or not changes:
+            return False
+        is_client = self.history.agents[answer.agent] == "client"
+        if changes[0].action == "start" and (not is_client or self.has_owner_in_reach(answer)):
             return False
         holder = changes[0].agent if self.history.agents.get(changes[0].agent) == "remote" else answer.agent
         reached = self.topology.connected_with_server(holder, answer.agent)
         return not reached.covers(answer.asked - SETTLE, answer.received)
+
+    def has_owner_in_reach(self, answer: Answer) -> bool:
+        start, end, running = answer.asked - SETTLE, answer.received, dict[str, str]()
+        for change in sorted(self.changes[answer.subject], key=lambda change: change.time):
+            if change.action == "start" and change.done < start:
+                running[change.client] = change.agent
+            elif change.action != "start" and change.time < end:
+                running.pop(change.client, None)
+        return any(self.topology.connected(owner, answer.agent).covers(start, end) for owner in running.values())
 
     def expectation(self, subject: str, agent: str) -> Expectation:
         if (subject, agent) not in self.expectations:
@@ -176,7 +188,9 @@ class Checker:
         if answer.values:
             if missing and self.has_no_source(answer, conversation):
                 missing = []
-            yield from (("missing", change.value) for change in missing)
+            for change in missing:
+                if change.action != "start" or not self.has_stayed_away(change, answer):
+                    yield "missing", change.value
         elif missing or expected.served.covers(answer.asked - SETTLE, answer.received):
             for change in (missing or expected.lacking(expected.successors, answer))[:1]:
                 yield "empty", f"{change.value} exists"
@@ -197,6 +211,13 @@ class Checker:
         for value in conversation.values - values:
             conversation.gone[value] = answer.asked
         conversation.values = values
+
+    def has_stayed_away(self, start: Change, answer: Answer) -> bool:
+        """Returns true if a program could have come to a server without a leader, as a listed one has."""
+        client = self.history.clients[start.client]
+        if len(client.agents) == 1 or self.should_have_moved(answer):
+            return False
+        return self.knowledge.stays_away(start.client, answer.agent, answer.asked)
 
     def check_index(self, answer: Answer, conversation: Conversation) -> Iterator[Finding]:
         # Empty servers have lower indexes until the restore. The order is promised for one run of an agent.

@@ -2,6 +2,7 @@
 
 from bisect import bisect_right
 from collections import defaultdict
+from itertools import takewhile
 from math import inf
 
 from history import Change, History, Signal
@@ -16,6 +17,8 @@ COMMIT = 3
 LEADER_EXTRA = 10
 # Seconds for which instances stay after the agent that had their heartbeats has died, for the same reason.
 ORPHAN_TIME = 45
+# Seconds for which a program that has used several agents must stay with one, until that cannot be chance.
+STAY_TIME = 150
 # Seconds for which services stay in use after their agent's process has ended.
 RESTART_GRACE = {"stopped": 10, "killed": 5}
 
@@ -66,7 +69,7 @@ class Knowledge:
         """Returns when the missing heartbeats of a program prove to an agent that it has ended."""
         client, beats = self.history.clients[end.client], self.heartbeats[end.client]
         wait = max(ORPHAN_TIME, client.lease + LEADER_EXTRA) + SETTLE
-        times = [self.in_sight(end.client, agent).lasted(wait, end.time)]
+        times = [self.undisturbed(end.client, agent).lasted(wait, end.time)]
         if client.moves == "never":
             owner = client.agents[0]
             failed = self.topology.when(
@@ -77,9 +80,25 @@ class Knowledge:
         count, expired = bisect_right(beats, end.time, key=lambda beat: beat.asked), end.time + client.lease
         if count and (last := beats[count - 1]).error is None:
             remembers = not self.topology.down(last.agent).overlaps(last.asked, expired)
-            if remembers and (self.in_sight(end.client, last.agent).covers(end.time, expired) or self.came_back(last)):
+            if remembers and self.in_sight(end.client, last.agent).covers(end.time, expired):
+                # An earlier agent of the program that is down now may have had heartbeats too.
+                others = {beat.agent for beat in beats[:count] if beat.error is None} - {last.agent}
+                if any(self.topology.down(other).overlaps(end.time, expired + SETTLE) for other in others):
+                    expired = end.time + ORPHAN_TIME + client.lease + LEADER_EXTRA
                 times.append(self.arrival(last.agent, agent, expired, SETTLE))
+            elif remembers and self.came_back(last):
+                times.append(self.stranded_end(last, beats[:count], agent, expired))
         return min(times)
+
+    def stranded_end(self, last: Signal, beats: list[Signal], agent: str, expired: float) -> float:
+        """Returns when an agent knows of the end of a program whose last heartbeat went to a cut-off server."""
+        elsewhere = [beat.asked for beat in beats if beat.agent != last.agent and beat.error is None]
+        here = [beat.asked for beat in beats if beat.agent == last.agent and self.came_back(beat)]
+        if not elsewhere:
+            has_stayed = last.asked >= here[0] + ORPHAN_TIME
+            return self.arrival(last.agent, agent, expired, SETTLE) if has_stayed else inf
+        # The other servers count as owners until they are given up, which a new leader does only after a whole lease.
+        return expired + SETTLE if agent == last.agent and last.asked >= elsewhere[-1] + STAY_TIME else inf
 
     def in_sight(self, name: str, agent: str) -> Spans:
         """Returns the times at which an agent can rule out that a program's heartbeats go to a part that it lacks."""
@@ -87,16 +106,40 @@ class Knowledge:
 
         def holds(network: Network) -> bool:
             part = network.part(agent)
-            if not part or part & network.majority or set(agents) <= part | network.refusing:
+            if not part or part & network.majority:
                 return bool(part)
-            # A second agent confirms the failure of a program's only agent.
-            return len(agents) == 1 and len(part) > 1
+            # A firewall can make all connections look refused to an agent that is alone.
+            if set(agents) <= part | network.refusing and (len(part) > 1 or agent in agents):
+                return True
+            # A second agent confirms the failure of a program's only agent, except for a server that is cut off.
+            return len(agents) == 1 and len(part) > 1 and agent not in network.servers
 
         return self.topology.when(("in sight", agent, *agents), holds)
+
+    def undisturbed(self, name: str, agent: str) -> Spans:
+        """Returns the times at which a program is in sight, and has somewhere to send its heartbeats.
+
+        Each return of one of its agents begins a new interval, because the program gets time to find that agent.
+        """
+        agents = self.history.clients[name].agents
+        usable = self.topology.when(
+            ("usable", *agents), lambda network: len(agents) == 1 or network.running.intersection(agents)
+        )
+        returns = [end for one in agents for _, end in self.topology.down(one) if end < inf]
+        return self.in_sight(name, agent).common(usable).without(Spans((end, end + 0.001) for end in returns))
 
     def came_back(self, beat: Signal) -> bool:
         """Returns true if an agent without a leader has accepted this heartbeat after the time for sending clients on."""
         return beat.error is None and self.topology.in_minority(beat.agent).covers(beat.asked - SETTLE, beat.asked)
+
+    def stays_away(self, name: str, agent: str, time: float) -> bool:
+        """Returns true if a server has long had no leader, and no heartbeat of a program."""
+        since = time - ORPHAN_TIME + SETTLE
+        if self.history.agents[agent] != "server" or not self.topology.in_minority(agent).covers(since, time - SETTLE):
+            return False
+        beats = self.heartbeats[name]
+        recent = beats[bisect_right(beats, since, key=lambda beat: beat.asked) :]
+        return not any(beat.agent == agent for beat in takewhile(lambda beat: beat.asked < time - SETTLE, recent))
 
     def looks_dead(self, name: str, agent: str) -> Spans:
         """Returns the times at which an agent cannot tell a running program from a dead one."""
@@ -119,7 +162,14 @@ class Knowledge:
             # An agent that is alone must suspect itself. It can only repeat what a leader has concluded.
             return bool(network.majority) and not usable & network.majority and not usable <= part
 
-        return self.topology.when(("out of reach", agent, *agents), holds)
+        def is_apart(network: Network) -> bool:
+            return not network.part(agent).intersection(agents)
+
+        # What an agent has rightly concluded holds until it can learn otherwise.
+        concluded = self.topology.when(("out of reach", agent, *agents), holds)
+        apart = self.topology.when(("apart", agent, *agents), is_apart)
+        lasting = (apart.first_overlap(end + 0.001, end + 0.001) for _, end in concluded)
+        return Spans((start, later[1] if later else end) for (start, end), later in zip(concluded, lasting))
 
     def left_again(self, name: str, agent: str) -> Spans:
         """Returns when a program that came back to an agent without a leader has since used others for a whole lease."""

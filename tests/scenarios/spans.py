@@ -25,6 +25,13 @@ class Spans:
     def __iter__(self) -> Iterator[Span]:
         return zip(self.starts, self.ends)
 
+    def without(self, other: "Spans") -> "Spans":
+        gaps = Spans(zip([-inf, *other.ends], [*other.starts, inf]))
+        return self.common(gaps)
+
+    def common(self, other: "Spans") -> "Spans":
+        return Spans((max(one[0], two[0]), min(one[1], two[1])) for one in self for two in other)
+
     def first_overlap(self, start: float, end: float) -> Span | None:
         at = bisect_left(self.ends, start)
         return (self.starts[at], self.ends[at]) if at < len(self.ends) and self.starts[at] <= end else None

@@ -113,9 +113,20 @@ class ValuesTest(TestCase):
         self.assertEqual(story.broken({50: "old"}, client="moving"), ["missing", "dead"])
 
     def test_last_server_must_drop_a_crashed_instance_that_came_back_to_it(self) -> None:
-        story = servers_only(*down("off", "s2 s3")).program("old", "crash", 41)
+        story = Story(*down("off", "s2 s3"), agents="s1 s2 s3", moves="on-error").program("old", "crash", 91)
         self.assertEqual(story.broken({150: "old"}), [])
-        self.assertEqual(story.signal("s1", 40).broken({65: "old"}), ["dead"])
+        self.assertEqual(story.signal("s1", 40, 90).broken({115: "old"}), ["dead"])
+        # It may be behind a load balancer.
+        self.assertEqual(story.signal("s2", 10).broken({115: "old"}), [])
+
+    def test_programs_get_time_to_find_a_server_that_returns(self) -> None:
+        story = servers_only(*down("killed", "s1", 20, 100), *down("killed", "s2 s3")).program("old", "crash", 25)
+        self.assertEqual((story.broken({150: "old"}), story.broken({156: "old"})), ([], ["dead"]))
+
+    def test_isolated_server_may_drop_programs_that_stay_away_but_not_all(self) -> None:
+        story = servers_only(*cut("s1", "s2 s3")).program("new", "start", 25, "s1")
+        self.assertEqual((story.broken({40: "new"}), story.broken({70: "new"})), (["missing"], []))
+        self.assertEqual(story.broken({70: ""}), ["empty"])
 
     def test_isolated_server_must_keep_an_instance_that_it_has_sent_away(self) -> None:
         story = servers_only(*cut("s1", "s2 s3")).signal("s1", 40).signal("s2", 43)
@@ -177,6 +188,12 @@ class RequestsTest(TestCase):
         story = Story(*down("killed", "s1 s2 s3")).write("publish", "v1", 0, "s1")
         self.assertEqual(story.broken({30: "!"}, subject="db"), [])
         self.assertEqual(story.broken({15: "v1", 30: "!"}, subject="db"), ["error"])
+
+    def test_first_question_may_fail_only_where_no_owner_can_be_reached(self) -> None:
+        servers = down("killed", "s1 s2 s3")
+        self.assertEqual(Story(*servers).broken({40: "!"}), ["error"])
+        self.assertEqual(Story(*servers, *cut("a1", "a2")).broken({40: "!"}), [])
+        self.assertEqual(Story(*servers, *cut("a1", "a2")).broken({15: "old", 40: "!"}), ["error"])
 
     def test_server_may_keep_refusing_only_clients_that_have_a_better_one(self) -> None:
         for kind in ("heartbeat", "readiness"):

@@ -24,8 +24,9 @@ class Network:
         self.cuts = {frozenset((fault.agent, fault.peer)) for fault in faults if fault.kind == "cut"}
         voters = self.servers & self.running - self.having("disk-full", "emptied")
         leaders = [one for one in sorted(voters) if 2 * len(self.neighbors(one) & voters) > len(self.servers)]
-        # Without a leader, agents find each other by gossip alone.
-        self.hidden = set() if leaders else self.having("gossip-blocked")
+        # Without a way to a leader, agents find each other by gossip alone.
+        self.hidden = set[str]()
+        self.hidden = self.having("gossip-blocked") - (self.reachable_from(leaders[0]) if leaders else set())
         self.parts = {agent: self.reachable_from(agent) for agent in self.running}
         self.majority = self.parts[MAJORITY] = self.parts[leaders[0]] if leaders else set()
 

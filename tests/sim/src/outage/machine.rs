@@ -15,7 +15,7 @@ use rt::net::UdpSocket;
 use rt::{Clock, Rng, Tasks};
 use server::sim::SimStorage;
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::scenario::{AgentId, Halt, OutageScenario};
@@ -25,6 +25,9 @@ use crate::disk::{Death, Disk};
 
 /// The kinds of faults in the history that end when an agent runs again.
 const HALTS: [&str; 5] = ["killed", "stopped", "left", "frozen", "off"];
+
+/// Time that the system needs to start a process.
+const EXEC_TIME: Duration = Duration::from_millis(20);
 
 /// The machine of an agent, with its disk and its clock.
 pub(super) struct Machine {
@@ -70,6 +73,7 @@ impl Machine {
 
     async fn start(&mut self, scenario: &OutageScenario) -> Result<(), String> {
         let (id, world) = (self.id, Arc::clone(&self.world));
+        sleep(EXEC_TIME).await;
         let data_dir = self.next_data_dir().map_err(|error| format!("{id}: {error}"))?;
         world.network.change_firewall(|firewall| _ = firewall.off.remove(&id.ip()));
         let storage = id.is_server().then(|| SimStorage {

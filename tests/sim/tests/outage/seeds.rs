@@ -4,14 +4,14 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-use sim::outage::{Judge, OutageScenario};
+use sim::outage::{Judge, OutageScenario, Step};
 
 use crate::{check, variable};
 
 /// Number of seeds, from 1, unless the variables `SEEDS` and `FIRST` name others.
 const SEEDS: u64 = 40;
 /// Seeds that break a rule, and whose causes are still open. They run only if `SEEDS` is set.
-const OPEN_SEEDS: [u64; 9] = [3, 9, 12, 23, 26, 29, 31, 35, 40];
+const OPEN_SEEDS: [u64; 1] = [29];
 
 fn number(name: &str) -> Option<u64> {
     let text = variable(name)?;
@@ -33,8 +33,13 @@ fn drawn_scenarios_break_no_rule() {
             if variable("SEEDS").is_none() && OPEN_SEEDS.contains(&seed) {
                 continue;
             }
-            let began = Instant::now();
-            let (report, problems) = check(&OutageScenario::draw(seed), &mut judge);
+            let (began, scenario) = (Instant::now(), OutageScenario::draw(seed));
+            let longest = number("WAIT_MAX").unwrap_or(u64::MAX);
+            if scenario.steps.iter().any(|step| matches!(step, Step::Wait(it) if *it > longest)) {
+                println!("seed {seed} skipped: it waits for more than {longest} s");
+                continue;
+            }
+            let (report, problems) = check(&scenario, &mut judge);
             let lines: String = problems.iter().map(|line| format!("\n    {line}")).collect();
             let verdict = if problems.is_empty() { "passed" } else { "FAILED" };
             println!(
