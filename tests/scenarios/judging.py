@@ -139,7 +139,11 @@ class Checker:
         refusals = self.refusals[answer.client, answer.subject]
         repeated = answer.agent in refusals
         refusals[answer.agent] = self.sent_away[answer.client, answer.agent] = answer.asked
-        in_minority = self.topology.in_minority(answer.agent).overlaps(answer.asked - SETTLE, answer.received)
+        start, end = answer.asked - SETTLE, answer.received
+        # A server that has just lost the other servers needs some seconds to find a way through client agents.
+        is_searching = self.topology.without_servers(answer.agent).overlaps(start, end)
+        is_searching = is_searching and not self.topology.is_steady(start, end)
+        in_minority = is_searching or self.topology.in_minority(answer.agent).overlaps(start, end)
         return in_minority and (not repeated or self.has_better(answer))
 
     def has_no_source(self, answer: Answer, conversation: Conversation) -> bool:

@@ -100,6 +100,12 @@ class Topology:
     def in_minority(self, agent: str) -> Spans:
         return self.when(("in minority", agent), lambda network: agent not in network.majority)
 
+    def without_servers(self, agent: str) -> Spans:
+        """Returns the times at which an agent has no direct link to another server."""
+        return self.when(
+            ("without servers", agent), lambda network: not network.neighbors(agent) & network.servers - {agent}
+        )
+
     def emptied(self) -> Spans:
         return self.when("emptied", lambda network: network.having("emptied"))
 

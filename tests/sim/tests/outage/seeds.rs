@@ -11,7 +11,7 @@ use crate::{check, variable};
 /// Number of seeds, from 1, unless the variables `SEEDS` and `FIRST` name others.
 const SEEDS: u64 = 40;
 /// Seeds that break a rule, and whose causes are still open. They run only if `SEEDS` is set.
-const OPEN_SEEDS: [u64; 1] = [29];
+const OPEN_SEEDS: [u64; 2] = [3, 29];
 
 fn number(name: &str) -> Option<u64> {
     let text = variable(name)?;

@@ -362,10 +362,9 @@ impl OwnedRegistration {
             ClientLiveness::Unneeded => return self.accepted.is_some(),
             ClientLiveness::Connected(_) => {}
             _ if self.rows.is_empty() => return silence < DORMANT_MAX,
-            ClientLiveness::Beating | ClientLiveness::Remembered if silence < ttl => {}
-            // A connection may be closed for an outage just before the table learns of that outage.
-            ClientLiveness::SentAway if silence.is_zero() => {}
-            ClientLiveness::SentAway if is_interrupted && silence < ttl.max(AWAY_MIN) => {}
+            ClientLiveness::Beating | ClientLiveness::SentAway | ClientLiveness::Remembered
+                if silence < ttl => {}
+            ClientLiveness::SentAway if is_interrupted && silence < AWAY_MIN => {}
             ClientLiveness::Beating | ClientLiveness::SentAway | ClientLiveness::Remembered => {
                 self.liveness =
                     if is_interrupted { ClientLiveness::Silent } else { ClientLiveness::Dormant };

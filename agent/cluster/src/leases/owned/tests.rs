@@ -223,6 +223,16 @@ fn client_that_was_sent_away_has_time_to_return_and_is_not_written() {
 }
 
 #[test]
+fn client_that_was_just_sent_away_keeps_its_ttl_when_the_leader_returns() {
+    let mut owner = OwnerFixture::with_lease();
+    owner.enter(LOST);
+    owner.table.on_sent_away(&scope("secret"), "web", 1);
+    owner.run(TTL / 3);
+    owner.enter(ContactPhase::Returning);
+    assert_eq!((owner.run(TTL / 3), owner.run(TTL / 3)), ((1, 0), (0, 0)));
+}
+
+#[test]
 fn new_leader_learns_of_a_client_that_stays_silent() {
     for (beats, need) in [(false, CatalogNeed::Silence), (true, CatalogNeed::Confirmation)] {
         let mut owner = OwnerFixture::with_lease();
