@@ -87,7 +87,9 @@ fn server_that_may_be_cut_off_sends_each_client_away_once() {
     assert_eq!(answers(), "503 503 200");
     assert_eq!(answers(), "10200 200 200");
     assert_eq!([(); 3].map(|()| nacos.send(&format!("GET {FILE}")).status), [404, 503, 404]);
-    JavaClient::of(server).register("web", "10.0.0.2");
+    // The instance lasts only as long as this connection.
+    let returned = JavaClient::of(server);
+    returned.register("web", "10.0.0.2");
     until("10.0.0.1 10.0.0.2", || listed(&nacos));
     others.iter().for_each(|other| other.signal(libc::SIGCONT));
     until("10.0.0.1 10.0.0.2", || in_catalog(server, "web"));
