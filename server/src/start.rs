@@ -157,6 +157,7 @@ pub(crate) fn raft_config(config: &Config) -> RaftConfig {
         advertise: config.rpc_advertise,
         data_dir: config.data_dir.clone(),
         multiplier: config.raft_multiplier,
+        write_timeout: config.rpc_hold_timeout,
         snapshot_threshold: config.raft_snapshot_threshold.clone(),
         trailing_logs: config.raft_trailing_logs.clone(),
         lag_bytes_max: rt::Tunable::new(raft::LAG_BYTES_MAX),

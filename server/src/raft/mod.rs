@@ -83,6 +83,7 @@ mod tests;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use model::{Name, NodeId};
 use rt::Tasks;
@@ -125,6 +126,8 @@ pub struct RaftConfig {
     pub data_dir: Option<PathBuf>,
     /// Multiplies all timeouts; 1 to 10.
     pub multiplier: u32,
+    /// How long a client waits for the result of its write.
+    pub write_timeout: Duration,
     /// Number of log entries after which a snapshot is taken.
     pub snapshot_threshold: rt::Tunable,
     /// Number of log entries that are kept although a snapshot covers them. Followers that lag need

@@ -268,6 +268,7 @@ impl StartContext {
             published: Arc::clone(&inbound.published),
             clock: self.clock.clone(),
             patience: self.timing.read_timeout(),
+            write_timeout: self.config.write_timeout,
             delays: inbound.log.delays(),
         };
         let gate =

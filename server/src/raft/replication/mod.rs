@@ -1,6 +1,7 @@
 //! Proposals, and the messages between the cluster's servers.
 
 pub(super) mod appends;
+mod backlog;
 pub(super) mod connections;
 #[cfg(test)]
 mod fake;

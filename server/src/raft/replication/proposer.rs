@@ -18,9 +18,10 @@ use model::rpc::RpcError;
 use model::wire::{self, WireKind};
 use openraft::raft::ClientWriteResult;
 use rt::Clock;
-use tokio::sync::{mpsc, oneshot};
-use tokio::time::Instant;
+use tokio::sync::{Notify, mpsc, oneshot};
+use tokio::time::{Instant, sleep_until};
 
+use super::backlog::{BacklogVerdict, COMMAND_BYTES_MIN, ProposalBacklog};
 use crate::consensus::Proposal;
 use crate::delays::{DelayCause, RecentDelays};
 use crate::raft::encoding::ENTRY_BYTES_MAX;
@@ -30,8 +31,8 @@ use crate::raft::storage::disk_space::DiskSpace;
 use crate::raft::storage::machine::{PublishedState, StateMachine};
 use crate::raft::types::{EncodedCommand, ProposalResponder, TypeConfig};
 
-/// Maximum bytes of commands that the leader has accepted but not applied yet. Above this limit,
-/// further writes are rejected.
+/// Maximum bytes of commands that the leader has accepted but not applied yet, which limits their memory.
+/// Above this limit, further writes are rejected. `backlog` limits their time.
 const UNCOMMITTED_BYTES_MAX: usize = 64 << 20;
 
 /// Maximum number of proposals that wait for the proposer's task. The task only encodes proposals,
@@ -45,7 +46,7 @@ const QUEUE_MAX: usize = 4_096;
 const QUEUE_RESERVED: usize = 512;
 const BYTES_RESERVED: usize = 8 << 20;
 
-/// Maximum number of proposals that are passed to openraft together.
+/// Maximum number of proposals that the task takes from its queue at once.
 const BATCH_MAX: usize = 1_024;
 
 /// Size in bytes of a command after which Raft's other tasks may run, so that encoding many such
@@ -83,6 +84,31 @@ impl Drop for AdmittedBytes {
     }
 }
 
+/// The commands that are in the log and not applied yet.
+#[derive(Default)]
+struct UncommittedEntries {
+    bytes: AtomicUsize,
+    /// Notified when `bytes` has fallen.
+    shrunk: Notify,
+}
+
+/// Counts a command in [`UncommittedEntries`] until this value is dropped.
+struct UncommittedEntry(Arc<UncommittedEntries>, usize);
+
+impl UncommittedEntry {
+    fn new(all: &Arc<UncommittedEntries>, bytes: usize) -> Self {
+        all.bytes.fetch_add(bytes, Ordering::Relaxed);
+        Self(Arc::clone(all), bytes)
+    }
+}
+
+impl Drop for UncommittedEntry {
+    fn drop(&mut self) {
+        self.0.bytes.fetch_sub(self.1, Ordering::Relaxed);
+        self.0.shrunk.notify_one();
+    }
+}
+
 type ApplyResult = Result<(LogIndex, Outcome), RpcError>;
 
 struct PendingProposal {
@@ -90,6 +116,20 @@ struct PendingProposal {
     admitted: AdmittedBytes,
     answer: oneshot::Sender<ApplyResult>,
     queued: Instant,
+    is_urgent: bool,
+}
+
+impl PendingProposal {
+    fn counted_bytes(&self) -> usize {
+        self.admitted.bytes.max(COMMAND_BYTES_MIN)
+    }
+
+    fn refuse(self, error: RpcError) {
+        if error == RpcError::Busy {
+            metrics::counter!("muster.rpc.refused", "class" => "write").increment(1);
+        }
+        let _ = self.answer.send(Err(error));
+    }
 }
 
 /// Submits proposals to the proposer's task.
@@ -110,6 +150,8 @@ pub(crate) struct StampingContext {
     /// Maximum time that a new leader may take to apply the entries that were already in its log
     /// when it was elected. It cannot compute cluster time before it has applied them.
     pub(crate) patience: Duration,
+    /// How long a client waits for the result of its write.
+    pub(crate) write_timeout: Duration,
     pub(crate) delays: RecentDelays,
 }
 
@@ -156,7 +198,13 @@ impl Proposer {
         let envelope =
             EnvelopeV1 { namespace, retry, actor, reason, cluster_time_ms, wall_ms, command };
         let (answer, applied) = oneshot::channel();
-        let pending = PendingProposal { envelope, admitted, answer, queued: Clock::system().now() };
+        let pending = PendingProposal {
+            envelope,
+            admitted,
+            answer,
+            queued: Clock::system().now(),
+            is_urgent,
+        };
         self.queue.try_send(pending).map_err(|refused| match refused {
             mpsc::error::TrySendError::Full(_) => RpcError::Busy,
             mpsc::error::TrySendError::Closed(_) => RpcError::Leaving,
@@ -165,8 +213,8 @@ impl Proposer {
     }
 }
 
-/// Whether a command may use the reserved part of the queue. `is_stamped` says whether it has a
-/// retry stamp. The commands of the leader's own tasks have none.
+/// Whether a command may use the reserved part of the queue, and need not wait in the backlog.
+/// `is_stamped` says whether it has a retry stamp. The commands of the leader's own tasks have none.
 fn is_urgent(command: &Command, is_stamped: bool) -> bool {
     match command {
         Command::SessionCreateV1(_) | Command::SessionDestroyV1(_) => true,
@@ -191,24 +239,58 @@ struct TermClock {
 
 async fn run(stamping: StampingContext, mut pending: mpsc::Receiver<PendingProposal>) {
     let mut current: Option<TermClock> = None;
-    let mut batch = Vec::new();
+    let (mut arrived, mut batch) = (Vec::new(), Vec::new());
+    let mut backlog = ProposalBacklog::new(stamping.write_timeout);
+    let uncommitted: Arc<UncommittedEntries> = Arc::default();
     let meters = ProposalMeters {
         proposed: metrics::counter!("raft.apply"),
         commit_time: metrics::histogram!("raft.commitTime"),
     };
-    while let Some(first) = pending.recv().await {
-        let queued = first.queued;
-        batch.push(first);
-        while batch.len() < BATCH_MAX
-            && let Ok(next) = pending.try_recv()
-        {
-            batch.push(next);
+    loop {
+        let deadline = backlog.deadline();
+        let backlog_due = async {
+            let Some(deadline) = deadline else { return std::future::pending().await };
+            tokio::select! {
+                biased;
+                () = uncommitted.shrunk.notified() => {}
+                () = sleep_until(deadline) => {}
+            }
+        };
+        tokio::select! {
+            biased;
+            count = pending.recv_many(&mut arrived, BATCH_MAX) => if count == 0 { return },
+            () = backlog_due => {}
         }
+        let now = Clock::system().now();
+        let mut add = |proposal: PendingProposal| {
+            batch.push((UncommittedEntry::new(&uncommitted, proposal.counted_bytes()), proposal));
+        };
+        let mut arrivals = arrived.drain(..);
+        // Urgent commands overtake others only if these have to wait.
+        loop {
+            while let Some(verdict) = backlog.pop(uncommitted.bytes.load(Ordering::Relaxed), now) {
+                match verdict {
+                    BacklogVerdict::Submit(proposal) => add(proposal),
+                    BacklogVerdict::Refuse(proposal) => {
+                        PendingProposal::refuse(proposal, RpcError::Busy)
+                    }
+                }
+            }
+            let Some(proposal) = arrivals.next() else { break };
+            let bytes = proposal.counted_bytes();
+            if proposal.is_urgent {
+                add(proposal);
+            } else if let Some(refused) = backlog.push(proposal, bytes, now) {
+                refused.refuse(RpcError::Busy);
+            }
+        }
+        drop(arrivals);
+        let Some(queued) = batch.first().map(|(_, first)| first.queued) else { continue };
         current = match stamping.term(current.take()).await {
             Ok(term) => {
-                for pending in batch.drain(..) {
+                for (entry, pending) in batch.drain(..) {
                     let is_large = pending.admitted.bytes >= LARGE_BYTES;
-                    stamping.submit(pending, &term, &meters).await;
+                    stamping.submit(pending, entry, &term, &meters).await;
                     if is_large {
                         tokio::task::yield_now().await;
                     }
@@ -216,9 +298,7 @@ async fn run(stamping: StampingContext, mut pending: mpsc::Receiver<PendingPropo
                 Some(term)
             }
             Err(refusal) => {
-                for PendingProposal { answer, .. } in batch.drain(..) {
-                    let _ = answer.send(Err(refusal.clone()));
-                }
+                batch.drain(..).for_each(|(_, pending)| pending.refuse(refusal.clone()));
                 None
             }
         };
@@ -228,8 +308,14 @@ async fn run(stamping: StampingContext, mut pending: mpsc::Receiver<PendingPropo
 
 impl StampingContext {
     /// Adds the time stamps to a proposal and passes it to openraft.
-    async fn submit(&self, pending: PendingProposal, term: &TermClock, meters: &ProposalMeters) {
-        let PendingProposal { mut envelope, admitted, answer, queued: _ } = pending;
+    async fn submit(
+        &self,
+        pending: PendingProposal,
+        entry: UncommittedEntry,
+        term: &TermClock,
+        meters: &ProposalMeters,
+    ) {
+        let PendingProposal { mut envelope, admitted, answer, .. } = pending;
         if answer.is_closed() {
             // The caller no longer waits for the result, so skip the proposal. Other proposals can
             // use the capacity.
@@ -248,7 +334,7 @@ impl StampingContext {
         meters.proposed.increment(1);
         let (proposed, commit_time) = (Clock::system().now(), meters.commit_time.clone());
         let reply = ProposalResponder(Box::new(move |result: ClientWriteResult<TypeConfig>| {
-            drop(admitted);
+            drop((admitted, entry));
             commit_time.record(Clock::system().now() - proposed);
             let result = result.map(|written| written.data).map_err(errors::of_write);
             let _ = answer.send(result);

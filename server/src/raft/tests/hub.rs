@@ -332,6 +332,7 @@ pub(super) fn config(number: u8, address: SocketAddr, data_dir: &std::path::Path
         advertise: address,
         data_dir: Some(data_dir.to_owned()),
         multiplier: 1,
+        write_timeout: Duration::from_secs(7),
         snapshot_threshold: rt::Tunable::new(50_000),
         trailing_logs: rt::Tunable::new(20_000),
         lag_bytes_max: rt::Tunable::new(LAG_BYTES_MAX),

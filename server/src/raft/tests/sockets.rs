@@ -56,6 +56,7 @@ async fn start_with_pool(
         advertise,
         data_dir: data_dir.map(|directory| directory.path().to_owned()),
         multiplier: 2,
+        write_timeout: Duration::from_secs(7),
         snapshot_threshold: rt::Tunable::new(50_000),
         trailing_logs: rt::Tunable::new(20_000),
         lag_bytes_max: rt::Tunable::new(LAG_BYTES_MAX),
