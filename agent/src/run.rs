@@ -12,9 +12,10 @@ use cluster::feed::ChangeFeed;
 use cluster::last_known::{LastKnown, OutagePolicy, start_rechecks};
 use cluster::leases::{InstanceRegistrar, InstanceWriter, LeaseKeeper};
 use cluster::merge::PeerSource;
+use cluster::pacing::ListPacer;
 use cluster::traffic::Traffic;
 use cluster::view::{PermissionWatch, View};
-use cluster::{ClientDismissal, Cluster, LimitedBackend};
+use cluster::{ClientDismissal, Cluster, DeltaBackend, LimitedBackend};
 use gossip::join::{self, JoinExhausted};
 use gossip::{Gossip, announce, upload};
 use listener::{HttpsAcceptor, Listener};
@@ -146,7 +147,8 @@ pub async fn start(
     .await?;
     let containers = Containers::start(&config, &local, &clock, tasks);
     let limits = config.reloadable.rpc_limits;
-    let servers = LimitedBackend::new(Arc::clone(&backend), limits, clock.clone());
+    let with_deltas = DeltaBackend::new(Arc::clone(&backend), clock.clone(), rng.clone());
+    let servers = LimitedBackend::new(with_deltas, limits, clock.clone());
     let mut for_clients = Arc::clone(&servers) as Arc<dyn Backend>;
     let mut for_tokens = Arc::clone(&for_clients);
     let mut token_contact = contact.clone();
@@ -269,6 +271,7 @@ pub async fn start(
         files: Arc::clone(&files),
         feed: ChangeFeed::new(Arc::clone(&for_clients), rng.clone(), tasks),
         recent_writes: servers.recent_writes(),
+        pacer: ListPacer::new(clock.clone()),
         traffic: Arc::clone(&traffic),
         instances: InstanceRegistrar::start(
             config.node_name.as_str().into(),
@@ -294,6 +297,7 @@ pub async fn start(
         peer_driver::start(&config, peers, sources, tasks);
     }
     let context = ApiContext {
+        pacer: Arc::clone(&cluster.pacer),
         config: Arc::clone(&config),
         reloadable: reloadable_settings,
         backend: for_clients,

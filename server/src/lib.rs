@@ -25,6 +25,7 @@
 //! | `leader` | the tasks of the leader |
 //! | `leader_search` | asks the other servers while the leader is out of reach |
 //! | `leaderless` | metrics and warnings while there is no leader |
+//! | `lists` | sends agents the differences to the lists of instances that they have |
 //! | [`consensus`] | the interface to Raft |
 //! | [`raft`] | Raft |
 //! | `query` | prepared queries: templates, selection of instances, failover |
@@ -57,6 +58,7 @@ mod intentions;
 mod leader;
 mod leader_search;
 mod leaderless;
+mod lists;
 mod master_keys;
 mod peers;
 pub mod planted;

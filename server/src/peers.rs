@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use model::backend::{BoxFuture, ByteStream};
-use model::rpc::{Reply, Request, RpcError, RpcResult};
+use model::rpc::{Consistency, Reply, Request, RpcError, RpcResult};
 use model::wire::{self, WireKind};
 use model::{LogIndex, NodeId};
-use net::{Channel, DEAF_REPORT_EVERY, NetError, decode_answer, encode_request, method};
+use net::{Channel, DEAF_REPORT_EVERY, NetError, decode_any_answer, encode_request, method};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -58,8 +58,12 @@ pub(crate) trait Peers: Send + Sync + 'static {
         limit: Duration,
     ) -> BoxFuture<'static, Result<(Reply, ByteStream), RpcError>>;
 
-    /// Asks the leader for a read index.
-    fn read_index(&self, leader: SocketAddr) -> BoxFuture<'static, Result<LogIndex, RpcError>>;
+    /// Asks the leader for a read index. For a default read, the leader may rely on its lease.
+    fn read_index(
+        &self,
+        leader: SocketAddr,
+        mode: Consistency,
+    ) -> BoxFuture<'static, Result<LogIndex, RpcError>>;
 
     /// Tells the leader that the agent of this node runs, but receives no gossip.
     fn report_deaf(
@@ -152,7 +156,7 @@ impl NetPeers {
         let call = self.0.call(server, Channel::Rpc, method::ASK, request, limit);
         Box::pin(async move {
             let bytes = call.await.map_err(unsent)?;
-            decode_answer(&bytes)
+            decode_any_answer(bytes).await
         })
     }
 }
@@ -198,8 +202,12 @@ impl Peers for NetPeers {
         Box::pin(net::exchange(server, opening, limit))
     }
 
-    fn read_index(&self, leader: SocketAddr) -> BoxFuture<'static, Result<LogIndex, RpcError>> {
-        self.call(leader, method::READ_INDEX, Bytes::new(), READ_INDEX_TIMEOUT)
+    fn read_index(
+        &self,
+        leader: SocketAddr,
+        mode: Consistency,
+    ) -> BoxFuture<'static, Result<LogIndex, RpcError>> {
+        self.call(leader, method::READ_INDEX, message(&mode), READ_INDEX_TIMEOUT)
     }
 
     fn report_deaf(

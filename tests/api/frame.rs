@@ -123,6 +123,7 @@ fn reads_have_their_headers_and_refuse_bad_parameters() {
         "/v1/internal/ui/nodes",
         "/v1/internal/ui/services",
         "/v1/internal/ui/catalog-overview",
+        "/v1/internal/ui/health-summary",
         "/v1/internal/ui/locks",
         "/v1/internal/ui/exported-services",
     ] {

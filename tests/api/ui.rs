@@ -37,6 +37,10 @@ fn nodes_services_and_their_health_are_summarized() {
         (&json!(1), &json!(1))
     );
 
+    let summary = dev.json("/v1/internal/ui/health-summary");
+    assert_eq!(summary["Nodes"][1], json!({"Node": "other", "InstanceCount": 2}));
+    assert_eq!(names(&summary["Checks"], "ServiceName"), ["db"]);
+
     let health = dev.json("/v1/internal/ui/catalog-overview");
     assert_eq!(health["Nodes"], json!([{"Total": 2, "Passing": 2, "Warning": 0, "Critical": 0}]));
     let db = json!({"Name": "db", "Total": 1, "Passing": 0, "Warning": 0, "Critical": 1});

@@ -9,6 +9,7 @@ mod crash;
 mod damage;
 mod data;
 mod datacenters;
+mod deltas;
 mod disk;
 mod doctor;
 mod elections;

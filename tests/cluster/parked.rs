@@ -10,16 +10,8 @@ use support::{PATIENCE, eventually};
 
 const WATCHERS: usize = 40;
 
-/// Returns the value of an agent's gauge or counter, or 0 if it was never set.
-fn metric(agent: &Muster, name: &str) -> f64 {
-    let text = agent.get("/v1/agent/metrics?format=prometheus").text();
-    let line = text.lines().find(|line| line.split(' ').next() == Some(name));
-    line.and_then(|line| line.split(' ').nth(1))
-        .map_or(0.0, |value| value.parse().expect("a number"))
-}
-
 fn parked(agent: &Muster) -> usize {
-    metric(agent, "muster_watch_parked") as usize
+    agent.metric("muster_watch_parked") as usize
 }
 
 /// Sends blocking queries, each on its own connection, and does not read the responses.
@@ -56,7 +48,7 @@ fn watchers_that_give_up_leave_nothing_behind_anywhere() {
         let found = parked();
         if found == before { Ok(()) } else { Err(format!("{found:?}, not {before:?}")) }
     };
-    let connections = |agent: &Muster| metric(agent, "muster_http_connections");
+    let connections = |agent: &Muster| agent.metric("muster_http_connections");
     let (at_follower, at_client) = (connections(&cluster.servers[follower]), connections(&client));
 
     for path in [
@@ -66,14 +58,14 @@ fn watchers_that_give_up_leave_nothing_behind_anywhere() {
     ] {
         let here = park(&cluster.servers[follower], &path);
         let there = park(&client, &path);
-        // A consistent read waits only at the server that received it. Other reads also wait at the
-        // leader.
-        let wanted = if path.contains("consistent") { 2 * WATCHERS } else { 3 * WATCHERS };
+        // A read waits only at the server that received it.
+        let wanted = 2 * WATCHERS;
         eventually("all wait", || {
             let found = parked();
             let more = found.iter().sum::<usize>().saturating_sub(before.iter().sum());
             if more >= wanted { Ok(()) } else { Err(format!("{found:?} of {wanted}")) }
         });
+        assert!(parked()[follower] >= before[follower] + WATCHERS, "the follower holds its reads");
         drop((here, there));
         eventually("all is as before", as_before);
     }
@@ -95,6 +87,6 @@ fn watchers_that_give_up_leave_nothing_behind_anywhere() {
         let fits = found.0 <= at_follower && found.1 <= at_client;
         if fits { Ok(()) } else { Err(format!("{found:?}")) }
     });
-    let vain: f64 = cluster.servers.iter().map(|s| metric(s, "muster_watch_spurious")).sum();
+    let vain: f64 = cluster.servers.iter().map(|s| s.metric("muster_watch_spurious")).sum();
     assert_eq!(vain, 0.0, "woken in vain");
 }

@@ -1,8 +1,10 @@
 //! A small gRPC client for tests and benchmarks. It needs tokio's runtime.
 
 use std::fmt::Display;
+use std::io::Read as _;
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use flate2::bufread::GzDecoder;
 use h2::client::{ResponseFuture, SendRequest};
 use h2::{RecvStream, SendStream};
 use hyper::{HeaderMap, Request};
@@ -105,7 +107,8 @@ impl GrpcClient {
         let head = head.body(()).map_err(GrpcError::broken)?;
         let mut requests = self.requests.clone().ready().await.map_err(GrpcError::broken)?;
         let (response, body) = requests.send_request(head, false).map_err(GrpcError::broken)?;
-        Ok((GrpcSender(body), GrpcReceiver { response, body: None, received: BytesMut::new() }))
+        let received = BytesMut::new();
+        Ok((GrpcSender(body), GrpcReceiver { response, body: None, received, total_bytes: 0 }))
     }
 }
 
@@ -136,9 +139,15 @@ pub struct GrpcReceiver {
     /// The headers and the body, once the response has begun.
     body: Option<(HeaderMap, RecvStream)>,
     received: BytesMut,
+    total_bytes: u64,
 }
 
 impl GrpcReceiver {
+    /// Returns the size of all messages so far, as they were sent.
+    pub fn total_bytes(&self) -> u64 {
+        self.total_bytes
+    }
+
     /// Returns the next message, or `None` if the call has ended with `OK`.
     pub async fn next<R: Message + Default>(&mut self) -> Result<Option<R>, GrpcError> {
         self.next_bytes().await?.map(R::decode).transpose().map_err(GrpcError::broken)
@@ -152,12 +161,14 @@ impl GrpcReceiver {
         }
         let (headers, body) = self.body.as_mut().expect("set above");
         loop {
-            if let Some([_, length @ ..]) = self.received.first_chunk::<PREFIX_BYTES>().copied()
+            if let Some([flag, length @ ..]) = self.received.first_chunk::<PREFIX_BYTES>().copied()
                 && let length = u32::from_be_bytes(length) as usize
                 && self.received.len() >= PREFIX_BYTES + length
             {
                 self.received.advance(PREFIX_BYTES);
-                return Ok(Some(self.received.split_to(length).freeze()));
+                self.total_bytes += (PREFIX_BYTES + length) as u64;
+                let message = self.received.split_to(length).freeze();
+                return if flag == 0 { Ok(message) } else { unzipped(headers, &message) }.map(Some);
             }
             // A response without messages has its status in the headers.
             if headers.contains_key("grpc-status") {
@@ -185,6 +196,15 @@ pub fn framed(message: &[u8]) -> Bytes {
     framed.put_u32(u32::try_from(message.len()).expect("at most 4 GiB"));
     framed.extend_from_slice(message);
     framed.into()
+}
+
+fn unzipped(headers: &HeaderMap, message: &[u8]) -> Result<Bytes, GrpcError> {
+    if headers.get("grpc-encoding").is_none_or(|encoding| encoding != "gzip") {
+        return Err(GrpcError::broken("a message is compressed, but gzip was not announced"));
+    }
+    let mut plain = Vec::new();
+    GzDecoder::new(message).read_to_end(&mut plain).map_err(GrpcError::broken)?;
+    Ok(plain.into())
 }
 
 fn status(headers: &HeaderMap) -> Result<(), GrpcError> {

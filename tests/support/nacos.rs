@@ -93,17 +93,30 @@ impl NacosConnection {
 impl NacosStream {
     /// Waits for a push, and acknowledges it. Skips those that only ask for a sign of life.
     pub async fn next_push(&mut self) -> Result<TypedJson, String> {
+        self.next_payload().await?.read()
+    }
+
+    /// Like [`NacosStream::next_push`], but returns the JSON without parsing it.
+    pub async fn next_text(&mut self) -> Result<String, String> {
+        Ok(self.next_payload().await?.body.unwrap_or_default().value)
+    }
+
+    /// Returns the size of all pushes so far, as they were sent.
+    pub fn total_bytes(&self) -> u64 {
+        self.1.total_bytes()
+    }
+
+    async fn next_payload(&mut self) -> Result<Payload, String> {
         loop {
-            let (kind, json) =
-                self.1.next::<Payload>().await?.ok_or("the stream has ended")?.read()?;
-            let answer = json!({"resultCode": 200, "errorCode": 0, "requestId": json["requestId"]});
-            self.0.send(&Payload::new(
-                &kind.replace("Request", "Response"),
-                BTreeMap::new(),
-                &answer,
-            ))?;
+            let push = self.1.next::<Payload>().await?.ok_or("the stream has ended")?;
+            let kind = push.metadata.as_ref().map_or("", |metadata| &metadata.kind);
+            let text = push.body.as_ref().map_or("", |body| &body.value);
+            let id = text.split_once(r#""requestId":""#).and_then(|it| it.1.split('"').next());
+            let answer = json!({"resultCode": 200, "errorCode": 0, "requestId": id});
+            let response = kind.replace("Request", "Response");
+            self.0.send(&Payload::new(&response, BTreeMap::new(), &answer))?;
             if kind != "ClientDetectionRequest" {
-                return Ok((kind, json));
+                return Ok(push);
             }
         }
     }

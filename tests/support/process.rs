@@ -322,6 +322,13 @@ impl Muster {
         format!("{}:8500", self.ip)
     }
 
+    /// Returns the value of a gauge or counter, or 0 if it was never set.
+    pub fn metric(&self, name: &str) -> f64 {
+        let text = self.get("/v1/agent/metrics?format=prometheus").text();
+        let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+        value.map_or(0.0, |value| value.parse().expect("a number"))
+    }
+
     /// Sends an HTTP request; panics with the agent's log if there is no response.
     #[track_caller]
     pub fn http(&self, method: &str, path: &str, body: impl AsRef<[u8]>) -> Answer {

@@ -15,6 +15,7 @@ use crate::contact::Contact;
 use crate::dismissal::ClientDismissal;
 use crate::feed::ChangeFeed;
 use crate::leases::{ClientScope, InstanceRegistrar, LeaseKeeper};
+use crate::pacing::ListPacer;
 use crate::recent_writes::RecentWrites;
 use crate::traffic::Traffic;
 use crate::view::{View, ViewAnswer, ViewError, ViewQuery, is_unanswered};
@@ -46,6 +47,8 @@ pub struct Cluster {
     pub feed: Arc<ChangeFeed>,
     /// The configuration files that were just changed through `backend`.
     pub recent_writes: Arc<RecentWrites>,
+    /// Paces the clients that get whole lists.
+    pub pacer: Arc<ListPacer>,
     /// Renews client leases.
     pub leases: Arc<LeaseKeeper>,
     /// Applies traffic rules.

@@ -10,6 +10,8 @@
 //! | [`contact`] | the one value that says whether the agent is in an outage |
 //! | `dismissal` | a server that may be cut off sends each client away once |
 //! | [`view`] | a cache of reads that follows changes; equal reads share one entry |
+//! | `known_lists` | the last list of each long service, so that servers send only differences |
+//! | [`pacing`] | paces the clients that get whole lists |
 //! | [`last_known`] | the last answers of the servers, for the time in which none can be reached |
 //! | [`merge`] | corrects these answers with what other agents say |
 //! | [`appconfig`] | follows configuration files for clients, and reports these clients to the leader |
@@ -33,10 +35,12 @@ mod dismissal;
 pub mod fake;
 pub mod feed;
 mod handles;
+mod known_lists;
 pub mod last_known;
 pub mod leases;
 mod link;
 pub mod merge;
+pub mod pacing;
 mod recent_writes;
 pub mod record;
 mod rpc_limits;
@@ -47,6 +51,7 @@ pub mod view;
 
 pub use dismissal::ClientDismissal;
 pub use handles::Cluster;
+pub use known_lists::DeltaBackend;
 pub use link::{Patience, SILENCE_MAX, ask_twice};
 pub use recent_writes::RecentWrites;
 pub use rpc_limits::{LimitedBackend, RpcLimits};

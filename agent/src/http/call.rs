@@ -338,7 +338,19 @@ impl Call {
     /// Encodes the body of a reply with `encode`, or reuses the answer of another request that
     /// waited for the same data. Therefore, `encode` may depend only on the body, the path and the
     /// query.
-    pub(crate) fn encoded(
+    pub(crate) async fn encoded(
+        &self,
+        body: Body,
+        encode: impl FnOnce(Body) -> Result<ApiResponse, ApiError>,
+    ) -> Result<ApiResponse, ApiError> {
+        match body.is_large() {
+            true => Box::pin(rt::large_work_in_place(|| self.encoded_at_once(body, encode))).await,
+            false => self.encoded_at_once(body, encode),
+        }
+    }
+
+    /// Like [`Call::encoded`], for a body with few rows.
+    pub(crate) fn encoded_at_once(
         &self,
         body: Body,
         encode: impl FnOnce(Body) -> Result<ApiResponse, ApiError>,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use cluster::acl::Authorizer;
 use cluster::appconfig::FileFollower;
 use cluster::feed::ChangeFeed;
+use cluster::pacing::ListPacer;
 use cluster::traffic::Traffic;
 use cluster::view::View;
 use model::acl::{Access, Resource};
@@ -29,6 +30,8 @@ pub struct ApiContext {
     pub backend: Arc<dyn Backend>,
     /// The agent's cache of recent answers, which it keeps current.
     pub view: Arc<View>,
+    /// Paces the clients that wait for whole lists.
+    pub pacer: Arc<ListPacer>,
     /// Follows configuration files for clients that wait for changes.
     pub files: Arc<FileFollower>,
     /// Delivers every change of keys or of the catalog.

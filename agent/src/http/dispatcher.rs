@@ -367,7 +367,10 @@ impl HttpDispatcher {
         }
         let meta_missing = route.meta_always && matches!(result, Err(ApiError::Rpc(_)));
         let result = result.map(|answer| answer.until(&self.stop));
-        let mut response = finish::response(result, form);
+        let mut response = match result.as_ref().is_ok_and(|answer| form.is_slow_for(answer)) {
+            true => Box::pin(rt::large_work_in_place(|| finish::response(result, form))).await,
+            false => finish::response(result, form),
+        };
         if meta_missing {
             finish::add_empty_meta(response.headers_mut());
         }

@@ -20,6 +20,8 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::acl::{AclRead, AclWrite};
 use crate::appconfig::AppOp;
+use crate::catalog::delta::ListVersion;
+use crate::catalog::summary::SummaryScope;
 use crate::client_lease::LeaseOp;
 use crate::command::{NamespaceCommandV1, RetryV1};
 use crate::config_entry::{ConfigEntryRead, ConfigEntryWrite};
@@ -45,7 +47,7 @@ pub use self::properties::OpProperties;
 pub use self::protocol::ClientProtocol;
 pub use self::reply::{
     AddressOwner, AutopilotServer, AutopilotState, Body, CatalogUsage, ConnectRoot, ConnectRoots,
-    CoordinateMap, Instance, LockQueue, LockedKey, Meta, RaftServer, Reply, RpcResult,
+    CoordinateMap, Instance, LARGE_ROWS, LockQueue, LockedKey, Meta, RaftServer, Reply, RpcResult,
     ServerStatus,
 };
 
@@ -107,6 +109,10 @@ pub struct Request {
     /// Protocol in which the client has asked the agent. It is sent like `client`.
     #[serde(skip)]
     pub protocol: ClientProtocol,
+    /// The list that the agent has from an earlier read, if it accepts a [`Body::ListDelta`]. It is sent
+    /// like `client`, so older servers ignore it.
+    #[serde(skip)]
+    pub known: Option<ListVersion>,
 }
 
 impl Request {
@@ -126,7 +132,14 @@ impl Request {
             op,
             client: None,
             protocol: ClientProtocol::RPC,
+            known: None,
         }
+    }
+
+    /// Whether this is a read that may wait for a change. Any server can hold it, in each mode.
+    #[inline]
+    pub fn is_blocking_read(&self) -> bool {
+        self.min_index > LogIndex::ZERO && !self.op.is_write()
     }
 }
 
@@ -349,7 +362,7 @@ pub enum Op {
     /// Reads or changes traffic rules, or borrows quota. Older servers have no rules.
     Traffic(Box<TrafficOp>),
     /// Runs `op`, a read of the instances of a service, and leaves the chunks with the `known` hashes
-    /// out of its reply; see [`crate::catalog::delta`]. Fallback for older servers: `op` alone.
+    /// out of its reply; see [`crate::catalog::chunks`]. Only agents of release 0.3.0 send it.
     InstanceDelta {
         known: Vec<u64>,
         #[serde(deserialize_with = "inner")]
@@ -357,6 +370,8 @@ pub enum Op {
     },
     /// Collects facts for `muster doctor`. There is no fallback for older servers.
     Diagnosis(DiagnosisOp),
+    /// Sums up what the token may read of the catalog. Fallback for older servers: [`Op::FullNodes`].
+    CatalogSummary(SummaryScope),
 }
 
 /// Decodes the operations inside another operation. They cannot contain further operations, so that

@@ -68,7 +68,8 @@ pub use ledger::{OpenWriteGuard, RetryLedger};
 pub use limits::Limits;
 pub use listener::serve;
 pub use message::{
-    MessageVersion, ReceivedRequest, decode_answer, decode_request, encode_answer, encode_request,
+    MessageVersion, ReceivedRequest, decode_answer, decode_any_answer, decode_request,
+    encode_answer, encode_any_answer, encode_request,
 };
 pub use pool::Pool;
 pub use retry_pause::retry_pause;

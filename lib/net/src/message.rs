@@ -12,6 +12,8 @@
 use std::net::IpAddr;
 
 use bytes::Bytes;
+use model::LogIndex;
+use model::catalog::delta::ListVersion;
 use model::rpc::{Body, ClientProtocol, Reply, Request, RpcError, RpcResult};
 use model::wire::{self, WireError, WireKind};
 
@@ -25,6 +27,9 @@ const PREFIX_BYTES: usize = 3;
 /// Memory that is allocated for a message before it is encoded. Most messages are smaller, so their
 /// memory need not grow.
 const USUAL_BYTES: usize = 512;
+
+/// Size in bytes above which an answer is decoded away from the runtime's workers.
+const LARGE_BYTES: usize = 256 << 10;
 
 /// Flag in the head of a request: another server has forwarded the request.
 const FORWARDED: u8 = 1;
@@ -68,8 +73,11 @@ pub fn encode_request(request: &Request, forwarded: bool) -> Bytes {
             head.extend(ip.octets());
         }
     }
-    if request.protocol != ClientProtocol::RPC {
+    if request.protocol != ClientProtocol::RPC || request.known.is_some() {
         head.push(request.protocol.0);
+    }
+    if let Some(ListVersion { index, context }) = request.known {
+        head.extend([index.0, context].into_iter().flat_map(u64::to_be_bytes));
     }
     wire::append(prefixed(WireKind::Request, &head), WireKind::Request, request).into()
 }
@@ -84,13 +92,20 @@ pub fn decode_request(bytes: &[u8]) -> Result<ReceivedRequest, RpcError> {
         };
         let (flags, rest) = head.split_first().unwrap_or((&0, &[]));
         // The protocol follows the address, which begins with its length.
-        let protocol = rest.first().and_then(|length| rest.get(1 + usize::from(*length)));
-        let protocol = ClientProtocol(protocol.copied().unwrap_or(0));
-        let request = Request { client: address(rest)?, protocol, ..request };
+        let after = rest.first().and_then(|length| rest.get(1 + usize::from(*length)..));
+        let (protocol, after) = after.and_then(<[u8]>::split_first).unwrap_or((&0, &[]));
+        let (protocol, known) = (ClientProtocol(*protocol), list_version(after));
+        let request = Request { client: address(rest)?, protocol, known, ..request };
         let forwarded = flags & FORWARDED != 0;
         Ok(ReceivedRequest { request, forwarded, version: MessageVersion::V2 })
     });
     decoded.map_err(|error| RpcError::Protocol(error.to_string()))
+}
+
+fn list_version(bytes: &[u8]) -> Option<ListVersion> {
+    let (index, rest) = bytes.split_first_chunk()?;
+    let (index, context) = (u64::from_be_bytes(*index), u64::from_be_bytes(*rest.first_chunk()?));
+    Some(ListVersion { index: LogIndex(index), context })
 }
 
 /// Reads the length of an IP address, then the address. Returns `None` if the length is 0 or
@@ -120,6 +135,14 @@ pub fn encode_answer(answer: &RpcResult, version: MessageVersion) -> Bytes {
     wire::append(before, WireKind::Answer, answer).into()
 }
 
+/// Like [`encode_answer`], but a large answer does not occupy one of the runtime's workers.
+pub async fn encode_any_answer(answer: RpcResult, version: MessageVersion) -> Bytes {
+    match answer.as_ref().is_ok_and(|reply| reply.body.is_large()) {
+        true => Box::pin(rt::large_work(move || encode_answer(&answer, version))).await,
+        false => encode_answer(&answer, version),
+    }
+}
+
 fn answer_flags(reply: &Reply) -> u8 {
     let protected = match &reply.body {
         Body::PreparedQueryOutcome(outcome) => outcome.protected,
@@ -144,6 +167,14 @@ pub fn decode_answer(bytes: &[u8]) -> RpcResult {
         Ok(answer)
     });
     decoded.unwrap_or_else(|error| Err(RpcError::Protocol(error.to_string())))
+}
+
+/// Like [`decode_answer`], but a large answer does not occupy one of the runtime's workers.
+pub async fn decode_any_answer(bytes: Bytes) -> RpcResult {
+    match bytes.len() > LARGE_BYTES {
+        true => Box::pin(rt::large_work(move || decode_answer(&bytes))).await,
+        false => decode_answer(&bytes),
+    }
 }
 
 /// Converts a message for a peer that speaks this version of the protocol. Only requests need this,
@@ -204,6 +235,16 @@ mod tests {
 
     fn hex(bytes: &[u8]) -> String {
         bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    }
+
+    #[test]
+    fn the_known_list_follows_the_protocol_in_the_head() {
+        let known = Some(ListVersion { index: LogIndex(300), context: u64::MAX });
+        for client in [None, Some(IpAddr::from([10, 0, 0, 1]))] {
+            let request = Request { client, known, ..Request::new(model::rpc::Op::SessionList) };
+            let received = decode_request(&encode_request(&request, false));
+            assert_eq!(received.map(|it| it.request), Ok(request));
+        }
     }
 
     #[test]

@@ -3,6 +3,7 @@
 //! - named tasks ([`Tasks`]), the time that they take ([`TaskProfile`]), and threads for work that
 //!   may hang ([`on_thread`]),
 //! - work that blocks ([`spawn_blocking`]) and sockets ([`net`]), both of which a simulation replaces,
+//! - work on many rows ([`large_work()`]),
 //! - time ([`Clock`]) and seeded random numbers ([`Rng`]),
 //! - external programs with all their children ([`ProcessGroup`]),
 //! - disks that are full ([`disk`]), and outputs that lose data ([`OutputLossCounter`]),
@@ -31,6 +32,7 @@ mod files;
 mod group;
 #[cfg(feature = "sim")]
 pub mod host;
+mod large_work;
 mod mutex;
 pub mod net;
 mod only_when_woken;
@@ -55,6 +57,7 @@ pub use connection_limit::{ConnectionLimit, ConnectionPermit, TooManyConnections
 pub use fatal::{fatal, fatal_on_panic, panic_as_error};
 pub use files::{open_files, raise_open_files, with_given_open_files};
 pub use group::ProcessGroup;
+pub use large_work::{large_work, large_work_in_place};
 pub use mutex::lock;
 pub use only_when_woken::only_when_woken;
 pub use outage::OutputLossCounter;

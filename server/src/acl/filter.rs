@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use model::acl::{Access, Resource};
+use model::catalog::delta::ListRows;
 use model::config_entry::ConfigEntryRead;
 use model::etcd_auth::EtcdAuthReply;
 use model::history::HistoryOp;
@@ -144,8 +145,12 @@ pub(crate) fn filter(
             let HistoryOp::Changes(read) = &**op else { return Err(RpcError::unexpected_reply()) };
             ranges::filter_changes(subject, read, batch)
         }
-        // Lists are shortened after they were filtered.
-        Body::InstanceDelta(_) => return Err(RpcError::unexpected_reply()),
+        // Like all znodes, these were filtered while they were read.
+        Body::ListDelta(delta) if matches!(delta.rows, ListRows::Children(_)) => false,
+        // Lists are shortened and summed up after they were filtered.
+        Body::InstanceDelta(_) | Body::ListDelta(_) | Body::CatalogSummary(_) => {
+            return Err(RpcError::unexpected_reply());
+        }
         Body::EtcdAuth(reply) => {
             if let EtcdAuthReply::OwnPermissions(own) = &mut **reply {
                 *own = subject.etcd_roles().cloned();

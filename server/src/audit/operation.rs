@@ -87,6 +87,7 @@ pub(super) fn describe(op: &Op) -> AuditedOperation {
         | Op::AddressOwner { .. }
         | Op::FullNodes { .. }
         | Op::CatalogHealth
+        | Op::CatalogSummary(_)
         | Op::Coordinates => ("catalog.read", Vec::new()),
         Op::Nearest { op, .. } | Op::AtIndex { op, .. } | Op::InstanceDelta { op, .. } => {
             describe(op)

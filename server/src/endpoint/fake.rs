@@ -450,7 +450,11 @@ impl Peers for FakePeers {
         Box::pin(async move { Ok((asked.await?, body)) })
     }
 
-    fn read_index(&self, _leader: SocketAddr) -> BoxFuture<'static, Result<LogIndex, RpcError>> {
+    fn read_index(
+        &self,
+        _leader: SocketAddr,
+        _mode: model::rpc::Consistency,
+    ) -> BoxFuture<'static, Result<LogIndex, RpcError>> {
         let error = self.read_index_error.lock().expect("no panic").clone();
         ready(error.map_or_else(|| Ok(LogIndex(self.read_index.load(Ordering::SeqCst))), Err))
     }

@@ -10,17 +10,17 @@ use model::acl::AclRead;
 use model::backend::{BoxFuture, ByteStream};
 use model::command::Rejection;
 use model::etcd_auth::EtcdAuthOp;
-use model::rpc::{Op, Request, RpcError, RpcResult};
+use model::rpc::{Consistency, Op, Request, RpcError, RpcResult};
 use model::{DEFAULT_NAMESPACE, LogIndex, NodeId};
 use net::{
     Channel, Handler, MessageVersion, NetError, NodeRole, Peer, ReceivedRequest, decode_request,
-    encode_answer, method,
+    encode_answer, encode_any_answer, method,
 };
 use rt::{Rate, RateLimit};
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 
-use super::{Caller, Endpoint};
+use super::{Caller, Endpoint, ReadConfirmation};
 use crate::config::BootstrapMode;
 use crate::peers::{ServerInfo, ServerInfoRequest, message, read_message};
 
@@ -47,12 +47,22 @@ struct HandlerState {
     bootstrap_promise: Mutex<Option<(NodeId, Instant)>>,
     /// Enforces [`CERTIFICATES`].
     certificates: RateLimit,
+    sent_bytes: metrics::Counter,
 }
 
 impl RpcHandler {
     pub(crate) fn new(endpoint: Arc<Endpoint>, raft: Arc<dyn Handler>) -> Self {
         let (bootstrap_promise, certificates) = (Mutex::default(), RateLimit::new(CERTIFICATES));
-        Self { shared: Arc::new(HandlerState { endpoint, bootstrap_promise, certificates }), raft }
+        let sent_bytes = metrics::counter!("muster.rpc.sent_bytes");
+        Self {
+            shared: Arc::new(HandlerState {
+                endpoint,
+                bootstrap_promise,
+                certificates,
+                sent_bytes,
+            }),
+            raft,
+        }
     }
 }
 
@@ -94,7 +104,9 @@ impl HandlerState {
                 (answer, version)
             }
         };
-        Ok(encode_answer(&answer, version))
+        let bytes = encode_any_answer(answer, version).await;
+        self.sent_bytes.increment(bytes.len() as u64);
+        Ok(bytes)
     }
 
     /// Returns an error if this server must not handle the request. A server that is leaving
@@ -161,10 +173,16 @@ impl HandlerState {
         Sender { role: peer.role, remote }
     }
 
-    /// Returns a read index to a follower.
-    async fn read_index(&self) -> Result<Bytes, NetError> {
-        let index = self.endpoint.parts.consensus.read_index().await?;
-        Ok(message(&index))
+    /// Returns a read index to a follower. The body has the mode of its reads. Older servers send none,
+    /// and ask only for consistent reads.
+    async fn read_index(&self, body: &[u8]) -> Result<Bytes, NetError> {
+        let consensus = &self.endpoint.parts.consensus;
+        if !matches!(read_message(body), Ok(Consistency::Default)) {
+            return Ok(message(&consensus.read_index().await?));
+        }
+        self.endpoint.confirm(ReadConfirmation::Lease).await?;
+        let state = consensus.state();
+        Ok(message(&state.log_position(state.applied())))
     }
 
     /// Gives the report of a deaf agent to the leader. Only the first server passes it on.
@@ -298,7 +316,7 @@ impl Handler for RpcHandler {
             }
             // The methods from here on are only for the servers and agents of this datacenter.
             (method::READ_INDEX, NodeRole::Server) if is_internal => {
-                Box::pin(async move { shared.read_index().await })
+                Box::pin(async move { shared.read_index(&body).await })
             }
             (method::DEAF, role) if is_internal => {
                 Box::pin(async move { shared.note_deaf(role, id, body).await })

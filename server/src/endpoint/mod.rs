@@ -41,7 +41,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use model::appconfig::AppOp;
-use model::catalog::delta;
+use model::catalog::chunks;
 use model::command::RetryV1;
 use model::etcd_auth::EtcdAuthOp;
 use model::gossip::members::Membership;
@@ -63,7 +63,7 @@ use self::read::rounds::ConfirmationRounds;
 use self::read::wakes::WakeCounters;
 use self::route::{
     ReadConfirmation, RequestRoute, StaleReadStatus, TimeLimits, is_for_others, may_retry,
-    may_use_relay, route,
+    may_use_relay, route, route_of_waiting_read,
 };
 use self::table::{OpRule, RetryPolicy, rule};
 use self::write::traffic::GlobalBuckets;
@@ -135,6 +135,8 @@ pub(crate) struct Endpoint {
     /// Current leadership, read for each request.
     leadership: ValueReceiver<Leadership>,
     started: Instant,
+    /// See [`ListContext::process`](crate::lists::ListContext::process).
+    process: u64,
     /// Whether this server is leaving and rejects requests from the network.
     leaving: AtomicBool,
 }
@@ -150,7 +152,7 @@ impl Endpoint {
         let EndpointParts { config, consensus, datacenters, clock, tasks, .. } = &parts;
         let resolver = TokenResolver::new(config, consensus, datacenters, clock, tasks);
         let delays = parts.consensus.delays();
-        let passwords = PasswordChecker::new(clock.clone());
+        let (passwords, process) = (PasswordChecker::new(clock.clone()), parts.rng.u64());
         Arc::new(Self {
             parts,
             resolver,
@@ -170,6 +172,7 @@ impl Endpoint {
             signatures: RateLimit::default(),
             leader_losses: AtomicU64::new(0),
             started,
+            process,
             leaving: AtomicBool::new(false),
         })
     }
@@ -190,7 +193,7 @@ impl Endpoint {
         restamp: impl Fn() -> Option<RetryV1>,
     ) -> RpcResult {
         let request: &mut Request = request.borrow_mut();
-        let known = delta::take_known(&mut request.op);
+        let known = chunks::take_known(&mut request.op);
         let rule = rule(&request.op);
         self.meters.received(&request.op);
         let admitted = self.admit(request, &rule, caller);
@@ -217,7 +220,7 @@ impl Endpoint {
             }
         }
         match known {
-            Some(known) => answer.map(|it| Reply { body: delta::shorten(it.body, &known), ..it }),
+            Some(known) => answer.map(|it| Reply { body: chunks::shorten(it.body, &known), ..it }),
             None => answer,
         }
     }
@@ -289,7 +292,9 @@ impl Endpoint {
                 request.retry = Some(stamp);
             }
             let before = self.leadership.get();
-            let answer = match self.find_route(rule, request.consistency, caller) {
+            // After a failure, this server may lag, so the leader gets the read.
+            let may_hold = tries == 0 && request.is_blocking_read();
+            let answer = match self.find_route(rule, request.consistency, caller, may_hold) {
                 Ok(route) => {
                     let is_audited =
                         self.parts.config.audit.is_some() && matches!(route, RequestRoute::Here(_));
@@ -402,7 +407,10 @@ impl Endpoint {
                     }
                     table::OpLocation::Tables => {
                         progress.may_go = matches!(caller, Caller::Client | Caller::Remote)
-                            && request.consistency == Consistency::Stale;
+                            && !matches!(
+                                confirm,
+                                ReadConfirmation::Lease | ReadConfirmation::Round
+                            );
                         self.read(request, confirm, time.wait_end, progress, entered).await
                     }
                     table::OpLocation::Here | table::OpLocation::LeaderUnlessStale => {
@@ -479,12 +487,14 @@ impl Endpoint {
         Ok(Some(datacenter_name(dc)))
     }
 
-    /// Returns where a request is handled, or the reason why it cannot be handled now.
+    /// Returns where a request is handled, or the reason why it cannot be handled now. `may_hold` says
+    /// whether it is a blocking read that may wait on a follower.
     fn find_route(
         &self,
         rule: &OpRule,
         consistency: Consistency,
         caller: Caller,
+        may_hold: bool,
     ) -> Result<RequestRoute, RpcError> {
         if may_use_relay(rule, consistency, caller)
             && let Some(relay) = self.parts.search.result().relay
@@ -492,7 +502,12 @@ impl Endpoint {
             return Ok(RequestRoute::Forward(relay));
         }
         let leadership = self.leadership.get();
-        route(rule, consistency, caller, &leadership, || self.server_status(leadership))
+        let route =
+            route(rule, consistency, caller, &leadership, || self.server_status(leadership))?;
+        Ok(match may_hold {
+            true => route_of_waiting_read(route, rule, self.parts.consensus.ready()),
+            false => route,
+        })
     }
 
     fn server_status(&self, leadership: Leadership) -> StaleReadStatus {

@@ -74,6 +74,8 @@ pub(crate) enum ReadConfirmation {
     Round,
     /// This server must get a read index from the current leader.
     AskLeader,
+    /// The same, but the leader may rely on its lease.
+    AskLease,
 }
 
 /// Where a request is handled.
@@ -122,6 +124,21 @@ pub(crate) fn route(
         (OpLocation::Leader | OpLocation::LeaderUnlessStale | OpLocation::Archive, _) => {
             to_leader(ReadConfirmation::No, caller, leadership)
         }
+    }
+}
+
+/// Returns the route of a default read that waits for a change, if `route` is that of other default reads.
+/// A follower holds it itself, so that the leader need not send each change to all readers.
+pub(crate) fn route_of_waiting_read(
+    route: RequestRoute,
+    rule: &OpRule,
+    is_ready: bool,
+) -> RequestRoute {
+    match route {
+        RequestRoute::Forward(_) if rule.target == OpLocation::Tables && is_ready => {
+            RequestRoute::Here(ReadConfirmation::AskLease)
+        }
+        route => route,
     }
 }
 

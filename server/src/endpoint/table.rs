@@ -149,6 +149,7 @@ pub(crate) fn rule(op: &Op) -> OpRule {
         | Op::PreparedQueryExplain { .. }
         | Op::ConfigEntryRead(_)
         | Op::FullNodes { .. }
+        | Op::CatalogSummary(_)
         | Op::CatalogHealth
         | Op::LockedKeys { .. }
         | Op::LockQueue { .. }
@@ -290,6 +291,7 @@ pub(crate) fn need(op: &Op) -> RequiredPermission<'_> {
         | Op::HealthState { .. }
         | Op::AddressOwner { .. }
         | Op::FullNodes { .. }
+        | Op::CatalogSummary(_)
         | Op::LockedKeys { .. }
         | Op::Namespaces { .. }
         | Op::Coordinates
@@ -448,6 +450,7 @@ pub(crate) fn is_namespaced(op: &Op) -> bool {
             | Op::ServiceNodes { .. }
             | Op::NodeServices { .. }
             | Op::FullNodes { .. }
+            | Op::CatalogSummary(_)
             | Op::HealthService { .. }
             | Op::HealthNode { .. }
             | Op::HealthChecks { .. }

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use model::acl::{AclRead, RecheckRequest};
+use model::rpc::Consistency;
 use model::rpc::{Op, Request};
 use rt::Clock;
 use tokio::sync::Notify;
@@ -119,7 +120,8 @@ impl SearchContext {
         match leadership.leader {
             None => false,
             Some(_) if leadership.is_leader => true,
-            Some((_, leader)) => match self.peers.read_index(leader).await {
+            Some((_, leader)) => match self.peers.read_index(leader, Consistency::Consistent).await
+            {
                 Ok(index) => self.consensus.applied(index).await.is_ok(),
                 Err(_) => false,
             },

@@ -23,6 +23,7 @@ mod tests;
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use model::catalog::delta::ListOrder;
 use model::catalog::protection::HealthyThreshold;
 use model::query::{QueryExecution, QueryOutcome, RemoteExecution};
 use model::row::{PreparedQueryV1, QueryServiceV1};
@@ -34,6 +35,7 @@ use tokio::time::Instant;
 
 use crate::acl::{AclSubject, TokenResolver, check_size, filter, rejected};
 use crate::datacenters::Datacenters;
+use crate::lists::ListContext;
 
 pub(crate) use self::definition::check;
 pub(crate) use self::template::RegexCache;
@@ -61,6 +63,8 @@ pub(crate) struct QueryRunner<'a> {
     pub(crate) rng: &'a Rng,
     /// Protection threshold of services that have none of their own.
     pub(crate) protection_threshold: HealthyThreshold,
+    /// See [`ListContext::process`].
+    pub(crate) process: u64,
     /// The latest time at which the caller expects the result, even if other datacenters must be
     /// asked.
     pub(crate) end: Instant,
@@ -71,10 +75,7 @@ impl QueryRunner<'_> {
     /// whether anything was left out of the result because the token may not read it.
     pub(crate) async fn run(self, request: &Request) -> Result<(Body, bool), RpcError> {
         match &request.op {
-            Op::PreparedQueryExecute(execution) => {
-                let (outcome, filtered) = self.execute(request, execution).await?;
-                Ok((Body::PreparedQueryOutcome(Box::new(outcome)), filtered))
-            }
+            Op::PreparedQueryExecute(execution) => self.execute(request, execution).await,
             Op::PreparedQueryExplain { query } => {
                 let row = self.resolve(&request.namespace, query)?;
                 filter(&self.subject, &request.op, Body::PreparedQueries(vec![row]))
@@ -112,7 +113,7 @@ impl QueryRunner<'_> {
         mut self,
         request: &Request,
         execution: &QueryExecution,
-    ) -> Result<(QueryOutcome, bool), RpcError> {
+    ) -> Result<(Body, bool), RpcError> {
         let query = self.resolve(&request.namespace, &execution.query)?;
         // Most queries have no token of their own, and are run as they are stored. Then neither the
         // request nor the definition needs to be copied.
@@ -127,12 +128,26 @@ impl QueryRunner<'_> {
         }
         let (mut outcome, mut filtered) = self.select(&request, &service, &query.dns_ttl)?;
         let near = &service.near;
+        let mut order = ListOrder::Random;
         if let Some(to) = select::source(&self.state, &request, execution, near, self.datacenter) {
             select::sort(&self.state, &request.namespace, &to, &mut outcome.instances);
+            order = ListOrder::Given(Vec::new());
         }
         let is_healthy = |instance| service.is_healthy(instance);
         let some_healthy = outcome.instances.iter().any(is_healthy);
         outcome.instances.truncate(limit(execution.limit));
+        let context =
+            ListContext { state: &self.state, subject: &self.subject, process: self.process };
+        // Protection adds instances that have not changed.
+        let definition = (query.id, query.modify_index, outcome.protected);
+        if some_healthy
+            && execution.limit == 0
+            && let Some(changes) =
+                context.changes(&request, (&service.service, service.connect), definition)
+        {
+            let body = Body::PreparedQueryOutcome(Box::new(outcome));
+            return Ok((changes.reply(&self.subject, &service.service, body, order), filtered));
+        }
         if !some_healthy {
             let Self { state, datacenters, clock, end, .. } = self;
             // The requests to other datacenters may take seconds. Release this version of the
@@ -144,7 +159,7 @@ impl QueryRunner<'_> {
             filtered |=
                 failover::run(datacenters, clock, &request, &remote, end, &mut outcome).await?;
         }
-        Ok((outcome, filtered))
+        Ok((Body::PreparedQueryOutcome(Box::new(outcome)), filtered))
     }
 
     /// Returns the matching instances of this datacenter in random order. Leaves out instances that

@@ -77,6 +77,7 @@ impl Datacenter {
 
     async fn run(&self, request: Request, others: &dyn Datacenters) -> Result<Body, RpcError> {
         let runner = QueryRunner {
+            process: 0,
             state: self.consensus.state(),
             datacenter: &self.name,
             datacenters: others,

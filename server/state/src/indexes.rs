@@ -11,6 +11,7 @@ use imbl::OrdMap;
 use model::{LogIndex, Name};
 
 use crate::change::Table;
+use crate::instance_log::{ChangedInstance, InstanceLog};
 use crate::instances::InstanceCache;
 
 /// The index of a service.
@@ -18,11 +19,33 @@ use crate::instances::InstanceCache;
 pub(crate) struct ServiceIndex {
     pub(crate) index: LogIndex,
     pub(crate) instances: InstanceCache,
+    pub(crate) log: InstanceLog,
 }
 
 impl ServiceIndex {
     fn new(index: LogIndex) -> Self {
-        Self { index, instances: InstanceCache::default() }
+        Self { index, ..Self::default() }
+    }
+
+    /// Raises the index of one of these services. `changed` is `None` while a snapshot is loaded.
+    fn raise(
+        all: &mut OrdMap<Name, Self>,
+        name: &Name,
+        index: LogIndex,
+        changed: Option<&ChangedInstance>,
+    ) {
+        let Some((service, changed)) = all.get_mut(name).zip(changed) else {
+            all.insert(Name::clone(name), Self::new(index));
+            return;
+        };
+        let before = std::mem::replace(&mut service.index, index);
+        // A log entry often changes several rows of a service, but only the first change must
+        // replace the cache of instances. No read sees the state between two changes of one entry,
+        // so the new cache is still empty.
+        if before != index {
+            service.instances = InstanceCache::default();
+        }
+        service.log.add(before, before == index, changed);
     }
 }
 
@@ -57,7 +80,7 @@ pub(crate) struct Indexes {
     ///
     /// This index is never below the indexes of the services under which these instances are
     /// registered. It also rises when an instance starts or stops serving the service.
-    connects: OrdMap<Name, LogIndex>,
+    connects: OrdMap<Name, ServiceIndex>,
     /// Index of each node, by lower-case name.
     nodes: OrdMap<Name, LogIndex>,
 }
@@ -78,12 +101,10 @@ impl Indexes {
         self.floor = index;
         (self.service_extinction, self.node_extinction) = (index, index);
         self.file_extinction = LogIndex::ZERO;
-        let services = self.services.keys();
-        self.services =
-            services.map(|name| (Name::clone(name), ServiceIndex::new(index))).collect();
-        for indexes in [&mut self.connects, &mut self.nodes] {
-            *indexes = indexes.keys().map(|name| (Name::clone(name), index)).collect();
+        for all in [&mut self.services, &mut self.connects] {
+            *all = all.keys().map(|name| (Name::clone(name), ServiceIndex::new(index))).collect();
         }
+        self.nodes = self.nodes.keys().map(|name| (Name::clone(name), index)).collect();
     }
 
     /// Returns the highest index of these tables.
@@ -118,13 +139,13 @@ impl Indexes {
         self.services.get(name)
     }
 
-    pub(crate) fn raise_service(&mut self, name: &Name, index: LogIndex) {
-        // A log entry often changes several rows of a service, but only the first change must
-        // replace the cache of instances. No read sees the state between two changes of one entry,
-        // so the new cache is still empty.
-        if self.service(name) != Some(index) {
-            self.services.insert(Name::clone(name), ServiceIndex::new(index));
-        }
+    pub(crate) fn raise_service(
+        &mut self,
+        name: &Name,
+        index: LogIndex,
+        changed: Option<&ChangedInstance>,
+    ) {
+        ServiceIndex::raise(&mut self.services, name, index, changed);
     }
 
     pub(crate) fn service_extinct(&mut self, name: &str, index: LogIndex) {
@@ -133,11 +154,16 @@ impl Indexes {
     }
 
     pub(crate) fn connect(&self, target: &str) -> Option<LogIndex> {
-        self.connects.get(target).copied()
+        self.connects.get(target).map(|connect| connect.index)
     }
 
-    pub(crate) fn raise_connect(&mut self, target: &Name, index: LogIndex) {
-        self.connects.insert(Name::clone(target), index);
+    pub(crate) fn raise_connect(
+        &mut self,
+        target: &Name,
+        index: LogIndex,
+        changed: Option<&ChangedInstance>,
+    ) {
+        ServiceIndex::raise(&mut self.connects, target, index, changed);
     }
 
     pub(crate) fn connect_extinct(&mut self, target: &str, index: LogIndex) {
@@ -162,7 +188,7 @@ impl Indexes {
         &self.services
     }
 
-    pub(crate) fn connects(&self) -> &OrdMap<Name, LogIndex> {
+    pub(crate) fn connects(&self) -> &OrdMap<Name, ServiceIndex> {
         &self.connects
     }
 

@@ -12,6 +12,7 @@
 //! | [`KvRow`] | a key with its value in one allocation, to save memory |
 //! | `indexes` | the indexes that blocking reads compare: of tables, services and nodes |
 //! | `instances` | caches the instances of each service with their nodes and checks |
+//! | `instance_log` | the instances of each service that have changed recently |
 //! | `retries` | applies a retried write only once; explains and proves the rule |
 //! | [`apply()`] | turns log entries into outcomes and changes |
 //! | [`change`] | the rows that a log entry changed, before and after the change |
@@ -30,6 +31,7 @@ pub mod change;
 mod fold;
 mod hash;
 mod indexes;
+mod instance_log;
 mod instances;
 mod intern;
 mod invariant;
@@ -50,8 +52,8 @@ pub use apply::{ChangeVerdict, StatementVerdict, apply};
 pub use change::{Change, Changes, RaisedIndexes, Row, Table};
 pub use kv_row::{KvNumbers, KvRow};
 pub use query::{
-    AclTables, AppTables, AppUsage, ClientTablesReader, QueryResult, query, query_revisions,
-    watch_keys,
+    AclTables, AppTables, AppUsage, ClientTablesReader, QueryResult, changed_children,
+    changed_instances, is_large, query, query_changed, query_revisions, watch_keys,
 };
 pub use state::{State, TableSizes};
 pub use table::{AppWriteTarget, ClientLeases, EtcdAuthTables};

@@ -50,6 +50,7 @@ pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
     ("GET /v1/internal/ui/services", "", ""),
     ("GET /v1/internal/ui/ports", "", ""),
     ("GET /v1/internal/ui/catalog-overview", "", ""),
+    ("GET /v1/internal/ui/health-summary", "", ""),
     ("GET /v1/internal/ui/locks", "", ""),
     ("GET /v1/internal/ui/locks?node=<node>", "n", ""),
     ("GET /v1/internal/ui/service-topology/<service>", "db?kind=", ""),

@@ -11,5 +11,6 @@ mod http_naming;
 mod locks;
 mod migration;
 mod naming;
+mod pacing;
 mod servers_only;
 mod shared_addresses;

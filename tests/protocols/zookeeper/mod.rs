@@ -2,6 +2,7 @@
 
 mod access;
 mod failures;
+mod large_lists;
 mod migration;
 mod pipelining;
 mod requests;

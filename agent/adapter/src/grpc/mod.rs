@@ -20,7 +20,7 @@ mod status;
 
 pub use self::reader::{MessageReader, read_message};
 pub(crate) use self::response::is_server_error;
-pub use self::response::{EncodedMessage, streaming, unary};
+pub use self::response::{EncodedMessage, streaming, streaming_lists, unary};
 pub use self::status::{GrpcCode, GrpcStatus};
 use crate::http::HttpRequest;
 

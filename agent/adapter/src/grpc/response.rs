@@ -2,23 +2,26 @@
 
 use std::convert::Infallible;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
 
 use axum::body::Body;
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
-use futures_util::{FutureExt as _, Stream, StreamExt as _};
-use http::{HeaderMap, StatusCode};
+use futures_util::{FutureExt as _, Stream, StreamExt as _, TryStreamExt as _};
+use http::{HeaderMap, HeaderValue, StatusCode};
 use hyper::body::{Frame, SizeHint};
 
 use super::status::STATUS;
 use super::{GrpcCode, GrpcStatus};
 use crate::ClientConnection;
-use crate::http::{HttpResponse, response};
+use crate::http::{HttpRequest, HttpResponse, gzip, response};
 
 /// Size of the prefix of a message: a flag for compression, and the length.
 pub(super) const PREFIX_BYTES: usize = 5;
+
+/// Size in bytes from which a list is compressed.
+const COMPRESS_FROM: usize = 2 << 10;
 
 /// The end of a stream whose connection the agent closes.
 const CLOSING: GrpcStatus =
@@ -26,7 +29,12 @@ const CLOSING: GrpcStatus =
 
 /// An encoded message with its prefix. Clones share the bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct EncodedMessage(Bytes);
+pub struct EncodedMessage {
+    framed: Bytes,
+    /// The same with gzip, which the first client that accepts it makes for all. `None` if the message
+    /// is always sent as it is.
+    compressed: Option<Arc<OnceLock<Bytes>>>,
+}
 
 impl EncodedMessage {
     /// Encodes a message of Protocol Buffers.
@@ -37,12 +45,28 @@ impl EncodedMessage {
         framed.extend(u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes());
         // A vector grows as needed, so this cannot fail.
         let _ = message.encode(&mut framed);
-        Self(framed.into())
+        Self { framed: framed.into(), compressed: None }
+    }
+
+    /// Has a long message compressed on the streams of [`streaming_lists`].
+    #[must_use]
+    pub fn compressible(self) -> Self {
+        Self { compressed: (self.framed.len() >= COMPRESS_FROM).then(Arc::default), ..self }
     }
 
     /// Returns the encoded message without its prefix.
     pub fn payload(&self) -> &[u8] {
-        self.0.get(PREFIX_BYTES..).unwrap_or_default()
+        self.framed.get(PREFIX_BYTES..).unwrap_or_default()
+    }
+
+    fn with_gzip(self) -> Self {
+        let Some(compressed) = &self.compressed else { return self };
+        let compress = || {
+            let payload = gzip(self.payload());
+            let length = u32::try_from(payload.len()).unwrap_or(u32::MAX).to_be_bytes();
+            [&[1], &length[..], &payload[..]].concat().into()
+        };
+        Self { framed: compressed.get_or_init(compress).clone(), compressed: None }
     }
 }
 
@@ -50,7 +74,7 @@ impl EncodedMessage {
 pub fn unary(result: Result<EncodedMessage, GrpcStatus>) -> HttpResponse {
     match result {
         Ok(message) => {
-            let bytes = message.0.len() as u64;
+            let bytes = message.framed.len() as u64;
             grpc_response(Body::new(MessageBody {
                 messages: Some(stream::iter([Ok(message)]).boxed()),
                 bytes,
@@ -84,6 +108,27 @@ pub fn streaming(
         next => next,
     });
     grpc_response(Body::new(MessageBody { messages: Some(messages.boxed()), bytes: 0 }))
+}
+
+/// Like [`streaming`], but [compressible](EncodedMessage::compressible) messages are sent with gzip if the
+/// client accepts that.
+pub fn streaming_lists(
+    request: &HttpRequest,
+    messages: impl Stream<Item = Result<EncodedMessage, GrpcStatus>> + Send + 'static,
+) -> HttpResponse {
+    let (connection, accepted) =
+        (Arc::clone(&request.connection), request.header("grpc-accept-encoding"));
+    if !accepted.unwrap_or_default().split(',').any(|name| name.trim() == "gzip") {
+        return streaming(connection, messages);
+    }
+    let counter = metrics::counter!("muster.grpc.compressed");
+    let compress = move |message: EncodedMessage| {
+        counter.increment(message.compressed.is_some().into());
+        message.with_gzip()
+    };
+    let mut response = streaming(connection, messages.map_ok(compress));
+    response.headers_mut().insert("grpc-encoding", HeaderValue::from_static("gzip"));
+    response
 }
 
 fn grpc_response(body: Body) -> HttpResponse {
@@ -121,7 +166,7 @@ impl hyper::body::Body for MessageBody {
         self.bytes = 0;
         let Some(messages) = &mut self.messages else { return Poll::Ready(None) };
         let status = match ready!(messages.poll_next_unpin(cx)) {
-            Some(Ok(message)) => return Poll::Ready(Some(Ok(Frame::data(message.0)))),
+            Some(Ok(message)) => return Poll::Ready(Some(Ok(Frame::data(message.framed)))),
             Some(Err(status)) => status,
             None => GrpcStatus::OK,
         };

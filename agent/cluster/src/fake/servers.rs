@@ -8,7 +8,6 @@ use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 use model::LogIndex;
 use model::backend::{Backend, BoxFuture, ByteStream, ServerLinkState};
-use model::catalog::delta;
 use model::rpc::{Reply, Request, RpcError, RpcResult};
 use tokio::sync::watch;
 
@@ -155,18 +154,13 @@ async fn answer(servers: &Arc<Shared>, request: &Request) -> RpcResult {
 }
 
 impl Backend for FakeServers {
-    fn ask(&self, mut request: Request) -> BoxFuture<'static, RpcResult> {
-        let known = delta::take_known(&mut request.op);
+    fn ask(&self, request: Request) -> BoxFuture<'static, RpcResult> {
         rt::lock(&self.0.requests).push(request.clone());
         let servers = Arc::clone(&self.0);
         let delay = (servers.delay)(&request);
         Box::pin(async move {
             delay.await;
-            let reply = answer(&servers, &request).await?;
-            Ok(match known {
-                Some(known) => Reply { body: delta::shorten(reply.body, &known), ..reply },
-                None => reply,
-            })
+            answer(&servers, &request).await
         })
     }
 

@@ -99,6 +99,7 @@ pub fn cluster(backend: Arc<dyn Backend>, tasks: &Tasks) -> Cluster {
         leases,
         instances,
         recent_writes: Arc::default(),
+        pacer: crate::pacing::ListPacer::new(Clock::system()),
     }
 }
 

@@ -40,6 +40,10 @@ pub(crate) fn names_hash(body: &Body) -> u64 {
         Body::FullNodes(rows) => sum(rows
             .iter()
             .map(|row| (&row.node.name, sum(row.services.iter().map(|service| &service.id))))),
+        Body::CatalogSummary(summary) => {
+            let services = summary.services.iter().map(|it| (&it.name, it.instance_count()));
+            sum(services).wrapping_add(sum(&summary.nodes))
+        }
         Body::AddressOwner(Some(AddressOwner::Node(name) | AddressOwner::Service(name))) => {
             sum([name])
         }

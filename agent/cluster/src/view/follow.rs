@@ -6,8 +6,7 @@ use std::time::Duration;
 use model::backend::BoxFuture;
 use model::catalog::delta;
 use model::id::LogIndex;
-use model::rpc::{Consistency, Op, Reply, Request, RpcError, RpcResult};
-use model::wire;
+use model::rpc::{Body, Consistency, Op, Reply, Request, RpcError, RpcResult};
 use rt::Backoff;
 
 use super::entry::CacheEntry;
@@ -39,9 +38,9 @@ const RENEW_PAUSE: Duration = Duration::from_millis(10);
 /// together. Of a long list of instances, only the changed parts are sent.
 const BYTES_PER_SECOND: usize = 64 << 10;
 
-/// Each instance of a list counts as at least this many bytes, because the server has to compare it.
+/// Each instance of a list counts as at least this many bytes, because the agent has to copy it.
 /// So a list of 5,000 is read at most every 0.4 s, apart from a [`BURST`].
-const COMPARED_BYTES: usize = 5;
+const COPIED_BYTES: usize = 5;
 
 /// Pauses that an entry may skip after a quiet time. So a short series of changes arrives without
 /// delay, also in a large service.
@@ -106,7 +105,7 @@ async fn follow_servers(guard: &EntryGuard, hold: Duration) {
     }
     loop {
         let due_ms = recheck.due_ms();
-        let (renewed, delta_bytes) = tokio::select! {
+        let renewed = tokio::select! {
             biased;
             () = entry.ended() => return,
             () = idle(table, entry) => return,
@@ -130,7 +129,6 @@ async fn follow_servers(guard: &EntryGuard, hold: Duration) {
                 recheck.on_answer(confirmed_ms, &reply.body);
                 let size;
                 (index, size) = keep(guard, index, reply);
-                let size = delta_bytes.unwrap_or(size);
                 pause = match (changed, early) {
                     (true, _) => budget.on_change(confirmed_ms, size, &entry.question.op),
                     (false, true) => RETRY.after(pause),
@@ -171,14 +169,14 @@ async fn idle(table: &EntryTable, entry: &CacheEntry) {
 }
 
 /// Sends one blocking read, after a pause. The read waits for a change no longer than until
-/// `due_ms` (see [`RecheckSchedule::due_ms`]). If only differences were sent, also returns their cost in bytes.
+/// `due_ms` (see [`RecheckSchedule::due_ms`]).
 async fn renew(
     table: &EntryTable,
     entry: &CacheEntry,
     index: LogIndex,
     pause: Duration,
     due_ms: Option<u64>,
-) -> (RpcResult, Option<usize>) {
+) -> RpcResult {
     if !pause.is_zero() {
         entry.set_paused(Some(table.now_ms()));
         tokio::time::sleep(pause + table.rng.jitter(pause / 4)).await;
@@ -190,34 +188,6 @@ async fn renew(
     let wait_ms = end_ms.saturating_sub(now_ms);
     let min_index = if wait_ms == 0 { LogIndex::ZERO } else { index };
     let request = Request { min_index, wait_ms, ..entry.question.request(RENEW_HOLD) };
-    // Between datacenters, the servers would still send each other the whole list.
-    let held = entry.servers_answer().filter(|_| index > LogIndex::ZERO && request.dc.is_empty());
-    if let Some(held) = held
-        && let Some(op) = delta::request(&request.op, &held.reply.body)
-    {
-        match Box::pin(ask_delta(table, Request { op, ..request.clone() }, &held.reply)).await {
-            Ok((reply, bytes)) => return (Ok(reply), Some(bytes)),
-            Err(error) if error.is_foreign() => {}
-            Err(error) => return (Err(error), None),
-        }
-    }
-    (ask_whole(table, entry, request).await, None)
-}
-
-async fn ask_delta(
-    table: &EntryTable,
-    request: Request,
-    held: &Reply,
-) -> Result<(Reply, usize), RpcError> {
-    let sent = wire::encoded_length(&request.op);
-    let Reply { meta, body } = table.backend.ask(request).await?;
-    let bytes = sent + wire::encoded_length(&body);
-    let body = delta::complete(body, &held.body)?;
-    let compared = delta::instances(&body) * COMPARED_BYTES;
-    Ok((Reply { meta, body }, bytes.max(compared)))
-}
-
-async fn ask_whole(table: &EntryTable, entry: &CacheEntry, request: Request) -> RpcResult {
     let reply = table.backend.ask(request).await?;
     let is_older = entry.answer().is_some_and(|held| reply.meta.index < held.reply.meta.index);
     if !is_older || !is_configuration(&entry.question.op) {
@@ -229,17 +199,27 @@ async fn ask_whole(table: &EntryTable, entry: &CacheEntry, request: Request) -> 
     table.backend.ask(Request { consistency, ..entry.question.request(RENEW_HOLD) }).await
 }
 
-/// Stores the reply. Returns the index for the next read, and the size of the reply in bytes. If
+/// Stores the reply. Returns the index for the next read, and the cost of the reply in bytes. If
 /// the index went back, the next read starts at 0 (Consul API docs, "Blocking Queries").
 fn keep(guard: &EntryGuard, asked: LogIndex, reply: Reply) -> (LogIndex, usize) {
     let index = reply.meta.index;
     let (size, memory) = measured(&reply.body);
+    let size =
+        guard.entry.servers_answer().map_or(size, |old| cost(&old.reply.body, &reply.body, size));
     guard.entry.set_working();
     guard.entry.offer(&guard.table, Some(Arc::new(ViewAnswer::of_servers(reply))));
     // Record the new size last, because this may evict the entry. Requests that wait for the answer
     // can still read it from the evicted entry.
     guard.resize(memory);
     (if index < asked { LogIndex::ZERO } else { index }, size)
+}
+
+/// Returns the bytes that an update counts as. `size` is that of the whole new answer.
+fn cost(old: &Body, new: &Body, size: usize) -> usize {
+    match delta::row_count(new) {
+        Some(rows @ 1..) => (size / rows * delta::new_row_count(old, new)).max(rows * COPIED_BYTES),
+        Some(_) | None => size,
+    }
 }
 
 /// Limits the traffic of one entry to its rate, apart from a [`BURST`].

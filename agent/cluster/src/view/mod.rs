@@ -58,6 +58,7 @@ use crate::last_known::{LastKnown, OutagePolicy};
 pub use entry::EntryHandle;
 pub use follow::{is_outage, is_unanswered};
 pub use permissions::PermissionWatch;
+pub(crate) use size::measured;
 pub use subscription::ViewSubscription;
 
 /// Maximum number of questions in the cache. For each of them, a blocking read waits at a server.

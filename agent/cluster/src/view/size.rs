@@ -2,9 +2,11 @@
 
 use std::mem::size_of;
 
+use model::Name;
 use model::row::{CheckV1, InstanceDetailsV1, NodeV1, ServiceV1, TrafficRulesV1};
 use model::rpc::{Body, Instance};
 use model::wire;
+use model::znode::ChildrenDelta;
 
 /// Memory of an entry without its answer, in bytes: its task, its place in the table, and its
 /// blocking read.
@@ -15,7 +17,7 @@ pub(super) const ENTRY_BYTES: usize = 4 << 10;
 const TEXT_FACTOR: usize = 4;
 
 /// Returns the size of the encoded rows, and the memory that they take, both in bytes.
-pub(super) fn measured(rows: &Body) -> (usize, usize) {
+pub(crate) fn measured(rows: &Body) -> (usize, usize) {
     let size = usize::try_from(wire::size(rows)).unwrap_or(usize::MAX);
     (size, memory(rows, size))
 }
@@ -23,11 +25,8 @@ pub(super) fn measured(rows: &Body) -> (usize, usize) {
 /// Estimates the memory in bytes of rows whose encoding has `encoded` bytes.
 pub(super) fn memory(rows: &Body, encoded: usize) -> usize {
     let structs = match rows {
-        Body::Instances(rows) => {
-            let row = size_of::<Instance>() + size_of::<NodeV1>() + size_of::<ServiceV1>();
-            let checks: usize = rows.iter().map(|row| row.checks.len()).sum();
-            rows.len() * row + checks * size_of::<CheckV1>()
-        }
+        Body::Instances(rows) => instance_structs(rows),
+        Body::PreparedQueryOutcome(outcome) => instance_structs(&outcome.instances),
         Body::ClientInstances(reply) => {
             let catalog = size_of::<NodeV1>() + size_of::<ServiceV1>() + size_of::<CheckV1>();
             reply.instances.len() * (catalog + size_of::<InstanceDetailsV1>())
@@ -39,8 +38,15 @@ pub(super) fn memory(rows: &Body, encoded: usize) -> usize {
         Body::Checks(rows) => rows.len() * size_of::<CheckV1>(),
         Body::TrafficRules(rows) => rows.len() * size_of::<TrafficRulesV1>(),
         Body::Services(_) => 0,
+        Body::Znode(_) => ChildrenDelta::names_of(rows).map_or(0, Vec::len) * size_of::<Name>(),
         // These replies contain mostly keys and values, whose bytes are stored unchanged.
         _ => return encoded,
     };
     structs + encoded * TEXT_FACTOR
+}
+
+fn instance_structs(rows: &[Instance]) -> usize {
+    let row = size_of::<Instance>() + size_of::<NodeV1>() + size_of::<ServiceV1>();
+    let checks: usize = rows.iter().map(|row| row.checks.len()).sum();
+    rows.len() * row + checks * size_of::<CheckV1>()
 }

@@ -76,13 +76,12 @@ impl PolarisServer {
             let Some(message) = reader.next_message().await? else { return Ok(None) };
             Ok::<_, GrpcStatus>(Some((DiscoverRequest::decode(message)?, reader)))
         });
-        let connection = Arc::clone(&call.connection);
         let shared = Arc::new((Arc::clone(&self.discovery), call));
         let responses = requests.map_ok(move |request| {
             let shared = Arc::clone(&shared);
             async move { Ok(shared.0.answer(&shared.1, request).await) }
         });
-        grpc::streaming(connection, responses.try_buffer_unordered(DISCOVERIES_MAX))
+        grpc::streaming_lists(request, responses.try_buffer_unordered(DISCOVERIES_MAX))
     }
 }
 

@@ -15,8 +15,8 @@ use cluster::leases::{ClientScope, RenewalAnswer};
 use model::backend::BoxFuture;
 use model::range::RangeRejectionV1;
 use model::row::ClientKindV1;
-use model::rpc::{Consistency, Request, RpcError, RpcResult};
-use model::znode::ZnodeOp;
+use model::rpc::{Body, Consistency, Request, RpcError, RpcResult};
+use model::znode::{ZnodeAnswer, ZnodeOp, ZnodeRead, ZnodeReply};
 use model::{LogIndex, Name};
 use tokio::io::ReadBuf;
 use tokio::time::{Instant, Sleep};
@@ -41,6 +41,8 @@ pub(crate) struct ConnectionDriver<'a> {
     challenge: Option<SaslChallenge>,
     timer: Pin<Box<Sleep>>,
     reply: Option<BoxFuture<'a, RpcResult>>,
+    /// The reads of children in the operation that `reply` waits for, each with its position.
+    listed: Vec<(usize, Name)>,
     renewal: Option<BoxFuture<'a, Result<RenewalAnswer, RpcError>>>,
     authentication: Option<BoxFuture<'a, (LoginResult, Login)>>,
     /// Finds out whether the client's own token has ended.
@@ -74,6 +76,7 @@ impl<'a> ConnectionDriver<'a> {
             login: Login::new(context.sender(None, Some(address)), subject.is_some()),
             challenge: None,
             reply: None,
+            listed: Vec::new(),
             renewal: None,
             authentication: None,
             token_check: None,
@@ -196,11 +199,32 @@ impl<'a> ConnectionDriver<'a> {
         }
         if let Some(result) = take_result(&mut self.reply, context) {
             self.note_revision(&result);
+            self.pace_lists(&result, now);
             self.session.on_reply(result, now);
         }
         if let Some((result, login)) = take_result(&mut self.authentication, context) {
             (self.login, self.token_check) = (login, None);
             self.session.on_authentication(result, now);
+        }
+    }
+
+    /// Counts the lists of children in a reply, and delays the next events of those that cost many bytes.
+    fn pace_lists(&mut self, result: &RpcResult, now: Instant) {
+        let (context, listed) = (&self.port.context, std::mem::take(&mut self.listed));
+        let Ok(Body::Znode(reply)) = result.as_ref().map(|reply| &reply.body) else { return };
+        let ZnodeReply::Answers(answers) = &**reply else { return };
+        for (at, path) in listed {
+            let Some(Ok(ZnodeAnswer::Children(names, _))) = answers.get(at) else { continue };
+            let bytes = names.iter().map(|name| name.len()).sum();
+            let end = context
+                .agent
+                .cluster
+                .pacer
+                .on_sent(&context.listener.namespace, &path, bytes)
+                .end();
+            if end > now {
+                self.session.delay_children_event(path, end);
+            }
         }
     }
 
@@ -225,6 +249,11 @@ impl<'a> ConnectionDriver<'a> {
         if let ZnodeOp::Read(reads) = &mut op {
             reads.not_before =
                 reads.not_before.max(LogIndex(port.revision.load(Ordering::Relaxed)));
+            for (at, read) in reads.reads.iter().enumerate() {
+                if let ZnodeRead::Children(path) = read {
+                    self.listed.push((at, Name::clone(path)));
+                }
+            }
         }
         let is_opening = matches!(op, ZnodeOp::Open { .. } | ZnodeOp::Attach { .. });
         let request =

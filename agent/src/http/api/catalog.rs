@@ -109,15 +109,17 @@ async fn nodes(call: Call) -> Result<ApiResponse, ApiError> {
     let op = near(&call, &options, Op::Nodes { meta: node_meta(&call) });
     let (reply, source) = call.discover(&options, op).await?;
     let dc = shown_dc(&call, &options);
-    let answer = call.encoded(reply.body, |body| {
-        let Body::Nodes(mut rows) = body else { return Err(unexpected_reply()) };
-        if let Some(filter) = filter {
-            rows.retain(|row| filter.matches(&NodeRecord(row, dc)));
-        }
-        let mut json = Json::with_capacity(2 + rows.len() * 400);
-        json.array(&rows, |json, row| api::catalog::node(json, row, dc));
-        Ok(ApiResponse::json(json.into_bytes()))
-    })?;
+    let answer = call
+        .encoded(reply.body, |body| {
+            let Body::Nodes(mut rows) = body else { return Err(unexpected_reply()) };
+            if let Some(filter) = filter {
+                rows.retain(|row| filter.matches(&NodeRecord(row, dc)));
+            }
+            let mut json = Json::with_capacity(2 + rows.len() * 400);
+            json.array(&rows, |json, row| api::catalog::node(json, row, dc));
+            Ok(ApiResponse::json(json.into_bytes()))
+        })
+        .await?;
     Ok(source.add_headers(answer.meta(&reply.meta)))
 }
 
@@ -127,27 +129,34 @@ async fn services(call: Call) -> Result<ApiResponse, ApiError> {
     let meta = node_meta(&call);
     let Some(filter) = filter else {
         let (reply, source) = call.ask_cached(&options, Op::Services { meta }).await?;
-        let answer = call.encoded(reply.body, |body| match body {
-            Body::Services(list) => Ok(services_answer(&list)),
-            _ => Err(unexpected_reply()),
-        })?;
+        let answer = call
+            .encoded(reply.body, |body| match body {
+                Body::Services(list) => Ok(services_answer(&list)),
+                _ => Err(unexpected_reply()),
+            })
+            .await?;
         return Ok(source.add_headers(answer.meta(&reply.meta)));
     };
     // A filter applies to instances, so the names are collected from the matching instances.
     let (reply, source) = call.discover(&options, Op::AllInstances { meta }).await?;
     let dc = shown_dc(&call, &options);
-    let answer = call.encoded(reply.body, |body| {
-        let mut names: BTreeMap<Name, BTreeSet<Name>> = BTreeMap::new();
-        for instance in instances(body)?.iter() {
-            if filter.matches(&ServiceNodeRecord(instance, dc)) {
-                let service = &instance.service;
-                names.entry(service.name.clone()).or_default().extend(service.tags.iter().cloned());
+    let answer = call
+        .encoded(reply.body, |body| {
+            let mut names: BTreeMap<Name, BTreeSet<Name>> = BTreeMap::new();
+            for instance in instances(body)?.iter() {
+                if filter.matches(&ServiceNodeRecord(instance, dc)) {
+                    let service = &instance.service;
+                    names
+                        .entry(service.name.clone())
+                        .or_default()
+                        .extend(service.tags.iter().cloned());
+                }
             }
-        }
-        let list: Vec<(Name, Vec<Name>)> =
-            names.into_iter().map(|(name, tags)| (name, tags.into_iter().collect())).collect();
-        Ok(services_answer(&list))
-    })?;
+            let list: Vec<(Name, Vec<Name>)> =
+                names.into_iter().map(|(name, tags)| (name, tags.into_iter().collect())).collect();
+            Ok(services_answer(&list))
+        })
+        .await?;
     Ok(source.add_headers(answer.meta(&reply.meta)))
 }
 
@@ -156,23 +165,32 @@ fn services_answer(list: &[(Name, Vec<Name>)]) -> ApiResponse {
 }
 
 async fn instances_of(call: Call, connect: bool) -> Result<ApiResponse, ApiError> {
-    let options = call.discovery_options()?;
+    let mut options = call.discovery_options()?;
     let service = call.named("Missing service name")?;
     let elsewhere = elsewhere(&call)?;
     let filter = filter(&call, &SERVICE_NODE)?;
-    let op = Op::ServiceNodes { service, tags: tags(&call), meta: node_meta(&call), connect };
+    call.await_round(&mut options, &service).await;
+    let op = Op::ServiceNodes {
+        service: Name::clone(&service),
+        tags: tags(&call),
+        meta: node_meta(&call),
+        connect,
+    };
     let (reply, source) = call.ask_cached(&options, near(&call, &options, op)).await?;
     let dc = shown_dc(&call, &options);
-    let answer = call.encoded(reply.body, |body| {
-        let rows = instances(body)?;
-        let is_shown = |row: &Instance| {
-            !elsewhere && filter.as_ref().is_none_or(|f| f.matches(&ServiceNodeRecord(row, dc)))
-        };
-        let shown: Vec<&Instance> = rows.iter().filter(|row| is_shown(row)).collect();
-        let mut json = Json::with_capacity(2 + shown.len() * 700).in_namespace(&call.namespace);
-        json.array(shown, |json, row| api::catalog::service_node(json, row, dc));
-        Ok(ApiResponse::json(json.into_bytes()))
-    })?;
+    let answer = call
+        .encoded(reply.body, |body| {
+            let rows = instances(body)?;
+            let is_shown = |row: &Instance| {
+                !elsewhere && filter.as_ref().is_none_or(|f| f.matches(&ServiceNodeRecord(row, dc)))
+            };
+            let shown: Vec<&Instance> = rows.iter().filter(|row| is_shown(row)).collect();
+            let mut json = Json::with_capacity(2 + shown.len() * 700).in_namespace(&call.namespace);
+            json.array(shown, |json, row| api::catalog::service_node(json, row, dc));
+            Ok(ApiResponse::json(json.into_bytes()))
+        })
+        .await?;
+    call.count_in_round(&options, &service, &reply.meta, &answer);
     Ok(source.add_headers(answer.meta(&reply.meta)))
 }
 
@@ -184,16 +202,18 @@ async fn ask_node(
     let node = call.named("Missing node name")?;
     let filter = filter(call, &SERVICE)?;
     let (reply, source) = call.discover(&options, Op::NodeServices { node }).await?;
-    let answer = call.encoded(reply.body, |body| {
-        let Body::Node(mut found) = body else { return Err(unexpected_reply()) };
-        if let (Some((_, services)), Some(filter)) = (&mut found, filter) {
-            services.retain(|row| filter.matches(&ServiceRecord(row)));
-        }
-        let mut json = Json::default().in_namespace(&call.namespace);
-        let found = found.as_ref().map(|(node, services)| (&**node, &services[..]));
-        show(&mut json, found, shown_dc(call, &options));
-        Ok(ApiResponse::json(json.into_bytes()))
-    })?;
+    let answer = call
+        .encoded(reply.body, |body| {
+            let Body::Node(mut found) = body else { return Err(unexpected_reply()) };
+            if let (Some((_, services)), Some(filter)) = (&mut found, filter) {
+                services.retain(|row| filter.matches(&ServiceRecord(row)));
+            }
+            let mut json = Json::default().in_namespace(&call.namespace);
+            let found = found.as_ref().map(|(node, services)| (&**node, &services[..]));
+            show(&mut json, found, shown_dc(call, &options));
+            Ok(ApiResponse::json(json.into_bytes()))
+        })
+        .await?;
     Ok(source.add_headers(answer.meta(&reply.meta)))
 }
 

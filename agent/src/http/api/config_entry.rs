@@ -53,27 +53,31 @@ async fn get(call: Call) -> Result<ApiResponse, ApiError> {
             false => ConfigEntryRead::Kind(kind),
         };
         let reply = call.ask(&options, Op::ConfigEntryRead(read)).await?;
-        let answer = call.encoded(reply.body, |body| {
-            let Body::ConfigEntries(mut rows) = body else { return Err(unexpected_reply()) };
-            if let Some(filter) = filter {
-                rows.retain(|row| filter.matches(&ServiceDefaultsRecord::new(row)));
-            }
-            Ok(ApiResponse::json(config_entry::write_all(&rows)))
-        })?;
+        let answer = call
+            .encoded(reply.body, |body| {
+                let Body::ConfigEntries(mut rows) = body else { return Err(unexpected_reply()) };
+                if let Some(filter) = filter {
+                    rows.retain(|row| filter.matches(&ServiceDefaultsRecord::new(row)));
+                }
+                Ok(ApiResponse::json(config_entry::write_all(&rows)))
+            })
+            .await?;
         return Ok(answer.meta(&reply.meta));
     }
     let read = ConfigEntryRead::One { kind: Name::clone(&kind), name: Name::clone(&name) };
     let reply = call.ask(&options, Op::ConfigEntryRead(read)).await?;
-    let answer = call.encoded(reply.body, |body| match body {
-        Body::ConfigEntries(rows) => Ok(match rows.first() {
-            Some(row) => ApiResponse::json(config_entry::write_one(row)),
-            None => {
-                let (kind, name) = (quote(&kind), quote(&name));
-                ApiResponse::not_found(format!("Config entry not found for {kind} / {name}"))
-            }
-        }),
-        _ => Err(unexpected_reply()),
-    })?;
+    let answer = call
+        .encoded(reply.body, |body| match body {
+            Body::ConfigEntries(rows) => Ok(match rows.first() {
+                Some(row) => ApiResponse::json(config_entry::write_one(row)),
+                None => {
+                    let (kind, name) = (quote(&kind), quote(&name));
+                    ApiResponse::not_found(format!("Config entry not found for {kind} / {name}"))
+                }
+            }),
+            _ => Err(unexpected_reply()),
+        })
+        .await?;
     Ok(answer.meta(&reply.meta))
 }
 

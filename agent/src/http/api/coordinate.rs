@@ -64,16 +64,18 @@ async fn list(call: &Call, op: Op) -> Result<ApiResponse, ApiError> {
     let one = matches!(op, Op::CoordinatesOfNode { .. });
     let reply = call.ask(&options, op).await?;
     let segment = call.params.has("segment").then(|| call.params.text("segment"));
-    let answer = call.encoded(reply.body, |body| {
-        let Body::Coordinates(mut rows) = body else { return Err(unexpected_reply()) };
-        if let Some(segment) = segment {
-            rows.retain(|row| *row.segment == *segment);
-        }
-        if one && rows.is_empty() {
-            return Ok(ApiResponse::missing());
-        }
-        Ok(ApiResponse::json(api::coordinate::nodes(&rows)))
-    })?;
+    let answer = call
+        .encoded(reply.body, |body| {
+            let Body::Coordinates(mut rows) = body else { return Err(unexpected_reply()) };
+            if let Some(segment) = segment {
+                rows.retain(|row| *row.segment == *segment);
+            }
+            if one && rows.is_empty() {
+                return Ok(ApiResponse::missing());
+            }
+            Ok(ApiResponse::json(api::coordinate::nodes(&rows)))
+        })
+        .await?;
     Ok(answer.meta(&reply.meta))
 }
 

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use cluster::traffic::RoutingVersion;
 use futures_util::future::Either;
 use model::api::json::Json;
+use model::catalog::delta;
 use model::catalog::protection::ProtectionDecision;
 use model::row::{NameMap, Status};
 use model::rpc::{Body, CheckStateFilter, Instance, Op};
@@ -71,19 +72,28 @@ async fn in_state(call: Call) -> Result<ApiResponse, ApiError> {
 /// Answers with a list of checks. The options are parsed first, because Consul reports their errors
 /// before a missing name.
 async fn checks(call: Call, op: Result<Op, ApiError>) -> Result<ApiResponse, ApiError> {
-    let options = call.discovery_options()?;
+    let mut options = call.discovery_options()?;
     let op = op?;
     let filter = filter(&call, &CHECK)?;
+    let service = delta::service_of(&op).map(|(service, _)| Name::clone(service));
+    if let Some(service) = &service {
+        call.await_round(&mut options, service).await;
+    }
     let (reply, source) = call.discover(&options, near(&call, &options, op)).await?;
-    let answer = call.encoded(reply.body, |body| {
-        let Body::Checks(mut rows) = body else { return Err(unexpected_reply()) };
-        if let Some(filter) = filter {
-            rows.retain(|row| filter.matches(&CheckRecord(row)));
-        }
-        let mut json = Json::with_capacity(2 + rows.len() * 400).in_namespace(&call.namespace);
-        api::catalog::checks(&mut json, &rows);
-        Ok(ApiResponse::json(json.into_bytes()))
-    })?;
+    let answer = call
+        .encoded(reply.body, |body| {
+            let Body::Checks(mut rows) = body else { return Err(unexpected_reply()) };
+            if let Some(filter) = filter {
+                rows.retain(|row| filter.matches(&CheckRecord(row)));
+            }
+            let mut json = Json::with_capacity(2 + rows.len() * 400).in_namespace(&call.namespace);
+            api::catalog::checks(&mut json, &rows);
+            Ok(ApiResponse::json(json.into_bytes()))
+        })
+        .await?;
+    if let Some(service) = &service {
+        call.count_in_round(&options, service, &reply.meta, &answer);
+    }
     Ok(source.add_headers(answer.meta(&reply.meta)))
 }
 
@@ -92,7 +102,7 @@ async fn service(
     connect: bool,
     answers: Arc<PopularAnswers>,
 ) -> Result<ApiResponse, ApiError> {
-    let options = call.discovery_options()?;
+    let mut options = call.discovery_options()?;
     let name = call.named("Missing service name")?;
     let passing = flag(&call, "passing")?.unwrap_or(false);
     let elsewhere = elsewhere(&call)?;
@@ -100,6 +110,7 @@ async fn service(
     let (tags, meta) = (tags(&call), node_meta(&call));
     let is_whole = tags.is_empty() && meta.is_empty();
     let op = Op::HealthService { service: Name::clone(&name), tags, meta, connect };
+    call.await_round(&mut options, &name).await;
     let (reply, source) = call.ask_cached(&options, near(&call, &options, op)).await?;
     let dc = shown_dc(&call, &options);
     let threshold = call.context.protection_threshold();
@@ -140,16 +151,18 @@ async fn service(
             return Ok(encode_rows(&rows).into());
         }
         let namespace = Name::clone(&call.namespace);
-        let question = HealthQuery { namespace, service: name, connect, passing, route: None };
+        let question =
+            HealthQuery { namespace, service: Name::clone(&name), connect, passing, route: None };
         let rules = (threshold, RoutingVersion::default());
         Ok(answers.get_or_encode(question, &rows, rules, || encode_rows(&rows)))
     };
     let answer = match protection {
-        None => call.encoded(reply.body, encode)?,
+        None => call.encoded(reply.body, encode).await?,
         // This answer also depends on instances that are not in `reply`, so other requests with the
         // same reply cannot use it.
         Some(_) => encode(reply.body)?,
     };
+    call.count_in_round(&options, &name, &reply.meta, &answer);
     Ok(source.add_headers(answer.meta(&reply.meta)))
 }
 

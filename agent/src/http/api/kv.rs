@@ -45,14 +45,16 @@ async fn get(call: Call) -> Result<ApiResponse, ApiError> {
         return missing_key();
     }
     let (reply, source) = call.read_keys(&options, |key| read_at(past, Op::KvGet { key })).await?;
-    let answer = call.encoded(reply.body, |body| match body {
-        Body::KvEntry(None) => Ok(ApiResponse::missing()),
-        Body::KvEntry(Some(row)) if call.params.has("raw") => Ok(raw(row.value.clone())),
-        Body::KvEntry(Some(row)) => {
-            Ok(ApiResponse::json(api::kv::entries(&[row], &call.namespace)))
-        }
-        _ => Err(unexpected_reply()),
-    })?;
+    let answer = call
+        .encoded(reply.body, |body| match body {
+            Body::KvEntry(None) => Ok(ApiResponse::missing()),
+            Body::KvEntry(Some(row)) if call.params.has("raw") => Ok(raw(row.value.clone())),
+            Body::KvEntry(Some(row)) => {
+                Ok(ApiResponse::json(api::kv::entries(&[row], &call.namespace)))
+            }
+            _ => Err(unexpected_reply()),
+        })
+        .await?;
     Ok(source.add_headers(answer.meta(&reply.meta)))
 }
 
@@ -90,13 +92,15 @@ async fn list(
 ) -> Result<ApiResponse, ApiError> {
     let (reply, source) =
         call.read_keys(options, |prefix| read_at(past, Op::KvList { prefix })).await?;
-    let answer = call.encoded(reply.body, |body| match body {
-        Body::KvEntries(rows) if rows.is_empty() => Ok(ApiResponse::missing()),
-        Body::KvEntries(rows) => {
-            Ok(entries(rows, Name::clone(&call.namespace), call.params.has("exact-keys")))
-        }
-        _ => Err(unexpected_reply()),
-    })?;
+    let answer = call
+        .encoded(reply.body, |body| match body {
+            Body::KvEntries(rows) if rows.is_empty() => Ok(ApiResponse::missing()),
+            Body::KvEntries(rows) => {
+                Ok(entries(rows, Name::clone(&call.namespace), call.params.has("exact-keys")))
+            }
+            _ => Err(unexpected_reply()),
+        })
+        .await?;
     Ok(source.add_headers(answer.meta(&reply.meta)))
 }
 
@@ -147,11 +151,15 @@ async fn keys(
     let separator = given("separator").or_else(|| given("seperator")).unwrap_or(b"");
     let op = |prefix| Op::KvKeys { prefix, separator: Bytes::copy_from_slice(separator) };
     let (reply, source) = call.read_keys(options, |prefix| read_at(past, op(prefix))).await?;
-    let answer = call.encoded(reply.body, |body| match body {
-        Body::Keys(list) if list.is_empty() && !call.rest.is_empty() => Ok(ApiResponse::missing()),
-        Body::Keys(list) => Ok(ApiResponse::json(api::kv::keys(&list))),
-        _ => Err(unexpected_reply()),
-    })?;
+    let answer = call
+        .encoded(reply.body, |body| match body {
+            Body::Keys(list) if list.is_empty() && !call.rest.is_empty() => {
+                Ok(ApiResponse::missing())
+            }
+            Body::Keys(list) => Ok(ApiResponse::json(api::kv::keys(&list))),
+            _ => Err(unexpected_reply()),
+        })
+        .await?;
     Ok(source.add_headers(answer.meta(&reply.meta)))
 }
 

@@ -76,10 +76,12 @@ impl<'a> QueryTarget<'a> {
 async fn list(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.options()?;
     let reply = call.ask(&options, Op::PreparedQueries).await?;
-    let answer = call.encoded(reply.body, |body| match body {
-        Body::PreparedQueries(rows) => Ok(ApiResponse::json(query::definitions(&rows))),
-        _ => Err(unexpected_reply()),
-    })?;
+    let answer = call
+        .encoded(reply.body, |body| match body {
+            Body::PreparedQueries(rows) => Ok(ApiResponse::json(query::definitions(&rows))),
+            _ => Err(unexpected_reply()),
+        })
+        .await?;
     Ok(answer.meta(&reply.meta))
 }
 
@@ -104,13 +106,15 @@ async fn definition(call: Call, id: &str) -> Result<ApiResponse, ApiError> {
         )));
     }
     let reply = call.ask(&options, Op::PreparedQuery { id: id.into() }).await?;
-    let answer = call.encoded(reply.body, |body| match body {
-        Body::PreparedQueries(rows) if rows.is_empty() => {
-            Ok(ApiResponse::not_found("Query not found"))
-        }
-        Body::PreparedQueries(rows) => Ok(ApiResponse::json(query::definitions(&rows))),
-        _ => Err(unexpected_reply()),
-    })?;
+    let answer = call
+        .encoded(reply.body, |body| match body {
+            Body::PreparedQueries(rows) if rows.is_empty() => {
+                Ok(ApiResponse::not_found("Query not found"))
+            }
+            Body::PreparedQueries(rows) => Ok(ApiResponse::json(query::definitions(&rows))),
+            _ => Err(unexpected_reply()),
+        })
+        .await?;
     Ok(answer.meta(&reply.meta))
 }
 

@@ -60,24 +60,26 @@ async fn renew(call: Call) -> Result<ApiResponse, ApiError> {
 async fn info(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.options()?;
     let id = call.named(MISSING)?;
-    sessions(&call, call.ask(&options, Op::SessionGet { id }).await?)
+    sessions(&call, call.ask(&options, Op::SessionGet { id }).await?).await
 }
 
 async fn of_node(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.options()?;
     let node = call.named("Missing node name")?;
-    sessions(&call, call.ask(&options, Op::SessionsOfNode { node }).await?)
+    sessions(&call, call.ask(&options, Op::SessionsOfNode { node }).await?).await
 }
 
 async fn list(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.options()?;
-    sessions(&call, call.ask(&options, Op::SessionList).await?)
+    sessions(&call, call.ask(&options, Op::SessionList).await?).await
 }
 
-fn sessions(call: &Call, reply: Reply) -> Result<ApiResponse, ApiError> {
-    let answer = call.encoded(reply.body, |body| match body {
-        Body::Sessions(rows) => Ok(ApiResponse::json(api::kv::sessions(&rows))),
-        _ => Err(unexpected_reply()),
-    })?;
+async fn sessions(call: &Call, reply: Reply) -> Result<ApiResponse, ApiError> {
+    let answer = call
+        .encoded(reply.body, |body| match body {
+            Body::Sessions(rows) => Ok(ApiResponse::json(api::kv::sessions(&rows))),
+            _ => Err(unexpected_reply()),
+        })
+        .await?;
     Ok(answer.meta(&reply.meta))
 }

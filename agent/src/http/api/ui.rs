@@ -8,8 +8,9 @@ use std::sync::Arc;
 use model::Name;
 use model::acl::{Access, Resource};
 use model::api::json::Json;
-use model::api::ui::{self, ServiceOverview};
+use model::api::ui;
 use model::catalog::overview::FullNode;
+use model::catalog::summary::{CatalogSummary, SummaryScope};
 use model::gossip::members::Members;
 use model::row::NameMap;
 use model::rpc::{Body, Consistency, Instance, LockHolders, Meta, Op, Reply, RpcError};
@@ -35,6 +36,7 @@ pub(crate) fn routes() -> Vec<Route> {
         Route::watch("/v1/internal/ui/nodes", nodes),
         Route::watch("/v1/internal/ui/node/", node),
         Route::watch("/v1/internal/ui/services", services),
+        Route::watch("/v1/internal/ui/health-summary", health_summary),
         Route::watch("/v1/internal/ui/catalog-overview", catalog_overview),
         Route::watch("/v1/internal/ui/locks", locks),
         Route::watch("/v1/internal/ui/service-topology/", topology)
@@ -97,15 +99,18 @@ async fn nodes(call: Call) -> Result<ApiResponse, ApiError> {
     let elsewhere = elsewhere(&call)?;
     let filter = filter(&call, &FULL_NODE)?;
     let (meta, source, nodes) = full_nodes(&call, &options, None).await?;
-    let answer = call.encoded(Body::FullNodes(nodes), |body| {
-        let Body::FullNodes(mut nodes) = body else { return Err(unexpected_reply()) };
-        nodes.retain(|node| {
-            !elsewhere && filter.as_ref().is_none_or(|f| f.matches(&FullNodeRecord(node)))
-        });
-        let mut json = Json::with_capacity(2 + nodes.len() * 2_000).in_namespace(&call.namespace);
-        json.array(&nodes, ui::full_node);
-        Ok(ApiResponse::json(json.into_bytes()))
-    })?;
+    let answer = call
+        .encoded(Body::FullNodes(nodes), |body| {
+            let Body::FullNodes(mut nodes) = body else { return Err(unexpected_reply()) };
+            nodes.retain(|node| {
+                !elsewhere && filter.as_ref().is_none_or(|f| f.matches(&FullNodeRecord(node)))
+            });
+            let mut json =
+                Json::with_capacity(2 + nodes.len() * 2_000).in_namespace(&call.namespace);
+            json.array(&nodes, ui::full_node);
+            Ok(ApiResponse::json(json.into_bytes()))
+        })
+        .await?;
     Ok(source.add_headers(answer.meta(&meta)))
 }
 
@@ -125,29 +130,64 @@ async fn node(call: Call) -> Result<ApiResponse, ApiError> {
     Ok(source.add_headers(answer.meta(&meta)))
 }
 
+/// Asks for a summary of the catalog. Older servers send all rows for it.
+async fn summary(
+    call: &Call,
+    options: &Options,
+    scope: &SummaryScope,
+) -> Result<(Reply, CacheStatus), ApiError> {
+    match ask(call, options, Op::CatalogSummary(scope.clone())).await {
+        Err(ApiError::Rpc(error)) if error.is_foreign() => {
+            ask(call, options, Op::FullNodes { node: None }).await
+        }
+        answered => answered,
+    }
+}
+
+/// Returns the summary in the reply to [`summary`], or makes it from the selected instances of all nodes.
+fn summed_up(
+    body: Body,
+    scope: &SummaryScope,
+    is_selected: &dyn Fn(&Instance) -> bool,
+) -> Result<CatalogSummary, ApiError> {
+    match body {
+        Body::CatalogSummary(summary) => Ok(*summary),
+        Body::FullNodes(nodes) => Ok(CatalogSummary::of(&nodes, scope, is_selected)),
+        _ => Err(unexpected_reply()),
+    }
+}
+
 async fn services(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.options()?;
     let elsewhere = elsewhere(&call)?;
     let filter = filter(&call, &HEALTH)?;
-    let (reply, source) = ask(&call, &options, Op::FullNodes { node: None }).await?;
+    // A filter applies to instances, and only agents evaluate filters.
+    let (reply, source) = match filter.is_some() || elsewhere {
+        true => ask(&call, &options, Op::FullNodes { node: None }).await?,
+        false => summary(&call, &options, &SummaryScope::Services).await?,
+    };
     let dc = shown_dc(&call, &options);
-    let answer = call.encoded(reply.body, |body| {
-        let mut rows = instances(body)?;
-        rows.retain(|row| {
+    let encode = |body| {
+        let is_selected = |row: &Instance| {
             !elsewhere && filter.as_ref().is_none_or(|f| f.matches(&HealthRecord(row, dc)))
-        });
+        };
         let mut json = Json::default().in_namespace(&call.namespace);
-        ServiceOverview::of(&rows).list(&mut json, dc);
+        ui::services(&mut json, &summed_up(body, &SummaryScope::Services, &is_selected)?, dc);
         Ok(ApiResponse::json(json.into_bytes()))
-    })?;
-    Ok(source.add_headers(answer.meta(&reply.meta)))
+    };
+    Ok(source.add_headers(call.encoded(reply.body, encode).await?.meta(&reply.meta)))
 }
 
-fn instances(body: Body) -> Result<Vec<Instance>, ApiError> {
-    match body {
-        Body::FullNodes(nodes) => Ok(nodes.iter().flat_map(FullNode::instances).collect()),
-        _ => Err(unexpected_reply()),
-    }
+/// Answers with what the start page of our web UI shows. Consul has no such endpoint.
+async fn health_summary(call: Call) -> Result<ApiResponse, ApiError> {
+    let options = call.options()?;
+    let (reply, source) = summary(&call, &options, &SummaryScope::Health).await?;
+    let encode = |body| {
+        let mut json = Json::default().in_namespace(&call.namespace);
+        ui::health_summary(&mut json, &summed_up(body, &SummaryScope::Health, &|_| true)?);
+        Ok(ApiResponse::json(json.into_bytes()))
+    };
+    Ok(source.add_headers(call.encoded(reply.body, encode).await?.meta(&reply.meta)))
 }
 
 /// Answers with the services that a service calls, and those that call it.
@@ -163,7 +203,8 @@ async fn topology(call: Call) -> Result<ApiResponse, ApiError> {
         return Err(ApiError::BadRequest(format!("Unsupported service kind {kind}")));
     }
     call.caller().await?.require(Resource::Service, Access::Read, Some(&service))?;
-    let (reply, source) = ask(&call, &options, Op::FullNodes { node: None }).await?;
+    let scope = SummaryScope::Neighbours(Name::clone(&service));
+    let (reply, source) = summary(&call, &options, &scope).await?;
     let dc = shown_dc(&call, &options);
     let acl = &call.context.config.acl;
     let (intentions, allowed) = match super::connect::all_intentions(&call, &options).await {
@@ -173,18 +214,21 @@ async fn topology(call: Call) -> Result<ApiResponse, ApiError> {
         }
         found => found?,
     };
-    let (rows, mut json) = (instances(reply.body)?, Json::default());
-    ServiceOverview::of(&rows).topology(&mut json, &service, dc, &intentions, allowed);
-    let answer = ApiResponse::json(json.into_bytes());
+    let summary = summed_up(reply.body, &scope, &|_| true)?;
+    let answer = ApiResponse::json(Json::build(|json| {
+        ui::topology(json, &summary, (&service, dc), &intentions, allowed)
+    }));
     Ok(source.add_headers(answer.meta(&reply.meta)))
 }
 
 async fn catalog_overview(call: Call) -> Result<ApiResponse, ApiError> {
     let options = call.options()?;
     let (reply, source) = ask(&call, &options, Op::CatalogHealth).await?;
-    let Body::CatalogHealth(health) = reply.body else { return Err(unexpected_reply()) };
-    let json = Json::build(|json| ui::catalog_health(json, &health));
-    Ok(source.add_headers(ApiResponse::json(json).meta(&reply.meta)))
+    let encode = |body| {
+        let Body::CatalogHealth(health) = body else { return Err(unexpected_reply()) };
+        Ok(ApiResponse::json(Json::build(|json| ui::catalog_health(json, &health))))
+    };
+    Ok(source.add_headers(call.encoded(reply.body, encode).await?.meta(&reply.meta)))
 }
 
 /// Answers with the keys that sessions have locked: all of them, or those of one session or node.
@@ -197,12 +241,14 @@ async fn locks(call: Call) -> Result<ApiResponse, ApiError> {
     let op = Op::LockedKeys { holders, limit: limit + 1 };
     let (reply, source) = ask(&call, &options, op).await?;
     let limit = usize::try_from(limit).unwrap_or(usize::MAX);
-    let answer = call.encoded(reply.body, |body| {
-        let Body::LockedKeys(mut rows) = body else { return Err(unexpected_reply()) };
-        let is_truncated = rows.len() > limit;
-        rows.truncate(limit);
-        Ok(ApiResponse::json(Json::build(|json| ui::locked_keys(json, &rows, is_truncated))))
-    })?;
+    let answer = call
+        .encoded(reply.body, |body| {
+            let Body::LockedKeys(mut rows) = body else { return Err(unexpected_reply()) };
+            let is_truncated = rows.len() > limit;
+            rows.truncate(limit);
+            Ok(ApiResponse::json(Json::build(|json| ui::locked_keys(json, &rows, is_truncated))))
+        })
+        .await?;
     Ok(source.add_headers(answer.meta(&reply.meta)))
 }
 

@@ -2,10 +2,10 @@
 //! sends a read to the servers, and all get its answer. Otherwise, the servers would send every
 //! change once for each of these requests.
 //!
-//! Only stale reads are shared. In the other consistency modes, a client may expect an answer that
-//! is newer than its request. A read that began before the request cannot guarantee this.
+//! Unless a read is stale, its client may expect all writes from before its request, which a read that began
+//! earlier cannot guarantee. So the requests that have joined such a read share a second one after it.
 
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
@@ -17,15 +17,19 @@ use rt::Clock;
 
 type RunningRead = BoxFuture<'static, RpcResult>;
 
+/// The read that begins after a shared one has ended.
+type SecondRead = Arc<OnceLock<Shared<RunningRead>>>;
+
 /// The blocking reads that are still running, each with its request. A read is cancelled when no
 /// request waits for it any more.
 #[derive(Debug, Default)]
-pub(crate) struct SharedReads(Mutex<Vec<(Request, WeakShared<RunningRead>)>>);
+pub(crate) struct SharedReads(Mutex<Vec<(Request, WeakShared<RunningRead>, SecondRead)>>);
 
 impl SharedReads {
-    /// Whether a request may share a read: only stale blocking reads may.
+    /// Whether a request may share a read: blocking reads may that are stale, or that find services.
     pub(crate) fn fits(request: &Request) -> bool {
-        request.consistency == Consistency::Stale && request.min_index > LogIndex::ZERO
+        request.min_index > LogIndex::ZERO
+            && (request.consistency == Consistency::Stale || request.op.properties().is_discovery)
     }
 
     /// Answers the request. Sends only one read to the servers for all equal requests.
@@ -42,7 +46,7 @@ impl SharedReads {
         let end = clock.now() + Duration::from_millis(request.wait_ms);
         loop {
             let mut own = false;
-            let reading = self.join(&request, || {
+            let (reading, second) = self.join(&request, || {
                 own = true;
                 let wait_ms = rt::millis(end.saturating_duration_since(clock.now()));
                 backend.ask(Request { wait_ms, ..request.clone() })
@@ -64,26 +68,38 @@ impl SharedReads {
                     if !own
                         && reply.meta.index <= request.min_index
                         && clock.now() + jitter < end => {}
+                Ok(_) if !own && request.consistency != Consistency::Stale => {
+                    let ask = || backend.ask(Request { wait_ms: 0, ..request }).shared();
+                    return second.get_or_init(ask).clone().await;
+                }
                 answer => return answer,
             }
         }
     }
 
-    fn join(&self, request: &Request, ask: impl FnOnce() -> RunningRead) -> Shared<RunningRead> {
+    fn join(
+        &self,
+        request: &Request,
+        ask: impl FnOnce() -> RunningRead,
+    ) -> (Shared<RunningRead>, SecondRead) {
         let alike = |other: &Request| {
-            (&other.op, &other.token, &other.dc, &other.namespace, other.min_index)
-                == (&request.op, &request.token, &request.dc, &request.namespace, request.min_index)
+            (&other.op, &other.token, &other.dc, &other.namespace)
+                == (&request.op, &request.token, &request.dc, &request.namespace)
+                && (other.min_index, other.consistency) == (request.min_index, request.consistency)
         };
         let mut reads = rt::lock(&self.0);
         // Remove finished reads, which would return the same answer again and again.
-        reads.retain(|(_, read)| read.upgrade().is_some_and(|read| read.peek().is_none()));
-        let under_way = reads.iter().find(|(other, _)| alike(other));
-        if let Some(reading) = under_way.and_then(|(_, read)| read.upgrade()) {
-            return reading;
+        reads.retain(|(_, read, _)| read.upgrade().is_some_and(|read| read.peek().is_none()));
+        let under_way =
+            reads.iter().find(|(other, _, second)| alike(other) && second.get().is_none());
+        if let Some(joined) =
+            under_way.and_then(|(_, read, second)| Some((read.upgrade()?, Arc::clone(second))))
+        {
+            return joined;
         }
-        let reading = ask().shared();
-        reads.extend(reading.downgrade().map(|read| (request.clone(), read)));
-        reading
+        let (reading, second) = (ask().shared(), SecondRead::default());
+        reads.extend(reading.downgrade().map(|read| (request.clone(), read, Arc::clone(&second))));
+        (reading, second)
     }
 }
 
@@ -158,6 +174,26 @@ mod tests {
             tokio::join!(ask("a", 60_000), ask("a", 20_000), ask("a", 90_000));
         assert_eq!((first, shorter, longer), ((5, 60), (5, 20), (5, 90)));
         assert_eq!(servers.fake.request_count(), 2 + 3);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn default_reads_that_join_another_get_all_writes_from_before_their_request() {
+        let servers = Servers::new(5);
+        let backend = servers.fake.backend();
+        let (shared_reads, clock) = (SharedReads::default(), Clock::system());
+        let ask = async || {
+            let request = Request { consistency: Consistency::Default, ..request("", 5, 60_000) };
+            let answer = shared_reads.ask(request, Duration::ZERO, &backend, &clock).await;
+            answer.expect("answered").meta.index.0
+        };
+        let (mut first, mut others) = (Box::pin(ask()), Box::pin(join_all((0..20).map(|_| ask()))));
+        assert!(futures_util::poll!(&mut first).is_pending());
+        assert!(futures_util::poll!(&mut others).is_pending());
+        servers.set_index(6);
+        assert_eq!(first.await, 6);
+        // This write may be older than the other requests, although the first read has missed it.
+        servers.set_index(7);
+        assert_eq!((others.await, servers.fake.request_count()), (vec![7; 20], 2));
     }
 
     #[tokio::test(start_paused = true)]

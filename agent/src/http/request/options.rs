@@ -72,6 +72,7 @@ impl Options {
             op,
             client: None,
             protocol: ClientProtocol::HTTP,
+            known: None,
         }
     }
 }

@@ -26,6 +26,9 @@ const COMPRESS_FROM: usize = 1_400;
 /// this thread for tens of milliseconds, so it is compressed while it is sent.
 const COMPRESS_MAX: usize = 4 << 20;
 
+/// Size in bytes above which a body is formatted away from the runtime's workers.
+const LARGE_BYTES: usize = 1 << 20;
+
 /// Format that the client wants for the body.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct BodyFormat {
@@ -35,6 +38,13 @@ pub(crate) struct BodyFormat {
     pub(crate) pretty_structures: bool,
     /// Compress the body if it is long enough.
     pub(crate) gzip: bool,
+}
+
+impl BodyFormat {
+    /// Whether it takes more than about a millisecond to give an answer this format.
+    pub(crate) fn is_slow_for(self, answer: &ApiResponse) -> bool {
+        (self.pretty || self.pretty_structures || self.gzip) && answer.body.len() > LARGE_BYTES
+    }
 }
 
 /// Whether `Accept-Encoding` allows gzip.

@@ -143,6 +143,7 @@ pub(super) fn open_on(
         &tasks,
     );
     let context = ApiContext {
+        pacer: cluster::pacing::ListPacer::new(Clock::system()),
         config: Arc::new(config),
         reloadable,
         leaves: crate::leaves::Leaves::new(

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use cluster::fake::until_closed;
 use model::catalog::overview::FullNode;
+use model::catalog::summary::CatalogSummary;
 use model::query::QueryOutcome;
 use model::rpc::{Body, Consistency, Instance, Op, Request, RpcError, RpcResult};
 
@@ -15,7 +16,7 @@ use super::fixture::{RawResponse, TestServer, config, open_with, reply};
 use crate::config::Config;
 
 /// One request for each kind of data about services and nodes.
-const DISCOVERY: [&str; 16] = [
+const DISCOVERY: [&str; 17] = [
     "/v1/catalog/datacenters",
     "/v1/catalog/nodes",
     "/v1/catalog/services",
@@ -29,6 +30,7 @@ const DISCOVERY: [&str; 16] = [
     "/v1/health/service/web?passing",
     "/v1/health/service/web?near=_agent&stale",
     "/v1/internal/ui/services",
+    "/v1/internal/ui/health-summary",
     "/v1/internal/ui/nodes",
     "/v1/internal/ui/node/foo",
     "/v1/query/q/execute",
@@ -36,6 +38,7 @@ const DISCOVERY: [&str; 16] = [
 
 fn answer(request: &Request) -> RpcResult {
     let instance = || Instance { node: node(), service: service("web-1"), checks: Vec::new() };
+    let nodes = vec![FullNode { node: node(), services: vec![service("web-1")], checks: vec![] }];
     reply(match request.op.unordered() {
         Op::Datacenters => Body::Names(vec!["dc1".into()]),
         Op::Nodes { .. } => Body::Nodes(vec![node()]),
@@ -47,11 +50,10 @@ fn answer(request: &Request) -> RpcResult {
         Op::HealthNode { .. } | Op::HealthChecks { .. } | Op::HealthState { .. } => {
             Body::Checks(Vec::new())
         }
-        Op::FullNodes { .. } => Body::FullNodes(vec![FullNode {
-            node: node(),
-            services: vec![service("web-1")],
-            checks: Vec::new(),
-        }]),
+        Op::FullNodes { .. } => Body::FullNodes(nodes),
+        Op::CatalogSummary(scope) => {
+            Body::CatalogSummary(Box::new(CatalogSummary::of(&nodes, scope, &|_| true)))
+        }
         Op::PreparedQueryExecute(_) => Body::PreparedQueryOutcome(Box::new(QueryOutcome {
             service: "web".into(),
             instances: vec![instance()],

@@ -42,7 +42,9 @@ fn script(request: &Request) -> RpcResult {
         Op::LockedKeys { .. } => reply(Body::LockedKeys(vec![])),
         Op::Services { .. } => reply(Body::Services(vec![])),
         Op::ServiceNodes { .. } => reply(Body::Instances([].into())),
-        Op::Connect(_) => Err(RpcError::Protocol("unknown operation".into())),
+        Op::Connect(_) | Op::CatalogSummary(_) => {
+            Err(RpcError::Protocol("unknown operation".into()))
+        }
         op => panic!("{op:?}"),
     }
 }

@@ -2,21 +2,13 @@
 //! health of the catalog, summaries of services, and which services call each other. Also encodes
 //! the locked keys, which only Muster's own web UI shows.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use serde::Deserialize;
-
 use super::catalog::{self, name_map_or_null, node_id};
 use super::json::{Json, ObjectWriter};
 use crate::catalog::overview::{CatalogHealth, FullNode, StatusCounts};
-use crate::catalog::protection::in_maintenance;
+use crate::catalog::summary::{CatalogSummary, ServiceSummary};
 use crate::connect::{Intention, IntentionDecision, WILDCARD, decide};
 use crate::id::Name;
-use crate::row::{ServiceV1, Status};
-use crate::rpc::{Instance, LockedKey};
-
-/// The metadata key with which other systems mark the services that they register.
-const EXTERNAL_SOURCE: &str = "external-source";
+use crate::rpc::LockedKey;
 
 /// Writes a node with its services and checks.
 pub fn full_node(json: &mut Json, full: &FullNode) {
@@ -68,33 +60,6 @@ fn status_counts(json: &mut Json, name: &str, counts: &StatusCounts) {
     });
 }
 
-/// The parts of a proxy's settings that say which services it connects.
-#[derive(Debug, Deserialize)]
-struct ProxyLinks {
-    #[serde(rename = "DestinationServiceName", default)]
-    destination: String,
-    #[serde(rename = "Mode", default)]
-    mode: String,
-    #[serde(rename = "Upstreams", default)]
-    upstreams: Vec<Upstream>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Upstream {
-    #[serde(rename = "DestinationType", default)]
-    kind: String,
-    #[serde(rename = "DestinationName", default)]
-    name: String,
-}
-
-impl ProxyLinks {
-    /// Returns the links of a sidecar proxy; `None` for all other instances.
-    fn of(service: &ServiceV1) -> Option<Self> {
-        let json = service.proxy_json.as_deref().filter(|_| &*service.kind == "connect-proxy")?;
-        serde_json::from_str(json).ok()
-    }
-}
-
 /// Writes a list of texts; `null` if there are none.
 fn texts_or_null(json: &mut Json, texts: impl ExactSizeIterator<Item = impl AsRef<str>>) {
     match texts.len() {
@@ -103,172 +68,111 @@ fn texts_or_null(json: &mut Json, texts: impl ExactSizeIterator<Item = impl AsRe
     }
 }
 
-/// Summary of all instances of a service.
-#[derive(Debug, Default)]
-struct Summary<'a> {
-    kind: &'a str,
-    tags: BTreeSet<&'a str>,
-    /// Name of the node of each instance.
-    nodes: Vec<&'a str>,
-    external_sources: BTreeSet<&'a str>,
-    /// Status of each check, by node and id. Includes the checks of the service's proxies.
-    checks: BTreeMap<(&'a str, &'a str), Status>,
-    /// Numbers of instances that are not in maintenance mode, by the status of their worst check.
-    health: StatusCounts,
-    in_maintenance: u64,
-    connect_native: bool,
-    proxies: usize,
-    transparent_proxies: usize,
+/// Writes the list of all services.
+pub fn services(json: &mut Json, summary: &CatalogSummary, dc: &str) {
+    json.array(&summary.services, |json, service| {
+        json.object(|fields| service_fields(fields, service, dc));
+    });
 }
 
-impl<'a> Summary<'a> {
-    fn add_checks(&mut self, instance: &'a Instance) {
-        for check in &instance.checks {
-            self.checks.insert((&*instance.node.name, &*check.id), check.status);
-        }
-    }
-
-    /// Whether the service has proxies, and all of them are transparent. Web UIs warn if one is
-    /// not.
-    fn is_transparent(&self) -> bool {
-        self.proxies > 0 && self.transparent_proxies == self.proxies
-    }
-
-    fn write(&self, fields: &mut ObjectWriter<'_>, name: &str, dc: &str) {
-        let count = |status| {
-            let equal = self.checks.values().filter(|other| **other == status).count();
-            u64::try_from(equal).unwrap_or(u64::MAX)
-        };
-        fields.text_unless_empty("Kind", self.kind);
-        fields.text("Name", name);
-        fields.text("Datacenter", dc);
-        fields.namespace_field();
-        texts_or_null(fields.name("Tags"), self.tags.iter());
-        texts_or_null(fields.name("Nodes"), self.nodes.iter());
-        texts_or_null(fields.name("ExternalSources"), self.external_sources.iter());
-        fields.number("InstanceCount", u64::try_from(self.nodes.len()).unwrap_or(u64::MAX));
-        fields.number("ChecksPassing", count(Status::Passing));
-        fields.number("ChecksWarning", count(Status::Warning));
-        fields.number("ChecksCritical", count(Status::Critical));
-        // Consul does not have the next four fields.
-        fields.number("InstancesPassing", self.health.passing);
-        fields.number("InstancesWarning", self.health.warning);
-        fields.number("InstancesCritical", self.health.critical);
-        fields.number("InstancesInMaintenance", self.in_maintenance);
-        fields.name("GatewayConfig").raw("{}");
-        fields.bool("TransparentProxy", self.is_transparent());
-        fields.bool("ConnectNative", self.connect_native);
-        fields.bool("ConnectedWithProxy", self.proxies > 0);
-        fields.bool("ConnectedWithGateway", false);
-    }
-}
-
-/// Summaries of all services, and the connections between them.
-#[derive(Debug, Default)]
-pub struct ServiceOverview<'a> {
-    summaries: BTreeMap<Name, Summary<'a>>,
-    /// Pairs of services. The proxies of the first service connect it to the second one.
-    upstreams: BTreeSet<(Name, Name)>,
-}
-
-impl<'a> ServiceOverview<'a> {
-    /// Summarizes these instances.
-    pub fn of(instances: &'a [Instance]) -> Self {
-        let mut overview = Self::default();
-        for instance in instances {
-            overview.add(instance);
-        }
-        overview
-    }
-
-    fn add(&mut self, instance: &'a Instance) {
-        let service = &*instance.service;
-        if let Some(proxy) = ProxyLinks::of(service) {
-            let destination = Name::from(proxy.destination);
-            let of_destination = self.summaries.entry(Name::clone(&destination)).or_default();
-            of_destination.proxies += 1;
-            of_destination.transparent_proxies += usize::from(proxy.mode == "transparent");
-            of_destination.add_checks(instance);
-            // Leave out upstreams that are prepared queries, because only the execution of a query
-            // shows which service it selects.
-            let services = proxy.upstreams.into_iter().filter(|to| to.kind != "prepared_query");
-            let pairs = services.map(|to| (Name::clone(&destination), Name::from(to.name)));
-            self.upstreams.extend(pairs);
-        }
-        let summary = self.summaries.entry(Name::clone(&service.name)).or_default();
-        summary.kind = &service.kind;
-        summary.tags.extend(service.tags.iter().map(|tag| &**tag));
-        summary.nodes.push(&instance.node.name);
-        let source = service.meta.as_ref().and_then(|meta| meta.get(EXTERNAL_SOURCE));
-        summary.external_sources.extend(source.map(|source| &**source));
-        summary.connect_native |= service.connect_native;
-        if in_maintenance(instance) {
-            summary.in_maintenance += 1;
-        } else {
-            let worst = instance.checks.iter().map(|check| check.status).max();
-            summary.health.add(worst.unwrap_or(Status::Passing));
-        }
-        summary.add_checks(instance);
-    }
-
-    /// Writes the list of all services, sorted by name.
-    pub fn list(&self, json: &mut Json, dc: &str) {
-        json.array(&self.summaries, |json, (name, summary)| {
-            json.object(|fields| summary.write(fields, name, dc));
-        });
-    }
-
-    /// Writes the services that this service calls and the services that call it, according to the
-    /// registered proxies. `allowed` says whether calls without an intention are allowed.
-    pub fn topology(
-        &self,
-        json: &mut Json,
-        service: &str,
-        dc: &str,
-        intentions: &[Intention],
-        allowed: bool,
-    ) {
-        let outgoing = |to: &str| decide(intentions, service, to, allowed);
-        let incoming = |from: &str| decide(intentions, from, service, allowed);
-        let pairs = || self.upstreams.iter();
-        let upstreams = pairs().filter(|(from, _)| **from == *service).map(|(_, to)| to);
-        let downstreams = pairs().filter(|(_, to)| **to == *service).map(|(from, _)| from);
-        let is_transparent = self.summaries.get(service).is_some_and(Summary::is_transparent);
-        json.object(|fields| {
-            fields.text("Protocol", "tcp");
-            fields.bool("TransparentProxy", is_transparent);
-            self.neighbours(fields.name("Upstreams"), upstreams, dc, &outgoing, allowed);
-            self.neighbours(fields.name("Downstreams"), downstreams, dc, &incoming, allowed);
-            fields.bool("FilteredByACLs", false);
-        });
-    }
-
-    fn neighbours<'b>(
-        &self,
-        json: &mut Json,
-        names: impl Iterator<Item = &'b Name>,
-        dc: &str,
-        decision_about: &dyn Fn(&str) -> IntentionDecision<'b>,
-        allowed: bool,
-    ) {
-        let known = names.filter_map(|name| Some((name, self.summaries.get(name)?)));
-        json.array(known, |json, (name, summary)| {
+/// Writes the health of all services and nodes, and the checks that are not passing.
+pub fn health_summary(json: &mut Json, summary: &CatalogSummary) {
+    json.object(|fields| {
+        fields.name("Services").array(&summary.services, |json, service| {
             json.object(|fields| {
-                summary.write(fields, name, dc);
-                fields.text("Source", "proxy-registration");
-                fields.name("Intention").object(|fields| {
-                    let IntentionDecision { is_allowed, intention } = decision_about(name);
-                    fields.bool("Allowed", is_allowed);
-                    fields.bool("HasPermissions", intention.is_some_and(Intention::is_about_http));
-                    fields.text("ExternalSource", "");
-                    let is_exact =
-                        |it: &Intention| *it.source != *WILDCARD && *it.destination != *WILDCARD;
-                    fields.bool("HasExact", intention.is_some_and(is_exact));
-                    fields.bool("DefaultAllow", allowed);
-                });
+                fields.text("Name", &service.name);
+                texts_or_null(fields.name("Nodes"), service.nodes.iter());
+                fields.number("InstanceCount", service.instance_count());
+                instance_counts(fields, service);
             });
         });
-    }
+        fields.name("Nodes").array(&summary.nodes, |json, (name, instances)| {
+            json.object(|fields| {
+                fields.text("Node", name);
+                fields.number("InstanceCount", *instances);
+            });
+        });
+        catalog::checks(fields.name("Checks"), &summary.failing);
+    });
+}
+
+/// Writes the services that this service calls and the services that call it, according to the
+/// registered proxies. `allowed` says whether calls without an intention are allowed.
+pub fn topology(
+    json: &mut Json,
+    summary: &CatalogSummary,
+    (service, dc): (&str, &str),
+    intentions: &[Intention],
+    allowed: bool,
+) {
+    let pairs = || summary.upstreams.iter();
+    let upstreams = pairs().filter(|(from, _)| **from == *service).map(|(_, to)| to);
+    let downstreams = pairs().filter(|(_, to)| **to == *service).map(|(from, _)| from);
+    json.object(|fields| {
+        fields.text("Protocol", "tcp");
+        let is_transparent = summary.service(service).is_some_and(ServiceSummary::is_transparent);
+        fields.bool("TransparentProxy", is_transparent);
+        fields.name("Upstreams").array(
+            upstreams.filter_map(|it| summary.service(it)),
+            |json, to| {
+                neighbour(json, to, dc, decide(intentions, service, &to.name, allowed), allowed);
+            },
+        );
+        let downstreams = downstreams.filter_map(|it| summary.service(it));
+        fields.name("Downstreams").array(downstreams, |json, from| {
+            neighbour(json, from, dc, decide(intentions, &from.name, service, allowed), allowed);
+        });
+        fields.bool("FilteredByACLs", false);
+    });
+}
+
+fn neighbour(
+    json: &mut Json,
+    service: &ServiceSummary,
+    dc: &str,
+    IntentionDecision { is_allowed, intention }: IntentionDecision<'_>,
+    allowed: bool,
+) {
+    json.object(|fields| {
+        service_fields(fields, service, dc);
+        fields.text("Source", "proxy-registration");
+        fields.name("Intention").object(|fields| {
+            fields.bool("Allowed", is_allowed);
+            fields.bool("HasPermissions", intention.is_some_and(Intention::is_about_http));
+            fields.text("ExternalSource", "");
+            let is_exact = |it: &Intention| *it.source != *WILDCARD && *it.destination != *WILDCARD;
+            fields.bool("HasExact", intention.is_some_and(is_exact));
+            fields.bool("DefaultAllow", allowed);
+        });
+    });
+}
+
+fn service_fields(fields: &mut ObjectWriter<'_>, service: &ServiceSummary, dc: &str) {
+    fields.text_unless_empty("Kind", &service.kind);
+    fields.text("Name", &service.name);
+    fields.text("Datacenter", dc);
+    fields.namespace_field();
+    texts_or_null(fields.name("Tags"), service.tags.iter());
+    texts_or_null(fields.name("Nodes"), service.nodes.iter());
+    texts_or_null(fields.name("ExternalSources"), service.external_sources.iter());
+    fields.number("InstanceCount", service.instance_count());
+    fields.number("ChecksPassing", service.checks.passing);
+    fields.number("ChecksWarning", service.checks.warning);
+    fields.number("ChecksCritical", service.checks.critical);
+    instance_counts(fields, service);
+    fields.name("GatewayConfig").raw("{}");
+    fields.bool("TransparentProxy", service.is_transparent());
+    fields.bool("ConnectNative", service.connect_native);
+    fields.bool("ConnectedWithProxy", service.proxies > 0);
+    fields.bool("ConnectedWithGateway", false);
+}
+
+/// Writes four fields that Consul does not have.
+fn instance_counts(fields: &mut ObjectWriter<'_>, service: &ServiceSummary) {
+    fields.number("InstancesPassing", service.health.passing);
+    fields.number("InstancesWarning", service.health.warning);
+    fields.number("InstancesCritical", service.health.critical);
+    fields.number("InstancesInMaintenance", service.in_maintenance);
 }
 
 #[cfg(test)]
@@ -278,18 +182,25 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::catalog::summary::SummaryScope;
     use crate::id::SessionId;
-    use crate::row::{CheckV1, NodeV1};
+    use crate::row::{CheckV1, NodeV1, ServiceV1, Status};
 
-    fn instance(node: &str, service: ServiceV1, checks: &[(&str, Status)]) -> Instance {
-        let check = |(id, status): &(&str, Status)| {
-            Arc::new(CheckV1 { id: (*id).into(), status: *status, ..CheckV1::default() })
+    /// Each check is its id, the id of its instance, and its status.
+    fn node(name: &str, services: &[ServiceV1], checks: &[(&str, &str, Status)]) -> FullNode {
+        let check = |(id, service_id, status): &(&str, &str, Status)| {
+            let (node, id, service_id) = (name.into(), (*id).into(), (*service_id).into());
+            Arc::new(CheckV1 { node, id, service_id, status: *status, ..CheckV1::default() })
         };
-        Instance {
-            node: Arc::new(NodeV1 { name: node.into(), ..NodeV1::default() }),
-            service: Arc::new(service),
+        FullNode {
+            node: Arc::new(NodeV1 { name: name.into(), ..NodeV1::default() }),
+            services: services.iter().cloned().map(Arc::new).collect(),
             checks: checks.iter().map(check).collect(),
         }
+    }
+
+    fn summary(nodes: &[FullNode], scope: SummaryScope) -> CatalogSummary {
+        CatalogSummary::of(nodes, &scope, &|_| true)
     }
 
     fn named(name: &str) -> ServiceV1 {
@@ -319,15 +230,18 @@ mod tests {
         use Status::{Critical, Passing, Warning};
         let meta = Some([("external-source".into(), "nomad".into())].into());
         let web = ServiceV1 { tags: vec!["v1".into()], meta, ..named("web") };
-        let instances = [
-            instance("n1", web.clone(), &[("serfHealth", Passing), ("web", Warning)]),
-            instance("n1", web.clone(), &[("serfHealth", Passing), ("web-2", Critical)]),
-            instance("n3", web, &[("_node_maintenance", Critical)]),
-            instance("n2", named("db"), &[]),
-            instance("n2", proxy("web", "transparent", &[]), &[("proxy", Passing)]),
+        let second = ServiceV1 { id: "web-2".into(), ..web.clone() };
+        let checks = [("serfHealth", "", Passing), ("a", "web", Warning), ("b", "web-2", Critical)];
+        let nodes = [
+            node("n1", &[web.clone(), second], &checks),
+            node(
+                "n2",
+                &[named("db"), proxy("web", "transparent", &[])],
+                &[("c", "web-proxy", Passing)],
+            ),
+            node("n3", &[web], &[("_node_maintenance", "", Critical)]),
         ];
-        let overview = ServiceOverview::of(&instances);
-        let list = parsed(|json| overview.list(json, "dc1"));
+        let list = parsed(|json| services(json, &summary(&nodes, SummaryScope::Services), "dc1"));
         let web = json!({"Name": "web", "Datacenter": "dc1", "Tags": ["v1"],
             "Nodes": ["n1", "n1", "n3"], "ExternalSources": ["nomad"], "InstanceCount": 3,
             "ChecksPassing": 2, "ChecksWarning": 1, "ChecksCritical": 2, "InstancesPassing": 0,
@@ -341,27 +255,31 @@ mod tests {
         assert_eq!(names, ["db", "web", "web-proxy"]);
         assert_eq!(list[0]["Tags"], Value::Null);
         assert_eq!(list[2]["Kind"], "connect-proxy");
-        let nothing = parsed(|json| ServiceOverview::of(&[]).list(json, "dc1"));
+        let nothing = parsed(|json| services(json, &summary(&[], SummaryScope::Services), "dc1"));
         assert_eq!(nothing, json!([]));
+        let health = parsed(|json| health_summary(json, &summary(&nodes, SummaryScope::Health)));
+        let web = json!({"Name": "web", "Nodes": ["n3"], "InstanceCount": 3, "InstancesPassing": 0,
+            "InstancesWarning": 1, "InstancesCritical": 1, "InstancesInMaintenance": 1});
+        assert_eq!(health["Services"][1], web);
+        assert_eq!(health["Nodes"][1], json!({"Node": "n2", "InstanceCount": 2}));
+        assert_eq!(health["Checks"].as_array().map(Vec::len), Some(3));
     }
 
     #[test]
     fn topology_follows_from_the_proxies() {
-        let instances = [
-            instance("n1", named("web"), &[]),
-            instance("n1", proxy("web", "", &["api", "gone"]), &[]),
-            instance("n1", named("api"), &[]),
-            instance("n1", proxy("api", "", &["db"]), &[]),
-            instance("n1", named("db"), &[]),
-        ];
-        let overview = ServiceOverview::of(&instances);
+        let proxies = [proxy("web", "", &["api", "gone"]), proxy("api", "", &["db"])];
+        let nodes = [node("n1", &["web", "api", "db"].map(named), &[]), node("n2", &proxies, &[])];
+        let topology_of = |service: &str, intentions: &[Intention]| {
+            let summary = summary(&nodes, SummaryScope::Neighbours(service.into()));
+            parsed(|json| topology(json, &summary, (service, "dc1"), intentions, true))
+        };
         for (service, upstreams, downstreams) in [
             ("web", &["api"][..], &[][..]),
             ("api", &["db"], &["web"]),
             ("db", &[], &["api"]),
             ("none", &[], &[]),
         ] {
-            let found = parsed(|json| overview.topology(json, service, "dc1", &[], true));
+            let found = topology_of(service, &[]);
             for (side, wanted) in [("Upstreams", upstreams), ("Downstreams", downstreams)] {
                 let list = found[side].as_array().expect("a list");
                 let names: Vec<&Value> = list.iter().map(|item| &item["Name"]).collect();
@@ -370,7 +288,7 @@ mod tests {
         }
         let denial =
             [Intention { source: "web".into(), destination: "api".into(), ..Intention::default() }];
-        let found = parsed(|json| overview.topology(json, "web", "dc1", &denial, true));
+        let found = topology_of("web", &denial);
         let intention = json!({"Allowed": false, "HasPermissions": false, "ExternalSource": "",
             "HasExact": true, "DefaultAllow": true});
         assert_eq!(found["Upstreams"][0]["Intention"], intention);

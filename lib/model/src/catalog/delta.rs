@@ -1,246 +1,427 @@
-//! Sends an agent only those parts of a long list of instances that it does not have.
+//! Sends an agent only those instances of a service, or children of a znode, that have changed since its
+//! last read.
 //!
-//! Both sides cut their lists into chunks, at places that depend only on the instances there. So a
-//! change affects one or two chunks. The agent names its chunks by their hashes. Any server can
-//! answer, and none has to remember what it has sent.
+//! The agent names the [`ListVersion`] of the list that it has. Each server knows which instances the
+//! recent log entries have changed, so any of them can answer, and none remembers what it has sent. A
+//! server that cannot tell the difference sends the whole list.
 
-use std::collections::BTreeMap;
+use std::cmp::Ordering;
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::id::{LogIndex, Name};
 use crate::instance::{CatalogInstance, InstanceRead, InstanceReply};
+use crate::query::QueryOutcome;
+use crate::row::{CheckV1, InstanceKeyV1};
 use crate::rpc::{Body, Instance, Op, RpcError};
+use crate::text::case::fold;
+use crate::znode::{ChildrenDelta, ZnodeOp, ZnodeRead, ZnodeReads};
 
-/// Shorter lists are always sent whole.
-const INSTANCES_MIN: usize = 64;
-/// Average number of instances in a chunk.
-const CHUNK_INSTANCES: u64 = 8;
-/// Maximum number of chunks in a request. The instances of further ones are sent again.
-const CHUNKS_MAX: usize = 16_384;
+/// Shorter lists are always sent whole, and agents do not keep them.
+pub const ROWS_MIN: usize = 16;
 
-/// Content of [`Body::InstanceDelta`].
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct InstanceDelta {
-    /// The parts of the list, in order.
-    pub parts: Vec<InstanceRun>,
-    /// The instances of the new parts.
-    pub new: NewInstances,
+/// Identifies one state of a list. The default value stands for no list.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ListVersion {
+    /// The index of the service, or the revision of the znodes.
+    pub index: LogIndex,
+    /// A hash of everything else that decides about the rows: the cluster, the token's permissions, and
+    /// the definition of a prepared query.
+    pub context: u64,
 }
 
-/// Consecutive instances of a list.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum InstanceRun {
-    /// The agent's chunks from the first position up to, and without, the second.
-    Known(usize, usize),
-    /// This many of the new instances.
-    New(usize),
+/// Content of [`Body::ListDelta`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ListDelta {
+    /// The version of the new list.
+    pub version: ListVersion,
+    /// The instances whose rows are removed from the known list, sorted and in lower case. An empty id
+    /// stands for all instances of its node. `None` if `rows` is the whole list.
+    pub changed: Option<Vec<InstanceKeyV1>>,
+    /// The rows that are added, sorted by node and id.
+    pub rows: ListRows,
+    /// The order in which clients get the rows.
+    pub order: ListOrder,
 }
 
-/// The usual body of a reply, without the instances that the agent has.
+/// The usual body of a reply, with a part of its rows.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum NewInstances {
+pub enum ListRows {
     /// Of [`Body::Instances`].
-    Catalog(Vec<Instance>),
+    Instances(Arc<[Instance]>),
+    /// Of [`Body::Checks`].
+    Checks(Vec<Arc<CheckV1>>),
     /// Of [`Body::ClientInstances`].
     Clients(InstanceReply),
+    /// Of [`Body::PreparedQueryOutcome`], with [`QueryOutcome::protected`].
+    Query(QueryOutcome, bool),
+    /// Of [`Body::Znode`]. It names the removed rows itself, so [`ListDelta::changed`] is empty or `None`.
+    Children(ChildrenDelta),
 }
 
-/// Returns the read of the differences to `held`, an earlier answer to `op`; `None` if there is no
-/// such read, or if it would save little.
-pub fn request(op: &Op, held: &Body) -> Option<Op> {
-    let known = match held {
-        _ if !is_supported(op) || instances(held) < INSTANCES_MIN => return None,
-        Body::Instances(rows) => hashes(rows),
-        Body::ClientInstances(reply) => hashes(&reply.instances),
-        _ => return None,
-    };
-    Some(Op::InstanceDelta { known, op: Box::new(op.clone()) })
+/// The order of a list.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ListOrder {
+    /// By node and id.
+    Sorted,
+    /// Any order, but a new one for each client.
+    Random,
+    /// For each row, its position in the sorted list.
+    Given(Vec<u32>),
 }
 
-/// Returns the number of instances in the answer to a read of a service.
-pub fn instances(body: &Body) -> usize {
-    match body {
-        Body::Instances(rows) => rows.len(),
-        Body::ClientInstances(reply) => reply.instances.len(),
-        _ => 0,
+/// Returns the service whose instances or checks a read lists, and whether the read is for the instances
+/// that give access to it in the mesh.
+pub fn service_of(op: &Op) -> Option<(&Name, bool)> {
+    match op.unordered() {
+        Op::HealthService { service, connect, .. } | Op::ServiceNodes { service, connect, .. } => {
+            Some((service, *connect))
+        }
+        Op::HealthChecks { service, .. } => Some((service, false)),
+        op => match InstanceRead::of(op)? {
+            InstanceRead::Service(service) => Some((service, false)),
+            _ => None,
+        },
     }
 }
 
-/// Replaces a valid [`Op::InstanceDelta`] by its inner read, and returns the hashes for [`shorten`].
+/// Whether servers can answer a read with a [`ListDelta`].
 #[inline]
-pub fn take_known(outer: &mut Op) -> Option<Vec<u64>> {
-    let Op::InstanceDelta { known, op } = outer else { return None };
-    if known.len() > CHUNKS_MAX || !is_supported(op) {
-        return None;
-    }
-    let (known, op) = (std::mem::take(known), Op::clone(op));
-    *outer = op;
-    Some(known)
+pub fn is_supported(op: &Op) -> bool {
+    matches!(op, Op::PreparedQueryExecute(execution) if execution.limit == 0)
+        || service_of(op).is_some()
+        || ChildrenDelta::path_of(op).is_some()
 }
 
-/// Leaves the known chunks out of an answer, which must already be filtered for the token.
-pub fn shorten(body: Body, known: &[u64]) -> Body {
-    let (parts, new) = match body {
-        Body::Instances(rows) => {
-            let (parts, new) = split(&rows, known);
-            (parts, NewInstances::Catalog(new))
-        }
-        Body::ClientInstances(reply) => {
-            let (parts, instances) = split(&reply.instances, known);
-            (parts, NewInstances::Clients(InstanceReply { instances, ..*reply }))
-        }
-        other => return other,
-    };
-    Body::InstanceDelta(Box::new(InstanceDelta { parts, new }))
+/// Returns a value that is equal for the reads that have the same list.
+pub fn list_key(op: &Op) -> Op {
+    let Some(path) = ChildrenDelta::path_of(op) else { return op.unordered().clone() };
+    let reads = vec![ZnodeRead::Children(Name::clone(path))];
+    ZnodeOp::Read(ZnodeReads { reads, ..ZnodeReads::default() }).into()
 }
 
-/// Reverses [`shorten`]. `held` is the answer from which the request was made.
-pub fn complete(body: Body, held: &Body) -> Result<Body, RpcError> {
-    let Body::InstanceDelta(delta) = body else { return Ok(body) };
-    let InstanceDelta { parts, new } = *delta;
-    let whole = match (new, held) {
-        (NewInstances::Catalog(new), Body::Instances(held)) => {
-            join(&parts, held, &new).map(|rows| Body::Instances(rows.into()))
-        }
-        (NewInstances::Clients(new), Body::ClientInstances(held)) => {
-            let instances = join(&parts, &held.instances, &new.instances);
-            instances.map(|instances| InstanceReply { instances, ..new }.into())
-        }
+/// Returns the number of rows in a list of instances or checks; `None` for other bodies.
+pub fn row_count(body: &Body) -> Option<usize> {
+    match body {
+        Body::Instances(rows) => Some(rows.len()),
+        Body::Checks(rows) => Some(rows.len()),
+        Body::ClientInstances(reply) => Some(reply.instances.len()),
+        Body::PreparedQueryOutcome(outcome) => Some(outcome.instances.len()),
         _ => None,
-    };
-    whole.ok_or_else(RpcError::unexpected_reply)
+    }
 }
 
-fn is_supported(op: &Op) -> bool {
-    matches!(op, Op::HealthService { .. } | Op::ServiceNodes { .. })
-        || matches!(InstanceRead::of(op), Some(InstanceRead::Service(_)))
+/// Returns the number of rows of `new` that share no memory with a row of `old`. These have come over the
+/// network since.
+pub fn new_row_count(old: &Body, new: &Body) -> usize {
+    let old: BTreeSet<usize> = row_addresses(old).into_iter().collect();
+    row_addresses(new).iter().filter(|address| !old.contains(address)).count()
+}
+
+fn row_addresses(body: &Body) -> Vec<usize> {
+    let address = |row: &Instance| Arc::as_ptr(&row.service).addr();
+    match body {
+        Body::Instances(rows) => rows.iter().map(address).collect(),
+        Body::Checks(rows) => rows.iter().map(|row| Arc::as_ptr(row).addr()).collect(),
+        Body::ClientInstances(reply) => {
+            reply.instances.iter().map(|it| address(&it.rows)).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+impl ListDelta {
+    /// Returns the body of the reply to a read that has named a known list. `body` has at least the rows
+    /// of the `changed` instances, and is filtered for the token. With [`ListOrder::Given`], it has all
+    /// rows, and its order fills that in.
+    pub fn of(
+        body: Body,
+        version: ListVersion,
+        changed: Option<Vec<InstanceKeyV1>>,
+        mut order: ListOrder,
+    ) -> Body {
+        if changed.is_none() && row_count(&body).is_none_or(|count| count < ROWS_MIN) {
+            return body;
+        }
+        let keys = changed.as_deref();
+        let rows = match body {
+            Body::Instances(rows) if keys.is_none() && order == ListOrder::Sorted => {
+                ListRows::Instances(rows)
+            }
+            Body::Instances(rows) => ListRows::Instances(select(&rows, keys, &mut order).into()),
+            Body::Checks(rows) => ListRows::Checks(select(&rows, keys, &mut order)),
+            Body::ClientInstances(reply) => {
+                let instances = select(&reply.instances, keys, &mut order);
+                ListRows::Clients(InstanceReply { instances, ..*reply })
+            }
+            Body::PreparedQueryOutcome(outcome) => {
+                let (instances, protected) =
+                    (select(&outcome.instances, keys, &mut order), outcome.protected);
+                ListRows::Query(QueryOutcome { instances, ..*outcome }, protected)
+            }
+            other => return other,
+        };
+        Body::ListDelta(Box::new(Self { version, changed, rows, order }))
+    }
+
+    /// Returns the whole list, sorted by node and id. `known` is the list that the request has named.
+    pub fn apply(&self, known: Option<&Body>) -> Result<Body, RpcError> {
+        let changed = self.changed.as_deref();
+        Ok(match (&self.rows, known.filter(|_| changed.is_some())) {
+            (ListRows::Instances(new), None) if changed.is_none() => {
+                Body::Instances(Arc::clone(new))
+            }
+            // Encoded answers are found by the address of their list.
+            (ListRows::Instances(_), Some(Body::Instances(old))) if changed == Some(&[]) => {
+                Body::Instances(Arc::clone(old))
+            }
+            (ListRows::Instances(new), Some(Body::Instances(old))) => {
+                Body::Instances(merge(old, changed, new).into())
+            }
+            (ListRows::Checks(new), known) => {
+                let old = old_rows(known, changed, |body| match body {
+                    Body::Checks(old) => Some(old),
+                    _ => None,
+                })?;
+                Body::Checks(merge(old, changed, new))
+            }
+            (ListRows::Clients(new), known) => {
+                let old = old_rows(known, changed, |body| {
+                    Some(&InstanceReply::of(body).ok()?.instances)
+                })?;
+                let (instances, settings) =
+                    (merge(old, changed, &new.instances), new.settings.clone());
+                InstanceReply { instances, settings, ..InstanceReply::default() }.into()
+            }
+            (ListRows::Query(new, protected), known) => {
+                let old = old_rows(known, changed, |body| match body {
+                    Body::PreparedQueryOutcome(old) => Some(&old.instances),
+                    _ => None,
+                })?;
+                let instances = merge(old, changed, &new.instances);
+                let outcome = QueryOutcome { instances, protected: *protected, ..new.clone() };
+                Body::PreparedQueryOutcome(Box::new(outcome))
+            }
+            (ListRows::Children(new), known) => {
+                new.apply(old_rows(known, changed, ChildrenDelta::names_of)?)
+            }
+            (ListRows::Instances(_), _) => return Err(RpcError::unexpected_reply()),
+        })
+    }
+
+    /// Makes this the difference to a list that already has its version.
+    pub fn clear_changes(&mut self) {
+        self.changed = Some(Vec::new());
+        match &mut self.rows {
+            ListRows::Instances(rows) => *rows = Arc::default(),
+            ListRows::Checks(rows) => rows.clear(),
+            ListRows::Clients(reply) => reply.instances.clear(),
+            ListRows::Query(outcome, _) => outcome.instances.clear(),
+            ListRows::Children(it) => (it.removed, it.added) = (Vec::new(), Vec::new()),
+        }
+    }
+
+    /// Gives the result of [`ListDelta::apply`] the order in which clients get it.
+    pub fn arrange(
+        &self,
+        mut body: Body,
+        shuffle: impl FnOnce(&mut [Instance]),
+    ) -> Result<Body, RpcError> {
+        match (&self.order, &mut body) {
+            (ListOrder::Sorted, _) => {}
+            (ListOrder::Random, Body::PreparedQueryOutcome(it)) => shuffle(&mut it.instances),
+            (ListOrder::Given(order), Body::PreparedQueryOutcome(it)) => {
+                it.instances = in_order(&it.instances, order)?;
+            }
+            (ListOrder::Given(order), Body::Instances(rows)) => {
+                *rows = in_order(rows, order)?.into()
+            }
+            (ListOrder::Given(order), Body::Checks(rows)) => *rows = in_order(rows, order)?,
+            _ => return Err(RpcError::unexpected_reply()),
+        }
+        Ok(body)
+    }
 }
 
 trait ListedRow: Clone {
-    /// Returns a hash that changes with the instance. Hashing all fields would cost a server as much
-    /// as sending them, so this relies on the indexes. The endpoint and the statuses are included
-    /// because a restore can bring other rows with the same indexes.
-    fn fingerprint(&self) -> u64;
+    /// Returns the node and the id of the instance that the row belongs to.
+    fn instance(&self) -> (&Name, &Name);
+
+    /// Returns the node and the row's own id.
+    fn key(&self) -> (&Name, &Name) {
+        self.instance()
+    }
 }
 
 impl ListedRow for Instance {
-    fn fingerprint(&self) -> u64 {
-        let Self { node, service, checks } = self;
-        let texts = [&node.name, &node.address, &service.id, &service.address];
-        let bytes = texts.into_iter().flat_map(|text| text.bytes().chain([0]));
-        let numbers = [node.modify_index.0, service.modify_index.0, service.port as u64];
-        let checks = checks.iter().flat_map(|it| [it.modify_index.0, it.status as u64]);
-        bytes.map(u64::from).chain(numbers).chain(checks).fold(1, mix)
+    fn instance(&self) -> (&Name, &Name) {
+        (&self.service.node, &self.service.id)
     }
 }
 
 impl ListedRow for CatalogInstance {
-    fn fingerprint(&self) -> u64 {
-        mix(self.rows.fingerprint(), self.details.as_ref().map_or(0, |it| it.modify_index.0))
+    fn instance(&self) -> (&Name, &Name) {
+        self.rows.instance()
     }
 }
 
-/// If two releases hashed differently, they would only send each other whole lists.
-fn mix(hash: u64, value: u64) -> u64 {
-    let product = (hash ^ value).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    product ^ (product >> 32)
+impl ListedRow for Arc<CheckV1> {
+    fn instance(&self) -> (&Name, &Name) {
+        (&self.node, &self.service_id)
+    }
+
+    fn key(&self) -> (&Name, &Name) {
+        (&self.node, &self.id)
+    }
 }
 
-fn chunks<T: ListedRow>(rows: &[T]) -> Vec<(u64, &[T])> {
-    let (mut chunks, mut start, mut hash) = (Vec::new(), 0, 1);
-    for (at, row) in rows.iter().enumerate() {
-        let own = row.fingerprint();
-        hash = mix(hash, own);
-        if own <= u64::MAX / CHUNK_INSTANCES || at + 1 == rows.len() {
-            chunks.push((hash, &rows[start..=at]));
-            (start, hash) = (at + 1, 1);
+/// Orders rows as the tables do.
+fn compare<T: ListedRow>(one: &T, other: &T) -> Ordering {
+    let ((node, id), (other_node, other_id)) = (one.key(), other.key());
+    fold(node).cmp(&fold(other_node)).then_with(|| fold(id).cmp(&fold(other_id)))
+}
+
+/// Whether a row belongs to one of the changed instances. With `None`, all do.
+fn is_changed<T: ListedRow>(row: &T, changed: Option<&[InstanceKeyV1]>) -> bool {
+    let Some(changed) = changed else { return true };
+    let (node, id) = row.instance();
+    let node = fold(node);
+    let rest = &changed[changed.partition_point(|key| key.node < node)..];
+    rest.first().filter(|first| first.node == node).is_some_and(|first| {
+        first.id.is_empty() || rest.binary_search(&InstanceKeyV1 { node, id: fold(id) }).is_ok()
+    })
+}
+
+/// Returns the changed rows, sorted. Fills in [`ListOrder::Given`].
+fn select<T: ListedRow>(
+    rows: &[T],
+    changed: Option<&[InstanceKeyV1]>,
+    order: &mut ListOrder,
+) -> Vec<T> {
+    if let ListOrder::Given(positions) = order {
+        let mut sorted: Vec<(usize, &T)> = rows.iter().enumerate().collect();
+        sorted.sort_by(|one, other| compare(one.1, other.1));
+        *positions = vec![0; rows.len()];
+        for ((at, _), position) in sorted.into_iter().zip(0..) {
+            positions[at] = position;
         }
     }
-    chunks
+    let mut selected: Vec<T> =
+        rows.iter().filter(|row| is_changed(*row, changed)).cloned().collect();
+    if *order != ListOrder::Sorted {
+        selected.sort_by(compare);
+    }
+    selected
 }
 
-fn hashes<T: ListedRow>(rows: &[T]) -> Vec<u64> {
-    chunks(rows).into_iter().take(CHUNKS_MAX).map(|(hash, _)| hash).collect()
-}
-
-fn split<T: ListedRow>(rows: &[T], known: &[u64]) -> (Vec<InstanceRun>, Vec<T>) {
-    let places: BTreeMap<u64, usize> = known.iter().copied().zip(0..).collect();
-    let (mut parts, mut new) = (Vec::new(), Vec::new());
-    for (hash, chunk) in chunks(rows) {
-        match (places.get(&hash).copied(), parts.last_mut()) {
-            (Some(at), Some(InstanceRun::Known(_, end))) if *end == at => *end += 1,
-            (Some(at), _) => parts.push(InstanceRun::Known(at, at + 1)),
-            (None, _) => {
-                parts.push(InstanceRun::New(chunk.len()));
-                new.extend_from_slice(chunk);
-            }
+/// Returns the rows of the known list; none if the reply has the whole list.
+fn old_rows<'a, T>(
+    known: Option<&'a Body>,
+    changed: Option<&[InstanceKeyV1]>,
+    rows_of: impl FnOnce(&'a Body) -> Option<&'a Vec<T>>,
+) -> Result<&'a [T], RpcError> {
+    match changed {
+        None => Ok(&[]),
+        Some(_) => {
+            known.and_then(rows_of).map(Vec::as_slice).ok_or_else(RpcError::unexpected_reply)
         }
     }
-    (parts, new)
 }
 
-/// Returns `None` if the parts do not fit. Each chunk is used at most once, which limits the result.
-fn join<T: ListedRow>(parts: &[InstanceRun], held: &[T], mut new: &[T]) -> Option<Vec<T>> {
-    let mut unused: Vec<_> = chunks(held).into_iter().map(|(_, chunk)| Some(chunk)).collect();
-    let mut rows = Vec::with_capacity(held.len() + new.len());
-    for part in parts {
-        match *part {
-            InstanceRun::Known(start, end) => {
-                for chunk in unused.get_mut(start..end)? {
-                    rows.extend_from_slice(chunk.take()?);
-                }
-            }
-            InstanceRun::New(count) => {
-                let (next, rest) = new.split_at_checked(count)?;
-                rows.extend_from_slice(next);
-                new = rest;
-            }
-        }
+/// Replaces the changed rows of a sorted list.
+fn merge<T: ListedRow>(old: &[T], changed: Option<&[InstanceKeyV1]>, new: &[T]) -> Vec<T> {
+    let mut rows = Vec::with_capacity(old.len() + new.len());
+    let mut rest = old;
+    for row in new {
+        let (before, after) = rest.split_at(rest.partition_point(|it| compare(it, row).is_lt()));
+        rows.extend(before.iter().filter(|it| !is_changed(*it, changed)).cloned());
+        rows.push(row.clone());
+        rest = after;
     }
-    Some(rows)
+    rows.extend(rest.iter().filter(|it| !is_changed(*it, changed)).cloned());
+    rows
+}
+
+fn in_order<T: Clone>(sorted: &[T], positions: &[u32]) -> Result<Vec<T>, RpcError> {
+    let rows = positions.iter().map(|position| sorted.get(*position as usize).cloned());
+    let rows = (positions.len() == sorted.len()).then(|| rows.collect::<Option<Vec<T>>>());
+    rows.flatten().ok_or_else(RpcError::unexpected_reply)
 }
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
+    use std::collections::BTreeMap;
 
     use proptest::collection::{btree_map, vec};
     use proptest::prelude::*;
 
     use super::*;
-    use crate::LogIndex;
     use crate::row::ServiceV1;
 
-    /// Returns 200 instances. `changes` has other indexes for some, and 0 for those that are absent.
-    fn list(changes: &BTreeMap<u8, u64>) -> Vec<Instance> {
+    /// Returns 40 instances on 8 nodes. `ports` has other ports for some, and 0 for those that are absent.
+    fn list(ports: &BTreeMap<u8, u16>) -> Vec<Instance> {
         let instance = |n: u8| {
-            let modify_index = LogIndex(changes.get(&n).copied().unwrap_or(9));
-            let service =
-                ServiceV1 { id: n.to_string().into(), modify_index, ..Default::default() };
-            Instance { node: Arc::default(), service: Arc::new(service), checks: Vec::new() }
+            // Upper-case letters sort before all lower-case ones, unless names are folded.
+            let id = format!("{}{}", if n % 2 == 1 { 'W' } else { 'w' }, n % 5).into();
+            let (node, port) =
+                (format!("Node{}", n / 5).into(), ports.get(&n).copied().unwrap_or(9));
+            let service = Arc::new(ServiceV1 { node, id, port, ..ServiceV1::default() });
+            Instance { node: Arc::default(), service, checks: Vec::new() }
         };
-        (0..200).map(instance).filter(|row| row.service.modify_index.0 > 0).collect()
+        (0..40).map(instance).filter(|row| row.service.port > 0).collect()
+    }
+
+    fn key(n: u8, is_whole_node: bool) -> InstanceKeyV1 {
+        let id = if is_whole_node { String::new() } else { format!("w{}", n % 5) };
+        InstanceKeyV1 { node: format!("node{}", n / 5).into(), id: id.into() }
+    }
+
+    fn delta(
+        rows: &[Instance],
+        changed: Option<Vec<InstanceKeyV1>>,
+        order: ListOrder,
+    ) -> ListDelta {
+        match ListDelta::of(Body::Instances(rows.into()), ListVersion::default(), changed, order) {
+            Body::ListDelta(delta) => *delta,
+            other => panic!("{other:?}"),
+        }
     }
 
     proptest! {
         #[test]
-        fn differences_restore_the_list(lists in vec(btree_map(0..200_u8, 0..3_u64, 0..9), 2)) {
-            let (old, new) = (list(&lists[0]), list(&lists[1]));
-            let (parts, sent) = split(&new, &hashes(&old));
-            prop_assert_eq!(join(&parts, &old, &sent), Some(new));
+        fn differences_restore_the_list_and_its_order(
+            lists in vec(btree_map(0..40_u8, 0..3_u16, 0..9), 2),
+            is_reversed: bool,
+        ) {
+            let (old, mut new) = (list(&lists[0]), list(&lists[1]));
+            let changed: BTreeSet<_> =
+                lists.iter().flat_map(BTreeMap::keys).map(|n| key(*n, n % 7 == 0)).collect();
+            let mut order = ListOrder::Sorted;
+            if is_reversed {
+                new.reverse();
+                order = ListOrder::Given(Vec::new());
+            }
+            let known = delta(&old, None, ListOrder::Sorted).apply(None).expect("whole");
+            let delta = delta(&new, Some(Vec::from_iter(changed)), order);
+            let applied = delta.apply(Some(&known)).and_then(|body| delta.arrange(body, |_| {}));
+            prop_assert_eq!(applied, Ok(Body::Instances(new.into())));
         }
 
         #[test]
-        fn wrong_parts_cannot_enlarge_a_list(ranges in vec((0..40_usize, 0..40_usize), 0..4)) {
-            let parts: Vec<_> = ranges.iter().map(|it| InstanceRun::Known(it.0, it.1)).collect();
-            let rows = join(&parts, &list(&BTreeMap::new()), &[]);
-            prop_assert!(rows.is_none_or(|rows| rows.len() <= 200));
+        fn a_wrong_order_cannot_change_the_length(positions in vec(0..50_u32, 38..42)) {
+            let rows = list(&BTreeMap::new());
+            let delta = ListDelta { order: ListOrder::Given(positions), ..delta(&rows, None, ListOrder::Sorted) };
+            let arranged = delta.arrange(Body::Instances(rows.into()), |_| {});
+            prop_assert!(arranged.ok().is_none_or(|body| row_count(&body) == Some(40)));
         }
     }
 
     #[test]
-    fn only_reads_of_services_are_unwrapped() {
-        let mut op = Op::InstanceDelta { known: Vec::new(), op: Box::new(Op::SessionList) };
-        assert_eq!(take_known(&mut op), None);
+    fn only_changed_rows_are_sent_and_need_the_known_list() {
+        let delta = delta(&list(&BTreeMap::new()), Some(vec![key(3, false)]), ListOrder::Sorted);
+        assert!(matches!(&delta.rows, ListRows::Instances(rows) if rows.len() == 1));
+        assert!(delta.apply(None).is_err() && delta.apply(Some(&Body::Done)).is_err());
     }
 }

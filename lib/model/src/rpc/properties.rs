@@ -39,6 +39,7 @@ impl Op {
             | Op::HealthChecks { .. }
             | Op::HealthState { .. }
             | Op::FullNodes { .. }
+            | Op::CatalogSummary(_)
             | Op::Datacenters
             | Op::AddressOwner { .. }
             | Op::PreparedQueryExecute(_) => DISCOVERY,

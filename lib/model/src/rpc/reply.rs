@@ -7,8 +7,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::acl::AclReply;
 use crate::appconfig::AppReply;
-use crate::catalog::delta::InstanceDelta;
+use crate::catalog::chunks::InstanceDelta;
+use crate::catalog::delta::{ListDelta, ListRows, row_count};
 use crate::catalog::overview::{CatalogHealth, FullNode};
+use crate::catalog::summary::CatalogSummary;
 use crate::client_lease::LeaseReply;
 use crate::connect::ConnectReply;
 use crate::diagnosis::DiagnosisReply;
@@ -200,12 +202,47 @@ pub enum Body {
     TrafficRules(Vec<Arc<TrafficRulesV1>>),
     /// `Traffic`, for a loan: one for each request.
     QuotaGrants(Vec<QuotaGrant>),
-    /// The changed parts of a list of instances.
+    /// `InstanceDelta`.
     InstanceDelta(Box<InstanceDelta>),
     /// `Diagnosis`.
     Diagnosis(Box<DiagnosisReply>),
     /// `ClientInstances`, for the owner of registrations.
     Registrations(Vec<CatalogRegistration>),
+    /// Any read with [`Request::known`](super::Request::known).
+    ListDelta(Box<ListDelta>),
+    /// `CatalogSummary`.
+    CatalogSummary(Box<CatalogSummary>),
+}
+
+/// Number of rows above which finding, encoding or freeing them takes more than about a millisecond.
+pub const LARGE_ROWS: usize = 2_000;
+
+impl Body {
+    /// Whether the body has more than [`LARGE_ROWS`] rows.
+    #[inline]
+    pub fn is_large(&self) -> bool {
+        let rows = match self {
+            Self::KvEntries(rows) => rows.len(),
+            Self::Keys(rows) => rows.len(),
+            Self::Sessions(rows) => rows.len(),
+            Self::Nodes(rows) => rows.len(),
+            Self::Services(rows) => rows.len(),
+            Self::Coordinates(rows) => rows.len(),
+            Self::LockedKeys(rows) => rows.len(),
+            Self::FullNodes(nodes) => nodes.iter().map(|node| 1 + node.services.len()).sum(),
+            Self::CatalogHealth(health) => health.services.len() + health.checks.len(),
+            Self::CatalogSummary(summary) => summary.row_count(),
+            Self::ListDelta(delta) => match &delta.rows {
+                ListRows::Instances(rows) => rows.len(),
+                ListRows::Checks(rows) => rows.len(),
+                ListRows::Clients(reply) => reply.instances.len(),
+                ListRows::Query(outcome, _) => outcome.instances.len(),
+                ListRows::Children(children) => children.added.len(),
+            },
+            other => row_count(other).unwrap_or(0),
+        };
+        rows > LARGE_ROWS
+    }
 }
 
 /// The holder of a lock, and the sessions that wait for it.

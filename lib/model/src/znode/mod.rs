@@ -26,6 +26,7 @@
 //! ACL of a znode lacks. Sessions need no permission, because clients authenticate after connecting.
 
 mod acl;
+mod children;
 mod command;
 pub mod copy;
 mod event;
@@ -35,6 +36,7 @@ mod request;
 pub use acl::{
     AclEntryV1, GranteeV1, ZnodeAclV1, ZnodeCallerV1, identity, permission, split_identity,
 };
+pub use children::ChildrenDelta;
 pub use command::{
     SessionErrorV1, SessionLoginV1, SessionTicketV1, StepFailureV1, WriteOutcomeV1, ZnodeCommandV1,
     ZnodeCreateV1, ZnodeErrorV1, ZnodeOutcomeV1, ZnodeResultV1, ZnodeStepV1, password_hash,

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use model::catalog::delta::{InstanceDelta, InstanceRun, NewInstances};
+use model::catalog::chunks::{InstanceDelta, InstanceRun, NewInstances};
+use model::catalog::delta::{ListDelta, ListOrder, ListRows, ListVersion};
+use model::catalog::summary::{CatalogSummary, ServiceSummary, SummaryScope};
 use model::client_lease::{ClientLeaseCommandV1, LeaseOp, LeaseReply, LeaseStatus, RenewalResult};
 use model::command::Command;
 use model::instance::{
@@ -70,6 +72,7 @@ pub(super) fn ops() -> Vec<(&'static str, Op)> {
         ("client lease inspect", LeaseOp::Inspect { key: LEASE, with_attached: true }.into()),
         ("client lease list", list.into()),
         ("instances of a service", InstanceRead::Service("web".into()).into()),
+        ("catalog summary", Op::CatalogSummary(SummaryScope::Neighbours("web".into()))),
         ("instance delta", Op::InstanceDelta { known: vec![1, 300], op: Box::new(Op::Usage) }),
         ("instances service names", InstanceRead::ServiceNames.into()),
         ("instances page", InstanceRead::Page(Some(key())).into()),
@@ -163,8 +166,26 @@ pub(super) fn bodies() -> Vec<(&'static str, Body)> {
         instances: Vec::new(),
     };
     let parts = vec![InstanceRun::Known(1, 2), InstanceRun::New(0)];
+    let list_delta = ListDelta {
+        version: ListVersion { index: model::LogIndex(300), context: 7 },
+        changed: Some(vec![model::row::InstanceKeyV1 { node: "n1".into(), id: "web1".into() }]),
+        rows: ListRows::Checks(Vec::new()),
+        order: ListOrder::Given(vec![1, 0]),
+    };
+    let (removed, added) = (vec!["a".into()], vec!["b".into()]);
+    let children = model::znode::ChildrenDelta { removed, added, stat: Default::default() };
+    let children = ListDelta { rows: ListRows::Children(children), ..list_delta.clone() };
+    let summary = CatalogSummary {
+        services: vec![ServiceSummary { name: "web".into(), proxies: 2, ..Default::default() }],
+        upstreams: vec![("web".into(), "db".into())],
+        nodes: vec![("n1".into(), 300)],
+        failing: Vec::new(),
+    };
     let delta = InstanceDelta { parts, new: NewInstances::Catalog(Vec::new()) };
     vec![
+        ("children delta", Body::ListDelta(Box::new(children))),
+        ("list delta", Body::ListDelta(Box::new(list_delta))),
+        ("catalog summary", Body::CatalogSummary(Box::new(summary))),
         ("instance delta", Body::InstanceDelta(Box::new(delta))),
         ("client lease granted", LeaseReply::Granted(Some(1)).into()),
         ("client lease revoked", LeaseReply::Revoked(true).into()),

@@ -25,8 +25,8 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::{
-    Channel, NetError, OpenWriteGuard, Pool, RetryLedger, decode_answer, encode_request, exchange,
-    method, retry_pause,
+    Channel, NetError, OpenWriteGuard, Pool, RetryLedger, decode_any_answer, encode_request,
+    exchange, method, retry_pause,
 };
 
 /// How long a request waits for gossip to find the first server.
@@ -55,8 +55,8 @@ const TOO_OLD: &str = "No path to datacenter: all servers of this datacenter run
 
 /// Backend of a client agent.
 ///
-/// Writes and non-stale reads go to the leader if it is known. Stale reads go to the first
-/// connected server that knows a leader; `servers` describes the whole order. Any server forwards
+/// Stale reads and blocking reads go to the first connected server that knows a leader; `servers`
+/// describes the whole order. Other requests go to the leader if it is known. Any server forwards
 /// requests that it cannot answer itself.
 ///
 /// Requests for another datacenter go to the same server as stale reads. That server forwards them
@@ -159,11 +159,12 @@ impl ClientInner {
     ) -> Result<SocketAddr, RpcError> {
         let stale = !request.op.is_write() && request.consistency == Consistency::Stale;
         let elsewhere = self.is_elsewhere(request);
+        let needs_leader = !stale && !elsewhere && !request.is_blocking_read();
         let pick = || {
             self.with_servers(|servers| {
                 let too_old = |address| elsewhere && self.is_too_old(address);
                 let connected = |address| self.connected(address);
-                servers.pick(!stale && !elsewhere, failed, connected, too_old)
+                servers.pick(needs_leader, failed, connected, too_old)
             })
         };
         if let Some(address) = pick() {
@@ -336,13 +337,14 @@ impl ClientInner {
         let body = encode_request(request, false);
         let limit = wait + hold + grace;
         let asking = self.pool.call(address, Channel::Rpc, method::ASK, body, limit);
+        let may_be_at_follower = stale || request.is_blocking_read() && !self.is_elsewhere(request);
         let result = tokio::select! {
             biased;
             result = asking => result,
-            () = self.abandoned(address, stale.then_some(failed)) => Err(NetError::Closed(address)),
+            () = self.abandoned(address, may_be_at_follower.then_some(failed)) => Err(NetError::Closed(address)),
         };
         let answer = match result {
-            Ok(bytes) => decode_answer(&bytes),
+            Ok(bytes) => decode_any_answer(bytes).await,
             Err(error) => {
                 self.failed.increment(1);
                 self.note_failure(address, &error);
@@ -385,16 +387,16 @@ impl ClientInner {
     /// cases:
     ///
     /// - Gossip considers the server failed. This may happen before the connection times out.
-    /// - The request is a stale read, and the server is cut off from the other servers. The read
-    ///   would wait for a change that never comes.
+    /// - The request is a stale or blocking read, and the server is cut off from the other servers. The
+    ///   read would wait for a change that never comes.
     ///
-    /// `stale` is `None` if the request is not a stale read. Otherwise it contains the servers on
-    /// which the read has already failed.
-    async fn abandoned(&self, address: SocketAddr, stale: Option<&[SocketAddr]>) {
+    /// `read` is `None` for other requests. Otherwise it contains the servers on which the read has
+    /// already failed.
+    async fn abandoned(&self, address: SocketAddr, read: Option<&[SocketAddr]>) {
         let mut found = self.found.subscribe();
         let useful = || {
             self.with_servers(|servers| {
-                let cut_off = stale.is_some_and(|failed| {
+                let cut_off = read.is_some_and(|failed| {
                     servers.is_cut_off(address, failed, |address| self.connected(address))
                 });
                 servers.at(address).is_some() && !cut_off

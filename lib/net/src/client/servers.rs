@@ -2,7 +2,7 @@
 //!
 //! The table lists the servers in the order in which a client prefers them ([`KnownServers::pick`]):
 //!
-//! | | writes, default and consistent reads | stale reads |
+//! | | writes, default and consistent reads | stale reads and blocking reads |
 //! |---|---|---|
 //! | 1 | the leader | |
 //! | 2 | a connected server that knows a leader, or may know one | the same |

@@ -309,18 +309,19 @@ async fn a_blocking_read_goes_on_elsewhere_with_the_time_that_is_left() {
         parked.acquire().await.expect("open").forget();
         // Sleep long enough to shorten the request's remaining time by some milliseconds.
         tokio::time::sleep(Duration::from_millis(20)).await;
-        cluster.servers[0].stop().await;
+        let holder = asked.lock().expect("no panic")[0].0;
+        cluster.servers[holder].stop().await;
     });
     assert_eq!(answer.expect("answered elsewhere").body, Body::KvEntry(None));
     let asked = asked.lock().expect("no panic").clone();
     let [(first, wait, hold), (second, wait_left, hold_left)] = asked[..] else {
         panic!("{asked:?}");
     };
-    assert!(first == 0 && second != 0);
+    assert_ne!(first, second);
     assert!(wait_left < wait && wait_left > 50_000, "{wait_left}");
     assert_eq!((hold, hold_left), (2_000, 2_000), "the wait runs first");
     until("gossip is told", || {
-        cluster.gossip.probed.lock().expect("no panic").contains(&NodeId([0; 16]))
+        cluster.gossip.probed.lock().expect("no panic").contains(&NodeId([first as u8; 16]))
     })
     .await;
 }

@@ -211,7 +211,10 @@ fn expected(op: &Op) -> (Needs, Option<Op>) {
             let op = Box::new(model::instance::InstanceRead::Service(service).into());
             (Needs::Token, Op::InstanceDelta { known: Vec::new(), op })
         }
-        Op::InstanceDelta { .. } => (Needs::Token, TrafficOp::List.into()),
+        Op::InstanceDelta { .. } => {
+            (Needs::Token, Op::CatalogSummary(model::catalog::summary::SummaryScope::Health))
+        }
+        Op::CatalogSummary(_) => (Needs::Token, TrafficOp::List.into()),
         Op::Traffic(op) => match **op {
             TrafficOp::List => (Needs::Token, TrafficOp::Read(service).into()),
             TrafficOp::Read(_) => (Needs::Read, TrafficOp::Borrow(service, vec![]).into()),

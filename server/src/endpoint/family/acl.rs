@@ -80,7 +80,8 @@ impl Endpoint {
                 return Err(refusal);
             }
             let caught_up = async {
-                let index = self.rounds.ask_leader(&self.parts).await?;
+                let index =
+                    self.rounds.ask_leader(&self.parts, ReadConfirmation::AskLeader).await?;
                 consensus.applied(index).await
             };
             if let Err(error) = caught_up.await {

@@ -122,7 +122,7 @@ impl Endpoint {
         loop {
             let began: Instant = self.now();
             let before = self.leadership.get();
-            let error = match self.find_route(rule, request.consistency, caller) {
+            let error = match self.find_route(rule, request.consistency, caller, false) {
                 Ok(way) => return Ok(way),
                 Err(error) => error,
             };

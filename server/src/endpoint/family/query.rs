@@ -53,6 +53,7 @@ impl Endpoint {
             protection_threshold: HealthyThreshold::from_millionths(
                 parts.config.protection_threshold.get(),
             ),
+            process: self.process,
             end,
         };
         let (body, filtered) = runner.run(request).await?;

@@ -4,12 +4,14 @@
 //! | module | purpose |
 //! |---|---|
 //! | `appconfig` | further steps of reads of the configuration centre |
+//! | `rows` | finds and filters the rows |
 //! | `rounds` | confirmations and read indexes that concurrent reads share |
 //! | `wakes` | statistics of wake-ups |
 //! | `znodes` | reads of znodes |
 
 mod appconfig;
 pub(super) mod rounds;
+mod rows;
 pub(super) mod wakes;
 pub(super) mod znodes;
 
@@ -17,18 +19,19 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use bytes::Bytes;
 use model::LogIndex;
 use model::history::HistoryOp;
-use model::instance::{CatalogInstance, InstanceOp, InstanceRead};
-use model::rpc::{Body, Meta, Op, Reply, Request, RpcError, RpcResult};
+use model::instance::InstanceOp;
+use model::rpc::{Body, Consistency, Meta, Op, Reply, Request, RpcError, RpcResult};
 use model::znode::ZnodeOp;
-use state::{QueryResult, State, query, query_revisions, watch_keys};
+use state::{QueryResult, State, is_large, query_changed, watch_keys};
 use tokio::time::Instant;
 
-use super::family::{namespace, range};
-use super::{AdmittedRequest, Endpoint, ReadConfirmation, ReadProgress, rejected};
+use self::rows::{FoundRows, look, look_for};
+use super::family::range;
+use super::{AdmittedRequest, Endpoint, ReadConfirmation, ReadProgress};
 use crate::acl::{self, AclSubject};
+use crate::lists::ListContext;
 
 /// Time without a known leader after which this server sends the waiting `stale` reads of remote
 /// agents to another server. A silent leader still counts as known for a while, and the time starts
@@ -60,10 +63,13 @@ impl Endpoint {
         if request.min_index == LogIndex::ZERO {
             self.confirm(confirm).await?;
             let subject = self.authorize(request).await?;
-            let mut found = Err(RpcError::NotReady);
-            let mut read = |state: &State| found = look_for(&subject, state, request);
-            self.parts.consensus.with_state(&mut read);
-            return self.answer(request, &subject, found?);
+            return self.answer_now(request, subject).await;
+        }
+        // After this, the state has all writes from before the request. So a change can be sent
+        // without another message to the leader.
+        let is_confirmed_first = confirm == ReadConfirmation::AskLease;
+        if is_confirmed_first {
+            self.confirm(confirm).await?;
         }
         // Without permission, fail now and not after the wait.
         self.authorize(request).await?;
@@ -76,7 +82,18 @@ impl Endpoint {
         let mut woken = false;
         loop {
             let state = self.parts.consensus.state();
-            let found = look(&state, request, &request.op)?;
+            let is_large = is_large(&state, &request.namespace, &request.op);
+            let found = match is_large {
+                true => Box::pin(index_of_large(&state, request)).await?,
+                // An agent that has a list needs only the index for now.
+                false => match request
+                    .known
+                    .and_then(|_| query_changed(&state, &request.namespace, &request.op, &[]))
+                {
+                    Some(found) => found,
+                    None => look(&state, request, &request.op)?,
+                },
+            };
             if found.missing && progress.missing {
                 // As in Consul, a blocking read of a missing object waits until the object exists.
                 // An increase of the table's index alone does not end the wait.
@@ -91,7 +108,6 @@ impl Endpoint {
             let unknown_query = found.missing && matches!(request.op, Op::PreparedQuery { .. });
             let news = found.index > request.min_index || restored || unknown_query;
             if !news {
-                self.may_wait(confirm)?;
                 if progress.may_use_relay && self.parts.search.result().relay.is_some() {
                     return Err(RpcError::NoLeader);
                 }
@@ -103,22 +119,29 @@ impl Endpoint {
                     // server.
                     return Err(RpcError::Leaving);
                 }
+                self.may_wait(confirm)?;
             }
             if std::mem::take(&mut woken) {
                 self.wakes.count(news);
             }
             if news || self.now() >= wait_end {
                 drop(waiter);
-                self.confirm(confirm).await?;
+                if !(news && is_confirmed_first) {
+                    self.confirm(confirm).await?;
+                }
                 // The token may have been deleted during the wait, or its policies have changed.
                 let subject = self.authorize(request).await?;
-                let latest = self.parts.consensus.state();
                 // The state may have advanced while leadership was being confirmed.
-                let is_current = Arc::ptr_eq(&state, &latest)
-                    && !acl::needs_whole_keys(&subject, &request.op)
-                    && !matches!(InstanceRead::of(&request.op), Some(InstanceRead::Page(_)));
-                let found = if is_current { found } else { look_for(&subject, &latest, request)? };
-                return self.answer(request, &subject, found);
+                let is_current = Arc::ptr_eq(&state, &self.parts.consensus.state());
+                if is_current && !is_large && rows::is_same_for(&subject, request) {
+                    return self.answer(
+                        request,
+                        &subject,
+                        FoundRows { result: found, changes: None },
+                    );
+                }
+                drop((state, found));
+                return self.answer_now(request, subject).await;
             }
             let pause = range::skip_other_changes(&mut request.op, &found.body);
             let pause_end = pause.map_or(wait_end, |pause| wait_end.min(self.now() + pause));
@@ -136,6 +159,32 @@ impl Endpoint {
                 () = self.parts.clock.sleep_until(pause_end) => {}
             }
         }
+    }
+
+    /// Answers from the current state.
+    async fn answer_now(&self, request: &Request, subject: AclSubject) -> RpcResult {
+        let (mut found, process) = (None, self.process);
+        self.parts.consensus.with_state(&mut |state| {
+            if !is_large(state, &request.namespace, &request.op) {
+                found = Some(look_for(&ListContext { state, subject: &subject, process }, request));
+            }
+        });
+        match found {
+            Some(found) => self.answer(request, &subject, found?),
+            None => Box::pin(self.answer_large(request, subject)).await,
+        }
+    }
+
+    /// Answers a read of a whole table.
+    async fn answer_large(&self, request: &Request, subject: AclSubject) -> RpcResult {
+        let (state, own, process) = (self.parts.consensus.state(), request.clone(), self.process);
+        let reading = rt::large_work(move || {
+            let FoundRows { result, changes } =
+                look_for(&ListContext { state: &state, subject: &subject, process }, &own)?;
+            rows::filtered(&subject, &own.op, result.body, changes).map(|it| (result.index, it))
+        });
+        let (index, (body, filtered)) = reading.await?;
+        Ok(Reply { meta: self.read_meta(index, request, filtered), body })
     }
 
     /// Returns the index that this server must have applied for a read, if it has not.
@@ -168,26 +217,29 @@ impl Endpoint {
             ReadConfirmation::Lease if self.parts.consensus.lease_holds() => Ok(()),
             ReadConfirmation::Lease => self.rounds.lease(&self.parts).await,
             ReadConfirmation::Round => self.rounds.read_index(&self.parts).await.map(drop),
-            ReadConfirmation::AskLeader => {
-                let index = self.rounds.ask_leader(&self.parts).await?;
+            ReadConfirmation::AskLeader | ReadConfirmation::AskLease => {
+                let index = self.rounds.ask_leader(&self.parts, confirm).await?;
                 self.parts.consensus.applied(index).await
             }
         }
     }
 
     /// Checks whether a read may keep waiting. This server must not be stopping. If the read needs
-    /// the leader, this server must also still be the leader.
+    /// the leader, this server must also still be the leader, or know one.
     ///
     /// [`Endpoint::wake_all_on_leadership_loss`] wakes the read when this changes.
     fn may_wait(&self, confirm: ReadConfirmation) -> Result<(), RpcError> {
         if self.parts.stop.is_cancelled() {
             return Err(RpcError::Leaving);
         }
-        let counts_on_leader = matches!(confirm, ReadConfirmation::Lease | ReadConfirmation::Round);
-        if counts_on_leader && !self.leadership.get().is_leader {
-            return Err(RpcError::NoLeader);
-        }
-        Ok(())
+        let has_leader = match confirm {
+            ReadConfirmation::No => true,
+            ReadConfirmation::Lease | ReadConfirmation::Round => self.leadership.get().is_leader,
+            ReadConfirmation::AskLeader | ReadConfirmation::AskLease => {
+                self.leadership.get().leader.is_some()
+            }
+        };
+        if has_leader { Ok(()) } else { Err(RpcError::NoLeader) }
     }
 
     /// Wakes all waiting reads in three cases: this server loses leadership, has had no leader for
@@ -229,7 +281,8 @@ impl Endpoint {
         }
     }
 
-    fn answer(&self, request: &Request, subject: &AclSubject, found: QueryResult) -> RpcResult {
+    fn answer(&self, request: &Request, subject: &AclSubject, found: FoundRows) -> RpcResult {
+        let FoundRows { result: found, changes } = found;
         let index =
             if let Body::Changes(batch) = &found.body { batch.complete } else { found.index };
         let body = match (found.body, &request.op) {
@@ -244,63 +297,31 @@ impl Endpoint {
             }
             (found, Op::Connect(op)) => {
                 let (body, filtered) = self.present_connect(subject, op, found)?;
-                let meta = Meta { filtered, ..self.meta(index, request.consistency) };
-                return Ok(Reply { meta, body });
+                return Ok(Reply { meta: self.read_meta(index, request, filtered), body });
             }
             (Body::AppConfig(mut reply), _) => {
                 let filtered = self.present_files(request, subject, &mut reply)?;
-                let meta = Meta { filtered, ..self.meta(index, request.consistency) };
+                let meta = self.read_meta(index, request, filtered);
                 return Ok(Reply { meta, body: Body::AppConfig(reply) });
             }
             (body, _) => body,
         };
-        let (mut body, filtered) = acl::filter(subject, request.op.unordered(), body)?;
-        // The limit counts only the keys that the token may read.
-        if let (Body::LockedKeys(rows), Op::LockedKeys { limit, .. }) = (&mut body, &request.op) {
-            rows.truncate(usize::try_from(*limit).unwrap_or(usize::MAX));
+        let (body, filtered) = rows::filtered(subject, &request.op, body, changes)?;
+        Ok(Reply { meta: self.read_meta(index, request, filtered), body })
+    }
+
+    /// Creates the metadata of a read. Once the leader has confirmed it, it is as current on any server.
+    fn read_meta(&self, index: LogIndex, request: &Request, filtered: bool) -> Meta {
+        match request.consistency {
+            Consistency::Stale => Meta { filtered, ..self.meta(index, request.consistency) },
+            mode => Meta { filtered, ..Meta::new(index, mode) },
         }
-        Ok(Reply { meta: Meta { filtered, ..self.meta(index, request.consistency) }, body })
     }
 }
 
-/// Runs `op`, which is the operation of the request or stands in for it.
-fn look(state: &State, request: &Request, op: &Op) -> Result<QueryResult, RpcError> {
-    namespace::require(state, &request.namespace)?;
-    let found = match op {
-        Op::AclRead(_) => acl::look(state, op, &request.token),
-        Op::RangeTxn(_) | Op::History(_) | Op::AtIndex { .. } => {
-            query_revisions(state, &request.namespace, op)?
-        }
-        op => query(state, &request.namespace, op),
-    };
-    found.ok_or_else(|| rejected("this operation does not read tables"))
-}
-
-/// Like [`look`], for a response that will be filtered for this subject.
-fn look_for(
-    subject: &AclSubject,
-    state: &State,
-    request: &Request,
-) -> Result<QueryResult, RpcError> {
-    if let Some(InstanceRead::Page(after)) = InstanceRead::of(&request.op) {
-        namespace::require(state, &request.namespace)?;
-        let is_visible = |it: &CatalogInstance| it.is_readable(|of, name| subject.reads(of, name));
-        return Ok(state.clients(&request.namespace).page(after.as_ref(), &is_visible));
-    }
-    if let Op::Znode(op) = &request.op
-        && let ZnodeOp::Read(reads) = &**op
-    {
-        namespace::require(state, &request.namespace)?;
-        return Ok(znodes::look(subject, state, &request.namespace, reads));
-    }
-    if let Op::KvKeys { prefix, .. } = request.op.unordered()
-        && acl::needs_whole_keys(subject, &request.op)
-    {
-        let mut op = Op::KvKeys { prefix: prefix.clone(), separator: Bytes::new() };
-        if let Op::AtIndex { index, .. } = request.op {
-            op = Op::AtIndex { index, op: Box::new(op) };
-        }
-        return look(state, request, &op);
-    }
-    look(state, request, &request.op)
+/// Returns the result of a read of a whole table, without its rows.
+async fn index_of_large(state: &Arc<State>, request: &Request) -> Result<QueryResult, RpcError> {
+    let (state, request) = (Arc::clone(state), request.clone());
+    let look = move || Ok(QueryResult { body: Body::Done, ..look(&state, &request, &request.op)? });
+    rt::large_work(look).await
 }

@@ -7,12 +7,12 @@ use std::future::Future;
 use std::sync::{Arc, Mutex};
 
 use model::LogIndex;
-use model::rpc::RpcError;
+use model::rpc::{Consistency, RpcError};
 use rt::Tasks;
 use tokio::sync::oneshot;
 use tokio::task::yield_now;
 
-use crate::endpoint::EndpointParts;
+use crate::endpoint::{EndpointParts, ReadConfirmation};
 
 /// The shared confirmations. There is one queue for each kind of confirmation.
 #[derive(Default)]
@@ -20,6 +20,7 @@ pub(in crate::endpoint) struct ConfirmationRounds {
     lease: RoundQueue<()>,
     read_index: RoundQueue<LogIndex>,
     leader: RoundQueue<LogIndex>,
+    leaders_lease: RoundQueue<LogIndex>,
 }
 
 impl ConfirmationRounds {
@@ -42,14 +43,19 @@ impl ConfirmationRounds {
     pub(in crate::endpoint) async fn ask_leader(
         &self,
         parts: &EndpointParts,
+        confirm: ReadConfirmation,
     ) -> Result<LogIndex, RpcError> {
+        let (queue, mode) = match confirm {
+            ReadConfirmation::AskLease => (&self.leaders_lease, Consistency::Default),
+            _ => (&self.leader, Consistency::Consistent),
+        };
         let leadership = parts.consensus.leadership();
         let peers = Arc::clone(&parts.peers);
         let ask = move || {
-            let asked = leadership.get().leader.map(|(_, address)| peers.read_index(address));
+            let asked = leadership.get().leader.map(|(_, address)| peers.read_index(address, mode));
             async move { asked.ok_or(RpcError::NoLeader)?.await }
         };
-        self.leader.join(&parts.tasks, ask).await
+        queue.join(&parts.tasks, ask).await
     }
 }
 

@@ -2,20 +2,23 @@
 
 use std::time::Duration;
 
+use model::catalog::delta::{ListDelta, ListOrder, ListRows, ListVersion, ROWS_MIN};
 use model::command::Rejection;
 use model::history::{ChangesRead, HistoryOp, TopicV1};
 use model::range::{READ_BYTES_MAX, RangeRejectionV1};
 use model::row::ZnodeV1;
-use model::rpc::{Op, RpcError};
+use model::rpc::{Body, Op, Request, RpcError};
 use model::znode::{
-    PAGE_CHILDREN_MAX, REPLY_BYTES, STEPS_MAX, TOGETHER_BYTES_MAX, ZnodeAnswer, ZnodeCallerV1,
-    ZnodeErrorV1, ZnodePage, ZnodeRead, ZnodeReads, ZnodeReply, is_valid_path, permission,
+    ChildrenDelta, PAGE_CHILDREN_MAX, REPLY_BYTES, STEPS_MAX, TOGETHER_BYTES_MAX, ZnodeAnswer,
+    ZnodeCallerV1, ZnodeErrorV1, ZnodePage, ZnodeRead, ZnodeReads, ZnodeReply, is_valid_path,
+    permission,
 };
 use model::{LogIndex, Name, wire};
 use state::{QueryResult, State, ZnodeRow, ZnodeTree};
 
 use crate::acl::{AclSubject, ZnodePermissions};
 use crate::endpoint::Endpoint;
+use crate::lists::ListContext;
 use crate::planted::{Bug, planted};
 
 /// Time for which a server waits for a log entry before it asks the leader whether the entry exists.
@@ -73,6 +76,42 @@ pub(super) fn look(
     };
     let body = ZnodeReply::Answers(answers).into();
     QueryResult { index: state.znode_revision(namespace), body, missing: false }
+}
+
+/// Like [`look`], if the request lists many children and accepts a difference.
+pub(super) fn look_at_changes(
+    context: &ListContext<'_>,
+    request: &Request,
+    reads: &ZnodeReads,
+) -> Option<QueryResult> {
+    let (known, path) = (request.known?, ChildrenDelta::path_of(&request.op)?);
+    let (state, namespace) = (context.state, &*request.namespace);
+    let (tree, token) = (state.znodes(namespace), ZnodePermissions::new(context.subject));
+    let caller = token.verified(&reads.caller);
+    let reader = ZnodeReader { tree, token, caller: &caller };
+    let stat = reader.permitted(path, permission::READ).ok()?.stat();
+    if (stat.children as usize) < ROWS_MIN {
+        return None;
+    }
+    let index = state.znode_revision(namespace);
+    let version = ListVersion { index, context: context.hash(stat.create_index) };
+    let paths = (known.context == version.context)
+        .then(|| state::changed_children(state, namespace, path, known.index))
+        .flatten();
+    let mut children = ChildrenDelta { removed: Vec::new(), added: Vec::new(), stat };
+    for child in paths.iter().flatten().filter(|child| reader.token.sees(child)) {
+        let list =
+            if tree.get(child).is_some() { &mut children.added } else { &mut children.removed };
+        list.extend(child.rsplit('/').next().map(Name::from));
+    }
+    if paths.is_none() {
+        let whole = ZnodeReply::Answers(reader.answer_first(&reads.reads)).into();
+        children.added.clone_from(ChildrenDelta::names_of(&whole)?);
+    }
+    let (changed, rows) = (paths.map(|_| Vec::new()), ListRows::Children(children));
+    let body =
+        Body::ListDelta(Box::new(ListDelta { version, changed, rows, order: ListOrder::Sorted }));
+    Some(QueryResult { index, body, missing: false })
 }
 
 /// Answers one read from this tree. `caller` must be verified.

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use model::command::{DeregisterV1, Outcome, Rejection};
-use model::row::{CheckV1, NodeV1, ServiceV1};
+use model::row::{CheckV1, InstanceKeyV1, NodeV1, ServiceV1};
 use model::{Name, NodeId};
 
 use super::ApplyContext;
 use crate::change::{RaisedIndexes, Table};
-use crate::fold::fold;
+use crate::fold::{empty, fold};
+use crate::instance_log::ChangedInstance;
 use crate::table::{LeasedRow, connect_target};
 
 impl ApplyContext<'_> {
@@ -80,7 +81,7 @@ impl ApplyContext<'_> {
         if let Some(old) = &before {
             self.raise_or_extinguish(old, &mut raised);
         }
-        self.raise_service(&name, &mut raised);
+        self.raise_service(&name, &self.changed_instance(&row.name, &node, &id), &mut raised);
         let renamed = before.as_ref().is_some_and(|old| old.name != row.name);
         self.list_change(before, Some(Arc::clone(&row)), Some(raised));
         if renamed {
@@ -124,7 +125,13 @@ impl ApplyContext<'_> {
         let before = self.space.checks.put(Arc::clone(&row));
         self.raise(Table::Checks);
         let mut raised = self.raised_on(&node);
-        if let Some(old) = before.as_ref().filter(|old| old.service_name != row.service_name) {
+        // Only reads that list changed instances notice a move within a service.
+        let has_moved = |old: &&Arc<CheckV1>| {
+            let has_instances = !old.service_id.is_empty() && !row.service_id.is_empty();
+            old.service_name != row.service_name
+                || has_instances && old.service_id != row.service_id
+        };
+        if let Some(old) = before.as_ref().filter(has_moved) {
             self.raise_checked(old, &node, &mut raised);
         }
         self.raise_checked(&row, &node, &mut raised);
@@ -174,35 +181,62 @@ impl ApplyContext<'_> {
         let name = fold(&check.service_name);
         // A service without instances has no index of its own.
         if self.space.indexes.service(&name).is_some() {
-            self.raise_service(&name, raised);
+            let changed = self.changed_instance(&check.service_name, node, &check.service_id);
+            self.raise_service(&name, &changed, raised);
         }
     }
 
     /// Raises the indexes of all services on a node.
     fn raise_hosted(&mut self, node: &Name, raised: &mut RaisedIndexes) {
-        let mut names: Vec<Name> =
-            self.space.services.on_node(node).map(|row| fold(&row.name)).collect();
+        let hosted = self.space.services.on_node(node);
+        let mut names: Vec<(Name, Name)> =
+            hosted.map(|row| (fold(&row.name), Name::clone(&row.name))).collect();
         names.sort_unstable();
-        names.dedup();
-        // Remove the names that `raised.services` already contains. The loop below adds names to
-        // this list. Searching the list within the loop would be slow, because a node may host
-        // thousands of services.
-        names.retain(|name| !raised.services.contains(name));
-        names.iter().for_each(|name| self.raise_new_service(name, raised));
-    }
-
-    fn raise_service(&mut self, name: &Name, raised: &mut RaisedIndexes) {
-        if !raised.services.contains(name) {
-            self.raise_new_service(name, raised);
+        names.dedup_by(|next, kept| next.0 == kept.0);
+        // The loop adds names to `raised.services`. Searching all of that list would be slow, because a
+        // node may host thousands of services.
+        let listed = raised.services.len();
+        for (name, spelled) in names {
+            self.raise_with_targets(
+                &name,
+                &self.changed_instance(&spelled, node, &empty()),
+                raised,
+            );
+            if !raised.services[..listed].contains(&name) {
+                raised.services.push(name);
+            }
         }
     }
 
-    fn raise_new_service(&mut self, name: &Name, raised: &mut RaisedIndexes) {
-        self.space.indexes.raise_service(name, self.index);
-        raised.services.push(Name::clone(name));
+    /// Describes a change of an instance. `service` is spelled as in its row.
+    fn changed_instance(&self, service: &Name, node: &Name, id: &Name) -> ChangedInstance {
+        let key = InstanceKeyV1 { node: fold(node), id: fold(id) };
+        ChangedInstance { key, service_size: self.space.services.size_of(service) }
+    }
+
+    fn raise_service(
+        &mut self,
+        name: &Name,
+        changed: &ChangedInstance,
+        raised: &mut RaisedIndexes,
+    ) {
+        self.raise_with_targets(name, changed, raised);
+        if !raised.services.contains(name) {
+            raised.services.push(Name::clone(name));
+        }
+    }
+
+    /// Raises the index of a service, and of those to which its instances give access in the mesh.
+    fn raise_with_targets(
+        &mut self,
+        name: &Name,
+        changed: &ChangedInstance,
+        raised: &mut RaisedIndexes,
+    ) {
+        self.space.indexes.raise_service(name, self.index, Some(changed));
         for target in self.space.services.targets_of(name) {
+            self.space.indexes.raise_connect(target, self.index, Some(changed));
             if !raised.connects.contains(target) {
-                self.space.indexes.raise_connect(target, self.index);
                 raised.connects.push(Name::clone(target));
             }
         }
@@ -213,8 +247,9 @@ impl ApplyContext<'_> {
     /// the extinction index instead.
     fn raise_or_extinguish(&mut self, old: &ServiceV1, raised: &mut RaisedIndexes) {
         let name = fold(&old.name);
+        let changed = self.changed_instance(&old.name, &old.node, &old.id);
         if self.has_instances(&name) {
-            self.raise_service(&name, raised);
+            self.raise_service(&name, &changed, raised);
         } else {
             self.space.indexes.service_extinct(&name, self.index);
             raised.services.push(name);
@@ -225,7 +260,7 @@ impl ApplyContext<'_> {
         if self.space.services.serving(&target).next().is_none() {
             self.space.indexes.connect_extinct(&target, self.index);
         } else {
-            self.space.indexes.raise_connect(&target, self.index);
+            self.space.indexes.raise_connect(&target, self.index, Some(&changed));
         }
         if !raised.connects.contains(&target) {
             raised.connects.push(target);

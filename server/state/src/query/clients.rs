@@ -207,12 +207,21 @@ impl<'a> ClientTablesReader<'a> {
             rows: rows.clone(),
             details: clients.details.get(&names.instance_key()).cloned(),
         });
-        let settings = clients.settings.get(name).cloned();
+        self.with_settings(name, index, instances.collect())
+    }
+
+    /// Returns the reply about a service with this index and these instances.
+    pub(super) fn with_settings(
+        self,
+        name: &Name,
+        index: LogIndex,
+        instances: Vec<CatalogInstance>,
+    ) -> QueryResult {
+        let settings = self.0.clients.settings.get(name).cloned();
         let of_settings: LogIndex = match &settings {
             Some(row) => row.modify_index,
-            None => space.indexes.table(Table::ServiceSettings),
+            None => self.0.indexes.table(Table::ServiceSettings),
         };
-        let instances = instances.collect();
         let reply = InstanceReply { instances, settings, ..InstanceReply::default() };
         QueryResult::new(index.max(of_settings), reply.into())
     }
@@ -230,7 +239,7 @@ impl<'a> ClientTablesReader<'a> {
     }
 
     /// Returns an instance by its key in lower case.
-    fn instance(self, key: &InstanceKeyV1) -> Option<CatalogInstance> {
+    pub(super) fn instance(self, key: &InstanceKeyV1) -> Option<CatalogInstance> {
         let (space, InstanceKeyV1 { node, id }) = (self.0, key);
         let service = space.services.get(node, id)?;
         let rows = instance(space, node, service, space.checks.of_instance(node, id))?;

@@ -93,7 +93,7 @@ fn watched(op: &Op) -> Vec<WatchedData> {
         Op::AllInstances { .. } | Op::Usage => {
             vec![WatchedData::Table(Table::Services), WatchedData::Table(Table::Nodes)]
         }
-        Op::FullNodes { node: None } | Op::CatalogHealth => {
+        Op::FullNodes { node: None } | Op::CatalogHealth | Op::CatalogSummary(_) => {
             [Table::Nodes, Table::Services, Table::Checks].map(WatchedData::Table).into()
         }
         Op::FullNodes { node: Some(node) } => {

@@ -16,6 +16,7 @@ mod health;
 mod history;
 mod keys;
 mod kv;
+mod lists;
 mod lock_queue;
 mod namespace;
 mod overview;
@@ -38,6 +39,7 @@ pub use appconfig::{AppTables, AppUsage};
 pub use clients::ClientTablesReader;
 pub use history::query_revisions;
 pub use keys::watch_keys;
+pub use lists::{changed_children, changed_instances, is_large, query_changed};
 
 /// Result of a read.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -81,6 +83,8 @@ pub fn query(state: &State, namespace: &str, op: &Op) -> Option<QueryResult> {
         Op::Usage => catalog::usage(space),
         Op::AddressOwner { address } => catalog::address_owner(space, *address),
         Op::FullNodes { node } => overview::full_nodes(space, node.as_ref()),
+        // The endpoint sums up what is left after it has filtered the rows.
+        Op::CatalogSummary(_) => overview::full_nodes(space, None),
         Op::CatalogHealth => overview::health(space),
         Op::ServiceNodes { service, tags, meta, connect } => {
             catalog::service_nodes(space, &fold(service), tags, meta, *connect)

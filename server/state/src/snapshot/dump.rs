@@ -79,7 +79,7 @@ fn space(
         node_extinction: space.indexes.node_extinction,
     };
     let services = space.indexes.services().clone().into_iter();
-    let connects = space.indexes.connects().clone().into_iter();
+    let connects = space.indexes.connects().clone().into_iter().map(|(name, it)| (name, it.index));
     let nodes = space.indexes.nodes().clone().into_iter();
     let floor = Some(space.indexes.floor).filter(|floor| *floor > LogIndex::ZERO);
     // Write an item for the index of a newer table only if the table is in use. A release that does

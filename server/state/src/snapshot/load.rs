@@ -223,11 +223,11 @@ impl SnapshotLoader {
             SnapshotItemV1::TableIndex(table, index) => self.index(table, index)?,
             SnapshotItemV1::ServiceIndex(mut name, index) => {
                 self.state.names.name(&mut name);
-                self.space.indexes.raise_service(&name, index);
+                self.space.indexes.raise_service(&name, index, None);
             }
             SnapshotItemV1::ConnectIndex(mut name, index) => {
                 self.state.names.name(&mut name);
-                self.space.indexes.raise_connect(&name, index);
+                self.space.indexes.raise_connect(&name, index, None);
             }
             SnapshotItemV1::NodeIndex(mut name, index) => {
                 self.state.names.name(&mut name);

@@ -172,6 +172,11 @@ impl Services {
         self.tags.list()
     }
 
+    /// Returns the number of instances that spell the name of their service in this way.
+    pub(crate) fn size_of(&self, name: &Name) -> usize {
+        self.tags.count(name)
+    }
+
     /// Returns the number of different service names, and the number of instances.
     pub(crate) fn counts(&self) -> (usize, usize) {
         (self.tags.names_count(), self.rows.len())

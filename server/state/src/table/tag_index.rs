@@ -29,6 +29,11 @@ impl TagIndex {
         self.names.len()
     }
 
+    /// Returns the number of instances that spell the name of their service in this way.
+    pub(super) fn count(&self, name: &Name) -> usize {
+        self.names.get(name).map_or(0, |count| *count as usize)
+    }
+
     pub(super) fn add(&mut self, row: &ServiceV1) {
         let mut is_new = count_up(&mut self.names, Name::clone(&row.name));
         for tag in &row.tags {

@@ -15,6 +15,7 @@ mod hash;
 mod indexes;
 mod kv;
 mod leases;
+mod lists;
 mod live_nodes;
 mod lock_queue;
 mod locks;

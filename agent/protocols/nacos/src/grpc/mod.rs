@@ -75,7 +75,7 @@ impl GrpcApi {
     pub(crate) async fn handle(self: Arc<Self>, mut request: HttpRequest) -> HttpResponse {
         if request.path() == "/BiRequestStream/requestBiStream" {
             let reader = MessageReader::new(&mut request, STREAM_MESSAGE_BYTES_MAX);
-            return PushStream::respond(self, reader, request.connection, request.client);
+            return PushStream::respond(self, reader, &request);
         }
         if request.path() != "/Request/request" {
             return grpc::unary(Err(GrpcStatus::fixed(GrpcCode::Unimplemented, "unknown method")));

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use adapter::ClientConnection;
 use adapter::grpc::{self, EncodedMessage, GrpcCode, GrpcStatus, MessageReader};
-use adapter::http::HttpResponse;
+use adapter::http::{HttpRequest, HttpResponse};
 use futures_util::stream;
 use tokio::time::{Instant, Sleep};
 
@@ -53,15 +53,14 @@ impl PushStream {
     pub(super) fn respond(
         api: Arc<GrpcApi>,
         reader: MessageReader,
-        connection: Arc<ClientConnection>,
-        address: IpAddr,
+        request: &HttpRequest,
     ) -> HttpResponse {
         let timer = Box::pin(tokio::time::sleep(SILENCE_MAX));
-        let own = Arc::clone(&connection);
+        let (connection, address) = (Arc::clone(&request.connection), request.client);
         let this =
             Box::new(Self { api, reader, connection, address, session: None, timer, asked: None });
-        grpc::streaming(
-            own,
+        grpc::streaming_lists(
+            request,
             stream::unfold(this, |mut this| async move {
                 let next = this.next_push().await.transpose()?;
                 Some((next, this))
@@ -162,7 +161,7 @@ mod tests {
     use std::convert::Infallible;
 
     use adapter::AdapterContext;
-    use adapter::http::{Body, HttpRequest};
+    use adapter::http::Body;
     use axum::body::HttpBody as _;
     use cluster::fake::FakeServers;
     use model::rpc::{ClientProtocol, RpcError};

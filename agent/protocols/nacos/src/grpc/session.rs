@@ -393,6 +393,7 @@ pub(super) fn service_push(snapshot: &ServiceSnapshot, time_ms: u64) -> EncodedM
         request.text("groupName", &query.service.group);
         list.write_record(request.name("serviceInfo"), query, time_ms, RecordStyle::V2);
     })
+    .compressible()
 }
 
 fn file_push(changed: &ListenedFile) -> EncodedMessage {

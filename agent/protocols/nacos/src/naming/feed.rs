@@ -2,6 +2,9 @@
 //!
 //! Subscribers have no queue. One that reads slowly skips states, and gets the newest one. If the
 //! service has traffic rules, the subscribers with the same route and place share a snapshot.
+//!
+//! The snapshot is always the newest one, for new subscribers. Only waking the others is
+//! [paced](cluster::pacing).
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -12,6 +15,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use adapter::grpc::EncodedMessage;
 use adapter::{ErrorKind, Sender};
 use bytes::Bytes;
+use cluster::pacing::ListRound;
 use cluster::traffic::{RouteChoice, ServiceRouter};
 use model::Name;
 use model::instance::{InstanceRead, InstanceReply};
@@ -91,6 +95,8 @@ pub(crate) struct FeedReceiver {
     labels: ClientLabels,
     /// The last snapshot, if it was routed.
     last_routed: Option<Arc<ServiceSnapshot>>,
+    /// The time of the last snapshot.
+    last_ms: u64,
 }
 
 impl FeedReceiver {
@@ -101,6 +107,9 @@ impl FeedReceiver {
             self.feed.changed().await.map_err(|_| RpcError::Leaving)?;
             let state = self.feed.borrow_and_update().clone();
             let Some(whole) = state.transpose()? else { continue };
+            if std::mem::replace(&mut self.last_ms, whole.time_ms) == whole.time_ms {
+                continue;
+            }
             let routed = whole.routed_for(&self.labels);
             let last = std::mem::replace(&mut self.last_routed, routed.clone());
             let snapshot = routed.unwrap_or(whole);
@@ -127,13 +136,13 @@ impl ServiceFeeds {
         if let Some(feed) = feeds.get(&key) {
             let mut receiver = feed.subscribe();
             receiver.mark_changed();
-            return FeedReceiver { feed: receiver, labels, last_routed: None };
+            return FeedReceiver { feed: receiver, labels, last_routed: None, last_ms: u64::MAX };
         }
         let (feed, receiver) = watch::channel(None);
         feeds.insert(key.clone(), feed.clone());
         drop(feeds);
         self.access.context.tasks.spawn_until_stop("nacos.feed", Arc::clone(self).run(key, feed));
-        FeedReceiver { feed: receiver, labels, last_routed: None }
+        FeedReceiver { feed: receiver, labels, last_routed: None, last_ms: u64::MAX }
     }
 
     /// Returns the list of the subscribers while it has instances that were removed a moment ago.
@@ -174,6 +183,8 @@ impl ServiceFeeds {
             } else if is_refused || feed.borrow().is_none() {
                 return error;
             }
+            // The last snapshot may still wait for its round.
+            feed.send_modify(|_| {});
             self.access.pause_after(&sender, &error).await;
         }
     }
@@ -189,6 +200,9 @@ impl ServiceFeeds {
         let mut answer = subscription.answer().await?;
         let mut watch = self.access.routing(sender, &query.service.catalog).await;
         let (clock, mut removals) = (&self.access.context.clock, HeldRemovals::default());
+        // The round of the last push, and whether a later snapshot waits for its end.
+        let (mut round, mut is_waiting): (Option<Arc<ListRound>>, _) = (None, false);
+        let pacer = &self.access.context.agent.cluster.pacer;
         loop {
             let (now, current) = (clock.now(), InstanceReply::of(&answer.reply.body)?);
             let listed = removals.listed(now, current);
@@ -197,7 +211,20 @@ impl ServiceFeeds {
                 routing,
                 made: Mutex::default(),
             });
-            self.publish(&listed, routed, query, feed);
+            let is_first = feed.borrow().is_none();
+            is_waiting |= self.publish(&listed, routed, query, feed);
+            let end = round.as_ref().map_or(now, |round| round.end());
+            if is_waiting && end <= now {
+                is_waiting = false;
+                let list = feed
+                    .borrow()
+                    .as_ref()
+                    .and_then(|it| it.as_ref().ok())
+                    .map_or(0, |it| it.list.hosts.len());
+                let bytes = if is_first { 0 } else { list * feed.receiver_count() };
+                round = Some(pacer.on_sent(&sender.namespace, &query.service.catalog, bytes));
+                feed.send_modify(|_| {});
+            }
             let deadline = removals.next_deadline();
             if let Some(Ok(snapshot)) = &*feed.borrow() {
                 snapshot.has_removed.store(deadline.is_some(), Ordering::Relaxed);
@@ -207,6 +234,7 @@ impl ServiceFeeds {
                 () = watch.changed() => continue,
                 next = subscription.answer() => next?,
                 () = clock.sleep_until(deadline.unwrap_or(now)), if deadline.is_some() => continue,
+                () = clock.sleep_until(end), if is_waiting => continue,
             };
             let replies = [current, InstanceReply::of(&next.reply.body)?];
             removals.on_change(clock.now(), replies, query, watch.routing().is_some());
@@ -214,15 +242,16 @@ impl ServiceFeeds {
         }
     }
 
-    /// Wakes the subscribers, unless the change does not concern them.
+    /// Replaces the snapshot without waking the subscribers. Returns false if the change does not concern
+    /// them.
     fn publish(
         &self,
         reply: &InstanceReply,
         routed: Option<RoutedSnapshots>,
         query: &ServiceQuery,
         feed: &watch::Sender<FeedState>,
-    ) {
-        let list = HostList::new(reply, query, None);
+    ) -> bool {
+        let (list, mut is_replaced) = (HostList::new(reply, query, None), false);
         feed.send_if_modified(|state| {
             let earliest_ms = match state {
                 Some(Ok(old)) if old.list == list && old.routed.is_none() && routed.is_none() => {
@@ -235,8 +264,9 @@ impl ServiceFeeds {
             // that a subscriber has read before it got the old snapshot.
             let time_ms = self.access.context.clock.wall_ms().max(earliest_ms);
             let snapshot = ServiceSnapshot { routed, ..ServiceSnapshot::new(query, list, time_ms) };
-            *state = Some(Ok(Arc::new(snapshot)));
-            true
+            (*state, is_replaced) = (Some(Ok(Arc::new(snapshot))), true);
+            false
         });
+        is_replaced
     }
 }

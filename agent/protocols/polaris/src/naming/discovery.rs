@@ -187,7 +187,7 @@ impl KeptResponse {
         Ok(Self {
             inputs: (weak(catalog), weak(rules), weak(node)),
             revision,
-            full: EncodedMessage::encode(&response),
+            full: EncodedMessage::encode(&response).compressible(),
             unchanged: EncodedMessage::encode(&unchanged),
         })
     }

@@ -93,6 +93,7 @@ impl TestAgent {
             &tasks,
         );
         let context = ApiContext {
+            pacer: cluster::pacing::ListPacer::new(rt::Clock::system()),
             config: Arc::new(config),
             reloadable,
             leaves: crate::leaves::Leaves::new(

@@ -21,9 +21,10 @@ pub(super) async fn service(
 ) -> Result<ApiResponse, ApiError> {
     const ROUTED: HeaderName = HeaderName::from_static("x-muster-routed");
     const ROUTE: HeaderName = HeaderName::from_static("x-muster-route");
-    let options = call.discovery_options()?;
+    let mut options = call.discovery_options()?;
     flag(&call, "routed")?;
     let selection = InstanceSelection::parse(&call, connect)?;
+    call.await_round(&mut options, &selection.service).await;
     let read = selection.read(&call, &options).await?;
     let routing = read.watch.routing();
     let choice = routing.map(|routing| routing.choose(&selection.labels)).unwrap_or_default();
@@ -66,6 +67,7 @@ pub(super) async fn service(
     } else {
         encode().into()
     };
+    call.count_in_round(&options, &selection.service, &read.meta, &answer);
     if routing.is_some() {
         answer = answer.header(ROUTED, HeaderValue::from_static("true"));
     }

@@ -21,6 +21,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use model::LogIndex;
+use model::Name;
 use model::client_lease::RenewalResult;
 use model::rpc::{Consistency, RpcError, RpcResult};
 use model::znode::{SessionTicketV1, ZnodeOp, ZnodeReply, password_hash};
@@ -242,7 +243,14 @@ impl Session {
             Phase::Open(_, heartbeat) => heartbeat.deadline(),
             Phase::New | Phase::Opening(..) => self.started + CONNECT_TIME_MAX,
         };
-        self.paused_until.map_or(deadline, |end| end.min(deadline))
+        let delays = self.pipeline.delays.values().filter(|_| self.paused_until.is_none());
+        self.paused_until.iter().chain(delays).copied().fold(deadline, Instant::min)
+    }
+
+    /// Lets the event for the next change of a path's children wait until `end`, because the client would
+    /// then read all of them again. It is sent earlier if a reply or another event must follow it.
+    pub fn delay_children_event(&mut self, path: Name, end: Instant) {
+        self.pipeline.delays.insert(path, end);
     }
 
     /// Returns the id of the session if its client was heard after the last confirmed renewal. If the

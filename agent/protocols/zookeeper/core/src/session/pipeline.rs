@@ -1,6 +1,6 @@
 //! Works through the requests of a connection in their order, and puts events between the replies.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::task::Waker;
@@ -50,6 +50,8 @@ pub(super) struct Pipeline {
     pub(super) seen: LogIndex,
     /// `None` until the first watch, so that other connections do not need the changes.
     watches: Option<Watches>,
+    /// Until when the events about the children of a path may wait, unless something else is sent.
+    pub(super) delays: BTreeMap<Name, Instant>,
     /// The results of the current `multiRead`, and their size.
     parts: Vec<Result<(i32, Response), i32>>,
     parts_bytes: usize,
@@ -85,6 +87,7 @@ impl Pipeline {
         now: Instant,
         waker: &Waker,
     ) -> Result<Option<DriverAction>, CloseReason> {
+        self.delays.retain(|_, end| now < *end);
         while self.in_flight == 0 && !output.is_full() {
             if let Some(&(index, _)) = self.outcomes.front() {
                 if let Some(watches) = &mut self.watches
@@ -97,7 +100,9 @@ impl Pipeline {
                 continue;
             }
             if let Some(watches) = &mut self.watches {
-                let is_done = watches.send_events(None, &self.caller, output, waker)?;
+                let is_done = !self.delays.is_empty()
+                    && watches.has_only_delayed(|path| self.delays.contains_key(path), waker)?
+                    || watches.send_events(None, &self.caller, output, waker)?;
                 watches.settle();
                 if !is_done {
                     return Ok(None);

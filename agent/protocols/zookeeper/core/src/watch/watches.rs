@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::Waker;
 
-use model::znode::{ZnodeCallerV1, ZnodeEventV1, permission};
+use model::znode::{ZnodeCallerV1, ZnodeEventKindV1, ZnodeEventV1, permission};
 use model::{LogIndex, Name};
 
 use super::table::{WatchRoute, WatchTable, WatchedPath, ZnodeChanges, size_of_entry};
@@ -234,6 +234,22 @@ impl Watches {
                 return Ok(is_complete);
             }
         }
+    }
+
+    /// Whether each event that waits is about the children of a path for which `is_delayed` holds. `waker`
+    /// is woken by the next one.
+    pub(crate) fn has_only_delayed(
+        &mut self,
+        is_delayed: impl Fn(&Name) -> bool,
+        waker: &Waker,
+    ) -> Result<bool, CloseReason> {
+        let mut routes = self.table.lock();
+        routes.listen(self.id, waker)?;
+        self.changes.append(&mut routes.take(self.id));
+        let may_wait = |event: &ZnodeEventV1| {
+            event.kind == ZnodeEventKindV1::ChildrenChanged && is_delayed(&event.path)
+        };
+        Ok(!self.changes.is_empty() && self.changes.iter().all(|(_, event)| may_wait(event)))
     }
 
     /// Returns whether an event fires a watch. Those that fire only once are removed.

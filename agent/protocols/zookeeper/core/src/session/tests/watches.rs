@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::task::{Poll, Waker};
+use std::time::Duration;
 
 use model::LogIndex;
 use model::client_lease::RenewalResult;
@@ -44,6 +45,30 @@ fn a_reply_waits_for_the_events_up_to_its_index() {
     assert_eq!(it.reads().not_before, LogIndex(13), "the client knows of that change");
     it.answer(20, &[13]);
     assert_eq!((it.received().as_str(), it.table.path_count()), ("4@20", 0));
+}
+
+#[test]
+fn a_delayed_event_waits_until_its_time_or_until_something_must_follow_it() {
+    let mut it = watching(&[add_watch("/a", false), exists("/b", true)]);
+    let delay = |it: &mut Fixture, index| {
+        it.session.delay_children_event("/a".into(), it.now + Duration::from_millis(500));
+        it.publish(index, ChildrenChanged, "/a");
+        assert_eq!(it.received(), "");
+    };
+    delay(&mut it, 11);
+    assert_eq!(it.session.deadline(), it.now + Duration::from_millis(500));
+    it.pass(500);
+    assert_eq!(it.received(), "4/a");
+
+    delay(&mut it, 12);
+    it.publish(13, DataChanged, "/b");
+    assert_eq!(it.received(), "4/a 3/b");
+
+    delay(&mut it, 14);
+    it.send(&[exists("/b", false)]);
+    it.reads();
+    it.answer(14, &[13]);
+    assert_eq!(it.received(), "4/a 3@14");
 }
 
 #[test]
