@@ -95,18 +95,28 @@ interface Znode extends Omit<ZnodeChild, 'Name'> {
   MoreChildren: boolean;
 }
 
-interface ServiceSummary {
+interface ServiceHealth {
   Name: string;
-  Kind?: string;
-  Tags: string[] | null;
-  /** The node of each instance. */
+  /** The node of each instance. A `HealthSummary` has only failing nodes, and those of the servers. */
   Nodes: string[] | null;
-  ExternalSources: string[] | null;
   InstanceCount: number;
   InstancesPassing: number;
   InstancesWarning: number;
   InstancesCritical: number;
   InstancesInMaintenance: number;
+}
+
+interface ServiceSummary extends ServiceHealth {
+  Kind?: string;
+  Tags: string[] | null;
+  ExternalSources: string[] | null;
+}
+
+interface HealthSummary {
+  Services: ServiceHealth[];
+  Nodes: { Node: string; InstanceCount: number }[];
+  /** Those that are not passing. */
+  Checks: (HealthCheck & Indexes)[];
 }
 
 /** A check in a registration. Exactly one of the targets is set. */
@@ -816,6 +826,7 @@ interface Reads {
   /** With `?node`, only those of the node's sessions. */
   '/v1/internal/ui/locks': LockedKeys;
   '/v1/internal/ui/node/': FullNode | null;
+  '/v1/internal/ui/health-summary': HealthSummary;
   '/v1/internal/ui/nodes': FullNode[];
   '/v1/internal/ui/oidc-auth-methods': ProviderMethod[];
   '/v1/connect/intentions': Intention[];

@@ -49,11 +49,14 @@ test('the start page shows what is wrong, the worst first, and leads to it', asy
     (await page.locator('.row-link > span').allTextContents()).join() === 'db');
 });
 
-test('a problem is shown before its checks arrive', async (t) => {
+test('the start page reads summaries, and no list of all checks or nodes', async (t) => {
   const page = await openWith(t, ROOT, '/unused');
-  await page.route('**/v1/health/state/any?*', (route) => route.fulfill({ json: [] }));
+  const paths = new Set();
+  page.on('request', (request) => paths.add(new URL(request.url()).pathname));
   await page.goto(`${agent.url}/ui/`);
   await page.locator('.problems').getByRole('link', { name: 'mail' }).waitFor();
+  assert.ok(paths.has('/v1/internal/ui/health-summary'));
+  for (const list of ['/v1/health/state/any', '/v1/catalog/nodes', '/v1/internal/ui/services']) assert.ok(!paths.has(list), list);
 });
 
 test('changes appear while the page is open, and stay when the user returns', async (t) => {

@@ -15,7 +15,8 @@ const REFUSALS = [400, 403, 404, 409];
 /** Reads that change only with the catalog. */
 const CATALOG = [
   '/v1/catalog/nodes', '/v1/health/state/',
-  '/v1/internal/ui/catalog-overview', '/v1/internal/ui/node/', '/v1/internal/ui/services',
+  '/v1/internal/ui/catalog-overview', '/v1/internal/ui/health-summary',
+  '/v1/internal/ui/node/', '/v1/internal/ui/services',
 ];
 
 /** @typedef {{ topic: 'kv' | 'catalog', prefix: string }} Subject */

@@ -22,14 +22,15 @@ import { holdingOf } from './locks/parts.js';
 import { SemaphoreReader } from './locks/semaphores.js';
 import { sessionList } from './locks/sessions.js';
 
-/** Selects the checks of nodes that say that something is wrong. */
-const NODE_PROBLEMS = 'ServiceID == "" and Status != "passing"';
+/** Selects the checks of nodes. */
+const OF_NODES = { filter: 'ServiceID == ""' };
 
 /** @param {import('../page.js').Page} page */
 export default function locks(page) {
   const sessions = page.watch('/v1/session/list');
   const keys = page.watch('/v1/internal/ui/locks');
-  const problems = page.watch('/v1/health/state/', { name: 'any', query: { filter: NODE_PROBLEMS } });
+  const critical = page.watch('/v1/health/state/', { name: 'critical', query: OF_NODES });
+  const warning = page.watch('/v1/health/state/', { name: 'warning', query: OF_NODES });
   const semaphores = new SemaphoreReader(page);
   const seen = new FirstSeen(`locks.${page.datacenter}`);
 
@@ -39,12 +40,13 @@ export default function locks(page) {
     isComplete: semaphores.found.isComplete,
   });
 
-  const problemsByNode = cached((/** @type {HealthCheck[]} */ checks) => Map.groupBy(checks, ({ Node }) => Node));
+  const problemsByNode = cached((/** @type {HealthCheck[][]} */ ...lists) => Map.groupBy(lists.flat(), ({ Node }) => Node));
+  const nodeProblems = () => critical.answer && warning.answer && problemsByNode(critical.answer.data, warning.answer.data);
   /** @param {string} node */
   function healthOfNode(node) {
-    const { answer } = problems;
-    if (!answer || answer.isFiltered || node === '') return undefined;
-    return healthOf(problemsByNode(answer.data).get(node) ?? []);
+    const problems = nodeProblems();
+    if (!problems || critical.answer?.isFiltered || warning.answer?.isFiltered || node === '') return undefined;
+    return healthOf(problems.get(node) ?? []);
   }
 
   const takeNote = cached((/** @type {import('./locks/overview.js').Overview} */ { sessions: all, locks }, /** @type {Date} */ time) => {
@@ -69,7 +71,7 @@ export default function locks(page) {
       { value: '', title: say.locks, count: state.overview.locks.length },
       { value: 'sessions', title: say.sessions, count: all.length },
     ]));
-    const isKnown = state.isComplete && (problems.answer ?? problems.error) !== undefined;
+    const isKnown = state.isComplete && [critical, warning].every((watch) => (watch.answer ?? watch.error) !== undefined);
     const list = lists[isLocks ? 'locks' : 'sessions'];
     return [
       // `loaded` shows this notice too, but only once the blocking query of the sessions has ended.
@@ -78,7 +80,7 @@ export default function locks(page) {
       answer?.isFiltered && notice(say.someKeys),
       answer?.data.Truncated && notice(say.tooMany(answer.data.Locks.length)),
       // Servers of older releases do not know the locks. The sessions are still shown.
-      error !== undefined && !answer && isLocks ? filters : list(state.overview, problems.answer?.data, isKnown, filters),
+      error !== undefined && !answer && isLocks ? filters : list(state.overview, nodeProblems(), isKnown, filters),
     ];
   }
 

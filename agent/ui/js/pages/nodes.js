@@ -12,7 +12,7 @@ import { compareNames, number } from '../i18n.js';
 import { outage } from '../outage.js';
 import { say } from '../text/nodes.js';
 import { FAILED, LEFT, MemberHistory, releaseNotice, releaseOf } from './node/members.js';
-import { AGENT_CHECK, FAILING_NODES, causeOf, reasonOf } from './node/reason.js';
+import { AGENT_CHECK, causeOf, reasonOf } from './node/reason.js';
 import { SERVERS } from './service/instance.js';
 
 /** What runs on a node: a server, another agent, or no agent. */
@@ -33,9 +33,8 @@ const ROLES = /** @type {const} */ (['server', 'client', 'none']);
 /** @param {import('../page.js').Page} page */
 export default function nodes(page) {
   // The status of a node changes more often than the list, so it comes first.
-  const failing = page.watch('/v1/health/state/', { name: 'any', query: { filter: FAILING_NODES } });
+  const summary = page.watch('/v1/internal/ui/health-summary');
   const list = page.watch('/v1/catalog/nodes');
-  const services = page.watch('/v1/internal/ui/services');
   const members = page.hasOwnAgent ? page.watch('/v1/agent/members') : undefined;
   const history = new MemberHistory(page);
   /** Names of the nodes whose agents do not respond. */
@@ -52,7 +51,7 @@ export default function nodes(page) {
       { name: 'name', title: () => say.node, width: 'minmax(0, 3fr)', cell: nodeCell, compare: byName },
       { name: 'health', title: () => say.health, width: '7rem', cell: ({ health }) => badge(health), compare: byHealth, narrow: 'side' },
       { name: 'reason', title: () => say.reason, width: 'minmax(0, 4fr)', cell: reasonCell, narrow: 'below' },
-      { name: 'services', title: () => say.services, width: '6rem', cell: (row) => services.answer && number(row.services), compare: byServices, narrow: 'hidden' },
+      { name: 'services', title: () => say.services, width: '6rem', cell: (row) => summary.answer && number(row.services), compare: byServices, narrow: 'hidden' },
       { name: 'role', title: () => say.role, width: '6rem', cell: ({ role }) => say[role], compare: byRole, narrow: 'hidden' },
       ...(page.hasOwnAgent ? [release] : []),
     ],
@@ -75,17 +74,17 @@ export default function nodes(page) {
 
   /**
    * @param {CatalogNode[]} nodes
-   * @param {HealthCheck[]} checks those of nodes that are not passing
+   * @param {HealthSummary} health
    */
-  function view(nodes, checks) {
+  function view(nodes, health) {
     if (nodes.length === 0) return emptyList(list, 'node:read', empty(say.noNodes, say.noNodesText));
-    const all = described(nodes, checks, services.answer?.data, members?.answer?.data);
+    const all = described(nodes, health, members?.answer?.data);
     dead = all.filter(({ isDead }) => isDead).map(({ name }) => name).join();
     const { filter, shown } = filtered(found(all, page.state('q'), page.state('role')));
     const reset = h('a.button', { href: page.linkTo({ q: '', health: '', role: '' }) }, say.showAll);
     return [
       releaseNotice(page, members?.answer?.data ?? []),
-      services.answer?.isFiltered && !list.answer?.isFiltered && notice(say.someServices),
+      summary.answer?.isFiltered && !list.answer?.isFiltered && notice(say.someServices),
       h('div.filters', search(page, say.search), filter, roleFilter(page, all)),
       shown.length > 0 ? rows(shown) : empty(say.noMatches, '', reset),
     ];
@@ -95,15 +94,15 @@ export default function nodes(page) {
 
   function content() {
     const known = members?.answer?.data;
-    if (!outage() || !known?.length || (list.answer && failing.answer)) return loadedTogether([list, failing], view);
-    return [notice(say.onlyMembers), view(asNodes(known), NO_CHECKS)];
+    if (!outage() || !known?.length || (list.answer && summary.answer)) return loadedTogether([list, summary], view);
+    return [notice(say.onlyMembers), view(asNodes(known), NO_HEALTH)];
   }
 
   return () => [heading(page, { title: say.title }), content()];
 }
 
-/** @type {HealthCheck[]} */
-const NO_CHECKS = [];
+/** @type {HealthSummary} */
+const NO_HEALTH = { Services: [], Nodes: [], Checks: [] };
 
 /**
  * Describes a member like a node of the catalog.
@@ -117,18 +116,15 @@ function nodeOf({ Name, Addr, Tags }) {
 
 /**
  * @param {CatalogNode[]} nodes
- * @param {HealthCheck[]} failing
- * @param {ServiceSummary[]} [services]
+ * @param {HealthSummary} summary
  * @param {Member[]} [members]
  * @returns {NodeRow[]}
  */
-function describe(nodes, failing, services = [], members = []) {
-  const checks = Map.groupBy(failing, ({ Node }) => Node);
+function describe(nodes, { Services, Nodes, Checks }, members = []) {
+  const checks = Map.groupBy(Checks.filter(({ ServiceID }) => ServiceID === ''), ({ Node }) => Node);
   const byName = new Map(members.map((member) => [member.Name, member]));
-  const servers = new Set(services.find(({ Name }) => Name === SERVERS)?.Nodes);
-  /** @type {Map<string, number>} */
-  const instances = new Map();
-  for (const name of services.flatMap(({ Nodes }) => Nodes ?? [])) instances.set(name, (instances.get(name) ?? 0) + 1);
+  const servers = new Set(Services.find(({ Name }) => Name === SERVERS)?.Nodes);
+  const instances = new Map(Nodes.map(({ Node, InstanceCount }) => [Node, InstanceCount]));
   return nodes.map((node) => {
     const name = node.Node;
     const member = byName.get(name);

@@ -1,8 +1,7 @@
 /** The start page: what is wrong in the namespace and in the datacenter, its servers, and what has changed lately. */
 
 import { heading } from '../components/heading.js';
-import { emptyList } from '../components/state.js';
-import { loadedTogether } from '../components/together.js';
+import { emptyList, loaded } from '../components/state.js';
 import { cached, h } from '../dom.js';
 import { outage } from '../outage.js';
 import { say } from '../text/overview.js';
@@ -17,9 +16,7 @@ import { countAll, nodeHealth, totals } from './overview/totals.js';
 
 /** @param {import('../page.js').Page} page */
 export default function overview(page) {
-  const services = page.watch('/v1/internal/ui/services');
-  const failing = page.watch('/v1/health/state/', { name: 'any', query: { filter: 'Status != "passing"' } });
-  const nodes = page.watch('/v1/catalog/nodes');
+  const summary = page.watch('/v1/internal/ui/health-summary');
   const checks = page.watch('/v1/internal/ui/catalog-overview');
   // Read only the servers, the failed agents and those with another release. There may be thousands
   // of other members.
@@ -37,22 +34,17 @@ export default function overview(page) {
   const healthOfNodes = cached(nodeHealth);
   const counts = cached(countAll);
 
-  /**
-   * @param {ServiceSummary[]} all
-   * @param {(HealthCheck & Indexes)[]} reported checks that are not passing
-   * @param {CatalogNode[]} list
-   */
-  function view(all, reported, list) {
+  /** @param {HealthSummary} data */
+  function view({ Services: all, Nodes: list, Checks: reported }) {
     if (all.length === 0 && list.length === 0) {
-      return emptyList(services, 'service:read', [h('p.muted', say.emptyNamespace(page.namespace)), findings.view()]);
+      return emptyList(summary, 'service:read', [h('p.muted', say.emptyNamespace(page.namespace)), findings.view()]);
     }
-    const isOutdated = outage() !== undefined || [services, failing, nodes].some((watch) => watch.isOutdated);
+    const isOutdated = outage() !== undefined || summary.isOutdated;
     const bad = isOutdated && page.hasOwnAgent ? completed(reported, members?.answer?.data) : reported;
     const byNode = healthOfNodes(list, bad);
     const dead = bad.filter(({ CheckID }) => CheckID === AGENT_CHECK).map(({ Node }) => Node);
     const known = history.members(dead.join());
-    const oldest = Math.min(...[services, failing, nodes].map(({ answer }) => answer?.time.getTime() ?? Infinity));
-    changes.observe(all, byNode, servers.leader(), new Date(oldest));
+    changes.observe(all, byNode, servers.leader(), summary.answer?.time ?? new Date());
     // Say that all is healthy only if this holds for the other namespaces too.
     const only = findings.areOthersHealthy() ? '' : page.namespace;
     return [
@@ -60,7 +52,7 @@ export default function overview(page) {
       totals(page, counts(all, byNode, bad), checks, isOutdated, only),
       h('div.overview',
         h('div.attention',
-          h('section.panel', h('h2', say.attention), problemList(page, problems(all, bad), known, isOutdated, only)),
+          h('section.panel', h('h2', say.attention), problemList(page, problems(all, list, bad), known, isOutdated, only)),
           findings.view()),
         h('div.sidebar-panels', serverPanel(), syncs(all)),
         h('section.panel.changes', h('h2', say.changes), changes.view(known, history.missing))),
@@ -71,8 +63,8 @@ export default function overview(page) {
 
   return () => [
     heading(page, { title: say.title }),
-    loadedTogether([services, failing, nodes], view),
+    loaded(summary, view),
     // Gossip knows the servers even if the agent has no data of the catalog.
-    outage() && members && [services, failing, nodes].some(({ answer }) => !answer) && [serverPanel(), findings.view()],
+    outage() && members && !summary.answer && [serverPanel(), findings.view()],
   ];
 }

@@ -65,7 +65,7 @@ export default function services(page) {
 /**
  * Returns the number of instances with each health.
  *
- * @param {ServiceSummary} service
+ * @param {ServiceHealth} service
  * @returns {Record<Health, number>}
  */
 export function countsOf(service) {
@@ -80,7 +80,7 @@ export function countsOf(service) {
 /**
  * Returns the most urgent health of the instances.
  *
- * @param {ServiceSummary} service
+ * @param {ServiceHealth} service
  * @returns {Health}
  */
 export function healthOf(service) {

@@ -3,9 +3,6 @@
 import { URGENCY, healthOf, isMaintenance } from '../../components/health.js';
 import { say } from '../../text/nodes.js';
 
-/** Selects the checks that say what is wrong with a node itself. */
-export const FAILING_NODES = 'ServiceID == "" and Status != "passing"';
-
 /** The check of a node with an agent. It is critical while the agent does not respond. */
 export const AGENT_CHECK = 'serfHealth';
 

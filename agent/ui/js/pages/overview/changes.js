@@ -81,7 +81,7 @@ export function recentChanges(page) {
   /** @type {Entry[]} */
   let entries = [];
 
-  const compare = cached((/** @type {ServiceSummary[]} */ services, /** @type {Map<string, Health>} */ nodes) => {
+  const compare = cached((/** @type {ServiceHealth[]} */ services, /** @type {Map<string, Health>} */ nodes) => {
     const log = logOf(page.scope);
     const states = statesOf(services, nodes);
     if (log.states) {
@@ -106,10 +106,10 @@ export function recentChanges(page) {
     /**
      * Compares the current data with what was known before.
      *
-     * @param {ServiceSummary[]} services
+     * @param {ServiceHealth[]} services
      * @param {Map<string, Health>} nodes
      * @param {string | undefined} leader
-     * @param {Date} time when the oldest of these data arrived
+     * @param {Date} time when these data arrived
      */
     observe(services, nodes, leader, time) {
       compare(services, nodes);
@@ -148,7 +148,7 @@ export function recentChanges(page) {
 }
 
 /**
- * @param {ServiceSummary[]} services
+ * @param {ServiceHealth[]} services
  * @param {Map<string, Health>} nodes
  * @returns {Map<string, Known>}
  */

@@ -27,25 +27,23 @@ const SHOWN = 10;
  * Finds all problems. If only the checks of a node fail, its services are left out. But a service
  * is included if clients cannot use any of its instances.
  *
- * @param {ServiceSummary[]} services
+ * @param {ServiceHealth[]} services
+ * @param {HealthSummary['Nodes']} nodes
  * @param {(HealthCheck & Indexes)[]} failing all checks that are not passing
  * @returns {Problem[]}
  */
-export function problemsOf(services, failing) {
+export function problemsOf(services, nodes, failing) {
   const ofNodes = Map.groupBy(failing.filter(({ ServiceID }) => ServiceID === ''), ({ Node }) => Node);
   const ofServices = Map.groupBy(failing.filter(({ ServiceID }) => ServiceID !== ''), ({ ServiceName }) => ServiceName);
-  /** @type {Map<string, number>} */
-  const instances = new Map();
+  const instances = new Map(nodes.map(({ Node, InstanceCount }) => [Node, InstanceCount]));
   /** @type {Problem[]} */
   const problems = [];
   for (const service of services) {
-    for (const node of service.Nodes ?? []) instances.set(node, (instances.get(node) ?? 0) + 1);
     const health = healthOf(service);
     if (health === 'passing') continue;
     const counts = countsOf(service);
     const isDown = counts.passing + counts.warning === 0;
     const own = ofServices.get(service.Name) ?? [];
-    // The checks arrive later than the services. Until then, nothing explains a new problem.
     const isOfNode = own.length === 0 && service.Nodes?.some((node) => ofNodes.has(node));
     if (isOfNode && !(isDown && health === 'critical')) continue;
     const explaining = own.filter((check) => healthOfChecks([check]) === health);

@@ -17,7 +17,7 @@ const SERVICE = 'muster-sync';
  */
 export function syncPanel(page) {
   const instances = cached(() => page.watch('/v1/health/service/', { name: SERVICE }));
-  const exists = cached((/** @type {ServiceSummary[]} */ all) => all.some(({ Name }) => Name === SERVICE));
+  const exists = cached((/** @type {ServiceHealth[]} */ all) => all.some(({ Name }) => Name === SERVICE));
 
   /** @param {ServiceInstance} instance */
   function row({ Node, Service, Checks }) {
@@ -36,7 +36,7 @@ export function syncPanel(page) {
       h('p.muted', isStopped ? say.syncStopped : check.Notes.split('\n', 2).join(' · ')));
   }
 
-  return (/** @type {ServiceSummary[]} */ services) => exists(services) && h('section.panel.syncs',
+  return (/** @type {ServiceHealth[]} */ services) => exists(services) && h('section.panel.syncs',
     h('h2', say.syncs),
     h('ul.servers', instances().answer?.data.toSorted((a, b) => compareNames(a.Service.ID, b.Service.ID)).map(row)));
 }

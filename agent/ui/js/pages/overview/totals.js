@@ -13,7 +13,7 @@ import { countsOf, healthOf } from '../services.js';
 /**
  * Returns the health of each node.
  *
- * @param {CatalogNode[]} nodes
+ * @param {HealthSummary['Nodes']} nodes
  * @param {HealthCheck[]} failing all checks that are not passing
  * @returns {Map<string, Health>} by name
  */
@@ -25,7 +25,7 @@ export function nodeHealth(nodes, failing) {
 /**
  * Counts everything by health. Healthy checks are left out, because there is no list of them.
  *
- * @param {ServiceSummary[]} services
+ * @param {ServiceHealth[]} services
  * @param {Map<string, Health>} nodes
  * @param {HealthCheck[]} failing all checks that are not passing
  */
