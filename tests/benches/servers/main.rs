@@ -112,6 +112,9 @@ impl Bench<'_> {
         if self.options.has("nacos") && matches!(kind, Kind::Muster | Kind::Redis | Kind::Rnacos) {
             protocols::nacos::run(self, table).await?;
         }
+        if self.options.has("deployment") && matches!(kind, Kind::Muster | Kind::Nacos) {
+            measurements::deployment::run(self, table).await?;
+        }
         if matches!(
             kind,
             Kind::Rnacos | Kind::ZooKeeper | Kind::Nacos | Kind::Eureka | Kind::ConfigServer
@@ -165,6 +168,12 @@ impl Bench<'_> {
     async fn with_own_servers(&self, table: &mut Table) -> Result<(), String> {
         if self.options.has("health") {
             large_catalog::run(self, table).await?;
+        }
+        if self.options.has("start-page") && self.program.kind == Kind::Muster {
+            measurements::start_page::run(self, table).await?;
+        }
+        if self.options.has("overload") {
+            measurements::overload::run(self, table).await?;
         }
         if self.options.has("dns") {
             dns::run(self, table).await?;

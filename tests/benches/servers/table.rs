@@ -19,6 +19,10 @@ pub(crate) struct Figures {
     pub(crate) cpu_percent: Option<f64>,
     /// Resident memory in KiB per waiting blocking query, instance or process.
     pub(crate) each_kib: Option<f64>,
+    /// Megabytes that clients have received.
+    pub(crate) to_clients_mb: Option<f64>,
+    /// Megabytes that the server has sent to client agents.
+    pub(crate) to_agents_mb: Option<f64>,
     /// Time of an fdatasync just before the measurement, in microseconds.
     pub(crate) sync_us: Option<f64>,
 }
@@ -45,13 +49,15 @@ impl Figures {
 
 type Column = (&'static str, fn(&Figures) -> Option<f64>);
 
-const COLUMNS: [Column; 7] = [
+const COLUMNS: [Column; 9] = [
     ("ops/s", |figures| figures.ops_s),
     ("p50 us", |figures| figures.p50_us),
     ("p99 us", |figures| figures.p99_us),
     ("cpu us/op", |figures| figures.cpu_us),
     ("cpu %", |figures| figures.cpu_percent),
     ("KiB each", |figures| figures.each_kib),
+    ("MB to clients", |figures| figures.to_clients_mb),
+    ("MB to agents", |figures| figures.to_agents_mb),
     ("fdatasync us", |figures| figures.sync_us),
 ];
 

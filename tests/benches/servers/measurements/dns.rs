@@ -21,8 +21,8 @@ const LOST: Duration = Duration::from_secs(5);
 const RESPONSE_BYTES: usize = 512;
 /// The header of a query after its id: recursion desired, and one question (RFC 1035 §4.1.1).
 const HEADER: [u8; 10] = [1, 0, 0, 1, 0, 0, 0, 0, 0, 0];
-/// The end of a question: the root label, type SRV and class IN.
-const SRV: [u8; 5] = [0, 0, 33, 0, 1];
+pub(crate) const TYPE_A: u8 = 1;
+const TYPE_SRV: u8 = 33;
 
 pub(crate) async fn run(bench: &Bench<'_>, table: &mut Table) -> Result<(), String> {
     let cluster = Cluster::start(bench.program, 1, &bench.dir.join("dns")).await?;
@@ -32,6 +32,18 @@ pub(crate) async fn run(bench: &Bench<'_>, table: &mut Table) -> Result<(), Stri
     bench.measure(&cluster, &target, Work::Resolve, USUAL, &what, table).await?;
     cluster.stop();
     Ok(())
+}
+
+/// Returns a query for the records of a service.
+pub(crate) fn query(id: u16, service: &str, record_type: u8) -> Vec<u8> {
+    let mut query = [&id.to_be_bytes()[..], &HEADER].concat();
+    for label in [service, "service", "consul"] {
+        query.push(label.len() as u8);
+        query.extend_from_slice(label.as_bytes());
+    }
+    // The root label, the type, and class IN.
+    query.extend_from_slice(&[0, 0, record_type, 0, 1]);
+    query
 }
 
 /// A DNS client with its own socket.
@@ -59,12 +71,7 @@ impl Resolver {
     /// Returns the number of SRV records of a service.
     pub(crate) async fn count(&mut self, service: &str) -> Result<u16, String> {
         self.id = self.id.wrapping_add(1);
-        let mut query = [&self.id.to_be_bytes()[..], &HEADER].concat();
-        for label in [service, "service", "consul"] {
-            query.push(label.len() as u8);
-            query.extend_from_slice(label.as_bytes());
-        }
-        query.extend_from_slice(&SRV);
+        let query = query(self.id, service, TYPE_SRV);
         let failed = |cause: &dyn std::fmt::Display| format!("DNS query for {service}: {cause}");
         self.socket.send(&query).await.map_err(|cause| failed(&cause))?;
         let mut response = [0; RESPONSE_BYTES];

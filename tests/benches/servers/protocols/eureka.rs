@@ -23,7 +23,7 @@ const PER_APP: u64 = 100;
 const INTERVAL: Duration = Duration::from_secs(30);
 /// Time after which the registrations have left the delta.
 const SETTLE: Duration = Duration::from_secs(3);
-pub(super) const HEADERS: &str =
+pub(crate) const HEADERS: &str =
     "Content-Type: application/json\r\nAccept: application/json\r\nAccept-Encoding: gzip\r\n";
 
 /// A client's action for the instance whose turn it is.

@@ -149,12 +149,12 @@ async fn over_http(bench: &Bench<'_>, table: &mut Table) -> Result<(), String> {
 }
 
 /// Returns the first message of a connection. With a table of abilities, the server confirms it.
-pub(super) fn setup() -> Value {
+pub(crate) fn setup() -> Value {
     json!({"clientVersion": "Nacos-Java-Client:v2.5.1", "abilityTable": {},
         "labels": {"source": "sdk", "module": "naming"}})
 }
 
-pub(super) async fn session(to: SocketAddr) -> Result<(NacosConnection, NacosStream), String> {
+pub(crate) async fn session(to: SocketAddr) -> Result<(NacosConnection, NacosStream), String> {
     let connection = NacosConnection::connect(to).await?;
     let mut stream = connection.set_up(&setup()).await?;
     stream.next_push().await?;
@@ -162,7 +162,7 @@ pub(super) async fn session(to: SocketAddr) -> Result<(NacosConnection, NacosStr
 }
 
 /// Returns the registration of a Spring application by the client with this number.
-pub(super) fn registration(service: u64, client: u64, weight: u64) -> Value {
+pub(crate) fn registration(service: u64, client: u64, weight: u64) -> Value {
     let [.., a, b] = client.to_be_bytes();
     json!({"namespace": "public", "groupName": "DEFAULT_GROUP",
         "serviceName": format!("web-{service}"), "type": "registerInstance", "instance": {
@@ -170,7 +170,7 @@ pub(super) fn registration(service: u64, client: u64, weight: u64) -> Value {
         "metadata": {"preserved.register.source": "SPRING_CLOUD"}}})
 }
 
-pub(super) async fn subscribe(connection: &NacosConnection, service: u64) -> Result<(), String> {
+pub(crate) async fn subscribe(connection: &NacosConnection, service: u64) -> Result<(), String> {
     let request = json!({"namespace": "public", "groupName": "DEFAULT_GROUP", "clusters": "",
         "serviceName": format!("web-{service}"), "subscribe": true});
     ask_until_admitted(connection, "SubscribeServiceRequest", &request).await
@@ -195,7 +195,7 @@ async fn ask_until_admitted(
 }
 
 /// Acknowledges pushes, so that the server keeps the connection.
-pub(super) async fn acknowledge(mut stream: NacosStream) {
+pub(crate) async fn acknowledge(mut stream: NacosStream) {
     while stream.next_push().await.is_ok() {}
 }
 

@@ -8,6 +8,7 @@ mod spring;
 
 use std::time::Duration;
 
+pub(crate) use self::nacos::grpc_address;
 use crate::clients::http::Http;
 use crate::clients::target::Target;
 use crate::load::{self, Run, Stepper};

@@ -145,7 +145,7 @@ fn post(path_and_body: fn(u64) -> (String, String)) -> HttpRequests {
 }
 
 /// Muster serves gRPC on its HTTP port too.
-fn grpc_address(server: &Cluster) -> SocketAddr {
+pub(crate) fn grpc_address(server: &Cluster) -> SocketAddr {
     let http = server.protocol_addresses()[0];
     let offset = if server.kind() == Kind::Nacos { NACOS_GRPC_OFFSET } else { 0 };
     SocketAddr::new(http.ip(), http.port() + offset)
