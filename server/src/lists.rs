@@ -46,10 +46,11 @@ impl ListContext<'_> {
     /// If two releases hash differently, an agent that moves between them only gets one whole list.
     pub(crate) fn hash(&self, definition: impl Hash) -> u64 {
         let mut hasher = DefaultHasher::new();
-        // Another cluster has other rows under the same indexes. Without an id of the cluster, a list
-        // is only known to the process that has sent it.
+        // Another cluster has other rows under the same indexes, and its settings can give it the same
+        // id. Without a root certificate, a list is only known to the process that has sent it.
         let authority = self.state.connect();
-        authority.as_ref().map(|it| &it.cluster_id).ok_or(self.process).hash(&mut hasher);
+        let root = authority.as_ref().and_then(|it| Some((it.create_index, &it.roots.first()?.id)));
+        root.ok_or(self.process).hash(&mut hasher);
         (self.state.epoch(), definition).hash(&mut hasher);
         if let Some(identity) = self.subject.identity() {
             identity.default_allow.hash(&mut hasher);
