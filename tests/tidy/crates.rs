@@ -94,6 +94,7 @@ const RULES: &[(&str, &[&str], &[&str])] = &[
         "sim",
         &[
             "model",
+            "cluster",
             "rt",
             "tls",
             "net",

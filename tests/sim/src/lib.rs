@@ -45,5 +45,5 @@ pub use history::Counts;
 pub use run::{Report, run};
 pub use scenario::{Faults, Scenario};
 pub use server::planted::Bug;
-pub use storm::{StormReport, storm};
+pub use storm::{StormReport, Traffic, storm};
 pub use zookeeper_core::planted::Bug as ZooKeeperBug;

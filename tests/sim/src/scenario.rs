@@ -25,6 +25,9 @@ pub struct Scenario {
     pub publishers: usize,
     /// Whether clients also use transactions on ranges, the history, client leases and lock queues.
     pub has_revisions: bool,
+    /// Whether the servers create a root certificate, by which agents recognise the cluster. Its key
+    /// comes from the system's random source, so the same seed does not produce the same bytes.
+    pub has_authority: bool,
     /// Number of clients of ZooKeeper's protocol.
     pub zookeeper_clients: usize,
     /// Minimum and maximum pause of a client between requests, in milliseconds.
@@ -193,6 +196,7 @@ impl Scenario {
             restorers: 0,
             publishers: 0,
             has_revisions: false,
+            has_authority: false,
             zookeeper_clients: 0,
             think_ms: (0, 120),
             snapshot_every: 20 + seed % 7 * 40,

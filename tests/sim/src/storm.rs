@@ -3,13 +3,14 @@
 //! The network between the agents and the servers fails for a while. Meanwhile, clients change the
 //! services of every agent. Then the network works again, and the leader crashes at the same
 //! moment. The agents use the real client for servers ([`net::Client`]) and the real schedule of
-//! anti-entropy.
+//! anti-entropy. Their programs follow services.
 //!
 //! Work takes no virtual time by itself. The simulation therefore adds processor time for each
 //! message from an agent, and a server handles these messages one after another. Raft's messages do
 //! not wait for them, because Raft has its own thread.
 
 mod agent;
+mod follower;
 mod processor;
 
 use std::io;
@@ -26,6 +27,8 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use self::agent::{Crowd, SERVICES, start_agent};
+use self::follower::CHANGING_AGENTS;
+pub use self::processor::Traffic;
 use self::processor::{Busy, Processor};
 use crate::disk::Death;
 use crate::net::{address, node_id};
@@ -33,7 +36,7 @@ use crate::scenario::{Faults, Scenario};
 use crate::world::{Running, World};
 
 /// Number of servers.
-const SERVERS: u8 = 3;
+const SERVERS: u8 = 5;
 /// Number of elections without agents, and also the number with agents. An odd number has a median.
 const ROUNDS: u16 = 3;
 /// How long the network fails.
@@ -52,7 +55,7 @@ const DELAY: Duration = Duration::from_millis(1);
 const BUFFER: usize = 64 << 10;
 
 /// The results of the simulation.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub struct StormReport {
     /// Median time of an election without agents.
     pub quiet: Duration,
@@ -63,8 +66,13 @@ pub struct StormReport {
     pub further_elections: u64,
     /// Longest time that a message waited for the processor of a server.
     pub longest_wait: Duration,
-    /// Longest time until all changed services were in the catalog.
+    /// Longest time until all changed services were in the catalog, and known to their followers.
     pub registered: Duration,
+    /// The traffic of each server in each second of the last round, from the end of the outage. The
+    /// new leader comes first.
+    pub traffic: Vec<Vec<Traffic>>,
+    /// The leader's share of the bytes that the servers send while only followed services change.
+    pub leader_share: f64,
 }
 
 /// The network between agents and servers.
@@ -89,6 +97,11 @@ impl AgentNetwork {
         if let Some(before) = std::mem::replace(&mut *current, links) {
             before.cancel();
         }
+    }
+
+    /// Returns the longest wait and the traffic of each server since the last call.
+    fn take_measurements(&self) -> (Vec<Duration>, Vec<Vec<Traffic>>) {
+        self.processors.iter().map(|processor| processor.take_measurement()).unzip()
     }
 
     /// Returns a running server with its processor, and a token that is cancelled when the network
@@ -134,7 +147,8 @@ impl SimNetwork for AgentNetwork {
     }
 }
 
-/// Simulates this number of agents and measures the elections.
+/// Simulates this number of agents and measures the elections. The first `following` of them follow
+/// services.
 ///
 /// # Errors
 /// Returns an error if an election or the registrations take too long, or if a registration is
@@ -142,29 +156,30 @@ impl SimNetwork for AgentNetwork {
 ///
 /// # Panics
 /// Panics if the thread of the simulation cannot be started.
-pub fn storm(seed: u64, agents: u16) -> Result<StormReport, String> {
+pub fn storm(seed: u64, agents: u16, following: u16) -> Result<StormReport, String> {
     let thread = std::thread::Builder::new().name("storm".to_owned());
-    let run = move || server::sim::run(seed, play(seed, agents));
+    let run = move || server::sim::run(seed, play(seed, agents, following));
     let joined = thread.spawn(run).expect("a thread").join();
     joined.unwrap_or_else(|_| Err("the simulation has panicked".to_owned()))
 }
 
-async fn play(seed: u64, agents: u16) -> Result<StormReport, String> {
+async fn play(seed: u64, agents: u16, following: u16) -> Result<StormReport, String> {
     let scenario = Scenario {
         voters: SERVERS,
         spares: 0,
         snapshot_every: 1_000_000,
         drift_ppm: 0,
+        has_authority: true,
         faults: Faults::NONE,
         ..Scenario::new(seed)
     };
     let world = World::new(scenario);
-    let played = rounds(&world, agents).await;
+    let played = rounds(&world, agents, following).await;
     world.tasks.stop();
     played.map_err(|what| format!("{what}; the end of the story:\n{}", world.trace.tail()))
 }
 
-async fn rounds(world: &Arc<World>, agents: u16) -> Result<StormReport, String> {
+async fn rounds(world: &Arc<World>, agents: u16, following: u16) -> Result<StormReport, String> {
     for number in 1..=SERVERS {
         world.add(number, true)?;
         world.start(number).await;
@@ -187,37 +202,61 @@ async fn rounds(world: &Arc<World>, agents: u16) -> Result<StormReport, String> 
 
     let network = AgentNetwork::new(world);
     net::sim::use_network(Arc::clone(&network) as Arc<dyn SimNetwork>);
-    let crowd = Crowd::new(world, agents);
+    let crowd = Crowd::new(world, agents, following);
     for number in 0..agents {
         start_agent(&crowd, number, world);
         // Let the agents register one after another, because this phase is not measured.
         sleep(Duration::from_millis(5)).await;
     }
     registered(world, &crowd).await?;
-    network.processors.iter().for_each(|processor| processor.forget_waits());
+    let leader_share = leader_share(world, &crowd, &network).await?;
 
+    let (mut longest_wait, mut traffic) = (Duration::ZERO, Vec::new());
     let (mut stormy, mut slowest, mut further_elections) = (Vec::new(), Duration::ZERO, 0);
     for _ in 0..ROUNDS {
         network.set_working(false);
-        crowd.change_services();
+        crowd.change_services(agents);
         sleep(OUTAGE).await;
         network.set_working(true);
+        network.take_measurements();
         let began = Instant::now();
         let (dead, took, term) = election(world).await?;
         stormy.push(took);
         registered(world, &crowd).await?;
         slowest = slowest.max(began.elapsed());
-        further_elections += new_leader(world, 0).await?.1 - term;
+        let (leader, last_term) = new_leader(world, 0).await?;
+        further_elections += last_term - term;
+        let waits;
+        (waits, traffic) = network.take_measurements();
+        traffic.swap(0, usize::from(leader) - 1);
+        longest_wait = waits.into_iter().fold(longest_wait, Duration::max);
         restart(world, dead).await;
     }
-    let waits = network.processors.iter().map(|processor| processor.longest_wait());
     Ok(StormReport {
         quiet: median(quiet),
         stormy: median(stormy),
         further_elections,
-        longest_wait: waits.max().unwrap_or_default(),
+        longest_wait,
         registered: slowest,
+        traffic,
+        leader_share,
     })
+}
+
+/// Changes the followed services, and returns the leader's share of the bytes that agents get.
+async fn leader_share(world: &World, crowd: &Crowd, network: &AgentNetwork) -> Result<f64, String> {
+    network.take_measurements();
+    crowd.change_services(CHANGING_AGENTS);
+    followed(crowd).await?;
+    let sum = |seconds: &Vec<Traffic>| seconds.iter().map(|it| it.sent_bytes as f64).sum();
+    let sent: Vec<f64> = network.take_measurements().1.iter().map(sum).collect();
+    let (leader, _) = new_leader(world, 0).await?;
+    Ok(sent[usize::from(leader) - 1] / sent.iter().sum::<f64>())
+}
+
+async fn followed(crowd: &Crowd) -> Result<(), String> {
+    let followed = timeout(REGISTER_MAX, crowd.all_followed()).await;
+    followed.map_err(|_| "a program has missed a change of its service".to_owned())
 }
 
 fn median(mut times: Vec<Duration>) -> Duration {
@@ -264,11 +303,12 @@ async fn restart(world: &Arc<World>, number: u8) {
     sleep(CATCH_UP).await;
 }
 
-/// Waits until all agents have written their services. Then checks that the catalog has them.
+/// Waits until all agents have written their services, and all programs know them. Then checks that the catalog has them.
 async fn registered(world: &World, crowd: &Crowd) -> Result<(), String> {
     let written = timeout(REGISTER_MAX, crowd.all_written()).await;
     written
         .map_err(|_| format!("only {} agents have registered their services", crowd.written()))?;
+    followed(crowd).await?;
     let (leader, _) = new_leader(world, 0).await?;
     let state = world.server(leader).ok_or("the leader has crashed")?.server.state();
     let instances = state.instances("default", agent::SERVICE);

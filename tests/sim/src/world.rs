@@ -259,9 +259,10 @@ impl World {
             reconnect_timeout: Duration::from_secs(72 * 3_600),
             non_voter: false,
             autopilot: model::row::AutopilotV1::default(),
-            // Disable the certificate authority. Its keys come from the system's random source, so
-            // the same seed would not produce the same run.
-            connect: None,
+            connect: self.scenario.has_authority.then(|| server::ConnectCaSettings {
+                cluster_id: None,
+                config: model::connect::CaConfig::default(),
+            }),
             disk_reserve_bytes: 0,
             grpc_port: None,
             acl: server::AclConfig::default(),

@@ -3,6 +3,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
 use model::backend::Backend as _;
@@ -17,6 +18,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use self::sync_schedule::SyncSchedule;
+use super::follower::{FOLLOWERS, followed_instance, start_followers};
 use crate::gossip::{Gossip, View};
 use crate::world::World;
 
@@ -30,25 +32,36 @@ pub(super) const SERVICE: &str = "storm";
 pub(super) const SERVICES: usize = 10;
 /// Interval at which an agent checks whether it is connected to the servers.
 const LOOK: Duration = Duration::from_secs(1);
+/// Time between the starts of the programs on two agents.
+const FOLLOWER_PAUSE: Duration = Duration::from_millis(1);
 
 /// The data that all agents share.
 pub(super) struct Crowd {
     gossip: Arc<Gossip>,
     agents: u16,
-    /// The port of all services. [`Self::change_services`] changes the port for all agents at once.
+    /// Number of agents whose programs follow services.
+    following: u16,
+    /// Number of agents whose services have the current port.
+    changing: AtomicU16,
+    /// The port of their services, which [`Self::change_services`] changes.
     port: watch::Sender<u16>,
     /// Number of agents that have written the current port to the catalog.
     written: watch::Sender<usize>,
+    /// Number of programs whose list has the current port.
+    followed: watch::Sender<usize>,
 }
 
 impl Crowd {
-    pub(super) fn new(world: &Arc<World>, agents: u16) -> Arc<Self> {
+    pub(super) fn new(world: &Arc<World>, agents: u16, following: u16) -> Arc<Self> {
         let gossip = Gossip::new();
         let crowd = Arc::new(Self {
             gossip: Arc::clone(&gossip),
             agents,
+            following: following.min(agents),
+            changing: AtomicU16::new(agents),
             port: watch::Sender::new(1),
             written: watch::Sender::new(0),
+            followed: watch::Sender::new(0),
         });
         let others: Vec<Arc<Member>> = (0..agents).map(member).collect();
         let servers = View(Arc::clone(&world.gossip));
@@ -78,9 +91,11 @@ impl Crowd {
         *self.written.borrow()
     }
 
-    /// Changes the services of all agents.
-    pub(super) fn change_services(&self) {
+    /// Changes the services of the first agents.
+    pub(super) fn change_services(&self, agents: u16) {
+        self.changing.store(agents, Ordering::Relaxed);
         self.written.send_replace(0);
+        self.followed.send_replace(0);
         self.port.send_modify(|port| *port += 1);
     }
 
@@ -89,6 +104,17 @@ impl Crowd {
         let (mut written, agents) = (self.written.subscribe(), self.agents());
         // Ignore the error. It could only occur if the sender were dropped, but `self` owns it.
         let _ = written.wait_for(|count| *count >= agents).await;
+    }
+
+    /// Waits until all programs know the changed instances of the service that they follow.
+    pub(super) async fn all_followed(&self) {
+        let (mut followed, programs) =
+            (self.followed.subscribe(), usize::from(self.following) * FOLLOWERS);
+        _ = followed.wait_for(|count| *count >= programs).await;
+    }
+
+    pub(super) fn note_followed(&self) {
+        self.followed.send_modify(|count| *count += 1);
     }
 
     fn note_written(&self, port: u16) {
@@ -124,6 +150,7 @@ fn member(number: u16) -> Arc<Member> {
 /// An agent. `tried` is the last port of its services that the agent tried to write to the catalog.
 /// `written` is the last port that it wrote successfully. Both are 0 at first.
 struct Agent {
+    number: u16,
     id: NodeId,
     name: Name,
     client: Arc<Client>,
@@ -152,6 +179,7 @@ pub(super) fn start_agent(crowd: &Arc<Crowd>, number: u16, world: &World) {
     let boot_id = NodeId(rng.bytes16());
     let client = Client::start(gossip, pool, boot_id, rng.clone(), clock, &tasks);
     let agent = Agent {
+        number,
         id,
         name: name(number),
         client: Arc::clone(&client),
@@ -163,6 +191,16 @@ pub(super) fn start_agent(crowd: &Arc<Crowd>, number: u16, world: &World) {
         tried: 0,
         written: 0,
     };
+    if number < crowd.following {
+        let (crowd, client, rng) = (Arc::clone(crowd), Arc::clone(&client), rng.clone());
+        let followers = tasks.child();
+        tasks.spawn_until_stop("start of programs", async move {
+            // Changes before the first outage are not measured, and would take long to simulate.
+            crowd.all_written().await;
+            sleep(FOLLOWER_PAUSE * number.into()).await;
+            start_followers(&crowd, number, client, &rng, &followers);
+        });
+    }
     tasks.spawn_until_stop("watch", watch(client, name(number), rng));
     tasks.spawn_until_stop("anti-entropy", agent.run());
 }
@@ -224,7 +262,11 @@ impl Agent {
             self.tried = 0;
         }
         let port = self.crowd.port();
-        if port == self.written || (port == self.tried && !self.schedule.retry_due(now)) {
+        let is_changing = self.number < self.crowd.changing.load(Ordering::Relaxed);
+        if !is_changing
+            || port == self.written
+            || (port == self.tried && !self.schedule.retry_due(now))
+        {
             return;
         }
         self.tried = port;
@@ -249,7 +291,9 @@ impl Agent {
     }
 
     async fn push(&self, port: u16) -> Result<(), RpcError> {
-        let ops = (0..SERVICES).map(|number| self.registration(number, port)).collect();
+        let own = std::iter::repeat_n((SERVICE.into(), port), SERVICES);
+        let all = own.chain([followed_instance(self.number, port)]).enumerate();
+        let ops = all.map(|(n, (name, port))| self.registration(name, n, port)).collect();
         let reply = self.client.ask(Request::new(Op::AgentWrites { id: self.id, ops })).await?;
         match reply.body {
             Body::Batch(results) => results.into_iter().try_for_each(|result| result.map(drop)),
@@ -257,8 +301,8 @@ impl Agent {
         }
     }
 
-    fn registration(&self, number: usize, port: u16) -> Op {
-        let id: Name = format!("{SERVICE}-{number}").into();
+    fn registration(&self, name: Name, number: usize, port: u16) -> Op {
+        let id: Name = format!("{name}-{number}").into();
         let node = NodeV1 {
             name: self.name.clone(),
             id: Some(self.id),
@@ -268,7 +312,7 @@ impl Agent {
         let service = ServiceV1 {
             node: self.name.clone(),
             id: id.clone(),
-            name: SERVICE.into(),
+            name,
             port,
             ..ServiceV1::default()
         };

@@ -1,6 +1,6 @@
 //! The processor of a server, which handles the messages of agents one after another.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,42 +15,75 @@ const MESSAGE_COST: Duration = Duration::from_micros(50);
 /// Processor time for each byte of a message. With this value, registering ten services takes half
 /// a millisecond. A release build needs less, even on a slow processor.
 const BYTE_COST: Duration = Duration::from_nanos(300);
+/// Processor time for each byte of a reply.
+const SENT_BYTE_COST: Duration = Duration::from_nanos(10);
 
-/// The time at which a processor has done all of its work, and the longest time that a message had
-/// to wait until it was handled.
-pub(super) struct Processor(Mutex<(Instant, Duration)>);
+/// The messages of agents that a server has handled in one second.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Traffic {
+    /// Number of requests.
+    pub requests: u64,
+    /// Bytes of the replies.
+    pub sent_bytes: u64,
+}
+
+pub(super) struct Processor(Mutex<ProcessorState>);
+
+struct ProcessorState {
+    /// When all work is done.
+    free_at: Instant,
+    /// When the measurement began.
+    since: Instant,
+    /// Longest time that a message had to wait until it was handled.
+    longest_wait: Duration,
+    /// For each second of the measurement.
+    traffic: Vec<Traffic>,
+}
 
 impl Processor {
     pub(super) fn new() -> Self {
-        Self(Mutex::new((Instant::now(), Duration::ZERO)))
-    }
-
-    fn with<T>(&self, act: impl FnOnce(&mut (Instant, Duration)) -> T) -> T {
-        act(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        let (now, longest_wait) = (Instant::now(), Duration::ZERO);
+        Self(Mutex::new(ProcessorState { free_at: now, since: now, longest_wait, traffic: vec![] }))
     }
 
     /// Waits until the processor has done this work, after all earlier work.
-    async fn work(&self, cost: Duration) {
-        let done = self.with(|(free_at, longest)| {
-            let now = Instant::now();
-            *longest = (*longest).max(free_at.saturating_duration_since(now));
-            *free_at = (*free_at).max(now) + cost;
-            *free_at
-        });
+    async fn work(&self, cost: Duration, traffic: Traffic) {
+        let done = {
+            let (mut state, now) = (rt::lock(&self.0), Instant::now());
+            let wait = state.free_at.saturating_duration_since(now);
+            state.longest_wait = state.longest_wait.max(wait);
+            state.free_at = now + wait + cost;
+            let second = (now - state.since).as_secs() as usize;
+            if state.traffic.len() <= second {
+                state.traffic.resize(second + 1, Traffic::default());
+            }
+            state.traffic[second].requests += traffic.requests;
+            state.traffic[second].sent_bytes += traffic.sent_bytes;
+            state.free_at
+        };
         sleep_until(done).await;
     }
 
     /// Accepts a connection.
     pub(super) async fn accept(&self) {
-        self.work(ACCEPT_COST).await;
+        self.work(ACCEPT_COST, Traffic::default()).await;
     }
 
-    pub(super) fn longest_wait(&self) -> Duration {
-        self.with(|(_, longest)| *longest)
+    async fn receive(&self, body: &Bytes) {
+        let cost = MESSAGE_COST + BYTE_COST * u32::try_from(body.len()).unwrap_or(u32::MAX);
+        self.work(cost, Traffic { requests: 1, sent_bytes: 0 }).await;
     }
 
-    pub(super) fn forget_waits(&self) {
-        self.with(|(_, longest)| *longest = Duration::ZERO);
+    async fn send(&self, body: &Bytes) {
+        let cost = SENT_BYTE_COST * u32::try_from(body.len()).unwrap_or(u32::MAX);
+        self.work(cost, Traffic { requests: 0, sent_bytes: body.len() as u64 }).await;
+    }
+
+    /// Returns the longest wait and the traffic of each second, and begins a new measurement.
+    pub(super) fn take_measurement(&self) -> (Duration, Vec<Traffic>) {
+        let mut state = rt::lock(&self.0);
+        state.since = Instant::now();
+        (std::mem::take(&mut state.longest_wait), std::mem::take(&mut state.traffic))
     }
 }
 
@@ -58,10 +91,6 @@ impl Processor {
 pub(super) struct Busy {
     pub(super) processor: Arc<Processor>,
     pub(super) inner: Arc<dyn Handler>,
-}
-
-fn cost(body: &Bytes) -> Duration {
-    MESSAGE_COST + BYTE_COST * u32::try_from(body.len()).unwrap_or(u32::MAX)
 }
 
 impl Handler for Busy {
@@ -79,8 +108,10 @@ impl Handler for Busy {
         let (processor, inner) = (Arc::clone(&self.processor), Arc::clone(&self.inner));
         let peer = peer.clone();
         Box::pin(async move {
-            processor.work(cost(&body)).await;
-            inner.call(&peer, channel, method, body).await
+            processor.receive(&body).await;
+            let reply = inner.call(&peer, channel, method, body).await?;
+            processor.send(&reply).await;
+            Ok(reply)
         })
     }
 
@@ -95,7 +126,7 @@ impl Handler for Busy {
         let (processor, inner) = (Arc::clone(&self.processor), Arc::clone(&self.inner));
         let peer = peer.clone();
         Box::pin(async move {
-            processor.work(cost(&first)).await;
+            processor.receive(&first).await;
             inner.stream(&peer, channel, method, first, incoming).await
         })
     }
