@@ -11,6 +11,7 @@ import { table } from '../components/table.js';
 import { tags } from '../components/tags.js';
 import { cached, h } from '../dom.js';
 import { compareNames, number } from '../i18n.js';
+import { outage } from '../outage.js';
 import { say as common } from '../text/shell.js';
 import { say } from '../text/services.js';
 import { registerService } from './service/register.js';
@@ -42,7 +43,28 @@ export default function services(page) {
     const [matches, names] = [matcher(searched), new Set(results?.Services.map(({ Name }) => Name))];
     return all.filter(({ Name, Kind, Tags, Nodes }) => names.has(Name) || matches(Name, Kind, ...(Tags ?? []), ...new Set(Nodes)));
   });
-  const filtered = healthFilter(page, healthOf);
+  const filtered = healthFilter(page, (/** @type {ServiceSummary} */ service) => healthOf(service));
+
+  /** @param {ServiceSummary[]} all */
+  function view(all) {
+    if (all.length === 0) return emptyList(list, 'service:read', empty(say.noServices, say.noServicesText));
+    const { filter, shown } = filtered(found(all, page.state('q'), ask(page.state('q'), '', false).latest));
+    const reset = () => h('a.button', { href: page.linkTo({ q: '', health: '' }) }, say.showAll);
+    return [
+      h('div.filters', search(page, say.search), filter),
+      shown.length > 0 ? h('div.service-list', { class: shown.some(hasLongName) && 'has-long-names' }, rows(shown)) : empty(say.noMatches, '', reset()),
+    ];
+  }
+
+  const watchSummary = cached(() => page.watch('/v1/internal/ui/health-summary'));
+  const withoutTags = cached((/** @type {HealthSummary} */ { Services }) =>
+    Services.map((service) => ({ ...service, Tags: null, ExternalSources: null })));
+
+  /** In an outage, the agent may know only what the start page has read. */
+  function content() {
+    if (list.answer || !list.error || !outage()) return loaded(list, view);
+    return loaded(watchSummary(), (summary) => view(withoutTags(summary)));
+  }
 
   return () => [
     heading(page, {
@@ -50,15 +72,7 @@ export default function services(page) {
       actions: permitted(page.may('service', '', 'write-some'), 'service:write',
         h('button.primary', { type: 'button', onclick: () => registerService(page) }, icon('plus'), say.register)),
     }),
-    loaded(list, (all) => {
-      if (all.length === 0) return emptyList(list, 'service:read', empty(say.noServices, say.noServicesText));
-      const { filter, shown } = filtered(found(all, page.state('q'), ask(page.state('q'), '', false).latest));
-      const reset = () => h('a.button', { href: page.linkTo({ q: '', health: '' }) }, say.showAll);
-      return [
-        h('div.filters', search(page, say.search), filter),
-        shown.length > 0 ? h('div.service-list', { class: shown.some(hasLongName) && 'has-long-names' }, rows(shown)) : empty(say.noMatches, '', reset()),
-      ];
-    }),
+    content(),
   ];
 }
 
