@@ -68,9 +68,12 @@ impl Providers {
         };
         match &mut self.registry {
             Registry::Catalog(http) => {
-                let body = catalog_entry(&self.deployment.service(), address).to_string();
-                let verb = if is_registered { "register" } else { "deregister" };
-                asked(http, "PUT", &format!("/v1/catalog/{verb}"), body.as_bytes()).await.map(drop)
+                let entry = catalog_entry(&self.deployment.service(), address);
+                let (path, body) = match is_registered {
+                    true => ("/v1/catalog/register", entry),
+                    false => ("/v1/catalog/deregister", json!({"Node": entry["Node"]})),
+                };
+                asked(http, "PUT", path, body.to_string().as_bytes()).await.map(drop)
             }
             Registry::Nacos { connections, .. } => {
                 let mut request = registration(service.into(), number, 1);
@@ -84,7 +87,7 @@ impl Providers {
     }
 }
 
-/// Describes an instance with a check on a node of its own. Deregistering it removes the node.
+/// Describes an instance with a check on a node of its own.
 fn catalog_entry(service: &str, address: Ipv4Addr) -> Value {
     json!({"Node": format!("node-{:x}", address.to_bits()), "Address": address,
         "Service": {"Service": service, "Port": 8080, "Tags": ["bench", "v1"],
