@@ -82,7 +82,7 @@ pub(super) async fn run(context: LeaderContext) {
         }
         let mut pause = if failed > 0 { PASS_AGAIN } else { PASS_EVERY };
         // The time for a member may have ended while the commands were proposed.
-        let ends = [reconcile.absences.next_end(planned), reconcile.next_unknown_end(planned)];
+        let ends = [reconcile.absences.next_end(planned), reconcile.next_end(planned)];
         if let Some(end) = ends.into_iter().flatten().min() {
             pause = pause.min(end.saturating_duration_since(context.clock.now()));
         }

@@ -333,7 +333,7 @@ impl LastKnown {
         let may_store = reply.meta.known_leader || replaced.is_some();
         if !may_store
             || may_lag && answers.has_newer(&read.bytes, index, now_ms)
-            || answers.confirm(&read.bytes, index, now_ms) && replaced.is_none()
+            || answers.confirm(&read.bytes, index, rows, now_ms) && replaced.is_none()
         {
             return;
         }
@@ -615,6 +615,7 @@ fn rows(body: &Body) -> Option<usize> {
         Body::ConfigEntries(rows) => rows.iter().map(|row| rows_of(row.json.0.len())).sum(),
         Body::Node(found) => found.as_ref().map_or(0, |(_, services)| 1 + services.len()),
         Body::FullNodes(nodes) => nodes.iter().map(|node| 1 + node.services.len()).sum(),
+        Body::CatalogSummary(summary) => summary.row_count(),
         Body::AddressOwner(owner) => usize::from(owner.is_some()),
         Body::PreparedQueryOutcome(outcome) => outcome.instances.len(),
         Body::KvEntry(row) => row.iter().map(|row| rows_of(row.value.len())).sum(),

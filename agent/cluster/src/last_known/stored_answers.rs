@@ -159,14 +159,21 @@ impl StoredAnswers {
         self.answers.get(key).map(|answer| answer.info).filter(|info| info.names_hash != names_hash)
     }
 
-    /// Records that a server has answered with this index. Returns false if the rows must be stored
+    /// Records that a server has answered with this index and this many rows. Returns false if the rows must be stored
     /// with [`StoredAnswers::put`]. `index` is `None` if it does not tell whether the rows have
     /// changed.
-    pub(super) fn confirm(&mut self, key: &[u8], index: Option<LogIndex>, now_ms: u64) -> bool {
+    pub(super) fn confirm(
+        &mut self,
+        key: &[u8],
+        index: Option<LogIndex>,
+        rows: usize,
+        now_ms: u64,
+    ) -> bool {
         self.contact_ms = self.contact_ms.max(now_ms);
         let Some(answer) = self.answers.get_mut(key) else { return false };
         let repeat = if index.is_some() { REPEAT_MS } else { REPEAT_UNINDEXED_MS };
         let known = index.is_none_or(|index| index == answer.info.index)
+            && rows == answer.info.rows as usize
             && now_ms.saturating_sub(answer.stored_ms) < repeat;
         if known {
             answer.info.confirmed_ms = now_ms;

@@ -38,6 +38,10 @@ const LEASE: Duration = Duration::from_secs(60);
 /// Maximum number of topics in each role.
 const TOPICS_MAX: usize = 65_536;
 
+/// Time after which a subscription counts as settled, whatever it has received. The reader waits as
+/// long for the owner of rows that it learns of later.
+const SETTLE_MAX: Duration = Duration::from_millis(2_500);
+
 /// Maximum size of the statements that a directory stores, and of those of a reader, in bytes.
 const STORED_BYTES_MAX: usize = 128 << 20;
 

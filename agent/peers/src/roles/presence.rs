@@ -6,9 +6,10 @@ use std::time::Duration;
 use model::gossip::members::{Member, MemberState};
 use model::instance::names::NODE_PREFIX;
 
-use super::{NEVER, RoleContext};
+use super::{NEVER, RoleContext, SETTLE_MAX};
 use crate::planted::{Bug, planted};
 use crate::report::{NodeLiveness, OwnerState};
+use crate::roster::is_peer;
 
 /// A failure that has lasted this long is still believed after this agent has become isolated.
 /// Later failures may have been the first signs of the isolation.
@@ -28,6 +29,9 @@ pub(super) struct NodeEntry {
     pub(super) clients: OwnerState,
     /// Until when the known rows of the node are left out, unless its agent speaks.
     pub(super) withheld_until: Option<Duration>,
+    /// Until when a member that has restarted after its failure still counts as failed, unless its new run
+    /// speaks. Its programs may not have started again.
+    pub(super) restarted_until: Option<Duration>,
     absent_since: Option<Duration>,
     /// The generation of the member, or `None` while it is absent; and since when that is so.
     run: Option<(Option<u64>, Duration)>,
@@ -40,6 +44,12 @@ impl NodeEntry {
         let awaited = member.and_then(|it| ctx.awaited.get(&it.id)).filter(|end| ctx.now < **end);
         let is_certain = self.absent_since.is_some_and(|since| since + CERTAIN_AFTER <= ctx.now);
         let is_doubtful = ctx.is_isolated() && !is_certain;
+        let has_restarted = member
+            .zip(self.member.as_ref())
+            .is_some_and(|(new, old)| new.generation != old.generation && is_peer(new));
+        if has_restarted && self.presence == NodeLiveness::Failed {
+            self.restarted_until = Some(ctx.now + SETTLE_MAX);
+        }
         self.presence = match member.map(|member| member.state) {
             Some(MemberState::Alive | MemberState::Leaving) => NodeLiveness::Alive,
             Some(MemberState::Left) => NodeLiveness::Gone,

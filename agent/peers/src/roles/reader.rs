@@ -12,7 +12,7 @@ use model::text::case::fold_str;
 use model::{Name, NodeId};
 
 use super::presence::NodeEntry;
-use super::{NEVER, Retry, RoleContext, STORED_BYTES_MAX, TOPICS_MAX, due_first};
+use super::{NEVER, Retry, RoleContext, SETTLE_MAX, STORED_BYTES_MAX, TOPICS_MAX, due_first};
 use crate::evidence::VerifiedStatement;
 use crate::mode::DiscoveryMode;
 use crate::planted::{Bug, planted};
@@ -36,10 +36,6 @@ const BACKUP_DELAY: Duration = Duration::from_millis(500);
 /// How long the reader lets owners speak by themselves before it names the missing ones, unless the
 /// directory is complete.
 const MISSING_DELAY: Duration = Duration::from_secs(1);
-
-/// Time after which a subscription counts as settled, whatever it has received. The reader waits as
-/// long for the owner of rows that it learns of later.
-const SETTLE_MAX: Duration = Duration::from_millis(2_500);
 
 /// Time that an agent needs to test its own clients, after it has found that it may be cut off.
 const CONFIRM_TIME: Duration = Duration::from_secs(10);
@@ -251,6 +247,10 @@ impl SubscriberRole {
                 if held.is_none() && entry.withheld_until.is_some() {
                     (presence, report.is_settled) = (NodeLiveness::Gone, false);
                 }
+                let is_old = held.is_none_or(|held| held.version.generation < member.generation);
+                if is_old && entry.restarted_until.is_some() && presence == NodeLiveness::Alive {
+                    presence = NodeLiveness::Failed;
+                }
                 let claims = held.and_then(|held| held.claims.clone());
                 report.add(name, NodeReport { member, presence, claims });
             }
@@ -409,8 +409,10 @@ impl TopicWatch {
             self.nodes_due = self.nodes_due.min(entry.refresh(ctx, name));
             let after = state(entry);
             has_changed |= after != before;
-            has_changed |= entry.withheld_until.take_if(|end| *end <= ctx.now).is_some();
-            self.nodes_due = self.nodes_due.min(entry.withheld_until.unwrap_or(NEVER));
+            for until in [&mut entry.withheld_until, &mut entry.restarted_until] {
+                has_changed |= until.take_if(|end| *end <= ctx.now).is_some();
+                self.nodes_due = self.nodes_due.min(until.unwrap_or(NEVER));
+            }
             // The directories may have forgotten an owner while it could not be reached.
             if let (Some(id), NodeLiveness::Alive, _) = after
                 && (after.0, after.1) != (before.0, before.1)

@@ -3,6 +3,8 @@
 
 use std::sync::Arc;
 
+use model::row::CheckV1;
+
 use super::*;
 use crate::endpoint::fake::{envelope, member, rows};
 
@@ -225,13 +227,37 @@ async fn unknown_server_that_does_not_answer_raft_fails_sooner() {
     let state = caught_up(&[member(1, Alive, true, &[]), Arc::clone(&gone)]);
     let (alone, mut reconcile) = (members(vec![member(1, Alive, true, &[])]), reconcile());
     assert_eq!(reconcile.plan(&alone, &[], &state, start), []);
-    let later = reconcile.next_unknown_end(start).expect("a time");
+    let later = reconcile.next_end(start).expect("a time");
     assert_eq!(
         (later - start, reconcile.plan(&alone, &[], &state, later)),
         (SILENT_CRITICAL_AFTER, vec![])
     );
     reconcile.silent_servers = vec![gone.id];
     assert_eq!(said(&reconcile.plan(&alone, &[], &state, later)), ["n2 critical"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn failed_node_with_services_stays_critical_for_a_moment_after_a_restart() {
+    let (now, before) = (Instant::now(), member(2, Alive, false, &[]));
+    let mut state = caught_up(std::slice::from_ref(&before));
+    let (node, web) = (rows::node("n2", 2), Name::from("web"));
+    let (name, id) = (Name::clone(&node.name), Name::clone(&web));
+    let service = ServiceV1 { node: name.clone(), id, name: web.clone(), ..ServiceV1::default() };
+    let check = CheckV1 { node: name, id: web.clone(), service_id: web, ..CheckV1::default() };
+    let (services, checks) = (vec![service], vec![check]);
+    let register = RegisterV1 { node, skip_node_update: true, services, checks };
+    apply(&mut state, vec![Command::RegisterV1(register)]);
+    // A member that was only cut off keeps its generation.
+    for (restarts, at_once) in [(0, &["n2 passing"][..]), (1, &[])] {
+        let (mut state, mut reconcile) = (state.clone(), reconcile());
+        let plan = reconcile.plan(&members(vec![member(2, Failed, false, &[])]), &[], &state, now);
+        apply(&mut state, plan);
+        let generation = before.generation + restarts;
+        let back = members(vec![Arc::new(Member { generation, ..(*before).clone() })]);
+        assert_eq!(said(&reconcile.plan(&back, &[], &state, now)), at_once);
+        let later = reconcile.next_end(now).unwrap_or(now);
+        assert_eq!(said(&reconcile.plan(&back, &[], &state, later)), ["n2 passing"]);
+    }
 }
 
 #[tokio::test(start_paused = true)]

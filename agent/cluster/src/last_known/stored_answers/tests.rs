@@ -43,7 +43,7 @@ fn equal_answers_are_stored_again_only_after_a_while_and_never_written_again() {
     let mut answers = StoredAnswers::new(AGE_MAX, LIMITS);
     let read = read("a", "");
     let index = |index| Some(LogIndex(index));
-    assert!(!answers.confirm(&read.bytes, index(5), 0));
+    assert!(!answers.confirm(&read.bytes, index(5), 1, 0));
     answers.put(&read, info(5, 1, 0), body("x"));
     assert_eq!(write(&mut answers, (10, 1)), 1);
     for (asked, now_ms, known) in [
@@ -53,8 +53,12 @@ fn equal_answers_are_stored_again_only_after_a_while_and_never_written_again() {
         (None, 4_999, true),
         (None, 5_000, false),
     ] {
-        assert_eq!(answers.confirm(&read.bytes, asked, now_ms), known, "{asked:?} {now_ms}");
+        assert_eq!(answers.confirm(&read.bytes, asked, 1, now_ms), known, "{asked:?} {now_ms}");
     }
+    assert!(
+        !answers.confirm(&read.bytes, None, 2, 1),
+        "a result with other rows is stored at once"
+    );
     answers.put(&read, info(6, 1, 60_000), body("x"));
     assert_eq!(write(&mut answers, (10, 1)), 0);
     answers.put(&read, info(7, 1, 61_000), body("y"));
@@ -124,9 +128,9 @@ fn old_answers_without_rows_are_not_returned() {
     answers.put(&web, info(1, 1, 0), body("x"));
     assert!(is_known(&answers, &missing, AGE_MAX), "nothing can have changed without servers");
     // The servers now answer another read, so they can still be reached at this time.
-    assert!(!answers.confirm(&other.bytes, None, EMPTY_AGE_MAX_MS));
+    assert!(!answers.confirm(&other.bytes, None, 0, EMPTY_AGE_MAX_MS));
     assert!(is_known(&answers, &missing, AGE_MAX));
-    assert!(!answers.confirm(&other.bytes, None, EMPTY_AGE_MAX_MS + 1));
+    assert!(!answers.confirm(&other.bytes, None, 0, EMPTY_AGE_MAX_MS + 1));
     assert!(!is_known(&answers, &missing, AGE_MAX) && is_known(&answers, &web, AGE_MAX));
 }
 
