@@ -303,7 +303,8 @@ async fn restart(world: &Arc<World>, number: u8) {
     sleep(CATCH_UP).await;
 }
 
-/// Waits until all agents have written their services, and all programs know them. Then checks that the catalog has them.
+/// Waits until all agents have written their services, and all programs know them. Then checks
+/// that the catalog has them.
 async fn registered(world: &World, crowd: &Crowd) -> Result<(), String> {
     let written = timeout(REGISTER_MAX, crowd.all_written()).await;
     written

@@ -19,6 +19,7 @@ const SENT_BYTES_MAX: u64 = 500_000;
 #[test]
 #[expect(clippy::print_stdout, reason = "prints measurements for people")]
 fn thousands_of_agents_reconnect_calmly() {
+    #[expect(clippy::disallowed_methods, reason = "the variable selects the size")]
     let following =
         std::env::var("FOLLOWING").map_or(FOLLOWING, |it| it.parse().expect("a number"));
     let report = storm(1, AGENTS, following).expect("the simulation succeeds");

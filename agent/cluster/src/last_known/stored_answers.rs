@@ -159,9 +159,9 @@ impl StoredAnswers {
         self.answers.get(key).map(|answer| answer.info).filter(|info| info.names_hash != names_hash)
     }
 
-    /// Records that a server has answered with this index and this many rows. Returns false if the rows must be stored
-    /// with [`StoredAnswers::put`]. `index` is `None` if it does not tell whether the rows have
-    /// changed.
+    /// Records that a server has answered with this index and this many rows. Returns false if the
+    /// rows must be stored with [`StoredAnswers::put`]. `index` is `None` if it does not tell whether
+    /// the rows have changed.
     pub(super) fn confirm(
         &mut self,
         key: &[u8],

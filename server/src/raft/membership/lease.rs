@@ -5,7 +5,7 @@
 //! a read from its own state if all of these conditions are met:
 //!
 //! 1. A quorum has responded to a message that this server sent within the last
-//!    [`RaftTiming::lease`](crate::raft::timing::Timing::lease). Each server of the quorum refuses to
+//!    [`RaftTiming::lease`](crate::raft::timing::RaftTiming::lease). Each server of the quorum refuses to
 //!    vote for another candidate for longer than that, so there is no other leader. The published
 //!    time of the last response may be older than the core's, but never newer. If this server is
 //!    the only voter, it is its own quorum and needs no such time.
