@@ -99,6 +99,10 @@ class InitAgent(Program):
     def get(self, path: str) -> Any:
         return call(f"{self.ip}:8500", "GET", path, headers={"X-Consul-Token": self.cluster.management})
 
+    def compressed_lists(self) -> int:
+        lines = self.get("/v1/agent/metrics?format=prometheus").splitlines()
+        return sum(int(line.split()[1]) for line in lines if line.startswith("muster_grpc_compressed "))
+
     def wait(self) -> None:
         eventually(f"{self.name} is healthy", self.is_healthy)
 

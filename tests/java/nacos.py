@@ -31,6 +31,16 @@ class NacosScenarios:
             provider.deregister("pay", port)
             self.expect_push("pay", [1, 2, 3][port:])
 
+    def test_clients_over_grpc_read_compressed_lists(self) -> None:
+        ports = list(range(1, 11))
+        for caller in self.callers[1:]:
+            service, before = f"long-{caller.jvm.name}", self.agents[1].compressed_lists()
+            caller.subscribe(service)
+            for port in ports:
+                self.providers[0].register(service, port)
+            caller.expect(ports, "pushed", service)
+            assert self.agents[1].compressed_lists() > before, caller.jvm.name
+
     def test_all_generations_follow_each_others_files(self) -> None:
         for caller in self.callers:
             caller.listen("pay.yml")

@@ -37,7 +37,7 @@ def settings(host: str, token: str, cache: str) -> str:
 class PolarisScenarios:
     def __init__(self, machine: Machine) -> None:
         self.cluster = cluster = InitCluster(machine)
-        agents = [cluster.add_client(name, "ports { polaris = 8091 }") for name in ("a", "b")]
+        self.agents = agents = [cluster.add_client(name, "ports { polaris = 8091 }") for name in ("a", "b")]
         cluster.muster("namespace", "create", "-name=dev")
         token = cluster.create_token("shop", RULES)["SecretID"]
         cluster.environment["MUSTER_NAMESPACE"] = "dev"
@@ -71,6 +71,13 @@ class PolarisScenarios:
         opened = time.monotonic()
         self.caller.expect([1, 2], "ports", "fragile", "cy", 0)
         assert time.monotonic() - opened < 20
+
+    def test_a_long_list_arrives_compressed(self) -> None:
+        ports = list(range(1, 16))
+        for port in ports:
+            self.provider.register("long", port, "a")
+        self.caller.expect(ports, "ports", "long", "cy", 0)
+        assert self.agents[1].compressed_lists() > 0
 
     def test_files_are_published_and_followed(self) -> None:
         self.provider.createAndRelease("db.yml", "名称: one")

@@ -54,6 +54,10 @@ async def naming():
     await consumer.subscribe(SubscribeServiceParam(service_name="web", subscribe_callback=on_change))
     assert await provider.register_instance(instance(1, metadata={"a.b": "c"}, weight=0.5))
     await wait_for(lists, [1])
+    # This list is long enough to be compressed.
+    batch = BatchRegisterInstanceParam(service_name="web", instances=[instance(port) for port in range(2, 20)])
+    assert await provider.batch_register_instances(batch)
+    await wait_for(lists, list(range(2, 20)))
     batch = BatchRegisterInstanceParam(service_name="web", instances=[instance(2), instance(3)])
     assert await provider.batch_register_instances(batch)
     await wait_for(lists, [2, 3])

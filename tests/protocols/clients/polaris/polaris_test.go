@@ -135,6 +135,16 @@ func TestInstancesOfTwoProtocolsShareTheCalls(t *testing.T) {
 	c.expectPorts("[2]", "", 0)
 }
 
+// The agent compresses a list of this length if the library accepts gzip.
+func TestLongListIsRead(t *testing.T) {
+	c, ports := start(t, "long"), []int{}
+	for port := 1; port <= 15; port++ {
+		c.register(port, "a")
+		ports = append(ports, port)
+	}
+	c.expectPorts(fmt.Sprint(ports), "", 0)
+}
+
 func TestCanaryGetsItsShare(t *testing.T) {
 	c := start(t, "canary")
 	c.register(1, "a")
