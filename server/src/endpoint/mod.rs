@@ -415,6 +415,9 @@ impl Endpoint {
                     }
                     table::OpLocation::Here | table::OpLocation::LeaderUnlessStale => {
                         self.authorize(request).await?;
+                        if matches!(request.op, Op::ServerStatus) {
+                            Box::pin(self.wait_for_cluster_id()).await;
+                        }
                         self.status(request)
                     }
                     table::OpLocation::Gossip => {

@@ -54,7 +54,9 @@ async fn the_parts_of_a_streamed_range_add_up_to_the_range() {
         get("missing"),
     ] {
         let whole = etcd.range(&request).await.expect("read");
-        assert!(streamed(&etcd, &request).await == Ok(whole), "{request:?}");
+        let merged = streamed(&etcd, &request).await.expect("streamed");
+        assert_eq!(merged.header, whole.header, "{request:?}");
+        assert!(merged == whole, "{request:?}");
     }
     refused(streamed(&etcd, &RangeRequest { sort_order: 2, ..all_keys() }).await, 12, "sort");
     refused(

@@ -8,8 +8,8 @@ use model::gossip::members::{Member, MemberState, MembershipError};
 use model::row::{CoordinateV1, NodeCoordinateV1};
 use model::rpc::{Body, CoordinateMap, Op, Request, RpcError, RpcResult, ServerStatus};
 use model::{LogIndex, Name, NodeId};
-use state::Table;
-use tokio::time::sleep;
+use state::{Table, WatchKey, WatchedData};
+use tokio::time::{sleep, timeout};
 
 use crate::endpoint::{Endpoint, WriteResult, rejected};
 
@@ -18,8 +18,22 @@ const NAMESPACE: &str = "default";
 /// Pause before another attempt to pass an event to gossip. Gossip rejects events while too many
 /// are queued.
 const BUSY_PAUSE: Duration = Duration::from_millis(100);
+/// Longest wait for the id of a new cluster. A leader that cannot write never creates one.
+const CLUSTER_ID_WAIT: Duration = Duration::from_secs(1);
 
 impl Endpoint {
+    /// Waits while the first leader creates the certificate authority. Its id is that of the cluster,
+    /// which clients must not see change.
+    pub(in crate::endpoint) async fn wait_for_cluster_id(&self) {
+        let consensus = &self.parts.consensus;
+        let watched = WatchedData::Table(Table::ServiceCa);
+        let created =
+            consensus.registry().register(&[WatchKey { namespace: NAMESPACE.into(), watched }]);
+        if self.parts.config.connect.is_some() && consensus.state().connect().is_none() {
+            let _ = timeout(CLUSTER_ID_WAIT, created).await;
+        }
+    }
+
     /// Handles operations that this server can answer immediately.
     pub(in crate::endpoint) fn status(&self, request: &Request) -> RpcResult {
         let consensus = &self.parts.consensus;
