@@ -76,6 +76,8 @@ class NacosScenarios:
                 client.register(f"{service}-{other}", 1)
                 client.register(service, 1)
             caller.expect([1], "instances", f"{service}-second")
+            # The second connection has taken the row over, so the agent of the first one writes another.
+            self.expect_rows(service, 2)
             second.close()
             caller.expect([], "instances", f"{service}-second")
             assert caller.instances(service) == "[1]"
@@ -150,6 +152,10 @@ class NacosScenarios:
             caller.subscribe(service)
             provider.register(service, port)
         self.expect_push(service, [1, 2, 3])
+
+    def expect_rows(self, service: str, count: int) -> None:
+        path = f"/v1/catalog/service/{service}"
+        eventually(f"{service} has {count} rows", lambda: len(self.agents[0].get(path)) == count)
 
     def expect_push(self, name: str, wanted: object) -> None:
         for caller in self.callers:

@@ -31,8 +31,7 @@ use crate::view::is_outage;
 /// Maximum number of registrations in one round.
 const ROUND_MAX: usize = 256;
 
-/// Pause after a round that has failed, or has repaired instances. Another connection may take them
-/// again at once.
+/// Pause after a round that has failed, or whose instances another connection has already taken.
 const ROUND_PAUSE: Duration = Duration::from_millis(200);
 
 /// Pauses between two comparisons while the servers are too old to report changes to owners.
@@ -81,13 +80,14 @@ pub(super) async fn run(owned: Arc<OwnedInstances>) {
         if answers.iter().any(|answer| answer.as_ref().is_err_and(RpcError::is_disk_full)) {
             owned.contact.on_alarm();
         }
-        let must_pause = answers.iter().any(|answer| {
-            !matches!(answer, Ok(CatalogAnswer::Written(_) | CatalogAnswer::SilenceNoted))
-        });
+        let mut must_pause =
+            answers.iter().any(|answer| matches!(answer, Err(_) | Ok(CatalogAnswer::Unowned(_))));
         owned.change(|table| {
             for (request, answer) in requests.into_iter().zip(answers) {
                 let is_answered = answer.is_ok();
                 finish(&owned, table, &request, answer);
+                let need = table.get(&request.key).and_then(|entry| entry.need);
+                must_pause |= need == Some(CatalogNeed::Repair);
                 let retry = (CatalogNeed::Owner, request.key);
                 if is_answered && table.due.remove(&retry) {
                     unowned.insert(retry.1);
