@@ -73,13 +73,7 @@ impl EncodedMessage {
 /// Creates the response to a unary call, or the error for any call.
 pub fn unary(result: Result<EncodedMessage, GrpcStatus>) -> HttpResponse {
     match result {
-        Ok(message) => {
-            let bytes = message.framed.len() as u64;
-            grpc_response(Body::new(MessageBody {
-                messages: Some(stream::iter([Ok(message)]).boxed()),
-                bytes,
-            }))
-        }
+        Ok(message) => grpc_response(Body::new(MessageBody::Single(message.framed))),
         Err(status) => {
             let mut response = grpc_response(Body::empty());
             status.write(response.headers_mut());
@@ -107,7 +101,7 @@ pub fn streaming(
         Poll::Pending => closing.poll_unpin(cx).map(|()| Some(Err(CLOSING))),
         next => next,
     });
-    grpc_response(Body::new(MessageBody { messages: Some(messages.boxed()), bytes: 0 }))
+    grpc_response(Body::new(MessageBody::Stream(messages.boxed())))
 }
 
 /// Like [`streaming`], but [compressible](EncodedMessage::compressible) messages are sent with gzip if the
@@ -141,11 +135,12 @@ pub(crate) fn is_server_error(response: &HttpResponse) -> bool {
 }
 
 /// The messages of a response, followed by the trailers.
-struct MessageBody {
-    /// `None` after the trailers.
-    messages: Option<BoxStream<'static, Result<EncodedMessage, GrpcStatus>>>,
-    /// Size of the message of a unary call, until it is taken.
-    bytes: u64,
+enum MessageBody {
+    Single(Bytes),
+    Stream(BoxStream<'static, Result<EncodedMessage, GrpcStatus>>),
+    /// The single message has been taken.
+    Trailers,
+    Ended,
 }
 
 impl hyper::body::Body for MessageBody {
@@ -155,7 +150,9 @@ impl hyper::body::Body for MessageBody {
     fn size_hint(&self) -> SizeHint {
         // With an upper bound, hyper would send the header Content-Length.
         let mut hint = SizeHint::new();
-        hint.set_lower(self.bytes);
+        if let Self::Single(message) = self {
+            hint.set_lower(message.len() as u64);
+        }
         hint
     }
 
@@ -163,14 +160,21 @@ impl hyper::body::Body for MessageBody {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        self.bytes = 0;
-        let Some(messages) = &mut self.messages else { return Poll::Ready(None) };
-        let status = match ready!(messages.poll_next_unpin(cx)) {
-            Some(Ok(message)) => return Poll::Ready(Some(Ok(Frame::data(message.framed)))),
-            Some(Err(status)) => status,
-            None => GrpcStatus::OK,
+        let status = match &mut *self {
+            Self::Single(message) => {
+                let frame = Frame::data(std::mem::take(message));
+                *self = Self::Trailers;
+                return Poll::Ready(Some(Ok(frame)));
+            }
+            Self::Stream(messages) => match ready!(messages.poll_next_unpin(cx)) {
+                Some(Ok(message)) => return Poll::Ready(Some(Ok(Frame::data(message.framed)))),
+                Some(Err(status)) => status,
+                None => GrpcStatus::OK,
+            },
+            Self::Trailers => GrpcStatus::OK,
+            Self::Ended => return Poll::Ready(None),
         };
-        self.messages = None;
+        *self = Self::Ended;
         let mut trailers = HeaderMap::new();
         status.write(&mut trailers);
         Poll::Ready(Some(Ok(Frame::trailers(trailers))))

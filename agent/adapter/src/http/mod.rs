@@ -3,6 +3,8 @@
 //! | module | contents |
 //! |---|---|
 //! | `server` | serves a connection |
+//! | `connection_task` | runs an HTTP/2 connection and its streams in one task |
+//! | `gathered_writes` | joins the writes of such a connection |
 //! | `layers` | the tower layers around each router: metrics, limits and errors |
 //! | `router` | passes a request to an adapter's router |
 //! | `error` | a refusal or failure with its status |
@@ -12,8 +14,10 @@
 //! | `values` | measures JSON before it is parsed |
 //! | `response` | creates responses |
 
+mod connection_task;
 mod counted_body;
 mod error;
+mod gathered_writes;
 mod layers;
 mod params;
 mod request;
@@ -25,7 +29,9 @@ mod values;
 pub use axum::body::Body;
 pub use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
 
+pub use self::connection_task::{ConnectionTask, NewStreams};
 pub use self::error::{HttpError, HttpResult};
+pub use self::gathered_writes::GatheredWrites;
 pub use self::params::HttpParams;
 pub(crate) use self::request::{BODY_PAUSE_MAX, BODY_TIME_MAX, gunzip};
 pub use self::request::{BodyError, HttpRequest};

@@ -1,18 +1,13 @@
 //! Serves the HTTP/1 or HTTP/2 of one connection.
-//!
-//! The streams of an HTTP/2 connection run in the task of that connection. They share one lock
-//! anyway, and so a call needs no task of its own, and many responses leave in one write.
 
-use std::future::poll_fn;
-use std::pin::{Pin, pin};
-use std::sync::{Arc, Mutex};
-use std::task::{Context, Poll};
+use std::io;
+use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
 use bytes::{Bytes, BytesMut};
-use futures_util::stream::FuturesUnordered;
-use futures_util::{FutureExt as _, StreamExt as _, TryFutureExt as _};
+use futures_util::{FutureExt as _, TryFutureExt as _};
 use hyper::body::Incoming;
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
@@ -20,10 +15,10 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use listener::{ConnectionActivity, GuardedStream, HEAD};
 use model::backend::BoxFuture;
 use tokio::io::AsyncReadExt as _;
-use tokio::task::coop::unconstrained;
 use tokio::time::timeout;
 use tower::{Service as _, ServiceBuilder};
 
+use super::connection_task::ConnectionTask;
 use super::router::routed;
 use super::{HttpProtocol, HttpRequest, HttpResponse, layers};
 use crate::grpc::is_grpc;
@@ -97,7 +92,7 @@ impl ConnectionHandler for HttpServer {
             let stream = GuardedStream::new(stream, front, Arc::default());
             let served = match is_http2 {
                 true => self.serve_http2(stream, connection).boxed(),
-                false => self.serve_http1(stream, connection).boxed(),
+                false => self.serve_http1(stream, connection).map_err(io::Error::other).boxed(),
             };
             if let Err(error) = served.await {
                 tracing::debug!(%error, "connection of a protocol adapter ended early");
@@ -165,13 +160,14 @@ impl HttpServer {
         self: Arc<Self>,
         stream: GuardedClient,
         connection: Arc<ClientConnection>,
-    ) -> hyper::Result<()> {
+    ) -> io::Result<()> {
         // Clients keep their connections without calls, so pings decide whether one is dead.
         let _never_idle = stream.activity().begin();
         let own = Arc::clone(&connection);
         let service = service_fn(move |request| self.answer(request, &own, None));
-        let mut streams = OpenStreams::default();
-        let served = http2::Builder::new(streams.new.clone())
+        let mut task = ConnectionTask::new(stream);
+        let (executor, socket) = task.parts();
+        let served = http2::Builder::new(executor)
             .timer(TokioTimer::new())
             .keep_alive_interval(PING_AFTER)
             .keep_alive_timeout(PING_AFTER)
@@ -183,11 +179,11 @@ impl HttpServer {
             .initial_connection_window_size(RECEIVE_WINDOWS.1)
             .max_send_buf_size(SEND_BUFFER_BYTES)
             .auto_date_header(false)
-            .serve_connection(TokioIo::new(stream), service);
+            .serve_connection(socket, service);
         let mut served = pin!(served);
         tokio::select! {
             biased;
-            ended = poll_fn(|cx| streams.poll_with(served.as_mut(), cx)) => return ended,
+            ended = task.run(served.as_mut()) => return ended,
             () = rt::only_when_woken(Box::pin(connection.outgoing.stalled())) => {
                 tracing::warn!(client = %connection.peer, "closing a connection whose client does not read");
                 return Ok(());
@@ -195,8 +191,7 @@ impl HttpServer {
             () = rt::only_when_woken(Box::pin(connection.closing())) => {}
         }
         served.as_mut().graceful_shutdown();
-        let rest = poll_fn(|cx| streams.poll_with(served.as_mut(), cx));
-        timeout(CLOSE_GRACE, rest).await.unwrap_or(Ok(()))
+        timeout(CLOSE_GRACE, task.run(served)).await.unwrap_or(Ok(()))
     }
 }
 
@@ -207,44 +202,4 @@ async fn first_bytes(stream: &mut Box<dyn ClientStream>) -> Option<Bytes> {
         stream.read_buf(&mut front).await.ok().filter(|length| *length > 0)?;
     }
     Some(front.freeze())
-}
-
-/// The streams that hyper has accepted, and that have not been polled yet.
-#[derive(Clone, Default)]
-struct NewStreams(Arc<Mutex<Vec<BoxFuture<'static, ()>>>>);
-
-impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for NewStreams {
-    fn execute(&self, stream: F) {
-        rt::lock(&self.0).push(Box::pin(stream));
-    }
-}
-
-/// The streams of an HTTP/2 connection.
-#[derive(Default)]
-struct OpenStreams {
-    new: NewStreams,
-    running: FuturesUnordered<BoxFuture<'static, ()>>,
-}
-
-impl OpenStreams {
-    /// Polls the streams, and then their connection, which sends what they have written.
-    fn poll_with(
-        &mut self,
-        connection: Pin<&mut impl Future<Output = hyper::Result<()>>>,
-        cx: &mut Context<'_>,
-    ) -> Poll<hyper::Result<()>> {
-        self.poll_running(cx);
-        let ended = connection.poll(cx);
-        let before = self.running.len();
-        self.running.extend(rt::lock(&self.new.0).drain(..));
-        if self.running.len() > before {
-            self.poll_running(cx);
-        }
-        ended
-    }
-
-    fn poll_running(&mut self, cx: &mut Context<'_>) {
-        // With tokio's budget, thousands of woken streams would be polled many times in vain.
-        while let Poll::Ready(Some(())) = unconstrained(self.running.next()).poll_unpin(cx) {}
-    }
 }

@@ -127,7 +127,12 @@ pub(crate) fn parse_json(text: &[u8]) -> NacosResult<Value> {
 
 /// Encodes an object whose fields `fill` writes.
 pub(crate) fn object(fill: impl FnOnce(&mut ObjectWriter<'_>)) -> Vec<u8> {
-    let mut json = Json::with_capacity(512);
+    sized_object(0, fill)
+}
+
+/// Like [`object`], for one with a long field of this many bytes.
+pub(crate) fn sized_object(bytes: usize, fill: impl FnOnce(&mut ObjectWriter<'_>)) -> Vec<u8> {
+    let mut json = Json::with_capacity(bytes + 512);
     json.object(fill);
     json.into_bytes()
 }

@@ -79,7 +79,8 @@ impl PolarisServer {
         let shared = Arc::new((Arc::clone(&self.discovery), call));
         let responses = requests.map_ok(move |request| {
             let shared = Arc::clone(&shared);
-            async move { Ok(shared.0.answer(&shared.1, request).await) }
+            // The queue would copy this large future several times.
+            Box::pin(async move { Ok(shared.0.answer(&shared.1, request).await) })
         });
         grpc::streaming_lists(request, responses.try_buffer_unordered(DISCOVERIES_MAX))
     }

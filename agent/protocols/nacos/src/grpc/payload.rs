@@ -10,7 +10,7 @@ use prost::Message as _;
 use serde_json::Value;
 
 use crate::error::{NacosError, NacosResult};
-use crate::fields::{RequestFields, object, parse_json};
+use crate::fields::{RequestFields, object, parse_json, sized_object};
 
 /// The type of the response to a request that was not understood. Clients send it again at once.
 pub(super) const ERROR_RESPONSE: &str = "ErrorResponse";
@@ -97,7 +97,7 @@ pub(super) fn response(
     fields: &[u8],
 ) -> EncodedMessage {
     let (code, message) = failure.unwrap_or_default();
-    let mut json = object(|head| {
+    let mut json = sized_object(fields.len(), |head| {
         head.number("resultCode", if failure.is_some() { 500 } else { 200 });
         head.number("errorCode", code);
         head.text("message", message);

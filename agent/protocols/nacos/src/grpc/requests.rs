@@ -18,7 +18,7 @@ use crate::config::publish::PublishRequest;
 use crate::config::{file_id, tag_rule};
 use crate::credentials::Credentials;
 use crate::error::{NacosError, NacosResult};
-use crate::fields::{RequestFields, object};
+use crate::fields::{RequestFields, object, sized_object};
 use crate::fuzzy::WatchedKind;
 use crate::locks;
 use crate::names::ServiceName;
@@ -92,7 +92,8 @@ impl RequestKind {
 }
 
 impl GrpcApi {
-    /// Returns the fields of the response, as a JSON object or empty.
+    /// Returns the fields of the response, as a JSON object or empty. Large futures are boxed, because
+    /// each read would otherwise allocate and copy the largest one.
     pub(super) async fn answer(
         &self,
         kind: RequestKind,
@@ -107,9 +108,13 @@ impl GrpcApi {
         let scope = self.access.scope(&sender, &tenant)?;
         match kind {
             RequestKind::SignOfLife => Ok(Vec::new()),
-            RequestKind::Instance => self.change_instances(request, &scope, Some(session)).await,
-            RequestKind::PersistentInstance => self.change_instances(request, &scope, None).await,
-            RequestKind::Subscribe => self.subscribe(fields, &scope.sender, session).await,
+            RequestKind::Instance | RequestKind::PersistentInstance => {
+                let session = (kind == RequestKind::Instance).then_some(session);
+                Box::pin(self.change_instances(request, &scope, session)).await
+            }
+            RequestKind::Subscribe => {
+                Box::pin(self.subscribe(fields, &scope.sender, session)).await
+            }
             RequestKind::ServiceQuery => {
                 let (query, time_ms) = (ServiceQuery::parse(fields)?, self.naming.answer_time_ms());
                 let list = self.naming.list(&scope.sender, &query, &session.labels).await?;
@@ -138,13 +143,15 @@ impl GrpcApi {
                 let (cas_md5, beta_ips) = (cas_md5.as_deref(), beta_ips.as_deref());
                 let publication =
                     PublishRequest { content: &content, cas_md5, beta_ips, fields: added };
-                self.configs.publish(&scope, &file, publication).await.map(|()| Vec::new())
+                Box::pin(self.configs.publish(&scope, &file, publication))
+                    .await
+                    .map(|()| Vec::new())
             }
             RequestKind::ConfigRemove => {
                 let (file, rule) = (file_id(fields)?, fields.text("tag").map(|tag| tag_rule(&tag)));
-                self.configs.remove(&scope.sender, &file, rule).await.map(|()| Vec::new())
+                Box::pin(self.configs.remove(&scope.sender, &file, rule)).await.map(|()| Vec::new())
             }
-            RequestKind::ConfigListen => self.listen(request, &sender, session).await,
+            RequestKind::ConfigListen => Box::pin(self.listen(request, &sender, session)).await,
             RequestKind::FuzzyWatch(kind) => {
                 Box::pin(self.fuzzy_watch(kind, request, &sender, session)).await?;
                 Ok(Vec::new())
@@ -244,7 +251,7 @@ fn listened_file(context: &Value) -> Option<ListenedFile> {
 }
 
 fn service_info(list: &HostList, query: &ServiceQuery, time_ms: u64) -> Vec<u8> {
-    object(|response| {
+    sized_object(list.hosts.len(), |response| {
         list.write_record(response.name("serviceInfo"), query, time_ms, RecordStyle::V2)
     })
 }
