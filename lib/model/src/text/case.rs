@@ -7,12 +7,12 @@ use crate::id::Name;
 
 /// Returns the name in lower case. Shares the allocation if it is in lower case already.
 pub fn fold(name: &Name) -> Name {
-    if is_folded(name) { Name::clone(name) } else { name.to_lowercase().into() }
+    if is_folded(name) { Name::clone(name) } else { lowered(name) }
 }
 
 /// Returns a text in lower case as a new shared name.
 pub fn fold_str(text: &str) -> Name {
-    if is_folded(text) { text.into() } else { text.to_lowercase().into() }
+    if is_folded(text) { text.into() } else { lowered(text) }
 }
 
 /// Whether two texts are equal without regard to case. Applying commands depends on the result, so it
@@ -28,7 +28,17 @@ pub fn compare(a: &str, b: &str) -> Ordering {
 }
 
 fn is_folded(text: &str) -> bool {
-    text.bytes().all(|byte| byte.is_ascii() && !byte.is_ascii_uppercase())
+    // Without an early exit, the compiler checks many bytes at once.
+    text.bytes().fold(true, |all, byte| all & byte.is_ascii() & !byte.is_ascii_uppercase())
+}
+
+fn lowered(text: &str) -> Name {
+    if !text.is_ascii() {
+        return text.to_lowercase().into();
+    }
+    let mut name = Name::from(text);
+    Name::make_mut(&mut name).make_ascii_lowercase();
+    name
 }
 
 #[cfg(test)]

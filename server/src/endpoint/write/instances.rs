@@ -235,6 +235,9 @@ impl StatementJudge<'_> {
                 if lease.is_some_and(|key| tables.leases().get(key).is_none()) {
                     admit_lease(self.state, self.frame.namespace, kind)?;
                 }
+                if tables.instance_count() + new.instances.len() <= INSTANCES_MAX {
+                    return Ok(());
+                }
                 let added = new.instances.iter().filter(|it| tables.details(&it.key).is_none());
                 Some(added.count())
                     .filter(|it| *it > 0)

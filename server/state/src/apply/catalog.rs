@@ -78,7 +78,9 @@ impl ApplyContext<'_> {
         }
         let before = self.space.services.put(Arc::clone(&row));
         let mut raised = self.raise_instance(&node);
-        if let Some(old) = &before {
+        let has_other_indexes =
+            |old: &&ServiceV1| old.name != row.name || connect_target(old).is_some();
+        if let Some(old) = before.as_deref().filter(has_other_indexes) {
             self.raise_or_extinguish(old, &mut raised);
         }
         self.raise_service(&name, &self.changed_instance(&row.name, &node, &id), &mut raised);

@@ -111,7 +111,7 @@ fn judge_registration(
     if session.is_some_and(|session| space.znodes.session(session.id).is_none()) {
         return Err(ChangeVerdict::Missing);
     }
-    let mut is_stored = replaced(space, kind, registration).is_empty();
+    let mut is_stored = true;
     for new in &registration.instances {
         let old = own_details(space, Some(kind), &new.key)?;
         if old.is_some_and(|old| !same(&old.service, &registration.service)) {
@@ -122,6 +122,7 @@ fn judge_registration(
                 *old == registered(kind, registration, new, Some(old)) && has_rows(space, old, new)
             });
     }
+    let is_stored = is_stored && replaced(space, kind, registration).is_empty();
     let has_lease = stored_lease(kind, registration).is_none_or(|new| {
         let old = space.clients.leases.get(LeaseKeyV1 { kind, id: new.id });
         old.is_some_and(|old| (old.ttl_ms, old.grace_ms) == (new.ttl_ms, new.grace_ms))
