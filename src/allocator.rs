@@ -11,6 +11,7 @@ use std::alloc::{GlobalAlloc, Layout};
 use libmimalloc_sys::{
     mi_free, mi_malloc, mi_malloc_aligned, mi_realloc_aligned, mi_zalloc, mi_zalloc_aligned,
 };
+use rt::allocations::count_one;
 
 /// Alignment in bytes that all of mimalloc's blocks have.
 const ALIGNMENT: usize = size_of::<usize>();
@@ -25,6 +26,7 @@ static ALLOCATOR: Allocator = Allocator;
 unsafe impl GlobalAlloc for Allocator {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        count_one();
         // SAFETY: both functions accept any size, and the alignment of a layout is a power of two.
         unsafe {
             match layout.align() {
@@ -36,6 +38,7 @@ unsafe impl GlobalAlloc for Allocator {
 
     #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        count_one();
         // SAFETY: as in `alloc`.
         unsafe {
             match layout.align() {
@@ -47,6 +50,7 @@ unsafe impl GlobalAlloc for Allocator {
 
     #[inline]
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, bytes: usize) -> *mut u8 {
+        count_one();
         // This function already skips the slower path for small alignments.
         // SAFETY: the caller guarantees that the block comes from this allocator and is not freed.
         unsafe { mi_realloc_aligned(block.cast(), bytes, layout.align()).cast() }

@@ -1,5 +1,6 @@
 //! The protocol adapters of a real process. Stock clients run from `scripts/test-protocols`.
 
+mod allocations;
 mod apollo;
 mod audit;
 mod etcd;

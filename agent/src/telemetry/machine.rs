@@ -10,6 +10,7 @@ const TICKS_PER_SECOND: f64 = 100.0;
 #[expect(clippy::cast_precision_loss, reason = "a gauge need not be exact past 2^53")]
 pub(super) fn observe(tasks: usize) {
     metrics::gauge!("runtime.num_goroutines").set(tasks as f64);
+    metrics::gauge!("runtime.malloc_count").set(rt::allocations::total() as f64);
     if let Ok(status) = fs::read_to_string("/proc/self/status") {
         let [resident, swapped, reserved] = ["VmRSS", "VmSwap", "VmSize"].map(|name| {
             let bytes = kib(&status, name).unwrap_or(0) * 1024;

@@ -14,12 +14,14 @@
 //! - requests that several callers share ([`SharedRequests`]),
 //! - futures that are rarely ready ([`only_when_woken()`]),
 //! - settings that a reload changes ([`Tunable`]),
+//! - the number of [`allocations`],
 //! - mutexes without poisoning ([`lock`]), and
 //! - immediate termination of the process ([`fatal()`]).
 //!
 //! This crate contains no application logic. The logic of the protocols does no I/O and does not
 //! use this crate: it gets the time and a random source as arguments.
 
+pub mod allocations;
 mod attempt_limit;
 mod backoff;
 mod blocking;
