@@ -23,6 +23,10 @@ use tokio::task::yield_now;
 
 use super::gathered_writes::GatheredWrites;
 
+/// Maximum number of bytes that wait for the step of sending. A push can reach thousands of connections
+/// at once, and each has its own copy then.
+const WAITING_BYTES_MAX: usize = 8 << 10;
+
 /// The streams that hyper has accepted, and that have not been polled yet.
 #[derive(Clone, Default)]
 pub struct NewStreams(Arc<Mutex<Vec<BoxFuture<'static, ()>>>>);
@@ -105,7 +109,7 @@ impl<S: AsyncWrite + Unpin> ConnectionTask<S> {
                 streams.wake_by_ref();
             }
             // hyper's future must not be polled after its end, so nothing may cancel this call then.
-            if state.is_pending() {
+            if state.is_pending() && self.socket.unsent_bytes() <= WAITING_BYTES_MAX {
                 yield_now().await;
             }
             // A full socket wakes the connection later. After an error, the last frames have its reason.

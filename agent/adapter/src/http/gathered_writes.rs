@@ -39,6 +39,10 @@ impl<S: AsyncWrite + Unpin> GatheredWrites<S> {
         Self(Arc::new(Mutex::new(buffered)))
     }
 
+    pub(super) fn unsent_bytes(&self) -> usize {
+        rt::lock(&self.0).unsent.len()
+    }
+
     /// Sends all that was written.
     pub(super) fn poll_send(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         rt::lock(&self.0).poll_send(cx)
