@@ -7,10 +7,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::clients::client::Client;
 use crate::clients::target::Target;
+use crate::programs::cluster::PATIENCE;
 use crate::programs::program::Kind;
 
 /// Number of keys that are repeatedly written and read.
@@ -172,6 +173,19 @@ pub(crate) async fn repeat(
     }
     latencies.sort_unstable();
     Ok(Run { took: time, latencies, cpu: cpu().saturating_sub(before) })
+}
+
+/// Repeats a request until it succeeds. A new server refuses some requests for a moment.
+pub(crate) async fn until_ready<E: ToString>(
+    mut request: impl AsyncFnMut() -> Result<(), E>,
+) -> Result<(), String> {
+    let began = Instant::now();
+    loop {
+        match request().await {
+            Err(_) if began.elapsed() < PATIENCE => sleep(Duration::from_millis(100)).await,
+            result => return result.map_err(|cause| cause.to_string()),
+        }
+    }
 }
 
 /// Writes every key once, so that reads find them.

@@ -58,9 +58,9 @@ fn main() -> Result<(), String> {
     let with_znodes =
         || programs.iter().filter(|it| matches!(it.kind, Kind::Muster | Kind::ZooKeeper));
     if options.has("zookeeper") {
-        let programs = with_znodes().collect();
         runtime.block_on(protocols::zookeeper::run(
-            programs,
+            with_znodes().collect(),
+            programs.iter().find(|it| it.kind == Kind::Bare),
             &options,
             place.path(),
             &mut table,
@@ -134,11 +134,17 @@ impl Bench<'_> {
         if kind.is_consul() {
             self.with_own_servers(table).await?;
         }
+        if self.options.has("dns") && (kind.is_consul() || kind == Kind::Bare) {
+            dns::run(self, table).await?;
+        }
         if self.options.has("checks") && checks::fits(kind) {
             checks::run(self, table).await?;
         }
         if self.options.has("etcd") && matches!(kind, Kind::Muster | Kind::Etcd) {
             protocols::etcd::run(self, table).await?;
+        }
+        if self.options.has("etcd") && kind == Kind::Bare {
+            protocols::etcd::limit(self, table).await?;
         }
         if self.options.has("history") && kind == Kind::Muster {
             protocols::etcd::history(self, table).await?;
@@ -174,9 +180,6 @@ impl Bench<'_> {
         }
         if self.options.has("overload") {
             measurements::overload::run(self, table).await?;
-        }
-        if self.options.has("dns") {
-            dns::run(self, table).await?;
         }
         if self.options.has("containers") && self.program.kind == Kind::Muster {
             containers::run(self, table).await?;

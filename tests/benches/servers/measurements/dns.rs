@@ -10,6 +10,7 @@ use crate::catalog::{self, Size};
 use crate::clients::target::Target;
 use crate::load::Work;
 use crate::programs::cluster::Cluster;
+use crate::programs::program::Kind;
 use crate::table::Table;
 use crate::{Bench, USUAL};
 
@@ -26,7 +27,9 @@ const TYPE_SRV: u8 = 33;
 
 pub(crate) async fn run(bench: &Bench<'_>, table: &mut Table) -> Result<(), String> {
     let cluster = Cluster::start(bench.program, 1, &bench.dir.join("dns")).await?;
-    catalog::fill(&cluster.target().await?, SIZE).await?;
+    if cluster.kind() != Kind::Bare {
+        catalog::fill(&cluster.target().await?, SIZE).await?;
+    }
     let target = Target::new(cluster.kind(), cluster.dns_address(0));
     let what = format!("{} c{USUAL}, 1 server", Work::Resolve.name());
     bench.measure(&cluster, &target, Work::Resolve, USUAL, &what, table).await?;

@@ -212,7 +212,19 @@ impl Cluster {
 
     /// Returns the address of server `n` for DNS queries.
     pub(crate) fn dns_address(&self, n: usize) -> SocketAddr {
-        ([127, 0, 0, 1], self.ports[n][4]).into()
+        let at = if self.kind() == Kind::Bare { 0 } else { 4 };
+        ([127, 0, 0, 1], self.ports[n][at]).into()
+    }
+
+    /// Returns the address of the first server for Nacos's gRPC. Muster serves it on its HTTP port too.
+    pub(crate) fn nacos_grpc_address(&self) -> SocketAddr {
+        let mut address = self.protocol_addresses()[0];
+        match self.kind() {
+            Kind::Nacos => address.set_port(address.port() + java::NACOS_GRPC_OFFSET),
+            Kind::Rnacos => address.set_port(self.ports[0][1]),
+            _ => {}
+        }
+        address
     }
 
     /// Returns the addresses at which agents can join the servers.

@@ -9,7 +9,7 @@ use std::process::Command;
 use crate::programs::program::{Kind, Program};
 
 /// Distance from the HTTP port of Nacos to its gRPC port.
-pub(crate) const NACOS_GRPC_OFFSET: u16 = 1_000;
+pub(super) const NACOS_GRPC_OFFSET: u16 = 1_000;
 
 /// Returns the command that starts a server. Config Server serves the files in `dir`.
 pub(super) fn command(program: &Program, port: u16, dir: &Path) -> Command {

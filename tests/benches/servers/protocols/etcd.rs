@@ -21,9 +21,9 @@ use tokio::time::{Instant, sleep};
 use crate::clients::client::VALUE_BYTES;
 use crate::clients::grpc::Grpc;
 use crate::clients::http::Http;
-use crate::load::{self, KEYS, Run, Work};
+use crate::load::{self, KEYS, Run, Work, until_ready};
 use crate::measurements::fanout;
-use crate::programs::cluster::{Cluster, Extra, PATIENCE};
+use crate::programs::cluster::{Cluster, Extra};
 use crate::table::{Figures, Table};
 use crate::{Bench, USUAL};
 
@@ -75,6 +75,19 @@ pub(crate) async fn run(bench: &Bench<'_>, table: &mut Table) -> Result<(), Stri
     Ok(())
 }
 
+/// Sends the same reads to the bare server.
+pub(crate) async fn limit(bench: &Bench<'_>, table: &mut Table) -> Result<(), String> {
+    let cluster = Cluster::start(bench.program, 1, &bench.dir.join("grpc")).await?;
+    let time = Duration::from_secs(bench.options.secs);
+    for &clients in bench.options.clients.iter().filter(|clients| **clients >= USUAL) {
+        let run = closed_loop(&cluster, cluster.address(0), Step::Get, clients, time).await?;
+        let what = format!("gRPC linearizable get c{clients}");
+        table.add(what, cluster.kind(), Figures::of(&run, None));
+    }
+    cluster.stop();
+    Ok(())
+}
+
 /// Compares writes through Consul's API while the history of keys is off and on.
 pub(crate) async fn history(bench: &Bench<'_>, table: &mut Table) -> Result<(), String> {
     let name = |state: &str| format!("put c{USUAL}, 3 servers, history {state}");
@@ -92,18 +105,6 @@ pub(crate) async fn history(bench: &Bench<'_>, table: &mut Table) -> Result<(), 
     }
     table.compare(&name("on"), &name("off"));
     Ok(())
-}
-
-/// Repeats a request until it succeeds. A new cluster of Muster accepts its newest commands only a
-/// moment after the election.
-async fn until_ready(request: impl AsyncFn() -> io::Result<()>) -> Result<(), String> {
-    let began = Instant::now();
-    loop {
-        match request().await {
-            Err(_) if began.elapsed() < PATIENCE => sleep(Duration::from_millis(100)).await,
-            result => return result.map_err(text),
-        }
-    }
 }
 
 fn text(cause: impl ToString) -> String {

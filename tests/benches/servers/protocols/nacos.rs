@@ -148,17 +148,29 @@ async fn over_http(bench: &Bench<'_>, table: &mut Table) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns the first message of a connection. With a table of abilities, the server confirms it.
+/// Returns the first message of a connection. Not all servers would confirm one with abilities.
 pub(crate) fn setup() -> Value {
-    json!({"clientVersion": "Nacos-Java-Client:v2.5.1", "abilityTable": {},
+    json!({"clientVersion": "Nacos-Java-Client:v2.5.1",
         "labels": {"source": "sdk", "module": "naming"}})
 }
 
 pub(crate) async fn session(to: SocketAddr) -> Result<(NacosConnection, NacosStream), String> {
     let connection = NacosConnection::connect(to).await?;
-    let mut stream = connection.set_up(&setup()).await?;
-    stream.next_push().await?;
+    let stream = set_up(&connection).await?;
     Ok((connection, stream))
+}
+
+/// Opens the stream of a connection, and waits until the server accepts its calls.
+pub(crate) async fn set_up(connection: &NacosConnection) -> Result<NacosStream, String> {
+    let stream = connection.set_up(&setup()).await?;
+    let end = Instant::now() + PATIENCE;
+    while connection.call("HealthCheckRequest", &json!({})).await?.1["resultCode"] != 200 {
+        if Instant::now() > end {
+            return Err("the server does not accept the connection".into());
+        }
+        sleep(RETRY_PAUSE).await;
+    }
+    Ok(stream)
 }
 
 /// Returns the registration of a Spring application by the client with this number.
@@ -167,6 +179,7 @@ pub(crate) fn registration(service: u64, client: u64, weight: u64) -> Value {
     json!({"namespace": "public", "groupName": "DEFAULT_GROUP",
         "serviceName": format!("web-{service}"), "type": "registerInstance", "instance": {
         "ip": format!("127.1.{a}.{b}"), "port": 8080, "weight": weight, "clusterName": "DEFAULT",
+        "healthy": true, "enabled": true, "ephemeral": true,
         "metadata": {"preserved.register.source": "SPRING_CLOUD"}}})
 }
 

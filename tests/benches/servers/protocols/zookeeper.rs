@@ -53,6 +53,7 @@ const STEPS: [(Step, &str); 3] =
 /// Runs all measurements of speed and memory.
 pub(crate) async fn run(
     programs: Vec<&Program>,
+    bare: Option<&Program>,
     options: &Options,
     dir: &Path,
     table: &mut Table,
@@ -69,6 +70,12 @@ pub(crate) async fn run(
         clusters.push(cluster);
     }
     for _ in 0..options.rounds {
+        if let Some(bare) = bare {
+            let cluster = Cluster::start(bare, 1, &dir.join("znodes-bare")).await?;
+            let run = closed_loop(&cluster, Step::Get, Duration::from_secs(options.secs)).await?;
+            table.add(format!("ZooKeeper's getData c{USUAL}"), bare.kind, Figures::of(&run, None));
+            cluster.stop();
+        }
         for (step, name) in STEPS {
             for cluster in &clusters {
                 wait_until_quiet(&clusters).await;

@@ -77,8 +77,7 @@ impl Follower {
         if gzip {
             connection.client = connection.client.with("grpc-accept-encoding", "gzip");
         }
-        let mut stream = connection.set_up(&nacos::setup()).await?;
-        stream.next_push().await?;
+        let mut stream = nacos::set_up(&connection).await?;
         nacos::subscribe(&connection, self.deployment.number.into()).await?;
         while !self.is_done() {
             let before = stream.total_bytes();

@@ -21,7 +21,6 @@ use crate::measurements::appconfig;
 use crate::programs::agents;
 use crate::programs::cluster::{Cluster, Extra, PATIENCE};
 use crate::programs::program::Kind;
-use crate::protocols::java_servers::grpc_address;
 use crate::table::{Figures, Table};
 
 /// Numbers of instances of the service.
@@ -57,7 +56,7 @@ pub(crate) async fn run(bench: &Bench<'_>, table: &mut Table) -> Result<(), Stri
     let nacos = [Way::Nacos { gzip: false }, Way::Nacos { gzip: true }];
     if bench.program.kind == Kind::Nacos {
         let server = Cluster::start(bench.program, 1, &bench.dir.join("deployment")).await?;
-        return deploy_all(&server, &nacos, &[grpc_address(&server)], table).await;
+        return deploy_all(&server, &nacos, &[server.nacos_grpc_address()], table).await;
     }
     for (protocol, ways) in [("nacos", &nacos[..]), ("eureka", &[Way::Eureka])] {
         let settings = json!({"eureka": {"delta_retention": "3s"}});

@@ -1,4 +1,5 @@
-//! Compares one Muster server with one server of Nacos, Eureka or Spring Cloud Config.
+//! Compares one Muster server with one server of Nacos, Eureka or Spring Cloud Config. r-nacos gets the
+//! same requests as Nacos, and the bare server gets those over gRPC.
 //!
 //! Java needs a long warm-up, so both servers stay up for all rounds, and take turns.
 
@@ -8,7 +9,6 @@ mod spring;
 
 use std::time::Duration;
 
-pub(crate) use self::nacos::grpc_address;
 use crate::clients::http::Http;
 use crate::clients::target::Target;
 use crate::load::{self, Run, Stepper};
@@ -20,14 +20,17 @@ use crate::protocols::zookeeper::{text, wait_until_quiet};
 use crate::table::{Figures, Table};
 use crate::{Bench, USUAL};
 
-/// Compares Muster, the program of `bench`, with `peer` if that is one of the three servers.
+/// Time after its start in which r-nacos may confirm a file that it does not return afterwards.
+const RNACOS_START: Duration = Duration::from_secs(3);
+
+/// Compares Muster, the program of `bench`, with `peer` if that is one of these servers.
 pub(crate) async fn run(
     bench: &Bench<'_>,
     peer: &Program,
     table: &mut Table,
 ) -> Result<(), String> {
     let protocol = match peer.kind {
-        Kind::Nacos => "nacos",
+        Kind::Nacos | Kind::Rnacos | Kind::Bare => "nacos",
         Kind::Eureka => "eureka",
         Kind::ConfigServer => "spring_config",
         _ => return Ok(()),
@@ -37,9 +40,12 @@ pub(crate) async fn run(
         appconfig::start_with(bench, 1, "next-to-java", extra).await?.0,
         Cluster::start(peer, 1, &bench.dir.join(peer.kind.name())).await?,
     ];
+    if peer.kind == Kind::Rnacos {
+        tokio::time::sleep(RNACOS_START).await;
+    }
     let mut comparison = Comparison { servers: &servers, options: bench.options, table };
     match peer.kind {
-        Kind::Nacos => nacos::run(&mut comparison).await?,
+        Kind::Nacos | Kind::Rnacos | Kind::Bare => nacos::run(&mut comparison).await?,
         Kind::Eureka => eureka::run(&mut comparison).await?,
         _ => spring::run(&mut comparison).await?,
     }
@@ -60,6 +66,15 @@ struct Comparison<'a> {
 }
 
 impl Comparison<'_> {
+    /// Whether the other server is the bare one, which stores nothing.
+    fn is_limit(&self) -> bool {
+        self.servers[1].kind() == Kind::Bare
+    }
+
+    fn storing_servers(&self) -> impl Iterator<Item = &Cluster> {
+        self.servers.iter().filter(|server| server.kind() != Kind::Bare)
+    }
+
     /// Warms both servers up, and runs all rounds of one measurement.
     async fn measure(
         &mut self,
@@ -69,7 +84,8 @@ impl Comparison<'_> {
         let [muster, peer] = self.servers;
         let what = format!("{}: {what}", peer.kind().name());
         run(muster, Duration::ZERO).await?;
-        run(peer, Duration::from_secs(self.options.warm_up)).await?;
+        let is_java = !matches!(peer.kind(), Kind::Rnacos | Kind::Bare);
+        run(peer, Duration::from_secs(if is_java { self.options.warm_up } else { 0 })).await?;
         for _ in 0..self.options.rounds {
             for server in self.servers {
                 wait_until_quiet(self.servers).await;
@@ -81,6 +97,9 @@ impl Comparison<'_> {
     }
 
     async fn measure_http(&mut self, what: &str, requests: HttpRequests) -> Result<(), String> {
+        if self.is_limit() {
+            return Ok(());
+        }
         self.measure(&format!("{what} c{USUAL}"), async |server, time| {
             let mut clients = Vec::new();
             for first in 0..USUAL as u64 {
@@ -93,7 +112,7 @@ impl Comparison<'_> {
 
     /// Sends the first `count` requests to both servers.
     async fn fill(&self, requests: HttpRequests, count: u64) -> Result<(), String> {
-        for server in self.servers {
+        for server in self.storing_servers() {
             let mut client = HttpClient::connect(server, requests, 0).await?;
             for number in 0..count {
                 client.send(number).await?;

@@ -2,7 +2,6 @@
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -14,12 +13,10 @@ use tokio::time::{Instant, sleep};
 use super::{Comparison, HttpRequests};
 use crate::USUAL;
 use crate::clients::grpc::Grpc;
-use crate::load::{self, Run, Stepper};
+use crate::load::{self, Run, Stepper, until_ready};
 use crate::measurements::appconfig::{self, FEW_FILES, READ_BYTES};
 use crate::measurements::fanout::{self, Heard};
 use crate::programs::cluster::Cluster;
-use crate::programs::java::NACOS_GRPC_OFFSET;
-use crate::programs::program::Kind;
 use crate::protocols::nacos::{
     FORM, SERVICES, acknowledge, file_path, instance_query, registration, session, setup, subscribe,
 };
@@ -36,11 +33,12 @@ pub(super) async fn run(comparison: &mut Comparison<'_>) -> Result<(), String> {
     read_files(comparison).await?;
     list_instances(comparison).await?;
     let (count, service) = (comparison.options.watchers, Cell::new(2 * SERVICES));
-    comparison
-        .measure(&format!("new instance to {count} subscribers"), async |server, _| {
+    if !comparison.is_limit() {
+        let run = async |server: &Cluster, _| {
             push(server, service.replace(service.get() + 1), count).await
-        })
-        .await?;
+        };
+        comparison.measure(&format!("new instance to {count} subscribers"), run).await?;
+    }
     register(comparison).await
 }
 
@@ -62,9 +60,9 @@ async fn read_files(comparison: &mut Comparison<'_>) -> Result<(), String> {
 
 async fn list_instances(comparison: &mut Comparison<'_>) -> Result<(), String> {
     let mut providers = JoinSet::new();
-    for server in comparison.servers {
+    for server in comparison.storing_servers() {
         for provider in 0..LISTED {
-            let (connection, stream) = session(grpc_address(server)).await?;
+            let (connection, stream) = session(server.nacos_grpc_address()).await?;
             providers.spawn(acknowledge(stream));
             for service in SERVICES..2 * SERVICES {
                 connection.ok("InstanceRequest", &registration(service, provider, 1)).await?;
@@ -105,7 +103,7 @@ async fn register(comparison: &mut Comparison<'_>) -> Result<(), String> {
 
 /// Measures the time from just before a registration until each subscriber has the new instance.
 async fn push(server: &Cluster, service: u64, count: usize) -> Result<Run, String> {
-    let (to, mut streams) = (grpc_address(server), JoinSet::new());
+    let (to, mut streams) = (server.nacos_grpc_address(), JoinSet::new());
     // One slot for each subscriber is enough, because the next instance waits for all of them.
     let (heard, mut answers) = mpsc::channel::<Heard>(count);
     for _ in 0..count {
@@ -144,13 +142,6 @@ fn post(path_and_body: fn(u64) -> (String, String)) -> HttpRequests {
     HttpRequests { method: "POST", headers: FORM, path_and_body, response_bytes_min: 0 }
 }
 
-/// Muster serves gRPC on its HTTP port too.
-pub(crate) fn grpc_address(server: &Cluster) -> SocketAddr {
-    let http = server.protocol_addresses()[0];
-    let offset = if server.kind() == Kind::Nacos { NACOS_GRPC_OFFSET } else { 0 };
-    SocketAddr::new(http.ip(), http.port() + offset)
-}
-
 async fn measure_grpc(
     comparison: &mut Comparison<'_>,
     what: &str,
@@ -160,13 +151,15 @@ async fn measure_grpc(
         let mut clients = Vec::new();
         for next in 0..USUAL as u64 {
             let connecting =
-                Grpc::connect(grpc_address(server), "/BiRequestStream/requestBiStream");
+                Grpc::connect(server.nacos_grpc_address(), "/BiRequestStream/requestBiStream");
             let mut grpc = connecting.await.map_err(text)?;
             grpc.open();
             grpc.send(&[Payload::new("ConnectionSetupRequest", BTreeMap::new(), &setup())]);
-            grpc.receive().await.map_err(text)?;
             grpc.change_method("/Request/request");
             clients.push(GrpcClient { grpc, requests, next });
+        }
+        for client in &mut clients {
+            until_ready(async || client.step().await).await?;
         }
         load::repeat(clients, time, || server.cpu()).await
     };

@@ -2,16 +2,12 @@
 //! sends a fixed response to each request, and opens the connections of health checks. It runs as a
 //! separate process, so that its processor time and memory can be measured.
 
+mod responses;
+
 use std::io;
 use std::net::SocketAddr;
-use std::time::Duration;
 
-use axum::Router;
-use axum::routing::get;
-use hyper::header::CONTENT_TYPE;
-use hyper_util::rt::TokioIo;
-use hyper_util::service::TowerToHyperService;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::task::JoinSet;
 
 use crate::measurements::checks::{CHECKS, INTERVAL};
@@ -19,10 +15,6 @@ use crate::measurements::checks::{CHECKS, INTERVAL};
 /// First command-line argument that makes the benchmark program run as the baseline. The next
 /// argument is the address to listen on. Health checks connect to the addresses after it.
 pub(crate) const ARGUMENT: &str = "serve-bare";
-
-/// How long the baseline server waits before it answers a request for `/sleep`. The benchmark uses
-/// such requests in place of blocking queries.
-const SLEEP: Duration = Duration::from_secs(600);
 
 /// Serves requests, and opens connections, until the process is killed.
 pub(crate) fn serve(mut arguments: impl Iterator<Item = String>) -> Result<(), String> {
@@ -33,30 +25,31 @@ pub(crate) fn serve(mut arguments: impl Iterator<Item = String>) -> Result<(), S
     let probed: Vec<SocketAddr> = arguments.map(parse).collect::<Result<_, _>>()?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let serving = async {
-        let listener = TcpListener::bind(to).await?;
+        let (socket, listener) = (UdpSocket::bind(to).await?, TcpListener::bind(to).await?);
         let _probing = probe(probed);
-        answer(listener).await
+        tokio::try_join!(answer(listener), responses::dns(socket)).map(drop)
     };
     let served = runtime.and_then(|runtime| runtime.block_on(serving));
     served.map_err(|cause| format!("cannot serve on {to}: {cause}"))
 }
 
+/// Serves HTTP/1, gRPC and ZooKeeper's protocol, which their first bytes tell apart.
 async fn answer(listener: TcpListener) -> io::Result<()> {
-    // The response is about as long as Consul's response for a key with a value of 256 bytes.
-    let answer = format!("[{{\"Value\":\"{}\"}}]", "x".repeat(410));
-    let answer = bytes::Bytes::from(answer);
-    let router = Router::new()
-        .route("/sleep", get(async || tokio::time::sleep(SLEEP).await))
-        .fallback(async move || ([(CONTENT_TYPE, "application/json")], answer));
-    let service = TowerToHyperService::new(router);
+    let router = responses::router();
     // The set owns the tasks of all connections. The tasks end when the set is dropped.
     let mut connections = JoinSet::new();
     loop {
-        let (stream, _) = listener.accept().await?;
+        let ((stream, _), router) = (listener.accept().await?, router.clone());
         stream.set_nodelay(true)?;
-        let http = hyper::server::conn::http1::Builder::new();
-        let connection = http.serve_connection(TokioIo::new(stream), service.clone());
-        connections.spawn(connection);
+        connections.spawn(async move {
+            let mut first = [0; 3];
+            stream.peek(&mut first).await?;
+            match &first {
+                b"PRI" => Box::pin(responses::grpc(stream)).await,
+                [0, ..] => responses::zookeeper(stream).await,
+                _ => responses::http(stream, router).await.map_err(io::Error::other),
+            }
+        });
         while connections.try_join_next().is_some() {}
     }
 }
