@@ -15,6 +15,7 @@ use super::permissions::RecheckSchedule;
 use super::size::measured;
 use super::table::{EntryGuard, EntryTable};
 use super::{IDLE_MAX, ViewAnswer, ViewError};
+use crate::contact::{ContactPhase, ContactStatus};
 use crate::last_known::{AnswerWithOrigin, is_configuration};
 use crate::link::is_remote_outage;
 
@@ -69,6 +70,8 @@ pub(super) async fn follow(guard: &EntryGuard, hold: Duration) {
 
 async fn follow_servers(guard: &EntryGuard, hold: Duration) {
     let EntryGuard { table, entry } = guard;
+    let is_replaced = |status: &ContactStatus| status.phase == ContactPhase::Replaced;
+    let mut was_replaced = is_replaced(&table.contact.status());
     // Box this large future, so that its memory is freed when it ends. The task runs much longer.
     let asking: BoxFuture<'_, _> = match table.peers_for(&entry.question) {
         Some(_) => Box::pin(table.ask_briefly(&entry.question, hold)),
@@ -109,6 +112,11 @@ async fn follow_servers(guard: &EntryGuard, hold: Duration) {
             biased;
             () = entry.ended() => return,
             () = idle(table, entry) => return,
+            // An index of one cluster says nothing about the rows of another one.
+            _ = table.contact.until(move |status| is_replaced(status) != was_replaced) => {
+                (was_replaced, index, pause) = (!was_replaced, LogIndex::ZERO, RENEW_PAUSE);
+                continue;
+            }
             () = recheck.changed() => {
                 recheck.on_change();
                 pause = RENEW_PAUSE;
