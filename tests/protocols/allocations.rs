@@ -41,6 +41,7 @@ impl AllocationCounter {
     }
 
     /// Sends requests one at a time, each with another number.
+    #[expect(clippy::print_stdout, reason = "the counts are needed to set the budgets")]
     fn check(&mut self, what: &str, budget: u32, mut send: impl AsyncFnMut(u32)) {
         let mut run = |numbers: Range<u32>| {
             let start = support::now();
