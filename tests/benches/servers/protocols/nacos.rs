@@ -148,29 +148,17 @@ async fn over_http(bench: &Bench<'_>, table: &mut Table) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns the first message of a connection. Not all servers would confirm one with abilities.
+/// Returns the first message of a connection. With a table of abilities, the server confirms it.
 pub(crate) fn setup() -> Value {
-    json!({"clientVersion": "Nacos-Java-Client:v2.5.1",
+    json!({"clientVersion": "Nacos-Java-Client:v2.5.1", "abilityTable": {},
         "labels": {"source": "sdk", "module": "naming"}})
 }
 
 pub(crate) async fn session(to: SocketAddr) -> Result<(NacosConnection, NacosStream), String> {
     let connection = NacosConnection::connect(to).await?;
-    let stream = set_up(&connection).await?;
+    let mut stream = connection.set_up(&setup()).await?;
+    stream.next_push().await?;
     Ok((connection, stream))
-}
-
-/// Opens the stream of a connection, and waits until the server accepts its calls.
-pub(crate) async fn set_up(connection: &NacosConnection) -> Result<NacosStream, String> {
-    let stream = connection.set_up(&setup()).await?;
-    let end = Instant::now() + PATIENCE;
-    while connection.call("HealthCheckRequest", &json!({})).await?.1["resultCode"] != 200 {
-        if Instant::now() > end {
-            return Err("the server does not accept the connection".into());
-        }
-        sleep(RETRY_PAUSE).await;
-    }
-    Ok(stream)
 }
 
 /// Returns the registration of a Spring application by the client with this number.

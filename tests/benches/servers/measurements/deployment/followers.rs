@@ -77,7 +77,8 @@ impl Follower {
         if gzip {
             connection.client = connection.client.with("grpc-accept-encoding", "gzip");
         }
-        let mut stream = nacos::set_up(&connection).await?;
+        let mut stream = connection.set_up(&nacos::setup()).await?;
+        stream.next_push().await?;
         nacos::subscribe(&connection, self.deployment.number.into()).await?;
         while !self.is_done() {
             let before = stream.total_bytes();

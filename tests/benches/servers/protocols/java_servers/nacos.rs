@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use support::nacos::Payload;
+use support::nacos::{NacosConnection, NacosStream, Payload};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -17,8 +17,9 @@ use crate::load::{self, Run, Stepper, until_ready};
 use crate::measurements::appconfig::{self, FEW_FILES, READ_BYTES};
 use crate::measurements::fanout::{self, Heard};
 use crate::programs::cluster::Cluster;
+use crate::programs::program::Kind;
 use crate::protocols::nacos::{
-    FORM, SERVICES, acknowledge, file_path, instance_query, registration, session, setup, subscribe,
+    self, FORM, SERVICES, acknowledge, file_path, instance_query, registration, setup, subscribe,
 };
 use crate::protocols::zookeeper::text;
 
@@ -62,7 +63,7 @@ async fn list_instances(comparison: &mut Comparison<'_>) -> Result<(), String> {
     let mut providers = JoinSet::new();
     for server in comparison.storing_servers() {
         for provider in 0..LISTED {
-            let (connection, stream) = session(server.nacos_grpc_address()).await?;
+            let (connection, stream) = session(server).await?;
             providers.spawn(acknowledge(stream));
             for service in SERVICES..2 * SERVICES {
                 connection.ok("InstanceRequest", &registration(service, provider, 1)).await?;
@@ -103,11 +104,11 @@ async fn register(comparison: &mut Comparison<'_>) -> Result<(), String> {
 
 /// Measures the time from just before a registration until each subscriber has the new instance.
 async fn push(server: &Cluster, service: u64, count: usize) -> Result<Run, String> {
-    let (to, mut streams) = (server.nacos_grpc_address(), JoinSet::new());
+    let mut streams = JoinSet::new();
     // One slot for each subscriber is enough, because the next instance waits for all of them.
     let (heard, mut answers) = mpsc::channel::<Heard>(count);
     for _ in 0..count {
-        let ((connection, mut stream), heard) = (session(to).await?, heard.clone());
+        let ((connection, mut stream), heard) = (session(server).await?, heard.clone());
         subscribe(&connection, service).await?;
         streams.spawn(async move {
             let mut known = 0;
@@ -123,7 +124,7 @@ async fn push(server: &Cluster, service: u64, count: usize) -> Result<Run, Strin
     sleep(PAUSE).await;
     let (mut latencies, before) = (Vec::new(), server.cpu());
     for provider in 0..NEW_INSTANCES {
-        let (connection, stream) = session(to).await?;
+        let (connection, stream) = session(server).await?;
         streams.spawn(acknowledge(stream));
         sleep(PAUSE).await;
         let sent = Instant::now();
@@ -132,6 +133,17 @@ async fn push(server: &Cluster, service: u64, count: usize) -> Result<Run, Strin
     }
     latencies.sort_unstable();
     Ok(Run { took: Duration::ZERO, latencies, cpu: server.cpu().saturating_sub(before) })
+}
+
+/// Opens a connection with its stream. r-nacos does not confirm that, so it is asked until it answers.
+async fn session(server: &Cluster) -> Result<(NacosConnection, NacosStream), String> {
+    if server.kind() != Kind::Rnacos {
+        return nacos::session(server.nacos_grpc_address()).await;
+    }
+    let connection = NacosConnection::connect(server.nacos_grpc_address()).await?;
+    let stream = connection.set_up(&setup()).await?;
+    until_ready(async || connection.ok("HealthCheckRequest", &json!({})).await.map(drop)).await?;
+    Ok((connection, stream))
 }
 
 fn get(response_bytes_min: usize, path_and_body: fn(u64) -> (String, String)) -> HttpRequests {
