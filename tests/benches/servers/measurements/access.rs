@@ -1,17 +1,14 @@
 //! Measures what access control costs: reads with a token compared to reads of a server without
 //! access control.
 
-use std::time::Duration;
-
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
 
 use crate::catalog::{self, Size};
 use crate::clients::client::asked;
 use crate::clients::http::Http;
 use crate::clients::target::Target;
 use crate::load::{self, Work};
-use crate::programs::cluster::{Cluster, Extra, PATIENCE};
+use crate::programs::cluster::{Cluster, Extra};
 use crate::table::Table;
 use crate::{Bench, USUAL};
 
@@ -64,14 +61,8 @@ pub(crate) async fn run(bench: &Bench<'_>, table: &mut Table) -> Result<(), Stri
 /// election.
 async fn until_ready(manager: &Target) -> Result<(), String> {
     let mut http = Http::open(manager).await.map_err(|cause| cause.to_string())?;
-    let began = Instant::now();
-    while asked(&mut http, "GET", "/v1/acl/policies", b"").await.is_err() {
-        if began.elapsed() > PATIENCE {
-            return Err("access control does not start".to_owned());
-        }
-        sleep(Duration::from_millis(100)).await;
-    }
-    Ok(())
+    let policies = async || asked(&mut http, "GET", "/v1/acl/policies", b"").await.map(drop);
+    load::until_ready(policies).await.map_err(|_| "access control does not start".to_owned())
 }
 
 async fn fill(target: &Target) -> Result<(), String> {
