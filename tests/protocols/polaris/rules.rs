@@ -30,7 +30,7 @@ fn rules_follow_their_document_and_the_health_of_instances() {
         let limits = response.limits.iter().flat_map(|it| &it.rules);
         json!(Vec::from_iter(limits.map(|it| it.amounts[0].calls))).to_string()
     };
-    let routes = client.expect((Resource::Routes, "web"), weights, "[95,5,1]");
+    let routes = client.expect((Resource::Routes, "web"), weights, "[950000,50000,1000000]");
     assert_eq!(client.discover(Resource::Routes, "web", revision(&routes)).code, Some(NO_CHANGE));
     client.expect((Resource::Limits, "web"), calls, "[5]");
     assert_eq!(client.discover(Resource::Nearby, "web", "").nearby.len(), 1);
@@ -42,7 +42,7 @@ fn rules_follow_their_document_and_the_health_of_instances() {
     assert_eq!(located.client.and_then(|it| it.location?.zone).as_deref(), Some("a"));
 
     client.register(&Instance { healthy: Some(false), ..versioned(2) });
-    client.expect((Resource::Routes, "web"), weights, "[95,1]");
+    client.expect((Resource::Routes, "web"), weights, "[1000000,1000000]");
     client.expect((Resource::Limits, "web"), calls, "[10]");
     agent.http("DELETE", "/v1/traffic/rules/web", "");
     client.expect((Resource::Routes, "web"), weights, "[]");

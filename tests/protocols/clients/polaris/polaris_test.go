@@ -151,11 +151,11 @@ func TestCanaryGetsItsShare(t *testing.T) {
 	c.register(2, "a")
 	c.muster(`Routes = [
 	  { Name = "testers", When = { user = ["ann", "b,*"] }, To = [{ Meta = { version = "2" } }] },
-	  { Name = "canary", To = [{ Meta = { version = "1" }, Weight = 95 }, { Meta = { version = "2" }, Weight = 5 }] },
+	  { Name = "canary", To = [{ Meta = { version = "1" }, Weight = 9 }, { Meta = { version = "2" }, Weight = 1 }] },
 	]`, "traffic", "write", "canary", "-")
 	c.expectPorts("[2]", "ann", 0)
 	c.expectPorts("[2]", "b,*", 0)
-	c.expectShare(2, 5)
+	c.expectShare(2, 10)
 }
 
 func TestCallsStayInTheZoneOfTheNode(t *testing.T) {

@@ -30,6 +30,10 @@ const LAST_PRIORITY: u32 = 10;
 /// Cloud Tencent reports -1.
 const ERROR_CODES: &str = r"^(5\d\d|-\d+)$";
 
+/// The weights of one priority are scaled to this sum. polaris-go moves one unit of weight from the last
+/// group to the first, so that 9:1 would become 10:0, and polaris-java adds weights in an `int`.
+const WEIGHT_SUM: u64 = 1_000_000;
+
 /// The service for which rules are translated, and what the translation takes from the agent.
 pub(crate) struct RuleTarget<'a> {
     pub(crate) namespace: &'a str,
@@ -60,7 +64,8 @@ impl RuleTarget<'_> {
         let groups = route.to.iter().filter(|group| group.weight > 0 && self.has_instances(group));
         // Without any destination, they would go on to the next route.
         let rest = InstanceGroupV1 { meta: NameMap::new(), weight: 1, priority: LAST_PRIORITY };
-        let destinations = groups.chain([&rest]).map(|group| self.destination(group)).collect();
+        let groups: Vec<&InstanceGroupV1> = groups.chain([&rest]).collect();
+        let destinations = groups.iter().map(|group| self.destination(group, &groups)).collect();
         Route { sources, destinations }
     }
 
@@ -73,14 +78,17 @@ impl RuleTarget<'_> {
         })
     }
 
-    fn destination(&self, group: &InstanceGroupV1) -> Destination {
+    fn destination(&self, group: &InstanceGroupV1, all: &[&InstanceGroupV1]) -> Destination {
+        let rivals = all.iter().filter(|other| other.priority == group.priority);
+        let sum: u64 = rivals.map(|other| u64::from(other.weight)).sum();
+        let weight = (u64::from(group.weight) * WEIGHT_SUM / sum.max(1)).max(2);
         let pair = |(key, value): (&Name, &Name)| (key.to_string(), one_of(from_ref(value)));
         Destination {
             service: Some(self.service.to_owned()),
             namespace: Some(self.namespace.to_owned()),
             metadata: group.meta.iter().map(pair).collect(),
             priority: Some(group.priority),
-            weight: Some(group.weight),
+            weight: u32::try_from(weight).ok(),
         }
     }
 

@@ -32,7 +32,10 @@ fn a_route_has_the_groups_that_can_take_calls_and_then_all_instances() {
     let group = |it: &Destination| (shown(&it.metadata), it.weight, it.priority);
     assert_eq!(
         Vec::from_iter(route.destinations.iter().map(group)),
-        [("version=1 ".to_owned(), Some(95), Some(0)), (String::new(), Some(1), Some(10))]
+        [
+            ("version=1 ".to_owned(), Some(1_000_000), Some(0)),
+            (String::new(), Some(1_000_000), Some(10))
+        ]
     );
 }
 
