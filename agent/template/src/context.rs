@@ -23,7 +23,7 @@ pub(crate) const REGEX_BYTES_MAX: usize = 1 << 20;
 const REGEXES_MAX: usize = 64;
 
 /// Stands for the cause of an error that could quote a secret.
-pub(crate) const HIDDEN_CAUSE: &str = "the cause is hidden, because the template has read a secret";
+pub(crate) const HIDDEN_CAUSE: &str = "the cause is hidden, because the template has read a secret; muster template render -dry shows it";
 
 /// A read that has an answer, but no data.
 pub(crate) struct FailedRead {
@@ -101,9 +101,14 @@ impl<'a> RenderContext<'a> {
         self.inputs.answers.get(read).filter(|_| self.known_reads.contains(read))
     }
 
+    /// Whether errors must not quote any data.
+    pub(crate) fn hides_causes(&self) -> bool {
+        self.is_secret && !self.inputs.host.shows_secrets
+    }
+
     /// Whether a text may have come from a secret.
     pub(crate) fn may_be_secret(&self, text: &str) -> bool {
-        self.is_secret && !self.source.contains(text)
+        self.hides_causes() && !self.source.contains(text)
     }
 
     /// Names the running function with its argument.

@@ -142,6 +142,8 @@ pub struct HostFacts {
     pub environment: BTreeMap<String, String>,
     /// The addresses of the machine.
     pub interfaces: Vec<InterfaceAddress>,
+    /// Whether errors may quote secrets, because their reader would also get the output.
+    pub shows_secrets: bool,
 }
 
 // The environment can contain secrets.

@@ -152,7 +152,10 @@ impl Verb {
             ('v' | 'e' | 'E' | 'f' | 'F' | 'g' | 'G', Value::Float(number)) => {
                 self.float(out, *number)
             }
-            ('v' | 's' | 'q' | 'x' | 'X', Value::Text(text)) => self.text(out, text),
+            ('v' | 's' | 'q' | 'x' | 'X', Value::Text(text) | Value::Number(text)) => {
+                self.text(out, text)
+            }
+            (_, Value::Number(_)) => self.write(out, &value.numeric()),
             (_, Value::Time(at)) => {
                 self.text(out, time::format(*at, time::DEFAULT_LAYOUT).as_bytes())
             }

@@ -129,6 +129,7 @@ impl Template {
         let mut context = RenderContext::new(&self.source, &self.options, inputs);
         let output = language::evaluate(&self.tree, &mut context, dot);
         let error = |error| TemplateError::new(&self.name, error);
+        let hides_causes = context.hides_causes();
         // Missing data comes first, because the empty values in its place can cause errors.
         let outcome = match (context.obstacle, output) {
             _ if context.is_unanswered => RenderOutcome::Unanswered,
@@ -140,7 +141,7 @@ impl Template {
             }
             (None, Ok(output)) => RenderOutcome::Done(output),
             (None, Err(cause)) => {
-                let cause = if context.is_secret { HIDDEN_CAUSE.to_owned() } else { cause };
+                let cause = if hides_causes { HIDDEN_CAUSE.to_owned() } else { cause };
                 RenderOutcome::Failed(error((context.line, cause)))
             }
         };

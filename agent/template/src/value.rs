@@ -32,6 +32,9 @@ pub(crate) enum Value {
     Float(f64),
     /// A string. As in Go, it can contain any bytes.
     Text(Bytes),
+    /// Go's `json.Number`: a string that JSON has without quotes. Unlike in Go, it can also be used
+    /// where only a number would do.
+    Number(Bytes),
     List(Arc<List>),
     Map(Arc<Map>),
     Record(Arc<StructValue>),
@@ -283,7 +286,7 @@ impl Value {
 
     fn extent(&self) -> Extent {
         let mut extent = match self {
-            Self::Text(text) => Extent { depth: 0, size: text.len() },
+            Self::Text(text) | Self::Number(text) => Extent { depth: 0, size: text.len() },
             Self::List(list) => list.extent,
             Self::Map(map) => map.extent,
             Self::Record(record) => record.extent,
@@ -306,7 +309,7 @@ impl Value {
             Self::Int(number) => *number != 0,
             Self::Uint(number) => *number != 0,
             Self::Float(number) => *number != 0.0,
-            Self::Text(text) => !text.is_empty(),
+            Self::Text(text) | Self::Number(text) => !text.is_empty(),
             Self::List(list) => !list.items.is_empty(),
             Self::Map(map) => !map.entries.is_empty(),
             Self::Record(_)
@@ -326,6 +329,7 @@ impl Value {
             Self::Uint(_) => "uint64",
             Self::Float(_) => "float64",
             Self::Text(_) => "string",
+            Self::Number(_) => "json.Number",
             Self::List(_) => "[]interface {}",
             Self::Map(_) | Self::ScratchMap(_) => "map[string]interface {}",
             Self::Record(record) => record.type_name,
@@ -342,7 +346,7 @@ impl Value {
 
     pub(crate) fn bytes(&self) -> Fallible<&Bytes> {
         match self {
-            Self::Text(text) => Ok(text),
+            Self::Text(text) | Self::Number(text) => Ok(text),
             other => other.unexpected("string"),
         }
     }
@@ -352,8 +356,17 @@ impl Value {
         self.bytes().map(|text| String::from_utf8_lossy(text))
     }
 
+    /// Returns a [`Value::Number`] as the number that it stands for, and any other value as it is.
+    pub(crate) fn numeric(&self) -> Self {
+        let Self::Number(digits) = self else { return self.clone() };
+        let digits = String::from_utf8_lossy(digits);
+        let whole = digits.parse().map(Self::Int).or_else(|_| digits.parse().map(Self::Uint));
+        whole.unwrap_or_else(|_| Self::Float(digits.parse().unwrap_or(f64::NAN)))
+    }
+
     pub(crate) fn int(&self) -> Fallible<i64> {
         match self {
+            Self::Number(_) => self.numeric().int(),
             Self::Int(number) => Ok(*number),
             Self::Uint(number) => Ok(number.cast_signed()),
             other => other.unexpected("int"),

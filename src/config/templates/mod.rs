@@ -125,5 +125,6 @@ pub(crate) fn host(
         protection_threshold,
         environment: environment.collect(),
         interfaces: interface::interfaces()?,
+        shows_secrets: false,
     })
 }

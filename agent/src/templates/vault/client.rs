@@ -20,6 +20,9 @@ use crate::config::VaultClientSettings;
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(10);
 const REQUEST_TIME_MAX: Duration = Duration::from_secs(30);
 const RESPONSE_BYTES_MAX: usize = 8 << 20;
+/// Pauses after the status 412, with which a standby says that it lacks a recent write.
+const CATCH_UP_PAUSES: [Duration; 3] =
+    [Duration::from_millis(100), Duration::from_millis(400), Duration::from_secs(1)];
 
 const NO_SECRET: &str = "the secret does not exist";
 
@@ -111,6 +114,16 @@ impl<'a> VaultClient<'a> {
         self.write(token, "auth/token/renew-self", json!({})).await
     }
 
+    /// Returns `None` for a token that never ends.
+    pub(super) async fn token_time_left(
+        &self,
+        token: &SecretV1,
+    ) -> Result<Option<Duration>, VaultError> {
+        let data = self.read(token, "auth/token/lookup-self", "").await?["data"].take();
+        let seconds = data["ttl"].as_u64().filter(|_| data["expire_time"].is_string());
+        Ok(seconds.map(|seconds| Duration::from_secs(seconds.min(u32::MAX.into()))))
+    }
+
     pub(super) async fn write(
         &self,
         token: &SecretV1,
@@ -125,6 +138,7 @@ impl<'a> VaultClient<'a> {
         if response.is_null() { Err(Missing.because(NO_SECRET)) } else { Ok(response) }
     }
 
+    /// Sends a request, and repeats it while a standby catches up.
     async fn send(
         &self,
         token: &SecretV1,
@@ -132,6 +146,23 @@ impl<'a> VaultClient<'a> {
         query: &str,
         body: Option<Value>,
     ) -> Result<Value, VaultError> {
+        let mut pauses = CATCH_UP_PAUSES.into_iter();
+        loop {
+            let (status, response) = self.send_once(token, path, query, body.as_ref()).await?;
+            match pauses.next().filter(|_| status == StatusCode::PRECONDITION_FAILED) {
+                Some(pause) => tokio::time::sleep(pause).await,
+                None => return parsed(status, &response),
+            }
+        }
+    }
+
+    async fn send_once(
+        &self,
+        token: &SecretV1,
+        path: &str,
+        query: &str,
+        body: Option<&Value>,
+    ) -> Result<(StatusCode, Vec<u8>), VaultError> {
         let VaultClientSettings { address, namespace, .. } = self.settings;
         let base = if address.scheme() == "unix" { "http://localhost" } else { address.as_str() };
         let mark = if query.is_empty() { "" } else { "?" };
@@ -158,14 +189,18 @@ impl<'a> VaultClient<'a> {
             }
             body.extend_from_slice(&part);
         }
-        match response.status() {
-            StatusCode::NO_CONTENT => Ok(Value::Null),
-            status if status.is_success() => serde_json::from_slice(&body)
-                .ok()
-                .filter(Value::is_object)
-                .ok_or_else(|| Outage.because("Vault's response is no JSON object")),
-            status => Err(failure(status, &body)),
-        }
+        Ok((response.status(), body))
+    }
+}
+
+fn parsed(status: StatusCode, body: &[u8]) -> Result<Value, VaultError> {
+    match status {
+        StatusCode::NO_CONTENT => Ok(Value::Null),
+        status if status.is_success() => serde_json::from_slice(body)
+            .ok()
+            .filter(Value::is_object)
+            .ok_or_else(|| Outage.because("Vault's response is no JSON object")),
+        status => Err(failure(status, body)),
     }
 }
 

@@ -31,8 +31,10 @@ struct HeldToken {
     origin: (SecretV1, VaultLogin),
     /// Says when to log in again, if that is possible.
     login_plan: Option<LeasePlan>,
-    /// `None` once Vault has refused a renewal.
+    /// The time of the next renewal or look at the token. `None` if it does not end, or has ended.
     renew_at: Option<Instant>,
+    /// Whether Vault has said that the token ends at some time.
+    is_known_to_end: bool,
 }
 
 pub(super) fn start(
@@ -58,7 +60,10 @@ pub(super) fn start(
                 sender.send_replace(state);
             }
             if let Some(held) = held.as_mut().filter(|_| settings.renews_token) {
-                held.renew_if_due(&settings, clock.now()).await;
+                // Vault has revoked the leases with the token. Their keepers ask again, and report it.
+                if held.renew_if_due(&settings, clock.now()).await == TokenState::Ended {
+                    sender.send_modify(|_| {});
+                }
                 next = held.renew_at.map_or(next, |at| at.min(next));
             }
             tokio::select! {
@@ -104,6 +109,7 @@ async fn obtain(
         origin: (credential, settings.login.clone()),
         login_plan,
         renew_at,
+        is_known_to_end: false,
     });
     Ok(())
 }
@@ -145,22 +151,54 @@ fn unpack(text: &str) -> SecretV1 {
     SecretV1(wrapped["token"].as_str().unwrap_or(text).trim().into())
 }
 
+#[derive(PartialEq, Eq)]
+enum TokenState {
+    Unchanged,
+    Ended,
+}
+
 impl HeldToken {
-    async fn renew_if_due(&mut self, settings: &VaultClientSettings, now: Instant) {
-        if self.renew_at.is_none_or(|at| now < at) {
-            return;
+    async fn renew_if_due(&mut self, settings: &VaultClientSettings, now: Instant) -> TokenState {
+        if self.renew_at.take_if(|at| *at <= now).is_none() {
+            return TokenState::Unchanged;
         }
-        let renewal = async { VaultClient::new(settings).await?.renew_token(&self.token).await };
-        self.renew_at = match renewal.await.map(|response| lease_duration(&response)) {
+        match self.renew(settings, now).await {
+            Ok(pause) => {
+                self.is_known_to_end |= pause.is_some();
+                self.renew_at = pause.map(|pause| now + pause.max(PAUSE_MIN));
+            }
+            Err(error) if error.kind == VaultErrorKind::Outage => {
+                self.renew_at = Some(now + LOOK_PAUSE)
+            }
+            Err(error) if self.is_known_to_end => {
+                tracing::warn!(error = %error.summary, "the token for Vault has ended");
+                return TokenState::Ended;
+            }
+            Err(_) => {}
+        }
+        TokenState::Unchanged
+    }
+
+    /// Returns the pause until the next attempt, or `None` if the token never ends.
+    async fn renew(
+        &mut self,
+        settings: &VaultClientSettings,
+        now: Instant,
+    ) -> Result<Option<Duration>, VaultError> {
+        let client = VaultClient::new(settings).await?;
+        match client.renew_token(&self.token).await.map(|response| lease_duration(&response)) {
             Ok(granted) => {
                 self.login_plan = self.login_plan.map(|plan| plan.renewed(granted, now));
-                (!granted.is_zero()).then(|| now + (granted / 3).max(PAUSE_MIN))
+                // Vault rounds the last moment of a token down to zero.
+                Ok((self.is_known_to_end || !granted.is_zero()).then_some(granted / 3))
             }
-            Err(error) if error.kind == VaultErrorKind::Outage => Some(now + LOOK_PAUSE),
+            Err(error) if error.kind == VaultErrorKind::Outage => Err(error),
             Err(error) => {
-                tracing::warn!(error = %error.summary, "the token for Vault cannot be renewed");
-                None
+                if !self.is_known_to_end {
+                    tracing::warn!(error = %error.summary, "the token for Vault cannot be renewed");
+                }
+                client.token_time_left(&self.token).await
             }
-        };
+        }
     }
 }

@@ -70,7 +70,8 @@ fn order(a: &Value, b: &Value) -> Fallible<Ordering> {
         (Value::Uint(a), Value::Int(b)) => i128::from(*a).cmp(&i128::from(*b)),
         // Go defines "greater" as neither less nor equal, which also holds for NaN.
         (Value::Float(a), Value::Float(b)) => a.partial_cmp(b).unwrap_or(Ordering::Greater),
-        (Value::Text(a), Value::Text(b)) => a.cmp(b),
+        (Value::Text(a) | Value::Number(a), Value::Text(b) | Value::Number(b)) => a.cmp(b),
+        (Value::Number(_), _) | (_, Value::Number(_)) => order(&a.numeric(), &b.numeric())?,
         _ => {
             let (a, b) = (a.type_name(), b.type_name());
             return Err(format!("incompatible types for comparison: {a} and {b}"));
@@ -80,7 +81,7 @@ fn order(a: &Value, b: &Value) -> Fallible<Ordering> {
 
 fn length(value: &Value) -> Fallible<usize> {
     match value {
-        Value::Text(text) => Ok(text.len()),
+        Value::Text(text) | Value::Number(text) => Ok(text.len()),
         Value::List(list) => Ok(list.items.len()),
         Value::Map(map) => Ok(map.entries().len()),
         other => other.unexpected("a string, a list or a map"),
@@ -130,7 +131,7 @@ fn print_all(
 ) -> Fallible<()> {
     let mut follows_text = true;
     for value in values {
-        let is_text = matches!(value, Value::Text(_));
+        let is_text = matches!(value, Value::Text(_) | Value::Number(_));
         out.push(if follows_text || is_text { "" } else { " " })?;
         print_one(out, value)?;
         follows_text = is_text;

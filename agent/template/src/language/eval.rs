@@ -333,7 +333,7 @@ fn entries(
         Value::Map(map) => {
             Box::new(map.entries().iter().map(|(key, item)| (key.value(), item.clone())))
         }
-        Value::Int(_) | Value::Uint(_) if variables < 2 => {
+        Value::Int(_) | Value::Uint(_) | Value::Number(_) if variables < 2 => {
             Box::new((0..all.int()?).map(|i| (Value::Nil, Value::Int(i))))
         }
         other => {

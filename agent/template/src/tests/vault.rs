@@ -12,7 +12,7 @@ use crate::{
 /// Renders a template until all reads have answers. Vault has only the paths `good` and `old`.
 fn render(source: &str) -> (Rendering, KnownAnswers) {
     let template = Template::parse("t", source, consul()).expect("valid");
-    let data = json!({"password": "hunter2", "id": 12_345_678_901_u64, "keys": ["b", "a/"],
+    let data = json!({"password": "hunter2", "id": 12_345_678_901_u64, "keys": ["b", "a/"], "port": 5432, "f": 2_500_000.5,
         "certificate": "C", "private_key": "K", "issuing_ca": "A"});
     let mut answers = KnownAnswers::new();
     loop {
@@ -49,6 +49,23 @@ fn results_have_the_fields_of_consul_template() {
          {{ with pkiCert `good` `a=b` }}{{ .Cert }}{{ .Data.Key }}{{ .CAChain }}{{ end }}",
     );
     assert_eq!(rendering.outcome, RenderOutcome::Done("12345678901 5 [a/ b] C\nK\n[A\n]".into()));
+}
+
+#[test]
+fn numbers_are_strings_that_json_has_without_quotes() {
+    for (action, wanted) in [
+        ("printf `db:%s %q %v` .port .port .port", r#"db:5432 "5432" 5432"#),
+        (".f", "2500000.5"),
+        ("eq .port `5432`", "true"),
+        ("toJSON .f", "2500000.5"),
+        ("toYAML .port", "5432"),
+        // Go has no such uses, but earlier releases of Muster had.
+        ("printf `%05d %v %v` .port (add 1 .port) (eq .port 5432)", "05432 5433 true"),
+    ] {
+        let (rendering, _) =
+            render(&format!("{{{{ with (secret `good`).Data }}}}{{{{ {action} }}}}{{{{ end }}}}"));
+        assert_eq!(rendering.outcome, RenderOutcome::Done(wanted.into()), "{action}");
+    }
 }
 
 #[test]

@@ -149,7 +149,10 @@ fn contains(all: &Value, wanted: &Value) -> bool {
     let is_wanted = |item: &Value| match (item, wanted) {
         (Value::Int(a), Value::Int(b)) => a == b,
         (Value::Float(a), Value::Float(b)) => a == b,
-        (Value::Text(a), Value::Text(b)) => a == b,
+        (Value::Text(a) | Value::Number(a), Value::Text(b) | Value::Number(b)) => a == b,
+        (Value::Number(_), Value::Int(_)) | (Value::Int(_), Value::Number(_)) => {
+            item.int() == wanted.int()
+        }
         _ => false,
     };
     match (all, wanted) {

@@ -31,7 +31,7 @@ fn calculate(
     on_floats: fn(f64, f64) -> f64,
     on_integers: IntegerOperation,
 ) -> Fallible<Value> {
-    match (&arguments[1], &arguments[0]) {
+    match (&arguments[1].numeric(), &arguments[0].numeric()) {
         (left @ Value::Float(_), right) | (left, right @ Value::Float(_)) => {
             Ok(Value::Float(on_floats(float(left)?, float(right)?)))
         }

@@ -135,15 +135,12 @@ fn map(object: &Json, zero: Value) -> Value {
     map.into()
 }
 
-/// Unlike in `parseJSON`, whole numbers stay whole, so that they are printed with all their digits.
+/// Unlike in `parseJSON`, numbers keep their digits, as they do in Vault's client for Go.
 fn convert(json: &Json) -> Value {
     match json {
         Json::Null => Value::Nil,
         Json::Bool(on) => Value::Bool(*on),
-        Json::Number(number) => {
-            let whole = number.as_i64().map(Value::Int).or(number.as_u64().map(Value::Uint));
-            whole.or(number.as_f64().map(Value::Float)).unwrap_or(Value::Nil)
-        }
+        Json::Number(number) => Value::Number(number.to_string().into()),
         Json::String(text) => Value::text(text),
         Json::Array(items) => Value::list(items.iter().map(convert).collect()),
         Json::Object(_) => map(json, Value::Nil),
