@@ -21,7 +21,10 @@ use model::rpc::{ClientProtocol, Op, Request, RpcError, RpcResult};
 use model::text::network::IpNetwork;
 use rt::{Clock, Rng, Tasks};
 
-use crate::{AdapterSettings, ErrorKind, ListenerSettings, MemoryBudget};
+use crate::{AdapterSettings, ErrorKind, ListenerSettings, MemoryBudget, Setting, SettingKind};
+
+/// The setting that turns on [`AdapterContext::in_team_namespace`].
+pub const TEAM_NAMESPACES: Setting = Setting::new("team_namespaces", SettingKind::Bool);
 
 /// The parts and settings of the agent that all adapters share.
 #[derive(Clone)]
@@ -108,6 +111,25 @@ impl AdapterContext {
         let client = LoginClient { address, protocol: self.protocol };
         let token = self.agent.cluster.authorizer.log_in(name, password, client).await?;
         Ok(self.sender(Some(token), address))
+    }
+
+    /// With the setting [`TEAM_NAMESPACES`], moves a client that may read no file in the listener's
+    /// namespace to the only one in which it may. It is for protocols that cannot name a namespace.
+    pub async fn in_team_namespace(&self, sender: Sender) -> Sender {
+        if !self.agent.acl_enabled || self.settings.bool(TEAM_NAMESPACES.name) != Some(true) {
+            return sender;
+        }
+        // The read that follows reports a bad token, or finds a last known answer.
+        let Ok(caller) = Box::pin(self.agent.cluster.authorizer.resolve(&sender.token)).await
+        else {
+            return sender;
+        };
+        let here = caller.in_namespace(&sender.namespace);
+        if here.authority().allows_some(Resource::AppConfig, Access::Read) {
+            return sender;
+        }
+        let namespace = here.authority().only_namespace_with_files().unwrap_or(sender.namespace);
+        Sender { namespace, ..sender }
     }
 
     /// Creates the request for an operation. Change its consistency or wait if necessary, and pass

@@ -35,7 +35,7 @@ mod start;
 mod tests;
 
 pub use self::connection::{ClientConnection, ClientStream, ConnectionHandler};
-pub use self::context::{AdapterContext, AgentServices, HeartbeatResult, Sender};
+pub use self::context::{AdapterContext, AgentServices, HeartbeatResult, Sender, TEAM_NAMESPACES};
 pub use self::error::{ErrorKind, error_text};
 pub use self::memory::MemoryBudget;
 pub use self::namespaces::{if_namespace_exists, md5_text, namespace_for_id};

@@ -102,3 +102,74 @@ fn the_token_limits_what_access_keys_and_the_open_api_reach() {
     assert_eq!(signed(&client, path, SECRET, 0).json()["configurations"]["b"], "2");
     assert_ne!(signed(&client, path, "wrong", 0).status, 200);
 }
+
+#[test]
+fn credentials_of_a_team_choose_its_namespace_for_apollo_and_spring() {
+    let settings = r#"ports { apollo = 8080, spring_config = 8888 }
+        apollo { team_namespaces = true }
+        spring_config { team_namespaces = true }
+        "#;
+    let mut pair = ServerAndClient::start(&format!("{settings}{ACL}"));
+    let root = admin(&pair.server);
+    for namespace in ["default", "red", "blue"] {
+        if namespace != "default" {
+            root.put("/v1/namespace", json!({"Name": namespace}).to_string());
+            let rules = format!(
+                r#"namespace "{namespace}" {{ appconfig_prefix "" {{ policy = "read" }} }}"#
+            );
+            root.put("/v1/acl/policy", json!({"Name": namespace, "Rules": rules}).to_string());
+        }
+        root.put(
+            &format!("file/shop/application.properties?ns={namespace}"),
+            format!("team={namespace}"),
+        );
+    }
+    let keys = ["red", "blue"].map(|team| {
+        let key = json!({"Description": "access-key:shop", "Policies": [{"Name": team}]});
+        (
+            team,
+            root.put("/v1/acl/token", key.to_string())["SecretID"]
+                .as_str()
+                .expect("a secret")
+                .to_owned(),
+        )
+    });
+    let user = json!({"Name": "app", "Password": "first", "Policies": [{"Name": "red"}]});
+    root.put("/v1/acl/user", user.to_string());
+    let (client, address) = (apollo(&pair.client), format!("{}:8888", pair.client.ip));
+    let spring = |header: (&str, &str)| {
+        let path = "/shop-dev.properties";
+        let response =
+            support::http::request(&address, "GET", path, &[header], b"", support::PATIENCE);
+        response.expect("a response").text()
+    };
+    let path = "/configs/shop/default/application";
+    for (team, secret) in &keys {
+        assert_eq!(
+            signed(&client, path, secret, 0).json()["configurations"],
+            json!({"team": team})
+        );
+    }
+    assert_eq!(
+        values(&client.with("Authorization", ROOT), "shop/default/application")["team"],
+        "default"
+    );
+    assert_eq!(spring(("X-Config-Token", ROOT)), "team: default");
+    assert_eq!(
+        spring(("Authorization", &format!("Basic {}", BASE64_STANDARD.encode("app:first")))),
+        "team: red"
+    );
+
+    let expect_own_files = || {
+        for (team, secret) in &keys {
+            assert_eq!(spring(("X-Config-Token", secret)), format!("team: {team}"));
+            assert_eq!(
+                values(&client.with("Authorization", secret), "shop/default/application")["team"],
+                *team
+            );
+        }
+    };
+    expect_own_files();
+    pair.server.kill();
+    expect_own_files();
+}

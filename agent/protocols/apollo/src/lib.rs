@@ -44,6 +44,7 @@ const SETTINGS: &[Setting] = &[
     Setting::new("advertise", SettingKind::Texts),
     Setting::new("envs", SettingKind::TextMap),
     Setting::new("poll_timeout", POLL_TIMEOUTS),
+    adapter::TEAM_NAMESPACES,
 ];
 
 /// The adapter for the clients of Apollo.

@@ -27,6 +27,7 @@ pub(crate) const MARK: &str = "{cipher}";
 const ROUNDS: NonZeroU32 = NonZeroU32::new(1_024).expect("not zero");
 
 /// The key for `{cipher}` values. It has no debug output.
+#[derive(Clone)]
 pub(crate) struct CipherKey {
     legacy: [u8; 32],
     own: hmac::Tag,

@@ -9,7 +9,7 @@ use model::acl::{Access, Resource};
 use percent_encoding::percent_decode_str;
 use serde_json::json;
 
-use crate::cipher::without_options;
+use crate::cipher::{CipherKey, without_options};
 use crate::error::{SpringError, SpringResult};
 use crate::server::ConfigServer;
 
@@ -18,13 +18,13 @@ const VALUE_BYTES_MAX: usize = 64 << 10;
 
 /// Encrypts the body for a client that may edit at least one file.
 pub(crate) async fn encrypt(api: State<Arc<ConfigServer>>, mut call: HttpRequest) -> SpringResult {
-    let caller = caller(&api, &call).await?;
+    let (caller, key) = caller_and_key(&api, &call).await?;
     let edits = |resource| caller.authority().allows_some(resource, Access::Write);
     if !edits(Resource::AppConfig) && !edits(Resource::AppConfigDraft) {
         return Err(denied("'appconfig:write' or 'appconfig_draft:write' on a file"));
     }
     let text = read_text(&mut call, VALUE_BYTES_MAX).await?;
-    let Some(key) = &api.settings.key else { return Ok(no_key()) };
+    let Some(key) = key else { return Ok(no_key()) };
     let (plain, random) = (without_options(&text), api.context.rng.bytes16());
     let sealed = match api.settings.encrypts_legacy {
         true => key.encrypt_legacy(plain, random),
@@ -37,11 +37,12 @@ pub(crate) async fn encrypt(api: State<Arc<ConfigServer>>, mut call: HttpRequest
 /// Decrypts the body. A value can be from any file, so the client must be allowed to read all
 /// secrets.
 pub(crate) async fn decrypt(api: State<Arc<ConfigServer>>, mut call: HttpRequest) -> SpringResult {
-    if !caller(&api, &call).await?.authority().allows_read_all(Resource::AppConfigSecret) {
+    let (caller, key) = caller_and_key(&api, &call).await?;
+    if !caller.authority().allows_read_all(Resource::AppConfigSecret) {
         return Err(denied("'appconfig_secret:read' on all files"));
     }
     let text = read_text(&mut call, 3 * VALUE_BYTES_MAX).await?;
-    let Some(key) = &api.settings.key else { return Ok(no_key()) };
+    let Some(key) = key else { return Ok(no_key()) };
     Ok(match key.decrypt(&text) {
         Some(plain) => http::text(StatusCode::OK, plain),
         None => refusal(StatusCode::BAD_REQUEST, "INVALID", "Text not encrypted with this key"),
@@ -49,7 +50,7 @@ pub(crate) async fn decrypt(api: State<Arc<ConfigServer>>, mut call: HttpRequest
 }
 
 pub(crate) async fn status(api: State<Arc<ConfigServer>>) -> HttpResponse {
-    match api.settings.key {
+    match api.settings.key(&api.context.listener.namespace) {
         Some(_) => http::json(StatusCode::OK, &json!({"status": "OK"})),
         None => no_key(),
     }
@@ -71,10 +72,14 @@ fn denied(permission: &str) -> SpringError {
     SpringError::new(StatusCode::FORBIDDEN, format!("Permission denied: this needs {permission}"))
 }
 
-async fn caller(api: &ConfigServer, request: &HttpRequest) -> SpringResult<Arc<Caller>> {
+/// Returns the permissions of a client, and the key of its namespace.
+async fn caller_and_key(
+    api: &ConfigServer,
+    request: &HttpRequest,
+) -> SpringResult<(Arc<Caller>, Option<CipherKey>)> {
     let sender = api.sender(request).await?;
     let caller = api.context.agent.cluster.authorizer.resolve(&sender.token).await?;
-    Ok(caller.in_namespace(&sender.namespace))
+    Ok((caller.in_namespace(&sender.namespace), api.settings.key(&sender.namespace)))
 }
 
 /// Reads the body. `curl -d` calls any text a form, so a form is only decoded if it consists of one

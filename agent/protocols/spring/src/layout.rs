@@ -28,6 +28,12 @@ pub fn label_variant(label: &str) -> Option<String> {
     check_short_name("variant", &variant).is_ok().then_some(variant)
 }
 
+/// Returns the label of a result of [`label_variant`], or `None` for any other variant.
+pub fn label_of_variant(variant: &str) -> Option<String> {
+    let escaped = variant.strip_prefix(LABEL_PREFIX)?.replace(':', "/").replace('@', "%");
+    Some(percent_encoding::percent_decode_str(&escaped).decode_utf8_lossy().into_owned())
+}
+
 /// The content of the optional file [`AppLayout::FILE`], which places an app in its repository.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]

@@ -67,8 +67,7 @@ impl Adapter for SpringAdapter {
     }
 
     fn start(&self, context: Arc<AdapterContext>) -> Result<Arc<dyn ConnectionHandler>, String> {
-        let settings =
-            SpringSettings::read(&context.settings)?.for_namespace(&context.listener.namespace);
+        let settings = SpringSettings::read(&context.settings)?;
         let server = ConfigServer::new(Arc::clone(&context), settings);
         Ok(adapter::http::server(&context, Arc::new(server), None))
     }

@@ -16,6 +16,7 @@ const KEY_FILE_BYTES_MAX: u64 = 4 << 10;
 const SEARCH_PATHS_MAX: usize = 16;
 
 pub(crate) const DECLARED: &[Setting] = &[
+    adapter::TEAM_NAMESPACES,
     Setting::new("prefix", SettingKind::Text),
     Setting::new("search_paths", SettingKind::Texts),
     Setting::new("accept_empty", SettingKind::Bool),
@@ -42,10 +43,9 @@ pub(crate) struct SpringSettings {
     pub(crate) overrides: Vec<(String, String)>,
     /// Whether `{cipher}` values are decrypted. If not, clients get them as they are.
     pub(crate) decrypt: bool,
-    pub(crate) key: Option<CipherKey>,
-    /// The passwords that replace the common one in some namespaces.
-    passwords: BTreeMap<String, String>,
-    salt: Vec<u8>,
+    key: Option<CipherKey>,
+    /// The keys that replace the common one in some namespaces.
+    namespace_keys: BTreeMap<String, CipherKey>,
     /// Whether `/encrypt` uses Spring's format.
     pub(crate) encrypts_legacy: bool,
 }
@@ -79,17 +79,17 @@ impl SpringSettings {
             overrides: overrides.map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
             decrypt: settings.bool("decrypt").unwrap_or(true),
             key: password(settings)?.map(|password| CipherKey::derive(&password, &salt)),
-            passwords: namespace_passwords(settings)?,
-            salt,
+            namespace_keys: (namespace_passwords(settings)?.into_iter())
+                .map(|(name, password)| (name, CipherKey::derive(&password, &salt)))
+                .collect(),
             encrypts_legacy,
         })
     }
 
-    /// Chooses the key for the namespace of a listener.
-    pub(crate) fn for_namespace(mut self, namespace: &str) -> Self {
-        let own = std::mem::take(&mut self.passwords).remove(namespace);
-        let key = own.map(|password| CipherKey::derive(&password, &self.salt)).or(self.key);
-        Self { key: key.map(|key| key.bound_to(namespace)), ..self }
+    /// Returns the key for the values of a namespace.
+    pub(crate) fn key(&self, namespace: &str) -> Option<CipherKey> {
+        let key = self.namespace_keys.get(namespace).or(self.key.as_ref())?;
+        Some(key.clone().bound_to(namespace))
     }
 }
 

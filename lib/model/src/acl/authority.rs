@@ -220,6 +220,18 @@ impl Authority {
         }
     }
 
+    /// Returns the namespace in which the token may read configuration files, if its rules name exactly
+    /// one such namespace.
+    pub fn only_namespace_with_files(&self) -> Option<Name> {
+        let named: BTreeSet<&str> =
+            self.layers.iter().flat_map(|layer| layer.named_namespaces()).collect();
+        let mut readable = named
+            .into_iter()
+            .map(Name::from)
+            .filter(|name| self.in_namespace(name).allows_some(Resource::AppConfig, Access::Read));
+        readable.next().filter(|_| readable.next().is_none())
+    }
+
     /// Whether at least one object of the namespace may be read.
     pub fn allows_reading_something(&self) -> bool {
         let mut resources = Resource::ALL.into_iter().filter(|resource| resource.is_namespaced());

@@ -77,6 +77,11 @@ impl RuleLayer {
         found
     }
 
+    /// Returns the names of the `namespace` blocks.
+    pub(super) fn named_namespaces(&self) -> impl Iterator<Item = &str> {
+        self.namespaces.keys().map(String::as_str)
+    }
+
     /// Approximate memory of the rules, in bytes.
     pub(super) fn bytes(&self) -> usize {
         let tables = self.tables.iter().flatten();

@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 use sha2::{Digest as _, Sha256};
 
 use super::{BODY_BYTES_MAX, LoadedFile, RenderInput, profiles, too_large};
-use crate::cipher::MARK;
+use crate::cipher::{CipherKey, MARK};
 use crate::error::{SpringError, SpringResult};
 use crate::route::OutputFormat;
 use crate::settings::SpringSettings;
@@ -57,7 +57,9 @@ pub(super) fn read(
         }
     }
     if settings.decrypt {
-        sources.iter_mut().for_each(|source| source.decrypt(settings));
+        sources
+            .iter_mut()
+            .for_each(|source| source.decrypt(settings.key(&input.namespace).as_ref()));
     }
     Ok(sources)
 }
@@ -100,13 +102,13 @@ fn of_file(file: &LoadedFile, input: &RenderInput) -> SpringResult<Vec<PropertyS
 impl PropertySource {
     /// Decrypts the `{cipher}` values. One that cannot be decrypted is replaced as in Spring, so that
     /// no client takes it for the password.
-    fn decrypt(&mut self, settings: &SpringSettings) {
+    fn decrypt(&mut self, key: Option<&CipherKey>) {
         let mut failed = None;
         for property in &mut self.properties {
             let Some(text) = property.value.as_str().filter(|text| text.starts_with(MARK)) else {
                 continue;
             };
-            property.value = match settings.key.as_ref().and_then(|key| key.decrypt(text)) {
+            property.value = match key.and_then(|key| key.decrypt(text)) {
                 Some(plain) => plain.into(),
                 None => {
                     failed.get_or_insert_with(|| property.key.clone());
