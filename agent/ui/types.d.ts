@@ -253,7 +253,7 @@ interface ProposedChange extends FileName {
   Comment: string;
   /** Accessor ids. */
   Editors: string[];
-  Status: 'waiting' | 'approved' | 'rejected';
+  Status: 'waiting' | 'approved' | 'rejected' | 'outdated';
   Required: number;
   Votes: { Author: string; Time: string; Approves: boolean; Comment: string }[];
 }

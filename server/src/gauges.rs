@@ -10,6 +10,7 @@ use tokio::time::sleep;
 
 use crate::appconfig::FileMonitor;
 use crate::consensus::Consensus;
+use crate::diagnosis::orphaned_syncs;
 use crate::master_keys::MasterKeys;
 
 /// Interval between two measurements. The leader collects the servers' reports at the same
@@ -32,6 +33,7 @@ struct Gauges {
     history_bytes: Gauge,
     namespaces: Gauge,
     sessions: Gauge,
+    orphaned_syncs: Gauge,
 }
 
 impl Gauges {
@@ -52,6 +54,7 @@ impl Gauges {
             history_bytes: metrics::gauge!("muster.state.history_bytes", "datacenter" => datacenter()),
             namespaces: metrics::gauge!("muster.state.namespaces", "datacenter" => datacenter()),
             sessions: metrics::gauge!("session_ttl.active"),
+            orphaned_syncs: metrics::gauge!("muster.sync.failing", "agent" => "gone"),
         }
     }
 }
@@ -100,6 +103,7 @@ fn measure(gauges: &Gauges, consensus: &dyn Consensus, gossip: &dyn Membership, 
         gauge.set(size as f64);
     }
     gauges.sessions.set(if is_leader { state.sessions_with_ttl().len() as f64 } else { 0.0 });
+    gauges.orphaned_syncs.set(if is_leader { orphaned_syncs(&state).len() as f64 } else { 0.0 });
     if is_leader {
         // The reports say how long ago each server has heard from this leader.
         let reports = consensus.peer_stats().get();

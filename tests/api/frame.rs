@@ -30,7 +30,7 @@ fn every_route_has_its_methods_and_no_others() {
              internal/ui/gateway-services-nodes/x internal/ui/gateway-intentions/x \
              internal/ui/service-topology/x internal/ui/metrics-proxy/x \
              internal/ui/oidc-auth-methods appconfig/apps appconfig/files/x appconfig/tags/x \
-             appconfig/approvals search internal/ui/ports \
+             appconfig/approvals appconfig/releases search internal/ui/ports \
              appconfig/subscribers/x appconfig/bound/x client-leases catalog/instances/x \
              agent/connect/ca/leaf/x connect/intentions/match connect/intentions/check stream \
              znodes/x",

@@ -30,8 +30,9 @@ test('a change and a deletion are reviewed by a second person, in Chinese on a p
   await agent.put('/v1/acl/token', { SecretID: REVIEWER, Description: `bo ${MARKUP}`, Policies: [{ Name: 'pay' }] });
   await agent.request('PUT', '/v1/appconfig/file/pay/db.yml', 'pool: 1\n');
 
-  const author = await openAs(ROOT, '/pay?part=settings');
+  const author = await openAs(ROOT, '/~approvals');
   await act(author, 'Edit', { approvals: '1' }, 'Save');
+  await assert.rejects(agent.request('PUT', '/v1/appconfig/file/new/db.yml', 'a: 1'), /approv/);
   await author.goto(`${agent.url}/ui/dc1/appconfig/pay/db.yml`);
   await button(author, 'Request approval…').waitFor();
   await retype(author.getByRole('textbox', { name: 'Content', exact: true }), 'pool: 2\n');
@@ -65,4 +66,11 @@ test('a change and a deletion are reviewed by a second person, in Chinese on a p
   await agent.request('PUT', '/v1/appconfig/file/pay/rate?override=first', 'a: 1');
   await agent.request('PUT', '/v1/appconfig/draft/pay/rate?format=yaml', 'a: 1');
   await reviewer.getByText('格式将从 text 改为 yaml').waitFor();
+  await agent.request('PUT', '/v1/appconfig/file/pay/rate?override=second', 'a: 2');
+  await reviewer.getByText('已过时', { exact: true }).waitFor();
+  assert.equal(await button(reviewer, '批准…').count(), 0);
+
+  await author.goto(`${agent.url}/ui/dc1/appconfig/pay?part=settings`);
+  await act(author, 'Edit', { approvals: '2' }, 'Save');
+  assert.equal((await (await agent.request('GET', '/v1/appconfig/policy/pay')).json()).Approvals, 2);
 });

@@ -16,6 +16,11 @@ pub const NAMED_SERVICES_MAX: usize = 5;
 pub const LISTED_MAX: usize = 100;
 /// The service whose instances report the state of `muster sync`. It is never copied.
 pub const SYNC_SERVICE: &str = "muster-sync";
+/// Begins the keys of all syncs. They belong to one cluster, and are never copied. The lock of a sync
+/// is the key `NAME/lock` below it.
+pub const SYNC_KEY_PREFIX: &str = "muster-sync/";
+/// Begins the key with the last state of each sync, and is followed by the name of the sync.
+pub const SYNC_RECORD_PREFIX: &str = "muster-sync/.status/";
 
 /// A request for facts. Any server answers it, also without a leader. In the mode `consistent`, the
 /// server first tries to catch up with the leader, and uses no cached facts.

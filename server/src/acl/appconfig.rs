@@ -6,13 +6,13 @@
 //! | `appconfig` `write` | all changes of a file; changes of a whole app if it covers all its files |
 //! | `appconfig_draft` | reading or editing the draft |
 //! | `appconfig_secret` `read` | secret content, which [`crate::appconfig`] checks as it decrypts |
-//! | `operator` | policies of apps, overrides of approvals, and data keys |
+//! | `operator` | policies of apps, overrides of approvals, pruning where approvals are required, and data keys |
 
 use std::sync::Arc;
 
 use model::Name;
 use model::acl::{Access, Resource};
-use model::appconfig::limits::LISTED_REVIEWS_MAX;
+use model::appconfig::limits::{LATEST_RELEASES, LISTED_REVIEWS_MAX, NEW_RELEASES_MAX};
 use model::appconfig::{
     AppChangeV1, AppEditV1, AppOp, AppRead, AppReply, AppSummary, FileEditV1, FileSummary,
     PlainText, ReviewChangeV1, SHARED_APP, file_name_hash,
@@ -88,6 +88,8 @@ impl AppPermissions<'_> {
             | AppRead::Binding { .. }
             | AppRead::BoundPrefixes
             | AppRead::Proposals { .. }
+            | AppRead::OutdatedProposals { .. }
+            | AppRead::NewReleases { .. }
             | AppRead::Layers { .. } => Ok(()),
         }
     }
@@ -101,6 +103,12 @@ impl AppPermissions<'_> {
                 file,
                 FileEditV1::SaveDraft { .. } | FileEditV1::DropDraft { .. },
             ) => self.draft(Access::Write, file),
+            // The history is the record of approvals, and what an emergency returns to.
+            AppChangeV1::File(file, FileEditV1::RemoveReleases(_))
+                if self.state.appconfig(self.namespace).needs_approvals(&file.app) =>
+            {
+                self.file(Access::Write, file).and_then(|()| self.operator(Access::Write))
+            }
             AppChangeV1::File(file, _) => self.file(Access::Write, file),
             AppChangeV1::App(app, edit) => match edit {
                 AppEditV1::Rollback { name_prefix, .. } => all_files(app, name_prefix),
@@ -138,7 +146,7 @@ impl AppPermissions<'_> {
     pub(crate) fn filter(&self, read: &AppRead, reply: &mut AppReply) -> Result<bool, RpcError> {
         let limit = match read {
             AppRead::Apps { limit, .. } | AppRead::List { limit, .. } => *limit as usize,
-            AppRead::Proposals { .. } => LISTED_REVIEWS_MAX,
+            AppRead::Proposals { .. } | AppRead::OutdatedProposals { .. } => LISTED_REVIEWS_MAX,
             _ => usize::MAX,
         };
         let mut removed = false;
@@ -176,6 +184,18 @@ impl AppPermissions<'_> {
             }
             (AppReply::Proposals(changes), _) => {
                 removed = retain(changes, limit, |it| self.may_use_draft(Access::Read, &it.file));
+            }
+            (AppReply::NewReleases(releases), AppRead::NewReleases { after, .. }) => {
+                removed = retain(releases, limit, |release| self.reads(&release.file));
+                if after.is_none() {
+                    releases.drain(..releases.len().saturating_sub(LATEST_RELEASES));
+                }
+                // A client continues after the index of the last release, so no log entry is split.
+                if let Some(last) =
+                    releases.get(NEW_RELEASES_MAX - 1).map(|it| it.info.create_index)
+                {
+                    releases.retain(|release| release.info.create_index <= last);
+                }
             }
             (AppReply::BoundPrefixes(prefixes), _) => {
                 prefixes.retain(|prefix| {

@@ -22,6 +22,8 @@ use super::{AclSubject, is_expired, rejected};
 pub(crate) struct Team<'a> {
     pub(crate) namespace: &'a Name,
     pub(crate) tables: AclTables,
+    /// Whether the namespace, or any of its apps, requires approvals.
+    pub(crate) has_approvals: bool,
     /// Current time in Unix milliseconds.
     pub(crate) now_ms: u64,
 }
@@ -82,7 +84,11 @@ impl Team<'_> {
             return Err(RpcError::PermissionDenied(text.to_owned()));
         }
         let token = self.tables.user_named(user).and_then(|user| self.valid_token(user.accessor));
-        let token = token.filter(|it| manages || role.is_none_or(|role| !self.overrules(role, it)));
+        let token = token.filter(|it| {
+            manages
+                || role
+                    .is_none_or(|role| !self.overrules(role, it) && !self.lends_identity(role, it))
+        });
         let Some(token) = token else {
             // One text for both cases, so that an owner learns nothing about a user's permissions.
             let missing = RpcError::NotFound(format!(
@@ -100,6 +106,15 @@ impl Team<'_> {
             let mode = AclPutModeV1::UpdateAt(token.modify_index);
             AclCommandV1::Put(vec![AclRowV1::Token(Box::new(row))], mode)
         }))
+    }
+
+    /// Whether a role would let the account of the team's programs write or approve drafts. Owners know
+    /// its password, and could then approve their own changes.
+    fn lends_identity(&self, role: TeamRole, token: &AclTokenV1) -> bool {
+        let name = TeamRole::App.name(self.namespace);
+        self.has_approvals
+            && role != TeamRole::Reader
+            && self.policies_of(token).iter().any(|policy| policy.name.eq_ignore_ascii_case(&name))
     }
 
     /// Whether a role would lift a `deny` of the token, or lower one of its levels. It can, because

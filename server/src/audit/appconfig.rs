@@ -56,6 +56,8 @@ fn describe_read(read: &AppRead) -> AuditedOperation {
         AppRead::Apps { .. }
         | AppRead::DataKeys
         | AppRead::BoundPrefixes
+        | AppRead::NewReleases { .. }
+        | AppRead::OutdatedProposals { .. }
         | AppRead::Proposals { .. } => ("appconfig.read", Vec::new()),
     }
 }

@@ -7,7 +7,10 @@ use std::sync::Arc;
 use model::acl::Resource;
 use model::catalog::blocked_gossip::is_blocked;
 use model::catalog::protection::in_maintenance;
-use model::diagnosis::{ClusterSurvey, FailingSync, LISTED_MAX, NamespaceHealth, SYNC_SERVICE};
+use model::diagnosis::{
+    ClusterSurvey, FailingSync, LISTED_MAX, NamespaceHealth, SYNC_KEY_PREFIX, SYNC_RECORD_PREFIX,
+    SYNC_SERVICE,
+};
 use model::gossip::members::Members;
 use model::row::{NameMap, SERF_HEALTH, Status};
 use model::rpc::{Body, Instance, Op};
@@ -19,7 +22,10 @@ use crate::acl::AclSubject;
 
 /// For each namespace, all instances of each service that has one that is not passing. It is the
 /// same for all tokens, so that they can share one pass over the catalog.
-pub(crate) struct UnhealthyServices(Vec<(Name, Vec<Arc<[Instance]>>)>);
+pub(crate) struct UnhealthyServices {
+    namespaces: Vec<(Name, Vec<Arc<[Instance]>>)>,
+    orphaned_syncs: Vec<Name>,
+}
 
 impl UnhealthyServices {
     /// Visits all instances.
@@ -31,13 +37,14 @@ impl UnhealthyServices {
             let unhealthy = lists.filter(|all| all.iter().any(|it| worst(it) != Status::Passing));
             (Name::clone(namespace), unhealthy.collect())
         };
-        Self(namespaces(state).iter().map(in_namespace).collect())
+        let namespaces = namespaces(state).iter().map(in_namespace).collect();
+        Self { namespaces, orphaned_syncs: orphaned_syncs(state) }
     }
 
     /// Returns a survey that has only what the token may read of the catalog.
     pub(crate) fn survey(&self, token: &AclSubject) -> ClusterSurvey {
         let mut survey = ClusterSurvey { reads_all_services: true, ..ClusterSurvey::default() };
-        for (namespace, services) in &self.0 {
+        for (namespace, services) in &self.namespaces {
             let token = token.clone().in_namespace(namespace);
             survey.reads_all_services &=
                 token.reads_all(Resource::Service) && token.reads_all(Resource::Node);
@@ -62,8 +69,37 @@ impl UnhealthyServices {
                 survey.namespaces.push(health);
             }
         }
+        if token
+            .clone()
+            .in_namespace(&DEFAULT_NAMESPACE.into())
+            .reads(Resource::Service, SYNC_SERVICE)
+        {
+            let names = self.orphaned_syncs.iter().take(LISTED_MAX - survey.syncs.len()).cloned();
+            survey.syncs.extend(names.map(|name| FailingSync { name, status: Status::Critical }));
+        }
         survey
     }
+}
+
+/// Returns the syncs that no process runs, and whose instances have gone with their agents.
+pub(crate) fn orphaned_syncs(state: &State) -> Vec<Name> {
+    let read = Op::KvList { prefix: SYNC_RECORD_PREFIX.into() };
+    let Some(Body::KvEntries(records)) =
+        state::query(state, DEFAULT_NAMESPACE, &read).map(|it| it.body)
+    else {
+        return Vec::new();
+    };
+    let instances = state.instances(DEFAULT_NAMESPACE, SYNC_SERVICE);
+    let reported: BTreeSet<&str> =
+        instances.iter().filter_map(|it| Some(&**it.meta.as_ref()?.get("name")?)).collect();
+    let is_running = |name: &str| {
+        let lock = state.kv(DEFAULT_NAMESPACE, format!("{SYNC_KEY_PREFIX}{name}/lock").as_bytes());
+        lock.is_some_and(|lock| lock.session.is_some())
+    };
+    let names = records
+        .iter()
+        .filter_map(|it| str::from_utf8(&it.key).ok()?.strip_prefix(SYNC_RECORD_PREFIX));
+    names.filter(|name| !reported.contains(name) && !is_running(name)).map(Name::from).collect()
 }
 
 /// Returns namespace and name of the services that the token can see, and that have this name,

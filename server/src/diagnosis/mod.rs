@@ -8,5 +8,5 @@
 mod catalog;
 mod own_facts;
 
-pub(crate) use self::catalog::{UnhealthyServices, blocked_nodes, namesakes};
+pub(crate) use self::catalog::{UnhealthyServices, blocked_nodes, namesakes, orphaned_syncs};
 pub(crate) use self::own_facts::own_facts;

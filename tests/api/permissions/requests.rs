@@ -233,6 +233,7 @@ pub(crate) const REQUESTS: &[(&str, &str, &str)] = &[
     ("PUT /v1/appconfig/reject/<app>/<name>", "pay/a?draft=1", ""),
     ("PUT /v1/appconfig/approve/<app>/<name>", "pay/a?draft=1", ""),
     ("GET /v1/appconfig/approvals", "", ""),
+    ("GET /v1/appconfig/releases", "", ""),
     ("GET /v1/appconfig/apps", "", ""),
     ("GET /v1/appconfig/files/<app>", "shop", ""),
     ("GET /v1/appconfig/diff/<app>/<name>", "shop/a.properties", ""),

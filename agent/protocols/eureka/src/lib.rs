@@ -31,7 +31,7 @@ use std::time::Duration;
 use adapter::{Adapter, AdapterContext, ConnectionHandler, Setting, SettingKind};
 use model::rpc::ClientProtocol;
 
-pub use self::codec::read_registry;
+pub use self::codec::{read_record, read_registry};
 use self::handler::EurekaHandler;
 pub use self::instance::Instance;
 

@@ -199,6 +199,10 @@ fn instance(json: &mut Json, instance: &CatalogInstance) {
         if let Some(details) = &instance.details {
             registration(fields, details);
         }
+        let record = instance.details_of(ClientKindV1::Eureka).map(|details| &details.record);
+        if let Some(Ok(record)) = record.map(|it| serde_json::from_slice::<Value>(it)) {
+            fields.name("Eureka").value(&record);
+        }
     });
 }
 

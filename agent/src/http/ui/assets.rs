@@ -125,6 +125,7 @@ pub(super) static ASSETS: &[(&str, &[u8])] = files![
     "js/pages/appconfig/file/release.js",
     "js/pages/appconfig/file/rule-form.js",
     "js/pages/appconfig/labels.js",
+    "js/pages/appconfig/namespace-approvals.js",
     "js/pages/appconfig/new-file.js",
     "js/pages/appconfig/settings.js",
     "js/pages/appconfig/store.js",

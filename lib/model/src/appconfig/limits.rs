@@ -52,6 +52,10 @@ pub const CONDITIONS_MAX: usize = 64;
 /// Maximum encoded size of the conditions of a grey rule in bytes. This is enough for 5,000 IPv4
 /// addresses.
 pub const CONDITIONS_BYTES_MAX: u64 = 32 << 10;
+/// Number of releases after which a list of new releases ends with the current log entry.
+pub const NEW_RELEASES_MAX: usize = 256;
+/// Number of releases in such a list if the client has seen none yet.
+pub const LATEST_RELEASES: usize = 10;
 /// Highest number of releases that a policy can keep for each file.
 pub const RETAINED_RELEASES_MAX: u32 = 10_000;
 /// Maximum number of files in an agent's report of its subscribers, over all of them.
@@ -131,6 +135,7 @@ fn check_review(change: &ReviewChangeV1) -> Result<(), String> {
         ReviewChangeV1::Require { approvals, .. } if *approvals > APPROVALS_MAX => {
             Err(format!("an app can need at most {APPROVALS_MAX} approvals"))
         }
+        ReviewChangeV1::Require { app, .. } if &**app == super::ALL_APPS => Ok(()),
         ReviewChangeV1::Require { app, .. } => check_short_name("app", app),
         ReviewChangeV1::ProposeDeletion { file, .. } | ReviewChangeV1::Vote { file, .. } => {
             file.validate()

@@ -45,11 +45,11 @@ pub use names::{
 pub use outcome::{AppOutcomeV1, AppRejectionV1, ConflictKindV1, FileOutcomeV1, FormatProblemV1};
 pub use reply::{
     AppReply, AppSummary, ContentBody, ContentView, DataKeySummary, DraftView, FileSummary,
-    FileView, ReleaseView, SubscriberList, TagSummary,
+    FileView, NewRelease, ReleaseView, SubscriberList, TagSummary,
 };
 pub use request::{
     AppOp, AppRead, AppWrite, FileSubscriber, PlainText, ReleaseSelector, SubscribedFile,
     SubscriberReport,
 };
-pub use review::{ProposedChange, ReviewChangeV1, ReviewRefusalV1};
+pub use review::{ALL_APPS, ProposedChange, ReviewChangeV1, ReviewRefusalV1};
 pub use search::{FileMatch, InstanceMatch, LineMatch, SearchQuery, SearchResults, ServiceMatch};

@@ -66,6 +66,21 @@ pub enum AppReply {
     ReleaseReviews(Vec<Option<ReleaseReviewV1>>),
     /// The results of a search.
     Search(SearchResults),
+    /// Releases in the order of their creation.
+    NewReleases(Vec<NewRelease>),
+}
+
+/// A release of any file, without its content.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NewRelease {
+    /// Its file.
+    pub file: AppFileIdV1,
+    /// Its description, without the adapter's data.
+    pub info: AppReleaseInfoV1,
+    /// Whether the file is secret, or this release or the one that it follows is encrypted.
+    pub is_secret: bool,
+    /// The review that has allowed it, if it has needed one.
+    pub review: Option<ReleaseReviewV1>,
 }
 
 impl From<AppReply> for Body {
@@ -108,6 +123,7 @@ impl AppReply {
             | Self::Written { .. }
             | Self::Subscribers(_)
             | Self::Search(_)
+            | Self::NewReleases(_)
             | Self::Withheld(_) => {}
         }
     }

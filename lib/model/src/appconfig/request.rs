@@ -122,6 +122,12 @@ pub enum AppRead {
     RequiredApprovals { app: Name },
     /// The reviews of the releases with these numbers. With older servers, there are none.
     ReleaseReviews { file: AppFileIdV1, numbers: Vec<u64> },
+    /// Like `Proposals`, but only the drafts whose files have had a release since they were saved. With
+    /// older servers, there are none.
+    OutdatedProposals { app: Option<Name>, name: Option<Name> },
+    /// The releases that log entries after the index `after` have created, or else the latest ones, in
+    /// all files or in those with this `app` and `name`. There is no fallback for older servers.
+    NewReleases { app: Option<Name>, name: Option<Name>, after: Option<LogIndex> },
 }
 
 /// Selects a release of a file.

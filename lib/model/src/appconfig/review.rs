@@ -6,11 +6,15 @@ use super::limits::{EDITORS_MAX, VOTES_MAX};
 use crate::id::Name;
 use crate::row::{AppAuthorV1, AppFileIdV1, DraftReviewV1};
 
+/// Stands for all apps of a namespace in a requirement of approvals. No app can have this name.
+pub const ALL_APPS: &str = "*";
+
 /// A change that concerns approvals.
 #[expect(missing_docs, reason = "the line above each variant says what its fields are")]
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ReviewChangeV1 {
-    /// Require this many approvals for each change of the app's files; 0 for none.
+    /// Require this many approvals for each change of the app's files; 0 for none. With
+    /// [`ALL_APPS`], each app needs at least this many.
     Require { app: Name, approvals: u32 },
     /// Save a draft that deletes the file. `cas` is the revision that the draft must have.
     ProposeDeletion { file: AppFileIdV1, cas: Option<u64> },

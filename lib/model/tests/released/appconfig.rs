@@ -235,6 +235,15 @@ pub(super) fn ops() -> Vec<(&'static str, Op)> {
         ),
         ("appconfig withheld", AppRead::Withheld { app: app(), tag: Some("t1".into()) }.into()),
         ("appconfig proposals", AppRead::Proposals { app: Some(app()), name: None }.into()),
+        (
+            "appconfig outdated proposals",
+            AppRead::OutdatedProposals { app: Some(app()), name: None }.into(),
+        ),
+        (
+            "appconfig new releases",
+            AppRead::NewReleases { app: Some(app()), name: None, after: Some(model::LogIndex(7)) }
+                .into(),
+        ),
         ("appconfig required approvals", AppRead::RequiredApprovals { app: app() }.into()),
         (
             "appconfig release reviews",
@@ -426,6 +435,16 @@ pub(super) fn bodies() -> Vec<(&'static str, Body)> {
         ("appconfig rejections", rejections()),
         ("appconfig review refusals", review_refusals()),
         ("appconfig proposals", AppReply::Proposals(vec![proposal()]).into()),
+        (
+            "appconfig new releases",
+            AppReply::NewReleases(vec![model::appconfig::NewRelease {
+                file: id(),
+                info: AppReleaseInfoV1::clone(&info(AppReleaseKindV1::Publish)),
+                is_secret: true,
+                review: Some(release_review()),
+            }])
+            .into(),
+        ),
         ("appconfig required approvals", AppReply::RequiredApprovals(2).into()),
         (
             "appconfig release reviews",

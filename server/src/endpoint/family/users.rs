@@ -134,8 +134,9 @@ impl Endpoint {
     }
 
     fn team<'a>(&self, namespace: &'a Name) -> Team<'a> {
-        let tables = self.parts.consensus.state().acl();
-        Team { namespace, tables, now_ms: self.parts.clock.wall_ms() }
+        let state = self.parts.consensus.state();
+        let has_approvals = state.appconfig(namespace).has_approvals();
+        Team { namespace, tables: state.acl(), has_approvals, now_ms: self.parts.clock.wall_ms() }
     }
 }
 

@@ -268,7 +268,7 @@ impl<'a> ApplyContext<'a> {
                 Ok(self.instance_statements(command, envelope.wall_ms))
             }
             Command::ZnodeV1(command) => Ok(self.znodes(command, envelope.wall_ms, version)),
-            Command::AppConfigV1(command) => self.appconfig(command, envelope.wall_ms),
+            Command::AppConfigV1(command) => self.appconfig(command, envelope.wall_ms, version),
             Command::TombstoneReapV1(_)
             | Command::TickV1
             | Command::StateVersionV1(_)

@@ -12,6 +12,6 @@ mod tests;
 mod write;
 mod xml;
 
-pub use self::read::read_registry;
-pub(crate) use self::read::{read_record, read_registration};
+pub(crate) use self::read::read_registration;
+pub use self::read::{read_record, read_registry};
 pub(crate) use self::write::{DeltaAction, DocumentWriter, Encoding};

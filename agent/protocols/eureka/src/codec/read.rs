@@ -26,7 +26,7 @@ pub(crate) fn read_registration(
 }
 
 /// Reads the result of [`Instance::record`].
-pub(crate) fn read_record(record: &[u8]) -> Option<Instance> {
+pub fn read_record(record: &[u8]) -> Option<Instance> {
     let tree: Value = serde_json::from_slice(record).ok()?;
     let derived_metadata = map(&tree["derivedMetadata"]);
     Some(Instance { derived_metadata, ..read_instance(&tree, None).ok()? })

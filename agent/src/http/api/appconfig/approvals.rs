@@ -1,5 +1,7 @@
 //! Approvals: the list of proposed changes, votes, and their parts of policies and histories.
 
+use std::collections::BTreeSet;
+
 use model::api::json::ObjectWriter;
 use model::appconfig::{AppRead, AppReply, ProposedChange, ReleaseView, ReviewChangeV1};
 use model::row::{AppFileIdV1, ReleaseReviewV1};
@@ -13,9 +15,22 @@ use crate::http::response::ApiResponse;
 
 pub(super) async fn list(call: Call) -> Result<ApiResponse, ApiError> {
     let [app, name] = ["app", "name"].map(|param| request::text(&call, param));
-    let (reply, meta) = request::read(&call, AppRead::Proposals { app, name }).await?;
+    let read = AppRead::Proposals { app: app.clone(), name: name.clone() };
+    let (reply, meta) = request::read(&call, read).await?;
     let AppReply::Proposals(changes) = reply else { return Err(unexpected_reply()) };
-    Ok(ApiResponse::json(encode::list(&changes, proposal)).meta(&meta))
+    let mut outdated = BTreeSet::new();
+    if !changes.is_empty()
+        && let Some(AppReply::Proposals(found)) =
+            read_at_once(&call, call.options()?, AppRead::OutdatedProposals { app, name }).await?
+    {
+        outdated.extend(found.into_iter().map(|change| change.file));
+    }
+    let entries: Vec<_> =
+        changes.iter().map(|change| (change, outdated.contains(&change.file))).collect();
+    let json = encode::list(&entries, |fields, (change, is_outdated)| {
+        proposal(fields, change, *is_outdated)
+    });
+    Ok(ApiResponse::json(json).meta(&meta))
 }
 
 pub(super) async fn vote(call: Call, approves: bool) -> Result<ApiResponse, ApiError> {
@@ -70,7 +85,7 @@ async fn read_at_once(
     }
 }
 
-fn release_review(fields: &mut ObjectWriter<'_>, review: &ReleaseReviewV1) {
+pub(super) fn release_review(fields: &mut ObjectWriter<'_>, review: &ReleaseReviewV1) {
     fields.text("Author", encode::author_name(&review.author));
     fields.text("Comment", &review.reason);
     fields.bool("Override", review.approvers.is_empty());
@@ -80,9 +95,10 @@ fn release_review(fields: &mut ObjectWriter<'_>, review: &ReleaseReviewV1) {
     });
 }
 
-fn proposal(fields: &mut ObjectWriter<'_>, change: &ProposedChange) {
+fn proposal(fields: &mut ObjectWriter<'_>, change: &ProposedChange, is_outdated: bool) {
     let review = &change.review;
     let status = match review.is_approved(change.required) {
+        _ if is_outdated => "outdated",
         true => "approved",
         false if review.is_rejected() => "rejected",
         false => "waiting",

@@ -24,6 +24,7 @@ mod content;
 pub(super) mod encode;
 mod properties;
 mod reads;
+mod releases;
 pub(super) mod request;
 mod watch;
 mod writes;
@@ -59,6 +60,7 @@ pub(crate) fn routes() -> Vec<Route> {
         Route::watch("/v1/appconfig/approvals", approvals::list),
         Route::put("/v1/appconfig/approve/", |call| approvals::vote(call, true)),
         Route::put("/v1/appconfig/reject/", |call| approvals::vote(call, false)),
+        Route::watch("/v1/appconfig/releases", releases::list),
         Route::watch("/v1/appconfig/history/", reads::history),
         Route::delete("/v1/appconfig/history/", writes::remove_releases),
         Route::get("/v1/appconfig/diff/", compare::diff),

@@ -176,7 +176,8 @@ pub(super) async fn subscribers(call: Call) -> Result<ApiResponse, ApiError> {
 }
 
 pub(super) async fn policy(call: Call) -> Result<ApiResponse, ApiError> {
-    let (reply, meta) = request::read(&call, AppRead::Policy { app: request::app(&call)? }).await?;
+    let (reply, meta) =
+        request::read(&call, AppRead::Policy { app: request::app_or_all(&call)? }).await?;
     let AppReply::Policy(policy) = reply else { return Err(unexpected_reply()) };
     let required = approvals::required(&call, call.options()?, Name::clone(&policy.app)).await?;
     let json = encode::object(&|fields| encode::policy(fields, &policy, required));

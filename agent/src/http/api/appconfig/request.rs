@@ -27,6 +27,14 @@ pub(super) fn app(call: &Call) -> Result<Name, ApiError> {
     short_name("app", path.strip_suffix('/').unwrap_or(path))
 }
 
+/// Like [`app`], but also accepts the name that stands for all apps.
+pub(super) fn app_or_all(call: &Call) -> Result<Name, ApiError> {
+    match path(call)? {
+        all @ model::appconfig::ALL_APPS => Ok(all.into()),
+        _ => app(call),
+    }
+}
+
 /// Returns the app and the tag that the path names.
 pub(super) fn tag(call: &Call) -> Result<(Name, Name), ApiError> {
     let (app, tag) = path(call)?.split_once('/').ok_or_else(|| bad("write the tag as APP/TAG"))?;

@@ -3,9 +3,9 @@
 use http::StatusCode;
 use model::api::json::ObjectWriter;
 use model::appconfig::{
-    AppAttributesV1, AppChangeV1, AppEditV1, AppOp, AppOutcomeV1, AppRead, AppRejectionV1,
-    AppReply, AppWrite, FileEditV1, FileOutcomeV1, FormatProblemV1, OldReleasesV1, PlainText,
-    ReviewChangeV1, labels,
+    ALL_APPS, AppAttributesV1, AppChangeV1, AppEditV1, AppOp, AppOutcomeV1, AppRead,
+    AppRejectionV1, AppReply, AppWrite, FileEditV1, FileOutcomeV1, FormatProblemV1, OldReleasesV1,
+    PlainText, PolicyUpdateV1, ReviewChangeV1, labels,
 };
 use model::command::Rejection;
 use model::rpc::RpcError;
@@ -319,7 +319,7 @@ pub(super) async fn batch(call: Call) -> Result<ApiResponse, ApiError> {
 }
 
 pub(super) async fn set_policy(call: Call) -> Result<ApiResponse, ApiError> {
-    let app = request::app(&call)?;
+    let app = request::app_or_all(&call)?;
     let body: PolicyBody = body::decode(&call).await?;
     let options = call.write_options()?;
     // A client may send back the policy that it has read, also while servers are too old for approvals.
@@ -327,13 +327,27 @@ pub(super) async fn set_policy(call: Call) -> Result<ApiResponse, ApiError> {
         Some(0) if approvals::required(&call, options, Name::clone(&app)).await? == 0 => None,
         wanted => wanted,
     };
-    let edit = AppEditV1::SetPolicy(body.into_update()?);
-    let mut changes = vec![AppChangeV1::App(Name::clone(&app), edit)];
-    if let Some(approvals) = wanted {
-        // Approvals and a binding exclude each other, so the one that ends comes first.
-        let change = ReviewChangeV1::Require { app: Name::clone(&app), approvals };
-        changes.insert(usize::from(approvals > 0), change.into());
-    }
+    let (given, update) = (body.approvals, body.into_update()?);
+    let require = |approvals| ReviewChangeV1::Require { app: Name::clone(&app), approvals }.into();
+    let changes = match (&*app, given) {
+        (ALL_APPS, Some(approvals)) if update == PolicyUpdateV1::default() => {
+            vec![require(approvals)]
+        }
+        (ALL_APPS, _) => {
+            return Err(ApiError::BadRequest(
+                "The policy of all apps has only the field Approvals".into(),
+            ));
+        }
+        _ => {
+            let mut changes =
+                vec![AppChangeV1::App(Name::clone(&app), AppEditV1::SetPolicy(update))];
+            if let Some(approvals) = wanted {
+                // Approvals and a binding exclude each other, so the one that ends comes first.
+                changes.insert(usize::from(approvals > 0), require(approvals));
+            }
+            changes
+        }
+    };
     let result = send(&call, write_of(&call, changes)).await?;
     let required = approvals::required(&call, call.write_options()?, Name::clone(&app)).await?;
     let reply = call.ask(&call.write_options()?, AppRead::Policy { app }.into()).await?;

@@ -16,6 +16,7 @@ import { say as common } from '../../text/shell.js';
 import { fileLink, labelOf, pathOf } from './address.js';
 import { publish } from './file/release.js';
 import { byline, secretCover } from './labels.js';
+import { namespaceApprovals } from './namespace-approvals.js';
 import { about, currentOf, explained, permissionsFor, readFile, readNewest, readRelease } from './store.js';
 
 /** Number of drafts that the page shows at first, and adds with each click. */
@@ -24,6 +25,7 @@ const STEP = 10;
 /** @param {import('../../page.js').Page} page */
 export default function approvals(page) {
   const list = page.watch('/v1/appconfig/approvals');
+  const requirement = namespaceApprovals(page);
   /** @type {Map<string, (proposal: ProposedChange) => Child>} */
   const views = new Map();
   let count = STEP;
@@ -38,6 +40,7 @@ export default function approvals(page) {
 
   return () => [
     heading(page, { title: say.title, parents: [{ title: common.appconfig, href: page.link('appconfig') }] }),
+    requirement(),
     loaded(list, (all) => {
       if (all.length === 0) return emptyList(list, 'appconfig_draft:read', empty(say.nothing, say.nothingText));
       const matches = matcher(page.state('q'));
@@ -92,7 +95,7 @@ function proposalView(page, name) {
   }
 
   return (proposal) => {
-    const { Revision, Delete, Comment, Editors, Status, Required, Votes } = proposal;
+    const { Revision, Delete, Comment, Editors, Status, Votes } = proposal;
     const { mayPublish, mayReveal } = permissionsFor(page, name);
     const answer = read(Revision, isRevealed);
     // Only the revision whose difference is on the screen can be approved or published.
@@ -101,9 +104,9 @@ function proposalView(page, name) {
     return [
       h('header.title-line',
         h('div.title', h('h2', h('a', { href: fileLink(page, name) }, pathOf(name))),
-          Status === 'waiting' ? h('span.tag.warning', say.waiting(Votes.length, Required)) : verdict(Status === 'approved'),
+          statusTag(proposal),
           Delete && h('span.tag.critical', say.deletes)),
-        h('div.actions', permitted(mayPublish, 'appconfig:write', [
+        Status !== 'outdated' && h('div.actions', permitted(mayPublish, 'appconfig:write', [
           !isOwn && h('button.danger', { key: 'reject', type: 'button', onclick: () => vote('reject', Revision) }, `${say.reject}…`),
           Status === 'approved'
             ? h('button.primary', { key: 'publish', type: 'button', disabled: !seen, onclick: () => (Delete ? remove() : seen && publish(page, seen.file, seen.next)) },
@@ -111,6 +114,7 @@ function proposalView(page, name) {
             : isOwn ? h('span.muted', { key: 'own' }, say.ownDraft)
               : h('button.primary', { key: 'approve', type: 'button', disabled: !seen, onclick: () => vote('approve', Revision) }, `${say.approve}…`),
         ]))),
+      Status === 'outdated' && notice(say.outdatedText),
       pairs([
         [files.author, byline(proposal)],
         [say.reason, Comment],
@@ -129,6 +133,12 @@ function proposalView(page, name) {
       }),
     ];
   };
+}
+
+/** @param {ProposedChange} proposal */
+function statusTag({ Status, Votes, Required }) {
+  if (Status === 'waiting') return h('span.tag.warning', say.waiting(Votes.length, Required));
+  return Status === 'outdated' ? h('span.tag.critical', say.outdated) : verdict(Status === 'approved');
 }
 
 /** @param {boolean} isApproved */

@@ -30,7 +30,7 @@ export function appSettings(page, app) {
         field(form, { name: 'releases', label: say.keepReleases, value: known.KeepReleases, type: 'number', required: true, class: 'half' }),
         field(form, { name: 'days', label: say.keepDays, value: days, type: 'number', required: true, class: 'half' }),
         field(form, { name: 'prefix', label: say.prefix, value: known.Prefix ?? '', placeholder: `config/${app}/`, hint: say.prefixHint, isCode: true }),
-        field(form, { name: 'approvals', label: approvals.required, value: known.Approvals, hint: approvals.requiredHint, type: 'number', required: true }),
+        field(form, { name: 'approvals', label: approvals.required, value: known.Approvals, hint: approvals.appHint, type: 'number', required: true }),
         checkbox({ name: 'secret', label: say.allSecret, hint: say.allSecretHint, isChecked: known.Secret }),
       ],
       submit: async (values) => {

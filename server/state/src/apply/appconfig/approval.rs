@@ -9,7 +9,9 @@ use std::sync::Arc;
 
 use model::Name;
 use model::appconfig::{AppChangeV1, AppRejectionV1, FileEditV1, ReviewRefusalV1};
-use model::row::{AppFileV1, AppReleaseKindV1, AppReleaseV1, AppReviewV1, ReleaseReviewV1};
+use model::row::{
+    AppFileIdV1, AppFileV1, AppReleaseKindV1, AppReleaseV1, AppReviewV1, ReleaseReviewV1,
+};
 
 use super::{AppEditor, EditResult};
 use crate::change::Row;
@@ -41,7 +43,9 @@ impl AppEditor<'_, '_> {
                 continue;
             }
             let inherited = inherited_review(before, &release);
-            let approved = approved_draft(before, &release, is_draft, policy.approvals);
+            let approved = approved_draft(before, &release, is_draft, policy.approvals)
+                .map_err(AppRejectionV1::from)
+                .and_then(|review| self.expect_current_draft(before, id).map(|()| review));
             let review = match (inherited, approved, self.override_reason) {
                 (Some(review), ..) => review.clone(),
                 (None, Ok(review), _) => {
@@ -53,9 +57,20 @@ impl AppEditor<'_, '_> {
                     reason: Name::clone(reason),
                     approvers: Vec::new(),
                 },
-                (None, Err(refusal), None) => return Err(refusal.into()),
+                (None, Err(refusal), None) => return Err(refusal),
             };
             self.store_review(AppReviewV1::Release(id.clone(), release.info.number, review));
+        }
+        Ok(())
+    }
+
+    /// Fails if publishing a draft would undo a release that its reviewers have not seen.
+    pub(super) fn expect_current_draft(&self, tables: &AppConfig, id: &AppFileIdV1) -> EditResult {
+        if self.ends_old_approvals && tables.is_draft_outdated(id) {
+            return Err(AppRejectionV1::Invalid(format!(
+                "the draft of {id} is outdated, because the file has had a release since: compare them \
+                 (muster appconfig diff), save the draft again, and have it approved again"
+            )));
         }
         Ok(())
     }

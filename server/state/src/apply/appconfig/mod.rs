@@ -42,15 +42,17 @@ use crate::table::AppConfig;
 type EditResult<T = ()> = Result<T, AppRejectionV1>;
 
 impl ApplyContext<'_> {
-    /// `wall_ms` is the wall time of the log entry.
+    /// `wall_ms` is the wall time of the log entry, and `version` that of the state.
     pub(super) fn appconfig(
         &mut self,
         command: &AppCommandV1,
         wall_ms: u64,
+        version: u32,
     ) -> Result<Outcome, Rejection> {
         // Cloning the tables is cheap, because a clone shares its data with the original.
         let before = self.space.clone();
-        match AppEditor::new(self, command, wall_ms).run() {
+        let ends_old_approvals = version >= AppCommandV1::NAMESPACE_REVIEW_STATE_VERSION;
+        match (AppEditor { ends_old_approvals, ..AppEditor::new(self, command, wall_ms) }).run() {
             Ok(outcome) => Ok(Outcome::AppConfig(Box::new(outcome))),
             Err(rejection) => {
                 *self.space = before;
@@ -69,6 +71,8 @@ struct AppEditor<'a, 'b> {
     /// Size that the tables may have afterwards. If the budget was lowered below their size, the
     /// command only makes room for what it adds, so that it does not take long.
     bytes_max: u64,
+    /// Whether the approvals of a draft end when its file gets another release.
+    ends_old_approvals: bool,
     /// The reason for which an operator allows releases without approval.
     override_reason: Option<&'a Name>,
     /// The contents of [`AppChangeV1::PrepareRestore`]; `None` if the command has no such change.
@@ -85,6 +89,7 @@ impl<'a, 'b> AppEditor<'a, 'b> {
             command,
             wall_ms,
             bytes_max,
+            ends_old_approvals: false,
             override_reason: None,
             encrypted_copies: None,
             outcome: AppOutcomeV1::default(),
@@ -94,7 +99,7 @@ impl<'a, 'b> AppEditor<'a, 'b> {
     fn run(mut self) -> EditResult<AppOutcomeV1> {
         let command = self.command;
         for change in &command.changes {
-            let has_approvals = self.tables().reviewed_apps().next().is_some();
+            let has_approvals = self.tables().has_review_policies();
             let before = has_approvals.then(|| Arc::clone(&self.context.space.appconfig));
             let start = self.context.changes.len();
             match change {
@@ -128,7 +133,11 @@ impl<'a, 'b> AppEditor<'a, 'b> {
                 self.expect_draft(id, *cas)?;
                 let content = self.accept(id, content, target.secret)?;
                 self.restart_review(id, false)?;
-                self.save_draft(id, content, target.format, *base);
+                // Reviewers see the difference from the current release, whatever the editor began with.
+                let is_reviewed =
+                    self.ends_old_approvals && self.tables().review_policy(&id.app).is_some();
+                let base = if is_reviewed { Some(self.live_release(id)) } else { *base };
+                self.save_draft(id, content, target.format, base);
             }
             FileEditV1::DropDraft { cas } => {
                 self.expect_draft(id, *cas)?;

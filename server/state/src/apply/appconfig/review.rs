@@ -5,11 +5,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use model::Name;
 use model::appconfig::limits::{EDITORS_MAX, VOTES_MAX};
-use model::appconfig::{AppRejectionV1, ReviewChangeV1, ReviewRefusalV1};
+use model::appconfig::{ALL_APPS, AppRejectionV1, ReviewChangeV1, ReviewRefusalV1};
 use model::row::{AppContentV1, AppFileIdV1, AppReviewV1, ReviewPolicyV1, ReviewVoteV1};
 
 use super::{AppEditor, EditResult};
-use crate::table::ReviewKey;
+use crate::table::{AppRows, ReviewKey};
 
 impl<'a> AppEditor<'a, '_> {
     pub(super) fn edit_review(&mut self, change: &'a ReviewChangeV1) -> EditResult {
@@ -27,37 +27,60 @@ impl<'a> AppEditor<'a, '_> {
 
     fn require(&mut self, app: &Name, approvals: u32) -> EditResult {
         self.accessor()?;
-        if self.tables().key_prefix(app).is_some() {
-            return Err(ReviewRefusalV1::Bound(Name::clone(app)).into());
+        for (name, rows) in self.apps_named(app) {
+            if self.tables().key_prefix(&name).is_some() {
+                return Err(ReviewRefusalV1::Bound(name).into());
+            }
+            // Widening a rule creates no release, so all rules must have approved content.
+            if self.tables().review_policy(&name).is_none()
+                && let Some(file) = rows.live().find(|file| !file.row.rules.is_empty())
+            {
+                return Err(ReviewRefusalV1::ActiveRule(file.row.id.clone()).into());
+            }
         }
-        let old = self.tables().review_policy(app);
-        // Widening a rule creates no release, so all rules must have approved content.
-        if old.is_none()
-            && let Some(rows) = self.tables().app(app)
-            && let Some(file) = rows.live().find(|file| !file.row.rules.is_empty())
-        {
-            return Err(ReviewRefusalV1::ActiveRule(file.row.id.clone()).into());
-        }
-        let policy = ReviewPolicyV1 { approvals, ..old.unwrap_or_default() };
-        if old != Some(policy) {
+        let policy =
+            ReviewPolicyV1 { approvals, ..self.tables().review_policy(app).unwrap_or_default() };
+        if self.tables().stored_review_policy(app) != Some(policy) {
             self.store_review(AppReviewV1::Policy(Name::clone(app), policy));
         }
         Ok(())
     }
 
-    /// Drops proposed deletions too, which would otherwise become empty drafts.
+    /// Ends the policy of an app or of [`ALL_APPS`]. Apps that then need no approvals lose their proposed
+    /// deletions too, which would otherwise become empty drafts.
     pub(super) fn end_approvals(&mut self, app: &Name) {
-        if self.tables().review_policy(app).is_none() {
+        if self.tables().stored_review_policy(app).is_none() {
             return;
         }
-        let drafts = self.tables().app(app).map(|app| app.drafts.clone()).unwrap_or_default();
-        for id in drafts.keys() {
-            match self.tables().draft_deletes(id) {
-                true => self.end_draft(id),
-                false => self.remove_review(&ReviewKey::Draft(AppFileIdV1::clone(id))),
+        let mut still_reviewed = Vec::new();
+        for (name, rows) in self.apps_named(app) {
+            let other = if name == *app { ALL_APPS.into() } else { Name::clone(&name) };
+            if self.tables().stored_review_policy(&other).is_some() {
+                still_reviewed.push(name);
+                continue;
+            }
+            for id in rows.drafts.keys() {
+                match self.tables().draft_deletes(id) {
+                    true => self.end_draft(id),
+                    false => self.remove_review(&ReviewKey::Draft(AppFileIdV1::clone(id))),
+                }
             }
         }
+        let removed = self.tables().stored_review_policy(app).map_or(0, |it| it.removed_revision);
         self.remove_review(&ReviewKey::Policy(Name::clone(app)));
+        still_reviewed.iter().for_each(|name| self.retire_revision(name, removed));
+    }
+
+    /// Returns the app with this name, even if it has no rows, or else all apps.
+    fn apps_named(&self, app: &Name) -> Vec<(Name, AppRows)> {
+        if &**app != ALL_APPS {
+            return vec![(Name::clone(app), self.tables().app(app).cloned().unwrap_or_default())];
+        }
+        self.tables()
+            .apps()
+            .iter()
+            .map(|(name, rows)| (Name::clone(name), AppRows::clone(rows)))
+            .collect()
     }
 
     fn propose_deletion(&mut self, id: &AppFileIdV1, cas: Option<u64>) -> EditResult {
@@ -100,6 +123,7 @@ impl<'a> AppEditor<'a, '_> {
         let missing = || AppRejectionV1::NoDraft(id.clone());
         let mut review = self.tables().draft_review(id).ok_or_else(missing)?;
         self.expect_draft(id, Some(revision))?;
+        self.expect_current_draft(self.tables(), id)?;
         let reviewer = self.accessor()?;
         if review.editors.contains(&reviewer) {
             return Err(ReviewRefusalV1::OwnDraft(id.clone()).into());
@@ -116,10 +140,14 @@ impl<'a> AppEditor<'a, '_> {
 
     /// Ensures that no later draft repeats the revision of one whose row is removed.
     pub(super) fn retire_revision(&mut self, app: &Name, removed_revision: u64) {
-        let policy = self.tables().review_policy(app);
-        if let Some(old) = policy.filter(|old| old.removed_revision < removed_revision) {
-            let policy = ReviewPolicyV1 { removed_revision, ..old };
-            self.store_review(AppReviewV1::Policy(Name::clone(app), policy));
+        let stored = |name: Name| Some((self.tables().stored_review_policy(&name)?, name));
+        let policy = stored(Name::clone(app)).or_else(|| stored(ALL_APPS.into()));
+        if let Some((old, name)) = policy.filter(|(old, _)| old.removed_revision < removed_revision)
+        {
+            self.store_review(AppReviewV1::Policy(
+                name,
+                ReviewPolicyV1 { removed_revision, ..old },
+            ));
         }
     }
 

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use model::Name;
 use model::appconfig::{
-    AppSummary, DataKeySummary, FileSummary, ProposedChange, ReleaseView, TagSummary,
+    AppSummary, DataKeySummary, FileSummary, NewRelease, ProposedChange, ReleaseView, TagSummary,
 };
-use model::row::{AppDataKeyV1, AppFileIdV1, AppTagV1};
+use model::row::{AppDataKeyV1, AppFileIdV1, AppReleaseInfoV1, AppTagV1};
+use model::{LogIndex, Name};
 
 use super::views::ViewBuilder;
 use crate::table::{AppConfig, FileHistory};
@@ -82,6 +82,38 @@ pub(super) fn proposals(
             }));
         }
     }
+    found
+}
+
+/// Without `after`, it returns the newest release of each file. The server shortens the list, after it
+/// has removed what the token may not read.
+pub(super) fn new_releases(
+    tables: &AppConfig,
+    app: Option<&Name>,
+    name: Option<&Name>,
+    after: Option<LogIndex>,
+) -> Vec<NewRelease> {
+    let apps = tables.apps().iter().filter(|(own, _)| app.is_none_or(|app| *own == app));
+    let changed = apps.filter(|(_, rows)| Some(rows.files_index) > after);
+    let files = changed.flat_map(|(_, rows)| rows.files.values());
+    let mut found = Vec::new();
+    for file in files.filter(|file| name.is_none_or(|name| file.row.id.name == *name)) {
+        let id = &file.row.id;
+        let is_encrypted =
+            |number| file.release(number).is_some_and(|it| it.content.data_key.is_some());
+        let newer =
+            file.releases.values().rev().take_while(|it| Some(it.info.create_index) > after);
+        found.extend(newer.take(after.map_or(1, |_| usize::MAX)).map(|release| {
+            let AppReleaseInfoV1 { number, previous, .. } = *release.info;
+            NewRelease {
+                file: id.clone(),
+                info: AppReleaseInfoV1 { adapter_data: None, ..(*release.info).clone() },
+                is_secret: tables.is_secret(id) || is_encrypted(number) || is_encrypted(previous),
+                review: tables.release_review(id, number).cloned(),
+            }
+        }));
+    }
+    found.sort_by_key(|release| (release.info.create_index, release.info.number));
     found
 }
 

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::appconfig::limits::LISTED_REVIEWS_MAX;
-use model::appconfig::{AppRead, AppReply, ReleaseSelector};
+use model::appconfig::{ALL_APPS, AppRead, AppReply, ReleaseSelector};
 use model::row::{AppFileIdV1, AppPolicyV1};
 use model::{LogIndex, Name};
 
@@ -81,6 +81,14 @@ pub(super) fn read(space: &Space, read: &AppRead) -> QueryResult {
         AppRead::Proposals { app, name } => {
             AppReply::Proposals(lists::proposals(tables, app.as_ref(), name.as_ref()))
         }
+        AppRead::OutdatedProposals { app, name } => {
+            let mut proposals = lists::proposals(tables, app.as_ref(), name.as_ref());
+            proposals.retain(|proposal| tables.is_draft_outdated(&proposal.file));
+            AppReply::Proposals(proposals)
+        }
+        AppRead::NewReleases { app, name, after } => {
+            AppReply::NewReleases(lists::new_releases(tables, app.as_ref(), name.as_ref(), *after))
+        }
         AppRead::RequiredApprovals { app } => {
             AppReply::RequiredApprovals(tables.review_policy(app).map_or(0, |it| it.approvals))
         }
@@ -140,9 +148,19 @@ pub(super) fn watched(read: &AppRead) -> Vec<WatchedData> {
         AppRead::Tags { app } | AppRead::Tag { app, .. } => vec![of_app(AppTags, app)],
         // Agents show the number of approvals as a part of the policy.
         AppRead::Policy { app } | AppRead::RequiredApprovals { app } => {
-            vec![of_app(AppPolicies, app), of_app(AppReviews, app)]
+            vec![
+                of_app(AppPolicies, app),
+                of_app(AppReviews, app),
+                of_app(AppReviews, &ALL_APPS.into()),
+            ]
         }
-        AppRead::Proposals { .. } => [AppReviews, AppDrafts].map(WatchedData::Table).into(),
+        // A release makes the draft of its file outdated.
+        AppRead::Proposals { .. } | AppRead::OutdatedProposals { .. } => {
+            [AppReviews, AppDrafts, AppFiles].map(WatchedData::Table).into()
+        }
+        AppRead::NewReleases { .. } => {
+            [AppReleases, AppFiles, AppPolicies, AppReviews].map(WatchedData::Table).into()
+        }
         AppRead::ReleaseReviews { file, .. } => vec![of_file(AppReviews, file)],
         AppRead::Binding { .. } | AppRead::BoundPrefixes => vec![WatchedData::Table(AppPolicies)],
         AppRead::DataKeys => [AppDataKeys, AppReleases, AppDrafts].map(WatchedData::Table).into(),

@@ -53,6 +53,16 @@ impl<'a> AppTables<'a> {
         self.space.appconfig.plain_sources(change)
     }
 
+    /// Whether changes of an app need approvals.
+    pub fn needs_approvals(self, app: &model::Name) -> bool {
+        self.space.appconfig.review_policy(app).is_some()
+    }
+
+    /// Whether the namespace, or any of its apps, requires approvals.
+    pub fn has_approvals(self) -> bool {
+        self.space.appconfig.has_review_policies()
+    }
+
     /// Whether the draft of a file proposes its deletion.
     pub fn draft_deletes(self, id: &AppFileIdV1) -> bool {
         self.space.appconfig.draft_deletes(id)

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use model::appconfig::ALL_APPS;
 use model::row::{AppFileIdV1, AppReviewV1, DraftReviewV1, ReleaseReviewV1, ReviewPolicyV1};
 use model::{LogIndex, Name, wire};
 
@@ -33,20 +34,43 @@ impl ReviewKey {
 }
 
 impl AppConfig {
-    /// Returns `None` if the app needs no approvals.
+    /// Returns what an app needs by its own policy and that of its namespace together; `None` if it
+    /// needs no approvals.
     pub(crate) fn review_policy(&self, app: &Name) -> Option<ReviewPolicyV1> {
+        if !self.has_review_policies() {
+            return None;
+        }
+        let both = [self.stored_review_policy(app), self.stored_review_policy(&ALL_APPS.into())];
+        both.into_iter().flatten().reduce(|own, all| ReviewPolicyV1 {
+            approvals: own.approvals.max(all.approvals),
+            removed_revision: own.removed_revision.max(all.removed_revision),
+        })
+    }
+
+    /// Returns the policy that is stored for an app, or for [`ALL_APPS`].
+    pub(crate) fn stored_review_policy(&self, app: &Name) -> Option<ReviewPolicyV1> {
         match **self.reviews.get(&ReviewKey::Policy(Name::clone(app)))? {
             AppReviewV1::Policy(_, policy) => Some(policy),
             _ => None,
         }
     }
 
-    /// The apps that need approvals, with the number that each needs.
+    /// Whether the namespace, or any of its apps, requires approvals.
+    pub(crate) fn has_review_policies(&self) -> bool {
+        matches!(self.reviews.keys().next(), Some(ReviewKey::Policy(_)))
+    }
+
+    /// The apps that have any rows and need approvals, with the number that each needs.
     pub(crate) fn reviewed_apps(&self) -> impl Iterator<Item = (&Name, u32)> {
-        self.reviews.values().map_while(|row| match &**row {
-            AppReviewV1::Policy(app, policy) => Some((app, policy.approvals)),
-            _ => None,
-        })
+        let apps = self.apps().keys().take_while(|_| self.has_review_policies());
+        apps.filter_map(|app| Some((app, self.review_policy(app)?.approvals)))
+    }
+
+    /// Whether a file has had a release since its draft was saved. The reviewers of that draft have
+    /// seen another difference than its publication would make.
+    pub(crate) fn is_draft_outdated(&self, id: &AppFileIdV1) -> bool {
+        let current = self.live_file(id).map_or(0, |file| file.row.current);
+        self.draft(id).is_some_and(|(draft, _)| draft.base != current)
     }
 
     /// Returns the review of a draft; `None` if there is no draft. Of a draft that is older than
@@ -122,6 +146,9 @@ impl TableRecord for Arc<AppReviewV1> {
     fn admit(&self, space: &Space) -> Result<(), &'static str> {
         let tables = &space.appconfig;
         let fits = match &**self {
+            AppReviewV1::Policy(app, it) if &**app == ALL_APPS => {
+                it.approvals > 0 && !tables.has_bindings()
+            }
             AppReviewV1::Policy(app, it) => it.approvals > 0 && tables.key_prefix(app).is_none(),
             AppReviewV1::Draft(id, _) => {
                 tables.draft(id).is_some() && tables.review_policy(&id.app).is_some()

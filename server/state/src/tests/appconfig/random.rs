@@ -134,6 +134,8 @@ pub(in crate::tests) fn reads() -> Vec<Op> {
         AppRead::Binding { key: bytes("a/b") },
         AppRead::DataKeys,
         AppRead::Proposals { app: None, name: None },
+        AppRead::OutdatedProposals { app: None, name: None },
+        AppRead::NewReleases { app: None, name: None, after: None },
         AppRead::RequiredApprovals { app: app() },
         AppRead::ReleaseReviews { file: file(), numbers: vec![1, 2, 3] },
     ]);
